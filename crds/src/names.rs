@@ -39,6 +39,8 @@ pub const ROLE_PRIMARY: &str = "primary";
 pub const ROLE_REPLICA: &str = "replica";
 /// Value of [`keys::MANAGED_BY`].
 pub const MANAGER: &str = "pgherd";
+/// Value of [`keys::NAME`] on backup Jobs and their pods.
+pub const BACKUP_APP: &str = "pgherd-backup";
 
 macro_rules! derived {
     ($($(#[$doc:meta])* $name:ident => $suffix:literal;)*) => {

@@ -39,3 +39,9 @@ impl Clock {
         Now { wall: (self.wall)(), monotonic_ms }
     }
 }
+
+/// RFC 3339 in UTC, whole seconds, as the API server writes times.
+#[must_use]
+pub fn render_seconds(time: Timestamp) -> String {
+    time.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
+}

@@ -1,15 +1,18 @@
 //! What every reconciler gets: the client, the settings, the reflector stores, the clock and the memories that outlive
 //! one reconciliation. Nothing here decides.
 
+pub mod migrations;
+pub mod roles;
+
 use std::collections::BTreeMap;
 
 use jiff::SignedDuration;
 use k8s_openapi::NamespaceResourceScope;
 use kube::{Api, Client, Resource};
 
+use self::{migrations::MigrationBook, roles::RolesBook};
 use crate::{
     clock::{Clock, Now},
-    controllers::{migration::book::MigrationBook, roles::book::RolesBook},
     kubernetes::{agent_client::AgentClients, cache::Stores, events::Recorder, refusals::Refusals, scope::Scope},
     leader::Leadership,
     settings::Settings,

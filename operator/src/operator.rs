@@ -26,14 +26,8 @@ use tokio::{
 
 use crate::{
     clock::Clock,
-    context::{ArchiveLooks, Context},
-    controllers::{
-        backup, backup_schedule,
-        job::finished,
-        migration::{self, book::MigrationBook},
-        postgres_cluster,
-        roles::{self, book::RolesBook},
-    },
+    context::{ArchiveLooks, Context, migrations::MigrationBook, roles::RolesBook},
+    controllers::{backup, backup_schedule, job::finished, migration, postgres_cluster, roles},
     kubernetes::{
         agent_client::AgentClients,
         cache::{Stores, Watches},

@@ -1,8 +1,10 @@
 //! One folder a kind, and what they share: [`job`] for Jobs, [`maintenance`] for those that a schedule repeats.
+//! The others build on [`postgres_cluster`], which imports none of them.
 
 pub mod backup;
 pub mod backup_schedule;
 mod control_loop;
+pub mod declared_roles;
 mod finalizer;
 pub mod job;
 pub mod maintenance;

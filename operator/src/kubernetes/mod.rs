@@ -10,5 +10,7 @@ pub mod nodes;
 pub mod owner;
 pub mod refusals;
 pub mod register;
+pub mod resources;
 pub mod scope;
+pub mod short_hash;
 pub mod watched;

@@ -144,8 +144,8 @@ impl Operator {
                 clock,
                 archive_looks: ArchiveLooks::default(),
                 refusals: Refusals::default(),
-                roles: pgherd::controllers::roles::book::RolesBook::default(),
-                migrations: pgherd::controllers::migration::book::MigrationBook::default(),
+                roles: pgherd::context::roles::RolesBook::default(),
+                migrations: pgherd::context::migrations::MigrationBook::default(),
             });
             context.stores.wait_until_ready().await;
             let identity = format!("{name}/{round}");

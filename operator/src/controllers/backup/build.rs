@@ -26,15 +26,14 @@ use crate::{
     controllers::{
         job::{
             BACKUP,
-            build::{Files, NewJob, build_job, build_pod, hex8},
+            build::{Files, NewJob, build_job, build_pod},
             create::JobError,
         },
         postgres_cluster::validate::{PodExtras, ValidatedStore},
     },
+    kubernetes::short_hash::hex8,
 };
 
-/// Value of [`keys::NAME`] on backup Jobs and their pods.
-pub const BACKUP_APP: &str = BACKUP.app;
 /// Longest value of a label, and Kubernetes labels a Job's pods with its name.
 const MAX_NAME: usize = 63;
 /// Long enough to abort the open uploads.
@@ -176,7 +175,7 @@ pub fn build_account(cluster: &str, namespace: &str, owner: &OwnerReference) -> 
         namespace: Some(namespace.to_owned()),
         labels: Some(BTreeMap::from([
             (keys::MANAGED_BY.to_owned(), names::MANAGER.to_owned()),
-            (keys::NAME.to_owned(), BACKUP_APP.to_owned()),
+            (keys::NAME.to_owned(), BACKUP.app.to_owned()),
             (keys::CLUSTER.to_owned(), cluster.to_owned()),
         ])),
         owner_references: Some(vec![owner.clone()]),

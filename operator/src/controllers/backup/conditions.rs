@@ -4,6 +4,8 @@ use jiff::Timestamp;
 use pgherd_core::conditions::{Condition as CoreCondition, merge_conditions};
 use pgherd_crds::v1alpha1::shared::Condition;
 
+use crate::clock::render_seconds;
+
 /// A condition to publish.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewCondition {
@@ -69,10 +71,4 @@ fn render_condition(condition: CoreCondition) -> Condition {
         last_transition_time: render_seconds(condition.last_transition),
         observed_generation: condition.observed_generation,
     }
-}
-
-/// RFC 3339 in UTC, whole seconds, as the API server writes times.
-#[must_use]
-pub fn render_seconds(time: Timestamp) -> String {
-    time.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }

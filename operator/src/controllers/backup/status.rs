@@ -20,16 +20,19 @@ use pgherd_crds::{
 use serde_json::{Map, Value, json};
 
 use super::{
-    conditions::{NewCondition, build_conditions, render_seconds},
+    conditions::{NewCondition, build_conditions},
     decide::Wait,
     error::BackupError,
 };
-use crate::commands::{
-    backup::{
-        outcome::{BackupFailure, BackupSummary},
-        progress::{build_completed_status, render_duration},
+use crate::{
+    clock::render_seconds,
+    commands::{
+        backup::{
+            outcome::{BackupFailure, BackupSummary},
+            progress::{build_completed_status, render_duration},
+        },
+        verification::outcome::{VerifyFailure, VerifySummary},
     },
-    verification::outcome::{VerifyFailure, VerifySummary},
 };
 
 /// The message of a completed Backup until the archive is known.

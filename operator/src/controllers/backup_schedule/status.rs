@@ -15,10 +15,11 @@ use super::{
     error::ScheduleControllerError,
 };
 use crate::{
+    clock::render_seconds,
     context::Context,
     controllers::{
         backup::{
-            conditions::{NewCondition, build_conditions, render_seconds},
+            conditions::{NewCondition, build_conditions},
             status::build_patch,
         },
         maintenance::Maintenance,

@@ -21,10 +21,9 @@ use pgherd_crds::{
     names::{self, keys},
 };
 use serde::Serialize;
-use sha2::{Digest, Sha256};
 
 pub use self::{
-    resources::{Needs, build_resources, find_crossed},
+    resources::{Needs, build_resources},
     volumes::Files,
 };
 use super::{JobKind, create::JobError, end::DISRUPTED};
@@ -49,12 +48,6 @@ pub struct NewJob<'a, Config> {
     /// What it is told.
     pub config: &'a Config,
     pub image: &'a str,
-}
-
-/// The first eight hexadecimal digits of a text's SHA-256.
-#[must_use]
-pub fn hex8(text: &str) -> String {
-    Sha256::digest(text.as_bytes()).iter().take(4).map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// A Job that Kubernetes never tries again, and whose end tells whether its pod had to go: the controllers decide what comes next.

@@ -37,7 +37,7 @@ const HOUR: i64 = 3600;
 /// Makes a backup. Its memory is far above what docs/backup-format.md adds up: the parent's manifest of an incremental backup is 140 bytes a
 /// file, and a database of many partitions has millions. What is not used costs nothing.
 pub const BACKUP: JobKind = JobKind {
-    app: "pgherd-backup",
+    app: pgherd_crds::names::BACKUP_APP,
     command: "backup",
     deadline_seconds: 48 * HOUR,
     needs: Needs { cpu: "100m", max_cpu: "2", memory: "128Mi", max_memory: "1Gi" },

@@ -7,10 +7,10 @@ use pgherd_crds::names;
 use serde::Serialize;
 
 use super::{
-    build::{Files, NewJob, build_job, build_pod, hex8},
+    build::{Files, NewJob, build_job, build_pod},
     create::JobError,
 };
-use crate::controllers::postgres_cluster::validate::ValidatedStore;
+use crate::{controllers::postgres_cluster::validate::ValidatedStore, kubernetes::short_hash::hex8};
 
 /// A Job that has ended goes after this time; until then its log can be read.
 const KEEP_ENDED_SECONDS: i32 = 1800;

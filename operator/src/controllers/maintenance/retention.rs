@@ -26,12 +26,13 @@ use super::{
     decide::{Conclusion, LastRun, Task, later, parse_time, pause_after},
 };
 use crate::{
+    clock::render_seconds,
     commands::prune::{
         config::PruneJobConfig,
         outcome::{PruneJobOutcome, PruneSummary},
     },
     controllers::{
-        backup::conditions::{NewCondition, render_seconds},
+        backup::conditions::NewCondition,
         job::{JobKind, RETENTION, build::NewJob, create::JobError, last_run::Run, store_job::build_store_job},
     },
 };

@@ -20,9 +20,10 @@ use super::{
     verification_job::{DATA, SOCKETS, build_verification_job},
 };
 use crate::{
+    clock::render_seconds,
     commands::verification::{config::VerifyJobConfig, outcome::VerifyJobOutcome},
     controllers::{
-        backup::conditions::{NewCondition, render_seconds},
+        backup::conditions::NewCondition,
         job::{JobKind, VERIFICATION, build::NewJob, create::JobError, last_run::Run},
     },
 };

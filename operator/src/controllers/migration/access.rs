@@ -11,7 +11,7 @@ use pgherd_core::{
 use pgherd_crds::{PostgresCluster, names, v1alpha1::postgres_cluster::MigrationStatus};
 
 use super::{MigrationRoundError, login::make_login};
-use crate::{context::Context, controllers::roles::declared::ConnectionSecret, kubernetes::cache::get};
+use crate::{context::Context, controllers::declared_roles::ConnectionSecret, kubernetes::cache::get};
 
 /// Both ways.
 pub(super) struct Accesses {

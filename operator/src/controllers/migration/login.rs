@@ -10,11 +10,10 @@ use pgherd_crds::{PostgresCluster, v1alpha1::postgres_cluster::MigrationStatus};
 
 use super::{MigrationRoundError, choose_goal};
 use crate::{
-    context::Context,
-    controllers::roles::{
-        book::Verdict,
-        declared::{ConnectionSecret, Declared},
-        keep::keep_roles,
+    context::{Context, roles::Verdict},
+    controllers::{
+        declared_roles::{ConnectionSecret, Declared},
+        roles::keep::keep_roles,
     },
     kubernetes::events::EventType,
 };

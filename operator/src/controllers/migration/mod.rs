@@ -3,7 +3,6 @@
 //! controller writes.
 
 mod access;
-pub mod book;
 mod clients;
 mod login;
 
@@ -32,13 +31,11 @@ use self::{
 use super::{
     control_loop::{ControlLoop, RoundError},
     postgres_cluster::decide::changes::is_waiting,
-    roles::{
-        declared::{declare_cluster_role, declare_role},
-        keep::{RolesError, find_primary},
-    },
+    roles::keep::{RolesError, find_primary},
 };
 use crate::{
     context::Context,
+    controllers::declared_roles::{declare_cluster_role, declare_role},
     kubernetes::{agent_client::AgentCallError, cache::get, client::watch_config, events::EventType, watched::Watched},
     telemetry::error_chain,
 };

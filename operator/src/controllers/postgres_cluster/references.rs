@@ -4,27 +4,13 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;
-use pgherd_core::agent_api::InstanceConfig;
-use pgherd_crds::{Backup, PostgresCluster, names};
+use pgherd_crds::{PostgresCluster, names};
 
-use super::{build::config_map::INSTANCE_JSON, observe::holds_data};
+use super::{build::config_map::INSTANCE_JSON, observe::holds_data, validate::References};
 use crate::{
     context::Context,
     kubernetes::cache::{get, of_cluster},
 };
-
-/// What a spec refers to.
-#[derive(Clone, Debug, Default)]
-pub struct References {
-    /// The Backup that a new cluster is recovered from.
-    pub backup: Option<Arc<Backup>>,
-    /// The cluster that it was taken of, which knows the store.
-    pub backup_cluster: Option<Arc<PostgresCluster>>,
-    /// The configuration that the instances have now.
-    pub live_config: Option<InstanceConfig>,
-    /// Volume claims of the cluster's name that are older than the cluster: they may hold a database.
-    pub kept_claims: Vec<String>,
-}
 
 /// Looks everything up.
 #[must_use]

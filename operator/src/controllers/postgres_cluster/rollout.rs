@@ -1,48 +1,14 @@
-//! The part of a spec that instances take up with a restart: what it is, and how an earlier one is put back.
+//! Puts an earlier spec back where a rollout was stopped.
 
 use std::borrow::Cow;
 
 use pgherd_crds::{PostgresCluster, PostgresClusterSpec};
 use serde_json::{Map, Value};
 
-use super::decide::rollout::STOPPED;
-
-/// Fields of the spec, as pointers into its JSON.
-const FIELDS: [&str; 15] = [
-    "/image",
-    "/version",
-    "/resources",
-    "/env",
-    "/postgresql/parameters",
-    "/nodeSelector",
-    "/tolerations",
-    "/affinity",
-    "/topologySpreadConstraints",
-    "/priorityClassName",
-    "/imagePullSecrets",
-    "/serviceAccount",
-    "/podSecurityContext",
-    "/storage/storageClassName",
-    "/walStorage/storageClassName",
-];
-/// Pods mount these Secrets. A pod starts without them, so they are never put back.
-const SECRETS: [&str; 3] = [
-    "/backup/objectStore/credentialsSecretRef/name",
-    "/backup/objectStore/caSecretRef/name",
-    "/backup/encryption/identitySecretRef/name",
-];
-
-/// That there is one at all; its size changes while instances run.
-const WAL_STORAGE: &str = "/walStorage";
-
-/// What there is of these fields, by pointer.
-#[must_use]
-pub fn find_rolled_fields(spec: &PostgresClusterSpec) -> Map<String, Value> {
-    let spec = serde_json::to_value(spec).unwrap_or_default();
-    let present = FIELDS.iter().chain(&SECRETS).filter_map(|field| Some(((*field).to_owned(), spec.pointer(field)?)));
-    let wal_storage = spec.get("walStorage").map(|_| (WAL_STORAGE.to_owned(), Value::Bool(true)));
-    present.map(|(field, value)| (field, value.clone())).chain(wal_storage).collect()
-}
+use super::{
+    decide::rollout::STOPPED,
+    validate::rolled::{find_rolled_fields, replace_fields},
+};
 
 /// The cluster as it is to be worked on: where a rollout was stopped, with what the instances ran with before.
 #[must_use]
@@ -67,26 +33,6 @@ pub fn put_back(cluster: &PostgresCluster) -> Cow<'_, PostgresCluster> {
         Some(spec) => Cow::Owned(PostgresCluster { spec, ..cluster.clone() }),
         None => Cow::Borrowed(cluster),
     }
-}
-
-fn replace_fields(spec: &PostgresClusterSpec, worked: &Map<String, Value>) -> Option<PostgresClusterSpec> {
-    let mut spec = serde_json::to_value(spec).ok()?;
-    if !worked.contains_key(WAL_STORAGE) {
-        spec.as_object_mut()?.remove("walStorage");
-    }
-    for field in FIELDS {
-        let (parent, key) = field.rsplit_once('/')?;
-        let value = worked.get(field);
-        if value.is_some() && spec.pointer(parent).is_none() {
-            spec.as_object_mut()?.insert(parent.trim_start_matches('/').to_owned(), Value::Object(Map::new()));
-        }
-        let Some(parent) = spec.pointer_mut(parent).and_then(Value::as_object_mut) else { continue };
-        match value {
-            Some(value) => _ = parent.insert(key.to_owned(), value.clone()),
-            None => _ = parent.remove(key),
-        }
-    }
-    serde_json::from_value(spec).ok()
 }
 
 #[cfg(test)]

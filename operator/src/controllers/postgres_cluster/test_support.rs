@@ -3,10 +3,7 @@
 use kube::api::ObjectMeta;
 use pgherd_crds::{PostgresCluster, PostgresClusterSpec};
 
-use super::{
-    references::References,
-    validate::{InvalidSpec, ValidatedCluster, validate_cluster},
-};
+use super::validate::{InvalidSpec, References, ValidatedCluster, validate_cluster};
 use crate::settings::ImageMap;
 
 /// A PostgresCluster `shop` in the namespace `web` with this spec.

@@ -8,7 +8,9 @@ mod monitoring;
 mod pods;
 mod pooler;
 mod postgresql;
+mod references;
 mod restore;
+pub mod rolled;
 mod rules;
 pub mod store;
 #[cfg(test)]
@@ -36,14 +38,13 @@ use pgherd_crds::{
 };
 use serde_json::{Map, Value};
 
-use self::store::validate_own_store;
 pub use self::{
     image::PendingUpgrade, monitoring::ValidatedMonitoring, pods::PodExtras, pooler::ValidatedPooler,
-    updates::ValidatedUpdates,
+    references::References, updates::ValidatedUpdates,
 };
-use super::{references::References, rollout::find_rolled_fields};
+use self::{rolled::find_rolled_fields, store::validate_own_store};
 use crate::{
-    controllers::roles::declared::{find_app_secret, find_external_passwords, has_owner},
+    controllers::declared_roles::{find_app_secret, find_external_passwords, has_owner},
     kubernetes::watched::Unread,
     settings::ImageMap,
 };

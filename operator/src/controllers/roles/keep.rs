@@ -9,14 +9,10 @@ use pgherd_crds::{
 };
 use sha2::{Digest, Sha256};
 
-use super::{
-    book::Verdict,
-    declared::Declared,
-    passwords::{Password, PasswordError, Secrets},
-};
+use super::passwords::{Password, PasswordError, Secrets};
 use crate::{
-    context::Context,
-    controllers::{control_loop::RoundError, postgres_cluster::validate::PodExtras},
+    context::{Context, roles::Verdict},
+    controllers::{control_loop::RoundError, declared_roles::Declared, postgres_cluster::validate::PodExtras},
     kubernetes::{
         agent_client::{AgentAddress, AgentCallError},
         cache::of_cluster,

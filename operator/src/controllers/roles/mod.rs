@@ -1,8 +1,6 @@
 //! Roles, databases and connection Secrets: those of `spec.roles` and those of PostgresRoles. Apart from the clusters' own controller, so that an
 //! extension that takes its time holds up no failover.
 
-pub mod book;
-pub mod declared;
 pub mod keep;
 mod of_cluster;
 mod owners;

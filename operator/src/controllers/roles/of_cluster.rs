@@ -8,12 +8,14 @@ use pgherd_core::postgres::roles::RolesRequest;
 use pgherd_crds::PostgresCluster;
 
 use super::{
-    book::Verdict,
-    declared::declare_cluster_role,
     keep::{RolesError, keep_roles},
     owners::keep_owners,
 };
-use crate::{context::Context, kubernetes::watched::Watched};
+use crate::{
+    context::{Context, roles::Verdict},
+    controllers::declared_roles::declare_cluster_role,
+    kubernetes::watched::Watched,
+};
 
 /// Secrets are not watched, and are looked at this often.
 const LOOK_AGAIN: Duration = Duration::from_secs(30);

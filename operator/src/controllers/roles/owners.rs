@@ -16,10 +16,12 @@ use pgherd_crds::{
     v1alpha1::{postgres_cluster::ClusterDeletionPolicy, postgres_role::RoleDeletionPolicy},
 };
 
-use super::declared::{declare_cluster_role, declare_role};
 use crate::{
     context::Context,
-    controllers::postgres_cluster::deletion::{is_of_cluster, plan_owner},
+    controllers::{
+        declared_roles::{declare_cluster_role, declare_role},
+        postgres_cluster::deletion::{is_of_cluster, plan_owner},
+    },
     kubernetes::{events::EventType, owner::controller_reference},
     telemetry::error_chain,
 };

@@ -7,15 +7,17 @@ use kube::{Api, ResourceExt, api::PostParams};
 use pgherd_core::postgres::connection::{Connection, render_connection};
 use pgherd_crds::{PostgresCluster, names};
 
-use super::declared::{APP, Declared};
 use crate::{
     context::Context,
-    controllers::postgres_cluster::{
-        FIELD_MANAGER,
-        build::{inherited::inherit, labels, services::POSTGRES_PORT},
-        deletion::is_of_cluster,
-        secrets::random_password,
-        validate::PodExtras,
+    controllers::{
+        declared_roles::{APP, Declared},
+        postgres_cluster::{
+            FIELD_MANAGER,
+            build::{inherited::inherit, labels, services::POSTGRES_PORT},
+            deletion::is_of_cluster,
+            secrets::random_password,
+            validate::PodExtras,
+        },
     },
 };
 

@@ -15,16 +15,15 @@ use pgherd_crds::{
 use serde_json::json;
 
 use super::{
-    book::Verdict,
-    declared::{Declared, declare_role, has_owner},
     keep::{RolesError, keep_roles},
     owners::keep_owners,
     passwords::is_app_role,
 };
 use crate::{
-    context::Context,
+    context::{Context, roles::Verdict},
     controllers::{
         backup::conditions::{NewCondition, build_conditions},
+        declared_roles::{Declared, declare_role, has_owner},
         finalizer::{has_finalizer, set_finalizer},
     },
     kubernetes::{cache::get, events::EventType, watched::Watched},

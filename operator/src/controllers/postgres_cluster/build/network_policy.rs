@@ -7,10 +7,10 @@ use k8s_openapi::{
     apimachinery::pkg::{apis::meta::v1::LabelSelector, util::intstr::IntOrString},
 };
 use pgherd_core::agent_api::{AGENT_PORT, METRICS_PORT, PROBE_PORT};
-use pgherd_crds::names::{self, keys};
+use pgherd_crds::names::{self, BACKUP_APP, keys};
 
 use super::{metadata, selector, services::POSTGRES_PORT};
-use crate::controllers::{backup::build::BACKUP_APP, postgres_cluster::validate::ValidatedCluster};
+use crate::controllers::postgres_cluster::validate::ValidatedCluster;
 
 /// A label of the operator's pods that no value of the chart changes.
 const OPERATOR_LABELS: [(&str, &str); 1] = [(keys::COMPONENT, "operator")];

@@ -11,9 +11,8 @@ use crate::controllers::postgres_cluster::{
         testing::{at, settled},
         volumes::VolumeChange,
     },
-    rollout::find_rolled_fields,
     test_support::{cluster, validated},
-    validate::{PendingUpgrade, ValidatedCluster},
+    validate::{PendingUpgrade, ValidatedCluster, rolled::find_rolled_fields},
 };
 
 const SPEC: &str = "instances: 3, storage: {size: 10Gi}";

@@ -14,15 +14,13 @@ use pgherd_crds::{
 
 use crate::{
     clock::Now,
-    controllers::{
-        postgres_cluster::{
-            apply::Applied,
-            decide::{Action, Memory, Plan},
-            execute::Executed,
-            observe::{Observed, ObservedPod},
-            validate::ValidatedCluster,
-        },
-        roles::book::Verdict,
+    context::roles::Verdict,
+    controllers::postgres_cluster::{
+        apply::Applied,
+        decide::{Action, Memory, Plan},
+        execute::Executed,
+        observe::{Observed, ObservedPod},
+        validate::ValidatedCluster,
     },
 };
 

@@ -21,7 +21,7 @@ use pgherd_crds::{
 };
 
 use super::input::StatusInput;
-use crate::controllers::backup::{conditions::render_seconds, status::PRUNED};
+use crate::{clock::render_seconds, controllers::backup::status::PRUNED};
 
 /// The end of the window is published this often at most, while nothing else changes.
 const END_EVERY: SignedDuration = SignedDuration::from_mins(10);

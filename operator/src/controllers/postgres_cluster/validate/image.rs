@@ -6,7 +6,7 @@ use pgherd_crds::{PostgresCluster, v1alpha1::postgres_cluster::MajorVersion};
 use serde_json::Value;
 
 use super::Problems;
-use crate::{controllers::postgres_cluster::references::References, settings::ImageMap};
+use crate::{controllers::postgres_cluster::validate::References, settings::ImageMap};
 
 /// The PostgreSQL major version of a new cluster when nothing says otherwise.
 const DEFAULT_VERSION: u32 = 17;

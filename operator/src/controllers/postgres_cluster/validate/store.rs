@@ -17,7 +17,7 @@ use pgherd_crds::{
 };
 
 use super::{InvalidSpec, Problems, ValidatedStore, rules};
-use crate::controllers::job::build::find_crossed;
+use crate::kubernetes::resources::find_crossed;
 
 /// Where `spec.backup` is wrong.
 const FIELD: &str = "spec.backup";

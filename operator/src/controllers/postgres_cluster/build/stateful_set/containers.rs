@@ -10,12 +10,12 @@ use super::{
     probes::{self, PROBE_PORT_NAME},
     volumes,
 };
-use crate::controllers::{
-    job::build::hex8,
-    postgres_cluster::{
+use crate::{
+    controllers::postgres_cluster::{
         build::services::{AGENT_PORT_NAME, POSTGRES_PORT, POSTGRES_PORT_NAME},
         validate::ValidatedCluster,
     },
+    kubernetes::short_hash::hex8,
 };
 
 /// Name of the container with PostgreSQL and its agent.

@@ -3,7 +3,7 @@
 use pgherd_crds::v1alpha1::conditions::ROLES_CURRENT;
 
 use super::{Draft, StatusInput, Why, why};
-use crate::controllers::roles::book::Verdict;
+use crate::context::roles::Verdict;
 
 /// None where the spec has none.
 pub(super) fn roles_current(input: &StatusInput<'_>) -> Option<Draft> {

@@ -17,11 +17,11 @@ impl MigrationBook {
         known.or_else(|| cluster.status.as_ref()?.migration.clone())
     }
 
-    pub(super) fn note(&self, uid: &str, status: MigrationStatus) {
+    pub(crate) fn note(&self, uid: &str, status: MigrationStatus) {
         self.lock().insert(uid.to_owned(), status);
     }
 
-    pub(super) fn forget(&self, uid: &str) {
+    pub(crate) fn forget(&self, uid: &str) {
         self.lock().remove(uid);
     }
 

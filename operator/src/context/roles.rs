@@ -36,7 +36,7 @@ pub struct RolesBook {
     asked: std::sync::Mutex<BTreeMap<String, Asked>>,
     verdicts: std::sync::Mutex<BTreeMap<String, Verdict>>,
     /// What Secrets go with.
-    pub(super) owners: OwnersBook,
+    pub(crate) owners: OwnersBook,
 }
 
 impl RolesBook {
@@ -55,12 +55,12 @@ impl RolesBook {
         self.forget_verdict(uid);
     }
 
-    pub(super) fn forget_verdict(&self, uid: &str) {
+    pub(crate) fn forget_verdict(&self, uid: &str) {
         lock(&self.verdicts).remove(uid);
     }
 
     /// What the agent said to the very same question, if that was lately and all was well.
-    pub(super) fn answered(&self, uid: &str, primary: &str, digest: &[u8], now: Now) -> Option<Vec<RoleProblem>> {
+    pub(crate) fn answered(&self, uid: &str, primary: &str, digest: &[u8], now: Now) -> Option<Vec<RoleProblem>> {
         let all = lock(&self.asked);
         let asked = all
             .get(uid)
@@ -69,7 +69,7 @@ impl RolesBook {
     }
 
     /// Some primary was asked the very same before: what differs now was changed in PostgreSQL.
-    pub(super) fn is_repeated(&self, uid: &str, digest: &[u8]) -> bool {
+    pub(crate) fn is_repeated(&self, uid: &str, digest: &[u8]) -> bool {
         lock(&self.asked).get(uid).is_some_and(|asked| asked.digest == digest)
     }
 
@@ -78,7 +78,7 @@ impl RolesBook {
         lock(&self.asked).remove(uid);
     }
 
-    pub(super) fn note_answer(
+    pub(crate) fn note_answer(
         &self,
         uid: &str,
         primary: String,
@@ -96,7 +96,7 @@ fn lock<T>(shared: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 
 /// The Secrets that were as they should be when they were looked at, by the cluster's namespace and name.
 #[derive(Debug, Default)]
-pub(super) struct OwnersBook(std::sync::Mutex<BTreeMap<(String, String), Settled>>);
+pub(crate) struct OwnersBook(std::sync::Mutex<BTreeMap<(String, String), Settled>>);
 
 #[derive(Debug, Default)]
 struct Settled {
@@ -114,11 +114,11 @@ impl Settled {
 
 impl OwnersBook {
     /// The Secret went with this owner when it was looked at lately.
-    pub(super) fn is_settled(&self, cluster: &PostgresCluster, secret: &str, owner: Option<&String>, now: Now) -> bool {
+    pub(crate) fn is_settled(&self, cluster: &PostgresCluster, secret: &str, owner: Option<&String>, now: Now) -> bool {
         self.with(cluster, |known| known.is_settled(secret, owner, now.monotonic_ms))
     }
 
-    pub(super) fn note(&self, cluster: &PostgresCluster, secret: &str, owner: Option<String>, now: Now) {
+    pub(crate) fn note(&self, cluster: &PostgresCluster, secret: &str, owner: Option<String>, now: Now) {
         self.with(cluster, |known| known.owners.insert(secret.to_owned(), (owner, now.monotonic_ms)));
     }
 

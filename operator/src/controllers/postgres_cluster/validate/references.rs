@@ -1,0 +1,19 @@
+//! What validation needs to know besides the spec.
+
+use std::sync::Arc;
+
+use pgherd_core::agent_api::InstanceConfig;
+use pgherd_crds::{Backup, PostgresCluster};
+
+/// What a spec refers to.
+#[derive(Clone, Debug, Default)]
+pub struct References {
+    /// The Backup that a new cluster is recovered from.
+    pub backup: Option<Arc<Backup>>,
+    /// The cluster that it was taken of, which knows the store.
+    pub backup_cluster: Option<Arc<PostgresCluster>>,
+    /// The configuration that the instances have now.
+    pub live_config: Option<InstanceConfig>,
+    /// Volume claims of the cluster's name that are older than the cluster: they may hold a database.
+    pub kept_claims: Vec<String>,
+}
