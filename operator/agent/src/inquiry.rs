@@ -4,8 +4,8 @@ use std::{fmt::Debug, sync::Arc, time::Duration};
 
 use tokio::{sync::Mutex, time::Instant};
 
-/// An answer is given again for so long; after that it is looked for anew.
-const VALID: Duration = Duration::from_secs(60);
+/// An answer waits so long to be fetched. It is given once: the operator keeps it, and must know how old it is.
+const VALID: Duration = Duration::from_secs(10);
 
 /// The last question, and what came of it.
 #[derive(Debug)]
@@ -28,7 +28,7 @@ impl<Q, A> Default for Inquiry<Q, A> {
 impl<Q, A> Inquiry<Q, A>
 where
     Q: Clone + Debug + PartialEq + Send + 'static,
-    A: Clone + Debug + Send + 'static,
+    A: Debug + Send + 'static,
 {
     /// The answer; None while `look` is under way, which runs once for all who ask the same.
     pub async fn ask(self: &Arc<Self>, question: Q, look: impl Future<Output = A> + Send + 'static) -> Option<A> {
@@ -36,7 +36,7 @@ where
         if let Some(asked) = known.as_ref().filter(|asked| asked.question == question)
             && (asked.answer.is_none() || asked.at.elapsed() < VALID)
         {
-            return asked.answer.clone();
+            return known.take_if(|asked| asked.answer.is_some())?.answer;
         }
         *known = Some(Asked { question: question.clone(), answer: None, at: Instant::now() });
         let inquiry = Arc::clone(self);
@@ -67,7 +67,8 @@ mod tests {
         assert_eq!(inquiry.ask("a", look(2)).await, None);
         tokio::time::sleep(Duration::from_secs(6)).await;
         assert_eq!(inquiry.ask("a", look(3)).await, Some(1));
-        tokio::time::sleep(VALID).await;
+        assert_eq!(inquiry.ask("a", look(3)).await, None, "it was fetched");
+        tokio::time::sleep(2 * VALID).await;
         assert_eq!(inquiry.ask("a", look(4)).await, None);
         assert_eq!(inquiry.ask("b", look(5)).await, None, "another question");
         tokio::time::sleep(Duration::from_secs(6)).await;

@@ -7,9 +7,10 @@ mod pods;
 use pgherd_core::{
     agent_api::{RecoveryTarget, RestoreAnswer, RestoreQuestion},
     cluster::{
+        in_place::{InPlacePhase, InPlaceStep},
         observation::Observation,
         register::{MemberId, Register, RestoreMark, Term},
-        restore::{RestoreInput, RestoreRequest, RestoreStep, decide_restore},
+        restore::{RestoreInput, RestoreRequest, decide_restore},
         transitions::register_observed,
     },
     postgres::timeline::TimelineId,
@@ -18,7 +19,7 @@ use pgherd_core::{
 use self::pods::{Pods, view};
 
 const TAKE_OVER_MS: u64 = 12_000;
-const RUNNING: RestoreStep = RestoreStep::Running { ask: None };
+const RUNNING: InPlaceStep = InPlaceStep::RUNNING;
 
 struct Scene {
     register: Register,
@@ -35,7 +36,7 @@ impl Scene {
         Self { register, pods, request: Some(request("one")), answer: None, unchanged_ms: 0 }
     }
 
-    fn decide(&self) -> RestoreStep {
+    fn decide(&self) -> InPlaceStep {
         let view = view(&self.register, &self.pods);
         let mut observation = Observation::update(None, 100_000, 0, "1", &view);
         observation.lease_since_ms -= self.unchanged_ms;
@@ -50,7 +51,7 @@ impl Scene {
 
     fn write(&mut self) -> &Register {
         match self.decide() {
-            RestoreStep::Stop { register } | RestoreStep::Begin { register } => self.register = *register,
+            InPlaceStep::Write { register, .. } => self.register = *register,
             other => panic!("nothing is written: {other:?}"),
         }
         &self.register
@@ -83,14 +84,14 @@ fn possible() -> RestoreAnswer {
 #[test]
 fn the_cluster_serves_until_an_instance_has_found_that_it_can_be_done() {
     let mut scene = Scene::new();
-    assert_eq!(scene.decide(), RestoreStep::Check { pod: "c-0".into() });
+    assert_eq!(scene.decide(), InPlaceStep::Check { pod: "c-0".into() });
     scene.lose("c-0");
-    assert_eq!(scene.decide(), RestoreStep::Check { pod: "c-1".into() });
+    assert_eq!(scene.decide(), InPlaceStep::Check { pod: "c-1".into() });
     scene.answer = Some(RestoreAnswer::Refused("no backup".into()));
-    assert_eq!(scene.decide(), RestoreStep::Refused { why: "no backup".into() });
+    assert_eq!(scene.decide(), InPlaceStep::Refused { why: "no backup".into() });
     assert!(!scene.decide().takes_over());
     scene.request = None;
-    assert_eq!(scene.decide(), RestoreStep::Nothing);
+    assert_eq!(scene.decide(), InPlaceStep::Nothing);
 }
 
 #[test]
@@ -99,11 +100,11 @@ fn the_holder_stops_first_and_the_next_term_has_no_voter_of_before() {
     scene.answer = Some(possible());
     let ordered = scene.write().clone();
     assert!(ordered.awaits_restore() && ordered.handover.is_some() && ordered.term == Term(2));
-    assert_eq!(scene.decide(), RestoreStep::Stopping);
+    assert_eq!(scene.decide(), InPlaceStep::STOPPING);
     // What was ordered is carried out, whatever stands in the spec meanwhile.
     for request in [None, Some(request("two"))] {
         scene.request = request;
-        assert_eq!(scene.decide(), RestoreStep::Stopping);
+        assert_eq!(scene.decide(), InPlaceStep::STOPPING);
     }
     scene.register.released = true;
     let begun = scene.write();
@@ -137,11 +138,11 @@ fn what_was_carried_out_is_never_carried_out_again() {
     let mut primary = example::status(0);
     (primary.term, primary.member) = (Term(3), Some(MemberId("new".into())));
     scene.register = register_observed(&scene.register, &primary).expect("a record");
-    assert_eq!(scene.decide(), RestoreStep::Nothing);
+    assert_eq!(scene.decide(), InPlaceStep::Nothing);
     scene.register.term = Term(9);
-    assert_eq!(scene.decide(), RestoreStep::Nothing, "terms later");
+    assert_eq!(scene.decide(), InPlaceStep::Nothing, "terms later");
     scene.request = Some(request("two"));
-    assert!(matches!(scene.decide(), RestoreStep::Stop { .. }), "but another one is");
+    assert!(matches!(scene.decide(), InPlaceStep::Write { phase: InPlacePhase::Stopping, .. }), "but another one is");
 }
 
 #[test]
@@ -149,14 +150,14 @@ fn an_id_from_before_the_register_is_ignored() {
     let mut scene = Scene::new();
     scene.answer = Some(possible());
     scene.register.restore = Some(RestoreMark { id: "one".into(), order: None });
-    assert_eq!(scene.decide(), RestoreStep::Nothing);
+    assert_eq!(scene.decide(), InPlaceStep::Nothing);
 }
 
 #[test]
 fn a_restore_that_cannot_succeed_gives_way_to_another() {
     let mut scene = Scene::begun();
     (scene.request, scene.answer) = (Some(request("two")), None);
-    assert_eq!(scene.decide(), RestoreStep::Running { ask: Some("c-0".into()) });
+    assert_eq!(scene.decide(), InPlaceStep::Await { phase: InPlacePhase::Running, ask: Some("c-0".into()) });
     scene.answer = Some(RestoreAnswer::Refused("no".into()));
     assert_eq!(scene.decide(), RUNNING, "the first one goes on");
     scene.answer = Some(possible());
@@ -170,5 +171,5 @@ fn a_role_that_is_moving_comes_first() {
     let mut scene = Scene::new();
     scene.answer = Some(possible());
     scene.register.seal_term = Term(3);
-    assert!(matches!(scene.decide(), RestoreStep::Wait { .. }));
+    assert!(matches!(scene.decide(), InPlaceStep::Wait { .. }));
 }

@@ -7,9 +7,10 @@ mod pods;
 use pgherd_core::{
     agent_api::{InstanceStatus, Phase, UpgradeAnswer, UpgradeReport},
     cluster::{
+        in_place::{InPlacePhase, InPlaceStep},
         observation::Observation,
         register::{MemberId, Register, Term, VoterSet},
-        upgrade::{UpgradeInput, UpgradeStep, decide_upgrade},
+        upgrade::{UpgradeInput, decide_upgrade},
     },
 };
 
@@ -32,7 +33,7 @@ impl Scene {
         Self { register, pods, wanted: 17, answer: None, unchanged_ms: 0 }
     }
 
-    fn decide(&self) -> UpgradeStep {
+    fn decide(&self) -> InPlaceStep {
         let view = view(&self.register, &self.pods);
         let mut observation = Observation::update(None, 100_000, 0, "1", &view);
         observation.lease_since_ms -= self.unchanged_ms;
@@ -49,10 +50,7 @@ impl Scene {
 
     fn write(&mut self) {
         match self.decide() {
-            UpgradeStep::Stop { register }
-            | UpgradeStep::Begin { register }
-            | UpgradeStep::Complete { register }
-            | UpgradeStep::GiveUp { register, .. } => self.register = *register,
+            InPlaceStep::Write { register, .. } => self.register = *register,
             other => panic!("nothing is written: {other:?}"),
         }
     }
@@ -76,13 +74,13 @@ impl Scene {
         let mut scene = Self { answer: Some(UpgradeAnswer::Possible), ..Self::new() };
         scene.write();
         assert!(scene.register.handover.is_some() && scene.register.awaits_upgrade());
-        assert_eq!(scene.decide(), UpgradeStep::Stopping);
+        assert_eq!(scene.decide(), InPlaceStep::STOPPING);
         scene.register.released = true;
         scene.holder().phase = Phase::Stopped;
         scene.write();
         assert_eq!((scene.register.term, scene.register.released), (Term(3), false));
         assert!(scene.register.upgrade_of_term().is_some_and(|mark| mark.version == 17));
-        assert_eq!(scene.decide(), UpgradeStep::Running);
+        assert_eq!(scene.decide(), InPlaceStep::RUNNING);
         scene
     }
 }
@@ -90,9 +88,9 @@ impl Scene {
 #[test]
 fn the_cluster_serves_until_the_primary_has_found_that_it_can_be_done() {
     let mut scene = Scene::new();
-    assert_eq!(scene.decide(), UpgradeStep::Check { pod: "c-0".into(), version: 17 });
+    assert_eq!(scene.decide(), InPlaceStep::Check { pod: "c-0".into() });
     scene.answer = Some(UpgradeAnswer::Refused("aclitem".into()));
-    assert_eq!(scene.decide(), UpgradeStep::Refused { why: "aclitem".into() });
+    assert_eq!(scene.decide(), InPlaceStep::Refused { why: "aclitem".into() });
     assert!(!scene.decide().takes_over());
 }
 
@@ -108,7 +106,7 @@ fn once_the_data_is_upgraded_nobody_else_has_the_clusters_data() {
     assert!(register.released, "its pod has the image of before");
     assert!(register.is_former("7") && register.is_holder(&MemberId("new".into())));
     assert_eq!(register.quorum, VoterSet { voters: Vec::new(), acks: 1 }, "commits wait for replicas of the new data");
-    assert_eq!(scene.decide(), UpgradeStep::Nothing);
+    assert_eq!(scene.decide(), InPlaceStep::Nothing);
 }
 
 #[test]
@@ -121,9 +119,9 @@ fn what_fails_leaves_the_term_to_the_data_as_it_was_and_its_voters() {
 
     let mut scene = Scene::upgrading();
     scene.pods.get_mut("c-0").expect("a pod").status = None;
-    assert_eq!(scene.decide(), UpgradeStep::Running);
+    assert_eq!(scene.decide(), InPlaceStep::RUNNING);
     scene.unchanged_ms = TAKE_OVER_MS;
-    assert!(matches!(scene.decide(), UpgradeStep::GiveUp { .. }));
+    assert!(matches!(scene.decide(), InPlaceStep::Write { phase: InPlacePhase::GivenUp(_), .. }));
 }
 
 #[test]
@@ -147,18 +145,18 @@ fn until_it_is_accepted_a_replica_keeps_the_data_of_before_and_can_be_gone_back_
     // Once the upgraded data serves.
     scene.register.released = false;
     scene.wanted = 18;
-    assert!(matches!(scene.decide(), UpgradeStep::Wait { why } if why.contains("c-2")));
+    assert!(matches!(scene.decide(), InPlaceStep::Wait { why } if why.contains("c-2")));
     scene.wanted = 15;
     scene.write();
     assert!(scene.register.awaits_upgrade() && scene.register.handover.is_some());
-    assert_eq!(scene.decide(), UpgradeStep::Stopping);
+    assert_eq!(scene.decide(), InPlaceStep::STOPPING);
     scene.register.released = true;
     scene.write();
     let register = &scene.register;
     assert_eq!((register.system_id.as_deref(), register.upgraded_to()), (Some("7"), Some(15)));
     assert!(register.is_former("8") && register.released && register.kept().is_none());
     assert_eq!(register.quorum.voters.iter().map(|voter| voter.pod.as_str()).collect::<Vec<_>>(), ["c-2"]);
-    assert_eq!(scene.decide(), UpgradeStep::Nothing);
+    assert_eq!(scene.decide(), InPlaceStep::Nothing);
 }
 
 #[test]
@@ -175,7 +173,7 @@ fn upgraded_data_counts_in_another_pod_and_after_the_upgrade_was_given_up() {
         let register = &scene.register;
         assert_eq!((register.system_id.as_deref(), register.upgraded_to()), (Some("8"), Some(17)));
         assert!(register.released && !register.is_sealing() && register.term >= Term(seal_term));
-        assert_eq!(scene.decide(), UpgradeStep::Nothing);
+        assert_eq!(scene.decide(), InPlaceStep::Nothing);
     }
 }
 
@@ -206,9 +204,9 @@ fn an_upgrade_that_fails_or_is_cancelled_late_is_completed_only_without_replicas
 #[test]
 fn an_upgrade_whose_agent_was_restarted_is_given_up() {
     let mut scene = Scene { unchanged_ms: TAKE_OVER_MS, ..Scene::upgrading() };
-    assert_eq!(scene.decide(), UpgradeStep::Running);
+    assert_eq!(scene.decide(), InPlaceStep::RUNNING);
     scene.register.released = true;
-    assert!(matches!(scene.decide(), UpgradeStep::GiveUp { .. }));
+    assert!(matches!(scene.decide(), InPlaceStep::Write { phase: InPlacePhase::GivenUp(_), .. }));
 }
 
 #[test]

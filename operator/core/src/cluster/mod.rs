@@ -8,6 +8,7 @@ pub mod election;
 pub mod failover;
 pub mod failsafe;
 pub mod force;
+pub mod in_place;
 pub mod observation;
 pub mod preferred;
 pub mod promotions;

@@ -5,6 +5,7 @@
 //! Until the restored data is there nobody is promoted: an election would bring the old data back.
 
 use super::{
+    in_place::{InPlacePhase, InPlaceStep},
     observation::Observation,
     transitions::{register_restore_ordered, register_restoring},
     view::ClusterView,
@@ -38,56 +39,9 @@ pub struct RestoreInput<'a> {
     pub take_over_ms: u64,
 }
 
-/// The next step.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RestoreStep {
-    /// Nothing is asked for, or all was done.
-    Nothing,
-    /// Ask this pod whether it can be done; the cluster serves meanwhile.
-    Check {
-        /// The pod.
-        pod: String,
-    },
-    /// It can't be done.
-    Refused {
-        /// Why.
-        why: String,
-    },
-    /// Something has to come first.
-    Wait {
-        /// What.
-        why: String,
-    },
-    /// Write this register: the holder stops.
-    Stop {
-        /// With the order.
-        register: Box<Register>,
-    },
-    /// The holder was asked to stop.
-    Stopping,
-    /// Write this register: the pod in it restores.
-    Begin {
-        /// With the next term.
-        register: Box<Register>,
-    },
-    /// The holder restores.
-    Running {
-        /// Something else is asked for meanwhile: the pod that can say whether it can be done.
-        ask: Option<String>,
-    },
-}
-
-impl RestoreStep {
-    /// The cluster is given up for the restored one: nothing else is decided meanwhile.
-    #[must_use]
-    pub fn takes_over(&self) -> bool {
-        matches!(self, Self::Stop { .. } | Self::Stopping | Self::Begin { .. } | Self::Running { .. })
-    }
-}
-
 /// Decides.
 #[must_use]
-pub fn decide_restore(input: &RestoreInput<'_>) -> RestoreStep {
+pub fn decide_restore(input: &RestoreInput<'_>) -> InPlaceStep {
     let mark = input.view.register.restore.as_ref();
     let wanted = input.request.filter(|request| mark.is_none_or(|mark| mark.id != request.id));
     let open = mark.and_then(|mark| Some((mark, open_order(input.view.register, mark)?)));
@@ -96,14 +50,16 @@ pub fn decide_restore(input: &RestoreInput<'_>) -> RestoreStep {
         // What can't succeed is given up for another try; what was only ordered is carried out first.
         (Some((mark, order)), Some(_)) if order.term.is_none() => carry_out(input, &mark.id, order),
         (Some((mark, order)), Some(request)) => match take_up(input, request, true) {
-            RestoreStep::Begin { register } => RestoreStep::Begin { register },
+            begin @ InPlaceStep::Write { .. } => begin,
             step => match (carry_out(input, &mark.id, order), step) {
-                (RestoreStep::Running { .. }, RestoreStep::Check { pod }) => RestoreStep::Running { ask: Some(pod) },
+                (InPlaceStep::Await { phase, .. }, InPlaceStep::Check { pod }) => {
+                    InPlaceStep::Await { phase, ask: Some(pod) }
+                }
                 (carried_out, _) => carried_out,
             },
         },
         (None, Some(request)) => take_up(input, request, false),
-        (None, None) => RestoreStep::Nothing,
+        (None, None) => InPlaceStep::Nothing,
     }
 }
 
@@ -120,14 +76,14 @@ fn open_order<'a>(register: &Register, mark: &'a RestoreMark) -> Option<&'a Rest
 }
 
 /// A request that the register does not know yet.
-fn take_up(input: &RestoreInput<'_>, request: &RestoreRequest, restoring: bool) -> RestoreStep {
+fn take_up(input: &RestoreInput<'_>, request: &RestoreRequest, restoring: bool) -> InPlaceStep {
     let register = input.view.register;
     let moving = register.is_sealing() || register.handover.is_some();
     let (true, Some(holder)) = (register.system_id.is_some(), &register.holder) else {
-        return RestoreStep::Wait { why: "the cluster has no data yet".to_owned() };
+        return InPlaceStep::Wait { why: "the cluster has no data yet".to_owned() };
     };
     if moving && !restoring {
-        return RestoreStep::Wait { why: format!("the primary role is moving away from {}", holder.pod) };
+        return InPlaceStep::Wait { why: format!("the primary role is moving away from {}", holder.pod) };
     }
     let order = match input.answer {
         Some(RestoreAnswer::Possible { backup_id, timeline }) => RestoreOrder {
@@ -136,11 +92,11 @@ fn take_up(input: &RestoreInput<'_>, request: &RestoreRequest, restoring: bool) 
             timeline: *timeline,
             term: None,
         },
-        Some(RestoreAnswer::Refused(why)) => return RestoreStep::Refused { why: why.clone() },
+        Some(RestoreAnswer::Refused(why)) => return InPlaceStep::Refused { why: why.clone() },
         Some(RestoreAnswer::Checking) | None => {
             return match choose_pod(input) {
-                Some((pod, _)) => RestoreStep::Check { pod },
-                None => RestoreStep::Wait { why: "no instance answers".to_owned() },
+                Some((pod, _)) => InPlaceStep::Check { pod },
+                None => InPlaceStep::Wait { why: "no instance answers".to_owned() },
             };
         }
     };
@@ -148,25 +104,25 @@ fn take_up(input: &RestoreInput<'_>, request: &RestoreRequest, restoring: bool) 
         return begin(input, &request.id, &order);
     }
     match register_restore_ordered(register, &request.id, &order) {
-        Some(register) => RestoreStep::Stop { register: Box::new(register) },
-        None => RestoreStep::Wait { why: format!("the primary role is moving away from {}", holder.pod) },
+        Some(register) => InPlaceStep::write(register, InPlacePhase::Stopping),
+        None => InPlaceStep::Wait { why: format!("the primary role is moving away from {}", holder.pod) },
     }
 }
 
-fn carry_out(input: &RestoreInput<'_>, id: &str, order: &RestoreOrder) -> RestoreStep {
+fn carry_out(input: &RestoreInput<'_>, id: &str, order: &RestoreOrder) -> InPlaceStep {
     match order.term {
         _ if input.observation.nobody_serves(input.view.register, input.take_over_ms) => begin(input, id, order),
-        None => RestoreStep::Stopping,
-        Some(_) => RestoreStep::Running { ask: None },
+        None => InPlaceStep::STOPPING,
+        Some(_) => InPlaceStep::RUNNING,
     }
 }
 
-fn begin(input: &RestoreInput<'_>, id: &str, order: &RestoreOrder) -> RestoreStep {
+fn begin(input: &RestoreInput<'_>, id: &str, order: &RestoreOrder) -> InPlaceStep {
     match choose_pod(input) {
         Some((pod, uid)) => {
-            RestoreStep::Begin { register: Box::new(register_restoring(input.view.register, id, order, &pod, &uid)) }
+            InPlaceStep::write(register_restoring(input.view.register, id, order, &pod, &uid), InPlacePhase::Running)
         }
-        None => RestoreStep::Running { ask: None },
+        None => InPlaceStep::RUNNING,
     }
 }
 

@@ -8,6 +8,7 @@
 
 use super::{
     election::pod_order,
+    in_place::{InPlacePhase, InPlaceStep},
     observation::Observation,
     quorum::initial_quorum,
     register::{Holder, Register, Term, UpgradeMark, Voter, VoterSet},
@@ -37,71 +38,13 @@ pub struct UpgradeInput<'a> {
     pub take_over_ms: u64,
 }
 
-/// The next step.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum UpgradeStep {
-    /// Nothing is asked for, or all was done.
-    Nothing,
-    /// Ask the primary whether it can be done; the cluster serves meanwhile.
-    Check {
-        /// Its pod.
-        pod: String,
-        /// The version.
-        version: u32,
-    },
-    /// It can't be done.
-    Refused {
-        /// Why.
-        why: String,
-    },
-    /// Something has to come first.
-    Wait {
-        /// What.
-        why: String,
-    },
-    /// Write this register: the primary stops.
-    Stop {
-        /// With the mark.
-        register: Box<Register>,
-    },
-    /// The primary was asked to stop.
-    Stopping,
-    /// Write this register: the former primary upgrades its data.
-    Begin {
-        /// With the next term.
-        register: Box<Register>,
-    },
-    /// It is at it.
-    Running,
-    /// Write this register: the data is upgraded, and no other is the cluster's.
-    Complete {
-        /// With the new system identifier.
-        register: Box<Register>,
-    },
-    /// Write this register: the cluster goes on with the data as it is.
-    GiveUp {
-        /// Without the mark.
-        register: Box<Register>,
-        /// Why.
-        why: String,
-    },
-}
-
-impl UpgradeStep {
-    /// Nobody serves: nothing else is decided meanwhile.
-    #[must_use]
-    pub fn takes_over(&self) -> bool {
-        !matches!(self, Self::Nothing | Self::Check { .. } | Self::Refused { .. } | Self::Wait { .. })
-    }
-}
-
 /// Decides.
 #[must_use]
-pub fn decide_upgrade(input: &UpgradeInput<'_>) -> UpgradeStep {
+pub fn decide_upgrade(input: &UpgradeInput<'_>) -> InPlaceStep {
     let register = input.view.register;
     if let Some(next) = register_upgraded(input.view) {
         match find_objection(input).filter(|_| can_replicas_go_on(input.view)) {
-            None => return UpgradeStep::Complete { register: Box::new(next) },
+            None => return InPlaceStep::write(next, InPlacePhase::Starting),
             Some(why) if register.upgrade_of_term().is_some() => return give_up(register, why),
             // A failover follows.
             Some(_) => {}
@@ -117,11 +60,11 @@ pub fn decide_upgrade(input: &UpgradeInput<'_>) -> UpgradeStep {
                 false => stop_holder(input, mark, &format!("back to PostgreSQL {version}")),
             }
         }
-        (Some(UpgradeMark { kept: Some(kept), .. }), Some(_)) => UpgradeStep::Wait {
+        (Some(UpgradeMark { kept: Some(kept), .. }), Some(_)) => InPlaceStep::Wait {
             why: format!("the last upgrade is not accepted yet: {} keeps the data of before", kept.pod),
         },
         (_, Some(version)) => take_up(input, version),
-        (_, None) => UpgradeStep::Nothing,
+        (_, None) => InPlaceStep::Nothing,
     }
 }
 
@@ -145,22 +88,22 @@ fn can_replicas_go_on(view: &ClusterView<'_>) -> bool {
     view.others().any(|status| status.postgres_up) && view.can_prove(|status| status.postgres_up)
 }
 
-fn stop_holder(input: &UpgradeInput<'_>, mark: UpgradeMark, reason: &str) -> UpgradeStep {
+fn stop_holder(input: &UpgradeInput<'_>, mark: UpgradeMark, reason: &str) -> InPlaceStep {
     let register = input.view.register;
     let holder = register.holder.as_ref().map(|holder| holder.pod.as_str());
     match register_handed_over(register, holder, reason) {
-        Some(next) => UpgradeStep::Stop { register: Box::new(Register { upgrade: Some(mark), ..next }) },
-        None => UpgradeStep::Wait { why: "the primary role is moving".to_owned() },
+        Some(next) => InPlaceStep::write(Register { upgrade: Some(mark), ..next }, InPlacePhase::Stopping),
+        None => InPlaceStep::Wait { why: "the primary role is moving".to_owned() },
     }
 }
 
 /// Once the holder has stopped, or is gone, the replica that kept the data of before is the only one that counts, and is elected.
-fn go_back(input: &UpgradeInput<'_>, mark: &UpgradeMark) -> UpgradeStep {
+fn go_back(input: &UpgradeInput<'_>, mark: &UpgradeMark) -> InPlaceStep {
     let register = input.view.register;
     let is_free = input.observation.nobody_serves(register, input.take_over_ms);
     match register_gone_back(register, mark).filter(|_| is_free) {
-        Some(next) => UpgradeStep::Complete { register: Box::new(next) },
-        None => UpgradeStep::Stopping,
+        Some(next) => InPlaceStep::write(next, InPlacePhase::Starting),
+        None => InPlaceStep::STOPPING,
     }
 }
 
@@ -181,20 +124,20 @@ fn register_gone_back(register: &Register, mark: &UpgradeMark) -> Option<Registe
     })
 }
 
-fn take_up(input: &UpgradeInput<'_>, version: u32) -> UpgradeStep {
+fn take_up(input: &UpgradeInput<'_>, version: u32) -> InPlaceStep {
     let Some(primary) = input.view.admitting_primary() else {
-        return UpgradeStep::Wait { why: "the cluster has no primary".to_owned() };
+        return InPlaceStep::Wait { why: "the cluster has no primary".to_owned() };
     };
     match input.answer {
         Some(UpgradeAnswer::Possible) => {
             stop_holder(input, new_mark(version, None), &format!("upgrade to PostgreSQL {version}"))
         }
-        Some(UpgradeAnswer::Refused(why)) => UpgradeStep::Refused { why: why.clone() },
-        Some(UpgradeAnswer::Checking) | None => UpgradeStep::Check { pod: primary.pod.clone(), version },
+        Some(UpgradeAnswer::Refused(why)) => InPlaceStep::Refused { why: why.clone() },
+        Some(UpgradeAnswer::Checking) | None => InPlaceStep::Check { pod: primary.pod.clone() },
     }
 }
 
-fn carry_out(input: &UpgradeInput<'_>, mark: &UpgradeMark) -> UpgradeStep {
+fn carry_out(input: &UpgradeInput<'_>, mark: &UpgradeMark) -> InPlaceStep {
     let register = input.view.register;
     let is_expired = input.observation.lease_unchanged_ms() >= input.take_over_ms;
     let holder = input.view.holder_pod().and_then(|pod| pod.status);
@@ -205,24 +148,24 @@ fn carry_out(input: &UpgradeInput<'_>, mark: &UpgradeMark) -> UpgradeStep {
             && holder.is_some()
             && let Some(of) = &register.holder =>
         {
-            UpgradeStep::Begin { register: Box::new(register_upgrading(register, of, mark.version)) }
+            InPlaceStep::write(register_upgrading(register, of, mark.version), InPlacePhase::Running)
         }
         None if is_expired => give_up(register, "the primary is gone"),
-        None => UpgradeStep::Stopping,
+        None => InPlaceStep::STOPPING,
         Some(term) if term != register.term => give_up(register, "another term has begun"),
         Some(_) => match holder {
             Some(status) if status.phase == Phase::Failed => give_up(register, &status.message),
             // An agent releases the Lease when it ends, and the next one in that pod does not take it up again.
             Some(_) if is_expired && register.released => give_up(register, "the primary was restarted"),
             None if is_expired => give_up(register, "the instance that upgraded its data is gone"),
-            _ => UpgradeStep::Running,
+            _ => InPlaceStep::RUNNING,
         },
     }
 }
 
-fn give_up(register: &Register, why: &str) -> UpgradeStep {
-    let register = Box::new(Register { upgrade: None, handover: None, ..register.clone() });
-    UpgradeStep::GiveUp { register, why: why.to_owned() }
+fn give_up(register: &Register, why: &str) -> InPlaceStep {
+    let register = Register { upgrade: None, handover: None, ..register.clone() };
+    InPlaceStep::write(register, InPlacePhase::GivenUp(why.to_owned()))
 }
 
 fn new_mark(version: u32, term: Option<Term>) -> UpgradeMark {

@@ -3,19 +3,12 @@
 //!
 //! Who is suspected and who is promoted is decided in `pgherd_core`; here it is put in order with the rest.
 
-pub mod answered;
 pub mod bootstrap;
 pub mod changes;
-pub mod hibernation;
 pub mod memory;
 pub mod plan;
-pub mod rebuild;
-pub mod restore;
-pub mod rollout;
 pub mod routing;
 pub mod settle;
-pub mod switchover;
-pub mod upgrade;
 
 use pgherd_core::{
     agent_api::{Phase, SealReport},
@@ -33,14 +26,9 @@ use pgherd_core::{
 use pgherd_crds::names;
 
 pub use self::{
-    answered::Answered,
     memory::{AwaitedWinner, Memory},
     plan::{Action, Blocked, ChangeKind, Plan, Stall},
-    restore::RestoreAction,
-    rollout::{PodResize, PodRestart},
     routing::RoleChange,
-    switchover::{Answer, Request, SwitchoverStep},
-    upgrade::UpgradeCheck,
 };
 use super::{observe::Observed, validate::ValidatedCluster};
 use crate::clock::Now;
@@ -78,10 +66,9 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
     if cluster.suspended {
         return plan;
     }
-    plan.turn = changes::find_turn(cluster, observed);
+    plan.changes.turn = changes::turn::find_turn(cluster, observed);
     if cluster.instances == 0 {
-        // The time asleep must not count against a rollout, or against the wait for the last primary.
-        (memory.rollout, memory.waking_since_ms) = Default::default();
+        memory.changes.sleep();
         plan.replicas = 0;
         return plan;
     }
@@ -102,12 +89,7 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
     }
     let view = observed.view_over(&lease.register);
     let input = PlanInput { cluster, observed, view: &view, now };
-    if restore::plan_restore(&input, memory, &mut plan) || upgrade::plan_upgrade(&input, memory, &mut plan) {
-        return plan;
-    }
-    if hibernation::plan_waking(&input, &mut memory.waking_since_ms, &mut plan) {
-        // It may be the spec that keeps that pod from coming up.
-        rollout::plan_rollout(&input, &mut memory.rollout, &mut plan);
+    if changes::plan_instead_of_failover(&input, memory, &mut plan) {
         return plan;
     }
     let step = decide_failover_step(cluster, lease, observed, observation, None);
@@ -121,11 +103,7 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
         step => step,
     };
     plan_step(&input, step, &mut plan);
-    rollout::plan_rollout(&input, &mut memory.rollout, &mut plan);
-    switchover::plan_switchover(&input, memory, &mut plan);
-    rebuild::plan_rebuild(&input, &mut plan);
-    restore::plan_restore_action(&input, &mut plan);
-    upgrade::plan_upgrade_action(&input, &mut plan);
+    changes::plan_behind_failover(&input, &mut memory.changes, &mut plan);
     plan
 }
 

@@ -2,18 +2,18 @@
 //! serves, as far as its bounds allow. Everything can be broken off at any point: the next round goes on from the
 //! register.
 
+mod changes;
 pub mod claim;
 pub mod force;
+mod in_place;
 pub mod rebuild;
 pub mod record;
 pub mod register_change;
 pub mod requests;
-pub mod restore;
 pub mod rollout;
 pub mod route;
 pub mod seal;
 pub mod switchover;
-pub mod upgrade;
 pub mod volumes;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -162,7 +162,7 @@ impl Round<'_> {
         if let Some(view) = self.observed.view() {
             self.record_failover(view.register, view.admitting_primary().is_some(), memory);
         }
-        self.answer(&plan.answers).await;
+        self.answer(&plan.changes.answers).await;
         match &plan.action {
             Action::Nothing => Ok(()),
             Action::CreateRegister => self.create_register().await,
@@ -171,28 +171,7 @@ impl Round<'_> {
                 let lease = self.observed.register.as_ref().map(|stored| stored.view.clone());
                 self.fail_over(step.clone(), lease, memory).await
             }
-            Action::HandOver(step) => self.hand_over(step, memory).await,
-            Action::Rebuild(request) => {
-                self.rebuild_instance(request).await;
-                Ok(())
-            }
-            Action::Restart(restart) => {
-                self.restart_pod(restart).await;
-                Ok(())
-            }
-            Action::ReplaceStatefulSet { uid } => {
-                self.replace_stateful_set(uid).await;
-                Ok(())
-            }
-            Action::Resize(resize) => {
-                self.resize_pod(resize).await;
-                Ok(())
-            }
-            Action::Restore(action) => self.restore(action, memory).await,
-            Action::CheckUpgrade(check) => {
-                self.check_upgrade(check, memory).await;
-                Ok(())
-            }
+            Action::Planned(action) => self.carry_out(action, memory).await,
         }
     }
 
@@ -237,11 +216,7 @@ impl Round<'_> {
         self.wake_all();
         self.done.requeue_after_ms = match kind {
             ChangeKind::Bootstrap | ChangeKind::Record => POLL_MS / 2,
-            ChangeKind::Rebuild
-            | ChangeKind::Regrant
-            | ChangeKind::Voters
-            | ChangeKind::Restore
-            | ChangeKind::Upgrade => AT_ONCE_MS,
+            ChangeKind::Rebuild | ChangeKind::Regrant | ChangeKind::Voters | ChangeKind::InPlace => AT_ONCE_MS,
         };
         Ok(())
     }

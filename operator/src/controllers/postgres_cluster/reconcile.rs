@@ -13,7 +13,12 @@ use super::{
     build::{
         BuildError, BuildInput, build_resources, services::keep_leading, stateful_set::claims::keep_claim_templates,
     },
-    decide::{Plan, bootstrap::hold_back_first, changes::keep_awake, decide, upgrade::hold_back},
+    decide::{
+        Plan,
+        bootstrap::hold_back_first,
+        changes::{turn::keep_awake, upgrade::hold_back},
+        decide,
+    },
     deletion::keep_claims,
     deliver_config::deliver_config,
     execute::{ExecuteError, Executed, execute},
@@ -274,8 +279,9 @@ impl Round<'_> {
         if cluster.instances == 0 && (live.is_some() || observed.pods.is_empty()) {
             return Ok(end_pods(context, cluster, live.as_deref()).await);
         }
-        let (replicas, protect_primary) = (plan.replicas, plan.protect_primary);
+        let (replicas, protect_primary) = (plan.replicas, plan.changes.protect_primary);
         let restarted_at = plan
+            .changes
             .rollout
             .as_ref()
             .or(cluster.status.rollout.as_ref())

@@ -6,7 +6,7 @@ use pgherd_crds::{PostgresCluster, PostgresClusterSpec};
 use serde_json::{Map, Value};
 
 use super::{
-    decide::rollout::STOPPED,
+    decide::changes::rollout::STOPPED,
     validate::rolled::{find_rolled_fields, replace_fields},
 };
 

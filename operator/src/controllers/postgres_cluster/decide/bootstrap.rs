@@ -11,7 +11,7 @@ use pgherd_core::{
 };
 use pgherd_crds::names;
 
-use super::{Action, ChangeKind, Plan, Stall, restore::ignored};
+use super::{Action, ChangeKind, Plan, Stall, changes::restore::ignored};
 use crate::controllers::postgres_cluster::{observe::Observed, validate::ValidatedCluster};
 
 /// Fills in who begins.

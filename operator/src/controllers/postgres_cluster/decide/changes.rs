@@ -1,122 +1,50 @@
-//! How far each planned change has come, from the spec, the status and the register. Pure; whose turn it is is decided in `pgherd_core`.
+//! Planned changes: hibernation, restore, upgrade, rollout, switchover and rebuild. [`turn`] says which of them runs now; this file says
+//! when each is asked in a round. A round takes one action, so the first change that wants one gets it. Pure.
 
-use std::borrow::Cow;
+pub mod hibernation;
+mod in_place;
+mod memory;
+mod plan;
+mod rebuild;
+pub mod restore;
+pub mod rollout;
+mod switchover;
+pub mod turn;
+pub mod upgrade;
 
-use pgherd_core::cluster::{
-    changes::{Change, Stage, Turn, decide_turn},
-    register::{Register, UpgradeMark},
-    restore::is_restoring,
-    upgrade::has_upgraded_holder,
-    view::ClusterView,
+pub use self::{
+    in_place::{Check, Question},
+    memory::{Answered, ChangesMemory},
+    plan::{PlannedAction, PlannedChanges},
+    rollout::{PodResize, PodRestart},
+    switchover::{Answer, Request, SwitchoverStep},
 };
-use pgherd_crds::v1alpha1::postgres_cluster::{PostgresClusterStatus, WritesGo};
+use super::{Action, ChangeKind, Memory, Plan, PlanInput, holder_name};
 
-use super::{
-    hibernation::was_asleep,
-    rollout::{COMPLETED, RUNNING, is_asked_for, is_due},
-};
-use crate::controllers::postgres_cluster::{observe::Observed, validate::ValidatedCluster};
-
-/// Which change runs in this round, and which wait.
-#[must_use]
-pub fn find_turn(cluster: &ValidatedCluster, observed: &Observed) -> Turn {
-    let register = observed.register().filter(|register| register.system_id.is_some());
-    let stages = [
-        (Change::Hibernation, stage_of_hibernation(cluster, observed)),
-        (Change::Restore, register.and_then(|register| stage_of_restore(cluster, register))),
-        (kind_of_rollout(observed), stage_of_rollout(cluster, observed)),
-        (Change::Upgrade, register.and_then(|register| stage_of_upgrade(cluster, &observed.view_over(register)))),
-        (Change::Migration, stage_of_migration(cluster)),
-    ];
-    decide_turn(&stages.into_iter().filter_map(|(change, stage)| Some((change, stage?))).collect())
+/// Plans the changes that rule a failover out. True if one of them is under way: nothing else is decided then.
+pub(super) fn plan_instead_of_failover(input: &PlanInput<'_>, memory: &mut Memory, plan: &mut Plan) -> bool {
+    if restore::plan_restore(input, memory, plan) || upgrade::plan_upgrade(input, memory, plan) {
+        return true;
+    }
+    let wakes = hibernation::plan_waking(input, &mut memory.changes.waking_since_ms, plan);
+    if wakes {
+        // It may be the spec that keeps the last primary's pod from coming up.
+        rollout::plan_rollout(input, &mut memory.changes.rollout, plan);
+    }
+    wakes
 }
 
-/// The cluster as it is worked on: while its hibernation has to wait, with the instances that it has.
-#[must_use]
-pub fn keep_awake<'a>(cluster: &'a ValidatedCluster, observed: &Observed) -> Cow<'a, ValidatedCluster> {
-    if cluster.instances > 0 || !find_turn(cluster, observed).waiting.contains(&Change::Hibernation) {
-        return Cow::Borrowed(cluster);
+/// Plans the changes that act only where the failover and the register have left the round's action free.
+pub(super) fn plan_behind_failover(input: &PlanInput<'_>, memory: &mut ChangesMemory, plan: &mut Plan) {
+    rollout::plan_rollout(input, &mut memory.rollout, plan);
+    switchover::plan_switchover(input, memory, plan);
+    rebuild::plan_rebuild(input, plan);
+    if plan.action != Action::Nothing || upgrade::plan_aftermath(input, plan) {
+        return;
     }
-    Cow::Owned(ValidatedCluster { instances: observed.template.replicas, hibernation_waits: true, ..cluster.clone() })
-}
-
-/// Whether the published status says that this change waits for another one.
-#[must_use]
-pub fn is_waiting(status: &PostgresClusterStatus, change: Change) -> bool {
-    status.changes.as_ref().is_some_and(|changes| changes.waiting.contains(&format!("{change:?}")))
-}
-
-/// One restart brings an instance its new volumes and all else.
-pub(super) fn kind_of_rollout(observed: &Observed) -> Change {
-    match observed.pods.iter().any(|pod| pod.volume_change.is_some()) {
-        true => Change::VolumeChange,
-        false => Change::Rollout,
-    }
-}
-
-fn stage_of_hibernation(cluster: &ValidatedCluster, observed: &Observed) -> Option<Stage> {
-    match cluster.instances {
-        0 if observed.template.replicas == 0 => Some(Stage::Begun),
-        0 => Some(Stage::Asked),
-        _ => (cluster.hibernation_waits || was_asleep(cluster)).then_some(Stage::Asked),
-    }
-}
-
-fn stage_of_restore(cluster: &ValidatedCluster, register: &Register) -> Option<Stage> {
-    if is_restoring(register) {
-        return Some(Stage::Begun);
-    }
-    let id = &cluster.restore.as_ref()?.id;
-    let published = cluster.status.restore.as_ref().filter(|known| known.id == *id);
-    match published.map(|known| known.phase.as_str()) {
-        _ if register.restore.as_ref().is_some_and(|mark| mark.id == *id) => None,
-        Some("Completed" | "Ignored") => None,
-        Some("Refused") => Some(Stage::Held),
-        _ => Some(Stage::Asked),
-    }
-}
-
-fn stage_of_rollout(cluster: &ValidatedCluster, observed: &Observed) -> Option<Stage> {
-    let known = cluster.status.rollout.as_ref()?;
-    match known.phase.as_str() {
-        _ if cluster.requests.restart.is_some() => Some(Stage::Asked),
-        COMPLETED => is_due(cluster, observed, known).then_some(Stage::Asked),
-        RUNNING => Some(Stage::Asked),
-        _ if is_waiting(&cluster.status, Change::Rollout) || is_waiting(&cluster.status, Change::VolumeChange) => {
-            Some(Stage::Asked)
-        }
-        _ => Some(Stage::Held),
-    }
-}
-
-fn stage_of_upgrade(cluster: &ValidatedCluster, view: &ClusterView<'_>) -> Option<Stage> {
-    let register = view.register;
-    // The upgraded data serves from the next term on.
-    let is_open = |mark: &UpgradeMark| register.upgraded_to().is_none() || mark.term == Some(register.term);
-    if register.upgrade.as_ref().is_some_and(is_open) || has_upgraded_holder(view) {
-        return Some(Stage::Begun);
-    }
-    let pending = cluster.upgrade.as_ref().filter(|pending| register.upgraded_to() != Some(pending.version))?;
-    let published = cluster.status.upgrade.as_ref().filter(|known| known.version == pending.version);
-    match published.map(|known| known.phase.as_str()) {
-        // It must not wait for the rollout of the version that it leaves.
-        _ if pending.goes_back && register.kept().is_some() => Some(Stage::Begun),
-        Some("Pending" | "Refused" | "Failed") => Some(Stage::Held),
-        _ => Some(Stage::Asked),
-    }
-}
-
-fn stage_of_migration(cluster: &ValidatedCluster) -> Option<Stage> {
-    let known = cluster.status.migration.as_ref();
-    let phase = known.map_or("", |known| known.phase.as_str());
-    let is_open = ["Copying", "Following", "Leading"].contains(&phase);
-    let restarts_now = cluster.requests.restart.is_some() || cluster.status.rollout.as_ref().is_some_and(is_asked_for);
-    match (cluster.migration, phase) {
-        // One that can't be ended must not hold up a restore for ever.
-        (None, _) => (is_open && known?.message.is_none()).then_some(Stage::Replicating),
-        (Some(_), _) if !is_open => Some(Stage::Asked),
-        (Some(WritesGo::Source), "Following") | (Some(WritesGo::Here), "Leading") => Some(Stage::Replicating),
-        (Some(_), _) if restarts_now => Some(Stage::Replicating),
-        (Some(_), _) => Some(Stage::Begun),
+    let back_up = || restore::name_backup(input).or_else(|| upgrade::name_backup(input));
+    let check = plan.changes.check.take().map(PlannedAction::Check);
+    if let Some(action) = check.or_else(|| Some(PlannedAction::BackUp { name: back_up()? })) {
+        plan.action = Action::Planned(action);
     }
 }

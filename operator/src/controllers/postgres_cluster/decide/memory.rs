@@ -1,17 +1,13 @@
 //! What failure detection carries from round to round. Losing it costs time and numbers in the status, never safety.
 
-use pgherd_core::{
-    agent_api::{RestoreAnswer, UpgradeAnswer},
-    cluster::{
-        observation::Observation,
-        preferred::Attendance,
-        register::{LeaseView, Term},
-        restore::RestoreRequest,
-    },
+use pgherd_core::cluster::{
+    observation::Observation,
+    preferred::Attendance,
+    register::{LeaseView, Term},
 };
 use pgherd_crds::v1alpha1::postgres_cluster::LastFailover;
 
-use super::{answered::Answered, rollout::RolloutMemory};
+use super::changes::ChangesMemory;
 use crate::{clock::Now, controllers::postgres_cluster::observe::Observed};
 
 /// Of one cluster.
@@ -25,24 +21,12 @@ pub struct Memory {
     pub awaited_winner: Option<AwaitedWinner>,
     /// The last failover that was completed here.
     pub last_failover: Option<LastFailover>,
-    /// Since when the register asks the holder to stop (milliseconds of the monotonic clock).
-    pub switchover_since_ms: Option<u64>,
-    /// The planned change of the primary that waits, and since when.
-    pub waiting: Option<(String, u64)>,
-    /// Since when the primary's node is being drained without another primary.
-    pub drain_since_ms: Option<u64>,
-    /// Since when the data of a cluster that wakes is waited for.
-    pub waking_since_ms: Option<u64>,
     /// Since when too few voters stream for a commit to be acknowledged.
     pub commits_wait_since_ms: Option<u64>,
     /// Which voters are missing, for mode `Preferred`.
     pub attendance: Attendance,
-    /// Of a change that instances restart for.
-    pub rollout: RolloutMemory,
-    /// What an instance said to a restore in place.
-    pub restore: Option<Answered<RestoreRequest, RestoreAnswer>>,
-    /// What the primary said to an upgrade to a major version.
-    pub upgrade: Option<Answered<(String, u32), UpgradeAnswer>>,
+    /// Of planned changes.
+    pub changes: ChangesMemory,
 }
 
 /// The winner of an election that is not on record yet.
@@ -67,13 +51,6 @@ impl Memory {
         if self.term_since.is_none_or(|(term, _)| term != present) {
             self.term_since = Some((present, now.monotonic_ms));
         }
-    }
-
-    /// For how long this has been waited for, in milliseconds, from when it was asked for the first time in a row.
-    pub fn waited_ms(&mut self, what: &str, now: Now) -> u64 {
-        let since = self.waiting.take().filter(|(known, _)| known == what).map_or(now.monotonic_ms, |(_, since)| since);
-        self.waiting = Some((what.to_owned(), since));
-        now.monotonic_ms.saturating_sub(since)
     }
 
     /// For how long a pod's agent has not answered, in milliseconds.

@@ -1,13 +1,14 @@
 //! What a round is to do.
 
 use pgherd_core::cluster::{
-    changes::Turn,
     failover::Step,
     register::{CandidateVerdict, Register, Voter},
 };
-use pgherd_crds::v1alpha1::postgres_cluster::{RestoreStatus, RolloutStatus, SwitchoverStatus, UpgradeStatus};
 
-use super::{Answer, PodResize, PodRestart, Request, RestoreAction, RoleChange, SwitchoverStep, UpgradeCheck};
+use super::{
+    RoleChange,
+    changes::{PlannedAction, PlannedChanges},
+};
 
 /// What is to be done.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -20,28 +21,8 @@ pub struct Plan {
     pub roles: Vec<RoleChange>,
     /// W as it should be now: in mode `Preferred` it depends on who streams.
     pub acks: u32,
-    /// Requests that are dealt with: their annotations go.
-    pub answers: Vec<Answer>,
-    /// Which planned change runs, and which wait.
-    pub turn: Turn,
-    /// What became of a planned change of the primary, where there is something new to say.
-    pub switchover: Option<SwitchoverStatus>,
-    /// How far a change has come that instances restart for; None where nothing can be said now.
-    pub rollout: Option<RolloutStatus>,
-    /// The primary is the last one that it has not reached.
-    pub(super) updates_primary: bool,
-    /// It was hibernated, and the data that was written last has not answered yet.
-    pub wakes: bool,
-    /// What became of a restore in place, where one is asked for.
-    pub restore: Option<RestoreStatus>,
-    /// What a restore wants done once the round has nothing else to do.
-    pub(super) restore_action: Option<RestoreAction>,
-    /// What became of a major upgrade, where there is something new to say.
-    pub upgrade: Option<UpgradeStatus>,
-    /// What an upgrade wants to know once the round has nothing else to do.
-    pub(super) upgrade_check: Option<UpgradeCheck>,
-    /// The primary's pod must not be evicted.
-    pub protect_primary: bool,
+    /// What comes of planned changes.
+    pub changes: PlannedChanges,
     /// What is waited for, for the status.
     pub note: Option<String>,
     /// A failover that can't begin, because nobody else answers.
@@ -50,15 +31,6 @@ pub struct Plan {
     pub stalled: Option<Stall>,
     /// Look again after this many milliseconds.
     pub requeue_after_ms: u64,
-}
-
-impl Plan {
-    /// For a round that applies nothing: it could not make the StatefulSet again.
-    pub fn keep_stateful_set(&mut self) {
-        if matches!(self.action, Action::ReplaceStatefulSet { .. }) {
-            self.action = Action::Nothing;
-        }
-    }
 }
 
 /// A step that changes the register.
@@ -77,23 +49,8 @@ pub enum Action {
     },
     /// A step of a failover: `Seal`, `CollectSeals`, `Claim` or `Blocked`.
     Failover(Step),
-    /// A step of a planned change of the primary.
-    HandOver(SwitchoverStep),
-    /// An instance is told to build itself anew: the value of the request.
-    Rebuild(Request),
-    /// A pod gets other resources while it runs.
-    Resize(PodResize),
-    /// A pod is made anew for a change of the spec.
-    Restart(PodRestart),
-    /// The StatefulSet is made anew, with other claim templates; its pods stay.
-    ReplaceStatefulSet {
-        /// As it was seen.
-        uid: String,
-    },
-    /// A step of a restore in place that leaves the register alone.
-    Restore(RestoreAction),
-    /// The primary is asked whether its data can be upgraded.
-    CheckUpgrade(UpgradeCheck),
+    /// A step of a planned change.
+    Planned(PlannedAction),
 }
 
 /// What a change of the register is.
@@ -109,10 +66,8 @@ pub enum ChangeKind {
     Record,
     /// A change of voters begins, or ends.
     Voters,
-    /// The holder is to stop for a restore in place, or a pod is to begin with it.
-    Restore,
-    /// A step of a major upgrade in place.
-    Upgrade,
+    /// A step of a restore in place or of a major upgrade.
+    InPlace,
 }
 
 /// A failover that cannot be decided, or can't begin.

@@ -7,10 +7,12 @@ use pgherd_core::{
     cluster::register::{Holder, MemberId, Register, Term},
     postgres::lsn::Lsn,
 };
-
 use pgherd_crds::v1alpha1::shared::Condition;
 
-use super::*;
+use super::{
+    changes::{PlannedAction, PlannedChanges, SwitchoverStep},
+    *,
+};
 use crate::controllers::postgres_cluster::{
     observe::{
         ObservedPod,
@@ -56,8 +58,10 @@ fn primary_lost(ms: u64, acks: u32, receivers_silent_ms: u64) -> Observed {
 fn a_settled_cluster_needs_nothing() {
     for (spec, acks) in [(MINIMAL, 0), (REQUIRED, 1)] {
         let plan = plan_after(spec, 30_000, |ms| settled(at(ms), &ms.to_string(), acks));
-        let rollout = plan.rollout.clone().filter(|rollout| rollout.phase == rollout::COMPLETED);
-        assert_eq!(plan, Plan { replicas: 3, acks, rollout, requeue_after_ms: POLL_MS, ..Plan::default() });
+        let rollout = plan.changes.rollout.clone().filter(|rollout| rollout.phase == changes::rollout::COMPLETED);
+        let mut changes = PlannedChanges::default();
+        changes.rollout = rollout;
+        assert_eq!(plan, Plan { replicas: 3, acks, changes, requeue_after_ms: POLL_MS, ..Plan::default() });
     }
 }
 
@@ -472,7 +476,7 @@ fn cordoned(ms: u64, acks: u32, nodes: &[&str]) -> Observed {
 
 #[test]
 fn the_primary_is_kept_from_being_evicted_only_where_a_drain_would_be_noticed_and_somebody_could_take_over() {
-    let protects = |spec: &str, seen: Observed| plan(spec, &seen, &mut Memory::default()).protect_primary;
+    let protects = |spec: &str, seen: Observed| plan(spec, &seen, &mut Memory::default()).changes.protect_primary;
     assert!(protects(MINIMAL, cordoned(1, 0, &[])));
     assert!(!protects(MINIMAL, settled(at(1), "1", 0)), "nodes can't be read");
     assert!(!protects("{instances: 1, storage: {size: 10Gi}}", cordoned(1, 0, &[])));
@@ -482,16 +486,18 @@ fn the_primary_is_kept_from_being_evicted_only_where_a_drain_would_be_noticed_an
 fn a_drain_that_waits_for_ten_minutes_in_vain_is_let_through() {
     let all = ["node-0", "node-1", "node-2"];
     let plan = plan_after(MINIMAL, 599_000, |ms| cordoned(ms, 0, &all));
-    assert!(plan.protect_primary);
-    let waiting = plan.switchover.unwrap();
+    assert!(plan.changes.protect_primary);
+    let waiting = plan.changes.switchover.unwrap();
     assert_eq!((waiting.phase.as_str(), waiting.reason.as_str()), ("Waiting", "node node-0 is being drained"));
-    assert!(!plan_after(MINIMAL, 600_000, |ms| cordoned(ms, 0, &all)).protect_primary);
+    assert!(!plan_after(MINIMAL, 600_000, |ms| cordoned(ms, 0, &all)).changes.protect_primary);
 }
 
 #[test]
 fn a_drained_primary_moves_and_a_drained_replica_does_not_matter() {
     let moved = plan_after(REQUIRED, 1_000, |ms| cordoned(ms, 1, &["node-0", "node-1"]));
-    let Action::HandOver(SwitchoverStep::Begin { status, .. }) = &moved.action else { panic!("{:?}", moved.action) };
+    let Action::Planned(PlannedAction::HandOver(SwitchoverStep::Begin { status, .. })) = &moved.action else {
+        panic!("{:?}", moved.action)
+    };
     assert_eq!(status.target.as_deref(), Some("shop-2"));
     let stays = plan_after(REQUIRED, 1_000, |ms| cordoned(ms, 1, &["node-1"]));
     assert_eq!((stays.action, stays.switchover), (Action::Nothing, None));
@@ -503,10 +509,10 @@ fn a_replica_is_told_to_build_itself_anew_and_the_primary_is_not() {
         let mut asked = validated(REQUIRED);
         asked.requests.rebuild = Some(pod.into());
         let plan = decide(&asked, &settled(at(1), "1", 1), &mut Memory::default(), at(1));
-        (plan.action, plan.answers.into_iter().filter_map(|answer| answer.refused).collect::<Vec<_>>())
+        (plan.action, plan.changes.answers.into_iter().filter_map(|answer| answer.refused).collect::<Vec<_>>())
     };
     let (action, refused) = ask("shop-1");
-    assert!(matches!(action, Action::Rebuild(request) if request.value == "shop-1"));
+    assert!(matches!(action, Action::Planned(PlannedAction::Rebuild(request)) if request.value == "shop-1"));
     assert_eq!(refused, Vec::<String>::new());
     let (action, refused) = ask("shop-0");
     assert_eq!(
@@ -523,7 +529,7 @@ fn a_suspended_cluster_leaves_requests_as_they_are() {
     let mut suspended = validated("{instances: 3, storage: {size: 10Gi}, suspend: true}");
     suspended.requests.switchover = Some("shop-1".into());
     let plan = decide(&suspended, &settled(at(1), "1", 0), &mut Memory::default(), at(1));
-    assert_eq!((plan.action, plan.answers), (Action::Nothing, Vec::new()));
+    assert_eq!((plan.action, plan.changes.answers), (Action::Nothing, Vec::new()));
 }
 
 #[test]
@@ -534,7 +540,7 @@ fn a_request_that_meets_a_failover_is_refused_and_one_that_the_register_holds_is
         let mut seen = sealing(1);
         seen.register = observed(at(1), register, "2", Vec::new()).register;
         let plan = decide(&asked, &seen, &mut Memory::default(), at(1));
-        plan.answers.into_iter().map(|answer| answer.refused).collect::<Vec<_>>()
+        plan.changes.answers.into_iter().map(|answer| answer.refused).collect::<Vec<_>>()
     };
     let mut register = Register { seal_term: Term(2), ..held_by_0(voters(&[1, 2], 1)) };
     assert!(refused(&register, "any")[0].as_ref().unwrap().contains("failover"));
@@ -576,7 +582,7 @@ fn a_cluster_that_wakes_elects_nobody_before_the_last_primarys_data_is_there() {
     let ready = Condition {
         type_: "PrimaryAvailable".to_owned(),
         status: "False".to_owned(),
-        reason: hibernation::HIBERNATED.to_owned(),
+        reason: changes::hibernation::HIBERNATED.to_owned(),
         message: String::new(),
         last_transition_time: String::new(),
         observed_generation: None,
@@ -597,7 +603,7 @@ fn a_cluster_that_wakes_elects_nobody_before_the_last_primarys_data_is_there() {
     let mut memory = Memory::default();
     for ms in (1..200_000).step_by(1_000) {
         let plan = round(ms, &mut memory, &[1, 2]);
-        assert!(plan.wakes && plan.action == Action::Nothing, "{ms}: {plan:?}");
+        assert!(plan.changes.wakes && plan.action == Action::Nothing, "{ms}: {plan:?}");
     }
     let plan = round(200_001, &mut memory, &[0, 1, 2]);
     assert!(matches!(plan.action, Action::Failover(Step::Seal { .. })), "{plan:?}");
@@ -609,8 +615,8 @@ fn a_cluster_that_wakes_elects_nobody_before_the_last_primarys_data_is_there() {
     // It does so sooner where they have everything.
     let mut memory = Memory::default();
     round_with(1, 1, &mut memory, &[1, 2]);
-    assert!(round_with(1, 60_000, &mut memory, &[1, 2]).wakes);
-    assert!(round_with(1, 60_001, &mut memory, &[1]).wakes, "one voter alone can't know");
+    assert!(round_with(1, 60_000, &mut memory, &[1, 2]).changes.wakes);
+    assert!(round_with(1, 60_001, &mut memory, &[1]).changes.wakes, "one voter alone can't know");
     let plan = round_with(1, 60_001, &mut memory, &[1, 2]);
     assert!(matches!(plan.action, Action::Failover(Step::Seal { .. })), "{plan:?}");
 }

@@ -14,7 +14,7 @@ use pgherd_core::{
 use pgherd_crds::names::keys;
 
 use super::{Round, claim::Winner};
-use crate::controllers::postgres_cluster::decide::{Answer, Request};
+use crate::controllers::postgres_cluster::decide::changes::{Answer, Request};
 
 impl Round<'_> {
     /// The winner by force, if there is a request that is to be granted. One that is not is answered.

@@ -6,14 +6,13 @@ use kube::{
     api::{DeleteParams, Patch, PatchParams, Preconditions},
     runtime::events::EventType,
 };
-
 use serde_json::json;
 
 use super::{AT_ONCE_MS, Round};
 use crate::{
     controllers::postgres_cluster::{
         build::stateful_set::containers::CONTAINER,
-        decide::{PodResize, PodRestart},
+        decide::changes::{PodResize, PodRestart},
         observe::{pod::REVISION_LABEL, volumes::Claim},
     },
     telemetry::error_chain,

@@ -52,7 +52,7 @@ impl Round<'_> {
         let now = self.context.clock.now();
         let planned = seen.register.handover.as_ref().filter(|_| reason == SuspicionReason::Released);
         // Of a planned change this is the time that the holder took to stop.
-        let since = memory.switchover_since_ms.filter(|_| planned.is_some());
+        let since = memory.changes.switchover_since_ms.filter(|_| planned.is_some());
         let note = FailoverNote {
             from: seen.register.holder.as_ref().map(|holder| holder.pod.clone()).unwrap_or_default(),
             reason: planned.map_or_else(|| reason.to_string(), |handover| handover.reason.clone()),

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{AT_ONCE_MS, ExecuteError, Round};
 use crate::{
-    controllers::postgres_cluster::decide::{Memory, RoleChange, SwitchoverStep, routing::decide_unrouted},
+    controllers::postgres_cluster::decide::{Memory, RoleChange, changes::SwitchoverStep, routing::decide_unrouted},
     kubernetes::register::StoredRegister,
 };
 
@@ -39,7 +39,7 @@ impl Round<'_> {
                 if self.replace_if_same(seen, register).await?.is_none() {
                     return Ok(());
                 }
-                memory.switchover_since_ms = Some(self.context.clock.now().monotonic_ms);
+                memory.changes.switchover_since_ms = Some(self.context.clock.now().monotonic_ms);
                 self.tell_begun(status);
                 self.done.switchover = Some(status.clone());
                 self.wake_all();
@@ -58,7 +58,7 @@ impl Round<'_> {
             SwitchoverStep::Withdraw { register, status } => {
                 if self.replace_if_same(seen, register).await?.is_some() {
                     self.wake_all();
-                    memory.switchover_since_ms = None;
+                    memory.changes.switchover_since_ms = None;
                     let message = status.message.clone().unwrap_or_default();
                     tracing::warn!(cluster = self.cluster.name, message, "the switchover is withdrawn");
                     self.tell(EventType::Warning, "SwitchoverWithdrawn", format!("{}: {message}", status.reason));

@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     controllers::postgres_cluster::{
-        decide::decide,
+        decide::{changes::PlannedAction, decide},
         observe::{
             ObservedPod,
             testing::{at, held_by_0, pod, primary, replica, sealed, voters},
@@ -256,7 +256,7 @@ async fn a_request_that_is_gone_when_it_is_to_be_carried_out_is_left_alone() {
     cluster.requests.switchover = Some("any".into());
     let seen = see(&client, 1, shop.pods(&[])).await;
     let plan = decide(&cluster, &seen, &mut memory, at(1));
-    assert!(matches!(plan.action, Action::HandOver(_)), "{:?}", plan.action);
+    assert!(matches!(plan.action, Action::Planned(PlannedAction::HandOver(_))), "{:?}", plan.action);
     execute(&context, &cluster, &shop.pki.identity(), &seen, &plan, &mut memory).await.unwrap();
     assert_eq!(shop.register(), held_by_0(voters(&[1, 2], 1)));
     shop.round(&mut memory, |_| {}).await;
@@ -328,7 +328,7 @@ async fn a_primary_that_does_not_stop_goes_on_after_thirty_seconds() {
     shop.round(&mut memory, |_| {}).await;
     assert!(shop.register().handover.is_some());
     // The clock of the decisions is the test's own.
-    memory.switchover_since_ms = Some(0);
+    memory.changes.switchover_since_ms = Some(0);
     shop.now_ms = 30_000;
     let done = shop.round(&mut memory, |_| {}).await.unwrap();
     assert_eq!(shop.register(), held_by_0(voters(&[1, 2], 1)));

@@ -15,7 +15,7 @@ use super::Round;
 use crate::{
     controllers::postgres_cluster::{
         build::stateful_set::claims::wanted_volumes,
-        decide::PodRestart,
+        decide::changes::PodRestart,
         observe::{ask, volumes::Claim},
     },
     kubernetes::register::RegisterError,

@@ -9,7 +9,11 @@ use pgherd_crds::{PostgresClusterStatus, v1alpha1::postgres_cluster::MigrationSt
 
 use super::*;
 use crate::controllers::postgres_cluster::{
-    decide::{Answered, answered::VALID_MS, changes::keep_awake, decide},
+    decide::{
+        ChangeKind,
+        changes::{Answered, Check, memory::VALID_MS, turn::keep_awake},
+        decide,
+    },
     observe::{
         Observed,
         testing::{at, empty_agent, held_by_0, observed, pod, primary, replica, settled, voters},
@@ -31,7 +35,9 @@ fn request() -> RestoreRequest {
 }
 
 fn answered(answer: RestoreAnswer) -> Memory {
-    Memory { restore: Some(Answered { question: request(), answer, at_ms: 0 }), ..Memory::default() }
+    let mut memory = Memory::default();
+    memory.changes.restore = Some(Answered { question: request(), answer, at_ms: 0 });
+    memory
 }
 
 fn possible() -> Memory {
@@ -59,24 +65,25 @@ fn restoring() -> Register {
 }
 
 fn phase(plan: &Plan) -> Option<&str> {
-    plan.restore.as_ref().map(|restore| restore.phase.as_str())
+    plan.changes.restore.as_ref().map(|restore| restore.phase.as_str())
 }
 
 #[test]
 fn an_instance_is_asked_while_the_cluster_is_looked_after_as_ever() {
     let asked = plan(&settled(at(1), "1", 1), &mut Memory::default());
     assert_eq!(phase(&asked), Some("Checking"));
-    assert_eq!(asked.action, Action::Restore(RestoreAction::Check { pod: "shop-0".into(), request: request() }));
+    let check = Check { pod: "shop-0".into(), question: Question::Restore(request()) };
+    assert_eq!(asked.action, Action::Planned(PlannedAction::Check(check)));
     let refused = plan(&settled(at(1), "1", 1), &mut answered(RestoreAnswer::Refused("no backup".into())));
     assert_eq!((phase(&refused), &refused.action), (Some("Refused"), &Action::Nothing));
     let again = plan(&settled(at(VALID_MS), "1", 1), &mut answered(RestoreAnswer::Refused("no backup".into())));
-    assert!(matches!(again.action, Action::Restore(_)));
+    assert!(matches!(again.action, Action::Planned(PlannedAction::Check(_))));
 }
 
 #[test]
 fn once_it_can_be_done_the_holder_is_asked_to_stop_and_its_label_goes_with_its_role() {
     let stop = plan(&settled(at(1), "1", 1), &mut possible());
-    let Action::Change { register, kind: ChangeKind::Restore } = stop.action else { panic!("{:?}", stop.action) };
+    let Action::Change { register, kind: ChangeKind::InPlace } = stop.action else { panic!("{:?}", stop.action) };
     assert!(register.awaits_restore() && register.handover.is_some());
     let released = Register { released: true, ..*register };
     let pods = vec![pod(0, Some("primary"), Some(empty_agent(0))), pod(1, Some("replica"), Some(replica(1)))];
@@ -114,8 +121,9 @@ fn what_was_restored_is_written_down_and_backed_up() {
     let mut plan = Plan::default();
     let seen = seen(&register);
     let view = seen.view().unwrap();
-    plan_restore_action(&PlanInput { cluster: &cluster, observed: &seen, view: &view, now: at(1) }, &mut plan);
-    assert_eq!(plan.action, Action::Restore(RestoreAction::BackUp { name: "shop-restored-2".into() }));
+    let input = PlanInput { cluster: &cluster, observed: &seen, view: &view, now: at(1) };
+    super::super::plan_behind_failover(&input, &mut Memory::default().changes, &mut plan);
+    assert_eq!(plan.action, Action::Planned(PlannedAction::BackUp { name: "shop-restored-2".into() }));
 }
 
 #[test]
@@ -146,7 +154,7 @@ fn hibernation_waits_for_a_restore_that_has_stopped_the_primary_and_not_for_one_
     let round = |mut seen: Observed| {
         seen.template.replicas = 3;
         let plan = decide(&keep_awake(&asleep, &seen), &seen, &mut possible(), at(1));
-        (plan.replicas, plan.turn.running, plan.turn.waiting)
+        (plan.replicas, plan.changes.turn.running, plan.changes.turn.waiting)
     };
     let begun = observed(at(1), &restoring(), "1", vec![pod(0, None, Some(empty_agent(0)))]);
     assert_eq!(round(begun), (3, Some(Change::Restore), vec![Change::Hibernation]));
@@ -159,5 +167,5 @@ fn a_restore_waits_for_the_end_of_a_migration_and_says_so() {
     cluster.status.migration = Some(MigrationStatus { phase: "Following".into(), ..MigrationStatus::default() });
     let plan = decide(&cluster, &settled(at(1), "1", 1), &mut possible(), at(1));
     assert_eq!(plan.action, Action::Nothing);
-    assert!(plan.restore.unwrap().message.unwrap().ends_with("remove spec.migration to end it"));
+    assert!(plan.changes.restore.unwrap().message.unwrap().ends_with("remove spec.migration to end it"));
 }

@@ -5,7 +5,7 @@ use pgherd_crds::v1alpha1::postgres_cluster::RolloutStatus;
 
 use super::*;
 use crate::controllers::postgres_cluster::{
-    decide::{Answered, decide},
+    decide::{changes::Answered, decide},
     observe::testing::{at, settled},
     test_support::validated,
 };
@@ -31,7 +31,7 @@ fn cluster(phase: &str, image: Option<&str>) -> ValidatedCluster {
 
 fn next_phase(cluster: &ValidatedCluster) -> String {
     let plan = decide(cluster, &settled(at(1), "1", 0), &mut Memory::default(), at(1));
-    plan.upgrade.or_else(|| cluster.status.upgrade.clone()).unwrap().phase
+    plan.changes.upgrade.or_else(|| cluster.status.upgrade.clone()).unwrap().phase
 }
 
 #[test]
@@ -57,8 +57,12 @@ fn the_primary_does_not_stop_for_a_container_that_has_ended() {
         let mut seen = settled(at(1), "1", 0);
         seen.pods[0].helper_images = running;
         let answered = Answered { question: (seen.pods[0].uid.clone(), 17), answer: UpgradeAnswer::Possible, at_ms: 1 };
-        let mut memory = Memory { upgrade: Some(answered), ..Memory::default() };
-        assert_eq!(decide(&cluster("Checking", Some("next")), &seen, &mut memory, at(1)).upgrade.unwrap().phase, phase);
+        let mut memory = Memory::default();
+        memory.changes.upgrade = Some(answered);
+        assert_eq!(
+            decide(&cluster("Checking", Some("next")), &seen, &mut memory, at(1)).changes.upgrade.unwrap().phase,
+            phase
+        );
     }
 }
 

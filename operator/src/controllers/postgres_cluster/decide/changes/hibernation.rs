@@ -39,7 +39,7 @@ pub fn plan_waking(input: &PlanInput<'_>, since_ms: &mut Option<u64>, plan: &mut
     let is_proven = input.view.can_prove(|_| true) || input.view.has_complete_voter();
     let patience_ms = if is_proven { PROVEN_PATIENCE_MS } else { PATIENCE_MS };
     let is_waking = now_ms.saturating_sub(since) < patience_ms;
-    plan.wakes = is_waking;
+    plan.changes.wakes = is_waking;
     plan.note = is_waking
         .then(|| format!("waiting for the data of {}, which was the last primary", super::holder_name(register)));
     is_waking

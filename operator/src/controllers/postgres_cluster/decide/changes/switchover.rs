@@ -19,7 +19,7 @@ use pgherd_crds::{
     v1alpha1::postgres_cluster::SwitchoverStatus,
 };
 
-use super::{Action, Memory, Plan, PlanInput};
+use super::{Action, ChangesMemory, Plan, PlanInput, PlannedAction};
 
 /// A node that is to be drained while no replica can take over is let go after this many milliseconds: managed services
 /// give up on a drain after a quarter of an hour or more.
@@ -76,22 +76,22 @@ struct Wish {
 }
 
 /// Adds the next step of a planned change, if nothing else is to be done first, and the answers to requests.
-pub fn plan_switchover(input: &PlanInput<'_>, memory: &mut Memory, plan: &mut Plan) {
+pub fn plan_switchover(input: &PlanInput<'_>, memory: &mut ChangesMemory, plan: &mut Plan) {
     let now_ms = input.now.monotonic_ms;
     match input.view.register.handover {
         Some(_) => _ = memory.switchover_since_ms.get_or_insert(now_ms),
         None => memory.switchover_since_ms = None,
     }
     let answer = answer_force(input, plan);
-    plan.answers.extend(answer);
+    plan.changes.answers.extend(answer);
     let busy =
         input.view.register.handover.is_some() || input.view.register.is_sealing() || input.view.register.released;
     if busy {
-        plan.answers.extend(answer_while_busy(input));
+        plan.changes.answers.extend(answer_while_busy(input));
     }
     let idle = plan.action == Action::Nothing && plan.stalled.is_none();
-    let wish = if busy { None } else { find_wish(input, plan.updates_primary) };
-    plan.protect_primary = protects(input, memory, wish.as_ref());
+    let wish = if busy { None } else { find_wish(input, plan.changes.updates_primary) };
+    plan.changes.protect_primary = protects(input, memory, wish.as_ref());
     match wish {
         Some(wish) if idle => plan_wish(input, wish, memory, plan),
         Some(_) => {}
@@ -103,7 +103,7 @@ pub fn plan_switchover(input: &PlanInput<'_>, memory: &mut Memory, plan: &mut Pl
 }
 
 /// The register asks the holder to stop, and it has not yet.
-fn plan_open_switchover(input: &PlanInput<'_>, memory: &Memory, plan: &mut Plan) {
+fn plan_open_switchover(input: &PlanInput<'_>, memory: &ChangesMemory, plan: &mut Plan) {
     let (Some(handover), Some(register)) =
         (&input.view.register.handover, register_handover_withdrawn(input.view.register))
     else {
@@ -120,13 +120,13 @@ fn plan_open_switchover(input: &PlanInput<'_>, memory: &Memory, plan: &mut Plan)
     let holder = super::holder_name(input.view.register);
     if left_ms > 0 {
         plan.note = Some(format!("{}: waiting for {holder} to stop", handover.reason));
-        plan.switchover = Some(status("Running", format!("waiting for {holder} to stop")));
-        plan.action = Action::HandOver(SwitchoverStep::Await { left_ms });
+        plan.changes.switchover = Some(status("Running", format!("waiting for {holder} to stop")));
+        plan.action = Action::Planned(PlannedAction::HandOver(SwitchoverStep::Await { left_ms }));
         return;
     }
     let message = format!("{holder} did not stop within {} s and stays primary", RELEASE_WITHIN_MS / 1_000);
     let step = SwitchoverStep::Withdraw { register: Box::new(register), status: status("Withdrawn", message) };
-    plan.action = Action::HandOver(step);
+    plan.action = Action::Planned(PlannedAction::HandOver(step));
 }
 
 /// What calls for another primary: first what somebody asked for.
@@ -167,7 +167,7 @@ fn barred(input: &PlanInput<'_>) -> BTreeMap<String, String> {
     pods.collect()
 }
 
-fn plan_wish(input: &PlanInput<'_>, wish: Wish, memory: &mut Memory, plan: &mut Plan) {
+fn plan_wish(input: &PlanInput<'_>, wish: Wish, memory: &mut ChangesMemory, plan: &mut Plan) {
     let waited_ms = memory.waited_ms(&format!("{} {:?}", wish.cause, wish.target), input.now);
     let barred = barred(input);
     let verdict = decide_switchover(&SwitchoverInput {
@@ -188,22 +188,26 @@ fn plan_wish(input: &PlanInput<'_>, wish: Wish, memory: &mut Memory, plan: &mut 
         (SwitchoverVerdict::Begin { target, .. }, request) => {
             let Some(register) = register_handed_over(input.view.register, Some(&target), &reason) else { return };
             let status = status("Running", Some(target), None);
-            plan.action = Action::HandOver(SwitchoverStep::Begin { register: Box::new(register), request, status });
+            plan.action = Action::Planned(PlannedAction::HandOver(SwitchoverStep::Begin {
+                register: Box::new(register),
+                request,
+                status,
+            }));
         }
         (SwitchoverVerdict::Refuse { why }, Some(request)) => {
-            plan.switchover = Some(status("Refused", wish.target, Some(why.clone())));
-            plan.answers.push(Answer { request, refused: Some(why) });
+            plan.changes.switchover = Some(status("Refused", wish.target, Some(why.clone())));
+            plan.changes.answers.push(Answer { request, refused: Some(why) });
         }
         // What became necessary by itself stays so.
         (SwitchoverVerdict::Refuse { why } | SwitchoverVerdict::Wait { why }, _) => {
-            plan.switchover = Some(status("Waiting", wish.target, Some(why)));
+            plan.changes.switchover = Some(status("Waiting", wish.target, Some(why)));
         }
     }
 }
 
 /// Whether the primary's pod is kept from being evicted: only where a drain is noticed and somebody could take over. A
 /// drain that waits in vain is let through in the end.
-fn protects(input: &PlanInput<'_>, memory: &mut Memory, wish: Option<&Wish>) -> bool {
+fn protects(input: &PlanInput<'_>, memory: &mut ChangesMemory, wish: Option<&Wish>) -> bool {
     let drains = wish.is_some_and(|wish| matches!(wish.cause, SwitchoverCause::Drain { .. }));
     let now_ms = input.now.monotonic_ms;
     let since = if drains { Some(memory.drain_since_ms.unwrap_or(now_ms)) } else { None };

@@ -11,32 +11,21 @@ use pgherd_core::{
         changes::Change,
         register::Register,
         rollout::window::{is_time, next_opening},
-        upgrade::{UpgradeInput, UpgradeStep, decide_upgrade},
+        upgrade::{UpgradeInput, decide_upgrade},
     },
 };
 use pgherd_crds::{names::keys, v1alpha1::postgres_cluster::UpgradeStatus};
 
-use self::status::{FAILED, PENDING, describe, find_served_version, new_status};
+use self::status::{PENDING, describe, find_served_version, new_status};
 use super::{
-    Action, Answer, ChangeKind, Memory, Plan, PlanInput, PodRestart, Request, RestoreAction, rollout::COMPLETED,
-    routing,
+    Action, Answer, ChangeKind, Memory, Plan, PlanInput, PlannedAction, PodRestart, Request,
+    in_place::{FAILED, Question, STOPPING_MS, plan_step},
+    rollout::COMPLETED,
 };
 use crate::controllers::postgres_cluster::{
     observe::ObservedPod,
     validate::{PendingUpgrade, ValidatedCluster},
 };
-
-/// While the primary stops, the register is looked at this often, in milliseconds.
-const STOPPING_MS: u64 = 200;
-
-/// The primary is asked whether its data can be upgraded.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UpgradeCheck {
-    pub pod: String,
-    pub version: u32,
-    /// Of that version.
-    pub image: String,
-}
 
 /// The cluster as it runs until its data has the version that is asked for.
 #[must_use]
@@ -76,7 +65,7 @@ pub fn plan_upgrade(input: &PlanInput<'_>, memory: &Memory, plan: &mut Plan) -> 
     let Some(observation) = memory.observation.as_ref() else { return false };
     let register = input.view.register;
     let pending = input.cluster.upgrade.as_ref().filter(|pending| register.upgraded_to() != Some(pending.version));
-    let held = pending.and_then(|pending| find_hold(input, pending, plan.turn.why_waiting(Change::Upgrade)));
+    let held = pending.and_then(|pending| find_hold(input, pending, plan.changes.turn.why_waiting(Change::Upgrade)));
     let wanted = pending.filter(|_| held.is_none());
     let step = decide_upgrade(&UpgradeInput {
         wanted: wanted.map(|pending| pending.version),
@@ -87,33 +76,17 @@ pub fn plan_upgrade(input: &PlanInput<'_>, memory: &Memory, plan: &mut Plan) -> 
         answer: wanted.and_then(|pending| find_answer(input, memory, pending)),
         take_over_ms: input.cluster.timings.take_over_ms,
     });
-    plan.upgrade = describe(input, &step).or(held);
-    if let (UpgradeStep::Check { pod, version }, Some(pending)) = (&step, wanted) {
-        plan.upgrade_check = Some(UpgradeCheck { pod: pod.clone(), version: *version, image: pending.image.clone() });
-    }
-    if !step.takes_over() {
-        return restart_for_image(input, plan);
-    }
-    plan.roles = routing::decide_roles(input.observed);
-    plan.note =
-        plan.upgrade.as_ref().map(|upgrade| format!("upgrade to PostgreSQL {}: {}", upgrade.version, upgrade.phase));
-    match step {
-        UpgradeStep::Stop { register }
-        | UpgradeStep::Begin { register }
-        | UpgradeStep::Complete { register }
-        | UpgradeStep::GiveUp { register, .. } => {
-            plan.action = Action::Change { register, kind: ChangeKind::Upgrade };
-        }
-        UpgradeStep::Stopping => plan.requeue_after_ms = STOPPING_MS,
-        _ => {}
-    }
-    true
+    plan.changes.upgrade = describe(input, &step).or(held);
+    let question = wanted.map(|pending| Question::Upgrade { version: pending.version, image: pending.image.clone() });
+    let status = plan.changes.upgrade.as_ref();
+    let note = status.map(|upgrade| format!("upgrade to PostgreSQL {}: {}", upgrade.version, upgrade.phase));
+    plan_step(input, step, question, note, plan) || restart_for_image(input, plan)
 }
 
 /// What the primary said. It does not stop for an upgrade whose container has ended since.
 fn find_answer<'a>(input: &PlanInput<'_>, memory: &'a Memory, pending: &PendingUpgrade) -> Option<&'a UpgradeAnswer> {
     let pod = input.observed.holder_pod()?;
-    let answer = memory.upgrade.as_ref()?.to(&(pod.uid.clone(), pending.version), input.now)?;
+    let answer = memory.changes.upgrade.as_ref()?.to(&(pod.uid.clone(), pending.version), input.now)?;
     (*answer != UpgradeAnswer::Possible || pod.helper_images.contains(&pending.image)).then_some(answer)
 }
 
@@ -137,13 +110,13 @@ fn restart_for_image(input: &PlanInput<'_>, plan: &mut Plan) -> bool {
     let template = &input.observed.template;
     if template.revision.is_some() && template.images.contains(&image) {
         let (pod, uid) = (pod.name.clone(), pod.uid.clone());
-        plan.action = Action::Restart(PodRestart { pod, uid, claims: Vec::new() });
+        plan.action = Action::Planned(PlannedAction::Restart(PodRestart { pod, uid, claims: Vec::new() }));
     }
     true
 }
 
-/// A pod whose data is of before the upgrade, and that nobody keeps for the way back, can't follow with the image that it has. No rollout is under way for it where the
-/// upgrade was accepted later.
+/// Restarts a pod that still has the old version's data and image, unless it is the kept replica. No rollout does that where the upgrade
+/// was accepted later.
 fn restart_former(input: &PlanInput<'_>, plan: &mut Plan) -> bool {
     let (register, image) = (input.view.register, Some(input.cluster.image.clone()));
     let kept = register.kept().map(|kept| kept.pod.as_str());
@@ -154,7 +127,7 @@ fn restart_former(input: &PlanInput<'_>, plan: &mut Plan) -> bool {
     let left = input.observed.pods.iter().find(is_left).filter(|_| input.observed.template.images.contains(&image));
     let Some(pod) = left else { return false };
     let (pod, uid) = (pod.name.clone(), pod.uid.clone());
-    plan.action = Action::Restart(PodRestart { pod, uid, claims: Vec::new() });
+    plan.action = Action::Planned(PlannedAction::Restart(PodRestart { pod, uid, claims: Vec::new() }));
     true
 }
 
@@ -165,43 +138,34 @@ fn accept(input: &PlanInput<'_>, plan: &mut Plan) -> bool {
     let register = input.view.register;
     let refused = match value.as_str() {
         "accept" if register.kept().is_some() => {
-            plan.action = Action::Change { register: Box::new(register.accepted()), kind: ChangeKind::Upgrade };
+            plan.action = Action::Change { register: Box::new(register.accepted()), kind: ChangeKind::InPlace };
             return true;
         }
         "accept" if register.upgraded_to().is_some() => None,
         "accept" => Some("there is no upgrade to accept".to_owned()),
         "retry" => match input.cluster.status.upgrade.as_ref().filter(|known| known.phase == FAILED) {
             Some(failed) => {
-                plan.upgrade = Some(new_status(input, failed.version, PENDING, None));
+                plan.changes.upgrade = Some(new_status(input, failed.version, PENDING, None));
                 None
             }
             None => Some("no upgrade has failed".to_owned()),
         },
         _ => Some("the values are accept and retry; to go back, set spec.version back".to_owned()),
     };
-    plan.answers.push(Answer { request: Request { key: keys::UPGRADE, value }, refused });
+    plan.changes.answers.push(Answer { request: Request { key: keys::UPGRADE, value }, refused });
     true
 }
 
-/// Asks the primary, or makes the Backup that follows an upgrade, where the round has nothing else to do.
-pub fn plan_upgrade_action(input: &PlanInput<'_>, plan: &mut Plan) {
-    if plan.action != Action::Nothing {
-        return;
-    }
-    if accept(input, plan) || restart_former(input, plan) {
-        return;
-    }
-    if let Some(check) = plan.upgrade_check.take() {
-        plan.action = Action::CheckUpgrade(check);
-        return;
-    }
-    // What is in the store is of before: without a backup of its own the upgraded cluster has none.
-    let published = input.cluster.status.upgrade.as_ref();
-    let is_due = |known: &&UpgradeStatus| known.phase == COMPLETED && known.backup.is_none();
-    if let Some(known) = published.filter(is_due).filter(|_| input.cluster.store.is_some()) {
-        let name = format!("{}-postgresql-{}", input.cluster.name, known.version);
-        plan.action = Action::Restore(RestoreAction::BackUp { name });
-    }
+/// Deals with a request to accept or retry, or with a pod that an upgrade left behind; true if there is one.
+pub(super) fn plan_aftermath(input: &PlanInput<'_>, plan: &mut Plan) -> bool {
+    accept(input, plan) || restart_former(input, plan)
+}
+
+/// What is in the store is of the old version: without a backup of its own the upgraded cluster has none.
+pub(super) fn name_backup(input: &PlanInput<'_>) -> Option<String> {
+    let known = input.cluster.status.upgrade.as_ref()?;
+    let is_due = known.phase == COMPLETED && known.backup.is_none() && input.cluster.store.is_some();
+    is_due.then(|| format!("{}-postgresql-{}", input.cluster.name, known.version))
 }
 
 /// Why it has to wait, where that is not up to the data.

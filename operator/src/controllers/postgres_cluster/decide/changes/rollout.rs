@@ -33,8 +33,7 @@ use self::{
 };
 pub use self::{memory::RolloutMemory, resize::PodResize};
 use super::{
-    Action, Plan, PlanInput,
-    changes::kind_of_rollout,
+    Action, Plan, PlanInput, PlannedAction,
     switchover::{Answer, Request},
 };
 use crate::controllers::postgres_cluster::{
@@ -76,7 +75,7 @@ pub fn plan_rollout(input: &PlanInput<'_>, memory: &mut RolloutMemory, plan: &mu
     memory.resizes = resizes;
     let Some(status) = status else { return };
     memory.decided = Some((published.clone(), status.clone()));
-    plan.rollout = Some(status);
+    plan.changes.rollout = Some(status);
 }
 
 struct Round<'a> {
@@ -132,7 +131,7 @@ impl Round<'_> {
                 Some(format!("{pod} gets the processor time and memory of spec.resources without a restart"));
             status.phase = RUNNING.to_owned();
             if self.is_free(plan) {
-                plan.action = Action::Resize(resize);
+                plan.action = Action::Planned(PlannedAction::Resize(resize));
             }
             return Some(status);
         }
@@ -161,7 +160,7 @@ impl Round<'_> {
     /// Why the step must not be taken, whatever the user allows. A broken pod does not wait for another change, which may need it.
     fn find_wait(&self, step: &RolloutStep, plan: &Plan) -> Option<String> {
         let is_repair = matches!(step, RolloutStep::Restart { is_broken: true, .. });
-        let of_turn = plan.turn.why_waiting(kind_of_rollout(self.input.observed)).filter(|_| !is_repair);
+        let of_turn = plan.changes.turn.why_waiting(kind_of_rollout(self.input.observed)).filter(|_| !is_repair);
         of_turn.or_else(|| self.find_needed_volume(step))
     }
 
@@ -177,7 +176,7 @@ impl Round<'_> {
         if let Some(pod) = self.find_obstacle().filter(|_| may_restart) {
             plan.action = restart(pod, Vec::new());
         } else if is_left && template.revision.is_some() && !template.gives_wanted_volumes {
-            plan.action = Action::ReplaceStatefulSet { uid: template.uid.clone() };
+            plan.action = Action::Planned(PlannedAction::ReplaceStatefulSet { uid: template.uid.clone() });
         }
     }
 
@@ -224,7 +223,7 @@ impl Round<'_> {
                 None
             }
         };
-        plan.answers.push(Answer { request: Request { key: keys::RESTART, value }, refused });
+        plan.changes.answers.push(Answer { request: Request { key: keys::RESTART, value }, refused });
     }
 
     /// The primary's role moves once all replicas have said how they sort text.
@@ -315,7 +314,7 @@ impl Round<'_> {
                 let template = &self.input.observed.template;
                 plan.action = match &pod.volume_change {
                     Some(_) if !template.gives_wanted_volumes => {
-                        Action::ReplaceStatefulSet { uid: template.uid.clone() }
+                        Action::Planned(PlannedAction::ReplaceStatefulSet { uid: template.uid.clone() })
                     }
                     change => restart(pod, change.clone().unwrap_or_default().replaced),
                 };
@@ -328,7 +327,7 @@ impl Round<'_> {
                 true
             }
             RolloutStep::MovePrimary => {
-                plan.updates_primary = true;
+                plan.changes.updates_primary = true;
                 true
             }
             RolloutStep::Done | RolloutStep::Wait { .. } => false,
@@ -359,7 +358,15 @@ impl Round<'_> {
 }
 
 fn restart(pod: &ObservedPod, claims: Vec<Claim>) -> Action {
-    Action::Restart(PodRestart { pod: pod.name.clone(), uid: pod.uid.clone(), claims })
+    Action::Planned(PlannedAction::Restart(PodRestart { pod: pod.name.clone(), uid: pod.uid.clone(), claims }))
+}
+
+/// One restart brings an instance its new volumes and all else.
+pub(super) fn kind_of_rollout(observed: &Observed) -> Change {
+    match observed.pods.iter().any(|pod| pod.volume_change.is_some()) {
+        true => Change::VolumeChange,
+        false => Change::Rollout,
+    }
 }
 
 /// Whether another rollout begins: the spec has changed, or the agent of an earlier release would carry out a major upgrade. That one

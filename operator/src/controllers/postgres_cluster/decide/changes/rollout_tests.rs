@@ -80,7 +80,7 @@ impl Cluster {
             }
         }
         let plan = decide(&cluster, &self.seen, &mut self.memory, at(self.now_ms));
-        if let Some(rollout) = &plan.rollout {
+        if let Some(rollout) = &plan.changes.rollout {
             self.published.rollout = Some(rollout.clone());
             // Another annotation is another template.
             let template = &mut self.seen.template;
@@ -89,7 +89,7 @@ impl Cluster {
                 template.revision = rollout.restarted_at.clone();
             }
         }
-        if let Action::Restart(PodRestart { pod, .. }) = &plan.action {
+        if let Action::Planned(PlannedAction::Restart(PodRestart { pod, .. })) = &plan.action {
             let revision = self.seen.template.revision.clone();
             let seen = self.seen.pods.iter_mut().find(|seen| seen.name == *pod).expect("it exists");
             (seen.revision, seen.uid) = (revision, format!("{}x", seen.uid));
@@ -118,7 +118,8 @@ fn another_image_reaches_the_replicas_then_the_role_moves() {
     );
     let plan = cluster.rounds(20);
     assert_eq!(cluster.restarted, ["shop-2", "shop-1"]);
-    let Action::HandOver(super::super::SwitchoverStep::Begin { status, .. }) = &plan.action else {
+    let Action::Planned(PlannedAction::HandOver(super::super::SwitchoverStep::Begin { status, .. })) = &plan.action
+    else {
         panic!("{:?}", plan.action)
     };
     assert_eq!(status.reason, "the spec has changed, and the primary restarts last");
@@ -129,7 +130,7 @@ fn another_image_reaches_the_replicas_then_the_role_moves() {
 fn parameters_that_need_no_restart_are_complete_once_all_have_read_them() {
     let mut cluster = Cluster::new("");
     cluster.change(", postgresql: {parameters: {work_mem: 8MB}}", "r1");
-    assert_eq!(cluster.rounds(4).rollout.expect("a status").phase, RUNNING);
+    assert_eq!(cluster.rounds(4).changes.rollout.expect("a status").phase, RUNNING);
     cluster.rounds(4);
     assert_eq!((cluster.rollout().phase.as_str(), cluster.rollout().generation), (COMPLETED, 2));
     assert!(cluster.restarted.is_empty());
@@ -144,7 +145,7 @@ fn a_new_operator_restarts_nobody_before_somebody_asks() {
     // Also where nothing else has changed.
     cluster.seen.pods.iter_mut().for_each(|pod| pod.revision = Some("r2".to_owned()));
     let plan = cluster.round(|cluster| cluster.requests.restart = Some("now".to_owned()));
-    assert!(plan.answers.iter().all(|answer| answer.refused.is_none()) && plan.answers.len() == 1);
+    assert!(plan.changes.answers.iter().all(|answer| answer.refused.is_none()) && plan.changes.answers.len() == 1);
     cluster.rounds(20);
     assert_eq!(cluster.restarted, ["shop-2", "shop-1"]);
 }
@@ -280,11 +281,11 @@ fn instances_get_the_present_agent_before_a_major_upgrade() {
     let mut cluster = Cluster::new("");
     (cluster.seen.template.revision, cluster.seen.template.images) = (Some("r2".into()), vec![Some("new".into())]);
     cluster.seen.pods[0].images = vec![Some("old".into())];
-    assert_eq!(cluster.rounds(10).turn.running, None);
+    assert_eq!(cluster.rounds(10).changes.turn.running, None);
     let (image, image_before, rolled_before) = Default::default();
     let upgrade = PendingUpgrade { version: 18, goes_back: false, image, image_before, rolled_before };
     for _ in 0..20 {
-        let turn = cluster.round(|cluster| cluster.upgrade = Some(upgrade.clone())).turn;
+        let turn = cluster.round(|cluster| cluster.upgrade = Some(upgrade.clone())).changes.turn;
         assert_eq!((turn.running, turn.waiting), (Some(Change::Rollout), vec![Change::Upgrade]));
     }
     assert_eq!(cluster.restarted, ["shop-2", "shop-1"]);

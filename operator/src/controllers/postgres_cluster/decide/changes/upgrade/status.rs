@@ -1,13 +1,12 @@
 //! `status.upgrade`, from the step of an upgrade. Pure.
 
-use pgherd_core::cluster::upgrade::UpgradeStep;
+use pgherd_core::cluster::in_place::InPlaceStep;
 use pgherd_crds::v1alpha1::postgres_cluster::UpgradeStatus;
 
 use super::{COMPLETED, PlanInput, ValidatedCluster, keys};
+use crate::controllers::postgres_cluster::decide::changes::in_place::{FAILED, REFUSED, STARTING, describe_step};
 
-pub(super) const FAILED: &str = "Failed";
 pub(super) const PENDING: &str = "Pending";
-const STARTING: &str = "Starting";
 const CANCELLED: &str = "Cancelled";
 
 /// The major version that a primary last served with.
@@ -37,38 +36,21 @@ pub(super) fn new_status(input: &PlanInput<'_>, version: u32, phase: &str, messa
 }
 
 /// For the status; None where nothing new is to be said.
-pub(super) fn describe(input: &PlanInput<'_>, step: &UpgradeStep) -> Option<UpgradeStatus> {
-    let published = input.cluster.status.upgrade.as_ref();
-    let register = match step {
-        UpgradeStep::Stop { register } | UpgradeStep::Complete { register } => register.as_ref(),
-        _ => input.view.register,
-    };
-    let of_register = register.upgrade.as_ref().map(|mark| mark.version);
+pub(super) fn describe(input: &PlanInput<'_>, step: &InPlaceStep) -> Option<UpgradeStatus> {
+    let present = input.view.register;
+    let mark = step.register_after(present).and_then(|next| next.upgrade.as_ref().or(present.upgrade.as_ref()));
     let asked = input.cluster.upgrade.as_ref().map(|pending| pending.version);
-    let version = of_register.filter(|_| step.takes_over()).or(asked);
-    let said = || {
-        let status = input.observed.holder_pod()?.status()?;
-        (!status.message.is_empty()).then(|| status.message.clone())
-    };
-    let (phase, message) = match step {
-        UpgradeStep::Nothing => return describe_end(input),
-        UpgradeStep::Check { .. } => {
-            match published.filter(|known| known.phase == "Refused" && Some(known.version) == version) {
-                // Looked at anew, but nothing new is known yet.
-                Some(known) => return Some(known.clone()),
-                None => ("Checking", None),
-            }
-        }
-        UpgradeStep::Refused { why } => ("Refused", Some(why.clone())),
-        UpgradeStep::Wait { why } => (PENDING, Some(why.clone())),
-        UpgradeStep::Stop { .. } | UpgradeStep::Stopping => ("Stopping", None),
-        UpgradeStep::Begin { .. } | UpgradeStep::Running => ("Upgrading", said()),
-        UpgradeStep::Complete { .. } => (STARTING, None),
-        UpgradeStep::GiveUp { .. } if asked.is_none() => (CANCELLED, None),
-        UpgradeStep::GiveUp { why, .. } => {
+    let version = mark.map(|mark| mark.version).or(asked);
+    let published = input.cluster.status.upgrade.as_ref().filter(|known| Some(known.version) == version);
+    let refusal = published.filter(|known| known.phase == REFUSED).and_then(|known| known.message.as_ref());
+    let (phase, message) = match describe_step(input, step, [PENDING, "Upgrading"], refusal) {
+        None => return describe_end(input),
+        Some((FAILED, _)) if asked.is_none() => (CANCELLED, None),
+        Some((FAILED, Some(why))) => {
             let again = format!("To try again, annotate the PostgresCluster with {}=retry", keys::UPGRADE);
             (FAILED, Some(format!("{why}; the cluster goes on with the data as it is. {again}")))
         }
+        Some(described) => described,
     };
     Some(new_status(input, version?, phase, message))
 }

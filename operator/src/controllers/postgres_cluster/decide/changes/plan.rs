@@ -1,0 +1,62 @@
+//! What planned changes add to the plan of a round.
+
+use pgherd_core::cluster::changes::Turn;
+use pgherd_crds::v1alpha1::postgres_cluster::{RestoreStatus, RolloutStatus, SwitchoverStatus, UpgradeStatus};
+
+use super::{Action, Answer, Check, Plan, PodResize, PodRestart, Request, SwitchoverStep};
+
+/// How far they have come.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct PlannedChanges {
+    /// Requests that are dealt with: their annotations go.
+    pub answers: Vec<Answer>,
+    /// Which planned change runs, and which wait.
+    pub turn: Turn,
+    /// What became of a planned change of the primary, where there is something new to say.
+    pub switchover: Option<SwitchoverStatus>,
+    /// How far a change has come that instances restart for; None where nothing can be said now.
+    pub rollout: Option<RolloutStatus>,
+    /// Only the primary still has to restart for the rollout.
+    pub(super) updates_primary: bool,
+    /// It was hibernated, and the data that was written last has not answered yet.
+    pub wakes: bool,
+    /// What became of a restore in place, where one is asked for.
+    pub restore: Option<RestoreStatus>,
+    /// What became of a major upgrade, where there is something new to say.
+    pub upgrade: Option<UpgradeStatus>,
+    /// What a restore or an upgrade asks once the round has nothing else to do.
+    pub(super) check: Option<Check>,
+    /// The primary's pod must not be evicted.
+    pub protect_primary: bool,
+}
+
+/// A step of a planned change.
+#[derive(Clone, Debug, PartialEq)]
+pub enum PlannedAction {
+    /// A step of a planned change of the primary.
+    HandOver(SwitchoverStep),
+    /// An instance is told to build itself anew: the value of the request.
+    Rebuild(Request),
+    /// A pod gets other resources while it runs.
+    Resize(PodResize),
+    /// A pod is made anew for a change of the spec.
+    Restart(PodRestart),
+    /// The StatefulSet is made anew, with other claim templates; its pods stay.
+    ReplaceStatefulSet {
+        /// As it was seen.
+        uid: String,
+    },
+    /// An instance is asked whether a restore or an upgrade can be done.
+    Check(Check),
+    /// A Backup of the restored or upgraded data is made.
+    BackUp { name: String },
+}
+
+impl Plan {
+    /// For a round that applies nothing: it could not make the StatefulSet again.
+    pub fn keep_stateful_set(&mut self) {
+        if matches!(self.action, Action::Planned(PlannedAction::ReplaceStatefulSet { .. })) {
+            self.action = Action::Nothing;
+        }
+    }
+}
