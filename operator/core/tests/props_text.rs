@@ -49,7 +49,9 @@ fn history() -> impl Strategy<Value = TimelineHistory> {
     prop::collection::btree_map(1_u32..50, 0_u64..1000, 0..6).prop_map(|ancestors| {
         let timeline = TimelineId(ancestors.keys().max().map_or(1, |last| last + 1));
         let entry = |(timeline, lsn)| HistoryEntry { timeline: TimelineId(timeline), switch_lsn: Lsn(lsn) };
-        TimelineHistory { timeline, ancestors: ancestors.into_iter().map(entry).collect() }
+        let mut switches: Vec<u64> = ancestors.values().copied().collect();
+        switches.sort_unstable();
+        TimelineHistory { timeline, ancestors: ancestors.into_keys().zip(switches).map(entry).collect() }
     })
 }
 

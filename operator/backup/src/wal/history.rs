@@ -17,6 +17,9 @@ use crate::{format::manifest::render_hex, store::ObjectStore};
 
 /// Name of the entry in the object's metadata that [`render_note`] fills.
 pub(super) const HISTORY_NOTE: &str = "pgherd-sha256";
+/// A history file that only keeps its number from being taken: PostgreSQL skips comments, finds that such a timeline is no child of
+/// its own, and counts it. The file stays in pg_wal, since a replica asks its primary for the histories of all numbers in between.
+pub const PLACEHOLDER: &str = "# pgherd: the archive has a timeline of this number that nobody follows\n";
 /// A longer one is refused: it tells of thousands of promotions.
 const MAX_HISTORY_BYTES: u64 = 1 << 20;
 
@@ -75,12 +78,8 @@ pub(super) fn parse_history(timeline: TimelineId, content: &[u8]) -> Result<Time
     if !content.ends_with(b"\n") {
         return Err("its last line has no end".to_owned());
     }
-    let mut reached = Lsn::ZERO;
-    for entry in &history.ancestors {
-        if entry.switch_lsn <= Lsn::ZERO || entry.switch_lsn < reached {
-            return Err(format!("it leaves timeline {} at {}, after {reached}", entry.timeline, entry.switch_lsn));
-        }
-        reached = entry.switch_lsn;
+    if history.ancestors.iter().any(|entry| entry.switch_lsn == Lsn::ZERO) {
+        return Err("it leaves a timeline at 0/0".to_owned());
     }
     Ok(history)
 }
@@ -92,8 +91,8 @@ fn parent_of(history: &TimelineHistory) -> Option<TimelineId> {
 
 /// Checks that a history is that of its parent, and the parent's end.
 fn validate_parent(history: &TimelineHistory, parent: &TimelineHistory) -> Result<(), String> {
-    match history.ancestors.split_last() {
-        Some((_, before)) if before == parent.ancestors => Ok(()),
+    match history.ancestors.last() {
+        Some(left) if parent.fork(left.switch_lsn, history.timeline) == *history => Ok(()),
         _ => Err(format!("it does not go on from {}.history", parent.timeline)),
     }
 }
@@ -114,6 +113,8 @@ mod tests {
         let second = parse_history(TimelineId(2), &THIRD[..42]).unwrap();
         assert_eq!(parent_of(&second), None, "the first timeline has no file");
         validate_parent(&third, &second).unwrap();
+        let goes_back = parse_history(TimelineId(3), b"1\t0/3000060\tx\n2\t0/3000050\tx\n").unwrap();
+        validate_parent(&goes_back, &second).unwrap();
         let other = parse_history(TimelineId(2), b"1\t0/3000070\tx\n").unwrap();
         assert!(validate_parent(&third, &other).unwrap_err().contains("00000002.history"));
         for (what, content) in [
@@ -122,7 +123,6 @@ mod tests {
             ("its own timeline", b"3\t0/3000060\tx\n"),
             ("cut off", &THIRD[..THIRD.len() - 1]),
             ("cut off in a position", &THIRD[..8]),
-            ("positions that go back", b"1\t0/3000060\tx\n2\t0/3000050\tx\n"),
             ("timelines that go back", b"2\t0/3000060\tx\n1\t0/4000000\tx\n"),
             ("no position", b"1\t0/0\tx\n"),
             ("zstd", b"\x28\xb5\x2f\xfd\n"),

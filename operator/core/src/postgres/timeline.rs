@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::postgres::lsn::Lsn;
 
@@ -34,9 +34,25 @@ pub struct HistoryEntry {
 pub struct TimelineHistory {
     /// The newest timeline, the one that is being written.
     pub timeline: TimelineId,
-    /// Its ancestors, oldest first.
-    #[serde(default)]
+    /// Its ancestors, oldest first. Their switch points never go back.
+    #[serde(default, deserialize_with = "deserialize_ancestors")]
     pub ancestors: Vec<HistoryEntry>,
+}
+
+/// A recovery that stops before the timeline it follows began makes PostgreSQL write a switch point below the one before it.
+/// The WAL was really left at the lower one, and the timelines in between hold nothing of this history.
+fn lower_switches(mut ancestors: Vec<HistoryEntry>) -> Vec<HistoryEntry> {
+    let mut lowest = Lsn(u64::MAX);
+    for entry in ancestors.iter_mut().rev() {
+        lowest = lowest.min(entry.switch_lsn);
+        entry.switch_lsn = lowest;
+    }
+    ancestors
+}
+
+/// Older agents report the switch points as the file has them.
+fn deserialize_ancestors<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<HistoryEntry>, D::Error> {
+    Vec::deserialize(from).map(lower_switches)
 }
 
 /// A `.history` file had a line that is neither blank, a comment, nor `<timeline> <lsn> …`.
@@ -77,7 +93,20 @@ impl TimelineHistory {
             }
             ancestors.push(HistoryEntry { timeline: TimelineId(parent), switch_lsn });
         }
-        Ok(Self { timeline, ancestors })
+        Ok(Self { timeline, ancestors: lower_switches(ancestors) })
+    }
+
+    /// The history of `child`, which leaves this one at `switch_lsn`.
+    #[must_use]
+    pub fn fork(&self, switch_lsn: Lsn, child: TimelineId) -> Self {
+        let left = HistoryEntry { timeline: self.timeline, switch_lsn };
+        Self { timeline: child, ancestors: lower_switches(self.ancestors.iter().cloned().chain([left]).collect()) }
+    }
+
+    /// The timeline that wrote the byte at `lsn`.
+    #[must_use]
+    pub fn timeline_at(&self, lsn: Lsn) -> TimelineId {
+        self.ancestors.iter().find(|entry| lsn < entry.switch_lsn).map_or(self.timeline, |entry| entry.timeline)
     }
 
     /// True when (`timeline`, `lsn`) lies on this history: on the newest timeline, or on an ancestor at or before the
@@ -195,6 +224,17 @@ mod tests {
     fn siblings_have_diverged_at_the_end_of_their_parent() {
         let relation = history(2, &[(1, 100)]).compare(Lsn(110), &history(3, &[(1, 100)]), Lsn(120));
         assert_eq!(relation, Relation::Diverged { at: Lsn(100) });
+    }
+
+    #[test]
+    fn a_switch_point_that_goes_back_ends_the_timelines_before_it() {
+        let parsed = TimelineHistory::parse(TimelineId(4), "1\t0/10\tx\n2\t0/50\tx\n3\t0/40\tx\n").unwrap();
+        assert_eq!(parsed, history(4, &[(1, 0x10), (2, 0x40), (3, 0x40)]));
+        assert_eq!([0x3F, 0x40].map(|lsn| parsed.timeline_at(Lsn(lsn)).0), [2, 4]);
+        let abandoned = history(2, &[(1, 0x10)]).compare(Lsn(0x48), &parsed, Lsn(0x90));
+        assert_eq!(abandoned, Relation::Diverged { at: Lsn(0x40) });
+        let reported = serde_json::to_string(&history(4, &[(1, 0x10), (2, 0x50), (3, 0x40)])).unwrap();
+        assert_eq!(serde_json::from_str::<TimelineHistory>(&reported).unwrap(), parsed);
     }
 
     #[test]
