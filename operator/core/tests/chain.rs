@@ -2,7 +2,9 @@
 
 use pgherd_core::{
     backup::{
-        chain::{ChainError, KindDecision, KindQuestion, ParentChoice, decide_backup_kind, resolve_chain},
+        chain::{
+            ChainError, KindDecision, KindQuestion, ParentChoice, decide_backup_kind, resolve_chain, warn_of_chain,
+        },
         record::{ArchiveRecord, BackupRecord, EncryptionRecord, FULL_FORMAT, INCREMENTAL_FORMAT, ParentRecord},
     },
     postgres::{lsn::Lsn, timeline::TimelineId},
@@ -15,7 +17,7 @@ fn backup(number: u64, parent: Option<&BackupRecord>) -> BackupRecord {
         id: format!("b{number:02}"),
         cluster: "shop".into(),
         system_id: "7".into(),
-        server_version: 170_006,
+        server_version: 170_012,
         timeline: TimelineId(1),
         start_lsn: Lsn(number * 100),
         stop_lsn: Lsn(number * 100 + 10),
@@ -55,7 +57,7 @@ fn question<'a>(backups: &'a [BackupRecord], parent: &'a ParentChoice) -> KindQu
         parent,
         damaged: &[],
         system_id: "7",
-        server_version: 170_009,
+        server_version: 170_013,
         timeline: TimelineId(1),
         max_chain: 4,
         has_identity: false,
@@ -101,7 +103,7 @@ fn what_cannot_be_a_parent_makes_a_full_backup_that_says_why() {
     };
     assert!(ask(&|q| q.backups = &[]).contains("no earlier backup"));
     assert!(ask(&|q| q.timeline = TimelineId(2)).contains("timeline 1, the source of 2"));
-    assert!(ask(&|q| q.server_version = 180_000).contains("PostgreSQL 17, the source of 18"));
+    assert!(ask(&|q| q.server_version = 180_007).contains("PostgreSQL 17, the source of 18"));
     assert!(ask(&|q| q.server_version = 160_004).contains("16 has no incremental"));
     assert!(ask(&|q| q.system_id = "8").contains("another database system"));
     assert!(ask(&|q| q.max_chain = 1).contains("limit"));
@@ -114,6 +116,24 @@ fn what_cannot_be_a_parent_makes_a_full_backup_that_says_why() {
     let orphan = [all[1].clone()];
     let reason = decide_backup_kind(&question(&orphan, &newest));
     assert!(matches!(reason, KindDecision::Full(why) if why.contains("needs the backup b01")));
+}
+
+#[test]
+fn releases_that_bring_deleted_rows_back_make_no_incremental_backup_and_no_parent() {
+    let why_full = |parent: u32, server_version: u32| {
+        let all = [BackupRecord { server_version: parent, ..backup(1, None) }];
+        match decide_backup_kind(&KindQuestion { server_version, ..question(&all, &ParentChoice::Newest) }) {
+            KindDecision::Full(reason) => Some(reason),
+            KindDecision::Incremental { .. } => None,
+        }
+    };
+    assert!(why_full(170_012, 170_011).unwrap().ends_with("17.11 can bring deleted rows back (fixed in 17.12)"));
+    assert!(why_full(180_006, 180_006).unwrap().ends_with("(fixed in 18.7)"));
+    assert!(why_full(170_011, 170_012).unwrap().contains("b01 is not continued"));
+    assert_eq!([170_012, 180_007, 190_000].map(|version| why_full(version, version)), [None, None, None]);
+    let full = BackupRecord { server_version: 170_011, ..backup(1, None) };
+    assert_eq!(warn_of_chain(&[&full]), None);
+    assert!(warn_of_chain(&[&full, &backup(2, Some(&full))]).unwrap().contains("17.11"));
 }
 
 #[test]

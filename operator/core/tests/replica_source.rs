@@ -4,10 +4,8 @@
 use pgherd_core::{
     agent_api::ReplicaSourcePolicy,
     backup::{
-        record::BackupRecord,
-        replica_source::{
-            CostLimits, Source, SourceQuestion, choose_backup, confirm_archive, needed_wal, wal_file_name,
-        },
+        record::{BackupRecord, ParentRecord},
+        replica_source::{CostLimits, Source, SourceQuestion, choose_backup, confirm_archive},
     },
     postgres::{
         lsn::Lsn,
@@ -48,11 +46,20 @@ fn history() -> TimelineHistory {
 }
 
 fn choose(backups: &[BackupRecord], primary_lsn: u64, policy: ReplicaSourcePolicy) -> Source {
+    choose_along(&history(), backups, primary_lsn, policy)
+}
+
+fn choose_along(
+    history: &TimelineHistory,
+    backups: &[BackupRecord],
+    primary_lsn: u64,
+    policy: ReplicaSourcePolicy,
+) -> Source {
     choose_backup(&SourceQuestion {
         backups,
         system_id: "7",
         server_version: 170_011,
-        history: &history(),
+        history,
         primary_lsn: Lsn(primary_lsn),
         policy,
         limits: CostLimits::default(),
@@ -120,13 +127,22 @@ fn on_a_small_database_some_wal_is_always_worth_it() {
 }
 
 #[test]
-fn the_wal_up_to_the_slots_segment_is_needed_with_the_history_and_the_newer_timeline_at_the_switch() {
-    let names = needed_wal(&backup("a", 1, 80 * MIB, 81 * MIB), &history(), Lsn(130 * MIB));
-    let expected =
-        ["00000002.history", "000000010000000000000005", "000000020000000000000006", "000000020000000000000007"];
-    assert_eq!(names, expected);
-    assert!(needed_wal(&backup("b", 2, 129 * MIB, 131 * MIB), &history(), Lsn(130 * MIB)).is_empty());
-    assert_eq!(wal_file_name(TimelineId(1), 0x1FF, 16 * MIB), "0000000100000001000000FF");
+fn a_chain_that_can_bring_deleted_rows_back_makes_no_replica() {
+    for (server_version, expected) in [(170_011, "full"), (170_012, "changes")] {
+        let full = BackupRecord { server_version, ..backup("full", 2, 110 * MIB, 111 * MIB) };
+        let parent = Some(ParentRecord { id: full.id.clone(), manifest_sha256: String::new() });
+        let changes = BackupRecord { server_version, parent, format: 2, ..backup("changes", 2, 120 * MIB, 121 * MIB) };
+        let chosen = choose(&[full, changes], 150 * MIB, ReplicaSourcePolicy::Backup);
+        assert!(matches!(&chosen, Source::Backup { id, .. } if id == expected), "{chosen:?}");
+    }
+}
+
+#[test]
+fn no_replica_replays_across_a_switch_point_that_goes_back() {
+    let history = history().fork(Lsn(90 * MIB), TimelineId(3));
+    let choose = |backup| choose_along(&history, &[backup], 150 * MIB, ReplicaSourcePolicy::Backup);
+    assert!(refused(choose(backup("a", 1, 80 * MIB, 81 * MIB))).contains("skipped a timeline"));
+    assert!(matches!(choose(backup("b", 3, 95 * MIB, 96 * MIB)), Source::Backup { .. }));
 }
 
 #[test]

@@ -8,7 +8,7 @@
 use std::{collections::HashSet, path::Path, time::Instant};
 
 use pgherd_core::backup::{
-    chain::{ChainError, validate_link},
+    chain::{ChainError, validate_link, warn_of_chain},
     record::{BackupLocation, BackupRecord},
 };
 use tokio::sync::watch;
@@ -66,6 +66,9 @@ pub(super) async fn restore_chain(
     let Some(program) = &settings.combine else { return Err(RestoreError::NoCombine(record.id)) };
     if let Some(archive) = members.iter().flat_map(list_tablespaces).next() {
         return Err(RestoreError::Tablespaces(vec![render_tablespace(archive)]));
+    }
+    if let Some(warning) = warn_of_chain(&members.iter().collect::<Vec<_>>()) {
+        tracing::warn!("{warning}; to be sure, restore from a full backup and the WAL behind it");
     }
     combine::validate_version(program, record.server_version / 10_000, writers.enter()).await?;
     let needed = prove_members(store, location, &members).await?.saturating_add(SPARE_BYTES);

@@ -7,6 +7,24 @@ use crate::{backup::record::BackupRecord, postgres::timeline::TimelineId};
 pub const FIRST_MAJOR: u32 = 17;
 /// Backups of a chain at most, where nothing else is said: a full one and six incremental ones.
 pub const DEFAULT_MAX_CHAIN: u32 = 7;
+/// The first releases whose WAL summaries have every change of the visibility map. See "Migration" in their release notes.
+const FIRST_SOUND: [u32; 2] = [170_012, 180_007];
+
+/// What is wrong with the incremental backups of this `server_version_num`, if anything.
+#[must_use]
+pub fn warn_of_increment(server_version: u32) -> Option<String> {
+    let (major, minor) = (server_version / 10_000, server_version % 10_000);
+    let fixed = FIRST_SOUND.into_iter().find(|first| first / 10_000 == major && server_version < *first)? % 10_000;
+    Some(format!(
+        "incremental backups of PostgreSQL {major}.{minor} can bring deleted rows back (fixed in {major}.{fixed})"
+    ))
+}
+
+/// Why data that is restored from this chain may be wrong. A full backup alone is always sound.
+#[must_use]
+pub fn warn_of_chain(chain: &[&BackupRecord]) -> Option<String> {
+    chain.iter().find_map(|member| warn_of_increment(member.server_version)).filter(|_| chain.len() > 1)
+}
 
 /// Why the backups that one needs cannot be named.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -133,6 +151,7 @@ fn find_parent<'a>(question: &KindQuestion<'a>) -> Result<(&'a BackupRecord, u32
     if major < FIRST_MAJOR {
         return Err(format!("PostgreSQL {major} has no incremental backups, {FIRST_MAJOR} is the first"));
     }
+    warn_of_increment(question.server_version).map_or(Ok(()), Err)?;
     let parent = match question.parent {
         ParentChoice::Newest => question.backups.iter().max_by_key(|backup| backup.order()),
         ParentChoice::Id(id) => question.backups.iter().find(|backup| backup.id == *id),
@@ -164,6 +183,9 @@ fn find_parent<'a>(question: &KindQuestion<'a>) -> Result<(&'a BackupRecord, u32
     let chain = resolve_chain(question.backups, id).map_err(|error| error.to_string())?;
     if let Some(damaged) = chain.iter().find(|member| question.damaged.contains(&member.id)) {
         return Err(format!("the backup {} was found unusable", damaged.id));
+    }
+    if let Some(warning) = chain.iter().find_map(|member| warn_of_increment(member.server_version)) {
+        return Err(format!("the chain of the backup {id} is not continued: {warning}"));
     }
     let length = u32::try_from(chain.len()).unwrap_or(u32::MAX).saturating_add(1);
     if length > question.max_chain {

@@ -5,13 +5,10 @@
 use crate::{
     agent_api::ReplicaSourcePolicy,
     backup::{
-        chain::resolve_chain,
+        chain::{resolve_chain, warn_of_chain},
         record::{BackupRecord, FULL_FORMAT, INCREMENTAL_FORMAT},
     },
-    postgres::{
-        lsn::Lsn,
-        timeline::{TimelineHistory, TimelineId},
-    },
+    postgres::{lsn::Lsn, timeline::TimelineHistory},
     quantity::render_bytes,
 };
 
@@ -137,8 +134,10 @@ fn why_unusable(backup: &BackupRecord, question: &SourceQuestion<'_>) -> Option<
     if theirs != ours {
         return Some(format!("is of PostgreSQL {theirs}, the primary of {ours}"));
     }
-    if let Err(error) = resolve_chain(question.backups, &backup.id) {
-        return Some(format!("cannot be restored: {error}"));
+    match resolve_chain(question.backups, &backup.id).map(|chain| warn_of_chain(&chain)) {
+        Err(error) => return Some(format!("cannot be restored: {error}")),
+        Ok(Some(warning)) => return Some(format!("is not trusted: {warning}")),
+        Ok(None) => {}
     }
     if !question.history.contains(backup.timeline, backup.stop_lsn) {
         let left = question.history.ancestors.iter().find(|entry| entry.timeline == backup.timeline);
@@ -148,35 +147,13 @@ fn why_unusable(backup: &BackupRecord, question: &SourceQuestion<'_>) -> Option<
         );
         return Some(format!("ends at {} of timeline {}, {left}", backup.stop_lsn, backup.timeline.0));
     }
+    // Before an empty timeline the history's file can name a later switch point. The primary would stream abandoned WAL up to it.
+    let ahead = question.history.ancestors.iter().filter(|entry| entry.timeline >= backup.timeline);
+    if !ahead.is_sorted_by(|left, next| left.switch_lsn < next.switch_lsn) {
+        return Some("is from before a restore that skipped a timeline".to_owned());
+    }
     (backup.stop_lsn > question.primary_lsn)
         .then(|| format!("ends at {}, ahead of the primary at {}", backup.stop_lsn, question.primary_lsn))
-}
-
-/// Names of the WAL files that the archive must hold so that `backup` reaches the WAL that the slot holds on the
-/// upstream: history files first, then segments in the order of replay.
-///
-/// The upstream keeps the whole segment of the slot's restart LSN, so that one and later ones are streamed. A segment in
-/// which a timeline was left is wanted on the new timeline, where PostgreSQL looks first: it begins with a copy of the
-/// old one's bytes. See "readTimeLineHistory" and "XLogFileReadAnyTLI" in PostgreSQL's sources.
-#[must_use]
-pub fn needed_wal(backup: &BackupRecord, history: &TimelineHistory, slot_lsn: Lsn) -> Vec<String> {
-    let segment_bytes = if backup.wal_segment_bytes == 0 { 16 << 20 } else { backup.wal_segment_bytes };
-    let later = history.ancestors.iter().map(|entry| entry.timeline).chain([history.timeline]);
-    let histories = later.filter(|timeline| *timeline > backup.timeline).map(|timeline| format!("{timeline}.history"));
-    let timeline_of = |segment: u64| {
-        let left = |switch: Lsn| segment >= switch.0 / segment_bytes;
-        let stays = history.ancestors.iter().find(|entry| entry.timeline >= backup.timeline && !left(entry.switch_lsn));
-        stays.map_or(history.timeline, |entry| entry.timeline)
-    };
-    let segments = backup.start_lsn.0 / segment_bytes..slot_lsn.0 / segment_bytes;
-    histories.chain(segments.map(|segment| wal_file_name(timeline_of(segment), segment, segment_bytes))).collect()
-}
-
-/// The name of a segment's file: timeline, log and segment as eight hexadecimal digits each.
-#[must_use]
-pub fn wal_file_name(timeline: TimelineId, segment: u64, segment_bytes: u64) -> String {
-    let per_log = (0x1_0000_0000 / segment_bytes.max(1)).max(1);
-    format!("{timeline}{:08X}{:08X}", segment / per_log, segment % per_log)
 }
 
 /// The choice after the archive was looked through: with `missing` files the backup can't be used, whatever the policy.
