@@ -111,7 +111,8 @@ impl Begun {
         identity.method = method.map(str::to_owned);
         identity.parent = parent.as_ref().map(|parent| parent.record.clone());
         let name = |tablespace: &Tablespace| tablespace.oid.map_or_else(|| "base".to_owned(), |oid| oid.to_string());
-        let sizes = estimate_bytes(&tablespaces);
+        // A replica's backup starts at its last checkpoint, and carries all WAL since.
+        let sizes = estimate_bytes(&tablespaces).map(|data| data + system.lsn.bytes_since(lsn));
         progress.send_modify(|progress| {
             progress.phase = BackupPhase::Streaming;
             progress.bytes_total = sizes;

@@ -138,7 +138,7 @@ pub enum BackupPhase {
 pub struct BackupProgress {
     /// Bytes received from PostgreSQL, or read.
     pub bytes_done: u64,
-    /// The estimate of all bytes, without WAL; known once data flows.
+    /// The estimate of all bytes, without WAL that is written meanwhile; known once data flows.
     pub bytes_total: Option<u64>,
     /// Bytes stored, compressed.
     pub stored_bytes: u64,
