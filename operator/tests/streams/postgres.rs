@@ -22,8 +22,7 @@ fn bin() -> PathBuf {
     let mut bins: Vec<_> =
         versions.map(|entry| entry.path().join("bin")).filter(|b| b.join("initdb").exists()).collect();
     bins.sort();
-    bins.pop()
-        .expect("no PostgreSQL programs: set PGHERD_PG_BIN, or PGHERD_TEST_WITHOUT_POSTGRES=1 to leave these tests out")
+    bins.pop().expect("no PostgreSQL: run `make deps`, or set PGHERD_PG_BIN")
 }
 
 /// User and group to run PostgreSQL as: oneself, or `postgres` (else `nobody`) for root.

@@ -26,7 +26,7 @@ use crate::{
 on_each_server!(the_backup_before_the_target_is_found_and_what_is_missing_is_named);
 
 const SEGMENT: u64 = 1 << 20;
-const NOW: &str = r#"SELECT to_char(clock_timestamp() AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')"#;
+pub(crate) const NOW: &str = r#"SELECT to_char(clock_timestamp() AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')"#;
 
 /// A database with a store, and what was archived from it.
 struct Archived {
@@ -55,8 +55,6 @@ impl Archived {
         let (outcome, _) = back_up(&self.server, self.location.clone()).await;
         self.location = outcome.location;
         self.archive().await;
-        // An id has seconds, and so have the times of a backup.
-        tokio::time::sleep(std::time::Duration::from_millis(2100)).await;
         outcome.record.id
     }
 
@@ -78,9 +76,9 @@ impl Archived {
     async fn plan(&self, id: &str, target: RecoveryTarget) -> Result<(String, Option<TimelineId>), ProofError> {
         let unnamed = ClusterLocation { system_id: String::new(), ..self.location.clone() };
         let from = BackupLocation { cluster: unnamed, backup_id: id.to_owned() };
-        let (location, record, history) = plan_recovery(&self.store, &from, &target, false, Timestamp::now()).await?;
-        assert_eq!((&location.backup_id, &location.cluster), (&record.id, &self.location));
-        Ok((record.id, history.map(|history| history.timeline)))
+        let plan = plan_recovery(&self.store, &from, &target, false, Timestamp::now()).await?;
+        assert_eq!((&plan.location.backup_id, &plan.location.cluster), (&plan.backup.id, &self.location));
+        Ok((plan.backup.id, (!plan.ends_with_backup).then_some(plan.timeline)))
     }
 }
 
@@ -127,7 +125,7 @@ async fn the_backup_before_the_target_is_found_and_what_is_missing_is_named(bran
     db.archive().await;
     db.archive().await;
     db.store.delete(&db.location.wal_key(&lost)).await.unwrap();
-    let Err(ProofError::Missing { names, reachable: Some(end) }) = db.plan("", RecoveryTarget::Latest).await else {
+    let Err(ProofError::Missing { names, reachable: Some(end), .. }) = db.plan("", RecoveryTarget::Latest).await else {
         panic!("a hole was not seen")
     };
     assert_eq!(names, std::slice::from_ref(&lost));
@@ -144,10 +142,10 @@ async fn the_backup_before_the_target_is_found_and_what_is_missing_is_named(bran
     db.server.sql("SELECT pg_promote()");
     db.push("00000002.history").await;
     let two = Some(TimelineId(2));
-    assert_eq!(db.plan("", RecoveryTarget::Latest).await.unwrap(), (second.clone(), two), "before it has WAL");
+    assert_eq!(db.plan("", RecoveryTarget::Latest).await.unwrap(), (second.clone(), one), "before it has WAL");
     db.archive().await;
     assert_eq!(db.plan("", RecoveryTarget::Latest).await.unwrap(), (second.clone(), two));
-    assert_eq!(db.plan("", time(&between)).await.unwrap(), (first, two));
+    assert_eq!(db.plan("", time(&between)).await.unwrap(), (first, one), "where the target lies");
     db.store.delete(&db.location.wal_key("00000002.history")).await.unwrap();
     let Err(ProofError::Missing { names, .. }) = db.plan("", RecoveryTarget::Latest).await else {
         panic!("a missing history was not seen")
@@ -188,7 +186,7 @@ async fn what_a_primary_archived_after_it_was_left_behind_is_not_recovered() {
     let id = db.back_up().await;
     let fork = leave_behind(&mut db, dir.path()).await;
     let (planned, timeline) = db.plan("", RecoveryTarget::Latest).await.unwrap();
-    assert_eq!((&planned, timeline), (&id, Some(TimelineId(2))));
+    assert_eq!((&planned, timeline), (&id, Some(TimelineId(1))));
 
     // What restore_command would be given, file by file.
     let history = read_history(&db.store, &db.location, TimelineId(2)).await.unwrap();

@@ -28,7 +28,8 @@ fn find_program(variable: &str, name: &str) -> PathBuf {
     if let Ok(path) = std::env::var(variable) {
         return path.into();
     }
-    let cache = PathBuf::from(std::env::var("HOME").unwrap_or_default()).join(".cache/pgherd");
+    let usual = || PathBuf::from(std::env::var("HOME").unwrap_or_default()).join(".cache/pgherd");
+    let cache = std::env::var_os("PGHERD_CACHE").map_or_else(usual, PathBuf::from);
     let entries = |folder: PathBuf| fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
     let is_it = |path: &PathBuf| {
         let file = path.file_name().and_then(|file| file.to_str()).unwrap_or_default();
@@ -38,9 +39,7 @@ fn find_program(variable: &str, name: &str) -> PathBuf {
     let on_path = || std::env::split_paths(&path).map(|folder| folder.join(name)).find(|path| path.is_file());
     let is_bin = |folder: &PathBuf| folder.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"bin-"));
     let cached = entries(cache).filter(is_bin).flat_map(entries).filter(is_it).max();
-    cached.or_else(on_path).unwrap_or_else(|| {
-        panic!("no {name}: set {variable}, or PGHERD_TEST_WITHOUT_POSTGRES=1 to leave these tests out")
-    })
+    cached.or_else(on_path).unwrap_or_else(|| panic!("no {name}: run `make deps`, or set {variable}"))
 }
 
 impl Brand {

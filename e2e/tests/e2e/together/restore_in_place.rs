@@ -36,11 +36,13 @@ async fn a_running_cluster_is_restored_in_place_and_back() -> Result<()> {
         let refused = wait_phase(&cluster, "too-late", "Refused").await?;
         claim(refused.message.as_deref().is_some_and(|text| text.contains("future")), || format!("{refused:?}"))?;
         sql("INSERT INTO marks VALUES ('later')").await?;
+        // The target now lies on an older timeline, in a segment that only the newer one archives.
+        move_primary(&cluster).await?;
 
         ask(namespace, &format!(r#"{{"id":"undo-drop","target":{{"time":"{before_the_mistake}"}}}}"#)).await?;
         let restored = wait_phase(&cluster, "undo-drop", "Completed").await?;
         println!("restored: {restored:?}");
-        claim(restored.timeline == Some(2) && restored.lsn.is_some(), || format!("{restored:?}"))?;
+        claim(restored.timeline == Some(3) && restored.lsn.is_some(), || format!("{restored:?}"))?;
         cluster.wait_ready(3).await?;
         check(&cluster, "kept", Some(&expected)).await?;
         let backup = until("the Backup of the restored cluster", PATIENCE, async || {
@@ -54,20 +56,12 @@ async fn a_running_cluster_is_restored_in_place_and_back() -> Result<()> {
         ask(namespace, r#"{"id":"back","target":null,"timeline":1}"#).await?;
         let back = wait_phase(&cluster, "back", "Completed").await?;
         println!("and back: {back:?}");
-        claim(back.timeline == Some(3), || format!("{back:?}"))?;
+        claim(back.timeline == Some(4), || format!("{back:?}"))?;
         cluster.wait_ready(3).await?;
         check(&cluster, "kept late later", None).await?;
 
         // The restored cluster fails over as any other, and nothing is restored again.
-        let primary = cluster.primary().await?;
-        kubectl(namespace, &["delete", "pod", &primary, "--wait=false"]).await?;
-        until("another primary", PATIENCE, async || {
-            let status = cluster.status().await?;
-            let moved = status.primary.as_ref().is_some_and(|now| *now != primary);
-            Ok(if moved { Look::Done(()) } else { Look::NotYet(format!("{:?}", status.primary)) })
-        })
-        .await?;
-        cluster.wait_ready(3).await?;
+        move_primary(&cluster).await?;
         check(&cluster, "kept late later", None).await?;
         let last = cluster.status().await?.restore;
         claim(
@@ -76,6 +70,18 @@ async fn a_running_cluster_is_restored_in_place_and_back() -> Result<()> {
         )
     })
     .await
+}
+
+async fn move_primary(cluster: &Cluster) -> Result<()> {
+    let primary = cluster.primary().await?;
+    kubectl(&cluster.namespace, &["delete", "pod", &primary, "--wait=false"]).await?;
+    until("another primary", PATIENCE, async || {
+        let status = cluster.status().await?;
+        let moved = status.primary.as_ref().is_some_and(|now| *now != primary);
+        Ok(if moved { Look::Done(()) } else { Look::NotYet(format!("{:?}", status.primary)) })
+    })
+    .await?;
+    cluster.wait_ready(3).await.map(drop)
 }
 
 async fn ask(namespace: &str, restore: &str) -> Result<()> {

@@ -108,7 +108,10 @@ impl LogWatch {
         if let Some(time) = find_last_transaction(&line) {
             *lock(&self.last_transaction) = Some(time.to_owned());
         }
-        if let Some((_, text)) = line.split_once("FATAL:  ") {
+        // "the database system is in recovery mode" and the like turn a client away, and would hide why the server ended.
+        if let Some((_, text)) = line.split_once("FATAL:  ")
+            && !text.contains("the database system is ")
+        {
             *lock(&self.last_fatal) = Some(text.trim_end().to_owned());
             if let Some(client) = find_plain_client(text) {
                 let mut refusals = self.plain_refusals.lock().unwrap_or_else(PoisonError::into_inner);
@@ -282,6 +285,7 @@ mod tests {
         watch.note_line(
             b"2026-11-24 03:00 GMT [1] FATAL:  recovery ended before configured recovery target was reached",
         );
+        watch.note_line(b"2026-11-24 03:00 GMT [2] FATAL:  the database system is in recovery mode");
         assert_eq!(watch.last_transaction().as_deref(), Some("2026-11-24 02:56:00.1+00"));
         assert_eq!(watch.last_fatal().as_deref(), Some("recovery ended before configured recovery target was reached"));
         watch.reset();

@@ -19,12 +19,12 @@ pub enum CatalogError {
         present: Vec<String>,
     },
     /// Several database systems of one name.
-    #[error("the object store holds several database systems named \"{cluster}\": {}; name one by systemId", system_ids.join(", "))]
+    #[error("the object store holds several database systems named \"{cluster}\": {}; name one by systemId", systems.join(", "))]
     AmbiguousSystem {
         /// The cluster's name.
         cluster: String,
-        /// What is there.
-        system_ids: Vec<String>,
+        /// Their ids, each with the time of its newest backup.
+        systems: Vec<String>,
     },
     /// No backup of this id, or none at all.
     #[error("no {} in {root}", if id.is_empty() { "complete backup".to_owned() } else { format!("complete backup {id}") })]

@@ -91,11 +91,27 @@ pub async fn resolve_system(store: &ObjectStore, location: &ClusterLocation) -> 
             (Some(only), true) => only,
             (Some(last), false) => {
                 system_ids.push(last);
-                return Err(CatalogError::AmbiguousSystem { cluster: resolved.cluster, system_ids });
+                let systems = describe_systems(store, location, system_ids).await?;
+                return Err(CatalogError::AmbiguousSystem { cluster: resolved.cluster, systems });
             }
         };
     }
     Ok(resolved)
+}
+
+async fn describe_systems(
+    store: &ObjectStore,
+    location: &ClusterLocation,
+    system_ids: Vec<String>,
+) -> Result<Vec<String>, CatalogError> {
+    let mut systems = Vec::new();
+    for system_id in system_ids {
+        let system = ClusterLocation { system_id, ..location.clone() };
+        let newest = list_readable(store, &system).await?.backups.pop();
+        let holds = newest.map_or("no backup".to_owned(), |backup| format!("newest backup {}", backup.stopped_at));
+        systems.push(format!("{} ({holds})", system.system_id));
+    }
+    Ok(systems)
 }
 
 /// Says where was looked, and what is there instead.

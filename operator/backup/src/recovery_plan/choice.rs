@@ -14,12 +14,15 @@ use crate::{
     restore::{list_tablespaces, render_tablespace},
 };
 
+/// Room that a restored server needs beside its files: WAL to replay, and to go on.
+const SPARE_BYTES: u64 = 256 << 20;
+
 /// The named backup, or the newest one from before the target.
 pub(super) fn choose<'a>(
     backups: &'a [BackupRecord],
     named: Option<&str>,
     timeline: TimelineId,
-    target: Target,
+    target: &Target,
 ) -> Result<&'a BackupRecord, ProofError> {
     if let Some(id) = named {
         let found = backups.iter().find(|backup| backup.id == id);
@@ -58,10 +61,11 @@ pub(super) fn refuse_tablespaces(backup: &BackupRecord) -> Result<(), ProofError
     if names.is_empty() { Ok(()) } else { Err(ProofError::Tablespaces { id: backup.id.clone(), names }) }
 }
 
-/// What a restore writes, in bytes: all that the backup needs, and what is made of several.
-pub(super) fn measure(chain: &[&BackupRecord]) -> u64 {
+/// A restore writes all that the backup needs, and puts a chain together beside its members.
+pub(super) fn validate_room(chain: &[&BackupRecord], room: Option<u64>) -> Result<(), ProofError> {
     let bytes = chain.iter().fold(0u64, |sum, member| sum.saturating_add(member.tar_bytes));
-    if chain.len() > 1 { bytes.saturating_mul(2) } else { bytes }
+    let needed = bytes.saturating_mul(if chain.len() > 1 { 2 } else { 1 }).saturating_add(SPARE_BYTES);
+    if room.is_some_and(|room| room < needed) { Err(ProofError::NoRoom(needed)) } else { Ok(()) }
 }
 
 #[cfg(test)]
@@ -94,6 +98,7 @@ pub(super) mod tests {
             timeline: Some(TimelineId(1)),
             written: None,
             tablespaces: false,
+            room: None,
             now: "2026-11-22T12:00:00Z".parse().unwrap(),
         }
     }
@@ -102,7 +107,7 @@ pub(super) mod tests {
         let backups = [backup(1, 1_000), backup(5, 5_000), backup(9, 9_000)];
         let question = question(target, backup_id);
         let target = Target::parse(&question).map_err(|error| error.to_string())?;
-        let found = choose(&backups, backup_id, TimelineId(1), target);
+        let found = choose(&backups, backup_id, TimelineId(1), &target);
         found.map(|found| found.id.clone()).map_err(|error| error.to_string())
     }
 
@@ -140,6 +145,14 @@ pub(super) mod tests {
     pub(in crate::recovery_plan) fn describe(error: &ProofError) -> String {
         let cause = std::error::Error::source(error).map(ToString::to_string).unwrap_or_default();
         format!("{error}: {cause}")
+    }
+
+    #[test]
+    fn the_restored_data_must_fit_the_volume() {
+        let record = BackupRecord { tar_bytes: 200 << 20, ..backup(1, 1_000) };
+        assert!(validate_room(&[&record], Some(456 << 20)).is_ok() && validate_room(&[&record], None).is_ok());
+        let refused = validate_room(&[&record, &record], Some(1 << 30)).unwrap_err().to_string();
+        assert!(refused.contains("spec.storage.size"), "{refused}");
     }
 
     #[test]

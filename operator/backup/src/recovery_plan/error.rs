@@ -37,6 +37,19 @@ pub enum ProofError {
     /// It has not come yet.
     #[error("target.time: {0} is in the future")]
     Future(Timestamp),
+    /// Commits up to that time may exist that the archive does not have.
+    #[error("target.time: the archive is not known to reach {target}; {}", render_last(*.last, .gap.as_deref()))]
+    NotReached {
+        target: Timestamp,
+        /// The last time that works.
+        last: Option<Timestamp>,
+        /// The first missing segment, where the archive goes on behind it.
+        gap: Option<String>,
+    },
+    #[error(
+        "target.name: the archive has no restore point {name:?} after the backup {id}; check the name, or name an older backup"
+    )]
+    NoRestorePoint { name: String, id: String },
     /// It was not written yet.
     #[error("target.lsn: {target} was never written on timeline {timeline}: its WAL ends at {written}")]
     Ahead {
@@ -76,7 +89,9 @@ pub enum ProofError {
         stopped_at: String,
     },
     /// There is none.
-    #[error("the object store holds no backup on the history of timeline {0}")]
+    #[error(
+        "the object store holds no backup on the history of timeline {0}: make a Backup; times after it can be restored"
+    )]
     NoBackup(TimelineId),
     /// There is none so old.
     #[error("no backup is as old as the target: the oldest one ended at {stop_lsn} ({stopped_at})")]
@@ -89,6 +104,13 @@ pub enum ProofError {
     /// The backup needs others, which are not as it needs them.
     #[error(transparent)]
     Chain(#[from] ChainError),
+    #[error("the backup {id} lacks its object {name}")]
+    Incomplete { id: String, name: String },
+    #[error(
+        "the present data is kept beside the restored data, which needs {0} free bytes on the volume: set a larger \
+         spec.storage.size first"
+    )]
+    NoRoom(u64),
     /// It has tablespaces, which go nowhere.
     #[error("the backup {id} has tablespaces, which instances can't have: {}. Restore it by hand with pgherd restore --tablespace", .names.join(", "))]
     Tablespaces {
@@ -98,12 +120,29 @@ pub enum ProofError {
         names: Vec<String>,
     },
     /// Files are missing.
-    #[error("the archive lacks {} file(s) that the recovery needs: {}{}", .names.len(), render_names(.names), render_reachable(*.reachable))]
+    #[error("the archive lacks {count} file(s) that the recovery needs: {}{}", render_names(.names), render_reachable(*.reachable))]
     Missing {
+        count: usize,
+        /// The first of them.
         names: Vec<String>,
         /// The last target that can be reached without them, if that is known and behind the end of the backup.
         reachable: Option<Lsn>,
     },
+}
+
+impl ProofError {
+    pub(super) fn missing(name: String) -> Self {
+        Self::Missing { count: 1, names: vec![name], reachable: None }
+    }
+}
+
+fn render_last(last: Option<Timestamp>, gap: Option<&str>) -> String {
+    let works =
+        last.map_or("no time after the backup works".to_owned(), |last| format!("the last time that works is {last}"));
+    match gap {
+        Some(gap) => format!("{works}, since the archive lacks {gap}"),
+        None => format!("{works}. Leave target out to get all that is archived, or wait until a later commit is"),
+    }
 }
 
 fn render_names(names: &[String]) -> String {

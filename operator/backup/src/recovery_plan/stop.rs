@@ -1,56 +1,159 @@
-//! Whether a recovery to a position ends there: PostgreSQL stops behind the first record that begins at the target or later, and fails
-//! ("recovery ended before configured recovery target was reached") where the archive has none. How far a segment's records go is not to be
-//! seen from its name: behind a switch it is empty.
+//! Reads the archived WAL to prove that a recovery gets to its target. PostgreSQL finds out only after the whole restore ("recovery ended
+//! before configured recovery target was reached"). At most two segments are in memory at a time.
 
+use jiff::Timestamp;
 use pgherd_core::{
-    backup::record::ClusterLocation,
-    postgres::{lsn::Lsn, timeline::TimelineHistory},
+    agent_api::RecoveryTarget,
+    backup::record::{BackupRecord, ClusterLocation},
+    postgres::lsn::Lsn,
 };
+use tokio::task::spawn_blocking;
 
-use super::ProofError;
+use super::{
+    ProofError,
+    reach::{Piece, Reach},
+    search::{Found, Goal, Search},
+    target::Target,
+};
 use crate::{
     store::ObjectStore,
-    wal::{self, decide_needed, last_record},
+    wal::{self, Event, EventKind, RecordReader, WalError, last_record},
 };
 
-/// The archive along a history.
+/// What PostgreSQL is told, and a position in the last WAL that it replays. None for the end of the backup.
+type Stop = Option<(RecoveryTarget, Lsn)>;
+
+/// The archive behind a backup.
 pub(super) struct Archive<'a> {
     pub(super) store: &'a ObjectStore,
     pub(super) location: &'a ClusterLocation,
-    pub(super) history: &'a TimelineHistory,
-    pub(super) segment_bytes: u64,
-    /// The end of the backup: no recovery stops before it.
-    pub(super) stop_lsn: Lsn,
+    pub(super) backup: &'a BackupRecord,
+    pub(super) reach: &'a Reach,
 }
 
 impl Archive<'_> {
-    /// Proves that a record begins at `target` or later, in a segment that no hole is before.
-    pub(super) async fn prove_stop(&self, target: Lsn) -> Result<(), ProofError> {
-        let mut begin = Lsn(target.0 - target.0 % self.segment_bytes);
-        // A segment without such a record: a switch came before the target, or one long record fills it.
-        while let Some(segment) = self.read(begin).await? {
-            if last_record(&segment, begin).is_some_and(|last| last >= target) {
-                return Ok(());
+    pub(super) async fn find_stop(&self, target: &Target) -> Result<Stop, ProofError> {
+        let has_gaps = self.reach.gap_count > 0;
+        match target {
+            Target::EndOfBackup => Ok(None),
+            Target::EndOfArchive if has_gaps => Err(self.explain_gaps().await),
+            Target::EndOfArchive => Ok(Some((RecoveryTarget::Latest, Lsn(self.reach.end.0.saturating_sub(1))))),
+            Target::Time(time) => self.find_time(*time).await,
+            Target::Lsn(lsn) => self.find_lsn(*lsn).await,
+            Target::Name(name) => match self.search(Goal::Name(name.clone()), self.backup.stop_lsn).await? {
+                Some(Found::Record(at)) => Ok(Some((RecoveryTarget::Lsn(at), at))),
+                _ if has_gaps => Err(self.explain_gaps().await),
+                _ => Err(ProofError::NoRestorePoint { name: name.clone(), id: self.backup.id.clone() }),
+            },
+        }
+    }
+
+    async fn find_time(&self, target: Timestamp) -> Result<Stop, ProofError> {
+        let BackupRecord { id, stop_lsn, stopped_at, .. } = self.backup.clone();
+        // From the end first, so that a refusal does not cost all the WAL.
+        let last = observe_last_time(self.store, self.location, self.backup, self.reach).await;
+        let refuse = |last| ProofError::NotReached { target, last, gap: self.reach.gaps.first().cloned() };
+        match last {
+            // The time that is shown for a backup stands for that backup, also while no later WAL is archived.
+            Ok(None) if stopped_at.parse().ok() == Some(target) => return Ok(None),
+            Ok(last) if last < Some(target) => return Err(refuse(last)),
+            Ok(_) => {}
+            Err(ref error) => {
+                tracing::warn!(%error, "the end of the archive can't be read; the target may lie before it")
             }
-            begin = Lsn(begin.0.saturating_add(self.segment_bytes));
         }
-        let reachable = self.find_last(begin).await;
-        Err(ProofError::NoRecord { target, timeline: self.history.timeline, reachable })
-    }
-
-    /// The last target that can be reached without the segment at `hole`; None where that cannot be told.
-    pub(super) async fn find_last(&self, hole: Lsn) -> Option<Lsn> {
-        let begin = Lsn(hole.0.checked_sub(self.segment_bytes)?);
-        let last = last_record(&self.read(begin).await.ok().flatten()?, begin)?;
-        (last > self.stop_lsn).then_some(last)
-    }
-
-    async fn read(&self, begin: Lsn) -> Result<Option<Vec<u8>>, ProofError> {
-        let end = Lsn(begin.0.saturating_add(1));
-        let names = decide_needed(self.history, begin, end, self.segment_bytes)?;
-        match names.last() {
-            Some(name) => Ok(wal::read(self.store, self.location, name).await?),
-            None => Ok(None),
+        match self.search(Goal::Time(target), stop_lsn).await? {
+            Some(Found::Record(commit)) => Ok(Some((RecoveryTarget::Lsn(commit), commit))),
+            Some(Found::Start) => Ok(None),
+            Some(Found::BeforeStart) => Err(ProofError::AfterTarget { id, stop_lsn, stopped_at }),
+            None => Err(refuse(last?)),
         }
     }
+
+    async fn find_lsn(&self, target: Lsn) -> Result<Stop, ProofError> {
+        let (timeline, written) = (self.reach.history.timeline, self.reach.archived);
+        match self.search(Goal::Lsn(target), target).await? {
+            Some(Found::Record(at)) => Ok(Some((RecoveryTarget::Lsn(at), at))),
+            _ if target == self.backup.stop_lsn => Ok(None),
+            _ if target > written => Err(ProofError::Ahead { target, timeline, written }),
+            _ if self.reach.gap_count > 0 => Err(self.explain_gaps().await),
+            _ => Err(ProofError::NoRecord { target, timeline, reachable: self.find_last().await }),
+        }
+    }
+
+    /// Reads every segment in turn: times in the WAL can go back, so a bisection could pass a commit that is later than the target.
+    async fn search(&self, goal: Goal, from: Lsn) -> Result<Option<Found>, ProofError> {
+        let (mut search, mut numbers) = (Search::new(goal, from), self.reach.numbers(from));
+        let mut next = self.read(numbers.next()).await;
+        while !search.is_over()
+            && let Some((segment, begin)) = next?
+        {
+            let reading = spawn_blocking(move || search.read(&segment, begin));
+            next = self.read(numbers.next()).await;
+            search = reading.await.map_err(WalError::from)?;
+        }
+        Ok(search.found())
+    }
+
+    async fn explain_gaps(&self) -> ProofError {
+        let reachable = self.find_last().await;
+        ProofError::Missing { count: self.reach.gap_count, names: self.reach.gaps.clone(), reachable }
+    }
+
+    /// The last position that works as a target; None where that cannot be told.
+    async fn find_last(&self) -> Option<Lsn> {
+        let (segment, begin) = self.read(self.reach.numbers(self.backup.stop_lsn).next_back()).await.ok()??;
+        last_record(&segment, begin).filter(|last| *last > self.backup.stop_lsn)
+    }
+
+    async fn read(&self, number: Option<u64>) -> Result<Option<(Vec<u8>, Lsn)>, ProofError> {
+        let Some(piece) = number.map(|number| self.reach.piece(number)) else { return Ok(None) };
+        Ok(Some((read_piece(self.store, self.location, &piece).await?, piece.span.start)))
+    }
+}
+
+/// The last `target.time` that works from this backup, if any does. Reads segments from the end until one tells.
+pub async fn observe_last_time(
+    store: &ObjectStore,
+    location: &ClusterLocation,
+    backup: &BackupRecord,
+    reach: &Reach,
+) -> Result<Option<Timestamp>, ProofError> {
+    let mut last = None;
+    for number in reach.numbers(backup.stop_lsn).rev() {
+        let piece = reach.piece(number);
+        let segment = read_piece(store, location, &piece).await?;
+        let reading = spawn_blocking(move || find_last_time(&segment, piece.span.start));
+        let (time, is_final) = reading.await.map_err(WalError::from)?;
+        last = last.max(time);
+        if is_final {
+            break;
+        }
+    }
+    Ok(last.filter(|last| Target::Time(*last).is_after(backup)))
+}
+
+/// Also tells whether that is final: before a checkpoint there can be later times than its own.
+fn find_last_time(segment: &[u8], begin: Lsn) -> (Option<Timestamp>, bool) {
+    let (mut last, mut is_final) = (None, false);
+    RecordReader::default().read(segment, begin, |record| {
+        if let Some(event) = Event::parse(record) {
+            last = last.max(Some(event.time));
+            is_final |= event.kind != EventKind::Checkpoint;
+        }
+    });
+    (last, is_final)
+}
+
+/// A whole segment, with zeros behind the part that counts.
+pub(super) async fn read_piece(
+    store: &ObjectStore,
+    location: &ClusterLocation,
+    Piece { name, span }: &Piece,
+) -> Result<Vec<u8>, ProofError> {
+    let segment = Box::pin(wal::read(store, location, name)).await?;
+    let mut segment = segment.ok_or_else(|| ProofError::missing(name.clone()))?;
+    let kept = usize::try_from(span.end.bytes_since(span.start)).unwrap_or(usize::MAX);
+    segment.get_mut(kept..).unwrap_or_default().fill(0);
+    Ok(segment)
 }

@@ -1,4 +1,4 @@
-//! Where the records of a WAL segment begin, as far as whoever recovers to a position must know it. Checks no record's checksum: replay does.
+//! The records of WAL segments, read without I/O and in constant memory. Checks no record's checksum: replay does.
 
 use pgherd_core::postgres::lsn::Lsn;
 
@@ -9,45 +9,86 @@ const LONG: u16 = 0x0002;
 const SHORT_HEADER_BYTES: usize = 24;
 const LONG_HEADER_BYTES: usize = 40;
 /// `SizeOfXLogRecord`: no record is shorter.
-const RECORD_BYTES: usize = 24;
+pub(super) const RECORD_BYTES: usize = 24;
 /// `XLOG_BLCKSZ` is one of these.
 const PAGE_BYTES: std::ops::RangeInclusive<usize> = 1 << 10..=64 << 10;
 /// Records begin at multiples of it (`MAXALIGN`).
 const ALIGNMENT: usize = 8;
+/// So much of a record is kept: enough for its headers, and for a checkpoint or a restore point.
+const HEAD_BYTES: usize = 128;
 
-/// Where the last record begins that the segment, which begins at `begin`, holds to its end. Behind a switch of segments there are zeros, and
-/// a record that goes on in the next segment is not whole. None where no whole record begins in it.
-#[must_use]
-pub fn last_record(segment: &[u8], begin: Lsn) -> Option<Lsn> {
-    let page_bytes = usize::try_from(u32_at(segment, 36)?).ok()?;
-    if !page_bytes.is_power_of_two() || !PAGE_BYTES.contains(&page_bytes) {
-        return None;
-    }
-    let pages = segment.len() / page_bytes;
-    let mut last = None;
-    for (number, page) in segment.chunks_exact(page_bytes).enumerate() {
-        let offset = number * page_bytes;
-        let Some(mut at) = first_record(page, begin.0.saturating_add(offset as u64)) else { break };
-        while let Some(length) = record_length(page, at) {
-            let behind = (pages - number - 1) * (page_bytes - SHORT_HEADER_BYTES);
-            if length <= page_bytes - at + behind {
-                last = begin.0.checked_add((offset + at) as u64).map(Lsn);
+/// A record that was read to its end.
+#[derive(Clone, Copy, Debug)]
+pub struct Record<'a> {
+    pub begin: Lsn,
+    /// Its first bytes, without the headers of pages.
+    pub head: &'a [u8],
+}
+
+/// Reads consecutive segments. A record that goes on in the next segment comes with that one.
+#[derive(Debug, Default)]
+pub struct RecordReader {
+    begin: u64,
+    head: Vec<u8>,
+    /// Bytes that the open record lacks; 0 when none is open.
+    rest: usize,
+}
+
+impl RecordReader {
+    /// Visits each record that ends in the segment at `begin`, except one whose start this reader has not seen.
+    pub fn read(&mut self, segment: &[u8], begin: Lsn, mut visit: impl FnMut(Record<'_>)) {
+        let page_bytes = u32_at(segment, 36).and_then(|bytes| usize::try_from(bytes).ok());
+        let Some(page_bytes) = page_bytes.filter(|bytes| bytes.is_power_of_two() && PAGE_BYTES.contains(bytes)) else {
+            return;
+        };
+        for (number, page) in segment.chunks_exact(page_bytes).enumerate() {
+            let address = begin.0.saturating_add((number * page_bytes) as u64);
+            let Some((header, rest)) = parse_page_header(page, address) else { break };
+            if rest > 0 && rest == self.rest {
+                self.take(page, header, &mut visit);
+            } else {
+                // After a crash PostgreSQL gives up a record that it had written in part.
+                self.rest = 0;
             }
-            at = (at + length).next_multiple_of(ALIGNMENT);
+            let mut at = (header + rest).next_multiple_of(ALIGNMENT);
+            while let Some(length) = record_length(page, at) {
+                (self.begin, self.rest) = (address.saturating_add(at as u64), length);
+                self.head.clear();
+                self.take(page, at, &mut visit);
+                at = (at + length).next_multiple_of(ALIGNMENT);
+            }
         }
     }
+
+    /// Adds what the page has of the open record.
+    fn take(&mut self, page: &[u8], at: usize, visit: &mut impl FnMut(Record<'_>)) {
+        let here = self.rest.min(page.len() - at);
+        self.head.extend_from_slice(&page[at..at + here.min(HEAD_BYTES - self.head.len())]);
+        self.rest -= here;
+        if self.rest == 0 {
+            visit(Record { begin: Lsn(self.begin), head: &self.head });
+        }
+    }
+}
+
+/// Where the last record begins that lies wholly in the segment at `begin`. Behind a switch of segments there are none.
+#[must_use]
+pub fn last_record(segment: &[u8], begin: Lsn) -> Option<Lsn> {
+    let mut last = None;
+    RecordReader::default().read(segment, begin, |record| last = Some(record.begin));
     last
 }
 
-/// Where on the page a record begins, at the earliest; None for a page that is not of this position, such as one that was never written.
-fn first_record(page: &[u8], address: u64) -> Option<usize> {
+/// Bytes of the header, and of the rest of a record from the page before. None for a page that is not of this position, such as one
+/// that was never written.
+fn parse_page_header(page: &[u8], address: u64) -> Option<(usize, usize)> {
     if u64::from_le_bytes(page.get(8..16)?.try_into().ok()?) != address {
         return None;
     }
     let info = u16::from_le_bytes(page.get(2..4)?.try_into().ok()?);
     let header = if info & LONG == 0 { SHORT_HEADER_BYTES } else { LONG_HEADER_BYTES };
     let rest = if info & CONTINUES == 0 { 0 } else { usize::try_from(u32_at(page, 16)?).ok()? };
-    Some((header + rest).next_multiple_of(ALIGNMENT))
+    Some((header, rest))
 }
 
 /// `xl_tot_len` of the record that begins there; None where none does.
@@ -127,6 +168,19 @@ pub(crate) mod tests {
         assert_eq!(last(0, &[24, 2 << 20]), Some(40), "one that goes on in the next segment");
         assert_eq!(last(2 << 20, &[]), None, "one that goes through");
         assert_eq!(last_record(&[0; 1 << 20], Lsn(BEGIN)), None);
+    }
+
+    #[test]
+    fn a_record_is_joined_across_segments_unless_it_was_given_up() {
+        let (next, room) = (BEGIN + (1 << 20), 128 * (PAGE - 24) - 16);
+        let begins = |continues| {
+            let (mut reader, mut found) = (RecordReader::default(), Vec::new());
+            reader.read(&segment_with(BEGIN, 0, &[room + 16]), Lsn(BEGIN), |record| found.push(record.begin.0));
+            reader.read(&segment_with(next, continues, &[24]), Lsn(next), |record| found.push(record.begin.0));
+            found
+        };
+        assert_eq!(begins(16), [BEGIN + 40, next + 56]);
+        assert_eq!(begins(0), [next + 40]);
     }
 
     proptest! {

@@ -108,6 +108,12 @@ impl ClusterLocation {
         format!("{prefix}{separator}{}/{}", self.cluster, self.system_id)
     }
 
+    /// `s3://bucket/key/` of all that the cluster stores.
+    #[must_use]
+    pub fn place(&self) -> String {
+        format!("s3://{}/{}/", self.store.bucket, self.root())
+    }
+
     /// Key prefix of a backup's objects, with a slash at its end.
     #[must_use]
     pub fn backup_prefix(&self, id: &str) -> String {

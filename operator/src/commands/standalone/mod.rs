@@ -19,7 +19,7 @@ use pgherd_backup::{
     catalog::resolve,
     create::{BackupKind, BackupOptions, BackupProgress, observe_peak_rss, run_backup},
     prune::{PruneOptions, apply_prune, measure_wal, plan_prune},
-    recovery_plan::{plan_recovery, read_history},
+    recovery_plan::{end_history_at, plan_recovery, read_history},
     restore::{RestoreProgress, RestoreSettings, restore_backup_with, verify_backup},
     store::{LONG_PATIENCE, OLD_VERSIONS, ObjectStore},
     wal::{FetchOutcome, fetch, fetch_along},
@@ -95,22 +95,28 @@ pub fn restore(args: &RestoreArgs) -> Outcome {
     let location = args.location.read()?;
     let places = args.places()?;
     let target = args.recovery_target()?;
-    let (outcome, location, history) = build_runtime()?.block_on(async {
+    let (outcome, plan) = build_runtime()?.block_on(async {
         let cancel = CancellationToken::new();
         cancel_on_signal(&cancel);
         let store = ObjectStore::connect(&location.cluster.store).await?;
-        let (location, record, history) = match &target {
-            Some(target) => plan_recovery(&store, &location, target, true, Timestamp::now()).await?,
-            None => resolve(&store, &location).await.map(|(location, record)| (location, record, None))?,
+        let plan = match &target {
+            Some(target) => Some(plan_recovery(&store, &location, target, true, Timestamp::now()).await?),
+            None => None,
+        };
+        let (location, record) = match &plan {
+            Some(plan) => (plan.location.clone(), plan.backup.clone()),
+            None => resolve(&store, &location).await?,
         };
         let settings = RestoreSettings { places, combine: args.find_combine(record.server_version / 10_000) };
         let (sender, _receiver) = watch::channel(RestoreProgress::default());
         let store = store.with_long_patience(LONG_PATIENCE, &cancel);
         let outcome = restore_backup_with(&store, &location, &args.target, &settings, sender, cancel).await?;
-        Ok::<_, Box<dyn Error>>((outcome, location, history))
+        if let Some(plan) = &plan {
+            plan.prepare(&store, &args.target).await?;
+        }
+        Ok::<_, Box<dyn Error>>((outcome, plan))
     })?;
-    let timeline = history.map(|history| history.timeline);
-    recovery::write_recovery(&args.target, &location, target.as_ref(), timeline)?;
+    recovery::write_recovery(&args.target, plan.as_ref())?;
     print(&json!({
         "id": outcome.record.id,
         "files": outcome.files,
@@ -197,7 +203,10 @@ pub fn fetch_wal(args: &FetchWalArgs) -> ExitCode {
             let Some(timeline) = args.timeline.map(TimelineId) else {
                 return Ok(fetch(&store, &location.cluster, &args.name, &args.path).await?);
             };
-            let history = read_history(&store, &location.cluster, timeline).await?;
+            let history = match args.until {
+                Some(end) => end_history_at(timeline, end),
+                None => read_history(&store, &location.cluster, timeline).await?,
+            };
             Ok(fetch_along(&store, &location.cluster, &history, &args.name, &args.path).await?)
         })
     };

@@ -3,16 +3,13 @@
 
 use std::{
     error::Error,
-    fs::{self, OpenOptions},
+    fs::{self, File},
     io::Write,
     path::Path,
 };
 
-use pgherd_core::{
-    agent_api::RecoveryTarget,
-    backup::record::BackupLocation,
-    postgres::{conf::render_recovery, quote::quote_conf_value, timeline::TimelineId},
-};
+use pgherd_backup::recovery_plan::ProvenRecovery;
+use pgherd_core::postgres::{conf::render_recovery, quote::quote_conf_value};
 
 /// Name of the file in the data directory that `pgherd fetch-wal` reads.
 const LOCATION_FILE: &str = "pgherd-location.json";
@@ -21,19 +18,14 @@ const LOCATION_FILE: &str = "pgherd-location.json";
 ///
 /// # Errors
 /// When a file cannot be written.
-pub(super) fn write_recovery(
-    data: &Path,
-    location: &BackupLocation,
-    target: Option<&RecoveryTarget>,
-    timeline: Option<TimelineId>,
-) -> Result<(), Box<dyn Error>> {
+pub(super) fn write_recovery(data: &Path, plan: Option<&ProvenRecovery>) -> Result<(), Box<dyn Error>> {
     let standby = data.join("standby.signal");
     if standby.exists() {
         fs::remove_file(standby)?;
     }
-    let Some(target) = target else { return Ok(()) };
+    let Some(plan) = plan else { return Ok(()) };
     let program = std::env::current_exe()?;
-    let mut location = location.clone();
+    let mut location = plan.location.clone();
     // PostgreSQL runs the command in the data directory.
     let absolute = |path: &str| fs::canonicalize(path).map(|path| path.display().to_string());
     location.cluster.store.credentials_dir = absolute(&location.cluster.store.credentials_dir)?;
@@ -42,37 +34,26 @@ pub(super) fn write_recovery(
         encryption.identity_file = encryption.identity_file.as_deref().map(absolute).transpose()?;
     }
     fs::write(data.join(LOCATION_FILE), serde_json::to_vec_pretty(&location)?)?;
-    let mut settings = OpenOptions::new().append(true).create(true).open(data.join("postgresql.auto.conf"))?;
-    settings.write_all(render_settings(&program.display().to_string(), target, timeline).as_bytes())?;
+    let path = data.join("postgresql.auto.conf");
+    let before = if path.exists() { fs::read(&path)? } else { Vec::new() };
+    let mut settings = File::create(path)?;
+    // A source that was itself restored by hand still has the target of that recovery.
+    for line in before.split_inclusive(|byte| *byte == b'\n').filter(|line| !line.starts_with(b"recovery_target")) {
+        settings.write_all(line)?;
+    }
+    settings.write_all(render_settings(&program.display().to_string(), plan).as_bytes())?;
     settings.sync_all()?;
     fs::write(data.join("recovery.signal"), "")?;
     Ok(())
 }
 
-fn render_settings(program: &str, target: &RecoveryTarget, timeline: Option<TimelineId>) -> String {
-    let along = timeline.map_or(String::new(), |timeline| format!(" --timeline {}", timeline.0));
-    let command = format!("\"{program}\" fetch-wal --location {LOCATION_FILE}{along} \"%f\" \"%p\"");
-    format!("restore_command = {}\n{}", quote_conf_value(&command), render_recovery(target, timeline))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_target_cannot_leave_its_quotes() {
-        let named = RecoveryTarget::Name("a' b".to_owned());
-        let text = render_settings("/bin/pgherd", &named, Some(TimelineId(3)));
-        assert!(text.contains("recovery_target_name = 'a'' b'\n"), "{text}");
-        assert!(
-            text.starts_with(
-                "restore_command = '\"/bin/pgherd\" fetch-wal --location pgherd-location.json --timeline 3 "
-            )
-        );
-        assert!(text.contains("recovery_target_timeline = '3'\n"), "{text}");
-        assert!(!render_settings("/bin/pgherd", &RecoveryTarget::Latest, None).contains("recovery_target_time"));
-        let end = render_settings("/bin/pgherd", &RecoveryTarget::Immediate, None);
-        assert!(!end.contains("--timeline"), "{end}");
-        assert!(end.contains("recovery_target_timeline = 'current'\n"), "{end}");
-    }
+fn render_settings(program: &str, plan: &ProvenRecovery) -> String {
+    let along = if plan.ends_with_backup {
+        format!("--timeline {} --until {}", plan.timeline.0, plan.backup.stop_lsn)
+    } else {
+        format!("--timeline {}", plan.history.timeline.0)
+    };
+    let command = format!("\"{program}\" fetch-wal --location {LOCATION_FILE} {along} \"%f\" \"%p\"");
+    let recovery = render_recovery(&plan.target, Some(plan.timeline));
+    format!("restore_command = {}\n{recovery}", quote_conf_value(&command))
 }

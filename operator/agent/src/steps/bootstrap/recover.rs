@@ -4,15 +4,14 @@ use std::{fs, path::Path};
 
 use jiff::Timestamp;
 use pgherd_backup::{
-    catalog::resolve,
-    recovery_plan::{ProofError, plan_recovery, read_history},
+    recovery_plan::{ProofError, ProvenRecovery, RecoveryQuestion, plan_recovery, prove_recovery},
     restore::{BackupHold, restore_backup_with},
     store::{LONG_PATIENCE, ObjectStore},
 };
 use pgherd_core::{
     agent_api::{Phase, RecoveryTarget, SourceReport},
-    backup::record::{BackupLocation, BackupRecord},
-    postgres::timeline::{TimelineHistory, TimelineId},
+    backup::record::BackupLocation,
+    postgres::timeline::TimelineId,
 };
 use tokio_util::sync::CancellationToken;
 
@@ -36,42 +35,43 @@ pub(super) async fn recover(
     target: RecoveryTarget,
     timeline: Option<TimelineId>,
 ) -> Result<SourceReport, StepError> {
-    agent.board.set_phase(Phase::Restoring, "looking for the backup");
+    agent.board.set_phase(Phase::Restoring, "looking for the backup and the target");
     let unplanned = |what| move |why: String| StepError::Plan { what, why };
     let failed = |what| move |why: String| StepError::Bootstrap { what, why };
     let store = ObjectStore::connect(&from.cluster.store)
         .await
         .map_err(|error| unplanned("failed to reach the object store")(describe_chain(&error)))?;
-    let (location, record, history) = plan(&store, from, &target, timeline)
-        .await
-        .map_err(|error| unplanned("this recovery is not possible")(describe_chain(&error)))?;
+    let plan = Box::pin(plan(&store, from, &target, timeline)).await.map_err(refuse)?;
+    let (location, record) = (&plan.location, &plan.backup);
     if timeline.is_none() {
         Box::pin(origin::refuse_used_archive(agent, &location.cluster.system_id)).await?;
     }
-    let follow = history.as_ref().map(|history| history.timeline);
     agent.board.set_phase(Phase::Restoring, format!("restoring backup {}", record.id));
     let cancel = CancellationToken::new();
     let _cancelled_when_dropped = cancel.clone().drop_guard();
     let store = store.with_long_patience(LONG_PATIENCE, &cancel);
     let (settings, progress) = (build_restore_settings().map_err(PostgresError::from)?, watch_progress(&agent.board));
     // The WAL behind the backup is read after the backup: retention leaves both for as long as this is held.
-    let hold = BackupHold::take(&store, &location).await;
+    let hold = BackupHold::take(&store, location).await;
     let hold = hold.map_err(|error| failed("failed to restore the backup")(describe_chain(&error)))?;
-    let outcome = restore_backup_with(&store, &location, &agent.layout.pgdata, &settings, progress, cancel).await;
+    let outcome = restore_backup_with(&store, location, &agent.layout.pgdata, &settings, progress, cancel).await;
     let outcome = outcome.map_err(|error| failed("failed to restore the backup")(describe_chain(&error)))?;
+    let prepared = Box::pin(plan.prepare(&store, &agent.layout.pgdata)).await;
+    prepared.map_err(|error| failed("failed to prepare the recovery")(describe_chain(&error)))?;
+    let history = Some(plan.history.clone());
     agent.archive.set_recovery_source(Some(RecoverySource { location: location.cluster.clone(), history }));
     let reason =
         format!("recovery of {} from backup {} to {}", location.cluster.cluster, record.id, name_target(&target));
-    let is_copy = timeline.is_none();
-    let Recovered { disabled, differences } =
-        run_recovery(agent, Role::Recovery { target, archived: true, timeline: follow }, is_copy).await?;
+    let role = Role::Recovery { target: plan.target.clone(), archived: true, timeline: Some(plan.timeline) };
+    let Recovered { disabled, mut differences } = run_recovery(agent, role, timeline.is_none()).await?;
+    differences.extend(plan.warning.clone());
     hold.release().await;
     if timeline.is_some() {
         forget_partial(&agent.layout.pgdata.join("pg_wal"));
     }
     Ok(SourceReport {
         source: "recovery".to_owned(),
-        from: record.id,
+        from: record.id.clone(),
         reason: reason + &render_disabled(&disabled),
         differences,
         copy_bytes: Some(outcome.bytes),
@@ -80,20 +80,29 @@ pub(super) async fn recover(
     })
 }
 
-/// With what it begins, and along which history; None up to the end of the backup. A restore in place, which is told its timeline, was
-/// looked at before the primary stopped for it.
+/// A restore in place is told its backup and its timeline.
 async fn plan(
     store: &ObjectStore,
     from: &BackupLocation,
     target: &RecoveryTarget,
     timeline: Option<TimelineId>,
-) -> Result<(BackupLocation, BackupRecord, Option<TimelineHistory>), ProofError> {
-    let Some(timeline) = timeline else {
-        return plan_recovery(store, from, target, false, Timestamp::now()).await;
-    };
-    let (location, record) = resolve(store, from).await?;
-    let history = read_history(store, &location.cluster, timeline).await?;
-    Ok((location, record, Some(history)))
+) -> Result<ProvenRecovery, ProofError> {
+    let now = Timestamp::now();
+    if timeline.is_none() {
+        return plan_recovery(store, from, target, false, now).await;
+    }
+    let (backup_id, target) = (Some(from.backup_id.clone()), target.clone());
+    let question = RecoveryQuestion { backup_id, target, timeline, written: None, tablespaces: false, room: None, now };
+    prove_recovery(store, &from.cluster, &question).await
+}
+
+fn refuse(error: ProofError) -> StepError {
+    let (what, why) = ("this recovery is not possible", describe_chain(&error));
+    match error {
+        // All the WAL was read to find that out, so it gets the longer pauses.
+        ProofError::NoRestorePoint { .. } => StepError::Bootstrap { what, why },
+        _ => StepError::Plan { what, why },
+    }
 }
 
 fn name_target(target: &RecoveryTarget) -> String {

@@ -7,6 +7,7 @@ mod restore;
 use std::path::PathBuf;
 
 use clap::Args;
+use pgherd_core::postgres::lsn::Lsn;
 
 pub use backup::BackupArgs;
 pub use location::LocationArgs;
@@ -73,4 +74,7 @@ pub struct FetchWalArgs {
     /// recovery_target_timeline.
     #[arg(long, value_name = "NUMBER")]
     pub timeline: Option<u32>,
+    /// Give no WAL of that timeline from this position on, so that the recovery ends there.
+    #[arg(long, value_name = "LSN", requires = "timeline")]
+    pub until: Option<Lsn>,
 }

@@ -1,0 +1,179 @@
+//! What the store holds of one database system, from one look. All questions to it are answered without a request.
+
+use std::collections::{BTreeSet, HashSet};
+
+use pgherd_core::{
+    backup::record::{AGE_SUFFIX, BackupRecord, ClusterLocation},
+    postgres::{
+        lsn::Lsn,
+        timeline::{Relation, TimelineHistory, TimelineId},
+    },
+};
+
+use super::{
+    ProofError,
+    choice::find_chain,
+    history::Histories,
+    reach::{Reach, Segments},
+    target::Target,
+};
+use crate::{
+    catalog::{CatalogError, ReadableBackups, list_readable},
+    format::names::{INDEX_NAME, MANIFEST_NAME, render_object_name, render_stored_name},
+    store::ObjectStore,
+    wal::{WalError, WalName},
+};
+
+/// Backups, their objects, histories and segments.
+#[derive(Clone, Debug, Default)]
+pub struct Inventory {
+    pub found: ReadableBackups,
+    pub(super) histories: Histories,
+    /// `<id>/<name>`.
+    objects: HashSet<String>,
+    segments: Segments,
+}
+
+impl Inventory {
+    /// Lists backups and WAL. Reads each backup's record, and the histories from the oldest backup's on.
+    pub async fn observe(store: &ObjectStore, location: &ClusterLocation) -> Result<Self, ProofError> {
+        // Records first: each is written after its objects.
+        let found = list_readable(store, location).await?;
+        let base = format!("{}/base/", location.root());
+        let keys = store.list(&base).await.map_err(CatalogError::from)?;
+        let objects = keys.iter().filter_map(|(key, _)| key.strip_prefix(&base).map(str::to_owned)).collect();
+        let mut inventory = Self { found, objects, ..Self::default() };
+        inventory.list_wal(store, location).await?;
+        if let Some(oldest) = inventory.found.backups.first() {
+            for timeline in inventory.histories.listed.clone().split_off(&oldest.timeline) {
+                inventory.histories.read(store, location, timeline).await?;
+            }
+        }
+        Ok(inventory)
+    }
+
+    async fn list_wal(&mut self, store: &ObjectStore, location: &ClusterLocation) -> Result<(), WalError> {
+        let segment_bytes = self.found.backups.last().map(|backup| backup.wal_segment_bytes.max(1));
+        let per_log = segment_bytes.map_or(0, |bytes| (1 << 32) / bytes);
+        let (folder, mut token) = (format!("{}/wal/", location.root()), None);
+        loop {
+            let (page, next) = store.list_page(&folder, token).await?;
+            for (key, _) in page.iter().filter(|(_, size)| *size > 0) {
+                let key = key.trim_end_matches(AGE_SUFFIX);
+                let name = key.rsplit('/').next().unwrap_or(key).trim_end_matches(".zst");
+                match WalName::parse(name).ok().filter(|_| location.wal_key(name) == key) {
+                    Some(WalName::History(timeline)) => self.histories.listed.extend([timeline]),
+                    Some(WalName::Segment { timeline, log, segment, partial: false })
+                        if u64::from(segment) < per_log =>
+                    {
+                        self.segments.add(timeline, u64::from(log) * per_log + u64::from(segment));
+                    }
+                    _ => {}
+                }
+            }
+            if next.is_none() {
+                return Ok(());
+            }
+            token = next;
+        }
+    }
+
+    /// The backup's chain, the full backup first, if it fits and every object of it is there.
+    pub fn prove_backup(&self, backup: &BackupRecord) -> Result<Vec<&BackupRecord>, ProofError> {
+        let chain = find_chain(backup, &self.found)?;
+        for BackupRecord { id, archives, encryption, .. } in &chain {
+            let sealed = encryption.is_some();
+            let parts = archives.iter().flat_map(|archive| {
+                (0..archive.segments.len()).map(move |number| render_object_name(&archive.name, number, sealed))
+            });
+            let mut names = parts.chain([INDEX_NAME, MANIFEST_NAME].map(|name| render_stored_name(name, sealed)));
+            if let Some(name) = names.find(|name| !self.objects.contains(&format!("{id}/{name}"))) {
+                return Err(ProofError::Incomplete { id: id.clone(), name });
+            }
+        }
+        Ok(chain)
+    }
+
+    /// Whether the archive has the timeline's own `.history`.
+    #[must_use]
+    pub fn has_history(&self, timeline: TimelineId) -> bool {
+        self.histories.listed.contains(&timeline)
+    }
+
+    /// The history of a timeline. A backup holds the file of its own, and needs no ancestors: they are left out if the archive lacks it.
+    pub fn history(&self, timeline: TimelineId) -> Result<TimelineHistory, ProofError> {
+        let has_backup = self.found.backups.iter().any(|backup| backup.timeline == timeline);
+        let history = self.histories.parse(timeline)?.or_else(|| has_backup.then(|| TimelineHistory::root(timeline)));
+        history.ok_or_else(|| ProofError::missing(format!("{timeline}.history")))
+    }
+
+    /// The history that a recovery follows when it is given neither a timeline nor a target.
+    pub fn find_history(&self, named: Option<&str>) -> Result<TimelineHistory, ProofError> {
+        self.choose_history(&self.select(named), &Target::EndOfArchive)
+    }
+
+    /// The named backup, or all.
+    pub(super) fn select(&self, named: Option<&str>) -> Vec<BackupRecord> {
+        self.found.backups.iter().filter(|backup| named.is_none_or(|id| backup.id == id)).cloned().collect()
+    }
+
+    /// The newest history on which one of the backups lies. Each restore in place and each promotion begins a timeline above all others,
+    /// so that is the present one, or the last one that there was.
+    pub(super) fn choose_history(
+        &self,
+        backups: &[BackupRecord],
+        target: &Target,
+    ) -> Result<TimelineHistory, ProofError> {
+        let timelines = self.timelines();
+        let Some(newest) = backups.last() else {
+            return Err(ProofError::NoBackup(timelines.last().copied().unwrap_or(TimelineId(1))));
+        };
+        if *target == Target::EndOfBackup {
+            return Ok(TimelineHistory::root(newest.timeline));
+        }
+        let start = backups.iter().rfind(|backup| target.is_after(backup)).or(backups.first()).unwrap_or(newest);
+        for timeline in timelines.into_iter().rev().filter(|timeline| *timeline > start.timeline) {
+            match self.histories.parse(timeline)? {
+                Some(history) if backups.iter().any(|backup| history.contains(backup.timeline, backup.stop_lsn)) => {
+                    return Ok(history);
+                }
+                Some(_) => {}
+                // The WAL of an older timeline proves by itself whether it reaches a time.
+                None if matches!(target, Target::Time(_)) => {}
+                None => return Err(ProofError::missing(format!("{timeline}.history"))),
+            }
+        }
+        self.history(start.timeline)
+    }
+
+    /// How far a recovery from this backup gets along the history of `timeline`.
+    pub fn reach(&self, backup: &BackupRecord, timeline: TimelineId) -> Result<Reach, ProofError> {
+        self.prove_backup(backup)?;
+        let history = self.history(timeline)?;
+        if history.contains(backup.timeline, backup.stop_lsn) {
+            Ok(self.reach_along(backup, &history, None))
+        } else if history.ancestors.is_empty() && backup.timeline < timeline {
+            Err(ProofError::missing(format!("{timeline}.history")))
+        } else {
+            Err(ProofError::OffHistory { id: backup.id.clone(), timeline })
+        }
+    }
+
+    pub(super) fn reach_along(&self, backup: &BackupRecord, history: &TimelineHistory, written: Option<Lsn>) -> Reach {
+        let fork = |timeline: TimelineId| {
+            let other = self.histories.parse(timeline).ok()??;
+            match history.compare(Lsn(u64::MAX), &other, Lsn(u64::MAX)) {
+                Relation::Diverged { at } => Some((at, timeline)),
+                _ => None,
+            }
+        };
+        let forks: Vec<_> = self.timelines().split_off(&backup.timeline).into_iter().filter_map(fork).collect();
+        Reach::decide(&self.segments, backup, history, &forks, written)
+    }
+
+    /// All timelines that left anything in the store.
+    pub(super) fn timelines(&self) -> BTreeSet<TimelineId> {
+        let of_backups = self.found.backups.iter().map(|backup| backup.timeline);
+        of_backups.chain(self.segments.timelines()).chain(self.histories.listed.iter().copied()).collect()
+    }
+}

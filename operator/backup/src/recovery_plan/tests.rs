@@ -1,0 +1,111 @@
+//! What is decided from the listing of a store. `operator/tests/streams` has the recoveries with real WAL.
+
+use super::{
+    choice::tests::{backup, describe},
+    *,
+};
+use crate::{catalog::list_backups, store::fake::FakeStore, wal::segment_name};
+
+const SEGMENT: u64 = 16 << 20;
+const SECOND: &str = "1\t0/5000100\tx\n# a comment\n";
+
+struct Place {
+    fake: FakeStore,
+    store: ObjectStore,
+    location: ClusterLocation,
+}
+
+impl Place {
+    async fn new() -> Self {
+        let fake = FakeStore::start();
+        Self { store: fake.connect().await, location: fake.location(), fake }
+    }
+
+    fn key(&self, id: &str, name: &str) -> String {
+        format!("{}{name}", self.location.backup_prefix(id))
+    }
+
+    /// One that ends in `segment`, and begins in the one before.
+    async fn back_up(&self, timeline: u32, segment: u64) -> BackupRecord {
+        let record = backup(1, segment * SEGMENT - 8);
+        let id = format!("20261122T010000Z-{timeline:08X}-0-{:X}", record.start_lsn.0);
+        let record = BackupRecord { id, timeline: TimelineId(timeline), ..record };
+        self.store
+            .put(&self.key(&record.id, "backup.json"), serde_json::to_vec(&record).unwrap().into())
+            .await
+            .unwrap();
+        self.fake.hold(["backup_manifest", "index.json.zst"].map(|name| self.key(&record.id, name)));
+        record
+    }
+
+    fn archive(&self, timeline: u32, numbers: impl IntoIterator<Item = u64>) {
+        let name = |number: u64| segment_name(TimelineId(timeline), Lsn(number * SEGMENT), SEGMENT);
+        self.fake.hold(numbers.into_iter().map(|number| self.location.wal_key(&name(number))));
+    }
+
+    async fn plan(&self, id: &str, target: RecoveryTarget) -> Result<String, String> {
+        let from = BackupLocation { cluster: self.location.clone(), backup_id: id.to_owned() };
+        let plan = plan_recovery(&self.store, &from, &target, false, Timestamp::MAX).await;
+        plan.map(|plan| plan.backup.id).map_err(|error| describe(&error))
+    }
+}
+
+#[tokio::test]
+async fn a_record_that_cannot_be_read_blocks_no_recovery_but_its_own() {
+    let place = Place::new().await;
+    let (good, bad) = (place.back_up(1, 1).await.id, place.back_up(1, 2).await.id);
+    let unreadable = place.key(&bad, "backup.json");
+    place.store.put(&unreadable, r#"{"format": 9}"#.into()).await.unwrap();
+    for target in [RecoveryTarget::Latest, RecoveryTarget::Immediate] {
+        assert_eq!(place.plan("", target.clone()).await.unwrap(), good);
+        assert_eq!(place.plan(&good, target.clone()).await.unwrap(), good);
+        assert!(place.plan(&bad, target).await.unwrap_err().contains(&unreadable));
+    }
+    assert!(list_backups(&place.store, &place.location).await.is_err(), "who deletes must know of all");
+    place.store.delete(&place.key(&good, "backup.json")).await.unwrap();
+    assert!(place.plan("", RecoveryTarget::Latest).await.unwrap_err().contains(&unreadable));
+}
+
+#[tokio::test]
+async fn an_older_backup_stands_in_for_an_incomplete_one_only_where_it_leads_to_the_same_data() {
+    let place = Place::new().await;
+    let (older, newer) = (place.back_up(1, 1).await.id, place.back_up(1, 3).await.id);
+    place.store.delete(&place.key(&newer, "index.json.zst")).await.unwrap();
+    assert!(place.plan("", RecoveryTarget::Latest).await.unwrap_err().contains("lacks its object index.json.zst"));
+    place.archive(1, 1..4);
+    assert_eq!(place.plan("", RecoveryTarget::Latest).await.unwrap(), older);
+    assert!(place.plan("", RecoveryTarget::Immediate).await.unwrap_err().contains("lacks its object"));
+}
+
+#[tokio::test]
+async fn a_replay_needs_the_wal_from_the_backups_end_on_and_stops_at_the_first_hole() {
+    let place = Place::new().await;
+    let record = place.back_up(1, 3).await;
+    let third = format!("{SECOND}\n2\t0/7000200\tx\n");
+    place.store.put(&place.location.wal_key("00000003.history"), third.into()).await.unwrap();
+    place.archive(1, 3..5);
+    place.archive(2, 5..7);
+    place.archive(3, (7..300).chain(320..1_100));
+    let inventory = Inventory::observe(&place.store, &place.location).await.unwrap();
+    assert_eq!(inventory.histories.content(TimelineId(2)), Some(SECOND.as_bytes()), "from its child's file");
+    let reach = |timeline| inventory.reach(&record, TimelineId(timeline)).unwrap();
+    let ends = [1, 2, 3].map(reach).map(|reach| (reach.end.0, reach.gap_count));
+    assert_eq!(ends, [(0x500_0100, 0), (0x700_0200, 0), (300 * SEGMENT, 20)]);
+    assert_eq!((reach(3).archived, reach(3).gaps[0].as_str()), (Lsn(1_100 * SEGMENT), "00000003000000010000002C"));
+    for along in [1, 3] {
+        let piece = reach(along).find_borrowed(TimelineId(1)).unwrap();
+        assert_eq!((piece.name.as_str(), piece.span.end), ("000000020000000000000005", Lsn(0x500_0100)));
+    }
+}
+
+#[tokio::test]
+async fn refusals_say_what_helps() {
+    let mut place = Place::new().await;
+    assert!(place.plan("", RecoveryTarget::Latest).await.unwrap_err().contains("make a Backup"));
+    place.back_up(1, 1).await;
+    place.location.system_id = "8".to_owned();
+    place.archive(1, [1]);
+    place.location.system_id.clear();
+    let refused = place.plan("", RecoveryTarget::Latest).await.unwrap_err();
+    assert!(refused.contains("7 (newest backup 2026-11-22T01:10:00Z), 8 (no backup)"), "{refused}");
+}

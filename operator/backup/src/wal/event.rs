@@ -1,0 +1,85 @@
+//! The WAL records that carry a time. The layouts are those of `xlogrecord.h`, `xact.h` and `pg_control.h` in PostgreSQL 15 to 18.
+
+use jiff::Timestamp;
+use pgherd_core::postgres::lsn::Lsn;
+
+use super::records::{RECORD_BYTES, Record, RecordReader};
+
+/// Resource managers.
+const XLOG: u8 = 0;
+const TRANSACTION: u8 = 1;
+/// PostgreSQL counts microseconds from the year 2000.
+const EPOCH_MICROSECONDS: i64 = 946_684_800_000_000;
+/// `sizeof(CheckPoint)`. One of another size has its time elsewhere.
+const CHECKPOINT_BYTES: usize = 88;
+
+/// A record that was written at `time` or later, by the primary's clock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Event<'a> {
+    pub time: Timestamp,
+    pub kind: EventKind<'a>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum EventKind<'a> {
+    /// A commit, or any step of a two-phase commit: its client relies on it.
+    Commit,
+    /// With its name.
+    RestorePoint(&'a [u8]),
+    /// Its time is that of its start, which can be minutes before the records around it.
+    Checkpoint,
+    /// A rollback, or a promotion.
+    Other,
+}
+
+impl<'a> Event<'a> {
+    /// None for a record without a time.
+    #[must_use]
+    pub fn parse(record: Record<'a>) -> Option<Self> {
+        let (info, manager) = (*record.head.get(16)?, *record.head.get(17)?);
+        let operation = match manager {
+            XLOG => info & 0xF0,
+            TRANSACTION => info & 0x70,
+            _ => return None,
+        };
+        let data = find_main_data(record.head.get(RECORD_BYTES..)?)?;
+        let number = |at: usize| Some(i64::from_le_bytes(data.get(at..at + 8)?.try_into().ok()?));
+        let time = |at| Timestamp::from_microsecond(number(at)?.checked_add(EPOCH_MICROSECONDS)?).ok();
+        let (time, kind) = match (manager, operation) {
+            // COMMIT, COMMIT_PREPARED, ABORT_PREPARED
+            (TRANSACTION, 0x00 | 0x30 | 0x40) => (time(0)?, EventKind::Commit),
+            // PREPARE
+            (TRANSACTION, 0x10) => (time(16)?, EventKind::Commit),
+            // ABORT, END_OF_RECOVERY
+            (TRANSACTION, 0x20) | (XLOG, 0x90) => (time(0)?, EventKind::Other),
+            (XLOG, 0x70) => (time(0)?, EventKind::RestorePoint(data.get(8..)?.split(|byte| *byte == 0).next()?)),
+            (XLOG, 0x00 | 0x10) if data.len() == CHECKPOINT_BYTES => {
+                (Timestamp::from_second(number(64)?).ok()?, EventKind::Checkpoint)
+            }
+            _ => return None,
+        };
+        Some(Self { time, kind })
+    }
+}
+
+/// Skips the headers of a record that refers to no block.
+fn find_main_data(mut body: &[u8]) -> Option<&[u8]> {
+    loop {
+        body = match body {
+            // The length of the data, short or long.
+            [255, _, data @ ..] | [254, _, _, _, _, data @ ..] => return Some(data),
+            // A replication origin, or the top-level transaction.
+            [253, _, _, rest @ ..] | [252, _, _, _, _, rest @ ..] => rest,
+            _ => return None,
+        };
+    }
+}
+
+/// The latest time in the segment at `begin`. WAL up to its end has every commit that was acknowledged before then.
+#[must_use]
+pub fn last_time(segment: &[u8], begin: Lsn) -> Option<Timestamp> {
+    let mut last = None;
+    RecordReader::default()
+        .read(segment, begin, |record| last = last.max(Event::parse(record).map(|event| event.time)));
+    last
+}

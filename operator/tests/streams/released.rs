@@ -1,0 +1,69 @@
+//! What released versions stored restores whole. `PGHERD_RELEASED` names a folder that has one for each release, with:
+//!
+//! - `bucket.tar`: the objects of the clusters `old` and `sealed`, of PostgreSQL 17
+//! - `age-identity.txt`: opens `sealed`
+//! - `expected`: lines of a key and a value. `first` is a full backup of `old`; `point`, `end` and `sealed` are answers to [`SUM`].
+
+use std::{collections::HashMap, fs, path::Path, process::Command};
+
+use pgherd_core::backup::record::EncryptionConfig;
+
+use crate::{
+    postgres::{hand_over, major_version, run},
+    recoveries::Site,
+};
+
+const SUM: &str = "SELECT count(*), md5(string_agg(id || ':' || name, ',' ORDER BY id)) FROM item";
+/// In place of the pod's. A recovery needs at least the source's values.
+const SETTINGS: &str = "fsync = off\nmax_connections = 500\nmax_wal_senders = 64\nmax_worker_processes = 64\n";
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PGHERD_RELEASED, and PostgreSQL 17 in PGHERD_PG_BIN"]
+async fn what_released_versions_stored_restores_to_the_expected_sums() {
+    assert_eq!(major_version(), 17, "set PGHERD_PG_BIN");
+    let entries = fs::read_dir(std::env::var("PGHERD_RELEASED").expect("set PGHERD_RELEASED")).unwrap();
+    let releases: Vec<_> = entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()).collect();
+    assert!(!releases.is_empty());
+    for release in releases {
+        let mut site = load(&release).await;
+        let text = fs::read_to_string(release.join("expected")).unwrap();
+        let expected: HashMap<_, _> = text.lines().filter_map(|line| line.split_once(' ')).collect();
+        let recoveries = [
+            ("point", "old", expected["first"], "--target-name=before-switch"),
+            ("end", "old", expected["first"], "--target-latest"),
+            ("end", "old", "", "--target-latest"),
+            ("sealed", "sealed", "", "--target-latest"),
+        ];
+        for (key, cluster, backup, target) in recoveries {
+            site.location.cluster = cluster.to_owned();
+            let data = site.restore("data", backup, &[target]).unwrap();
+            fs::write(data.join("postgresql.conf"), SETTINGS).unwrap();
+            fs::write(data.join("pg_hba.conf"), "local all all trust\n").unwrap();
+            let server = site.start("data").await;
+            let sum = String::from_utf8(run(server.client("psql").args(["-XAtc", SUM, "app"])).stdout).unwrap();
+            assert_eq!(sum.trim(), expected[key], "{}: {key} from {backup:?}", release.display());
+            drop(server);
+            fs::remove_dir_all(data).unwrap();
+        }
+    }
+}
+
+async fn load(release: &Path) -> Site {
+    let mut site = Site::new().await;
+    let unpacked = run(Command::new("tar")
+        .arg("xvf")
+        .arg(release.join("bucket.tar"))
+        .arg("--one-top-level")
+        .arg("-C")
+        .arg(site.dir.path()));
+    for name in String::from_utf8(unpacked.stdout).unwrap().lines().filter(|name| !name.ends_with('/')) {
+        let key = format!("{}/{}", site.location.store.prefix, name.trim_start_matches("./"));
+        site.store.put(&key, fs::read(site.dir.path().join("bucket").join(name)).unwrap().into()).await.unwrap();
+    }
+    let identity = site.dir.path().join("identity");
+    fs::copy(release.join("age-identity.txt"), &identity).unwrap();
+    hand_over(&identity);
+    let identity_file = Some(identity.display().to_string());
+    site.location.store.encryption = Some(EncryptionConfig { recipients: Vec::new(), identity_file });
+    site
+}
