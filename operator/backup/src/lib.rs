@@ -4,6 +4,7 @@
 //! |---|---|
 //! | how is a backup made, and what proves that it is whole? | [`create`], and in it `prove.rs` |
 //! | how does it come back? | [`restore`]; whether the archive has the WAL for it: [`recovery_plan`] |
+//! | what does the status call restorable? | [`judge`], which asks [`recovery_plan`] |
 //! | what is in the store? | [`catalog`]; the form of each object: [`format`](mod@format) |
 //! | how does WAL get there, and whose is it? | [`wal`] |
 //! | what is deleted? | [`prune`] |
@@ -17,6 +18,7 @@
 pub mod catalog;
 pub mod create;
 pub mod format;
+pub mod judge;
 pub mod local;
 pub mod prune;
 pub mod recovery_plan;

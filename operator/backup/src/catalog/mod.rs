@@ -1,5 +1,6 @@
 //! What lies in a store: clusters and their backups. Only `backup.json` makes a backup visible.
 
+mod earlier;
 mod error;
 mod record;
 mod resolve;
@@ -7,6 +8,7 @@ mod resolve;
 use futures::{StreamExt, stream};
 use pgherd_core::backup::record::{BackupRecord, ClusterLocation};
 
+pub use earlier::find_earlier;
 pub use error::CatalogError;
 pub use record::{parse_record, read_record, render_checksum};
 pub use resolve::{StoredCluster, find_systems, list_clusters, resolve, resolve_system};

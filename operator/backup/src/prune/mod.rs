@@ -23,9 +23,10 @@ use pgherd_core::{
 use uuid::Uuid;
 
 use crate::{
-    catalog::{CatalogError, list_backups, read_record},
+    catalog::{CatalogError, read_record},
     create::{Marker, remove_rest},
     format::names::{MARKER_NAME, RECORD_NAME},
+    recovery_plan::{Inventory, ProofError},
     restore::observe_locks,
     store::{ObjectStore, StoreError},
 };
@@ -92,6 +93,9 @@ pub enum PruneError {
     /// A backup's record cannot be read: what it needs is not known.
     #[error("reading what is there")]
     Catalog(#[from] CatalogError),
+    /// What a recovery could use is not known.
+    #[error(transparent)]
+    Inventory(#[from] ProofError),
     /// A record has no usable time.
     #[error("the backup {id} says it stopped at \"{stopped_at}\", which is not a time")]
     Time {
@@ -120,13 +124,18 @@ pub async fn plan_prune(
     let time = store.observe_time().await?;
     let now = options.now.min(time);
     let locks = observe_locks(store, location, time).await?;
-    let records = list_backups(store, location).await?;
+    let inventory = Inventory::observe(store, location).await?;
+    if let Some(unreadable) = inventory.found.unreadable.first() {
+        return Err(unreadable.to_error().into());
+    }
+    let usable = list_usable(&inventory);
+    let records = inventory.found.backups;
     let mut facts = Vec::new();
     for record in &records {
         let mut fact = build_fact(record)?;
         fact.pinned = options.pinned.contains(&record.id);
         fact.in_use = locks.contains(&record.id);
-        fact.good = !options.damaged.contains(&record.id);
+        fact.good = usable.contains(&record.id) && !options.damaged.contains(&record.id);
         fact.doomed = options.doomed.contains(&record.id);
         facts.push(fact);
     }
@@ -136,6 +145,17 @@ pub async fn plan_prune(
     let records = records.into_iter().map(|record| (record.id.clone(), record)).collect();
     lower_floor(&mut floor, observe_unfinished(store, location, &records).await?);
     Ok(PrunePlan { backups, held, facts, records, floor })
+}
+
+/// Ids of the backups that a recovery along the present history could begin with. No other backup may take their place. Where the
+/// archive does not tell that history, every whole backup counts.
+fn list_usable(inventory: &Inventory) -> BTreeSet<String> {
+    let history = inventory.find_history(None).ok().filter(|history| inventory.has_history(history.timeline));
+    let is_usable = |backup: &&BackupRecord| {
+        inventory.prove_backup(backup).is_ok()
+            && history.as_ref().is_none_or(|history| history.contains(backup.timeline, backup.stop_lsn))
+    };
+    inventory.found.backups.iter().filter(is_usable).map(|backup| backup.id.clone()).collect()
 }
 
 /// The backups that stay only because they are read.
@@ -287,7 +307,7 @@ pub fn lock_age() -> Duration {
 }
 
 #[cfg(test)]
-mod clock_tests;
+mod store_tests;
 
 #[cfg(test)]
 mod tests {

@@ -29,7 +29,7 @@ pub(super) struct Run {
 
 /// Files of the archive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Files {
+pub(crate) struct Files {
     /// The timelines whose `.history` files these are.
     histories: Vec<TimelineId>,
     /// In the order of replay.
@@ -40,7 +40,7 @@ pub(super) struct Files {
 
 impl Files {
     /// The files that a replay of `[from, to)` along `history` reads.
-    pub(super) fn decide(history: &TimelineHistory, from: Lsn, to: Lsn, segment_bytes: u64) -> Result<Self, WalError> {
+    pub(crate) fn decide(history: &TimelineHistory, from: Lsn, to: Lsn, segment_bytes: u64) -> Result<Self, WalError> {
         let segment_bytes = segment_bytes.max(1);
         let mut needed = Self { segment_bytes, ..Self::default() };
         if from >= to {
@@ -81,17 +81,12 @@ impl Files {
     }
 
     /// How many segments there are.
-    pub(super) fn segments(&self) -> u64 {
+    pub(crate) fn segments(&self) -> u64 {
         self.runs.iter().map(|run| run.numbers.end - run.numbers.start).sum()
     }
 
-    /// How many files there are.
-    pub(super) fn count(&self) -> usize {
-        self.histories.len().saturating_add(usize::try_from(self.segments()).unwrap_or(usize::MAX))
-    }
-
     /// Their names: histories first, then segments in the order of replay.
-    pub(super) fn names(&self) -> impl Iterator<Item = String> {
+    pub(crate) fn names(&self) -> impl Iterator<Item = String> {
         let name = |timeline, number| segment_name(timeline, Lsn(number * self.segment_bytes), self.segment_bytes);
         let of_run = move |run: &Run| {
             let timeline = run.timeline;

@@ -6,6 +6,7 @@
 
 mod body;
 mod error;
+mod event;
 mod fetch;
 mod gaps;
 mod history;
@@ -15,18 +16,22 @@ mod owner;
 mod push;
 mod records;
 mod segment;
-mod survey;
+mod succession;
 mod timeline_switch;
 
 pub use error::WalError;
+pub use event::{Event, EventKind, last_time};
 pub use fetch::{FetchOutcome, PARTIAL_PREFIX, fetch, fetch_along, place, read};
+pub(crate) use gaps::Files;
 pub use gaps::{decide_needed, missing_segments};
+pub use history::PLACEHOLDER;
 pub use name::{WalName, segment_name, segment_names};
 pub use object::is_archived;
 pub use owner::{
-    Claimant, OWNER_NAME, Owner, OwnerError, claim_archive, find_origin, refuse_used, render_origin, validate_owner,
+    Claimant, OWNER_NAME, Owner, OwnerError, claim_archive, find_first_timeline, find_origin, refuse_used,
+    render_origin, validate_owner,
 };
 pub use push::{PushOutcome, push, push_divergent};
-pub use records::last_record;
-pub use survey::{Survey, SurveyError, survey_archive};
+pub use records::{Record, RecordReader, last_record};
+pub use succession::OwnWal;
 pub use timeline_switch::cut_at_switch;

@@ -14,8 +14,11 @@ use pgherd_core::{
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{WalError, read};
-use crate::store::{ObjectStore, PutOutcome, StoreError};
+use super::{OwnWal, WalError, read};
+use crate::{
+    catalog::CatalogError,
+    store::{ObjectStore, PutOutcome, StoreError},
+};
 
 /// Name of the object that says whose archive a place is.
 pub const OWNER_NAME: &str = "owner.json";
@@ -48,6 +51,10 @@ pub struct Claimant<'a> {
     pub history: &'a TimelineHistory,
     /// Namespace and name.
     pub cluster: &'a str,
+    /// `owner.json` named it at its last look.
+    pub was_owner: bool,
+    /// None where it is not the primary.
+    pub wal: Option<OwnWal<'a>>,
 }
 
 /// Why nothing may be archived, or why that is not known.
@@ -73,6 +80,9 @@ pub enum OwnerError {
     /// A history could not be read.
     #[error(transparent)]
     Wal(#[from] WalError),
+    /// The backups could not be read.
+    #[error(transparent)]
+    Catalog(#[from] CatalogError),
     /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
@@ -98,6 +108,13 @@ pub fn find_origin(history: &str) -> Option<&str> {
     history.lines().rev().find_map(|line| line.strip_prefix(MARK)).map(str::trim)
 }
 
+/// The timeline that got the origin which the `.history` of `timeline` names.
+#[must_use]
+pub fn find_first_timeline(history: &str, timeline: TimelineId) -> TimelineId {
+    let later = history.lines().rev().take_while(|line| !line.starts_with(MARK));
+    later.filter_map(|line| line.split_whitespace().next()?.parse().ok()).min().map_or(timeline, TimelineId)
+}
+
 /// Makes sure that the archive is the claimant's, before anything is written there.
 pub async fn claim_archive(
     store: &ObjectStore,
@@ -108,11 +125,12 @@ pub async fn claim_archive(
         return validate(&owner, location, claimant.origin);
     }
     // Archives of before have no owner. All of them are of clusters without an origin, unless somebody removed the object.
-    if let Some(origin) = claimant.origin
+    if claimant.origin.is_some()
+        && !claimant.was_owner
         && is_used(store, location).await?
-        && !knows(store, location, claimant.history, origin).await?
+        && !is_own(store, location, claimant).await?
     {
-        return Err(OwnerError::Used { place: render_place(location) });
+        return Err(OwnerError::Used { place: location.place() });
     }
     let origin = claimant.origin.map(str::to_owned);
     let owner = Owner { origin, cluster: claimant.cluster.to_owned(), since: Timestamp::now().to_string() };
@@ -145,7 +163,7 @@ pub async fn validate_owner(
 pub async fn refuse_used(store: &ObjectStore, location: &ClusterLocation) -> Result<(), OwnerError> {
     match read_owner(store, location).await? {
         Some(owner) => Err(render_taken(&owner, location)),
-        None if is_used(store, location).await? => Err(OwnerError::Used { place: render_place(location) }),
+        None if is_used(store, location).await? => Err(OwnerError::Used { place: location.place() }),
         None => Ok(()),
     }
 }
@@ -163,15 +181,11 @@ fn validate(owner: &Owner, location: &ClusterLocation, origin: Option<&str>) -> 
 
 fn render_taken(owner: &Owner, location: &ClusterLocation) -> OwnerError {
     let by = format!("{} since {}", owner.cluster, owner.since);
-    OwnerError::Taken { place: render_place(location), by }
+    OwnerError::Taken { place: location.place(), by }
 }
 
 fn render_key(location: &ClusterLocation) -> String {
     format!("{}/{OWNER_NAME}", location.root())
-}
-
-fn render_place(location: &ClusterLocation) -> String {
-    format!("s3://{}/{}/", location.store.bucket, location.root())
 }
 
 async fn is_used(store: &ObjectStore, location: &ClusterLocation) -> Result<bool, StoreError> {
@@ -179,22 +193,22 @@ async fn is_used(store: &ObjectStore, location: &ClusterLocation) -> Result<bool
     Ok(folders.iter().any(|folder| ["base", "wal"].contains(&folder.as_str())))
 }
 
-/// Whether the archive has one of these timelines' histories with this origin in it: nobody else could have written that.
-async fn knows(
-    store: &ObjectStore,
-    location: &ClusterLocation,
-    history: &TimelineHistory,
-    origin: &str,
-) -> Result<bool, WalError> {
+/// Whether a place without an owner holds what the claimant wrote. A history says so best, then the newest segment, then the newest backup.
+async fn is_own(store: &ObjectStore, location: &ClusterLocation, claimant: &Claimant<'_>) -> Result<bool, OwnerError> {
+    let (history, first) = (claimant.history, claimant.wal.map_or(TimelineId(2), |wal| wal.first));
     let ancestors = history.ancestors.iter().rev().map(|entry| entry.timeline);
-    for timeline in [history.timeline].into_iter().chain(ancestors).filter(|timeline| *timeline > TimelineId(1)) {
+    for timeline in [history.timeline].into_iter().chain(ancestors).filter(|timeline| *timeline >= first) {
         match read(store, location, &format!("{timeline}.history")).await {
-            Ok(Some(text)) if find_origin(&String::from_utf8_lossy(&text)) == Some(origin) => return Ok(true),
-            Ok(_) | Err(WalError::Damaged { .. }) => {}
-            Err(error) => return Err(error),
+            Ok(Some(text)) => return Ok(find_origin(&String::from_utf8_lossy(&text)) == claimant.origin),
+            Ok(None) | Err(WalError::Damaged { .. }) => {}
+            Err(error) => return Err(error.into()),
         }
     }
-    Ok(false)
+    let Some(wal) = claimant.wal else { return Ok(false) };
+    match wal.has_written_newest(store, location, history).await? {
+        Some(is_own) => Ok(is_own),
+        None => Ok(wal.has_newest_backup(store, location, history).await?),
+    }
 }
 
 #[cfg(test)]
@@ -211,7 +225,7 @@ mod tests {
     }
 
     async fn claim(fake: &FakeStore, origin: Option<&str>) -> Result<(), OwnerError> {
-        let claimant = Claimant { origin, history: &second(), cluster: "db/c" };
+        let claimant = Claimant { origin, history: &second(), cluster: "db/c", was_owner: false, wal: None };
         claim_archive(&fake.connect().await, &fake.location(), &claimant).await
     }
 
@@ -267,6 +281,7 @@ mod tests {
         let later = format!("{first}\n2\t0/5000060\tno recovery target specified\n");
         assert_eq!(find_origin(&later), Some(origin.as_str()));
         assert_eq!(TimelineHistory::parse(TimelineId(3), &later).unwrap().ancestors.len(), 2);
+        assert_eq!([(&first, 2), (&later, 3)].map(|(text, own)| find_first_timeline(text, TimelineId(own)).0), [2, 2]);
         let copy = format!("{later}{}", render_origin());
         assert_ne!(find_origin(&copy), Some(origin.as_str()));
         assert_eq!(find_origin("1\t0/3000060\tat restore point \"# pgherd origin x\"\n"), None);

@@ -1,5 +1,7 @@
 //! What an instance says of the WAL archive.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::postgres::{lsn::Lsn, timeline::TimelineId};
@@ -35,6 +37,9 @@ pub struct ArchiveStatus {
     /// What can be restored from the store, as of the last look at it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window: Option<RestorableWindow>,
+    /// What else that look found. None before the first one, and from an older agent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub look: Option<ArchiveLook>,
     /// Why there is no window, where the store could not be looked through for half an hour.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window_error: Option<String>,
@@ -43,7 +48,83 @@ pub struct ArchiveStatus {
     pub first_look_error: Option<String>,
 }
 
-/// What can be restored from the store: any time from `earliest` to `latest`, but not through a gap.
+/// A look at the store, also one that found nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ArchiveLook {
+    /// Where it looked, `s3://…/`. An agent learns of another place later than the operator.
+    pub place: String,
+    /// Of the newest backup that is not on another history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newest: Option<BackupVerdict>,
+    /// Only during a database's first day.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier: Option<EarlierDatabase>,
+}
+
+/// Another database that has backups under this cluster's name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct EarlierDatabase {
+    /// Its system identifier.
+    pub system_id: String,
+    /// When its newest backup ended, RFC 3339.
+    pub last_backup: String,
+}
+
+/// How far a backup can be recovered with what the store holds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum BackupVerdict {
+    /// To the end of the archive.
+    Recovers,
+    /// To its own end: the WAL behind it has yet to be archived.
+    WalPending,
+    /// Up to a gap.
+    WalMissing {
+        /// The first files that are missing.
+        files: Vec<String>,
+        /// How many there are.
+        count: u32,
+    },
+    /// Not along the present history.
+    OffHistory,
+    /// Not at all, for this reason.
+    Gone(String),
+}
+
+impl BackupVerdict {
+    /// The first files that are missing behind the backup, and how many there are.
+    #[must_use]
+    pub fn gaps(&self) -> Option<(&[String], u32)> {
+        match self {
+            Self::WalMissing { files, count } => Some((files, *count)),
+            _ => None,
+        }
+    }
+}
+
+/// `POST /v1/backup-check` takes the ids of complete backups. It answers with a look that began after it was first given these ids.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct BackupCheck {
+    /// Where it looked, `s3://…/`.
+    pub place: String,
+    /// Of all backups there, by id.
+    pub verdicts: BTreeMap<String, BackupVerdict>,
+}
+
+/// The last targets that a recovery reaches.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct WindowEnd {
+    /// RFC 3339.
+    pub time: String,
+    /// Where a record begins.
+    pub lsn: Lsn,
+}
+
+/// What can be restored from the store: any time from `earliest` to `end`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RestorableWindow {
@@ -61,7 +142,10 @@ pub struct RestorableWindow {
     /// The archive has WAL up to here, gaps aside; none when it has none yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latest_lsn: Option<Lsn>,
-    /// Files that are missing in between; of many, the first ones.
+    /// None from an older agent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end: Option<WindowEnd>,
+    /// Files that are missing behind older backups; of many, the first ones. An older agent's window can span them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<String>,
     /// How many there are.
@@ -81,7 +165,7 @@ pub struct EarlyBackup {
     pub lsn: Lsn,
 }
 
-/// What `POST /v1/archive-barrier` is asked for besides: the WAL of a backup.
+/// What `POST /v1/archive-barrier` is asked for besides: the WAL of a backup. Only agents without `/v1/backup-check` read it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WalSpan {
@@ -104,7 +188,7 @@ pub struct ArchiveBarrier {
     pub timeline: TimelineId,
     /// The archive has it.
     pub archived: bool,
-    /// What the archive lacks of the span that was asked for, if it could be looked at; an agent of before does not look.
+    /// What the archive lacks of the span that was asked for, if the agent looks for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing: Option<Vec<String>>,
 }

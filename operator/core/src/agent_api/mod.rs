@@ -14,7 +14,10 @@ mod upgrade;
 
 use serde::{Deserialize, Serialize};
 
-pub use archive::{ArchiveBarrier, ArchiveStatus, EarlyBackup, RestorableWindow, WalSpan};
+pub use archive::{
+    ArchiveBarrier, ArchiveLook, ArchiveStatus, BackupCheck, BackupVerdict, EarlierDatabase, EarlyBackup,
+    RestorableWindow, WalSpan, WindowEnd,
+};
 pub use config::{Bootstrap, HbaEntry, InstanceConfig, InstanceSize, RecoveryTarget, ReplicaSourcePolicy, Timings};
 pub use initdb::InitdbOptions;
 pub use migration::{MigrationGoal, MigrationPhase, MigrationReport, MigrationRequest, ServerAccess};

@@ -1,4 +1,4 @@
-//! A node whose clock is wrong, by the store's or in the ids of its backups.
+//! Retention where clocks are wrong, objects are missing, or a history was left.
 
 use bytes::Bytes;
 use jiff::SignedDuration;
@@ -8,6 +8,7 @@ use super::*;
 use crate::{
     catalog::resolve,
     create::{SILENT_AGE, SweepScope, sweep_abandoned},
+    judge::tests::hold_backup,
     store::fake::FakeStore,
 };
 
@@ -16,12 +17,7 @@ async fn store_with(ids: &[&str]) -> (FakeStore, ObjectStore) {
     let fake = FakeStore::start();
     let store = fake.connect().await;
     for (number, id) in (1..).zip(ids) {
-        let record = format!(
-            r#"{{"format":1,"id":"{id}","cluster":"c","systemId":"7","serverVersion":170000,"timeline":1,"startLsn":"{number}/1",
-            "stopLsn":"{number}/2","startedAt":"2026-11-20T02:00:00Z","stoppedAt":"2026-11-20T02:01:00Z","archives":[],
-            "manifestSha256":"","tarBytes":0,"storedBytes":0,"walSegmentBytes":16777216}}"#
-        );
-        store.put(&format!("{}{RECORD_NAME}", fake.location().backup_prefix(id)), record.into()).await.unwrap();
+        hold_backup(&fake, id, 1, number * 256 + 1).await;
     }
     (fake, store)
 }
@@ -96,4 +92,19 @@ async fn a_backup_dated_a_year_ahead_is_not_the_newest() {
     let plan = plan_prune(&store, &fake.location(), &keep_one()).await.unwrap();
     let going: Vec<&str> = plan.backups.delete.iter().map(|verdict| verdict.id.as_str()).collect();
     assert_eq!(going, [FIRST, AHEAD]);
+}
+
+#[tokio::test]
+async fn a_backup_that_lacks_an_object_or_was_left_by_a_restore_replaces_no_other() {
+    let (fake, store) = store_with(&[FIRST, SECOND, THIRD]).await;
+    let location = fake.location();
+    let doomed = async || {
+        let plan = plan_prune(&store, &location, &keep_one()).await.unwrap();
+        plan.backups.delete.into_iter().map(|verdict| verdict.id).collect::<Vec<_>>()
+    };
+    assert_eq!(doomed().await, [FIRST, SECOND]);
+    store.delete(&format!("{}base.tar.zst.0000", location.backup_prefix(THIRD))).await.unwrap();
+    assert_eq!(doomed().await, [FIRST]);
+    store.put(&location.wal_key("00000002.history"), "1\t1/9000000\trestored\n".into()).await.unwrap();
+    assert!(doomed().await.is_empty());
 }

@@ -1,0 +1,180 @@
+//! What the planner of recoveries says of every backup in a place, and the window that follows from it. Pure. It has no rule of its own
+//! about what a recovery needs.
+
+use pgherd_core::{
+    agent_api::{BackupVerdict, EarlyBackup, RestorableWindow},
+    backup::record::BackupRecord,
+    postgres::{lsn::Lsn, timeline::TimelineHistory},
+};
+
+use crate::{
+    recovery_plan::{Inventory, ProofError},
+    restore::list_tablespaces,
+    wal::Files,
+};
+
+/// So many missing files are named.
+const NAMED: usize = 10;
+/// So many backups are named after the oldest.
+const NEXT: usize = 8;
+
+/// What can be restored from a place.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Judgement {
+    /// By id, oldest first.
+    pub verdicts: Vec<(String, BackupVerdict)>,
+    /// None where no backup recovers to the end of the archive.
+    pub window: Option<RestorableWindow>,
+    /// The end of the oldest backup that waits for the archive.
+    pub awaited: Option<Lsn>,
+}
+
+/// Judges a place for the cluster that writes `history`. All WAL before `archived` was archived before the inventory was made, so what
+/// is absent of it is lost. Later WAL may still be on its way, in any order.
+#[must_use]
+pub fn judge(inventory: &Inventory, history: &TimelineHistory, archived: Lsn) -> Judgement {
+    let judge_one = |backup| (backup, judge_backup(inventory, backup, history, archived));
+    let judged: Vec<_> = inventory.found.backups.iter().map(judge_one).collect();
+    let window = build_window(&judged, archived);
+    let awaited =
+        judged.iter().find(|(_, verdict)| *verdict == BackupVerdict::WalPending).map(|(backup, _)| backup.stop_lsn);
+    let unreadable = inventory.found.unreadable.iter();
+    let unreadable = unreadable.map(|backup| (backup.id.clone(), BackupVerdict::Gone(backup.to_error().to_string())));
+    let readable = judged.into_iter().map(|(backup, verdict)| (backup.id.clone(), verdict));
+    Judgement { verdicts: unreadable.chain(readable).collect(), window, awaited }
+}
+
+fn judge_backup(
+    inventory: &Inventory,
+    backup: &BackupRecord,
+    history: &TimelineHistory,
+    archived: Lsn,
+) -> BackupVerdict {
+    match inventory.prove_backup(backup) {
+        Err(ProofError::Catalog(error)) => return BackupVerdict::Gone(error.to_string()),
+        Err(error) => return BackupVerdict::Gone(error.to_string()),
+        Ok(_) if !history.contains(backup.timeline, backup.stop_lsn) => return BackupVerdict::OffHistory,
+        Ok(_) => {}
+    }
+    // The backup is whole and on the history, so only the archive's copy of that history can be at fault.
+    let Ok(reach) = inventory.reach(backup, history.timeline) else {
+        return BackupVerdict::WalMissing { files: vec![format!("{}.history", history.timeline)], count: 1 };
+    };
+    if reach.end >= archived {
+        return if archived > backup.stop_lsn { BackupVerdict::Recovers } else { BackupVerdict::WalPending };
+    }
+    // The store alone can't tell that its newest segments are gone.
+    let tail =
+        Files::decide(history, reach.archived.max(reach.end), archived, backup.wal_segment_bytes).unwrap_or_default();
+    let files = reach.gaps.iter().cloned().chain(tail.names().filter(|name| !name.ends_with(".history")));
+    let count = u32::try_from(reach.gap_count as u64 + tail.segments()).unwrap_or(u32::MAX);
+    BackupVerdict::WalMissing { files: files.take(NAMED).collect(), count }
+}
+
+fn build_window(judged: &[(&BackupRecord, BackupVerdict)], archived: Lsn) -> Option<RestorableWindow> {
+    let recovering =
+        judged.iter().filter(|(_, verdict)| *verdict == BackupVerdict::Recovers).map(|(backup, _)| *backup);
+    let good: Vec<_> = recovering.filter(|backup| list_tablespaces(backup).next().is_none()).collect();
+    let (oldest, next) = good.split_first()?;
+    let describe = |backup: &&BackupRecord| EarlyBackup {
+        id: backup.id.clone(),
+        time: backup.stopped_at.clone(),
+        lsn: backup.stop_lsn,
+    };
+    let (gaps, gap_count) = judged.iter().find_map(|(_, verdict)| verdict.gaps()).unwrap_or_default();
+    Some(RestorableWindow {
+        earliest_backup: oldest.id.clone(),
+        earliest_time: oldest.stopped_at.clone(),
+        earliest_lsn: oldest.stop_lsn,
+        next_backups: next.iter().take(NEXT).map(describe).collect(),
+        backups: u32::try_from(good.len()).unwrap_or(u32::MAX),
+        latest_lsn: Some(archived),
+        end: None,
+        gaps: gaps.to_vec(),
+        gap_count,
+    })
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use std::ops::Range;
+
+    use pgherd_core::postgres::timeline::TimelineId;
+
+    use super::*;
+    use crate::{store::fake::FakeStore, wal::segment_name};
+
+    pub(crate) const SEGMENT: u64 = 16 << 20;
+
+    /// A whole backup that begins in the segment before `segment` and ends in that one.
+    pub(crate) async fn hold_backup(fake: &FakeStore, id: &str, timeline: u32, segment: u64) {
+        let (start, stop) = (Lsn((segment - 1) * SEGMENT + 40), Lsn(segment * SEGMENT + 400));
+        let record = format!(
+            r#"{{"format":1,"id":"{id}","cluster":"c","systemId":"7","serverVersion":170000,"timeline":{timeline},"startLsn":"{start}",
+            "stopLsn":"{stop}","startedAt":"2026-11-20T02:00:00Z","stoppedAt":"2026-11-20T02:01:00Z","manifestSha256":"",
+            "archives":[{{"name":"base","segments":[1],"tarBytes":0}}],"tarBytes":0,"storedBytes":0,"walSegmentBytes":{SEGMENT}}}"#
+        );
+        let prefix = fake.location().backup_prefix(id);
+        fake.hold(["base.tar.zst.0000", "index.json.zst", "backup_manifest"].map(|name| format!("{prefix}{name}")));
+        fake.connect().await.put(&format!("{prefix}backup.json"), record.into()).await.unwrap();
+    }
+
+    fn name(number: u64) -> String {
+        segment_name(TimelineId(1), Lsn(number * SEGMENT), SEGMENT)
+    }
+
+    /// The backups `a` and `b`, which end in the segments 3 and 7.
+    async fn place(segments: impl IntoIterator<Item = u64>) -> FakeStore {
+        let fake = FakeStore::start();
+        hold_backup(&fake, "a", 1, 3).await;
+        hold_backup(&fake, "b", 1, 7).await;
+        fake.hold(segments.into_iter().map(|number| fake.location().wal_key(&name(number))));
+        fake
+    }
+
+    async fn look(fake: &FakeStore, archived: u64) -> (Vec<BackupVerdict>, Option<RestorableWindow>) {
+        let inventory = Inventory::observe(&fake.connect().await, &fake.location()).await.unwrap();
+        let judged = judge(&inventory, &TimelineHistory::root(TimelineId(1)), Lsn(archived * SEGMENT));
+        (judged.verdicts.into_iter().map(|(_, verdict)| verdict).collect(), judged.window)
+    }
+
+    fn missing(numbers: Range<u64>) -> BackupVerdict {
+        BackupVerdict::WalMissing {
+            count: numbers.clone().count().try_into().unwrap(),
+            files: numbers.map(name).collect(),
+        }
+    }
+
+    #[tokio::test]
+    async fn the_window_begins_after_the_last_gap_and_a_backup_needs_no_wal_before_its_end() {
+        let (verdicts, window) = look(&place((3..5).chain(7..10)).await, 10).await;
+        assert_eq!(verdicts, [missing(5..7), BackupVerdict::Recovers]);
+        let window = window.unwrap();
+        assert_eq!((window.earliest_backup.as_str(), window.backups, window.gaps), ("b", 1, vec![name(5), name(6)]));
+    }
+
+    #[tokio::test]
+    async fn wal_is_missing_once_it_was_archived_and_not_before() {
+        assert_eq!(look(&place(3..8).await, 10).await, (vec![missing(8..10), missing(8..10)], None));
+        let (verdicts, window) = look(&place((3..7).chain([9])).await, 7).await;
+        assert_eq!(verdicts, [BackupVerdict::Recovers, BackupVerdict::WalPending]);
+        assert_eq!(window.unwrap().gap_count, 0);
+    }
+
+    #[tokio::test]
+    async fn a_record_without_its_data_is_no_backup() {
+        let fake = place(3..10).await;
+        fake.connect().await.delete("c/7/base/a/base.tar.zst.0000").await.unwrap();
+        let (verdicts, window) = look(&fake, 10).await;
+        assert!(matches!(&verdicts[0], BackupVerdict::Gone(why) if why.contains("base.tar.zst.0000")), "{verdicts:?}");
+        assert_eq!(window.unwrap().earliest_backup, "b");
+    }
+
+    #[tokio::test]
+    async fn a_look_costs_one_listing_for_a_thousand_segments() {
+        let fake = place(3..100_003).await;
+        assert_eq!(look(&fake, 100_003).await.1.unwrap().backups, 2);
+        println!("{} listings", fake.listings());
+        assert!((100..=103).contains(&fake.listings()), "{}", fake.listings());
+    }
+}
