@@ -17,7 +17,7 @@ use crate::{
     admission::watch::keep_admission,
     agent::Agent,
     api::{probes, server, tls::apply_certificates},
-    archive::{diverged, push::keep_history, socket, unarchived, window},
+    archive::{diverged, socket, unarchived, window},
     causes::describe_chain,
     control_loop,
     failsafe::{book::PromiseBook, peers::TlsPeers},
@@ -63,7 +63,8 @@ pub(crate) fn start_log() {
 }
 
 pub(crate) fn build_runtime() -> std::io::Result<Runtime> {
-    tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()
+    // Without the optimiser, futures need deeper stacks. Only the part in use takes memory.
+    tokio::runtime::Builder::new_multi_thread().worker_threads(2).thread_stack_size(8 << 20).enable_all().build()
 }
 
 async fn serve() -> ExitCode {
@@ -162,7 +163,6 @@ async fn run_tasks(agent: Arc<Agent>, certificates: watch::Receiver<u64>) {
         tokio::spawn(probes::serve(Arc::clone(&agent))),
         tokio::spawn(socket::serve(Arc::clone(&agent))),
         tokio::spawn(wake_on_ended_child(Arc::clone(&agent))),
-        tokio::spawn(keep_history(Arc::clone(&agent))),
         tokio::spawn(window::keep_window(Arc::clone(&agent))),
         tokio::spawn(unarchived::keep_bringing(Arc::clone(&agent))),
         tokio::spawn(catalog::keep_looking(Arc::clone(&agent))),

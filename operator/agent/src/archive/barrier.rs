@@ -3,24 +3,15 @@
 
 use std::time::Duration;
 
-use pgherd_backup::{
-    store::ObjectStore,
-    wal::{WalError, missing_segments},
-};
-use pgherd_core::{
-    agent_api::{ArchiveBarrier, WalSpan},
-    postgres::{lsn::Lsn, timeline::TimelineId},
-};
+use pgherd_core::{agent_api::ArchiveBarrier, postgres::lsn::Lsn};
 use tokio::time::{Instant, sleep};
 
 use crate::{
     agent::Agent,
-    archive::shared::own_location,
     postgres::{
         sql::{Session, SqlError},
         wal_dir::parse_segment_name,
     },
-    status::observe_history,
 };
 
 /// From the request to the answer.
@@ -41,12 +32,6 @@ pub enum BarrierError {
     /// PostgreSQL's answer can't be understood.
     #[error("PostgreSQL gave an unusable answer")]
     Answer,
-    /// The span that was asked for is not what this primary has written.
-    #[error("{0} on timeline {1} is not on the primary's history")]
-    Elsewhere(Lsn, TimelineId),
-    /// The archive can't be looked at.
-    #[error(transparent)]
-    Wal(#[from] WalError),
 }
 
 /// Writes a record, switches segments, and waits until the segment with the record is archived.
@@ -84,17 +69,4 @@ pub async fn pass_archive_barrier(agent: &Agent) -> Result<ArchiveBarrier, Barri
         }
     }
     Ok(ArchiveBarrier { lsn, timeline, archived, missing: None })
-}
-
-/// What the archive lacks of a span of this primary's history, by name. Also of a timeline that has been left: its end is archived by
-/// whoever wrote it or, as a part of the next timeline, by its successor.
-pub async fn find_missing(agent: &Agent, span: &WalSpan) -> Result<Vec<String>, BarrierError> {
-    let sample = agent.server.sample().ok_or(BarrierError::NotPrimary)?;
-    let location = own_location(agent).ok_or(BarrierError::NoStore)?;
-    let history = observe_history(&agent.layout, &sample).ok_or(BarrierError::Answer)?;
-    if !history.contains(span.timeline, span.stop_lsn) {
-        return Err(BarrierError::Elsewhere(span.stop_lsn, span.timeline));
-    }
-    let store = ObjectStore::connect(&location.store).await.map_err(WalError::from)?;
-    Ok(missing_segments(&store, &location, &history, span.start_lsn, span.stop_lsn, sample.segment_bytes).await?)
 }

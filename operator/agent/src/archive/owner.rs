@@ -5,12 +5,15 @@ use std::{fs, time::Duration};
 
 use pgherd_backup::{
     store::ObjectStore,
-    wal::{Claimant, OwnerError, claim_archive, find_origin, validate_owner},
+    wal::{Claimant, OwnWal, OwnerError, claim_archive, find_first_timeline, find_origin, validate_owner},
 };
 use pgherd_core::{backup::record::ClusterLocation, postgres::timeline::TimelineId};
 use tokio::time::Instant;
 
-use super::state::{OwnerFinding, Refusal};
+use super::{
+    shared::observe_archived,
+    state::{OwnerFinding, Refusal},
+};
 use crate::{agent::Agent, causes::describe_chain};
 
 /// What helps where a place is another cluster's.
@@ -30,6 +33,14 @@ pub async fn claim_own(agent: &Agent, store: &ObjectStore, location: &ClusterLoc
     Box::pin(prove(agent, store, location, true)).await
 }
 
+/// [`claim_own`] that asks the store whatever it said before: `owner.json` may be gone.
+pub(super) async fn claim_again(agent: &Agent, store: &ObjectStore, location: &ClusterLocation) -> Result<(), Refusal> {
+    if let Some(known) = agent.archive.owner.lock().await.as_mut() {
+        known.until = Some(Instant::now());
+    }
+    claim_own(agent, store, location).await
+}
+
 /// Makes sure that the archive is not another cluster's; writes nothing.
 ///
 /// # Errors
@@ -44,7 +55,8 @@ async fn prove(agent: &Agent, store: &ObjectStore, location: &ClusterLocation, c
         let unknown = || Refusal { text: "the timeline is not known yet".to_owned(), lasting: false };
         return if claims { Err(unknown()) } else { Ok(()) };
     };
-    let Some(origin) = observe_origin(agent, history.timeline) else { return Ok(()) };
+    let Some(text) = read_history(agent, history.timeline) else { return Ok(()) };
+    let origin = find_origin(&text).map(str::to_owned);
     let mut book = agent.archive.owner.lock().await;
     let known = book.as_ref().filter(|known| known.location == *location && known.origin == origin);
     if let Some(known) = known.filter(|known| known.until.is_none_or(|until| Instant::now() < until))
@@ -52,9 +64,17 @@ async fn prove(agent: &Agent, store: &ObjectStore, location: &ClusterLocation, c
     {
         return known.answer.clone();
     }
+    let was_owner = known.is_some_and(|known| known.was_owner);
     let found = if claims {
         let cluster = format!("{}/{}", agent.identity.namespace, agent.config().cluster);
-        let claimant = Claimant { origin: origin.as_deref(), history: &history, cluster: &cluster };
+        let pg_wal = agent.layout.pgdata.join("pg_wal");
+        let wal = agent.server.sample().filter(|sample| !sample.in_recovery).map(|sample| OwnWal {
+            first: find_first_timeline(&text, history.timeline),
+            archived: observe_archived(&agent.layout.pgdata, &sample),
+            segment_bytes: sample.segment_bytes,
+            pg_wal: &pg_wal,
+        });
+        let claimant = Claimant { origin: origin.as_deref(), history: &history, cluster: &cluster, was_owner, wal };
         claim_archive(store, location, &claimant).await.map(|()| true)
     } else {
         validate_owner(store, location, origin.as_deref()).await
@@ -64,7 +84,8 @@ async fn prove(agent: &Agent, store: &ObjectStore, location: &ClusterLocation, c
     // What the store could not tell is asked again at once.
     if answer.as_ref().map_or_else(|refusal| refusal.lasting, |()| true) {
         let until = (!stays).then(|| Instant::now() + VALID);
-        *book = Some(OwnerFinding { location: location.clone(), origin, answer: answer.clone(), until });
+        let was_owner = stays || (was_owner && answer.is_ok());
+        *book = Some(OwnerFinding { location: location.clone(), origin, answer: answer.clone(), until, was_owner });
     }
     answer
 }
@@ -76,14 +97,14 @@ pub fn refuse(error: &OwnerError) -> Refusal {
     Refusal { text: if lasting { format!("{text}: {REMEDY}") } else { text }, lasting }
 }
 
-/// The origin of what is written on a timeline, which may have none; None where its history is not here, so that nobody can say.
-fn observe_origin(agent: &Agent, timeline: TimelineId) -> Option<Option<String>> {
+/// The text of a timeline's history, which names its origin; None where the file is not here.
+fn read_history(agent: &Agent, timeline: TimelineId) -> Option<String> {
     if timeline <= TimelineId(1) {
-        return Some(None);
+        return Some(String::new());
     }
     let path = agent.layout.pgdata.join("pg_wal").join(format!("{timeline}.history"));
     let text = fs::read(&path).inspect_err(|error| {
         tracing::warn!(path = %path.display(), error = %error, "failed to read the timeline's history, which says whose archive this is");
     });
-    Some(find_origin(&String::from_utf8_lossy(&text.ok()?)).map(str::to_owned))
+    Some(String::from_utf8_lossy(&text.ok()?).into_owned())
 }

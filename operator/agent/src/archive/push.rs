@@ -6,10 +6,7 @@ use pgherd_backup::{
     store::{CreateOnly, ObjectStore},
     wal::{self, PushOutcome, WalError},
 };
-use pgherd_core::{
-    backup::record::ClusterLocation,
-    postgres::{lsn::Lsn, timeline::TimelineHistory},
-};
+use pgherd_core::{backup::record::ClusterLocation, postgres::lsn::Lsn};
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -30,55 +27,22 @@ use crate::{
 /// Less than what a whole request may take.
 const ADMISSION_PATIENCE: Duration = Duration::from_secs(60);
 
-/// Brings the history of the primary's timeline into the archive, and those of the timelines before it, again and again until they are
-/// there: PostgreSQL archives each once, on the primary that began it, which may have been lost before the store was back, and none
-/// where the store was configured later. Never ends.
-pub async fn keep_history(agent: Arc<Agent>) {
-    let shared = Shared::default();
-    let mut complete = None;
-    loop {
-        tokio::time::sleep(Duration::from_secs(10)).await;
-        let status = agent.board.status();
-        let Some(history) = status.history.filter(|_| status.is_primary) else { continue };
-        if complete == Some(history.timeline) || agent.config().store.is_none() {
-            continue;
-        }
-        if archive_histories(&agent, &shared, &history).await {
-            complete = Some(history.timeline);
-        }
+/// Waits until this instance may archive, or says why it may not. That is no failure of the archive.
+pub(super) async fn await_turn(agent: &Agent) -> Result<(), String> {
+    // A timeline is in the archive only once it is sure to be known to whoever is elected next: its number would be taken again.
+    if leads(agent) && timeout(ADMISSION_PATIENCE, agent.server.admission.await_passed()).await.is_err() {
+        return Err(format!("archiving has not begun yet: {}", agent.server.admission.waits_for()));
     }
-}
-
-/// True when all that pg_wal has are in the archive.
-async fn archive_histories(agent: &Agent, shared: &Shared, history: &TimelineHistory) -> bool {
-    let ancestors = history.ancestors.iter().map(|entry| entry.timeline);
-    let mut complete = true;
-    for timeline in ancestors.chain([history.timeline]).filter(|timeline| timeline.0 > 1) {
-        let name = format!("{timeline}.history");
-        // A file that is not there was not received: a recovery along this timeline reads its own alone.
-        if timeline != history.timeline && !agent.layout.pgdata.join("pg_wal").join(&name).exists() {
-            continue;
-        }
-        if let Err(refusal) = Box::pin(archive(agent, shared, &format!("pg_wal/{name}"), &name)).await {
-            tracing::warn!(file = %name, error = %refusal.text, "failed to archive the history of a timeline");
-            complete = false;
-        }
+    if !leads(agent) {
+        return Err("only the primary archives".to_owned());
     }
-    complete
+    agent.board.status().history.map(drop).ok_or_else(|| "the timeline is not known yet".to_owned())
 }
 
 /// Archives one file, and begins with those that PostgreSQL will ask for next. Only the one that was asked for is answered
 /// for.
 pub(super) async fn archive(agent: &Agent, shared: &Shared, path: &str, name: &str) -> Result<(), Refusal> {
     let passing = |text: String| Refusal { text, lasting: false };
-    // A timeline is in the archive only once it is sure to be known to whoever is elected next: its number would be taken again.
-    if leads(agent) && timeout(ADMISSION_PATIENCE, agent.server.admission.await_passed()).await.is_err() {
-        return Err(passing(format!("archiving has not begun yet: {}", agent.server.admission.waits_for())));
-    }
-    if !leads(agent) {
-        shared.uploads.lock().await.forget();
-        return Err(passing("only the primary archives".to_owned()));
-    }
     let location = own_location(agent).ok_or_else(|| {
         passing("no object store is configured, or the system identifier is not known yet".to_owned())
     })?;

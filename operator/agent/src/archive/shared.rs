@@ -9,11 +9,18 @@ use pgherd_backup::{
     store::ObjectStore,
     wal::{PushOutcome, WalError},
 };
-use pgherd_core::backup::record::{ClusterLocation, StoreConfig};
+use pgherd_core::{
+    backup::record::{ClusterLocation, StoreConfig},
+    postgres::lsn::Lsn,
+};
 use tokio::{sync::Mutex, time::Instant};
 
-use super::ahead::Ahead;
-use crate::{agent::Agent, causes::describe_chain};
+use super::{ahead::Ahead, kept};
+use crate::{
+    agent::Agent,
+    causes::describe_chain,
+    postgres::{probe::Sample, wal_dir::parse_segment_name},
+};
 
 /// So much WAL, in bytes, is in memory at a time beside the file that was asked for; one segment may be larger.
 const AHEAD_BYTES: u64 = 64 << 20;
@@ -64,6 +71,13 @@ pub fn own_location(agent: &Agent) -> Option<ClusterLocation> {
     let of_register = agent.lease.register.borrow().as_ref().and_then(|seen| seen.lease.register.system_id.clone());
     let system_id = of_register.or_else(|| agent.board.status().system_id)?;
     Some(ClusterLocation { store: config.store.clone()?, cluster: config.cluster.clone(), system_id })
+}
+
+/// Up to where a primary has nothing left to archive: the start of the first segment that waits or is still written.
+pub(super) fn observe_archived(pgdata: &Path, sample: &Sample) -> Lsn {
+    let (pg_wal, bytes) = (pgdata.join("pg_wal"), sample.segment_bytes.max(1));
+    let waiting = kept::observe_ready(&pg_wal).filter_map(|name| parse_segment_name(&name, bytes));
+    Lsn(waiting.map(|(_, number)| number).fold(sample.received.0 / bytes, u64::min) * bytes)
 }
 
 pub(super) async fn connect(cached: &Cached, config: &StoreConfig) -> Result<Arc<ObjectStore>, String> {

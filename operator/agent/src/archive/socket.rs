@@ -91,6 +91,10 @@ async fn converse(agent: &Agent, shared: &Shared, stream: UnixStream) -> io::Res
 async fn handle(agent: &Agent, shared: &Shared, request: Request) -> Answer {
     match request {
         Request::Archive { path, name } => {
+            if let Err(why) = push::await_turn(agent).await {
+                shared.uploads.lock().await.forget();
+                return Answer::Failed(why);
+            }
             let outcome = push::archive(agent, shared, &path, &name).await;
             push::note(agent, &name, outcome.as_ref());
             outcome.map_or_else(|refusal| Answer::Failed(refusal.text), |()| Answer::Done)

@@ -1,12 +1,19 @@
 //! What is remembered of object stores: whose the archive is, from where a recovery reads, which backup is still needed.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
 
+use jiff::Timestamp;
 use pgherd_backup::restore::BackupHold;
 use pgherd_core::{
-    agent_api::{RestoreAnswer, RestoreQuestion},
+    agent_api::{BackupCheck, RestoreAnswer, RestoreQuestion},
     backup::record::ClusterLocation,
-    postgres::timeline::TimelineHistory,
+    postgres::{
+        lsn::Lsn,
+        timeline::{TimelineHistory, TimelineId},
+    },
 };
 use tokio::{sync::Semaphore, time::Instant};
 
@@ -16,7 +23,7 @@ use crate::inquiry::Inquiry;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecoverySource {
     pub location: ClusterLocation,
-    /// The history that is followed; None up to the end of the backup, whose WAL is in it.
+    /// The history that is followed; None for pg_rewind, and before a standby has met its primary.
     pub history: Option<TimelineHistory>,
 }
 
@@ -35,13 +42,38 @@ pub(super) struct OwnerFinding {
     pub(super) location: ClusterLocation,
     pub(super) origin: Option<String>,
     pub(super) answer: Result<(), Refusal>,
-    /// None for what stays so: the archive says that it is this cluster's.
+    /// None where the archive says that it is this cluster's: that holds until the next look at the store.
     pub(super) until: Option<Instant>,
+    /// It said so once, and has named no other owner since.
+    pub(super) was_owner: bool,
+}
+
+/// The primary's looks at one place on one timeline.
+#[derive(Debug, Default)]
+pub(super) struct Looks {
+    pub(super) of: Option<(ClusterLocation, TimelineId)>,
+    /// Ids of the backups that the operator asked about last.
+    pub(super) asked: BTreeSet<String>,
+    /// When the next look is due; None for now.
+    pub(super) due: Option<Instant>,
+    /// Looks in a row that found something amiss.
+    pub(super) misses: u32,
+    /// What the last one found.
+    pub(super) answer: Option<Result<BackupCheck, String>>,
+    /// When one last worked, or the first began.
+    pub(super) seen: Option<Instant>,
+    pub(super) has_worked: bool,
+    /// A verdict changes once the archive has passed this position.
+    pub(super) awaited: Option<Lsn>,
+    /// The end of the window, and up to where WAL was searched for it.
+    pub(super) end: Option<(Timestamp, Lsn)>,
+    pub(super) searched: Lsn,
 }
 
 /// See the module.
 pub struct Archive {
     pub(super) owner: tokio::sync::Mutex<Option<OwnerFinding>>,
+    pub(super) looks: tokio::sync::Mutex<Looks>,
     /// Whether the cluster can be restored in place.
     pub(crate) restore_check: Arc<Inquiry<RestoreQuestion, RestoreAnswer>>,
     /// One backup from local files at a time.
@@ -54,6 +86,7 @@ impl Default for Archive {
     fn default() -> Self {
         Self {
             owner: tokio::sync::Mutex::default(),
+            looks: tokio::sync::Mutex::default(),
             restore_check: Arc::default(),
             local_backups: Arc::new(Semaphore::new(1)),
             recovery_source: Mutex::default(),

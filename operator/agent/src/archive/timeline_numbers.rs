@@ -10,6 +10,7 @@
 
 use std::{fs, path::Path, time::Duration};
 
+pub use pgherd_backup::wal::PLACEHOLDER;
 use pgherd_backup::{store::ObjectStore, wal};
 use pgherd_core::postgres::timeline::TimelineId;
 use tokio::time::timeout;
@@ -18,9 +19,6 @@ use crate::{agent::Agent, archive::shared::own_location, causes::describe_chain,
 
 /// Nobody can write while the archive is asked: longer than this it is not waited for.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// PostgreSQL skips comments, finds that such a timeline is no child of its own, and counts it. The file stays: a replica asks its primary
-/// for the histories of all numbers in between.
-pub const PLACEHOLDER: &str = "# pgherd: the archive has a timeline of this number that nobody follows\n";
 
 /// Keeps PostgreSQL from taking a number above `own` whose history is in the archive. What can't be found out in time is left.
 pub async fn hold_taken_numbers(agent: &Agent, own: TimelineId) {

@@ -77,6 +77,13 @@ pub async fn bring_ready(agent: &Agent, history: &TimelineHistory, upto: Lsn, se
     }
 }
 
+/// Brings what pg_wal has and the archive lacks of `history`, from the segment `first` to `upto`.
+pub(super) async fn bring_again(agent: &Agent, history: &TimelineHistory, first: &str, upto: Lsn, segment_bytes: u64) {
+    let mut names = observe_segments(&agent.layout.pgdata, history, upto, segment_bytes);
+    names.retain(|name| name.as_str() >= first);
+    bring(agent, &names, Instant::now() + ROUND / 4).await;
+}
+
 /// Brings what is kept of an earlier time as primary, as far as `history` is known to hold it before `upto`.
 async fn bring_kept(agent: &Agent, history: &TimelineHistory, upto: Lsn, segment_bytes: u64, deadline: Instant) {
     let mut names = Vec::new();

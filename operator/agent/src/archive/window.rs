@@ -1,129 +1,186 @@
-//! From time to time the primary looks through the store for what can be restored from it, and shows that in its status. It
-//! alone does: the operator has no credentials, and one look in ten minutes is enough once there is something.
+//! When the primary looks at the store, and what it shows of that. It alone looks: the operator has no credentials. Between looks the
+//! end of the window follows the archiver.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use pgherd_backup::{
-    store::ObjectStore,
-    wal::{Survey, survey_archive},
-};
-use pgherd_core::{
-    agent_api::{ArchiveStatus, EarlyBackup, RestorableWindow},
-    backup::record::BackupRecord,
-};
+use pgherd_core::agent_api::{ArchiveStatus, BackupCheck, RestorableWindow, WindowEnd};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::{
-    agent::Agent,
-    archive::{owner::validate_own, shared::own_location},
-    causes::describe_chain,
+use super::{
+    look::{Found, Writer},
+    push::await_turn,
+    state::Looks,
 };
+use crate::{agent::Agent, causes::describe_chain};
 
-/// The store is listed this often at most.
+/// The pause between looks at rest.
 const LOOK_EVERY: Duration = Duration::from_secs(600);
-/// Where nothing can be restored yet: whoever has just made the first backup looks whether it is there.
-const LOOK_FOR_FIRST_EVERY: Duration = Duration::from_secs(30);
+/// The pause after a look that failed, and the first one after a look that found something amiss.
+const LOOK_SOON: Duration = Duration::from_secs(20);
 /// Whether it is time for a look is asked this often.
 const TICK: Duration = Duration::from_secs(10);
+/// The end of the window moves this often at most: each move is a write of the cluster's status.
+const END_EVERY: Duration = Duration::from_secs(30);
 /// A look takes no longer.
-const PATIENCE: Duration = Duration::from_secs(120);
+const PATIENCE: Duration = Duration::from_secs(240);
 /// What was seen so long ago, and could not be seen since, is not shown any more.
 const SHOWN_FOR: Duration = Duration::from_secs(1800);
 
 /// Keeps the window in the status current; never ends.
 pub async fn keep_window(agent: Arc<Agent>) {
-    let (mut looked, mut seen): (Option<Instant>, Instant) = (None, Instant::now());
-    let mut worked = false;
+    let mut moved = Instant::now();
     loop {
         sleep(TICK).await;
-        let status = agent.board.status();
-        if !status.is_primary || !status.postgres_up || agent.config().store.is_none() {
-            let ArchiveStatus { window, window_error, first_look_error, .. } = &status.archive;
-            if window.is_some() || window_error.is_some() || first_look_error.is_some() {
-                agent.board.update(|status| forget(&mut status.archive));
+        let may_archive = await_turn(&agent).await.is_ok();
+        let mut looks = agent.archive.looks.lock().await;
+        let writer = match agent.server.sample() {
+            Some(sample) if may_archive => Writer::observe(&agent, &sample),
+            // A primary that is slow to answer has the same archive.
+            None if may_archive => continue,
+            _ => None,
+        };
+        let Some(writer) = writer else {
+            if looks.of.is_some() {
+                forget(&agent, &mut looks);
             }
-            // The next primary's first look comes soon after it was promoted.
-            (looked, seen, worked) = (None, Instant::now(), false);
             continue;
+        };
+        look_if_due(&agent, &mut looks, &writer).await;
+        if moved.elapsed() >= END_EVERY && writer.archived > looks.searched {
+            move_end(&agent, &mut looks, &writer).await;
+            moved = Instant::now();
         }
-        let every = if status.archive.window.is_some() { LOOK_EVERY } else { LOOK_FOR_FIRST_EVERY };
-        if looked.is_some_and(|at| at.elapsed() < every) {
-            continue;
-        }
-        looked = Some(Instant::now());
-        let found = timeout(PATIENCE, Box::pin(look(&agent)))
-            .await
-            .unwrap_or_else(|_| Err(format!("the object store did not answer within {} s", PATIENCE.as_secs())));
-        match &found {
-            Ok(_) => (seen, worked) = (Instant::now(), true),
-            Err(error) => tracing::warn!(error, "failed to find out what can be restored from the object store"),
-        }
-        agent.board.update(|status| show(&mut status.archive, found, seen.elapsed(), worked));
     }
 }
 
-fn forget(archive: &mut ArchiveStatus) {
-    (archive.window, archive.window_error, archive.first_look_error) = (None, None, None);
+/// The verdicts on all backups in the store. Other `ids` than last time mean that a backup was made or deleted, and cause a look.
+///
+/// # Errors
+/// Why this instance can't tell.
+pub async fn check_backups(agent: &Agent, ids: BTreeSet<String>) -> Result<BackupCheck, String> {
+    await_turn(agent).await?;
+    let mut looks = agent.archive.looks.lock().await;
+    let sample = agent.server.sample_now().await.map_err(|error| describe_chain(&error))?;
+    let writer = Writer::observe(agent, &sample).ok_or("this instance does not archive")?;
+    if looks.asked != ids {
+        (looks.asked, looks.due) = (ids, None);
+    }
+    look_if_due(agent, &mut looks, &writer).await;
+    looks.answer.clone().ok_or("the object store has not been looked at yet")?
+}
+
+fn forget(agent: &Agent, looks: &mut Looks) {
+    *looks = Looks { asked: std::mem::take(&mut looks.asked), ..Looks::default() };
+    agent.board.update(|status| {
+        let archive = &mut status.archive;
+        (archive.window, archive.look, archive.window_error, archive.first_look_error) = (None, None, None, None);
+        // It would be taken for news at the next promotion.
+        if !status.is_primary {
+            (archive.last_error, archive.refused) = (None, false);
+        }
+    });
+}
+
+async fn look_if_due(agent: &Agent, looks: &mut Looks, writer: &Writer) {
+    let of = Some((writer.location.clone(), writer.history.timeline));
+    if looks.of != of {
+        forget(agent, looks);
+        looks.of = of;
+    }
+    let has_news = looks.awaited.is_some_and(|awaited| writer.archived > awaited);
+    if !has_news && looks.due.is_some_and(|due| Instant::now() < due) {
+        return;
+    }
+    let age = looks.seen.get_or_insert_with(Instant::now).elapsed();
+    let mut found = timeout(PATIENCE, Box::pin(writer.look(agent)))
+        .await
+        .unwrap_or_else(|_| Err(format!("the object store did not answer within {} s", PATIENCE.as_secs())));
+    match &mut found {
+        Ok(found) => {
+            (looks.seen, looks.has_worked) = (Some(Instant::now()), true);
+            if let Some(window) = &mut found.judgement.window {
+                add_end(agent, looks, writer, window).await;
+            }
+        }
+        Err(error) => tracing::warn!(error = %error, "failed to find out what can be restored from the object store"),
+    }
+    looks.awaited = found.as_ref().ok().and_then(|found| found.judgement.awaited);
+    looks.due = Some(Instant::now() + decide_pause(found.as_ref().ok(), &mut looks.misses));
+    looks.answer = Some(found.clone().map(|found| BackupCheck {
+        place: found.summary.place,
+        verdicts: found.judgement.verdicts.into_iter().collect(),
+    }));
+    agent.board.update(|status| show(&mut status.archive, found, age, looks.has_worked));
+}
+
+/// A gap may close by itself, as a former primary brings its WAL. One that stays must not cost listings for ever.
+fn decide_pause(found: Option<&Found>, misses: &mut u32) -> Duration {
+    let Some(found) = found else { return LOOK_SOON };
+    if !found.is_unfinished && found.judgement.window.as_ref().is_some_and(|window| window.gap_count == 0) {
+        *misses = 0;
+        return LOOK_EVERY;
+    }
+    *misses = misses.saturating_add(1);
+    LOOK_SOON.saturating_mul(*misses).min(LOOK_EVERY)
+}
+
+async fn move_end(agent: &Agent, looks: &mut Looks, writer: &Writer) {
+    if let Some(mut window) = agent.board.status().archive.window {
+        add_end(agent, looks, writer, &mut window).await;
+        agent.board.update(|status| status.archive.window = Some(window));
+    }
+}
+
+async fn add_end(agent: &Agent, looks: &mut Looks, writer: &Writer, window: &mut RestorableWindow) {
+    match Box::pin(writer.find_end(agent, looks.searched.max(window.earliest_lsn))).await {
+        Ok(end) => looks.end = looks.end.max(end),
+        Err(error) => tracing::warn!(error = %describe_chain(&error), "failed to read the newest archived WAL"),
+    }
+    looks.searched = writer.archived;
+    let earliest = window.earliest_time.parse().ok().map(|time| (time, window.earliest_lsn));
+    window.end = looks.end.max(earliest).map(|(time, lsn)| WindowEnd { time: time.to_string(), lsn });
 }
 
 /// Shows what a look found. After one that failed what was seen before stays, as long as it is not too old. Where no look has `worked` yet
 /// the error is shown besides: it may be the first that anybody hears of a wrong store.
-fn show(archive: &mut ArchiveStatus, found: Result<Option<RestorableWindow>, String>, age: Duration, worked: bool) {
+fn show(archive: &mut ArchiveStatus, found: Result<Found, String>, age: Duration, worked: bool) {
     archive.first_look_error = found.as_ref().err().filter(|_| !worked).cloned();
-    match found {
-        Ok(window) => (archive.window, archive.window_error) = (window, None),
-        Err(error) if age >= SHOWN_FOR => (archive.window, archive.window_error) = (None, Some(error)),
-        Err(_) => {}
-    }
-}
-
-async fn look(agent: &Agent) -> Result<Option<RestorableWindow>, String> {
-    let status = agent.board.status();
-    let (Some(location), Some(history)) = (own_location(agent), status.history) else { return Ok(None) };
-    let store = ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?;
-    match validate_own(agent, &store, &location).await {
-        // Nothing of another cluster's archive can be restored here.
-        Err(refusal) if refusal.lasting => return Ok(None),
-        proven => proven.map_err(|refusal| refusal.text)?,
-    }
-    let survey = survey_archive(&store, &location, &history, status.received_lsn).await;
-    Ok(survey.map_err(|error| describe_chain(&error))?.map(render_window))
-}
-
-fn render_window(survey: Survey) -> RestorableWindow {
-    let Survey { oldest, next, backups, latest, gaps, gap_count } = survey;
-    let count = |length: usize| u32::try_from(length).unwrap_or(u32::MAX);
-    RestorableWindow {
-        earliest_backup: oldest.id,
-        earliest_time: oldest.stopped_at,
-        earliest_lsn: oldest.stop_lsn,
-        next_backups: next.into_iter().map(render_backup).collect(),
-        backups: count(backups),
-        latest_lsn: latest,
-        gap_count: count(gap_count),
-        gaps,
-    }
-}
-
-fn render_backup(record: BackupRecord) -> EarlyBackup {
-    EarlyBackup { id: record.id, time: record.stopped_at, lsn: record.stop_lsn }
+    (archive.window, archive.look, archive.window_error) = match found {
+        Ok(found) => (found.judgement.window, Some(found.summary), None),
+        Err(error) if age >= SHOWN_FOR => (None, None, Some(error)),
+        Err(_) => return,
+    };
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn found(window: RestorableWindow) -> Found {
+        let mut found = Found::default();
+        found.judgement.window = Some(window);
+        found
+    }
+
+    #[test]
+    fn a_gap_is_looked_at_again_soon_and_then_as_seldom_as_a_whole_archive() {
+        let (gap, mut misses) = (found(RestorableWindow { gap_count: 1, ..RestorableWindow::default() }), 0);
+        let pauses: Vec<u64> = (0..40).map(|_| decide_pause(Some(&gap), &mut misses).as_secs()).collect();
+        assert_eq!((pauses[0], pauses[1], pauses[39]), (20, 40, 600));
+        assert_eq!((decide_pause(Some(&found(RestorableWindow::default())), &mut misses), misses), (LOOK_EVERY, 0));
+    }
+
     #[test]
     fn what_was_seen_stays_for_half_an_hour_and_then_the_reason_is_shown_instead() {
         let window = RestorableWindow { earliest_backup: "b".to_owned(), ..RestorableWindow::default() };
         let mut archive = ArchiveStatus::default();
         let minutes = |minutes: u64| Duration::from_secs(minutes * 60);
-        show(&mut archive, Ok(Some(window.clone())), minutes(0), true);
+        show(&mut archive, Ok(found(window.clone())), minutes(0), true);
         show(&mut archive, Err("access denied".to_owned()), minutes(20), true);
         assert_eq!((&archive.window, &archive.window_error), (&Some(window.clone()), &None));
         show(&mut archive, Err("access denied".to_owned()), minutes(30), true);
         assert_eq!((&archive.window, archive.window_error.as_deref()), (&None, Some("access denied")));
-        show(&mut archive, Ok(Some(window.clone())), minutes(0), true);
+        show(&mut archive, Ok(found(window.clone())), minutes(0), true);
         assert_eq!((archive.window, archive.window_error), (Some(window), None));
     }
 
@@ -134,9 +191,10 @@ mod tests {
         show(&mut archive, refused(), Duration::ZERO, false);
         assert_eq!(archive.first_look_error.as_deref(), Some("the bucket \"backup\" does not exist"));
         assert_eq!(archive.window_error, None);
-        show(&mut archive, Ok(None), Duration::ZERO, true);
-        assert_eq!(archive, ArchiveStatus::default());
+        show(&mut archive, Ok(Found::default()), Duration::ZERO, true);
+        let looked = ArchiveStatus { look: Some(Found::default().summary), ..ArchiveStatus::default() };
+        assert_eq!(archive, looked);
         show(&mut archive, refused(), Duration::from_secs(30), true);
-        assert_eq!(archive, ArchiveStatus::default());
+        assert_eq!(archive, looked);
     }
 }

@@ -1,0 +1,135 @@
+//! One look of the primary at its place in the store: it puts back what it can, then has the rest judged.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use pgherd_backup::{
+    catalog::find_earlier,
+    judge::{Judgement, judge},
+    recovery_plan::Inventory,
+    store::ObjectStore,
+    wal::{self, WalError},
+};
+use pgherd_core::{
+    agent_api::{ArchiveLook, BackupVerdict, EarlierDatabase},
+    backup::record::ClusterLocation,
+    postgres::{lsn::Lsn, timeline::TimelineHistory},
+};
+
+use super::{
+    owner::validate_own,
+    put_back::put_back,
+    shared::{observe_archived, own_location},
+    unarchived::bring_again,
+};
+use crate::{agent::Agent, causes::describe_chain, postgres::probe::Sample, status::observe_history};
+
+/// For so long after its initdb a database is told of an earlier one.
+const YOUNG: Duration = Duration::from_secs(24 * 3600);
+/// So many of the newest segments are searched for a time. The last may have none, or only that of a checkpoint's start.
+const SEARCHED: u64 = 3;
+
+/// Where a primary archives, and how far it has got.
+#[derive(Clone, Debug)]
+pub(super) struct Writer {
+    pub(super) location: ClusterLocation,
+    pub(super) history: TimelineHistory,
+    pub(super) archived: Lsn,
+    segment_bytes: u64,
+    server_version: u32,
+}
+
+/// What a look found.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Found {
+    pub(super) judgement: Judgement,
+    pub(super) summary: ArchiveLook,
+    /// Something is still to be put back.
+    pub(super) is_unfinished: bool,
+}
+
+impl Writer {
+    /// None on a standby, without a store, and while the data directory is made or upgraded.
+    pub(super) fn observe(agent: &Agent, sample: &Sample) -> Option<Self> {
+        if sample.in_recovery || agent.layout.building_marker().exists() {
+            return None;
+        }
+        Some(Self {
+            location: own_location(agent).filter(|location| location.system_id == sample.system_id)?,
+            history: observe_history(&agent.layout, sample)?,
+            archived: observe_archived(&agent.layout.pgdata, sample),
+            segment_bytes: sample.segment_bytes,
+            server_version: sample.server_version,
+        })
+    }
+
+    pub(super) async fn look(&self, agent: &Agent) -> Result<Found, String> {
+        let location = &self.location;
+        let store = ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?;
+        let mut found = Found::default();
+        found.summary.place = location.place();
+        if let Err(refusal) = put_back(agent, &store, location).await {
+            tracing::warn!(error = refusal.text, "failed to make sure that the archive has its owner and histories");
+            found.is_unfinished = true;
+            match validate_own(agent, &store, location).await {
+                // Nothing of another cluster's archive can be restored here.
+                Err(refusal) if refusal.lasting => return Ok(found),
+                proven => proven.map_err(|refusal| refusal.text)?,
+            }
+        }
+        found.judgement = self.judge(&store).await?;
+        if let Some(first) = find_mendable(agent, &found.judgement).filter(|_| !found.is_unfinished) {
+            bring_again(agent, &self.history, &first, self.archived, self.segment_bytes).await;
+            found.judgement = self.judge(&store).await?;
+        }
+        let mut verdicts = found.judgement.verdicts.iter().map(|(_, verdict)| verdict);
+        found.summary.newest = verdicts.rfind(|verdict| **verdict != BackupVerdict::OffHistory).cloned();
+        found.summary.earlier = self.find_earlier(&store).await;
+        Ok(found)
+    }
+
+    async fn judge(&self, store: &ObjectStore) -> Result<Judgement, String> {
+        let inventory = Inventory::observe(store, &self.location).await.map_err(|error| describe_chain(&error))?;
+        Ok(judge(&inventory, &self.history, self.archived))
+    }
+
+    async fn find_earlier(&self, store: &ObjectStore) -> Option<EarlierDatabase> {
+        // The upper half of a system identifier is the second of its initdb.
+        let made = self.location.system_id.parse::<u64>().ok()? >> 32;
+        if Timestamp::now().as_second().unsigned_abs() > made + YOUNG.as_secs() {
+            return None;
+        }
+        let found = find_earlier(store, &self.location, self.server_version).await.inspect_err(|error| {
+            tracing::warn!(error = %describe_chain(error), "failed to look for backups of earlier databases");
+        });
+        found.ok()?.map(|backup| EarlierDatabase { system_id: backup.system_id, last_backup: backup.stopped_at })
+    }
+
+    /// The last time and position that the archived WAL after `from` proves. The time of an upload proves nothing: the archiver may lag.
+    pub(super) async fn find_end(&self, agent: &Agent, from: Lsn) -> Result<Option<(Timestamp, Lsn)>, WalError> {
+        let (bytes, next) = (self.segment_bytes, self.archived.0 / self.segment_bytes);
+        let (mut time, mut lsn) = (None, None);
+        for number in next.saturating_sub(SEARCHED).max(from.0 / bytes)..next {
+            let begin = Lsn(number * bytes);
+            let Some(name) = wal::decide_needed(&self.history, begin, Lsn(begin.0 + 1), bytes)?.pop() else { break };
+            let segment = match tokio::fs::read(agent.layout.pgdata.join("pg_wal").join(&name)).await {
+                Ok(segment) => segment,
+                // A checkpoint has recycled it.
+                Err(_) => {
+                    let store = ObjectStore::connect(&self.location.store).await?.with_short_patience();
+                    wal::read(&store, &self.location, &name).await?.unwrap_or_default()
+                }
+            };
+            let search = move || (wal::last_time(&segment, begin), wal::last_record(&segment, begin));
+            let (last_time, last_record) = tokio::task::spawn_blocking(search).await?;
+            (time, lsn) = (time.max(last_time), lsn.max(last_record));
+        }
+        Ok(time.zip(lsn))
+    }
+}
+
+/// The first missing segment of the oldest backup for which pg_wal still has it.
+fn find_mendable(agent: &Agent, judgement: &Judgement) -> Option<String> {
+    let mut first = judgement.verdicts.iter().filter_map(|(_, verdict)| verdict.gaps()?.0.first());
+    first.find(|name| !name.ends_with(".history") && agent.layout.pgdata.join("pg_wal").join(name).exists()).cloned()
+}

@@ -1,0 +1,38 @@
+//! What is written once, and so is absent from a new place and the first to expire in an old one: `owner.json` and the histories.
+
+use pgherd_backup::{
+    store::ObjectStore,
+    wal::{self, WalError},
+};
+use pgherd_core::backup::record::ClusterLocation;
+
+use super::{owner::claim_again, push::await_turn, state::Refusal};
+use crate::{agent::Agent, causes::describe_chain};
+
+/// Has the primary write those that are missing.
+///
+/// # Errors
+/// [`Refusal`]; a lasting one where the place is another cluster's.
+pub async fn put_back(agent: &Agent, store: &ObjectStore, location: &ClusterLocation) -> Result<(), Refusal> {
+    let passing = |text| Refusal { text, lasting: false };
+    await_turn(agent).await.map_err(passing)?;
+    claim_again(agent, store, location).await?;
+    Box::pin(put_histories(agent, store, location)).await.map_err(|error| passing(describe_chain(&error)))
+}
+
+async fn put_histories(agent: &Agent, store: &ObjectStore, location: &ClusterLocation) -> Result<(), WalError> {
+    let Some(history) = agent.board.status().history else { return Ok(()) };
+    let mut timelines = vec![history.timeline];
+    timelines.extend(history.ancestors.iter().map(|entry| entry.timeline));
+    for timeline in timelines {
+        let name = format!("{timeline}.history");
+        let file = agent.layout.pgdata.join("pg_wal").join(&name);
+        // An ancestor's file may never have been received. The newest one names all of them.
+        let is_here = std::fs::read(&file).is_ok_and(|content| content != wal::PLACEHOLDER.as_bytes());
+        if is_here && !wal::is_archived(store, location, &name).await? {
+            wal::push(store, location, &file, &name).await?;
+            tracing::info!(file = name, "archived a history that the archive lacked");
+        }
+    }
+    Ok(())
+}
