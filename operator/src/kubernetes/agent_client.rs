@@ -12,8 +12,8 @@ use http::{Method, StatusCode};
 use pgherd_agent::api::client::{Connection, describe_refusal, read_answer};
 use pgherd_core::{
     agent_api::{
-        AGENT_PORT, ArchiveBarrier, InstanceStatus, MigrationReport, MigrationRequest, RestoreAnswer, RestoreQuestion,
-        SealReport, SealRequest, UpgradeAnswer, UpgradeQuestion, WalSpan,
+        AGENT_PORT, ArchiveBarrier, BackupCheck, InstanceStatus, MigrationReport, MigrationRequest, RestoreAnswer,
+        RestoreQuestion, SealReport, SealRequest, UpgradeAnswer, UpgradeQuestion, WalSpan,
     },
     postgres::roles::{RolesReport, RolesRequest},
 };
@@ -231,6 +231,12 @@ impl AgentClient {
     ) -> Result<ArchiveBarrier, AgentCallError> {
         let body = render_body(agent, &span)?;
         self.call(agent, Method::POST, "/v1/archive-barrier", body, BARRIER_TIMEOUT).await
+    }
+
+    /// `POST /v1/backup-check`, which may wait for a look at the store. An older agent answers 404.
+    pub async fn check_backups(&self, agent: &AgentAddress, ids: &[&str]) -> Result<BackupCheck, AgentCallError> {
+        let body = render_body(agent, &ids)?;
+        self.call(agent, Method::POST, "/v1/backup-check", body, BARRIER_TIMEOUT).await
     }
 
     /// `POST /v1/wake`: the agent reads the register now.

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use pgherd_core::conditions::{Condition as CoreCondition, merge_conditions};
-use pgherd_crds::v1alpha1::shared::Condition;
+use pgherd_crds::{Reason, v1alpha1::shared::Condition};
 
 use crate::clock::render_seconds;
 
@@ -18,15 +18,20 @@ pub struct NewCondition {
 }
 
 impl NewCondition {
-    pub fn new(type_: &'static str, holds: bool, reason: &str, message: impl Into<String>) -> Self {
-        Self { type_, holds, reason: reason.to_owned(), message: message.into() }
+    pub fn new(type_: &'static str, holds: bool, reason: Reason, message: impl Into<String>) -> Self {
+        Self { type_, holds, reason: reason.to_string(), message: message.into() }
     }
 
     /// The published condition of this type, as it is.
     #[must_use]
     pub fn published(type_: &'static str, conditions: &[Condition]) -> Option<Self> {
         let found = conditions.iter().find(|condition| condition.type_ == type_)?;
-        Some(Self::new(type_, found.status == "True", &found.reason, &found.message))
+        Some(Self {
+            type_,
+            holds: found.status == "True",
+            reason: found.reason.clone(),
+            message: found.message.clone(),
+        })
     }
 }
 

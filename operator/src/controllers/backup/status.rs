@@ -8,8 +8,9 @@ use kube::{
     Api, ResourceExt,
     api::{Patch, PatchParams},
 };
+use pgherd_core::backup::chain::warn_of_increment;
 use pgherd_crds::{
-    Backup, BackupStatus,
+    Backup, BackupStatus, Reason,
     v1alpha1::{
         backup::BackupPhase,
         conditions::{COMPLETED, READY, RECONCILING, STALLED, VERIFIED},
@@ -36,20 +37,15 @@ use crate::{
 };
 
 /// The message of a completed Backup until the archive is known.
-pub const ASKING: &str = "restorable; checking whether the archive has the WAL up to its end";
+pub const ASKING: &str = "restorable; checking whether the archive has the WAL behind it";
 
-/// The reason of a Backup without data.
-pub const PRUNED: &str = "Pruned";
-/// Its message.
+/// The message of a Backup without data.
 const NO_DATA: &str = "not restorable: its data is not in the store any more";
-
-/// The reason of a Backup whose data is good and that no instance can be restored from.
-pub const BY_HAND: &str = "RestorableByHand";
 
 /// Its data is in the store, and was not found to be damaged. Whether a cluster can be made of it says `restorable`.
 #[must_use]
 pub fn is_good(status: &BackupStatus) -> bool {
-    let by_hand = |condition: &Condition| condition.type_ == READY && condition.reason == BY_HAND;
+    let by_hand = |condition: &Condition| condition.type_ == READY && condition.reason == Reason::RestorableByHand;
     status.restorable == Some(true) || status.conditions.iter().any(by_hand)
 }
 
@@ -71,6 +67,8 @@ pub enum Report<'a> {
     Failed(&'a BackupFailure),
     /// Its data is not in the store any more.
     Pruned,
+    /// The store lacks objects of it that pgherd did not delete; with which.
+    Gone(&'a str),
     /// The data of this backup, which it holds the changes since, is not in the store any more or not good.
     Orphaned(&'a str),
     /// It was restored for a test at this time, and is good.
@@ -86,30 +84,8 @@ pub fn build_status(old: &BackupStatus, report: &Report<'_>, generation: Option<
     let mut status = old.clone();
     status.observed_generation = generation;
     match report {
-        Report::Waiting(wait) => {
-            if status.phase == Some(BackupPhase::Running) {
-                forget_progress(&mut status);
-            }
-            status.phase = Some(BackupPhase::Pending);
-            // `kubectl get` shows it.
-            status.error = Some(wait.message.clone());
-            set_conditions(&mut status, [false, !wait.stalled, wait.stalled, false], wait.reason, &wait.message, now);
-        }
-        Report::Running { source_pod, trouble } => {
-            if status.source_pod.as_deref() != Some(*source_pod) {
-                forget_progress(&mut status);
-            }
-            status.source_pod = Some((*source_pod).to_owned());
-            status.error = trouble.map(str::to_owned);
-            let reading = format!("reads {source_pod}");
-            let (reason, message) =
-                trouble.map_or(("Running", reading.as_str()), |trouble| ("JobNotStarting", trouble));
-            // What the process itself reports is further than what the Job's object shows.
-            if status.phase.is_none() || trouble.is_some() {
-                status.phase = Some(BackupPhase::Pending);
-            }
-            set_conditions(&mut status, [false, true, trouble.is_some(), false], reason, message, now);
-        }
+        Report::Waiting(wait) => set_waiting(&mut status, wait, now),
+        Report::Running { source_pod, trouble } => set_running(&mut status, source_pod, *trouble, now),
         Report::Completed(summary) => {
             let source_pod = status.source_pod.take();
             status = BackupStatus { source_pod, conditions: status.conditions, ..build_completed_status(summary) };
@@ -128,20 +104,31 @@ pub fn build_status(old: &BackupStatus, report: &Report<'_>, generation: Option<
             status.eta = None;
             status.restorable = Some(false);
             status.completed_at = Some(render_seconds(now));
-            set_conditions(&mut status, [false, false, true, false], &failure.reason, &failure.error, now);
+            set_conditions(
+                &mut status,
+                [false, false, true, false],
+                parse_reason(&failure.reason),
+                &failure.error,
+                now,
+            );
         }
         Report::Pruned => {
             (status.restorable, status.pitr_ready) = (Some(false), Some(false));
-            set_conditions(&mut status, [false, false, true, false], PRUNED, NO_DATA, now);
+            set_conditions(&mut status, [false, false, true, false], Reason::Pruned, NO_DATA, now);
+        }
+        Report::Gone(why) => {
+            (status.restorable, status.pitr_ready) = (Some(false), Some(false));
+            let message = format!("not restorable: {why}");
+            set_conditions(&mut status, [false, false, true, true], Reason::BackupGone, &message, now);
         }
         Report::Orphaned(parent) => {
             status.restorable = Some(false);
             let message = format!("not restorable: it needs the backup {parent}, which is gone or damaged");
-            set_conditions(&mut status, [false, false, true, false], "ParentUnusable", &message, now);
+            set_conditions(&mut status, [false, false, true, false], Reason::ParentUnusable, &message, now);
         }
         Report::Verified(summary, at) => set_verified(&mut status, summary, *at, now),
         Report::NotVerified(failure) => {
-            let (reason, message) = (failure.reason.as_str(), failure.error.as_str());
+            let (reason, message) = (parse_reason(&failure.reason), failure.error.as_str());
             if failure.unusable {
                 status.restorable = Some(false);
                 set_conditions(&mut status, [false, false, true, false], reason, message, now);
@@ -155,6 +142,37 @@ pub fn build_status(old: &BackupStatus, report: &Report<'_>, generation: Option<
         }
     }
     status
+}
+
+fn set_running(status: &mut BackupStatus, source_pod: &str, trouble: Option<&str>, now: Timestamp) {
+    if status.source_pod.as_deref() != Some(source_pod) {
+        forget_progress(status);
+    }
+    status.source_pod = Some(source_pod.to_owned());
+    status.error = trouble.map(str::to_owned);
+    let reading = format!("reads {source_pod}");
+    let (reason, message) =
+        trouble.map_or((Reason::Running, reading.as_str()), |trouble| (Reason::JobNotStarting, trouble));
+    // What the process itself reports is further than what the Job's object shows.
+    if status.phase.is_none() || trouble.is_some() {
+        status.phase = Some(BackupPhase::Pending);
+    }
+    set_conditions(status, [false, true, trouble.is_some(), false], reason, message, now);
+}
+
+fn set_waiting(status: &mut BackupStatus, wait: &Wait, now: Timestamp) {
+    if status.phase == Some(BackupPhase::Running) {
+        forget_progress(status);
+    }
+    status.phase = Some(BackupPhase::Pending);
+    // `kubectl get` shows it.
+    status.error = Some(wait.message.clone());
+    set_conditions(status, [false, !wait.stalled, wait.stalled, false], wait.reason, &wait.message, now);
+}
+
+/// A Job of another version may know other words.
+fn parse_reason(word: &str) -> Reason {
+    Reason::parse(word).unwrap_or(Reason::JobFailed)
 }
 
 fn set_verified(status: &mut BackupStatus, summary: &VerifySummary, at: Timestamp, now: Timestamp) {
@@ -173,19 +191,21 @@ fn set_verified(status: &mut BackupStatus, summary: &VerifySummary, at: Timestam
         status.restorable = Some(status.by_hand_reason.is_none());
         set_completed(status, &message, now);
     }
-    replace_conditions(status, [NewCondition::new(VERIFIED, true, "Verified", message)], now);
+    replace_conditions(status, [NewCondition::new(VERIFIED, true, Reason::Verified, message)], now);
 }
 
 /// Of a backup whose data is good; `message` is for one that is restorable.
 fn set_completed(status: &mut BackupStatus, message: &str, now: Timestamp) {
+    let warning = status.parent.as_ref().and(status.server_version).and_then(warn_of_increment);
+    let message = &warning.map_or_else(|| message.to_owned(), |warning| format!("{message}; {warning}"));
     match status.by_hand_reason.as_ref().map(|why| format!("restorable by hand only: {why}")) {
-        None => set_conditions(status, [true, false, false, true], "Completed", message, now),
-        Some(message) => set_conditions(status, [false, false, true, true], BY_HAND, &message, now),
+        None => set_conditions(status, [true, false, false, true], Reason::Completed, message, now),
+        Some(message) => set_conditions(status, [false, false, true, true], Reason::RestorableByHand, &message, now),
     }
 }
 
 /// `holds`: Ready, Reconciling, Stalled, Completed.
-fn set_conditions(status: &mut BackupStatus, holds: [bool; 4], reason: &str, message: &str, now: Timestamp) {
+fn set_conditions(status: &mut BackupStatus, holds: [bool; 4], reason: Reason, message: &str, now: Timestamp) {
     let types = [READY, RECONCILING, STALLED, COMPLETED];
     let new = types.into_iter().zip(holds).map(|(type_, holds)| NewCondition::new(type_, holds, reason, message));
     replace_conditions(status, new, now);

@@ -1,107 +1,147 @@
-//! What the cluster's Backup objects come to.
-
-use std::sync::Arc;
+//! The condition BackupHealthy and the last backup: from the primary's look at the store, and from the cluster's Backup objects.
 
 use jiff::{SignedDuration, Timestamp};
-use pgherd_core::{backup::record::ClusterLocation, postgres::timeline::TimelineId};
+use pgherd_backup::store::name_secret;
+use pgherd_core::agent_api::{ArchiveLook, BackupVerdict, EarlierDatabase};
 use pgherd_crds::{
-    Backup,
+    Backup, Reason,
     v1alpha1::{
-        backup::{BackupPhase, BackupStatus},
-        conditions::{ARCHIVING, BACKUP_HEALTHY, READY},
+        backup::BackupPhase,
+        conditions::{ARCHIVING, BACKUP_HEALTHY, COMPLETED, READY},
         postgres_cluster::LastBackup,
     },
 };
 
-use super::{conditions::Draft, input::StatusInput};
+use super::{
+    draft::Draft,
+    input::StatusInput,
+    window::{find_place, find_reason, list_own, restorable_window},
+};
 
 /// For so long WAL may fail to reach the store before that is no hiccup any more.
 const HICCUP: SignedDuration = SignedDuration::from_mins(10);
+/// Reasons that only a look at the store gives or ends.
+const OF_A_LOOK: [Reason; 3] = [Reason::BackupGone, Reason::WalMissing, Reason::EarlierDatabase];
 
-/// When it was made, by the API server's one clock, and its name.
+/// When it was made, and its name. A copy of a Backup object was created after it was completed.
 fn age(backup: &Backup) -> (Option<Timestamp>, Option<&String>) {
-    (backup.metadata.creation_timestamp.as_ref().map(|time| time.0), backup.metadata.name.as_ref())
+    let mut conditions = backup.status.iter().flat_map(|status| &status.conditions);
+    let completed = conditions.find(|it| it.type_ == COMPLETED).and_then(|it| it.last_transition_time.parse().ok());
+    let created = backup.metadata.creation_timestamp.as_ref().map(|time| time.0);
+    (created.into_iter().chain(completed).min(), backup.metadata.name.as_ref())
 }
 
-/// The newest restorable backup; what was published stays where the Backup is gone.
+/// The newest restorable backup; what was published stays where the Backup is gone and the store still has a backup.
 pub(super) fn last_backup(input: &StatusInput<'_>) -> Option<LastBackup> {
-    let restorable = list_own(input).filter_map(|backup| {
-        let status = backup.status.as_ref()?;
+    let restorable = list_own(input).filter_map(|(backup, status)| {
         let good = status.phase == Some(BackupPhase::Completed) && status.restorable == Some(true);
         let completed_at = status.completed_at.clone().filter(|_| good)?;
         Some((age(backup), LastBackup { name: backup.metadata.name.clone()?, completed_at }))
     });
     let newest = restorable.max_by_key(|(age, _)| *age).map(|(_, last)| last);
-    let exists = |known: &&LastBackup| {
-        input.observed.backups.iter().any(|backup| backup.metadata.name.as_ref() == Some(&known.name))
+    let stays = |known: &&LastBackup| {
+        input.observed.backups.iter().all(|backup| backup.metadata.name.as_ref() != Some(&known.name))
+            && find_look(input).is_none_or(|look| look.newest.is_some())
     };
-    newest.or_else(|| input.cluster.status.last_backup.as_ref().filter(|known| !exists(known)).cloned())
+    newest.or_else(|| input.cluster.status.last_backup.as_ref().filter(stays).cloned())
 }
 
-/// Backups that this cluster can be restored from: where it archives now, and on its history. One that has not got so far counts as well.
-fn list_own<'a>(input: &'a StatusInput<'_>) -> impl Iterator<Item = &'a Arc<Backup>> {
-    let system_id = input.observed.register().and_then(|register| register.system_id.clone());
-    let place = input.cluster.store.as_ref().zip(system_id).map(|(store, system_id)| {
-        let cluster = input.cluster.name.clone();
-        let location = ClusterLocation { store: store.config.clone(), cluster, system_id };
-        format!("s3://{}/{}/", store.config.bucket, location.root())
-    });
-    let history = input.holder_status().filter(|status| status.is_primary).and_then(|status| status.history.as_ref());
-    input.observed.backups.iter().filter(move |backup| {
-        let Some(status) = &backup.status else { return true };
-        let here = match (&place, &status.destination) {
-            (Some(place), Some(destination)) => destination.starts_with(place),
-            _ => true,
-        };
-        here && find_end(status).zip(history).is_none_or(|((timeline, stop), history)| history.contains(timeline, stop))
-    })
-}
-
-fn find_end(status: &BackupStatus) -> Option<(TimelineId, pgherd_core::postgres::lsn::Lsn)> {
-    Some((TimelineId(status.timeline?), status.stop_lsn.as_ref()?.parse().ok()?))
-}
-
-/// Whether the newest backup that has ended is restorable, and what was written since reaches the store as well.
+/// Whether a backup recovers to the end of the archive, the newest one went well, and new WAL reaches the store.
 pub(super) fn backup_healthy(input: &StatusInput<'_>) -> Draft {
-    let draft = |status: &str, reason: &str, message: String| Draft::new(BACKUP_HEALTHY, status, reason, message);
-    if input.cluster.store.is_none() {
-        let message = "no object store is configured: there are no backups";
-        return draft("Unknown", "NotConfigured", message.to_owned());
-    }
+    let draft = |status: &str, reason: Reason, message: String| Draft::new(BACKUP_HEALTHY, status, reason, message);
+    let Some(store) = &input.cluster.store else {
+        return draft(
+            "Unknown",
+            Reason::NotConfigured,
+            "no object store is configured: there are no backups".to_owned(),
+        );
+    };
     if let Some(why) = find_lasting_failure(input) {
-        return draft("False", "NotArchiving", format!("new changes can't be restored: {why}"));
+        let why = name_secret(&why, &store.credentials_secret);
+        return draft("False", Reason::NotArchiving, format!("new changes can't be restored: {why}"));
     }
-    let ended = |backup: &&Arc<Backup>| {
-        let phase = backup.status.as_ref().and_then(|status| status.phase);
-        matches!(phase, Some(BackupPhase::Completed | BackupPhase::Failed))
-    };
-    let Some(newest) = list_own(input).filter(ended).max_by_key(|backup| age(backup)) else {
-        let others = input.observed.backups.iter().filter(ended).count();
-        let message = match others {
-            0 => "no backup has ended yet".to_owned(),
-            _ => {
-                format!(
-                    "no backup has ended yet in the present object store and history; {others} are from another store or history"
-                )
-            }
-        };
-        return draft("Unknown", "NoBackup", message);
-    };
-    let name = newest.metadata.name.as_deref().unwrap_or_default();
-    let status = newest.status.as_ref();
-    if status.is_some_and(|status| status.restorable == Some(true)) {
-        return draft("True", "Restorable", format!("the newest backup, {name}, is restorable"));
+    let look = find_look(input);
+    let is_of_a_look = |reason: &str| Reason::parse(reason).is_some_and(|reason| OF_A_LOOK.contains(&reason));
+    if let Some(known) = input.published(BACKUP_HEALTHY).filter(|known| look.is_none() && is_of_a_look(&known.reason)) {
+        return Draft::kept(known);
     }
-    if let Some(error) = status.and_then(|status| status.error.as_ref()) {
-        return draft("False", "BackupFailed", format!("the newest backup, {name}, failed: {error}"));
+    if let Some((reason, message)) = look.and_then(|look| find_loss(input, look)).or_else(|| find_bad_newest(input)) {
+        return draft("False", reason, message);
+    }
+    let has_window = restorable_window(input).is_some_and(|window| window.earliest_backup.is_some());
+    if let Some(EarlierDatabase { system_id, last_backup }) = look.and_then(|look| look.earlier.as_ref()) {
+        let message = format!(
+            "this database is new, and the object store holds backups of an earlier one of this name, the newest of \
+             {last_backup}; to get that data back, create a cluster by spec.bootstrap.recovery with systemId \"{system_id}\""
+        );
+        return draft(if has_window { "True" } else { "False" }, Reason::EarlierDatabase, message);
+    }
+    if has_window {
+        return draft("True", Reason::Restorable, "status.backup shows what can be restored".to_owned());
+    }
+    if let Some(error) = input.holder_status().and_then(|status| status.archive.window_error.as_ref()) {
+        return draft("False", Reason::WindowUnknown, format!("what can be restored is not known: {error}"));
+    }
+    draft("False", Reason::NoBackup, explain_none(input))
+}
+
+/// The primary's last look, if that was at the present place.
+fn find_look<'a>(input: &'a StatusInput<'_>) -> Option<&'a ArchiveLook> {
+    let look = input.holder_status().filter(|status| status.is_primary)?.archive.look.as_ref()?;
+    (look.place == find_place(input)?).then_some(look)
+}
+
+/// What the store has lost of the newest backup or of the WAL behind it.
+fn find_loss(input: &StatusInput<'_>, look: &ArchiveLook) -> Option<(Reason, String)> {
+    let (reason, what) = match &look.newest {
+        Some(BackupVerdict::Gone(why)) => (Reason::BackupGone, format!("the newest backup is not restorable: {why}")),
+        Some(BackupVerdict::WalMissing { files, .. }) => {
+            (Reason::WalMissing, format!("no backup recovers to the present: the archive lacks {}", files.first()?))
+        }
+        None if had_backups(input) => (Reason::BackupGone, format!("the backups are gone from {}", look.place)),
+        _ => return None,
+    };
+    Some((reason, format!("{what}; make a full backup, and check the bucket's lifecycle rules")))
+}
+
+/// An earlier look found one of the Backups in this place. That a Backup is complete is not enough: it may be newer than the look.
+fn had_backups(input: &StatusInput<'_>) -> bool {
+    let shown = input.cluster.status.backup.as_ref().and_then(|window| window.earliest_backup.as_ref());
+    let was_gone = input.published(BACKUP_HEALTHY).is_some_and(|known| known.reason == Reason::BackupGone);
+    list_own(input).filter_map(|(_, status)| status.id.as_ref()).any(|id| was_gone || Some(id) == shown)
+}
+
+/// What is wrong with the newest Backup that has ended.
+fn find_bad_newest(input: &StatusInput<'_>) -> Option<(Reason, String)> {
+    let ended = list_own(input).filter(|(_, status)| {
+        matches!(status.phase, Some(BackupPhase::Completed | BackupPhase::Failed))
+            && find_reason(status) != Some(Reason::Copied)
+    });
+    let (newest, status) = ended.max_by_key(|(backup, _)| age(backup))?;
+    let name = newest.metadata.name.as_deref().filter(|_| status.restorable != Some(true))?;
+    if let Some(error) = &status.error {
+        return Some((Reason::BackupFailed, format!("the newest backup, {name}, failed: {error}")));
     }
     // A Job completes its backup before the condition Ready says so.
-    if let Some(why) = status.and_then(|status| status.by_hand_reason.as_ref()) {
-        return draft("False", "NotRestorable", format!("the newest backup, {name}: restorable by hand only: {why}"));
+    if let Some(why) = &status.by_hand_reason {
+        return Some((Reason::NotRestorable, format!("the newest backup, {name}: restorable by hand only: {why}")));
     }
-    let ready = status.and_then(|status| status.conditions.iter().find(|condition| condition.type_ == READY));
+    let ready = status.conditions.iter().find(|condition| condition.type_ == READY);
     let why = ready.map_or("it is not restorable", |ready| &ready.message);
-    draft("False", "NotRestorable", format!("the newest backup, {name}: {why}"))
+    let reason = find_reason(status).filter(|reason| *reason == Reason::BackupGone).unwrap_or(Reason::NotRestorable);
+    Some((reason, format!("the newest backup, {name}: {why}")))
+}
+
+fn explain_none(input: &StatusInput<'_>) -> String {
+    if list_own(input).any(|(_, status)| status.restorable == Some(true)) {
+        return "a backup is complete, and has yet to be found in the object store with the WAL behind it".to_owned();
+    }
+    match input.observed.backups.iter().filter(|backup| backup.status.is_some()).count() - list_own(input).count() {
+        0 => "there is no backup yet".to_owned(),
+        others => format!(
+            "there is no backup yet in the present object store and history; {others} are from another store or history"
+        ),
+    }
 }
 
 /// Why WAL does not reach the store, once that does not pass by itself.

@@ -1,115 +1,141 @@
-//! What can be restored, from what the primary's agent says of the archive. A busy cluster's archive grows all the time: its
-//! end alone is not worth a write, until it is ten minutes old.
+//! `status.backup`: the window that the primary's agent found in the store, without backups that failed a test restore.
 
-use std::{borrow::Cow, collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 use jiff::{SignedDuration, Timestamp};
 use pgherd_core::{
-    agent_api::{ArchiveStatus, EarlyBackup, RestorableWindow},
-    postgres::{
-        lsn::Lsn,
-        timeline::{TimelineHistory, TimelineId},
-    },
+    agent_api::{ArchiveStatus, BackupVerdict, EarlyBackup, RestorableWindow},
+    backup::record::ClusterLocation,
+    postgres::{lsn::Lsn, timeline::TimelineId},
 };
 use pgherd_crds::{
-    Backup,
+    Backup, BackupStatus, Reason,
     v1alpha1::{
-        backup::BackupPhase,
         conditions::READY,
         postgres_cluster::{ArchiveFailure, RestorableStatus},
     },
 };
 
 use super::input::StatusInput;
-use crate::{clock::render_seconds, controllers::backup::status::PRUNED};
+use crate::clock::render_seconds;
 
-/// The end of the window is published this often at most, while nothing else changes.
-const END_EVERY: SignedDuration = SignedDuration::from_mins(10);
+/// An older agent's last upload is published this often at most.
+const UPLOAD_EVERY: SignedDuration = SignedDuration::from_mins(10);
 /// A smaller lag is not published, a larger one as a power of two: it changes all the time.
 const LARGE_LAG: u64 = 256 << 20;
+
+/// Ends of the backups that failed a test restore or need one that did, by id. An agent knows nothing of these tests.
+type Condemned<'a> = BTreeMap<&'a str, Lsn>;
 
 /// The window to publish.
 pub(super) fn restorable_window(input: &StatusInput<'_>) -> Option<RestorableStatus> {
     input.cluster.store.as_ref()?;
     let published = input.cluster.status.backup.clone();
-    match input.holder_status().filter(|status| status.is_primary) {
-        Some(primary) => {
-            let bad = list_condemned(&input.observed.backups, primary.history.as_ref());
-            let archive = leave_out(&primary.archive, &bad);
-            build_window(&archive, primary.received_lsn, published.unwrap_or_default())
-        }
-        None => published,
-    }
+    let Some(primary) = input.holder_status().filter(|status| status.is_primary) else { return published };
+    let (archive, published) = (&primary.archive, published.unwrap_or_default());
+    let is_elsewhere = archive.look.as_ref().zip(find_place(input)).is_some_and(|(look, place)| look.place != place);
+    let mut status = if is_elsewhere {
+        RestorableStatus::default()
+    } else {
+        build_window(archive, &list_condemned(input), &published)
+    };
+    status.archive_lag_bytes =
+        archive_lag(archive, primary.received_lsn).and_then(|lag| round_lag(lag, published.archive_lag_bytes));
+    status.last_archive_failure = find_failure(archive, published.last_archive_failure.as_ref());
+    (status != RestorableStatus::default()).then_some(status)
 }
 
-/// Ids of the backups on the history that were found not to come back.
-fn list_condemned(backups: &[Arc<Backup>], history: Option<&TimelineHistory>) -> BTreeSet<String> {
-    let bad = backups.iter().filter_map(|backup| {
-        let status = backup.status.as_ref()?;
-        let pruned = status.conditions.iter().any(|condition| condition.type_ == READY && condition.reason == PRUNED);
-        let here = status.phase == Some(BackupPhase::Completed) && !pruned;
-        let stop = status.stop_lsn.as_ref()?.parse().ok()?;
-        let reached = history?.contains(TimelineId(status.timeline?), stop);
-        status.id.clone().filter(|_| here && reached && status.restorable == Some(false))
-    });
-    bad.collect()
+/// Where the spec has the cluster archive, `s3://…/`.
+pub(super) fn find_place(input: &StatusInput<'_>) -> Option<String> {
+    let system_id = input.observed.register()?.system_id.clone()?;
+    let store = input.cluster.store.as_ref()?.config.clone();
+    Some(ClusterLocation { store, cluster: input.cluster.name.clone(), system_id }.place())
 }
 
-/// The archive without these backups. Where none of those that the agent named is left, nothing of the window is.
-fn leave_out<'a>(archive: &'a ArchiveStatus, bad: &BTreeSet<String>) -> Cow<'a, ArchiveStatus> {
-    let Some(window) = archive.window.as_ref().filter(|_| !bad.is_empty()) else { return Cow::Borrowed(archive) };
-    let RestorableWindow { earliest_backup, earliest_time, earliest_lsn, .. } = window.clone();
-    let first = EarlyBackup { id: earliest_backup, time: earliest_time, lsn: earliest_lsn };
-    let mut named = std::iter::once(&first).chain(&window.next_backups).filter(|backup| !bad.contains(&backup.id));
-    let mut archive = archive.clone();
-    archive.window = named.next().map(|EarlyBackup { id, time, lsn }| RestorableWindow {
-        earliest_backup: id.clone(),
-        earliest_time: time.clone(),
-        earliest_lsn: *lsn,
-        backups: window.backups.saturating_sub(u32::try_from(bad.len()).unwrap_or(u32::MAX)),
-        ..window.clone()
+/// Backups in the cluster's present place and on its history. One that has not got so far counts as well.
+pub(super) fn list_own<'a>(input: &'a StatusInput<'_>) -> impl Iterator<Item = (&'a Arc<Backup>, &'a BackupStatus)> {
+    let place = find_place(input);
+    let history = input.holder_status().filter(|status| status.is_primary).and_then(|status| status.history.as_ref());
+    let all = input.observed.backups.iter().filter_map(|backup| Some((backup, backup.status.as_ref()?)));
+    all.filter(move |(_, status)| {
+        place
+            .as_ref()
+            .zip(status.destination.as_ref())
+            .is_none_or(|(place, destination)| destination.starts_with(place))
+            && find_stop(status).zip(history).is_none_or(|((timeline, stop), history)| history.contains(timeline, stop))
+    })
+}
+
+fn find_stop(status: &BackupStatus) -> Option<(TimelineId, Lsn)> {
+    Some((TimelineId(status.timeline?), status.stop_lsn.as_ref()?.parse().ok()?))
+}
+
+/// The reason of a Backup's condition Ready.
+pub(super) fn find_reason(status: &BackupStatus) -> Option<Reason> {
+    Reason::parse(&status.conditions.iter().find(|condition| condition.type_ == READY)?.reason)
+}
+
+fn list_condemned<'a>(input: &'a StatusInput<'_>) -> Condemned<'a> {
+    let bad = list_own(input).map(|(_, status)| status).filter(|status| {
+        let is_left_out =
+            status.by_hand_reason.is_some() || matches!(find_reason(status), Some(Reason::Pruned | Reason::BackupGone));
+        status.restorable == Some(false) && !is_left_out
     });
-    if archive.window.is_none() {
-        archive.window_error = Some("the oldest backups were found not restorable".to_owned());
-    }
-    Cow::Owned(archive)
+    bad.filter_map(|status| Some((status.id.as_deref()?, find_stop(status)?.1))).collect()
 }
 
 /// WAL that the archive has yet to get, in bytes; none while nothing is known of the archive.
 pub(super) fn archive_lag(archive: &ArchiveStatus, written: Lsn) -> Option<u64> {
-    find_end(archive).map(|end| written.bytes_since(end))
-}
-
-fn find_end(archive: &ArchiveStatus) -> Option<Lsn> {
     let seen = archive.window.as_ref().and_then(|window| window.latest_lsn);
-    archive.last_archived_lsn.max(seen)
+    archive.last_archived_lsn.max(seen).map(|end| written.bytes_since(end))
 }
 
-fn build_window(archive: &ArchiveStatus, written: Lsn, published: RestorableStatus) -> Option<RestorableStatus> {
-    let mut status = published.clone();
-    if let Some(window) = &archive.window {
-        status.earliest_time = Some(window.earliest_time.clone());
-        status.earliest_lsn = Some(window.earliest_lsn.to_string());
-        status.earliest_backup = Some(window.earliest_backup.clone());
-        status.backups = Some(window.backups);
-        status.gaps.clone_from(&window.gaps);
-        status.gap_count = Some(window.gap_count).filter(|count| *count > 0);
+fn build_window(archive: &ArchiveStatus, bad: &Condemned<'_>, published: &RestorableStatus) -> RestorableStatus {
+    match (&archive.window, &archive.look) {
+        (Some(window), Some(_)) => render_window(window, bad),
+        (Some(window), None) => {
+            let (latest_time, latest_lsn) = find_upload(archive, published);
+            RestorableStatus { latest_time, latest_lsn, ..render_window(window, bad) }
+        }
+        (None, Some(look)) => {
+            let gaps = look.newest.as_ref().and_then(BackupVerdict::gaps);
+            RestorableStatus {
+                // Another backup would not help one that waits for the archiver.
+                backups: (look.newest != Some(BackupVerdict::WalPending)).then_some(0),
+                gaps: gaps.map(|(files, _)| files.to_vec()).unwrap_or_default(),
+                gap_count: gaps.map(|(_, count)| count),
+                ..RestorableStatus::default()
+            }
+        }
+        // What was seen last is too old to be relied on; the conditions say why.
+        (None, None) if archive.window_error.is_some() => RestorableStatus::default(),
+        // A new primary has yet to look.
+        (None, None) => published.clone(),
     }
-    // What was seen last is too old to be relied on; the condition Archiving says why.
-    if archive.window_error.is_some() {
-        let RestorableStatus { latest_lsn, latest_time, last_archive_failure, .. } = status;
-        status = RestorableStatus { latest_lsn, latest_time, last_archive_failure, ..RestorableStatus::default() };
+}
+
+fn render_window(window: &RestorableWindow, bad: &Condemned<'_>) -> RestorableStatus {
+    let within = bad.values().filter(|stop| **stop >= window.earliest_lsn).count();
+    let backups = window.backups.saturating_sub(u32::try_from(within).unwrap_or(u32::MAX));
+    let oldest = EarlyBackup {
+        id: window.earliest_backup.clone(),
+        time: window.earliest_time.clone(),
+        lsn: window.earliest_lsn,
+    };
+    let first =
+        std::iter::once(&oldest).chain(&window.next_backups).find(|backup| !bad.contains_key(backup.id.as_str()));
+    let end = first.and(window.end.as_ref());
+    RestorableStatus {
+        earliest_time: first.map(|first| first.time.clone()),
+        earliest_lsn: first.map(|first| first.lsn.to_string()),
+        earliest_backup: first.map(|first| first.id.clone()),
+        backups: Some(backups.max(first.is_some().into())),
+        latest_time: end.map(|end| end.time.clone()),
+        latest_lsn: end.map(|end| end.lsn.to_string()),
+        gaps: window.gaps.clone(),
+        gap_count: Some(window.gap_count).filter(|count| *count > 0),
+        ..RestorableStatus::default()
     }
-    status.archive_lag_bytes =
-        archive_lag(archive, written).and_then(|lag| round_lag(lag, published.archive_lag_bytes));
-    status.last_archive_failure = find_failure(archive, published.last_archive_failure.as_ref());
-    let end = find_end(archive).map(|end| end.to_string());
-    let at = archive.last_archived_at_ms.and_then(|ms| Timestamp::from_millisecond(ms).ok());
-    if end.is_some() && end != published.latest_lsn && (status != published || is_old(&published, at)) {
-        status.latest_lsn = end;
-        status.latest_time = at.map(render_seconds);
-    }
-    (status != RestorableStatus::default()).then_some(status)
 }
 
 /// A lag that is published stays so until it has doubled, or is a quarter: it must not flicker.
@@ -122,13 +148,13 @@ fn round_lag(lag: u64, published: Option<i64>) -> Option<i64> {
     power.and_then(|power| i64::try_from(power).ok())
 }
 
-fn is_old(published: &RestorableStatus, at: Option<Timestamp>) -> bool {
+/// Time and position of the last upload: an older agent tells nothing better of the window's end.
+fn find_upload(archive: &ArchiveStatus, published: &RestorableStatus) -> (Option<String>, Option<String>) {
     let known = published.latest_time.as_deref().and_then(|time| time.parse::<Timestamp>().ok());
-    match (known, at) {
-        (Some(known), Some(at)) => at.duration_since(known) >= END_EVERY,
-        // Of this end no time is known: it was archived before the agent started.
-        (_, None) => published.latest_lsn.is_none(),
-        (None, Some(_)) => true,
+    let at = archive.last_archived_at_ms.and_then(|ms| Timestamp::from_millisecond(ms).ok());
+    match at.filter(|at| known.is_none_or(|known| at.duration_since(known) >= UPLOAD_EVERY)) {
+        Some(at) => (Some(render_seconds(at)), archive.last_archived_lsn.map(|lsn| lsn.to_string())),
+        None => (published.latest_time.clone(), published.latest_lsn.clone()),
     }
 }
 
@@ -144,101 +170,67 @@ fn find_failure(archive: &ArchiveStatus, published: Option<&ArchiveFailure>) -> 
 
 #[cfg(test)]
 mod tests {
+    use pgherd_core::agent_api::{ArchiveLook, WindowEnd};
+
     use super::*;
 
-    const SEGMENT: u64 = 16 << 20;
-
-    fn archive(segments: u64, minutes: i64) -> ArchiveStatus {
-        ArchiveStatus {
-            last_archived: Some("000000010000000000000003".to_owned()),
-            last_archived_lsn: Some(Lsn(segments * SEGMENT)),
-            last_archived_at_ms: Some(minutes * 60_000),
-            window: Some(RestorableWindow {
-                earliest_backup: "b".to_owned(),
-                earliest_time: "2026-11-22T02:00:00Z".to_owned(),
-                earliest_lsn: Lsn(SEGMENT),
-                backups: 2,
-                latest_lsn: Some(Lsn(2 * SEGMENT)),
-                ..RestorableWindow::default()
-            }),
-            ..ArchiveStatus::default()
-        }
+    /// The backups `b` and `c`; the last upload was at this minute, of WAL from an earlier time.
+    fn archive(minutes: i64) -> ArchiveStatus {
+        let window = RestorableWindow {
+            earliest_backup: "b".to_owned(),
+            earliest_lsn: Lsn(10),
+            next_backups: vec![EarlyBackup { id: "c".to_owned(), time: String::new(), lsn: Lsn(20) }],
+            backups: 2,
+            end: Some(WindowEnd { time: format!("1970-01-01T00:00:{minutes:02}.5Z"), lsn: Lsn(0x30) }),
+            ..RestorableWindow::default()
+        };
+        let (window, look) = (Some(window), Some(ArchiveLook::default()));
+        ArchiveStatus { last_archived_at_ms: Some(minutes * 60_000), window, look, ..ArchiveStatus::default() }
     }
 
     fn build(archive: &ArchiveStatus, published: &RestorableStatus) -> RestorableStatus {
-        let written = Lsn(archive.last_archived_lsn.unwrap().0 + 100);
-        build_window(archive, written, published.clone()).unwrap()
+        build_window(archive, &Condemned::new(), published)
     }
 
     #[test]
-    fn an_archive_that_grows_is_written_every_ten_minutes_and_whenever_something_else_changes() {
-        let first = build(&archive(3, 0), &RestorableStatus::default());
-        assert_eq!((first.latest_lsn.as_deref(), first.backups), (Some("0/3000000"), Some(2)));
-        assert_eq!(first.archive_lag_bytes, None);
-        assert_eq!(build(&archive(9, 9), &first), first);
-        let later = build(&archive(9, 10), &first);
-        assert_eq!(
-            (later.latest_lsn.as_deref(), later.latest_time.as_deref()),
-            (Some("0/9000000"), Some("1970-01-01T00:10:00Z"))
-        );
-        let mut pruned = archive(9, 1);
-        pruned.window.as_mut().unwrap().backups = 1;
-        assert_eq!(build(&pruned, &first).latest_lsn.as_deref(), Some("0/9000000"));
+    fn the_end_is_what_the_wal_proves_and_of_an_older_agent_every_tenth_minute_s_upload() {
+        let first = build(&archive(1), &RestorableStatus::default());
+        assert_eq!(build(&archive(2), &first).latest_time.unwrap(), "1970-01-01T00:00:02.5Z");
+        let older = |minutes| build(&ArchiveStatus { look: None, ..archive(minutes) }, &first);
+        assert_eq!(older(9), first);
+        assert_eq!(older(11).latest_time.unwrap(), "1970-01-01T00:11:00Z");
     }
 
     #[test]
-    fn gaps_and_a_lag_are_told_and_a_failure_that_stays_is_told_once() {
-        let mut bad = archive(3, 0);
-        let window = bad.window.as_mut().unwrap();
-        (window.gaps, window.gap_count) = (vec!["000000010000000000000002".to_owned()], 1);
-        (bad.last_error, bad.last_failed_at_ms) = (Some("access denied".to_owned()), Some(60_000));
-        let status = build_window(&bad, Lsn(SEGMENT * 3 + (300 << 20)), RestorableStatus::default()).unwrap();
-        assert_eq!((status.gap_count, status.gaps.len()), (Some(1), 1));
-        assert_eq!(status.archive_lag_bytes, Some(256 << 20));
-        bad.last_failed_at_ms = Some(90_000);
-        assert_eq!(build_window(&bad, Lsn(SEGMENT * 3 + (500 << 20)), status.clone()), Some(status.clone()));
-        bad.last_error = None;
-        let over = build_window(&bad, Lsn(SEGMENT * 3), status).unwrap();
-        assert_eq!(over.last_archive_failure.unwrap().at, "1970-01-01T00:01:00Z", "it stays on record");
+    fn a_window_outlasts_a_failover_but_no_look_that_finds_nothing_and_no_long_outage() {
+        let first = build(&archive(1), &RestorableStatus::default());
+        assert_eq!(build(&ArchiveStatus::default(), &first), first);
+        let empty = build(&ArchiveStatus { window: None, ..archive(1) }, &first);
+        assert_eq!(empty, RestorableStatus { backups: Some(0), ..RestorableStatus::default() });
+        let blind = ArchiveStatus { window_error: Some("access denied".to_owned()), ..ArchiveStatus::default() };
+        assert_eq!(build(&blind, &first), RestorableStatus::default());
     }
 
     #[test]
     fn a_backup_that_does_not_come_back_is_no_begin_of_the_window_and_is_not_counted() {
-        let backup = |id: &str, restorable: bool, timeline: u32| -> Arc<Backup> {
-            let backup = serde_json::json!({
-                "apiVersion": "pgherd.dev/v1alpha1", "kind": "Backup", "metadata": {"name": id}, "spec": {"clusterRef": {"name": "shop"}},
-                "status": {"phase": "Completed", "id": id, "timeline": timeline, "stopLsn": "0/1", "restorable": restorable}
-            });
-            Arc::new(serde_json::from_value(backup).unwrap())
+        let without = |bad: &[(&str, Lsn)]| {
+            let status = build_window(&archive(1), &bad.iter().copied().collect(), &RestorableStatus::default());
+            (status.earliest_backup, status.backups)
         };
-        let history = TimelineHistory::root(TimelineId(1));
-        let backups = [backup("b", false, 1), backup("c", true, 1), backup("off-history", false, 7)];
-        let bad = list_condemned(&backups, Some(&history));
-        assert_eq!(bad, BTreeSet::from(["b".to_owned()]));
-        let mut seen = archive(3, 0);
-        let next = EarlyBackup { id: "c".to_owned(), time: "2026-11-23T02:00:00Z".to_owned(), lsn: Lsn(2 * SEGMENT) };
-        seen.window.as_mut().unwrap().next_backups = vec![next];
-        let status = build(&leave_out(&seen, &bad), &RestorableStatus::default());
-        assert_eq!((status.earliest_backup.as_deref(), status.backups), (Some("c"), Some(1)));
-        assert_eq!(status.earliest_time.as_deref(), Some("2026-11-23T02:00:00Z"));
-        let all = bad.into_iter().chain(["c".to_owned()]).collect();
-        let none = build(&leave_out(&seen, &all), &status);
-        assert_eq!((none.earliest_backup, none.backups), (None, None));
+        assert_eq!(without(&[("a", Lsn(5))]), (Some("b".to_owned()), Some(2)));
+        assert_eq!(without(&[("b", Lsn(10))]), (Some("c".to_owned()), Some(1)));
+        assert_eq!(without(&[("b", Lsn(10)), ("c", Lsn(20))]), (None, Some(0)));
     }
 
     #[test]
-    fn a_window_that_could_not_be_seen_for_long_is_not_shown() {
-        let first = build(&archive(3, 0), &RestorableStatus::default());
-        let blind = ArchiveStatus { window: None, ..archive(3, 0) };
-        assert_eq!(build(&blind, &first), first, "the next primary has yet to look");
-        let blind = ArchiveStatus { window_error: Some("access denied".to_owned()), ..blind };
-        let status = build(&blind, &first);
-        assert_eq!((status.earliest_time, status.earliest_backup, status.backups), (None, None, None));
-        assert_eq!(status.latest_lsn, first.latest_lsn, "what was archived is known without a look");
-    }
-
-    #[test]
-    fn a_cluster_of_which_nothing_is_known_says_nothing() {
-        assert_eq!(build_window(&ArchiveStatus::default(), Lsn(5), RestorableStatus::default()), None);
+    fn a_lag_does_not_flicker_and_a_failure_that_stays_is_told_once() {
+        assert_eq!((round_lag(100 << 20, None), round_lag(300 << 20, None)), (None, Some(256 << 20)));
+        assert_eq!(round_lag(100 << 20, Some(256 << 20)), Some(256 << 20));
+        let failed =
+            |ms| ArchiveStatus { last_error: Some("denied".to_owned()), last_failed_at_ms: Some(ms), ..archive(1) };
+        let first = find_failure(&failed(60_000), None);
+        assert_eq!(first.as_ref().unwrap().at, "1970-01-01T00:01:00Z");
+        assert_eq!(find_failure(&failed(90_000), first.as_ref()), first);
+        assert_eq!(find_failure(&archive(2), first.as_ref()), first, "it stays on record");
     }
 }

@@ -1,50 +1,51 @@
 //! Whether WAL reaches the object store.
 
-use pgherd_crds::v1alpha1::conditions::ARCHIVING;
+use pgherd_backup::store::name_secret;
+use pgherd_crds::{Reason, v1alpha1::conditions::ARCHIVING};
 
-use super::{Draft, ObservedPod, StatusInput};
+use super::{Draft, StatusInput};
 
 pub(super) fn archiving(input: &StatusInput<'_>) -> Draft {
-    if input.cluster.store.is_none() {
-        return Draft::new(ARCHIVING, "Unknown", "NotConfigured", "no object store is configured: WAL is not archived");
-    }
-    let Some(archive) = input.holder_status().filter(|status| status.is_primary).map(|status| &status.archive) else {
-        let known = input.cluster.status.conditions.iter().find(|condition| condition.type_ == ARCHIVING);
-        return known.map_or_else(
-            || Draft::new(ARCHIVING, "Unknown", "NoPrimary", "there is no primary that archives"),
-            |known| Draft::new(ARCHIVING, &known.status, &known.reason, known.message.clone()),
+    let Some(store) = &input.cluster.store else {
+        return Draft::new(
+            ARCHIVING,
+            "Unknown",
+            Reason::NotConfigured,
+            "no object store is configured: WAL is not archived",
         );
     };
+    let Some(archive) = input.holder_status().filter(|status| status.is_primary).map(|status| &status.archive) else {
+        let unknown = || Draft::new(ARCHIVING, "Unknown", Reason::NoPrimary, "there is no primary that archives");
+        return input.published(ARCHIVING).map_or_else(unknown, Draft::kept);
+    };
+    let keepers =
+        input.observed.pods.iter().filter(|pod| pod.status().is_some_and(|status| status.archive.left_over > 0));
+    let keepers = keepers.map(|pod| pod.name.as_str()).collect::<Vec<_>>().join(", ");
     // An agent that has just started does not know what it archived before.
     let worked = archive.last_archived.is_some() || input.was_true(ARCHIVING);
-    match (&archive.last_error, worked) {
-        (Some(error), _) => {
-            let reason = if archive.refused { "ArchiveRefused" } else { "ArchiveFailing" };
-            Draft::new(ARCHIVING, "False", reason, format!("WAL is not archived: {error}"))
+    // The first segment may take minutes, and would fail as the look did.
+    let foreseen = archive.first_look_error.as_ref().or(archive.window_error.as_ref()).filter(|_| !worked);
+    if let Some(error) = archive.last_error.as_ref().or(foreseen) {
+        let mut message = format!("WAL is not archived: {}", name_secret(error, &store.credentials_secret));
+        if !keepers.is_empty() {
+            message.push_str(&format!("; keep the volumes of {keepers}: they hold WAL that is not archived yet"));
         }
-        (None, true) => {
-            let left = |pod: &&ObservedPod| pod.status().is_some_and(|status| status.archive.left_over > 0);
-            let names: Vec<&str> = input.observed.pods.iter().filter(left).map(|pod| pod.name.as_str()).collect();
-            let mut message = "WAL reaches the object store".to_owned();
-            if !names.is_empty() {
-                message.push_str(&format!(
-                    "; WAL from an earlier primary is still being archived by {}",
-                    names.join(", ")
-                ));
-            }
-            if let Some(error) = &archive.window_error {
-                message.push_str(&format!("; what can be restored is not known: {error}"));
-            }
-            if let Some(risk) = &archive.risk {
-                message.push_str(&format!("; {risk}"));
-            }
-            let reason = if archive.window_error.is_some() { "WindowUnknown" } else { "Archiving" };
-            Draft::new(ARCHIVING, "True", reason, message)
-        }
-        (None, false) => match archive.first_look_error.as_ref().or(archive.window_error.as_ref()) {
-            // The first segment may take minutes, and would fail as well.
-            Some(error) => Draft::new(ARCHIVING, "False", "ArchiveFailing", format!("WAL can't be archived: {error}")),
-            None => Draft::new(ARCHIVING, "Unknown", "NothingArchivedYet", "no WAL segment was complete yet"),
-        },
+        let reason = if archive.refused { Reason::ArchiveRefused } else { Reason::ArchiveFailing };
+        return Draft::new(ARCHIVING, "False", reason, message);
     }
+    if !worked {
+        return Draft::new(ARCHIVING, "Unknown", Reason::NothingArchivedYet, "no WAL segment was complete yet");
+    }
+    let mut message = "WAL reaches the object store".to_owned();
+    if !keepers.is_empty() {
+        message.push_str(&format!("; WAL from an earlier primary is still being archived by {keepers}"));
+    }
+    if let Some(error) = &archive.window_error {
+        message.push_str(&format!("; what can be restored is not known: {error}"));
+    }
+    if let Some(risk) = &archive.risk {
+        message.push_str(&format!("; {risk}"));
+    }
+    let reason = if archive.window_error.is_some() { Reason::WindowUnknown } else { Reason::Archiving };
+    Draft::new(ARCHIVING, "True", reason, message)
 }

@@ -16,8 +16,10 @@ fn a_store_that_never_worked_is_told_before_the_first_segment_and_an_outage_afte
     let status = with(&wrong);
     assert_eq!(value(&status, "Archiving"), ("False", "ArchiveFailing"));
     assert!(condition(&status, "Archiving").message.ends_with("the bucket does not exist"));
-    assert_eq!((value(&status, "Ready").0, status.attention.as_deref()), ("True", Some("ArchiveFailing")));
+    assert_eq!((value(&status, "Ready").0, status.attention.as_deref()), ("True", Some("ArchiveFailing,NoBackup")));
     let works = with(&|archive| archive.last_archived = Some("000000010000000000000003".into()));
-    assert_eq!((value(&works, "Archiving").0, works.attention.as_deref()), ("True", None));
+    assert_eq!((value(&works, "Archiving").0, works.attention.as_deref()), ("True", Some("NoBackup")));
     assert_eq!(with(&wrong), works, "its agent has just started");
+    let away = with(&|archive| (archive.last_error, archive.left_over) = (Some("no route".into()), 2));
+    assert!(condition(&away, "Archiving").message.contains("no route; keep the volumes of shop-0"));
 }

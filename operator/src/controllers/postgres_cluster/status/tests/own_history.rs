@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use pgherd_core::postgres::lsn::Lsn;
+use pgherd_core::{
+    agent_api::{ArchiveLook, BackupVerdict, EarlierDatabase, RestorableWindow},
+    postgres::lsn::Lsn,
+};
 use pgherd_crds::{Backup, v1alpha1::backup::BackupPhase};
 
 use super::*;
@@ -14,7 +17,7 @@ fn backup(name: &str, minute: u32, place: &str, timeline: u32) -> Arc<Backup> {
         "metadata": {"name": name, "creationTimestamp": format!("2026-11-22T02:{minute:02}:00Z")},
         "spec": {"clusterRef": {"name": "shop"}},
         "status": {
-            "phase": BackupPhase::Completed, "restorable": true, "completedAt": format!("2026-11-22T02:{minute:02}:30Z"),
+            "id": name, "phase": BackupPhase::Completed, "restorable": true, "completedAt": format!("2026-11-22T02:{minute:02}:30Z"),
             "destination": format!("s3://backups/{place}/shop/{SYSTEM}/base/{name}/"), "timeline": timeline, "stopLsn": Lsn(0x100).to_string(),
         }
     });
@@ -31,6 +34,57 @@ fn edit_archive(round: &mut Round, edit: impl FnOnce(&mut ArchiveStatus)) {
     edit(&mut status.archive);
 }
 
+/// The primary has looked at a place and found this of the backup `own`.
+fn look(round: &mut Round, place: &str, newest: Option<BackupVerdict>) {
+    let window = RestorableWindow { earliest_backup: "own".to_owned(), backups: 1, ..RestorableWindow::default() };
+    edit_archive(round, |archive| {
+        archive.window = (newest == Some(BackupVerdict::Recovers)).then_some(window);
+        archive.look =
+            Some(ArchiveLook { place: format!("s3://backups/{place}/shop/{SYSTEM}/"), newest, earlier: None });
+    });
+}
+
+#[test]
+fn what_the_store_has_lost_is_in_attention_whatever_the_backup_object_says() {
+    let mut round = round();
+    round.observed.backups = vec![backup("own", 4, "web", 1)];
+    let gap = BackupVerdict::WalMissing { files: vec!["000000010000000000000007".to_owned()], count: 1 };
+    for (place, newest, attention, backups) in [
+        ("web", Some(BackupVerdict::WalPending), Some("NoBackup"), None),
+        ("web", Some(BackupVerdict::Recovers), None, Some(1)),
+        ("web-before", Some(BackupVerdict::Recovers), Some("NoBackup"), None),
+        ("web", Some(gap), Some("WalMissing"), Some(0)),
+        ("web", Some(BackupVerdict::Recovers), None, Some(1)),
+        ("web", None, Some("BackupGone"), Some(0)),
+    ] {
+        look(&mut round, place, newest);
+        let status = round.next();
+        assert_eq!(
+            (status.attention.as_deref(), status.backup.as_ref().and_then(|it| it.backups)),
+            (attention, backups)
+        );
+        assert_eq!(round.next(), status);
+    }
+    edit_archive(&mut round, |archive| archive.look = None);
+    assert_eq!(value(&round.next(), "BackupHealthy"), ("False", "BackupGone"), "the next primary has yet to look");
+}
+
+#[test]
+fn an_earlier_database_is_named_also_after_the_first_backup_of_the_new_one() {
+    let mut round = round();
+    for (newest, healthy) in [(None, "False"), (Some(BackupVerdict::Recovers), "True")] {
+        look(&mut round, "web", newest);
+        let earlier = EarlierDatabase { system_id: "42".to_owned(), last_backup: "2026-11-21T02:00:00Z".to_owned() };
+        edit_archive(&mut round, |archive| archive.look.as_mut().unwrap().earlier = Some(earlier));
+        let status = round.next();
+        assert_eq!(
+            (value(&status, "BackupHealthy").0, status.attention.as_deref()),
+            (healthy, Some("EarlierDatabase"))
+        );
+        assert!(condition(&status, "BackupHealthy").message.contains("systemId \"42\""));
+    }
+}
+
 #[test]
 fn a_backup_of_another_place_or_history_makes_no_cluster_healthy() {
     let mut round = round();
@@ -41,11 +95,12 @@ fn a_backup_of_another_place_or_history_makes_no_cluster_healthy() {
     };
     let said =
         |value: &str, reason: &str, last: Option<&str>| (value.to_owned(), reason.to_owned(), last.map(str::to_owned));
-    assert_eq!(healthy(&round), said("Unknown", "NoBackup", None));
+    assert_eq!(healthy(&round), said("False", "NoBackup", None));
     round.observed.backups = vec![backup("elsewhere", 5, "web-before", 1), backup("left", 6, "web", 2)];
-    assert_eq!(healthy(&round), said("Unknown", "NoBackup", None));
+    assert_eq!(healthy(&round), said("False", "NoBackup", None));
     assert!(condition(&round.status(), "BackupHealthy").message.contains("2 are from another store"));
     round.observed.backups.push(backup("own", 4, "web", 1));
+    look(&mut round, "web", Some(BackupVerdict::Recovers));
     assert_eq!(healthy(&round), said("True", "Restorable", Some("own")));
     // What is published stays where its Backup is gone, and not where that is of another place.
     round.next();
@@ -70,6 +125,7 @@ fn a_backup_that_only_a_person_can_restore_says_why_from_its_end_on() {
 fn wal_that_is_refused_for_good_shows_everywhere_and_a_hiccup_does_not() {
     let mut round = round();
     round.observed.backups = vec![backup("own", 4, "web", 1)];
+    look(&mut round, "web", Some(BackupVerdict::Recovers));
     edit_archive(&mut round, |archive| archive.last_error = Some("busy".to_owned()));
     let status = round.next();
     assert_eq!((value(&status, "Archiving").1, value(&status, "Ready").1), ("ArchiveFailing", "Ready"));

@@ -1,0 +1,54 @@
+//! The status follows a store that is emptied, and tells a cluster that is made anew of the backups beside it.
+
+use pgherd_e2e::{
+    Result,
+    cluster::Cluster,
+    kubectl::{apply, kubectl},
+    store,
+};
+
+use crate::{
+    checks::{claim, take_backup},
+    in_namespace, manifests,
+};
+
+async fn wait_status(namespace: &str, object: &str, field: &str, value: &str) -> Result<()> {
+    let wanted = format!("--for=jsonpath={{.status.{field}}}={value}");
+    kubectl(namespace, &["wait", object, &wanted, "--timeout=240s"]).await.map(drop)
+}
+
+#[tokio::test]
+#[ignore = "needs a Kubernetes: make e2e"]
+async fn backups_that_are_gone_and_those_of_an_earlier_database_are_in_attention() -> Result<()> {
+    in_namespace("e2e-changing-store", async |client, namespace| {
+        let (app, manifest) =
+            (Cluster::new(client, namespace, "app"), manifests::cluster("app", 1, &manifests::backup_to_store()));
+        apply(namespace, &manifest).await?;
+        app.wait_ready(1).await?;
+        wait_status(namespace, "pgc/app", "attention", "NoBackup").await?;
+        take_backup(client, namespace, "b1", "app").await?;
+        take_backup(client, namespace, "b2", "app").await?;
+        wait_status(namespace, "pgc/app", "backup.backups", "2").await?;
+
+        let place = format!("{namespace}/");
+        store::forget(&place).await?;
+        // This causes a look, which would otherwise take up to ten minutes.
+        kubectl(namespace, &["delete", "backups.pgherd.dev/b2"]).await?;
+        wait_status(namespace, "backups.pgherd.dev/b1", "restorable", "false").await?;
+        wait_status(namespace, "pgc/app", "attention", "BackupGone").await?;
+        let window = app.status().await?.backup.unwrap_or_default();
+        claim(window.earliest_time.is_none() && window.backups == Some(0), || format!("{window:?}"))?;
+        let keys = store::keys(&place).await?;
+        claim(keys.iter().any(|key| key.ends_with("/owner.json")), || format!("no owner among {keys:?}"))?;
+        take_backup(client, namespace, "b3", "app").await?;
+        app.wait_condition("BackupHealthy", "True").await?;
+
+        let earlier = app.status().await?.system_id.ok_or("no system identifier")?;
+        kubectl(namespace, &["delete", "pgc/app", "pvc/data-app-0", "--timeout=120s"]).await?;
+        apply(namespace, &manifest).await?;
+        wait_status(namespace, "pgc/app", "attention", "EarlierDatabase").await?;
+        let (_, message) = app.wait_condition("BackupHealthy", "False").await?;
+        claim(message.contains(&earlier), || message.clone())
+    })
+    .await
+}
