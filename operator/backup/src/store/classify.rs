@@ -7,6 +7,9 @@ use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
 
 use super::{credentials::CredentialsFileError, error::StoreError, identity::IdentityError};
 
+/// A store that speaks TLS closes a plain connection, or answers 400 without a code.
+const USE_TLS: &str = "if the store speaks TLS, write https:// in endpoint";
+
 /// What a request was about, for the error.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Request<'a> {
@@ -19,6 +22,10 @@ pub(super) struct Request<'a> {
 }
 
 impl Request<'_> {
+    fn is_plain(&self) -> bool {
+        self.endpoint.starts_with("http://")
+    }
+
     fn what(&self) -> String {
         format!("{} {}/{}", self.verb, self.bucket, self.key)
     }
@@ -50,6 +57,10 @@ where
     let cause = find_cause::<rustls::Error>(&error);
     let tls = cause.is_some() || reason.contains("certificate");
     reason.push_str(cause.map(advise_trust).unwrap_or_default());
+    let is_reset = find_cause::<io::Error>(&error).is_some_and(|error| error.kind() == io::ErrorKind::ConnectionReset);
+    if request.is_plain() && (is_reset || status == Some(400) || reason.contains("connection closed")) {
+        reason.push_str(&format!("; {USE_TLS}"));
+    }
     let source = Box::new(error);
     if tls {
         return StoreError::Tls { endpoint, reason, source };
@@ -59,7 +70,7 @@ where
 
 fn classify_answer(request: Request<'_>, status: u16, error: &impl ProvideErrorMetadata) -> StoreError {
     let code = error.code().map_or_else(|| status.to_string(), str::to_owned);
-    let advice = advise(&code);
+    let advice = advise(&code).or((request.is_plain() && code == "400").then_some(USE_TLS));
     match code.as_str() {
         "NoSuchBucket" => return StoreError::NoSuchBucket(request.bucket.to_owned()),
         "NoSuchKey" => return StoreError::NoSuchObject(request.key.to_owned()),
@@ -109,11 +120,14 @@ fn advise(code: &str) -> Option<&'static str> {
     })
 }
 
-/// What helps where the store's certificate is signed by a CA that is not known here.
+/// What helps where the store's certificate is signed by a CA that is not known here, or where it has none.
 fn advise_trust(error: &rustls::Error) -> &'static str {
     match error {
         rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer) => {
             "; give the CA that signed the store's certificate: caSecretRef names a Secret with the key ca.crt (by hand --store-ca)"
+        }
+        rustls::Error::InvalidMessage(_) => {
+            "; the port in endpoint does not speak TLS: name one that does, or write http://"
         }
         _ => "",
     }

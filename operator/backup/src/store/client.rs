@@ -10,15 +10,16 @@ use aws_sdk_s3::{
         StalledStreamProtectionConfig, retry::RetryConfig, timeout::TimeoutConfig,
     },
 };
-use aws_smithy_http_client::{
-    Builder,
-    tls::{self, TlsContext, rustls_provider::CryptoMode},
-};
+use aws_smithy_runtime_api::client::http::http_client_fn;
 use pgherd_core::backup::record::StoreConfig;
 
-use super::{credentials::FileCredentials, error::StoreError, pod::PodCredentials, trust::build_trust_store};
+use super::{
+    connector::{CONNECT_TIMEOUT, build_connector, find_proxy},
+    credentials::FileCredentials,
+    error::StoreError,
+    pod::PodCredentials,
+};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// One attempt of one request: a part of 8 MiB at 100 kB/s still fits.
 pub(super) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(120);
 /// All attempts of one request.
@@ -34,11 +35,7 @@ pub(super) fn build_client(config: &StoreConfig) -> Result<Client, StoreError> {
     if config.bucket.is_empty() || config.bucket.contains('/') {
         return Err(StoreError::Config(format!("\"{}\" is not a bucket name", config.bucket)));
     }
-    let context = TlsContext::builder()
-        .with_trust_store(build_trust_store(config.ca_file.as_deref())?)
-        .build()
-        .map_err(|error| StoreError::Config(error.to_string()))?;
-    let http = Builder::new().tls_provider(tls::Provider::Rustls(CryptoMode::Ring)).tls_context(context).build_https();
+    let connector = build_connector(config.ca_file.as_deref(), find_proxy(&config.endpoint))?;
     let retries = RetryConfig::standard()
         .with_max_attempts(ATTEMPTS)
         .with_initial_backoff(Duration::from_millis(200))
@@ -61,7 +58,7 @@ pub(super) fn build_client(config: &StoreConfig) -> Result<Client, StoreError> {
         .retry_config(retries)
         .timeout_config(timeouts)
         .stalled_stream_protection(stalled)
-        .http_client(http)
+        .http_client(http_client_fn(move |_, _| connector.clone()))
         .build();
     Ok(Client::from_conf(settings))
 }

@@ -170,6 +170,7 @@ impl ClassifyRetry for FileCredentials {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::store::name_secret;
 
     #[test]
     fn only_other_credentials_are_a_change() {
@@ -220,7 +221,15 @@ mod tests {
     fn what_is_missing_is_told_with_what_was_looked_for() {
         let folder = tempfile::tempdir().unwrap();
         let read = || FileCredentials::new(folder.path().to_owned(), None).read().unwrap_err().source;
-        assert!(read().to_string().contains("missing or empty"));
+        let said = name_secret(&read().to_string(), "minoi");
+        assert!(
+            said.starts_with("the Secret minoi of spec.backup.objectStore.credentialsSecretRef is missing"),
+            "{said}"
+        );
+        let refused =
+            StoreError::WrongCredentials { what: "GET b".into(), code: "SignatureDoesNotMatch".into() }.to_string();
+        assert!(name_secret(&refused, "minio").contains("the credentials in the Secret minio"));
+        assert_eq!(name_secret(&refused, ""), refused, "the pod has an identity of its own");
         fs::write(folder.path().join("accessKeyId"), "a").unwrap();
         fs::write(folder.path().join("password"), "hidden").unwrap();
         let said = read().to_string();

@@ -100,3 +100,15 @@ pub(super) fn explain_no_folder(folder: &Path, field: &str) -> Option<String> {
         )
     })
 }
+
+/// Puts the name of the credentials' Secret into the text of an error. Pods know only the folder that it is mounted at.
+#[must_use]
+pub fn name_secret(error: &str, secret: &str) -> String {
+    if secret.is_empty() {
+        return error.to_owned();
+    }
+    let named = format!("the Secret {secret} of spec.backup.objectStore.credentialsSecretRef");
+    error
+        .replace("the Secret of the store", &named)
+        .replace("refuses the credentials (", &format!("refuses the credentials in {named} ("))
+}

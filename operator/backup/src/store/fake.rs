@@ -37,6 +37,7 @@ pub(crate) enum SumSupport {
 
 #[derive(Default)]
 struct State {
+    listings: usize,
     /// What was put, and when by the store's clock.
     objects: BTreeMap<String, (Vec<u8>, Timestamp)>,
     /// How far that clock is ahead of this machine's.
@@ -105,6 +106,11 @@ impl FakeStore {
     /// Ids of all open uploads.
     pub(crate) fn uploads(&self) -> Vec<u64> {
         self.lock().uploads.keys().copied().collect()
+    }
+
+    /// Pages of listings that were asked for.
+    pub(crate) fn listings(&self) -> usize {
+        self.lock().listings
     }
 
     /// Keys of all objects.
@@ -189,7 +195,10 @@ impl State {
                 xml("InitiateMultipartUploadResult", format!("<UploadId>{id}</UploadId>"))
             }
             ("GET", None) if asks("uploads") => xml("ListMultipartUploadsResult", self.render_uploads(request)),
-            ("GET", None) if asks("list-type") => xml("ListBucketResult", self.render_objects(request)),
+            ("GET", None) if asks("list-type") => {
+                self.listings += 1;
+                xml("ListBucketResult", self.render_objects(request))
+            }
             ("DELETE", Some(id)) => {
                 if std::mem::take(&mut self.begins_at_abort) {
                     self.begin(key);

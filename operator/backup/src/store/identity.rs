@@ -110,10 +110,14 @@ impl Identity {
         let Answer { access_key_id, secret_access_key, token, expiration, code, message } = answer;
         if status != 200 {
             let code = code.unwrap_or_else(|| status.to_string());
-            let message: String = message.unwrap_or_default().chars().take(300).collect();
+            // The node's agent refuses in plain text.
+            let message = message.unwrap_or_else(|| String::from_utf8_lossy(body).trim().to_owned());
+            let message: String = message.chars().take(300).collect();
             let reason = format!("{} refuses this pod's identity with {code}: {message}", self.address());
-            let passing =
-                status >= 500 || status == 429 || matches!(code.as_str(), "Throttling" | "IDPCommunicationError");
+            // STS also calls a token invalid while it can't fetch the issuer's keys.
+            let passing = status >= 500
+                || status == 429
+                || matches!(code.as_str(), "Throttling" | "IDPCommunicationError" | "InvalidIdentityToken");
             return Err(IdentityError { reason, passing });
         }
         let (Some(id), Some(secret), Some(token), Some(until)) = (access_key_id, secret_access_key, token, expiration)

@@ -5,6 +5,7 @@
 mod check;
 mod classify;
 mod client;
+mod connector;
 mod create_only;
 mod credentials;
 mod delete;
@@ -34,7 +35,7 @@ use pgherd_core::backup::record::StoreConfig;
 pub use check::{Finding, Tried, check_store};
 use classify::{Request, classify, status};
 pub use create_only::CreateOnly;
-pub use error::{StoreError, StoreSource};
+pub use error::{StoreError, StoreSource, name_secret};
 use habits::Habits;
 pub use habits::OLD_VERSIONS;
 pub use multipart::MultipartUpload;

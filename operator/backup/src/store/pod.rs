@@ -11,18 +11,14 @@ use aws_credential_types::{
     Credentials,
     provider::{ProvideCredentials, error::CredentialsError, future},
 };
-use aws_smithy_http_client::{
-    Connector,
-    tls::{self, TlsContext, rustls_provider::CryptoMode},
-};
 use aws_smithy_runtime_api::client::http::HttpConnector;
 use aws_smithy_types::byte_stream::ByteStream;
 use tokio::time::timeout;
 
 use super::{
+    connector::{build_connector, find_proxy},
     error::StoreError,
     identity::{Identity, IdentityError},
-    trust::build_trust_store,
 };
 
 /// They are renewed so long before they end, or after three quarters of their time if that is later.
@@ -104,8 +100,9 @@ impl PodCredentials {
         let address = self.identity.address();
         let unreachable = |why: String| IdentityError::passing(format!("{address} can't be reached: {why}"));
         let request = self.identity.build_request()?;
-        // A connection once an hour is not worth keeping.
-        let connector = build_connector()?;
+        // A connection once an hour is not worth keeping. It trusts the public roots: the CA of a store says nothing of AWS.
+        let proxy = find_proxy(address).filter(|_| matches!(self.identity, Identity::Role { .. }));
+        let connector = build_connector(None, proxy).map_err(|error| IdentityError::lasting(error.to_string()))?;
         let answer = timeout(PATIENCE, async {
             let answer = connector.call(request).await.map_err(|error| unreachable(describe(&error)))?;
             let status = answer.status().as_u16();
@@ -117,14 +114,6 @@ impl PodCredentials {
         let lasts = until.duration_since(now).unwrap_or_default();
         Ok(Last { credentials, until, renew_at: until - EARLY.min(lasts / 4) })
     }
-}
-
-/// With the public roots: the CA of a store says nothing of AWS.
-fn build_connector() -> Result<Connector, IdentityError> {
-    let trust = build_trust_store(None).map_err(|error| IdentityError::lasting(error.to_string()))?;
-    let context = TlsContext::builder().with_trust_store(trust).build();
-    let context = context.map_err(|error| IdentityError::lasting(error.to_string()))?;
-    Ok(Connector::builder().tls_provider(tls::Provider::Rustls(CryptoMode::Ring)).tls_context(context).build())
 }
 
 /// The innermost cause: those around it say no more than that there was one.
@@ -149,6 +138,8 @@ mod tests {
         net::{TcpListener, TcpStream},
     };
 
+    use aws_smithy_http_client::proxy::ProxyConfig;
+    use aws_smithy_runtime_api::client::orchestrator::HttpRequest;
     use jiff::Timestamp;
 
     use super::*;
@@ -227,7 +218,7 @@ mod tests {
             (200, text)
         };
         let answers = vec![
-            (503, "busy".to_owned()),
+            (400, "<ErrorResponse><Error><Code>InvalidIdentityToken</Code></Error></ErrorResponse>".to_owned()),
             issued("first", "2030-01-01T01:00:00Z"),
             (500, String::new()),
             issued("second", "2030-01-01T02:00:00Z"),
@@ -268,5 +259,23 @@ mod tests {
         let request = giver.asked()[0].to_lowercase();
         assert!(request.starts_with("get /v1 ") && request.contains("authorization: to+ken\r\n"), "{request}");
         assert!(!format!("{pod:?}").contains("session"));
+    }
+
+    #[tokio::test]
+    async fn a_refusal_in_plain_text_is_shown() {
+        let (giver, (_dir, token_file)) = (Giver::start(vec![(400, "no association\n".to_owned())]), write_token());
+        let pod = PodCredentials::of(Identity::Node { uri: giver.address, token_file });
+        let error = pod.provide(at("2030-01-01T00:00:00Z")).await.unwrap_err();
+        assert!(error.reason.ends_with("with 400: no association"), "{error}");
+    }
+
+    #[tokio::test]
+    async fn a_proxy_is_used_and_passed_by_only_if_it_never_answered() {
+        let (proxy, target) = (Giver::start(vec![(201, String::new())]), Giver::start(vec![(202, String::new())]));
+        let connect = || build_connector(None, Some(ProxyConfig::all(proxy.address.as_str()).unwrap())).unwrap();
+        let (first, request) = (connect(), || HttpRequest::get(&target.address).unwrap());
+        assert_eq!(first.call(request()).await.unwrap().status().as_u16(), 201);
+        assert!(first.call(request()).await.is_err(), "the proxy is gone");
+        assert_eq!(connect().call(request()).await.unwrap().status().as_u16(), 202);
     }
 }

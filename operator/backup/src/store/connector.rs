@@ -1,0 +1,85 @@
+//! Connections to the store and to AWS: through the proxy in `HTTPS_PROXY`, or directly.
+//!
+//! A proxy may be set for other programs in the pod, and not reach a private store. So until a first answer has come, a request that the
+//! proxy fails is tried directly. The way that answered is kept.
+
+use std::{
+    env,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
+
+use aws_smithy_http_client::{
+    Connector,
+    proxy::ProxyConfig,
+    tls::{self, TlsContext, rustls_provider::CryptoMode},
+};
+use aws_smithy_runtime_api::client::{
+    http::{HttpConnector, HttpConnectorFuture, HttpConnectorSettings, SharedHttpConnector},
+    orchestrator::HttpRequest,
+};
+
+use super::{error::StoreError, trust::build_trust_store};
+
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Leaves time for the direct way within the shortest bound of a request, five seconds.
+const PROXY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The proxy of this process, with `NO_PROXY`. Plain HTTP never takes it: a proxy would read the data, or a pod's token.
+pub(super) fn find_proxy(address: &str) -> Option<ProxyConfig> {
+    let is_set =
+        ["HTTPS_PROXY", "https_proxy"].iter().any(|name| env::var_os(name).is_some_and(|value| !value.is_empty()));
+    (is_set && address.starts_with("https://")).then(ProxyConfig::from_env)
+}
+
+/// Without `ca_file` it trusts the public roots.
+pub(super) fn build_connector(
+    ca_file: Option<&str>,
+    proxy: Option<ProxyConfig>,
+) -> Result<SharedHttpConnector, StoreError> {
+    let context = TlsContext::builder().with_trust_store(build_trust_store(ca_file)?).build();
+    let context = context.map_err(|error| StoreError::Config(error.to_string()))?;
+    let build = |proxy, timeout| {
+        let settings = HttpConnectorSettings::builder().connect_timeout(timeout).build();
+        let builder = Connector::builder().tls_provider(tls::Provider::Rustls(CryptoMode::Ring));
+        SharedHttpConnector::new(
+            builder.tls_context(context.clone()).connector_settings(settings).proxy_config(proxy).build(),
+        )
+    };
+    let direct = build(ProxyConfig::disabled(), CONNECT_TIMEOUT);
+    Ok(match proxy {
+        None => direct,
+        Some(proxy) => {
+            SharedHttpConnector::new(TwoWays { proxied: build(proxy, PROXY_TIMEOUT), direct, chosen: Arc::default() })
+        }
+    })
+}
+
+#[derive(Clone, Debug)]
+struct TwoWays {
+    proxied: SharedHttpConnector,
+    direct: SharedHttpConnector,
+    chosen: Arc<OnceLock<SharedHttpConnector>>,
+}
+
+impl HttpConnector for TwoWays {
+    fn call(&self, request: HttpRequest) -> HttpConnectorFuture {
+        if let Some(chosen) = self.chosen.get() {
+            return chosen.call(request);
+        }
+        let (Self { proxied, direct, chosen }, copy) = (self.clone(), request.try_clone());
+        HttpConnectorFuture::new(async move {
+            let (way, answer) = match (proxied.call(request).await, copy) {
+                (Ok(answer), _) => (proxied, answer),
+                (Err(error), None) => return Err(error),
+                (Err(error), Some(copy)) => {
+                    let answer = direct.call(copy).await.map_err(|_| error)?;
+                    tracing::warn!("HTTPS_PROXY failed, and a direct connection is used; name the host in NO_PROXY");
+                    (direct, answer)
+                }
+            };
+            chosen.get_or_init(|| way);
+            Ok(answer)
+        })
+    }
+}
