@@ -9,9 +9,14 @@ use kube::{
     api::{ObjectMeta, Patch, PatchParams},
     runtime::reflector::Store,
 };
+use pgherd_crds::names::keys;
 use serde::{Serialize, de::DeserializeOwned};
+use serde_json::json;
 
-use super::{cache, owner::is_controlled_by};
+use super::{
+    cache,
+    owner::{is_controlled_by, is_orphan_of},
+};
 
 /// How long a watch may take to show what was just applied, in milliseconds.
 const WATCH_LAG_MS: u64 = 5_000;
@@ -114,7 +119,7 @@ pub struct Applier<'a> {
 }
 
 impl Applier<'_> {
-    /// Applies the object if needed. True if it was written.
+    /// Applies the object if needed, and adopts an orphan of the same cluster. True if it was written.
     ///
     /// # Errors
     /// [`ApplyError`]; nothing was written but perhaps in the case of [`ApplyError::Patch`].
@@ -132,26 +137,42 @@ impl Applier<'_> {
         let namespace = desired.namespace().unwrap_or_default();
         let hash = self.hash(desired, &key)?;
         let live = cache::get(store, &namespace, &key.name);
-        if live.as_ref().is_some_and(|live| !is_controlled_by(live.meta(), self.owner_uid)) {
-            return Err(ApplyError::Foreign { kind: key.kind, name: key.name });
-        }
         let before = live.as_ref().map(|live| version_of(live.meta()));
         let api = Api::<K>::namespaced(self.client.clone(), &namespace);
-        match memory.need(&id, hash, before.as_deref(), self.now_ms) {
+        let found = match memory.need(&id, hash, before.as_deref(), self.now_ms) {
             Need::Nothing => return Ok(false),
-            Need::Apply => {}
-            Need::Look => self.look(&api, &key).await?,
+            Need::Apply => live.map(|live| live.meta().clone()),
+            Need::Look => Self::look(&api, &key).await?,
+        };
+        let unowned = found.filter(|found| !is_controlled_by(found, self.owner_uid));
+        let is_orphan = |found| desired.labels().get(keys::CLUSTER).is_some_and(|cluster| is_orphan_of(found, cluster));
+        if !unowned.as_ref().is_none_or(is_orphan) {
+            return Err(ApplyError::Foreign { kind: key.kind, name: key.name });
         }
-        let params = PatchParams::apply(self.field_manager).force();
-        let applied = api.patch(&key.name, &params, &Patch::Apply(desired)).await;
+        let applied = self.write(&api, desired, unowned.is_some()).await;
         let applied =
             applied.map_err(|source| ApplyError::Patch { kind: key.kind, name: key.name, source: Box::new(source) })?;
         memory.record(id, hash, before, version_of(applied.meta()), self.now_ms);
         Ok(true)
     }
 
-    /// Watches show only what carries our label: anything else of this name belongs to somebody else.
-    async fn look<K>(&self, api: &Api<K>, key: &Key) -> Result<(), ApplyError>
+    async fn write<K>(&self, api: &Api<K>, desired: &K, adopts: bool) -> kube::Result<K>
+    where
+        K: Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned,
+    {
+        let (name, params) = (desired.name_any(), PatchParams::apply(self.field_manager).force());
+        let mut applied = api.patch(&name, &params, &Patch::Apply(desired)).await?;
+        if !adopts {
+            return Ok(applied);
+        }
+        // The tool that made the copy manages every field too, so a field that leaves the spec would stay in the object.
+        applied.managed_fields_mut().retain(|entry| entry.manager.as_deref() == Some(self.field_manager));
+        let patch = json!({"metadata": {"managedFields": applied.managed_fields()}});
+        api.patch(&name, &PatchParams::default(), &Patch::Merge(&patch)).await
+    }
+
+    /// Watches show only what carries our label.
+    async fn look<K>(api: &Api<K>, key: &Key) -> Result<Option<ObjectMeta>, ApplyError>
     where
         K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
     {
@@ -160,12 +181,7 @@ impl Applier<'_> {
             name: key.name.clone(),
             source: Box::new(source),
         })?;
-        match found {
-            Some(found) if !is_controlled_by(&found.metadata, self.owner_uid) => {
-                Err(ApplyError::Foreign { kind: key.kind.clone(), name: key.name.clone() })
-            }
-            _ => Ok(()),
-        }
+        Ok(found.map(|found| found.metadata))
     }
 
     fn hash<K: Serialize>(&self, desired: &K, key: &Key) -> Result<u64, ApplyError> {

@@ -8,7 +8,7 @@ use k8s_openapi::{
 };
 use kube::{
     Api, Client,
-    api::{ObjectMeta, PostParams},
+    api::{ObjectMeta, Patch, PatchParams, PostParams},
 };
 use pgherd_agent::lease::kubernetes::insert_register;
 pub use pgherd_agent::lease::{
@@ -68,6 +68,19 @@ impl RegisterClient {
         };
         let lease = render_lease(Lease { metadata, ..Lease::default() }, None, register, timings)?;
         outcome(self.api.create(&PostParams::default(), &lease).await)
+    }
+
+    /// Adds the owner to the Lease that was read, whether or not it was renewed since.
+    pub async fn adopt(
+        &self,
+        cluster: &str,
+        read: &StoredRegister,
+        owner: &OwnerReference,
+    ) -> Result<WriteOutcome, RegisterError> {
+        let ObjectMeta { uid, owner_references, .. } = &read.lease.metadata;
+        let owners: Vec<_> = owner_references.iter().flatten().chain([owner]).collect();
+        let patch = serde_json::json!({"metadata": {"uid": uid, "ownerReferences": owners}});
+        outcome(self.api.patch(cluster, &PatchParams::default(), &Patch::Merge(&patch)).await)
     }
 
     /// Replaces what was read. The LSN of the holder is kept until the next holder writes its own.

@@ -9,8 +9,8 @@ use k8s_openapi::{
     api::{
         batch::v1::{Job, JobSpec, PodFailurePolicy, PodFailurePolicyOnPodConditionsPattern, PodFailurePolicyRule},
         core::v1::{
-            Affinity, Capabilities, Container, LocalObjectReference, PodSecurityContext, PodSpec, PodTemplateSpec,
-            SeccompProfile, SecurityContext,
+            Affinity, Capabilities, Container, EnvVar, LocalObjectReference, PodSecurityContext, PodSpec,
+            PodTemplateSpec, SeccompProfile, SecurityContext,
         },
     },
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
@@ -35,6 +35,9 @@ const RUN_AS: i64 = 65_532;
 const KEEP: [(&str, &str); 2] =
     [("cluster-autoscaler.kubernetes.io/safe-to-evict", "false"), ("karpenter.sh/do-not-disrupt", "true")];
 
+/// A Job that Velero restored would run again, with what it was told long ago.
+const NOT_COPIED: (&str, &str) = ("velero.io/exclude-from-backup", "true");
+
 /// What a Job is made from.
 #[derive(Clone, Debug)]
 pub struct NewJob<'a, Config> {
@@ -55,7 +58,7 @@ pub fn build_job<Config: Serialize>(input: &NewJob<'_, Config>, pod: PodSpec) ->
     let config = serde_json::to_string(input.config)
         .map_err(|source| JobError::RenderConfig { name: input.name.clone(), source })?;
     let annotations = KEEP.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned()));
-    let own = [(keys::MANAGED_BY, names::MANAGER), (keys::NAME, input.kind.app)];
+    let own = [(keys::MANAGED_BY, names::MANAGER), (keys::NAME, input.kind.app), NOT_COPIED];
     let labels: BTreeMap<String, String> =
         own.iter().chain(&input.labels).map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     let mut of_pod = ObjectMeta {
@@ -106,6 +109,7 @@ pub fn build_pod<Config>(input: &NewJob<'_, Config>, files: Files) -> PodSpec {
             "--config".to_owned(),
             format!("{}/{}", kind.config_dir, kind.config_file),
         ]),
+        env: build_proxy_env(&PodExtras::of(cluster)),
         termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
         resources: Some(build_resources(kind.needs, cluster)),
         security_context: Some(build_container_security()),
@@ -131,6 +135,19 @@ pub fn build_pod<Config>(input: &NewJob<'_, Config>, files: Files) -> PodSpec {
         image_pull_secrets: pull_secrets,
         ..PodSpec::default()
     }
+}
+
+/// A Job reaches the store the way the instances do.
+fn build_proxy_env(extras: &PodExtras) -> Option<Vec<EnvVar>> {
+    let of_proxy =
+        extras.env.iter().filter(|(name, _)| matches!(name.to_uppercase().as_str(), "HTTPS_PROXY" | "NO_PROXY"));
+    // Kubernetes would expand `$(NAME)`.
+    let build = |(name, value): &(String, String)| EnvVar {
+        name: name.clone(),
+        value: Some(value.replace('$', "$$")),
+        value_from: None,
+    };
+    Some(of_proxy.map(build).collect::<Vec<_>>()).filter(|env| !env.is_empty())
 }
 
 /// A pod without rights on its node.
@@ -167,7 +184,8 @@ mod tests {
     #[test]
     fn a_job_and_its_pod_carry_what_the_cluster_says_and_keep_their_own() {
         let spec = json!({"instances": 1, "storage": {"size": "1Gi"}, "inheritedMetadata": {
-            "labels": {"team": "shop", "app.kubernetes.io/name": "mine"}, "annotations": {"note": "text", "bad key": "x"}}});
+            "labels": {"team": "shop", "app.kubernetes.io/name": "mine"}, "annotations": {"note": "text", "bad key": "x"}},
+            "env": [{"name": "TZ", "value": "UTC"}, {"name": "HTTPS_PROXY", "value": "http://a$b@proxy"}]});
         let input = NewJob {
             kind: BACKUP,
             name: "nightly".to_owned(),
@@ -177,6 +195,8 @@ mod tests {
             config: &json!({}),
             image: "pgherd:1",
         };
+        let env = build_pod(&input, Files::default()).containers.remove(0).env;
+        assert_eq!(json!(env), json!([{"name": "HTTPS_PROXY", "value": "http://a$$b@proxy"}]));
         let job = build_job(&input, PodSpec::default()).unwrap();
         let pod = job.spec.unwrap().template.metadata.unwrap();
         for metadata in [&job.metadata, &pod] {

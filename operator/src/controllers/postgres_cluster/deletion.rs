@@ -1,6 +1,8 @@
 //! `spec.deletionPolicy`: what goes with a PostgresCluster has an owner reference to it, so that Kubernetes deletes it, and what stays has none. Here
 //! is the rule, and the volume claims; the Secrets are kept by [`crate::controllers::roles`]. Nothing is deleted here.
 
+mod register;
+
 use futures::future::join_all;
 use k8s_openapi::{
     api::core::v1::PersistentVolumeClaim,
@@ -11,18 +13,18 @@ use kube::{
     api::{Patch, PatchParams},
     runtime::events::EventType,
 };
-use pgherd_crds::{
-    PostgresCluster,
-    names::{MANAGER, keys},
-    v1alpha1::postgres_cluster::ClusterDeletionPolicy,
-};
+use pgherd_crds::{PostgresCluster, Reason, v1alpha1::postgres_cluster::ClusterDeletionPolicy};
 use serde_json::{Value, json};
 
+pub(super) use self::register::take_over_register;
 use super::{observe::claim_ordinal, problem::ApplyProblem};
 use crate::{
     clock::Now,
     context::Context,
-    kubernetes::{cache::of_cluster, owner::controller_reference},
+    kubernetes::{
+        cache::of_cluster,
+        owner::{controller_reference, is_controlled_by, is_orphan_of},
+    },
     telemetry::error_chain,
 };
 
@@ -35,6 +37,8 @@ const WATCH_LAG_MS: u64 = 2_000;
 #[derive(Debug, Default)]
 pub struct DeletionMemory {
     tried: Option<Tried>,
+    /// When an owner for the Lease was last refused.
+    lease_refused_ms: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -57,11 +61,7 @@ impl Tried {
 /// what an earlier cluster of the name left.
 #[must_use]
 pub fn is_of_cluster(meta: &ObjectMeta, name: &str, uid: &str) -> bool {
-    let label = |key: &str| meta.labels.as_ref().and_then(|labels| labels.get(key)).map(String::as_str);
-    match meta.owner_references.iter().flatten().find(|owner| owner.controller == Some(true)) {
-        Some(controller) => controller.uid == uid,
-        None => label(keys::MANAGED_BY) == Some(MANAGER) && label(keys::CLUSTER) == Some(name),
-    }
+    is_controlled_by(meta, uid) || is_orphan_of(meta, name)
 }
 
 /// The patch that makes `owner` the only one of pgherd's kinds that the object goes with; none: it goes with none of them. Others' references
@@ -154,7 +154,7 @@ pub(super) fn await_former<'a>(
     let message = format!(
         "the PersistentVolumeClaim {going} goes with the former PostgresCluster {name}, which had deletionPolicy: Delete; the new one begins without it"
     );
-    Some(ApplyProblem::new("VolumesGoing", message))
+    Some(ApplyProblem::new(Reason::VolumesGoing, message))
 }
 
 #[cfg(test)]
