@@ -44,7 +44,7 @@ pub struct BackupSpec {
     /// Which instance is read. Without it: `PreferReplica`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<BackupTarget>,
-    /// Only what changed since the newest backup of the cluster, where that is possible (PostgreSQL 17 and later, with its parameter summarize_wal on); else a full
+    /// Only what changed since the newest backup of the cluster, where that is possible (PostgreSQL 17.12, 18.7 and later, with its parameter summarize_wal on); else a full
     /// backup, and `status.fullReason` says why. Without it: a full backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incremental: Option<Incremental>,
@@ -224,7 +224,7 @@ pub struct BackupStatus {
     /// Why no PostgresCluster can be recovered from it although its data is good: it can be restored by hand only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by_hand_reason: Option<String>,
-    /// Besides, the archive has every WAL segment up to the backup's end, so that recovery can go on from there.
+    /// Besides, the archive has all WAL from the backup's end on, along the cluster's present history. Checked every ten minutes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pitr_ready: Option<bool>,
     /// When it was last restored and found good, RFC 3339.

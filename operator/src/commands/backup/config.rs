@@ -27,6 +27,9 @@ pub struct BackupJobConfig {
     pub attempt: u32,
     /// The instance that is read.
     pub source: SourceConfig,
+    /// The primary's DNS name, where the source is a replica: that has to catch up with it first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub primary_host: Option<String>,
     /// Where the backup goes.
     pub location: ClusterLocation,
     /// Bounds of its level of compression.

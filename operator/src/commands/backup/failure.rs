@@ -7,6 +7,7 @@ use pgherd_backup::{
     store::StoreError,
     wal::OwnerError,
 };
+use pgherd_crds::Reason;
 
 use super::outcome::BackupFailure;
 use crate::telemetry::error_chain;
@@ -17,47 +18,50 @@ pub fn describe_failure(error: &BackupError) -> BackupFailure {
     let (reason, retry) = match error {
         BackupError::Store(error) => return describe_store_failure(error),
         BackupError::Owner(OwnerError::Store(error)) => return describe_store_failure(error),
-        BackupError::Owner(error) if error.is_refusal() => ("ForeignArchive", false),
-        BackupError::Key(_) => ("EncryptionKey", false),
+        BackupError::Owner(error) if error.is_refusal() => (Reason::ForeignArchive, false),
+        BackupError::Key(_) => (Reason::EncryptionKey, false),
         BackupError::Replication(error)
         | BackupError::BaseBackup(BaseBackupError::Replication(error))
         | BackupError::Local(LocalError::Session(error)) => (name_source_error(error), true),
         BackupError::BaseBackup(BaseBackupError::CorruptSource(_))
-        | BackupError::Local(LocalError::CorruptPage { .. }) => ("CorruptSource", true),
-        BackupError::SlotLost(_) => ("SourceLost", true),
-        BackupError::WrongSystem { .. } => ("WrongSystem", false),
-        BackupError::Cancelled => ("Cancelled", true),
-        _ => ("BackupFailed", true),
+        | BackupError::Local(LocalError::CorruptPage { .. }) => (Reason::CorruptSource, true),
+        BackupError::SlotLost(_) => (Reason::SourceLost, true),
+        // Around a major upgrade, the next attempt has the new identifier, or another source.
+        BackupError::WrongSystem { .. } => (Reason::WrongSystem, true),
+        BackupError::Cancelled => (Reason::Cancelled, true),
+        _ => (Reason::BackupFailed, true),
     };
-    BackupFailure { reason: reason.to_owned(), error: error_chain(error), retry }
+    BackupFailure { reason: reason.to_string(), error: error_chain(error), retry }
 }
 
 /// The same for the store alone.
 #[must_use]
 pub fn describe_store_failure(error: &StoreError) -> BackupFailure {
     let (reason, retry) = match error {
-        StoreError::Config(_) => ("StoreConfig", false),
-        StoreError::CredentialsFile { .. } => ("CredentialsUnreadable", false),
-        StoreError::NoCredentials { passing, .. } => ("NoCredentials", *passing),
-        StoreError::WrongCredentials { .. } => ("WrongCredentials", false),
-        StoreError::NoSuchBucket(_) => ("NoSuchBucket", false),
-        StoreError::Tls { .. } => ("StoreTls", false),
-        StoreError::Unreachable { .. } => ("StoreUnreachable", true),
-        _ => ("StoreFailed", true),
+        StoreError::Config(_) => (Reason::StoreConfig, false),
+        StoreError::CredentialsFile { .. } => (Reason::CredentialsUnreadable, false),
+        StoreError::NoCredentials { passing, .. } => (Reason::NoCredentials, *passing),
+        StoreError::WrongCredentials { .. } => (Reason::WrongCredentials, false),
+        StoreError::NoSuchBucket(_) => (Reason::NoSuchBucket, false),
+        StoreError::Tls { .. } => (Reason::StoreTls, false),
+        StoreError::Unreachable { .. } => (Reason::StoreUnreachable, true),
+        _ => (Reason::StoreFailed, true),
     };
     // These two have the innermost cause in their text; the chain between would only repeat it.
     let text = match error {
         StoreError::Tls { .. } | StoreError::Unreachable { .. } => error.to_string(),
         _ => error_chain(error),
     };
-    BackupFailure { reason: reason.to_owned(), error: text, retry }
+    BackupFailure { reason: reason.to_string(), error: text, retry }
 }
 
-fn name_source_error(error: &ReplicationError) -> &'static str {
+fn name_source_error(error: &ReplicationError) -> Reason {
     match error {
-        ReplicationError::Server(_) => "SourceRefused",
-        ReplicationError::Tls(_) | ReplicationError::Handshake { .. } | ReplicationError::TlsRefused(_) => "SourceTls",
-        _ => "SourceLost",
+        ReplicationError::Server(_) => Reason::SourceRefused,
+        ReplicationError::Tls(_) | ReplicationError::Handshake { .. } | ReplicationError::TlsRefused(_) => {
+            Reason::SourceTls
+        }
+        _ => Reason::SourceLost,
     }
 }
 
@@ -82,6 +86,7 @@ mod tests {
             BackupError::BaseBackup(BaseBackupError::Replication(ReplicationError::UnexpectedEnd("a base backup")));
         let failure = describe_failure(&lost);
         assert_eq!((failure.reason.as_str(), failure.retry), ("SourceLost", true));
+        assert!(describe_failure(&BackupError::WrongSystem { expected: "2".into(), found: "1".into() }).retry);
         let unreachable = StoreError::Unreachable {
             endpoint: "https://minio:9000".to_owned(),
             what: "HeadBucket".to_owned(),

@@ -3,6 +3,7 @@
 //!
 //! It never tries again by itself: the source may be gone, and only the controller knows another one.
 
+pub mod catch_up;
 pub mod config;
 pub mod failure;
 pub mod local;
@@ -30,10 +31,12 @@ use pgherd_core::backup::{
     chain::ParentChoice,
     record::{BackupRecord, LOCAL_METHOD},
 };
+use pgherd_crds::Reason;
 use tokio::{sync::watch, time::timeout};
 use tokio_util::sync::CancellationToken;
 
 use self::{
+    catch_up::await_replay,
     config::{BackupJobConfig, SourceConfig, read_config},
     failure::describe_failure,
     outcome::{BackupFailure, BackupOutcome, BackupSummary, render_outcome},
@@ -47,6 +50,8 @@ use crate::telemetry::{error_chain, logs};
 
 /// Bound of the connection to the instance.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
+/// A replica may take this long to replay what was committed before.
+const CATCH_UP: Duration = Duration::from_secs(30);
 /// So much of the names of tablespaces fits into a termination message with all the rest.
 const TABLESPACES_CHARS: usize = 300;
 /// A progress patch under way may take this long after the backup's end.
@@ -88,7 +93,7 @@ pub fn run(config_file: &Path) -> Result<ExitCode, Box<dyn Error>> {
 }
 
 fn bad_config(error: &(dyn Error + 'static)) -> BackupFailure {
-    BackupFailure { reason: "BadConfig".to_owned(), error: error_chain(error), retry: false }
+    BackupFailure { reason: Reason::BadConfig.to_string(), error: error_chain(error), retry: false }
 }
 
 async fn perform(config: &BackupJobConfig) -> BackupOutcome {
@@ -99,14 +104,6 @@ async fn perform(config: &BackupJobConfig) -> BackupOutcome {
     };
     let cancel = CancellationToken::new();
     cancel_on_signal(&cancel);
-    // First of all the store: wrong credentials or a missing bucket must not cost the server a checkpoint.
-    let probed = tokio::select! {
-        () = cancel.cancelled() => Err(BackupError::Cancelled),
-        probed = probe(config) => probed,
-    };
-    if let Err(error) = probed {
-        return BackupOutcome::Failed(describe_failure(&error));
-    }
     let reporter = match kube::Client::try_default().await {
         Ok(client) => Some(Arc::new(Reporter::new(client, config, started_at.clone(), started))),
         Err(error) => {
@@ -117,6 +114,13 @@ async fn perform(config: &BackupJobConfig) -> BackupOutcome {
             None
         }
     };
+    let prepared = tokio::select! {
+        () = cancel.cancelled() => Err(describe_failure(&BackupError::Cancelled)),
+        prepared = prepare(config, reporter.as_deref()) => prepared,
+    };
+    if let Err(failure) = prepared {
+        return BackupOutcome::Failed(failure);
+    }
     let (sender, receiver) = watch::channel(BackupProgress::default());
     let telling = reporter.clone().map(|reporter| {
         let cancel = cancel.clone();
@@ -168,6 +172,24 @@ fn conclude(
         Ok(outcome) => BackupOutcome::Completed(Box::new(build_summary(&outcome, started_at, started.elapsed()))),
         Err(error) => BackupOutcome::Failed(describe_failure(&error)),
     }
+}
+
+/// What can be known before the server has the cost of a checkpoint.
+async fn prepare(config: &BackupJobConfig, reporter: Option<&Reporter>) -> Result<(), BackupFailure> {
+    if let Some(reporter) = reporter
+        && reporter.is_backup_gone().await
+    {
+        let error = format!("the Backup {} that this Job was made for is gone", config.backup);
+        return Err(BackupFailure { reason: Reason::Deleted.to_string(), error, retry: false });
+    }
+    probe(config).await.map_err(|error| describe_failure(&error))?;
+    let Some(host) = config.primary_host.clone() else { return Ok(()) };
+    let primary = build_connect_options(&SourceConfig { host, ..config.source.clone() });
+    await_replay(&primary, &build_connect_options(&config.source), CATCH_UP).await.map_err(|error| BackupFailure {
+        reason: Reason::SourceBehind.to_string(),
+        error: format!("{} is not read: {}", config.source.pod, error_chain(&error)),
+        retry: true,
+    })
 }
 
 async fn probe(config: &BackupJobConfig) -> Result<(), BackupError> {

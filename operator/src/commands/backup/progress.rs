@@ -114,10 +114,10 @@ pub fn render_duration(duration: Duration) -> String {
     }
 }
 
-/// Time left at the rate so far; `unknown` before anything was read.
+/// Time left at the rate so far; `unknown` before anything was read, and beyond the estimate.
 #[must_use]
 pub fn render_eta(done: u64, total: u64, elapsed: Duration) -> String {
-    if done == 0 {
+    if done == 0 || done > total {
         return "unknown".to_owned();
     }
     let left = u128::from(total.saturating_sub(done)) * elapsed.as_millis() / u128::from(done);
@@ -143,7 +143,7 @@ mod tests {
         assert_eq!(render_duration(Duration::from_secs(3900)), "1h05m");
         assert_eq!(render_eta(0, 100, Duration::from_secs(5)), "unknown");
         assert_eq!(render_eta(25, 100, Duration::from_secs(10)), "30s");
-        assert_eq!(render_eta(200, 100, Duration::from_secs(10)), "0s");
+        assert_eq!(render_eta(200, 100, Duration::from_secs(10)), "unknown");
     }
 
     #[test]

@@ -53,6 +53,12 @@ impl Reporter {
         }
     }
 
+    /// The API server says that there is no Backup with this UID, as for a Job that was restored from a copy. False in doubt.
+    pub async fn is_backup_gone(&self) -> bool {
+        let Ok(Ok(found)) = timeout(PATCH_TIMEOUT, self.api.get_metadata_opt(&self.name)).await else { return false };
+        found.and_then(|backup| backup.metadata.uid).as_ref() != Some(&self.uid)
+    }
+
     /// Reports changes until the sender is gone or `cancel` is set: a process that was told to end must not call the
     /// backup running any more.
     pub async fn report_progress(&self, mut progress: watch::Receiver<BackupProgress>, cancel: CancellationToken) {

@@ -49,6 +49,8 @@ pub struct AttemptJob<'a> {
     pub schedule: Option<&'a str>,
     pub attempt: u32,
     pub source_pod: &'a str,
+    /// The primary's pod.
+    pub primary: Option<&'a str>,
     pub cluster: &'a PostgresCluster,
     /// Where the backup goes.
     pub store: &'a ValidatedStore,
@@ -81,6 +83,7 @@ pub fn render_job_name(backup: &str, attempt: u32) -> String {
 pub fn build_attempt_job(input: &AttemptJob<'_>) -> Result<Job, JobError> {
     let (cluster, namespace) = (input.cluster.name_any(), input.cluster.namespace().unwrap_or_default());
     let backup = &input.owner.name;
+    let primary = input.primary.filter(|primary| *primary != input.source_pod);
     let config = BackupJobConfig {
         backup: backup.clone(),
         backup_uid: input.owner.uid.clone(),
@@ -92,6 +95,7 @@ pub fn build_attempt_job(input: &AttemptJob<'_>) -> Result<Job, JobError> {
             user: REPLICATION_ROLE.to_owned(),
             tls_dir: paths::TLS.to_owned(),
         },
+        primary_host: primary.map(|pod| names::pod_host(&cluster, &namespace, pod)),
         namespace,
         location: build_location(input),
         compression: input.compression,

@@ -1,20 +1,17 @@
 //! What becomes of a Backup: wait, start an attempt, complete, fail. Pure: everything seen is an argument, `now` too.
 
 use jiff::{SignedDuration, Timestamp};
-use pgherd_crds::v1alpha1::{backup::BackupPhase, backup_schedule::BackupTarget};
+use pgherd_crds::{
+    Reason,
+    v1alpha1::{backup::BackupPhase, backup_schedule::BackupTarget},
+};
 
 use crate::commands::backup::outcome::{BackupFailure, BackupSummary};
 
 /// A backup is tried this often, each time from another source where there is one.
 const MAX_ATTEMPTS: u32 = 3;
-/// Reason of an attempt whose pod was evicted or preempted. It counts for nothing, but there is an end to everything.
-pub const EVICTED: &str = "Evicted";
+/// Some attempts cost nothing, but there is an end to everything.
 const MAX_JOBS: u32 = 20;
-/// How long the archive may take to receive the WAL up to the backup's end.
-const ARCHIVE_PATIENCE: SignedDuration = SignedDuration::from_mins(5);
-/// What was not there by then may come yet: it is looked for again this often, for so long after the backup was complete.
-const LOOK_SLOWLY: SignedDuration = SignedDuration::from_mins(10);
-const LOOK_FOR: SignedDuration = SignedDuration::from_hours(24);
 /// The pause before the second and the third attempt: long enough for a failover.
 const RETRY_PAUSES: [SignedDuration; 2] = [SignedDuration::from_secs(10), SignedDuration::from_secs(30)];
 /// How soon something that no watch reports is looked at again.
@@ -24,11 +21,6 @@ const LOOK_AGAIN: SignedDuration = SignedDuration::from_secs(30);
 #[derive(Clone, Debug)]
 pub struct BackupFacts {
     pub phase: BackupPhase,
-    /// The conditions say already that it is completed.
-    pub announced: bool,
-    pub pitr_ready: Option<bool>,
-    /// When the backup was complete, if it is.
-    pub completed_at: Option<Timestamp>,
     /// Which instance the user wants read.
     pub target: BackupTarget,
     /// The cluster that the Backup names.
@@ -55,7 +47,16 @@ pub struct ClusterFacts {
     pub missing_secret: Option<String>,
     /// The database system identifier is known.
     pub has_system_id: bool,
+    /// Without the one that keeps the data from before a major upgrade.
     pub pods: Vec<PodFacts>,
+}
+
+impl ClusterFacts {
+    /// The pod of the primary, if it is ready.
+    #[must_use]
+    pub fn primary(&self) -> Option<&str> {
+        self.pods.iter().find(|pod| pod.role == PodRole::Primary && pod.ready).map(|pod| pod.name.as_str())
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,6 +83,15 @@ pub struct AttemptFacts {
     /// The pod that it reads.
     pub source_pod: String,
     pub state: AttemptState,
+}
+
+impl AttemptFacts {
+    fn failure(&self) -> Option<&BackupFailure> {
+        match &self.state {
+            AttemptState::Failed { failure, .. } => Some(failure),
+            _ => None,
+        }
+    }
 }
 
 /// How an attempt goes.
@@ -119,13 +129,6 @@ pub enum Decision {
     Fail(BackupFailure),
     /// Its process said in status that it is complete: the conditions have yet to.
     Announce,
-    /// Complete: ask the primary whether the archive has the WAL up to the backup's end.
-    ProveArchive {
-        /// The primary's pod; None while there is none.
-        primary: Option<String>,
-        /// No more time: what isn't proven now is reported as not ready.
-        last_try: bool,
-    },
     Rest,
 }
 
@@ -133,7 +136,7 @@ pub enum Decision {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wait {
     /// One word for the condition.
-    pub reason: &'static str,
+    pub reason: Reason,
     /// One sentence: what is missing, and what to do about it if it is the user's part.
     pub message: String,
     /// It goes on only when somebody changes something.
@@ -146,7 +149,7 @@ pub struct Wait {
 pub fn decide(facts: &BackupFacts, now: Timestamp) -> Decision {
     match facts.phase {
         BackupPhase::Failed => Decision::Rest,
-        BackupPhase::Completed => decide_archive(facts, now),
+        BackupPhase::Completed => Decision::Announce,
         BackupPhase::Pending | BackupPhase::Running => match facts.attempts.last() {
             None => decide_start(facts, 1),
             Some(last) => match &last.state {
@@ -160,39 +163,15 @@ pub fn decide(facts: &BackupFacts, now: Timestamp) -> Decision {
     }
 }
 
-fn decide_archive(facts: &BackupFacts, now: Timestamp) -> Decision {
-    if facts.pitr_ready == Some(true) {
-        return Decision::Rest;
-    }
-    if !facts.announced {
-        return Decision::Announce;
-    }
-    let primary = facts.cluster.as_ref().and_then(|cluster| {
-        cluster.pods.iter().find(|pod| pod.role == PodRole::Primary && pod.ready).map(|pod| pod.name.clone())
-    });
-    let waited = facts.completed_at.map_or(ARCHIVE_PATIENCE, |at| now.duration_since(at));
-    Decision::ProveArchive { primary, last_try: facts.cluster.is_none() || waited >= ARCHIVE_PATIENCE }
-}
-
-/// How long it takes until the archive of a backup whose WAL was not there is looked at again; none: it is not. `since_look` is the time since
-/// this operator last did: what came while none was there, its first look tells.
-#[must_use]
-pub fn decide_next_look(
-    completed_at: Option<Timestamp>,
-    since_look: Option<SignedDuration>,
-    now: Timestamp,
-) -> Option<SignedDuration> {
-    let Some(since) = since_look else { return Some(SignedDuration::ZERO) };
-    let is_young = completed_at.is_some_and(|at| now.duration_since(at).abs() < LOOK_FOR);
-    is_young.then(|| (LOOK_SLOWLY - since).max(SignedDuration::ZERO))
-}
-
 /// Attempts that failed for a reason of their own.
 #[must_use]
 pub fn count_failures(attempts: &[AttemptFacts]) -> u32 {
-    let is_evicted = |attempt: &&AttemptFacts| matches!(&attempt.state, AttemptState::Failed { failure, .. } if failure.reason == EVICTED);
-    let evicted = u32::try_from(attempts.iter().filter(is_evicted).count()).unwrap_or(u32::MAX);
-    attempts.last().map_or(0, |last| last.number.saturating_sub(evicted))
+    let free = attempts.iter().filter_map(AttemptFacts::failure).filter(|failure| is_free(failure)).count();
+    attempts.last().map_or(0, |last| last.number.saturating_sub(u32::try_from(free).unwrap_or(u32::MAX)))
+}
+
+fn is_free(failure: &BackupFailure) -> bool {
+    failure.reason == Reason::Evicted || failure.reason == Reason::SourceBehind
 }
 
 fn decide_retry(facts: &BackupFacts, number: u32, failure: &BackupFailure, at: Timestamp, now: Timestamp) -> Decision {
@@ -207,12 +186,12 @@ fn decide_retry(facts: &BackupFacts, number: u32, failure: &BackupFailure, at: T
     let pause = RETRY_PAUSES.get(number.saturating_sub(1) as usize).copied().unwrap_or(LOOK_AGAIN);
     let left = pause - now.duration_since(at);
     if left > SignedDuration::ZERO {
-        let message = if failure.reason == EVICTED {
+        let message = if is_free(failure) {
             format!("{}; the backup starts again", failure.error)
         } else {
             format!("attempt {failures} of {MAX_ATTEMPTS} failed: {}", failure.error)
         };
-        return Decision::Wait(Wait { reason: "Retrying", message, stalled: false, again: left });
+        return Decision::Wait(Wait { reason: Reason::Retrying, message, stalled: false, again: left });
     }
     decide_start(facts, number + 1)
 }
@@ -222,55 +201,61 @@ fn decide_start(facts: &BackupFacts, attempt: u32) -> Decision {
         let message = format!(
             "the Job {job} of another object has the name that this Backup needs; delete it if it does not go away"
         );
-        return wait("JobNameTaken", message, false);
+        return wait(Reason::JobNameTaken, message, false);
     }
     let name = &facts.cluster_name;
     let Some(cluster) = &facts.cluster else {
         let message = format!("there is no PostgresCluster {name} (spec.clusterRef.name) in this namespace");
-        return wait("ClusterNotFound", message, true);
+        return wait(Reason::ClusterNotFound, message, true);
     };
     if cluster.deleting {
-        return wait("ClusterDeleted", format!("the PostgresCluster {name} is being deleted"), true);
+        return wait(Reason::ClusterDeleted, format!("the PostgresCluster {name} is being deleted"), true);
     }
     if !cluster.has_store {
         let message =
             format!("the PostgresCluster {name} has no spec.backup.objectStore: add it to say where backups go");
-        return wait("NoObjectStore", message, true);
+        return wait(Reason::NoObjectStore, message, true);
     }
     if let Some(why) = &cluster.invalid {
-        return wait("ClusterInvalid", format!("the spec of the PostgresCluster {name} cannot be used: {why}"), true);
+        return wait(
+            Reason::ClusterInvalid,
+            format!("the spec of the PostgresCluster {name} cannot be used: {why}"),
+            true,
+        );
     }
     if let Some(secret) = &cluster.missing_secret {
         let message =
             format!("there is no Secret {secret}, which spec.backup.objectStore of the PostgresCluster {name} names");
-        return wait("SecretNotFound", message, true);
+        return wait(Reason::SecretNotFound, message, true);
     }
     if let Some(older) = &facts.older_unfinished {
         return wait(
-            "WaitingForBackup",
+            Reason::WaitingForBackup,
             format!("the older Backup {older} of the same cluster is not finished"),
             false,
         );
     }
-    let has_primary = cluster.pods.iter().any(|pod| pod.role == PodRole::Primary && pod.ready);
-    if !has_primary || !cluster.has_system_id {
-        return wait("NoPrimary", format!("the PostgresCluster {name} has no ready primary yet"), false);
+    if cluster.primary().is_none() || !cluster.has_system_id {
+        return wait(Reason::NoPrimary, format!("the PostgresCluster {name} has no ready primary yet"), false);
     }
     match decide_source(&cluster.pods, facts.target, &facts.attempts) {
         Some(source_pod) => Decision::Start { attempt, source_pod },
-        None => wait("NoSource", format!("no instance of the PostgresCluster {name} is ready to be read"), false),
+        None => wait(Reason::NoSource, format!("no instance of the PostgresCluster {name} is ready to be read"), false),
     }
 }
 
-fn wait(reason: &'static str, message: String, stalled: bool) -> Decision {
+fn wait(reason: Reason, message: String, stalled: bool) -> Decision {
     let again = if stalled { LOOK_AGAIN } else { SignedDuration::from_secs(5) };
     Decision::Wait(Wait { reason, message, stalled, again })
 }
 
 /// The pod to read: with `PreferReplica` a ready replica, else the primary; one that no attempt has read comes first.
-/// Ties go by name.
+/// Ties go by name. Once a replica was behind, the others may be too.
 #[must_use]
 pub fn decide_source(pods: &[PodFacts], target: BackupTarget, attempts: &[AttemptFacts]) -> Option<String> {
+    let was_behind =
+        attempts.iter().filter_map(AttemptFacts::failure).any(|failure| failure.reason == Reason::SourceBehind);
+    let target = if was_behind { BackupTarget::Primary } else { target };
     let tried = |pod: &PodFacts| attempts.iter().filter(|attempt| attempt.source_pod == pod.name).count();
     pods.iter()
         .filter(|pod| pod.ready)

@@ -2,20 +2,14 @@
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::ContainerStateTerminated;
-use pgherd_core::{
-    agent_api::ArchiveBarrier,
-    postgres::{lsn::Lsn, timeline::TimelineId},
-};
 use pgherd_crds::{
-    BackupStatus,
+    Reason,
     v1alpha1::{backup::BackupPhase, backup_schedule::BackupTarget},
 };
 
 use super::{
-    archive::judge_archive,
     decide::{
-        AttemptFacts, AttemptState, BackupFacts, ClusterFacts, Decision, EVICTED, PodFacts, PodRole, decide,
-        decide_next_look, decide_source,
+        AttemptFacts, AttemptState, BackupFacts, ClusterFacts, Decision, PodFacts, PodRole, decide, decide_source,
     },
     observe::conclude_attempt,
 };
@@ -45,9 +39,6 @@ fn pods() -> Vec<PodFacts> {
 pub(super) fn facts() -> BackupFacts {
     BackupFacts {
         phase: BackupPhase::Pending,
-        announced: false,
-        pitr_ready: None,
-        completed_at: None,
         target: BackupTarget::PreferReplica,
         cluster_name: "shop".to_owned(),
         cluster: Some(ClusterFacts { has_store: true, has_system_id: true, pods: pods(), ..ClusterFacts::default() }),
@@ -72,7 +63,7 @@ fn failed(number: u32, source_pod: &str, retry: bool, ago: i64) -> AttemptFacts 
 
 fn wait_reason(facts: &BackupFacts) -> (&'static str, bool) {
     match decide(facts, now()) {
-        Decision::Wait(wait) => (wait.reason, wait.stalled),
+        Decision::Wait(wait) => (wait.reason.as_str(), wait.stalled),
         other => panic!("{other:?}"),
     }
 }
@@ -129,7 +120,7 @@ fn three_attempts_with_pauses_and_then_no_more() {
 #[test]
 fn an_eviction_costs_no_attempt() {
     let evicted = |number| {
-        let failure = BackupFailure { reason: EVICTED.to_owned(), ..failure(true) };
+        let failure = BackupFailure { reason: Reason::Evicted.to_string(), ..failure(true) };
         let at = now() - SignedDuration::from_secs(60);
         AttemptFacts { number, source_pod: "shop-2".to_owned(), state: AttemptState::Failed { failure, at } }
     };
@@ -158,65 +149,15 @@ fn a_success_is_completed_even_if_the_last_patch_was_lost() {
 }
 
 #[test]
-fn a_finished_backup_rests_once_the_archive_is_known() {
-    let completed =
-        BackupFacts { phase: BackupPhase::Completed, announced: true, completed_at: Some(now()), ..facts() };
-    assert_eq!(decide(&BackupFacts { announced: false, ..completed.clone() }, now()), Decision::Announce);
-    let ask = Decision::ProveArchive { primary: Some("shop-0".to_owned()), last_try: false };
-    assert_eq!(decide(&completed, now()), ask);
-    let late = now() + SignedDuration::from_mins(6);
-    assert_eq!(decide(&completed, late), Decision::ProveArchive { primary: Some("shop-0".to_owned()), last_try: true });
-    assert_eq!(decide(&BackupFacts { pitr_ready: Some(true), ..completed }, late), Decision::Rest);
-    assert_eq!(decide(&BackupFacts { phase: BackupPhase::Failed, ..facts() }, now()), Decision::Rest);
-}
-
-#[test]
-fn an_archive_that_lagged_is_looked_at_again_for_a_day_and_by_each_operator_once() {
-    let completed = |ago| Some(now() - SignedDuration::from_mins(ago));
-    let look = |ago, since: Option<i64>| decide_next_look(completed(ago), since.map(SignedDuration::from_mins), now());
-    assert_eq!(look(6, Some(1)), Some(SignedDuration::from_mins(9)));
-    assert_eq!(look(1_439, Some(12)), Some(SignedDuration::ZERO));
-    assert_eq!(look(1_441, Some(12)), None);
-    assert_eq!(look(99_999, None), Some(SignedDuration::ZERO), "it may have come while no operator was there");
-    let facts = BackupFacts {
-        phase: BackupPhase::Completed,
-        announced: true,
-        pitr_ready: Some(false),
-        completed_at: completed(16),
-        ..facts()
-    };
-    let again = Decision::ProveArchive { primary: Some("shop-0".to_owned()), last_try: true };
-    assert_eq!(decide(&facts, now()), again);
-}
-
-#[test]
-fn the_archive_is_proven_by_a_barrier_behind_the_end_on_the_same_timeline() {
-    let status = BackupStatus { stop_lsn: Some("0/3000120".to_owned()), timeline: Some(1), ..BackupStatus::default() };
-    let barrier = |lsn, timeline, archived| {
-        Ok(ArchiveBarrier { lsn: Lsn(lsn), timeline: TimelineId(timeline), archived, missing: None })
-    };
-    let ready = |answer: Result<ArchiveBarrier, String>, last| judge_archive(&answer, &status, last).ready;
-    assert_eq!(ready(barrier(0x400_0000, 1, true), false), Some(true));
-    assert_eq!(ready(barrier(0x400_0000, 1, false), false), None);
-    assert_eq!(ready(barrier(0x400_0000, 1, false), true), Some(false));
-    assert_eq!(ready(barrier(0x300_0000, 1, true), false), None);
-    assert_eq!(ready(barrier(0x400_0000, 2, true), false), None);
-    assert_eq!(ready(barrier(0x400_0000, 2, true), true), Some(false));
-    assert_eq!(ready(Err("shop-0 does not answer".to_owned()), false), None);
-}
-
-#[test]
-fn after_a_switch_of_timelines_the_archive_is_proven_by_the_files_themselves() {
-    let status = BackupStatus { stop_lsn: Some("0/3000120".to_owned()), timeline: Some(1), ..BackupStatus::default() };
-    let judge = |missing: &[&str], last| {
-        let missing = Some(missing.iter().map(|name| (*name).to_owned()).collect());
-        let barrier = ArchiveBarrier { lsn: Lsn(0x400_0000), timeline: TimelineId(2), archived: true, missing };
-        judge_archive(&Ok(barrier), &status, last)
-    };
-    let segment = "000000010000000000000002";
-    assert_eq!(judge(&[], false).ready, Some(true));
-    assert_eq!((judge(&[segment], false).ready, judge(&[segment], true).ready), (None, Some(false)));
-    assert!(judge(&[segment], true).message.contains(segment));
+fn a_replica_that_is_behind_costs_no_attempt_and_the_primary_is_read() {
+    let failure = BackupFailure { reason: Reason::SourceBehind.to_string(), ..failure(true) };
+    let state = AttemptState::Failed { failure, at: now() - SignedDuration::from_secs(60) };
+    let mut attempts = vec![AttemptFacts { number: 1, source_pod: "shop-2".to_owned(), state }];
+    for attempt in 2..=4 {
+        let next = decide(&BackupFacts { attempts: attempts.clone(), ..facts() }, now());
+        assert_eq!(next, Decision::Start { attempt, source_pod: "shop-0".to_owned() });
+        attempts.push(failed(attempt, "shop-0", true, 60));
+    }
 }
 
 /// Of a Job whose pod is gone.
@@ -253,5 +194,5 @@ fn the_termination_message_tells_how_an_attempt_ended() {
     assert!(!failed(conclude_attempt(&end(false, "DeadlineExceeded"))).retry);
     assert_eq!(failed(conclude_attempt(&end(true, ""))).reason, "OutcomeLost");
     let evicted = failed(conclude_attempt(&WorkEnd { evicted: true, ..terminated(&said, "Error") }));
-    assert_eq!((evicted.reason.as_str(), evicted.retry), (EVICTED, true), "it was told to end: {}", evicted.error);
+    assert_eq!((evicted.reason.as_str(), evicted.retry), ("Evicted", true), "it was told to end: {}", evicted.error);
 }

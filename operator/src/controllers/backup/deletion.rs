@@ -4,7 +4,7 @@
 //! namespace is going) the object goes alone, and an Event says where the data is.
 
 use jiff::{SignedDuration, Timestamp};
-use pgherd_crds::v1alpha1::backup::BackupPhase;
+use pgherd_crds::{Reason, v1alpha1::backup::BackupPhase};
 
 use super::decide::{AttemptState, Wait};
 use crate::{
@@ -57,7 +57,7 @@ pub fn decide_deletion(facts: &DeletionFacts, now: Timestamp) -> DeletionStep {
     }
     if facts.being_made {
         return wait(
-            "BackupRunning",
+            Reason::BackupRunning,
             "it is deleted once the Job that makes the backup has ended".to_owned(),
             WATCH_JOB,
         );
@@ -70,15 +70,15 @@ pub fn decide_deletion(facts: &DeletionFacts, now: Timestamp) -> DeletionStep {
     }
     let Some(run) = &facts.run else { return DeletionStep::Start(0) };
     match &run.state {
-        RunState::Active(None) => wait("DeletingData", "its data is being deleted".to_owned(), WATCH_JOB),
-        RunState::Active(Some(trouble)) => wait("JobNotStarting", trouble.clone(), WATCH_JOB),
+        RunState::Active(None) => wait(Reason::DeletingData, "its data is being deleted".to_owned(), WATCH_JOB),
+        RunState::Active(Some(trouble)) => wait(Reason::JobNotStarting, trouble.clone(), WATCH_JOB),
         RunState::Ended { at, outcome } => {
             let (reason, text) = match outcome {
                 Ok(PruneJobOutcome::Completed(summary)) => match &summary.refused {
                     None => return DeletionStep::Release(None),
-                    Some(why) => ("DataKept", render_refusal(why)),
+                    Some(why) => (Reason::DataKept, render_refusal(why)),
                 },
-                Ok(PruneJobOutcome::Failed { error, .. }) | Err(error) => ("DeletionFailed", error.clone()),
+                Ok(PruneJobOutcome::Failed { error, .. }) | Err(error) => (Reason::DeletionFailed, error.clone()),
             };
             let left = TRY_AGAIN - now.duration_since(*at);
             let is_newest_no_more = facts.newest_complete.is_some_and(|complete| complete > *at && complete <= now);
@@ -103,7 +103,7 @@ pub fn decide_end(phase: BackupPhase, last: Option<&AttemptState>) -> Option<Res
         Some(AttemptState::Succeeded(summary)) => Some(Ok((**summary).clone())),
         Some(AttemptState::Failed { failure, .. }) => Some(Err(failure.clone())),
         None => Some(Err(BackupFailure {
-            reason: "Deleted".to_owned(),
+            reason: Reason::Deleted.to_string(),
             error: "it was deleted before it was known how its Job ended".to_owned(),
             retry: false,
         })),
@@ -118,7 +118,7 @@ fn render_refusal(why: &str) -> String {
     )
 }
 
-fn wait(reason: &'static str, message: String, again: SignedDuration) -> DeletionStep {
+fn wait(reason: Reason, message: String, again: SignedDuration) -> DeletionStep {
     DeletionStep::Wait(Wait { reason, message, stalled: false, again })
 }
 
@@ -153,6 +153,7 @@ mod tests {
             doomed: vec!["b".into()],
             damaged: vec![],
             known: vec![],
+            schedule: None,
             ran_for: String::new(),
         };
         let at = now() - SignedDuration::from_mins(minutes_ago);
@@ -172,7 +173,7 @@ mod tests {
         let summary = PruneSummary { refused: Some("it is the newest restorable backup".into()), ..Default::default() };
         let refused = PruneJobOutcome::Completed(summary);
         let DeletionStep::Wait(wait) = decide_deletion(&ended(&refused, 1), now()) else { panic!("no wait") };
-        assert!(wait.reason == "DataKept" && wait.message.contains("the newest restorable backup"), "{wait:?}");
+        assert!(wait.reason == Reason::DataKept && wait.message.contains("the newest restorable backup"), "{wait:?}");
         assert_eq!(wait.again, LOOK_AGAIN);
         let newer = DeletionFacts { newest_complete: Some(now()), ..ended(&refused, 1) };
         assert_eq!(decide_deletion(&newer, now()), DeletionStep::Start(1));
@@ -182,7 +183,7 @@ mod tests {
         assert_eq!(decide_deletion(&ended(&refused, 5), now()), DeletionStep::Start(1));
         let failed = PruneJobOutcome::Failed { reason: "StoreUnreachable".into(), error: "no route".into() };
         let DeletionStep::Wait(wait) = decide_deletion(&ended(&failed, 1), now()) else { panic!("no wait") };
-        assert_eq!((wait.reason, wait.message.as_str()), ("DeletionFailed", "no route"));
+        assert_eq!((wait.reason, wait.message.as_str()), (Reason::DeletionFailed, "no route"));
     }
 
     #[test]

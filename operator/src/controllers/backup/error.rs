@@ -21,17 +21,6 @@ pub enum BackupError {
         #[source]
         source: kube::Error,
     },
-    /// The Job's account or its rights could not be applied.
-    #[error("failed to apply {kind} {name}")]
-    ApplyAccount {
-        kind: String,
-        name: String,
-        #[source]
-        source: kube::Error,
-    },
-    /// An object of the account's name belongs to somebody else.
-    #[error("{kind} {name} is not managed by pgherd for this cluster; delete it")]
-    ForeignObject { kind: String, name: String },
     #[error(transparent)]
     Job(#[from] JobError),
     /// The status could not be patched; a conflict means that the Backup has changed since it was read.
@@ -43,7 +32,6 @@ impl RoundError for BackupError {
     fn stage(&self) -> &'static str {
         match self {
             Self::Incomplete(_) | Self::ListBackups(_) | Self::ListJobs(_) | Self::ReadSecret { .. } => "observe",
-            Self::ApplyAccount { .. } | Self::ForeignObject { .. } => "apply",
             Self::Job(error) => error.stage(),
             Self::PatchStatus(_) => "status",
         }

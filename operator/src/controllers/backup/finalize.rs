@@ -6,14 +6,14 @@ use kube::{
     runtime::{controller::Action, events::EventType},
 };
 use pgherd_core::backup::record::ClusterLocation;
-use pgherd_crds::{Backup, names::keys, v1alpha1::backup::DeletionPolicy};
+use pgherd_crds::{Backup, Reason, names::keys, v1alpha1::backup::DeletionPolicy};
 
 use super::{
     decide::{AttemptState, Wait},
     deletion::{DeletionFacts, DeletionStep, FINALIZER, decide_deletion, decide_end},
     error::BackupError,
     observe::{Observed, find_completed_at, observe},
-    reconcile::{Round, WATCH_JOB, positive},
+    round::{Round, WATCH_JOB, positive},
     status::{Report, is_good},
 };
 use crate::{
@@ -108,8 +108,8 @@ impl Round<'_> {
                 .any(|condition| condition.reason == wait.reason && condition.message == wait.message)
         });
         let written = self.publish(&Report::Deleting(wait), false).await?;
-        if written && !known && wait.reason != "DeletingData" {
-            self.event(EventType::Warning, wait.reason, &wait.message).await;
+        if written && !known && wait.reason != Reason::DeletingData {
+            self.event(EventType::Warning, wait.reason.as_str(), &wait.message).await;
         }
         Ok(Action::requeue(positive(wait.again)))
     }
@@ -172,6 +172,7 @@ impl Round<'_> {
             doomed: vec![id],
             damaged: Vec::new(),
             known: Vec::new(),
+            schedule: None,
             ran_for: self.uid.clone(),
         };
         let run = format!("{} {number} {}", self.uid, self.now.wall.as_second() / 60);
@@ -188,7 +189,7 @@ impl Round<'_> {
             Ok(_) => {
                 let message = "its data is being deleted".to_owned();
                 let again = SignedDuration::from_secs(2);
-                self.wait_for_data(&Wait { reason: "DeletingData", message, stalled: false, again }).await
+                self.wait_for_data(&Wait { reason: Reason::DeletingData, message, stalled: false, again }).await
             }
             Err(error) if error.is_namespace_terminating() => {
                 self.release(Some("the namespace is being deleted")).await

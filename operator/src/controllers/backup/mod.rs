@@ -14,12 +14,15 @@ mod finalize;
 mod identity;
 pub mod observe;
 pub mod reconcile;
+mod result;
+mod round;
 mod start;
 pub mod status;
 #[cfg(test)]
 mod status_tests;
 #[cfg(test)]
 pub(crate) mod tests;
+mod verdict;
 
 use std::{sync::Arc, time::Duration};
 

@@ -7,14 +7,14 @@ use k8s_openapi::api::{
 };
 use kube::{Api, ResourceExt, api::ListParams};
 use pgherd_crds::{
-    Backup, BackupStatus, PostgresCluster,
+    Backup, BackupStatus, PostgresCluster, Reason,
     names::{self, keys},
     v1alpha1::{backup::BackupPhase, conditions::COMPLETED, shared::Condition},
 };
 
 use super::{
     build::render_job_name,
-    decide::{AttemptFacts, AttemptState, BackupFacts, ClusterFacts, EVICTED, PodFacts, PodRole},
+    decide::{AttemptFacts, AttemptState, BackupFacts, ClusterFacts, PodFacts, PodRole},
     error::BackupError,
 };
 use crate::{
@@ -59,6 +59,8 @@ pub async fn observe(context: &Context, backup: &Backup, namespace: &str, uid: &
             pods: observe_pods(context, namespace, &cluster_name),
             ..ClusterFacts::default()
         };
+        let kept = cluster.status.as_ref().and_then(|status| status.upgrade.as_ref()?.kept.as_ref());
+        seen.pods.retain(|pod| Some(&pod.name) != kept);
         match find_store(cluster, namespace) {
             Ok(found) => in_use = found,
             Err(invalid) => seen.invalid = Some(invalid.to_string()),
@@ -76,9 +78,6 @@ pub async fn observe(context: &Context, backup: &Backup, namespace: &str, uid: &
         if unfinished && attempts.is_empty() { observe_older(context, backup, namespace).await? } else { None };
     let facts = BackupFacts {
         phase,
-        announced: status.conditions.iter().any(|condition| condition.type_ == COMPLETED && condition.status == "True"),
-        pitr_ready: status.pitr_ready,
-        completed_at: find_completed_at(&status),
         target: backup.spec.target.unwrap_or_default(),
         cluster_name,
         cluster: facts,
@@ -200,16 +199,17 @@ async fn observe_state(context: &Context, job: &Job) -> Result<AttemptState, Bac
 pub(super) fn conclude_attempt(end: &WorkEnd) -> AttemptState {
     let (reason, retry) = match (end.message().and_then(parse_outcome), &end.process, &end.job) {
         (Some(BackupOutcome::Completed(summary)), ..) => return AttemptState::Succeeded(summary),
-        _ if end.evicted => (EVICTED, true),
+        _ if end.evicted => (Reason::Evicted, true),
         (Some(BackupOutcome::Failed(failure)), ..) => return AttemptState::Failed { failure, at: end.at },
         // Its backup may be in the store.
-        _ if end.succeeded() => ("OutcomeLost", true),
-        (None, Some(process), _) => (process.reason.as_deref().unwrap_or("Error"), true),
-        (None, None, job) => ("JobFailed", job.as_ref().is_none_or(|job| job.reason != "DeadlineExceeded")),
+        _ if end.succeeded() => (Reason::OutcomeLost, true),
+        (None, Some(process), _) => {
+            (process.reason.as_deref().and_then(Reason::parse).unwrap_or(Reason::JobFailed), true)
+        }
+        (None, None, job) => (Reason::JobFailed, job.as_ref().is_none_or(|job| job.reason != "DeadlineExceeded")),
     };
-    let reason = if reason == "Error" { "JobFailed" } else { reason };
     AttemptState::Failed {
-        failure: BackupFailure { reason: reason.to_owned(), error: end.explain(), retry },
+        failure: BackupFailure { reason: reason.to_string(), error: end.explain(), retry },
         at: end.at,
     }
 }

@@ -1,28 +1,33 @@
 //! Starts an attempt at a backup: its account, then its Job.
 
 use jiff::SignedDuration;
+use k8s_openapi::api::batch::v1::Job;
 use kube::{
     ResourceExt,
     runtime::{controller::Action, events::EventType},
 };
 use pgherd_core::{backup::chain::DEFAULT_MAX_CHAIN, quantity::parse_rate};
-use pgherd_crds::{BackupSpec, PostgresCluster, names::keys, v1alpha1::backup::BackupMethod};
+use pgherd_crds::{BackupSpec, PostgresCluster, Reason, names::keys, v1alpha1::backup::BackupMethod};
 
 use super::{
     apply::apply_account,
-    build::{AttemptJob, build_account, build_attempt_job},
-    decide::{Wait, count_failures},
+    build::{Account, AttemptJob, build_account, build_attempt_job},
+    decide::{ClusterFacts, Wait, count_failures},
     error::BackupError,
     identity::observe_wrong_identity,
     observe::Observed,
-    reconcile::{Round, WATCH_JOB, WATCH_START},
+    round::{Round, WATCH_JOB, WATCH_START},
     status::{Report, is_good},
 };
 use crate::{
     commands::backup::config::{CompressionConfig, IncrementalConfig},
     controllers::job::create::create_job,
-    kubernetes::{cache::list_backups, owner::controller_reference},
+    kubernetes::{apply::ApplyError, cache::list_backups, owner::controller_reference},
+    telemetry::error_chain,
 };
+
+/// After Kubernetes refused the account or the Job.
+const TRY_AGAIN: SignedDuration = SignedDuration::from_secs(15);
 
 impl Round<'_> {
     /// What the Job is told of an incremental backup, if one is wanted: nothing is to be built on a backup that turned out bad.
@@ -53,6 +58,7 @@ impl Round<'_> {
             schedule: self.backup.labels().get(keys::SCHEDULE).map(String::as_str),
             attempt,
             source_pod,
+            primary: observed.facts.cluster.as_ref().and_then(ClusterFacts::primary),
             cluster,
             store,
             compression: find_compression(cluster),
@@ -63,14 +69,8 @@ impl Round<'_> {
             image: &self.context.settings.image,
         })?;
         let account = build_account(&cluster.name_any(), &self.namespace, &cluster_owner).annotated(&cluster.spec);
-        apply_account(self.context, &self.namespace, &cluster_owner.uid, &account).await?;
-        if !create_job(self.context, &job).await? {
-            let message = format!(
-                "a Job {} exists that does not belong to this Backup; delete it, or make a Backup with another name",
-                job.name_any()
-            );
-            let again = SignedDuration::from_secs(30);
-            return self.wait(&Wait { reason: "JobNameTaken", message, stalled: true, again }).await;
+        if let Err((reason, message)) = self.create(&cluster_owner.uid, &account, &job).await {
+            return self.wait(&Wait { reason, message, stalled: true, again: TRY_AGAIN }).await;
         }
         self.publish(&Report::Running { source_pod, trouble: None }, false).await?;
         let source = match local {
@@ -80,6 +80,22 @@ impl Round<'_> {
         let note = format!("attempt {attempt} {source} and writes to s3://{}", store.config.bucket);
         self.event_of(&format!("Attempt{attempt}"), EventType::Normal, "BackupStarted", &note).await;
         Ok(Action::requeue(WATCH_START))
+    }
+
+    /// The error is for the Backup's conditions.
+    async fn create(&self, cluster_uid: &str, account: &Account, job: &Job) -> Result<(), (Reason, String)> {
+        apply_account(self.context, cluster_uid, account).await.map_err(|error| match error {
+            ApplyError::Foreign { .. } => (Reason::ForeignObject, error.to_string()),
+            _ => (Reason::ApplyFailed, error_chain(&error)),
+        })?;
+        if create_job(self.context, job).await.map_err(|error| (Reason::ApplyFailed, error_chain(&error)))? {
+            return Ok(());
+        }
+        let message = format!(
+            "a Job {} exists that does not belong to this Backup; delete it, or make a Backup with another name",
+            job.name_any()
+        );
+        Err((Reason::JobNameTaken, message))
     }
 }
 

@@ -87,6 +87,7 @@ fn input<'a>() -> AttemptJob<'a> {
         schedule: Some("shop-nightly"),
         attempt: 2,
         source_pod: "shop-2",
+        primary: Some("shop-0"),
         cluster: &CLUSTER,
         store: &STORE,
         compression: Some(CompressionConfig { min_level: Some(-3), max_level: None }),
@@ -123,6 +124,7 @@ fn the_job_of_an_attempt() {
 fn the_job_reads_back_its_configuration() {
     let config = config_of(&input());
     assert_eq!((config.attempt, config.source.host.as_str()), (2, "shop-2.shop-pods.prod.svc"));
+    assert_eq!(config_of(&AttemptJob { source_pod: "shop-0", ..input() }).primary_host, None);
     let mut location = encrypted(location());
     let identity = location.store.encryption.as_mut().unwrap().identity_file.take();
     assert!(identity.is_some(), "the instances have one");

@@ -10,6 +10,7 @@ use hyper::body::Incoming;
 use pgherd_agent::api::client::{Connection, describe_refusal, read_answer};
 use pgherd_backup::{create::BackupProgress, replication::tls::TlsError};
 use pgherd_core::backup::local::{LOCAL_BACKUP_PATH, LocalBackupRequest};
+use pgherd_crds::Reason;
 use tokio::{sync::watch, time::timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -60,10 +61,10 @@ impl AskError {
     /// Another attempt streams, whatever this was.
     fn describe(&self) -> BackupFailure {
         let reason = match self {
-            Self::Silent | Self::Garbled(_) | Self::TooLong | Self::BrokeOff => "LocalBackupLost",
-            _ => "LocalBackupNotBegun",
+            Self::Silent | Self::Garbled(_) | Self::TooLong | Self::BrokeOff => Reason::LocalBackupLost,
+            _ => Reason::LocalBackupNotBegun,
         };
-        BackupFailure { reason: reason.to_owned(), error: error_chain(self), retry: true }
+        BackupFailure { reason: reason.to_string(), error: error_chain(self), retry: true }
     }
 }
 
@@ -217,6 +218,7 @@ mod tests {
                 user: "pgherd".into(),
                 tls_dir: dir.path().display().to_string(),
             },
+            primary_host: None,
             location: location(),
             compression: None,
             max_rate: None,

@@ -20,6 +20,7 @@ fn build(credentials_secret: &str, spec: PostgresClusterSpec) -> Job {
         schedule: None,
         attempt: 1,
         source_pod: "shop-0",
+        primary: None,
         cluster: &PostgresCluster::new("shop", spec),
         store: &ValidatedStore {
             config: serde_json::from_value(store).unwrap(),
