@@ -27,11 +27,11 @@ pub struct Verify {
     pub scratch: Option<Scratch>,
 }
 
-/// Where a backup is restored to for its verification. `Volume`: a volume of the size and class of the cluster's own, which goes with the
+/// Where a backup is restored to for its verification. `Volume`: a volume of the size and class of the cluster's own, or larger if the backup needs it, which goes with the
 /// Job's pod. `EmptyDir`: the node's own disk. Without it: `Volume`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Scratch {
-    /// A volume of the size and class of the cluster's own, which goes with the Job's pod.
+    /// A volume of the size and class of the cluster's own, or larger if the backup needs it, which goes with the Job's pod.
     #[default]
     Volume,
     /// The node's own disk.

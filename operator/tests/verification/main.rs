@@ -8,9 +8,11 @@ mod list;
 #[path = "../streams/postgres.rs"]
 mod postgres;
 mod prune;
+mod replica;
 mod restore;
 #[path = "../streams/server.rs"]
 mod server;
+mod store;
 
 use std::{
     fs,

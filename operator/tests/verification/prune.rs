@@ -3,20 +3,14 @@
 use jiff::Timestamp;
 use pgherd::commands::prune::{
     PruneJobError,
-    config::{PolicyConfig, PruneJobConfig},
+    config::{PolicyConfig, PruneJobConfig, ScheduleConfig},
     prune,
 };
-use pgherd_backup::{catalog::list_backups, wal::survey_archive};
-use pgherd_core::{
-    backup::record::ClusterLocation,
-    postgres::{
-        lsn::Lsn,
-        timeline::{TimelineHistory, TimelineId},
-    },
-};
+use pgherd_backup::catalog::list_backups;
+use pgherd_core::backup::record::ClusterLocation;
 
 use crate::{
-    archive, is_done,
+    is_done,
     postgres::{Postgres, workspace},
     server::Server,
     take,
@@ -30,6 +24,7 @@ fn config(location: &ClusterLocation, keep_last: Option<u32>) -> PruneJobConfig 
         doomed: vec![],
         damaged: vec![],
         known: vec![],
+        schedule: None,
         ran_for: String::new(),
     }
 }
@@ -93,32 +88,32 @@ async fn retention_deletes_by_its_policy_and_says_what_goes_next() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_can_be_restored_is_found_with_its_gaps() {
-    if is_done("prune::what_can_be_restored_is_found_with_its_gaps") {
+async fn in_a_namespace_made_anew_retention_deletes_only_what_was_the_schedules() {
+    if is_done("prune::in_a_namespace_made_anew_retention_deletes_only_what_was_the_schedules") {
         return;
     }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     let store = minio.store().await;
-    let history = TimelineHistory::root(TimelineId(1));
-    let (backup, _) = take(&server, &store, minio.location()).await;
-    let location = backup.cluster;
-    server.sql("CREATE TABLE filler AS SELECT generate_series(1, 60000) AS id");
-    // The WAL up to here is archived; what is written after it is not.
-    let archived = archive(&server, &store, &location).await;
-    tokio::time::sleep(std::time::Duration::from_millis(1100)).await;
-    take(&server, &store, location.clone()).await;
-    let end: Lsn = server.sql("SELECT pg_current_wal_insert_lsn()").parse().unwrap();
-    server.sql("CREATE TABLE later AS SELECT generate_series(1, 60000) AS id");
-    let written: Lsn = server.sql("SELECT pg_current_wal_flush_lsn()").parse().unwrap();
+    let manual = take(&server, &store, minio.location()).await.0;
+    let next = async || take(&server, &store, minio.location()).await.0.backup_id;
+    let run = async |name: &str, created: Timestamp, own: &str, pinned: Option<&String>| {
+        let schedule = ScheduleConfig {
+            name: name.to_owned(),
+            cluster_created_at: created.as_second(),
+            own: vec![own.to_owned()],
+        };
+        let pinned = pinned.into_iter().cloned().collect();
+        let asked = PruneJobConfig { schedule: Some(schedule), pinned, ..config(&manual.cluster, Some(1)) };
+        let done = prune(&asked, Timestamp::now()).await.unwrap();
+        (done.deleted, done.inherited)
+    };
+    let old = next().await;
+    assert_eq!(run("nightly", Timestamp::UNIX_EPOCH, &old, Some(&manual.backup_id)).await, (vec![], 0));
 
-    let survey = survey_archive(&store, &location, &history, written).await.unwrap().unwrap();
-    assert_eq!((survey.oldest.id.as_str(), survey.backups, survey.gaps.len()), (backup.backup_id.as_str(), 2, 0));
-    assert_eq!(survey.latest, Some(Lsn(end.0 >> 20 << 20)));
-    let lost = &archived[archived.len() - 3];
-    store.delete(&location.wal_key(lost)).await.unwrap();
-    let survey = survey_archive(&store, &location, &history, written).await.unwrap().unwrap();
-    assert_eq!((survey.gaps, survey.latest), (vec![lost.clone()], Some(Lsn(end.0 >> 20 << 20))));
-    let elsewhere = ClusterLocation { cluster: "other".to_owned(), ..location };
-    assert_eq!(survey_archive(&store, &elsewhere, &history, written).await.unwrap(), None);
+    let (made_anew, new) = (Timestamp::now(), next().await);
+    assert_eq!(run("without-a-note", made_anew, &new, None).await, (vec![], 2));
+    assert_eq!(run("nightly", made_anew, &new, None).await, (vec![old], 1));
+    let given_up = run("nightly", Timestamp::UNIX_EPOCH, &new, None).await;
+    assert_eq!(given_up, (vec![manual.backup_id.clone()], 0), "its object was deleted while the cluster stayed");
 }

@@ -25,18 +25,26 @@ use crate::{
     take,
 };
 
-async fn try_it(store: &ObjectStore, location: &BackupLocation, statements: &[&str]) -> Result<Verified, VerifyError> {
+pub async fn try_it(
+    store: &ObjectStore,
+    location: &BackupLocation,
+    statements: &[&str],
+) -> Result<Verified, VerifyError> {
     let dir: TempDir = workspace();
     let trial = Trial {
         location: location.clone(),
         data: dir.path().join("data"),
         sockets: dir.path().join("s"),
         binaries: Binaries::observe().unwrap(),
-        preload: None,
+        // It has a background worker, as pg_cron has.
+        preload: Some("pg_prewarm".to_owned()),
         database: None,
         statements: statements.iter().map(|statement| (*statement).to_owned()).collect(),
     };
-    verify_by_restore(store, &trial, CancellationToken::new()).await
+    let verified = verify_by_restore(store, &trial, CancellationToken::new()).await?;
+    let log = std::fs::read_to_string(trial.data.join("pgherd-verification.log")).unwrap();
+    assert!(log.contains("too many background workers"), "the library's worker was let in: {log}");
+    Ok(verified)
 }
 
 async fn fails(store: &ObjectStore, location: &BackupLocation, statements: &[&str]) -> (String, String, bool) {

@@ -26,8 +26,22 @@ pub struct PruneJobConfig {
     /// Ids of backups of which Kubernetes says that they are here, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub known: Vec<String>,
+    /// The schedule whose retention this is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<ScheduleConfig>,
     /// What the run is for, in words of the controller; it comes back with the outcome's Job.
     pub ran_for: String,
+}
+
+/// What tells a schedule's backups from others whose Backup objects were lost.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ScheduleConfig {
+    pub name: String,
+    /// When the PostgresCluster object was made, in seconds since 1970.
+    pub cluster_created_at: i64,
+    /// Ids of the Backups with this schedule's label.
+    pub own: Vec<String>,
 }
 
 /// [`RetentionPolicy`] as JSON.

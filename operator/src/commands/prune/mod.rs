@@ -2,6 +2,7 @@
 //! It ends with its outcome in the termination message, and talks to the store alone: it needs no right in Kubernetes.
 
 pub mod config;
+mod inherited;
 pub mod outcome;
 
 use std::{collections::BTreeSet, error::Error, path::Path, process::ExitCode};
@@ -10,12 +11,16 @@ use jiff::Timestamp;
 use pgherd_backup::{
     catalog::CatalogError,
     prune::{PruneError, PruneOptions, PruneOutcome, PrunePlan, apply_prune, plan_prune},
+    recovery_plan::ProofError,
     store::{ObjectStore, StoreError},
+    wal::WalError,
 };
+use pgherd_crds::Reason;
 use tokio_util::sync::CancellationToken;
 
 use self::{
     config::PruneJobConfig,
+    inherited::set_inherited_apart,
     outcome::{PruneJobOutcome, PruneSummary, render_outcome},
 };
 use super::{
@@ -54,7 +59,7 @@ pub fn run(config_file: &Path) -> Result<ExitCode, Box<dyn Error>> {
     let config: PruneJobConfig = match read_config(config_file) {
         Ok(config) => config,
         Err(error) => {
-            let failed = PruneJobOutcome::Failed { reason: "BadConfig".to_owned(), error: error_chain(&error) };
+            let failed = PruneJobOutcome::Failed { reason: Reason::BadConfig.to_string(), error: error_chain(&error) };
             write_message(&render_outcome(&failed));
             return Err(error.into());
         }
@@ -96,9 +101,10 @@ pub fn run(config_file: &Path) -> Result<ExitCode, Box<dyn Error>> {
 pub async fn prune(config: &PruneJobConfig, now: Timestamp) -> Result<PruneSummary, PruneJobError> {
     let store = ObjectStore::connect(&config.location.store).await?;
     store.probe().await?;
+    let inherited = set_inherited_apart(&store, config).await.map_err(PruneError::Catalog)?;
     let options = PruneOptions {
         policy: config.policy.map(Into::into).unwrap_or_default(),
-        pinned: config.pinned.iter().cloned().collect(),
+        pinned: config.pinned.iter().chain(&inherited).cloned().collect(),
         doomed: config.doomed.iter().cloned().collect(),
         damaged: config.damaged.iter().cloned().collect(),
         now,
@@ -143,6 +149,7 @@ fn summarize(config: &PruneJobConfig, options: &PruneOptions, after: &PrunePlan,
         bytes_hidden,
         held: after.held.clone(),
         gone: config.known.iter().filter(|id| !present.contains(id.as_str())).cloned().collect(),
+        inherited: options.pinned.iter().filter(|id| !config.pinned.contains(id)).count(),
         more_gone: false,
         refused: config.doomed.iter().find_map(stays).map(|verdict| verdict.why.clone()),
         next: foresight.ids,
@@ -154,10 +161,16 @@ fn summarize(config: &PruneJobConfig, options: &PruneOptions, after: &PrunePlan,
 fn describe_failure(error: &PruneJobError) -> (String, String) {
     let store = match error {
         PruneJobError::Store(error)
-        | PruneJobError::Prune(PruneError::Store(error) | PruneError::Catalog(CatalogError::Store(error))) => error,
-        PruneJobError::NewestIsMissing(_) => return ("BackupMissing".to_owned(), error_chain(error)),
-        PruneJobError::Cancelled => return ("Cancelled".to_owned(), error_chain(error)),
-        PruneJobError::Prune(_) => return ("PruneFailed".to_owned(), error_chain(error)),
+        | PruneJobError::Prune(
+            PruneError::Store(error)
+            | PruneError::Catalog(CatalogError::Store(error))
+            | PruneError::Inventory(
+                ProofError::Catalog(CatalogError::Store(error)) | ProofError::Wal(WalError::Store(error)),
+            ),
+        ) => error,
+        PruneJobError::NewestIsMissing(_) => return (Reason::BackupMissing.to_string(), error_chain(error)),
+        PruneJobError::Cancelled => return (Reason::Cancelled.to_string(), error_chain(error)),
+        PruneJobError::Prune(_) => return (Reason::PruneFailed.to_string(), error_chain(error)),
     };
     let failure = describe_store_failure(store);
     (failure.reason, failure.error)

@@ -45,6 +45,9 @@ pub struct PruneSummary {
     pub bytes_hidden: u64,
     /// Ids of backups that stay only because they are being read.
     pub held: Vec<String>,
+    /// Backups that stay because they are older than the PostgresCluster, and not known as the schedule's.
+    #[serde(default)]
+    pub inherited: usize,
     /// Known ids that the store does not have any more; of many, the first ones.
     pub gone: Vec<String>,
     /// There are more of them.
@@ -92,6 +95,7 @@ mod tests {
         let summary = PruneSummary {
             kept: 1000,
             deleted_count: 1000,
+            inherited: 1000,
             deleted: ids.clone(),
             deleted_wal: u64::MAX,
             bytes_freed: u64::MAX,

@@ -2,6 +2,7 @@
 
 use pgherd_agent::postgres::sql::SqlError;
 use pgherd_backup::{catalog::CatalogError, restore::RestoreError, store::StoreError, wal::WalError};
+use pgherd_crds::Reason;
 
 use super::{VerifyError, outcome::VerifyFailure};
 use crate::{commands::backup::failure::describe_store_failure, telemetry::error_chain};
@@ -57,26 +58,30 @@ fn names_machine(words: &str) -> bool {
 pub fn describe_failure(error: &VerifyError) -> VerifyFailure {
     let (reason, blame) = match error {
         VerifyError::Restore(error) => judge_restore(error),
-        VerifyError::MissingWal(_) => ("WalMissing".to_owned(), Blame::Content),
-        VerifyError::Wal { .. } => ("WalDamaged".to_owned(), Blame::Content),
+        VerifyError::MissingWal(_) => (Reason::WalMissing.to_string(), Blame::Content),
+        VerifyError::Wal { .. } => (Reason::WalDamaged.to_string(), Blame::Content),
         VerifyError::Archive(error) => match &**error {
             WalError::Store(error) => judge_store(error),
-            _ => ("ArchiveUnreadable".to_owned(), Blame::Circumstances),
+            _ => (Reason::ArchiveUnreadable.to_string(), Blame::Circumstances),
         },
         // The image, the node and the scratch space can all keep a good backup from starting.
-        VerifyError::Start(words) if names_data(words) => ("DoesNotStart".to_owned(), Blame::Data),
-        VerifyError::Start(_) | VerifyError::Refused(_) => ("ServerNotStarted".to_owned(), Blame::Circumstances),
-        VerifyError::Files(words) if names_machine(words) => ("VerificationFailed".to_owned(), Blame::Circumstances),
-        VerifyError::Files(_) => ("VerifyBackupFailed".to_owned(), Blame::Content),
-        VerifyError::Short { .. } => ("WalDamaged".to_owned(), Blame::Content),
-        VerifyError::Amcheck(_) => ("AmcheckFailed".to_owned(), Blame::Content),
-        VerifyError::NoDatabase(_) => ("NoDatabase".to_owned(), Blame::Content),
-        VerifyError::Statement { .. } => ("StatementFailed".to_owned(), Blame::Content),
-        VerifyError::Sql(SqlError::Timeout) => ("ServerSlow".to_owned(), Blame::Circumstances),
-        VerifyError::Sql(_) => ("ServerFailed".to_owned(), Blame::Content),
-        VerifyError::Version { .. } => ("WrongVersion".to_owned(), Blame::Circumstances),
-        VerifyError::Cancelled => ("Cancelled".to_owned(), Blame::Circumstances),
-        VerifyError::Program(_) | VerifyError::File { .. } => ("VerificationFailed".to_owned(), Blame::Circumstances),
+        VerifyError::Start(words) if names_data(words) => (Reason::DoesNotStart.to_string(), Blame::Data),
+        VerifyError::Start(_) | VerifyError::Refused(_) => (Reason::ServerNotStarted.to_string(), Blame::Circumstances),
+        VerifyError::Files(words) if names_machine(words) => {
+            (Reason::VerificationFailed.to_string(), Blame::Circumstances)
+        }
+        VerifyError::Files(_) => (Reason::VerifyBackupFailed.to_string(), Blame::Content),
+        VerifyError::Short { .. } => (Reason::WalDamaged.to_string(), Blame::Content),
+        VerifyError::Amcheck(_) => (Reason::AmcheckFailed.to_string(), Blame::Content),
+        VerifyError::NoDatabase(_) => (Reason::NoDatabase.to_string(), Blame::Content),
+        VerifyError::Statement { .. } => (Reason::StatementFailed.to_string(), Blame::Content),
+        VerifyError::Sql(SqlError::Timeout) => (Reason::ServerSlow.to_string(), Blame::Circumstances),
+        VerifyError::Sql(_) => (Reason::ServerFailed.to_string(), Blame::Content),
+        VerifyError::Version { .. } => (Reason::WrongVersion.to_string(), Blame::Circumstances),
+        VerifyError::Cancelled => (Reason::Cancelled.to_string(), Blame::Circumstances),
+        VerifyError::Program(_) | VerifyError::File { .. } => {
+            (Reason::VerificationFailed.to_string(), Blame::Circumstances)
+        }
     };
     VerifyFailure {
         reason,
@@ -97,20 +102,22 @@ fn judge_restore(error: &RestoreError) -> (String, Blame) {
         | RestoreError::Inconsistent(_)
         | RestoreError::MissingObject(_)
         | RestoreError::Chain(_)
-        | RestoreError::Catalog(CatalogError::Record { .. }) => ("Damaged".to_owned(), Blame::Data),
-        RestoreError::BeingDeleted(_) | RestoreError::Deleted(_) => ("BackupGone".to_owned(), Blame::Circumstances),
-        RestoreError::NoSpace { .. } => ("NoSpace".to_owned(), Blame::Circumstances),
-        RestoreError::Cancelled => ("Cancelled".to_owned(), Blame::Circumstances),
-        _ => ("RestoreFailed".to_owned(), Blame::Circumstances),
+        | RestoreError::Catalog(CatalogError::Record { .. }) => (Reason::Damaged.to_string(), Blame::Data),
+        RestoreError::BeingDeleted(_) | RestoreError::Deleted(_) => {
+            (Reason::BackupGone.to_string(), Blame::Circumstances)
+        }
+        RestoreError::NoSpace { .. } => (Reason::NoSpace.to_string(), Blame::Circumstances),
+        RestoreError::Cancelled => (Reason::Cancelled.to_string(), Blame::Circumstances),
+        _ => (Reason::RestoreFailed.to_string(), Blame::Circumstances),
     }
 }
 
 fn judge_store(error: &StoreError) -> (String, Blame) {
     match error {
-        StoreError::Damaged { .. } | StoreError::NoSuchObject(_) => ("Damaged".to_owned(), Blame::Data),
+        StoreError::Damaged { .. } | StoreError::NoSuchObject(_) => (Reason::Damaged.to_string(), Blame::Data),
         // The object is shorter than its index says.
         StoreError::Other { code, .. } if code == "InvalidRange" || code == "416" => {
-            ("Damaged".to_owned(), Blame::Data)
+            (Reason::Damaged.to_string(), Blame::Data)
         }
         error => (describe_store_failure(error).reason, Blame::Circumstances),
     }

@@ -8,6 +8,7 @@ use pgherd_backup::{
     restore::RestoreError,
     store::{LONG_PATIENCE, ObjectStore},
 };
+use pgherd_crds::Reason;
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -36,7 +37,7 @@ pub fn run(config_file: &Path) -> Result<ExitCode, Box<dyn Error>> {
         Ok(config) => config,
         Err(error) => {
             write_message(&render_outcome(&VerifyJobOutcome::Failed(VerifyFailure {
-                reason: "BadConfig".to_owned(),
+                reason: Reason::BadConfig.to_string(),
                 error: error_chain(&error),
                 blames_backup: false,
                 unusable: false,

@@ -193,7 +193,7 @@ pub async fn verify_by_restore(
         fetch_wal(store, &trial.location.cluster, &record, &trial.data).await?;
         validate_version(&trial.binaries, &record).await?;
         check_files(trial).await?;
-        let server = start_server(trial).await?;
+        let server = start_server(trial, &record).await?;
         let outcome = look_at(trial, &server, &record).await;
         server.stop().await;
         outcome

@@ -1,5 +1,5 @@
 //! The server on a restored backup: its configuration, start, stop, and what pgherd itself asks it. It listens on a unix
-//! socket alone, archives nothing, and ends recovery as soon as the backup is consistent.
+//! socket alone, archives nothing, runs no background workers, and ends recovery as soon as the backup is consistent.
 
 use std::{
     ffi::OsStr,
@@ -17,16 +17,13 @@ use pgherd_agent::postgres::{
 use pgherd_core::{
     backup::record::BackupRecord,
     postgres::{
-        conf::SUBSCRIPTION_WORKERS,
-        lsn::Lsn,
-        quote::quote_conf_value,
-        standby_minimums::Minimums,
-        wal_size::{fitting_sizes, parse_segment_bytes},
+        conf::SUBSCRIPTION_WORKERS, lsn::Lsn, quote::quote_conf_value, standby_minimums::Minimums,
+        wal_size::fitting_sizes,
     },
 };
 use tokio::process::{Child, Command};
 
-use super::{Amcheck, Trial, VerifyError};
+use super::{Amcheck, Trial, VerifyError, wal::ends_with_segment};
 
 /// What pgherd asks is asked in the first of these that lets it in: either can have been dropped, or closed.
 const MAINTENANCE: [&str; 2] = ["postgres", "template1"];
@@ -52,11 +49,9 @@ pub(super) struct ScratchServer {
 
 /// Configures, starts, and waits until recovery has ended. Like a cluster that recovers, it starts a second time where the first one
 /// ended: that removes what an unlogged index left in the backup that was built meanwhile.
-pub(super) async fn start_server(trial: &Trial) -> Result<ScratchServer, VerifyError> {
+pub(super) async fn start_server(trial: &Trial, record: &BackupRecord) -> Result<ScratchServer, VerifyError> {
     let control = trial.binaries.run("pg_controldata", &[trial.data.as_os_str()], &[]).await?;
-    let path = trial.data.join("global/pg_control");
-    let segment_bytes = parse_segment_bytes(&fs::read(&path).map_err(VerifyError::file("reading", &path))?);
-    write_configuration(trial, &render_settings(trial, &control, segment_bytes))?;
+    write_configuration(trial, &render_settings(trial, &control, record))?;
     match start_once(trial).await {
         Err(VerifyError::Start(words)) => {
             tracing::warn!(words, "PostgreSQL ended and is started once more");
@@ -91,16 +86,19 @@ pub(super) async fn validate_version(binaries: &Binaries, record: &BackupRecord)
     if found == expected { Ok(()) } else { Err(VerifyError::Version { expected, found }) }
 }
 
-fn render_settings(trial: &Trial, control: &str, segment_bytes: Option<u64>) -> String {
+fn render_settings(trial: &Trial, control: &str, record: &BackupRecord) -> String {
     let mut text = String::from(
         "listen_addresses = ''\nssl = off\narchive_mode = off\nhot_standby = off\nfsync = off\nautovacuum = off\n\
          logging_collector = off\nlog_destination = stderr\nlc_messages = 'C'\nhuge_pages = off\nshared_buffers = 64MB\n\
          allow_in_place_tablespaces = on\n\
-         restore_command = 'false'\nrecovery_target = 'immediate'\nrecovery_target_action = 'promote'\n\
+         restore_command = 'false'\nrecovery_target_action = 'promote'\n\
          recovery_target_timeline = 'current'\n",
     );
-    text.push_str(&format!("{SUBSCRIPTION_WORKERS} = 0\n"));
-    for (setting, value) in segment_bytes.into_iter().flat_map(fitting_sizes) {
+    // PostgreSQL reaches this target only by reading one more record. A quiet replica's backup can end where the fetched WAL does.
+    if !ends_with_segment(record) {
+        text.push_str("recovery_target = 'immediate'\n");
+    }
+    for (setting, value) in fitting_sizes(record.wal_segment_bytes) {
         text.push_str(&format!("{setting} = {value}\n"));
     }
     let sockets = quote_conf_value(&trial.sockets.display().to_string());
@@ -111,6 +109,9 @@ fn render_settings(trial: &Trial, control: &str, segment_bytes: Option<u64>) -> 
     for (setting, value) in Minimums::parse(control).iter() {
         text.push_str(&format!("{setting} = {value}\n"));
     }
+    // No subscriptions, and no jobs of pg_cron, TimescaleDB and the like: they would act on other systems in the original's name. The last
+    // line counts, and only a hot standby needs as many workers as its primary.
+    text.push_str(&format!("{SUBSCRIPTION_WORKERS} = 0\nmax_worker_processes = 0\n"));
     text
 }
 

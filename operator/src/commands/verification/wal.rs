@@ -1,20 +1,18 @@
 //! The WAL from a backup's start to its end, from the archive and not from the copy that the backup carries: what is
-//! proven is that the archive has it.
+//! proven is that a recovery can read the archive.
 
-use std::{fs, path::Path};
+use std::path::Path;
 
 use pgherd_backup::{
     store::{ObjectStore, StoreError},
-    wal::{FetchOutcome, WalError, fetch, missing_segments, segment_names},
+    wal::{FetchOutcome, WalError, fetch, segment_name, segment_names},
 };
-use pgherd_core::{
-    backup::record::{BackupRecord, ClusterLocation},
-    postgres::timeline::TimelineHistory,
-};
+use pgherd_core::backup::record::{BackupRecord, ClusterLocation};
 
 use super::VerifyError;
 
-/// Puts the archive's segments in the place of the backup's own.
+/// Puts the archive's segments in the place of the backup's own. Only the one in which a recovery goes on must be there: earlier ones may
+/// have gone to another prefix.
 pub(super) async fn fetch_wal(
     store: &ObjectStore,
     location: &ClusterLocation,
@@ -22,18 +20,11 @@ pub(super) async fn fetch_wal(
     data: &Path,
 ) -> Result<(), VerifyError> {
     let (from, to, bytes) = (record.start_lsn, record.stop_lsn, record.wal_segment_bytes);
-    let history = TimelineHistory::root(record.timeline);
-    let missing = missing_segments(store, location, &history, from, to, bytes).await;
-    let missing = missing.map_err(|error| VerifyError::Archive(Box::new(error)))?;
-    if !missing.is_empty() {
-        return Err(VerifyError::MissingWal(missing));
-    }
-    let folder = data.join("pg_wal");
-    remove_segments(&folder).map_err(VerifyError::file("emptying", &folder))?;
+    let (folder, needed) = (data.join("pg_wal"), segment_name(record.timeline, to, bytes));
     for name in segment_names(record.timeline, from, to, bytes) {
         match fetch(store, location, &name, &folder.join(&name)).await {
-            Ok(FetchOutcome::Fetched) => {}
-            Ok(FetchOutcome::Absent) => return Err(VerifyError::MissingWal(vec![name])),
+            Ok(FetchOutcome::Absent) if name == needed => return Err(VerifyError::MissingWal(vec![name])),
+            Ok(FetchOutcome::Fetched | FetchOutcome::Absent) => {}
             // The object is there: what is wrong with it is the archive's fault, unless the store did not answer.
             Err(error @ WalError::Store(StoreError::Damaged { .. })) => return Err(VerifyError::wal(name, error)),
             Err(error @ (WalError::Store(_) | WalError::File { .. } | WalError::Task(_))) => {
@@ -51,14 +42,7 @@ impl VerifyError {
     }
 }
 
-/// Histories stay.
-fn remove_segments(folder: &Path) -> std::io::Result<()> {
-    for entry in fs::read_dir(folder)? {
-        let entry = entry?;
-        let name = entry.file_name();
-        if entry.file_type()?.is_file() && !name.to_string_lossy().ends_with(".history") {
-            fs::remove_file(entry.path())?;
-        }
-    }
-    Ok(())
+/// The backup's last record is the last of its segment.
+pub(super) fn ends_with_segment(record: &BackupRecord) -> bool {
+    record.stop_lsn.0.checked_rem(record.wal_segment_bytes) == Some(0)
 }

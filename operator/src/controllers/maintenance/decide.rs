@@ -2,6 +2,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::batch::v1::Job;
+use pgherd_crds::Reason;
 use serde::de::DeserializeOwned;
 
 use super::{ScheduleRound, StoreTarget, backups::Finding};
@@ -33,7 +34,7 @@ pub trait Task {
     /// The schedule's condition.
     const CONDITION: &'static str;
     /// Its reason when the setting cannot be used.
-    const INVALID: &'static str;
+    const INVALID: Reason;
 
     /// What the status says of the last run.
     fn last_run(&self) -> LastRun<'_>;
@@ -142,4 +143,10 @@ pub fn parse_time(text: &str) -> Option<Timestamp> {
 #[must_use]
 pub fn later(time: Timestamp, span: SignedDuration) -> Timestamp {
     time.checked_add(span).unwrap_or(Timestamp::MAX)
+}
+
+/// The reason in a Job's outcome. A Job of another version may use an unknown word.
+#[must_use]
+pub fn parse_reason(word: &str) -> Reason {
+    Reason::parse(word).unwrap_or(Reason::JobFailed)
 }

@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use pgherd_crds::{
-    BackupSchedule, BackupScheduleStatus,
+    BackupSchedule, BackupScheduleStatus, Reason,
     names::keys,
     v1alpha1::{backup_schedule::RetentionStatus, shared::Condition, verification::VerificationStatus},
 };
@@ -42,6 +42,7 @@ use crate::{
             store_job::render_job_name,
         },
     },
+    telemetry::error_chain,
 };
 
 /// How soon a run under way is looked at again.
@@ -133,7 +134,7 @@ impl Progress {
         Self { condition: NewCondition::published(T::CONDITION, conditions), ..Self::default() }
     }
 
-    fn refused<T: Task>(reason: &str, message: String) -> Self {
+    fn refused<T: Task>(reason: Reason, message: String) -> Self {
         Self { condition: Some(NewCondition::new(T::CONDITION, false, reason, message)), ..Self::default() }
     }
 }
@@ -168,15 +169,22 @@ async fn run_task<T: Task>(
     Ok(match decide(&task, round.is_paused, run.as_ref(), round.now) {
         Step::Rest(again) => (status, Progress { again, ..published }),
         Step::Wait(trouble) => {
-            let progress = trouble.map_or(published, |trouble| Progress::refused::<T>("JobNotStarting", trouble));
+            let progress = trouble.map_or(published, |trouble| Progress::refused::<T>(Reason::JobNotStarting, trouble));
             (status, Progress { again: look_after(WATCH_RUN), ..progress })
         }
         Step::Start { subject, run } => {
             let name = render_job_name(&round.owner.name, T::LETTER, &format!("{} {run}", round.owner.uid));
             if let Some(target) = &round.target
                 && let Some(job) = task.build_job(round, target, name, &subject)?
+                && let Err(error) = create_job(round.context, &job).await
             {
-                create_job(round.context, &job).await?;
+                return Ok((
+                    status,
+                    Progress {
+                        again: look_after(WATCH_RUN),
+                        ..Progress::refused::<T>(Reason::JobNotStarting, error_chain(&error))
+                    },
+                ));
             }
             (status, Progress { again: look_after(WATCH_START), ..published })
         }

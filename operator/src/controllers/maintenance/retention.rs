@@ -12,7 +12,7 @@ use pgherd_core::{
     quantity::{parse_duration, render_bytes},
 };
 use pgherd_crds::{
-    BackupSchedule,
+    BackupSchedule, Reason,
     names::keys,
     v1alpha1::{
         backup_schedule::{Retention, RetentionStatus},
@@ -23,12 +23,12 @@ use pgherd_crds::{
 use super::{
     ScheduleRound, StoreTarget,
     backups::Finding,
-    decide::{Conclusion, LastRun, Task, later, parse_time, pause_after},
+    decide::{Conclusion, LastRun, Task, later, parse_reason, parse_time, pause_after},
 };
 use crate::{
     clock::render_seconds,
     commands::prune::{
-        config::PruneJobConfig,
+        config::{PruneJobConfig, ScheduleConfig},
         outcome::{PruneJobOutcome, PruneSummary},
     },
     controllers::{
@@ -61,7 +61,7 @@ impl RetentionTask {
     }
 
     /// What the last good run said stays.
-    fn conclude_failure(&self, job: &str, at: Timestamp, reason: &str, error: &str) -> Conclusion<RetentionStatus> {
+    fn conclude_failure(&self, job: &str, at: Timestamp, reason: Reason, error: &str) -> Conclusion<RetentionStatus> {
         let failures = self.last_run().failures.saturating_add(1);
         let status = RetentionStatus {
             last_run_time: Some(render_seconds(at)),
@@ -85,7 +85,7 @@ impl Task for RetentionTask {
     const KIND: JobKind = RETENTION;
     const LETTER: char = 'r';
     const CONDITION: &'static str = RETENTION_HEALTHY;
-    const INVALID: &'static str = "InvalidRetention";
+    const INVALID: Reason = Reason::InvalidRetention;
 
     fn last_run(&self) -> LastRun<'_> {
         let RetentionStatus { job, last_run_time, failures, .. } = &self.published;
@@ -119,6 +119,11 @@ impl Task for RetentionTask {
             doomed: Vec::new(),
             damaged: target.list_damaged(),
             known: target.list_known(),
+            schedule: Some(ScheduleConfig {
+                name: schedule.to_owned(),
+                cluster_created_at: target.cluster.creation_timestamp().map_or(round.now, |time| time.0).as_second(),
+                own: target.list_own(schedule),
+            }),
             ran_for: subject.to_owned(),
         };
         let job = NewJob {
@@ -141,8 +146,10 @@ impl Task for RetentionTask {
     ) -> Conclusion<RetentionStatus> {
         match outcome {
             Ok(PruneJobOutcome::Completed(summary)) => conclude_success(&run.job, &run.config.ran_for, at, summary),
-            Ok(PruneJobOutcome::Failed { reason, error }) => self.conclude_failure(&run.job, at, reason, error),
-            Err(why) => self.conclude_failure(&run.job, at, "JobFailed", why),
+            Ok(PruneJobOutcome::Failed { reason, error }) => {
+                self.conclude_failure(&run.job, at, parse_reason(reason), error)
+            }
+            Err(why) => self.conclude_failure(&run.job, at, Reason::JobFailed, why),
         }
     }
 }
@@ -189,7 +196,7 @@ fn conclude_success(job: &str, ran_for: &str, at: Timestamp, summary: &PruneSumm
     };
     Conclusion {
         status,
-        condition: NewCondition::new(RETENTION_HEALTHY, true, "Pruned", message),
+        condition: NewCondition::new(RETENTION_HEALTHY, true, Reason::Pruned, message),
         is_news: !summary.deleted.is_empty(),
         finding: Some(Finding::Gone(summary.gone.clone())),
     }
@@ -206,6 +213,12 @@ fn render_message(summary: &PruneSummary) -> String {
     };
     if summary.bytes_hidden > 0 {
         message.push_str(&format!("; {OLD_VERSIONS}"));
+    }
+    if summary.inherited > 0 {
+        message.push_str(&format!(
+            "; {} are older than the PostgresCluster and may not be this schedule's: they stay, with all WAL since, until you delete them with pgherd prune",
+            summary.inherited
+        ));
     }
     if !summary.held.is_empty() {
         message.push_str(&format!("; still being read, so deleted later: {}", summary.held.join(", ")));

@@ -48,6 +48,7 @@ fn ended(outcome: &PruneJobOutcome, ran_for: &str) -> PruneRun {
         doomed: vec![],
         damaged: vec![],
         known: vec![],
+        schedule: None,
         ran_for: ran_for.to_owned(),
     };
     let state = RunState::Ended { at: now(), outcome: Ok(outcome.clone()) };

@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use kube::ResourceExt;
 use pgherd_core::{backup::record::ClusterLocation, postgres::lsn::Lsn};
 use pgherd_crds::{
-    Backup, PostgresCluster,
+    Backup, PostgresCluster, Reason,
     names::keys,
     v1alpha1::{backup::BackupPhase, conditions::READY, shared::Condition},
 };
@@ -14,7 +14,7 @@ use pgherd_crds::{
 use crate::{
     context::Context,
     controllers::{
-        backup::status::{PRUNED, is_good},
+        backup::status::is_good,
         postgres_cluster::validate::{ValidatedStore, store::find_store},
     },
     kubernetes::cache,
@@ -50,7 +50,7 @@ impl StoreTarget {
         let status = backup.status.as_ref()?;
         let id = status.id.as_deref()?;
         let is_here = status.destination.as_ref() == Some(&self.location.destination(id));
-        let is_pruned = |condition: &Condition| condition.type_ == READY && condition.reason == PRUNED;
+        let is_pruned = |condition: &Condition| condition.type_ == READY && condition.reason == Reason::Pruned;
         let has_data = status.phase == Some(BackupPhase::Completed) && !status.conditions.iter().any(is_pruned);
         (is_here && has_data).then_some(id)
     }
@@ -97,10 +97,28 @@ impl StoreTarget {
         self.list_ids(|backup| !is_restorable(backup))
     }
 
+    /// Ids of those that this schedule made.
+    pub(super) fn list_own(&self, schedule: &str) -> Vec<String> {
+        self.list_ids(|backup| is_of_schedule(backup, schedule))
+    }
+
+    /// Bytes that a restore of this backup writes at most. A member of its chain that has no Backup counts as `unknown` bytes.
+    pub(super) fn estimate_restore(&self, backup: &Backup, unknown: u64) -> u64 {
+        let find = |id: &str| self.backups.iter().find(|other| self.id_of(other) == Some(id))?.status.as_ref();
+        let chain = std::iter::successors(backup.status.as_ref(), |child| find(child.parent.as_deref()?));
+        let chain: Vec<_> = chain.take(self.backups.len()).collect();
+        let lost = chain.last().and_then(|oldest| oldest.parent.as_ref()).map_or(0, |_| unknown);
+        let bytes = chain
+            .iter()
+            .map(|member| member.bytes_done.map_or(unknown, i64::unsigned_abs))
+            .fold(lost, u64::saturating_add);
+        // pg_combinebackup writes its result beside the members.
+        if chain.iter().any(|member| member.parent.is_some()) { bytes.saturating_mul(2) } else { bytes }
+    }
+
     /// Id of the newest restorable backup that this schedule made.
     pub(super) fn newest_of(&self, schedule: &str) -> Option<String> {
-        let is_ours = |backup: &Backup| backup.labels().get(keys::SCHEDULE).is_some_and(|label| label == schedule);
-        self.list_ids(|backup| is_ours(backup) && is_restorable(backup)).pop()
+        self.list_ids(|backup| is_of_schedule(backup, schedule) && is_restorable(backup)).pop()
     }
 
     /// The newest restorable backup of the cluster, once it is known whether the archive has its WAL.
@@ -108,9 +126,12 @@ impl StoreTarget {
         self.newest_known(is_restorable)
     }
 
-    /// The newest one that was found not to come back.
+    /// The newest one that was found not to come back, although its objects are there.
     pub(super) fn newest_condemned(&self) -> Option<&Backup> {
-        self.newest_known(|backup| !is_restorable(backup))
+        let is_gone = |condition: &Condition| condition.type_ == READY && condition.reason == Reason::BackupGone;
+        self.newest_known(|backup| {
+            !is_restorable(backup) && !backup.status.iter().flat_map(|status| &status.conditions).any(is_gone)
+        })
     }
 
     fn newest_known(&self, wanted: impl Fn(&Backup) -> bool) -> Option<&Backup> {
@@ -134,6 +155,10 @@ impl StoreTarget {
             foreign || held.contains(&backup.name_any())
         })
     }
+}
+
+fn is_of_schedule(backup: &Backup, schedule: &str) -> bool {
+    backup.labels().get(keys::SCHEDULE).is_some_and(|label| label == schedule)
 }
 
 /// By the operator or by hand.

@@ -94,3 +94,10 @@ fn a_backup_for_which_an_instance_has_no_place_is_a_good_one() {
     assert_eq!((target.newest_of("s").as_deref(), target.list_damaged()), (Some("b"), Vec::new()));
     assert_eq!(target.newest_to_verify().unwrap().metadata.name.as_deref(), Some("b2"));
 }
+
+#[test]
+fn a_restore_needs_room_for_the_chain_and_for_what_is_combined_of_it() {
+    let child = |number, id, parent: &str| backup(number, id, json!({"parent": parent, "bytesDone": 5}));
+    let target = target(vec![backup(1, "a", json!({"bytesDone": 30})), child(2, "b", "a"), child(3, "c", "no-object")]);
+    assert_eq!(["b1", "b2", "b3"].map(|name| target.estimate_restore(target.find(name).unwrap(), 100)), [30, 70, 210]);
+}

@@ -3,9 +3,12 @@
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::batch::v1::Job;
 use kube::ResourceExt;
-use pgherd_core::{backup::record::BackupLocation, quantity::parse_duration};
+use pgherd_core::{
+    backup::record::BackupLocation,
+    quantity::{parse_bytes, parse_duration},
+};
 use pgherd_crds::{
-    Backup, BackupSchedule,
+    Backup, BackupSchedule, Reason,
     names::keys,
     v1alpha1::{
         conditions::VERIFIED,
@@ -16,7 +19,7 @@ use pgherd_crds::{
 use super::{
     ScheduleRound, StoreTarget,
     backups::Finding,
-    decide::{Conclusion, LastRun, Task, later, parse_time, pause_after},
+    decide::{Conclusion, LastRun, Task, later, parse_reason, parse_time, pause_after},
     verification_job::{DATA, SOCKETS, build_verification_job},
 };
 use crate::{
@@ -26,6 +29,7 @@ use crate::{
         backup::conditions::NewCondition,
         job::{JobKind, VERIFICATION, build::NewJob, create::JobError, last_run::Run},
     },
+    kubernetes::cache,
 };
 
 /// The parameter that replaying may depend on.
@@ -72,7 +76,7 @@ impl Task for VerificationTask {
     const KIND: JobKind = VERIFICATION;
     const LETTER: char = 'v';
     const CONDITION: &'static str = VERIFIED;
-    const INVALID: &'static str = "InvalidVerify";
+    const INVALID: Reason = Reason::InvalidVerify;
 
     fn last_run(&self) -> LastRun<'_> {
         let VerificationStatus { job, last_run_time, failures, .. } = &self.published;
@@ -128,7 +132,8 @@ impl Task for VerificationTask {
             image: &image,
         };
         let (pgherd_image, scratch) = (&round.context.settings.image, verify.scratch.unwrap_or_default());
-        build_verification_job(&job, &target.store, pgherd_image, scratch).map(Some)
+        let bytes = target.estimate_restore(backup, find_largest_claim(round));
+        build_verification_job(&job, &target.store, pgherd_image, scratch, bytes).map(Some)
     }
 
     fn conclude(
@@ -145,16 +150,16 @@ impl Task for VerificationTask {
                     summary.files, summary.replayed_lsn, summary.amcheck, summary.statements
                 );
                 let finding = Finding::Good { config: run.config.clone(), summary: summary.clone(), at };
-                ("Verified", message, Some(finding))
+                (Reason::Verified, message, Some(finding))
             }
             Ok(VerifyJobOutcome::Failed(failure)) if failure.blames_backup => {
                 let finding = Finding::Bad { config: run.config.clone(), failure: failure.clone() };
-                (failure.reason.as_str(), format!("{name} is not good: {}", failure.error), Some(finding))
+                (parse_reason(&failure.reason), format!("{name} is not good: {}", failure.error), Some(finding))
             }
             Ok(VerifyJobOutcome::Failed(failure)) => {
-                (failure.reason.as_str(), format!("{name} could not be verified: {}", failure.error), None)
+                (parse_reason(&failure.reason), format!("{name} could not be verified: {}", failure.error), None)
             }
-            Err(why) => ("JobFailed", format!("{name} could not be verified: {why}"), None),
+            Err(why) => (Reason::JobFailed, format!("{name} could not be verified: {why}"), None),
         };
         let is_good = matches!(finding, Some(Finding::Good { .. }));
         let failures = finding.is_none().then(|| self.last_run().failures.saturating_add(1));
@@ -171,6 +176,14 @@ impl Task for VerificationTask {
         let condition = NewCondition::new(VERIFIED, is_good, reason, message);
         Conclusion { status, condition, is_news: true, finding }
     }
+}
+
+/// Bytes of the cluster's largest volume, which may have grown beyond the spec.
+fn find_largest_claim(round: &ScheduleRound<'_>) -> u64 {
+    let claims =
+        cache::of_cluster(&round.context.stores.claims, round.namespace, &round.schedule.spec.cluster_ref.name);
+    let sizes = claims.iter().filter_map(|claim| claim.status.as_ref()?.capacity.as_ref()?.get("storage"));
+    sizes.filter_map(|size| parse_bytes(&size.0).ok()).max().unwrap_or_default()
 }
 
 /// How often the user wants it; an error names the field.

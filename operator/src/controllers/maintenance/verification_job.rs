@@ -12,7 +12,7 @@ use k8s_openapi::{
     },
     apimachinery::pkg::api::resource::Quantity,
 };
-use pgherd_core::agent_api::paths;
+use pgherd_core::{agent_api::paths, quantity::parse_bytes};
 use pgherd_crds::{PostgresClusterSpec, v1alpha1::verification::Scratch};
 
 use crate::{
@@ -32,12 +32,13 @@ pub const DATA: &str = paths::PGDATA;
 /// Where the unix socket goes: a folder of its own in an emptyDir.
 pub const SOCKETS: &str = "/var/run/postgresql/verify";
 
-/// `input.image` is PostgreSQL's, `pgherd_image` has the binary.
+/// `input.image` is PostgreSQL's, `pgherd_image` has the binary. The restore writes `bytes`.
 pub fn build_verification_job(
     input: &NewJob<'_, VerifyJobConfig>,
     store: &ValidatedStore,
     pgherd_image: &str,
     scratch: Scratch,
+    bytes: u64,
 ) -> Result<Job, JobError> {
     let mut job = build_store_job(input, store)?;
     let cluster = &input.cluster.spec;
@@ -46,7 +47,7 @@ pub fn build_verification_job(
         files.add_identity(secret);
     }
     files.volumes.extend([
-        build_scratch(cluster, scratch),
+        build_scratch(cluster, scratch, bytes),
         empty("run", None),
         empty("socket", None),
         empty("tmp", None),
@@ -105,18 +106,22 @@ fn build_install_container(cluster: &PostgresClusterSpec, pgherd_image: &str) ->
     }
 }
 
-fn build_scratch(cluster: &PostgresClusterSpec, scratch: Scratch) -> Volume {
+fn build_scratch(cluster: &PostgresClusterSpec, scratch: Scratch, bytes: u64) -> Volume {
     if scratch == Scratch::EmptyDir {
         return empty("scratch", None);
     }
     let storage = &cluster.storage;
+    // A quarter more, for the file system and for what the replay adds.
+    let needed = bytes.saturating_add(bytes / 4);
+    let fits = parse_bytes(&storage.size).is_ok_and(|size| size >= needed);
+    let size = if fits { storage.size.clone() } else { format!("{}Gi", needed.div_ceil(1 << 30)) };
     let claim = PersistentVolumeClaimTemplate {
         metadata: None,
         spec: PersistentVolumeClaimSpec {
             access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
             storage_class_name: storage.storage_class_name.clone(),
             resources: Some(VolumeResourceRequirements {
-                requests: Some([("storage".to_owned(), Quantity(storage.size.clone()))].into()),
+                requests: Some([("storage".to_owned(), Quantity(size))].into()),
                 limits: None,
             }),
             ..PersistentVolumeClaimSpec::default()

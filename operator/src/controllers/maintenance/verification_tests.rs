@@ -208,7 +208,7 @@ fn the_job_runs_the_cluster_s_image_without_a_token_and_on_scratch_space_of_its_
         ca_secret: Some("minio-ca".to_owned()),
         identity_secret: None,
     };
-    let build = |scratch| {
+    let build = |scratch, bytes| {
         let owner = OwnerReference { kind: "BackupSchedule".to_owned(), ..OwnerReference::default() };
         let job = NewJob {
             kind: VERIFICATION,
@@ -219,10 +219,11 @@ fn the_job_runs_the_cluster_s_image_without_a_token_and_on_scratch_space_of_its_
             config: &config(),
             image: "postgres:17",
         };
-        let job = build_verification_job(&job, &store, "pgherd:1", scratch);
+        let job = build_verification_job(&job, &store, "pgherd:1", scratch, bytes);
         serde_json::to_value(job.unwrap()).unwrap()
     };
-    let job = build(Scratch::Volume);
+    assert!(build(Scratch::Volume, 30 << 30).to_string().contains(r#""storage":"38Gi""#), "the volumes have grown");
+    let job = build(Scratch::Volume, 1 << 30);
     let pod = &job["spec"]["template"]["spec"];
     assert_eq!(pod["automountServiceAccountToken"], false);
     assert_eq!(
@@ -246,7 +247,7 @@ fn the_job_runs_the_cluster_s_image_without_a_token_and_on_scratch_space_of_its_
     assert_eq!(serde_json::from_str::<VerifyJobConfig>(told).unwrap(), config());
     let names: Vec<_> = pod["volumes"].as_array().unwrap().iter().map(|volume| &volume["name"]).collect();
     assert!(!names.contains(&&"tls".into()), "it talks to no instance");
-    let on_node = build(Scratch::EmptyDir);
+    let on_node = build(Scratch::EmptyDir, 0);
     let volumes = on_node["spec"]["template"]["spec"]["volumes"].as_array().unwrap().clone();
     assert!(volumes.iter().any(|volume| volume["name"] == "scratch" && volume["emptyDir"].is_object()));
 }
