@@ -27,7 +27,7 @@ use tokio::{
 use crate::{
     clock::Clock,
     context::{ArchiveLooks, Context, migrations::MigrationBook, roles::RolesBook},
-    controllers::{backup, backup_schedule, job::finished, migration, postgres_cluster, roles},
+    controllers::{backup, backup_schedule, job::finished, migration, missing_backup, postgres_cluster, roles},
     kubernetes::{
         agent_client::AgentClients,
         cache::{Stores, Watches},
@@ -170,6 +170,7 @@ async fn run_controllers(context: Arc<Context>, stop: watch::Receiver<bool>) {
             postgres_cluster::run(Arc::clone(&context), shutdown()),
             backup::run(Arc::clone(&context), shutdown()),
             backup_schedule::run(Arc::clone(&context), shutdown()),
+            missing_backup::run(Arc::clone(&context), shutdown()),
             finished::run(Arc::clone(&context), shutdown()),
             roles::run(Arc::clone(&context), shutdown()),
             migration::run(Arc::clone(&context), shutdown()),

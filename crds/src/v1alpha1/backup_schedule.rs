@@ -10,7 +10,7 @@ use super::{
     verification::{VerificationStatus, Verify},
 };
 
-/// Makes a Backup of a cluster at the times of a cron expression, and keeps as many as it is told.
+/// Makes a Backup of a cluster at the times of a cron expression, and keeps as many as it is told. A cluster without a good backup gets one at once.
 #[derive(CustomResource, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[kube(
     group = "pgherd.dev",
@@ -52,7 +52,7 @@ pub struct BackupScheduleSpec {
     /// Which instance is read. Without it: `PreferReplica`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<BackupTarget>,
-    /// Only what changed since the newest backup of the cluster, where that is possible (PostgreSQL 17 and later, with its parameter summarize_wal on). Without it:
+    /// Only what changed since the newest backup of the cluster, where that is possible (PostgreSQL 17.12, 18.7 and later, with its parameter summarize_wal on). Without it:
     /// full backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incremental: Option<Incremental>,

@@ -9,5 +9,6 @@ mod finalizer;
 pub mod job;
 pub mod maintenance;
 pub mod migration;
+pub mod missing_backup;
 pub mod postgres_cluster;
 pub mod roles;

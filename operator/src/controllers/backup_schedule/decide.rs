@@ -1,12 +1,13 @@
 //! Which run of a schedule is due, which is left out, and which old Backups go. Pure: `now` is an argument.
 //!
-//! A run is left out, not put off, if at its time another backup of the cluster was under way that did succeed: one backup
-//! right after another is worth nothing. What was missed otherwise is made up for once.
+//! A run is left out, not put off, if at its time another backup of the same schedule was under way that did succeed. Behind any
+//! other it waits, since that one goes with another retention. What was missed otherwise is made up for once.
 
 use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
 use pgherd_core::backup::schedule::{Schedule, ScheduleError};
+use pgherd_crds::Reason;
 
 use super::build::render_backup_name;
 
@@ -23,7 +24,7 @@ pub struct ScheduleFacts {
     /// The time of the last run, or the schedule's creation before the first one.
     pub since: Timestamp,
     /// What stands in the way of backups of the cluster, as reason and message.
-    pub blocked: Option<(&'static str, String)>,
+    pub blocked: Option<(Reason, String)>,
     /// All Backups of the cluster.
     pub backups: Vec<KnownBackup>,
     /// Backups that a new cluster is being restored from.
@@ -68,7 +69,7 @@ pub struct Plan {
     /// The next run; none while suspended or stalled.
     pub next: Option<Timestamp>,
     /// What is wrong, as reason and message.
-    pub stalled: Option<(&'static str, String)>,
+    pub stalled: Option<(Reason, String)>,
 }
 
 #[must_use]
@@ -77,7 +78,7 @@ pub fn decide(facts: &ScheduleFacts, now: Timestamp) -> Plan {
     let schedule = match &facts.schedule {
         Ok(schedule) => schedule,
         Err(error) => {
-            plan.stalled = Some(("InvalidSchedule", render_schedule_error(error)));
+            plan.stalled = Some((Reason::InvalidSchedule, render_schedule_error(error)));
             return plan;
         }
     };
@@ -122,9 +123,9 @@ fn render_schedule_error(error: &ScheduleError) -> String {
     format!("{field}: {error}")
 }
 
-/// A backup that is under way now, or that was at `time` and succeeded.
+/// A backup of this schedule that is under way now, or that was at `time` and succeeded.
 fn find_overlap(backups: &[KnownBackup], time: Timestamp) -> Option<&KnownBackup> {
-    backups.iter().find(|backup| match backup.state {
+    backups.iter().filter(|backup| backup.ours).find(|backup| match backup.state {
         KnownState::Unfinished => true,
         KnownState::Completed(at) => backup.created < time && at > time,
         KnownState::Failed(_) => false,

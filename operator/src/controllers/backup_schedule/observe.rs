@@ -4,7 +4,7 @@
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use pgherd_core::backup::schedule::Schedule;
-use pgherd_crds::{Backup, BackupSchedule, names::keys, v1alpha1::backup::BackupPhase};
+use pgherd_crds::{Backup, BackupSchedule, Reason, names::keys, v1alpha1::backup::BackupPhase};
 
 use super::decide::{KnownBackup, KnownState, ScheduleFacts};
 use crate::{context::Context, controllers::backup::observe::find_completed_at, kubernetes::cache};
@@ -48,18 +48,18 @@ fn find_since(schedule: &BackupSchedule) -> Timestamp {
     last.or_else(|| schedule.creation_timestamp().map(|time| time.0)).unwrap_or(Timestamp::MAX)
 }
 
-fn observe_block(context: &Context, namespace: &str, cluster: &str) -> Option<(&'static str, String)> {
+fn observe_block(context: &Context, namespace: &str, cluster: &str) -> Option<(Reason, String)> {
     let Some(found) = cache::get(&context.stores.clusters, namespace, cluster) else {
         let message = format!("there is no PostgresCluster {cluster} (spec.clusterRef.name) in this namespace");
-        return Some(("ClusterNotFound", message));
+        return Some((Reason::ClusterNotFound, message));
     };
     if found.metadata.deletion_timestamp.is_some() {
-        return Some(("ClusterDeleted", format!("the PostgresCluster {cluster} is being deleted")));
+        return Some((Reason::ClusterDeleted, format!("the PostgresCluster {cluster} is being deleted")));
     }
     if found.spec.backup.is_none() {
         let message =
             format!("the PostgresCluster {cluster} has no spec.backup.objectStore: add it to say where backups go");
-        return Some(("NoObjectStore", message));
+        return Some((Reason::NoObjectStore, message));
     }
     None
 }

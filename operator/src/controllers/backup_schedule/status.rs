@@ -6,7 +6,7 @@ use kube::{
     api::{Patch, PatchParams},
 };
 use pgherd_crds::{
-    BackupSchedule, BackupScheduleStatus,
+    BackupSchedule, BackupScheduleStatus, Reason,
     v1alpha1::conditions::{READY, STALLED, SUSPENDED},
 };
 
@@ -54,13 +54,13 @@ pub fn build_status(
     }
 }
 
-fn describe(facts: &ScheduleFacts, plan: &Plan) -> (&'static str, String) {
+fn describe(facts: &ScheduleFacts, plan: &Plan) -> (Reason, String) {
     match (&plan.stalled, &plan.left_out, plan.next) {
-        (Some((reason, message)), _, _) => (reason, message.clone()),
-        (None, _, _) if facts.suspended => ("Suspended", "spec.suspend is true: no backup is made".to_owned()),
-        (None, Some(message), _) => ("RunLeftOut", message.clone()),
-        (None, None, Some(next)) => ("Scheduled", format!("the next backup is due at {}", render_seconds(next))),
-        (None, None, None) => ("Scheduled", "no further backup is due".to_owned()),
+        (Some((reason, message)), _, _) => (*reason, message.clone()),
+        (None, _, _) if facts.suspended => (Reason::Suspended, "spec.suspend is true: no backup is made".to_owned()),
+        (None, Some(message), _) => (Reason::RunLeftOut, message.clone()),
+        (None, None, Some(next)) => (Reason::Scheduled, format!("the next backup is due at {}", render_seconds(next))),
+        (None, None, None) => (Reason::Scheduled, "no further backup is due".to_owned()),
     }
 }
 

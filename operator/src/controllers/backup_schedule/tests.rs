@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use jiff::{SignedDuration, Timestamp};
 use pgherd_core::backup::schedule::Schedule;
 use pgherd_crds::{
-    Backup, BackupSchedule, BackupScheduleSpec, BackupScheduleStatus,
+    Backup, BackupSchedule, BackupScheduleSpec, BackupScheduleStatus, Reason,
     v1alpha1::{
         backup::{BackupMethod, Incremental},
         shared::LocalReference,
@@ -69,11 +69,16 @@ fn a_run_past_its_starting_deadline_is_left_out() {
 }
 
 #[test]
-fn no_run_starts_while_a_backup_of_the_cluster_is_under_way() {
-    let other = KnownBackup { ours: false, ..backup("by-hand", "21T02:50:00", KnownState::Unfinished) };
-    let plan = decide(&ScheduleFacts { backups: vec![other], ..facts() }, at("21T03:00:00"));
+fn only_a_backup_of_the_same_schedule_makes_a_run_needless() {
+    for state in [KnownState::Unfinished, KnownState::Completed(at("21T03:00:10"))] {
+        let other = KnownBackup { ours: false, ..backup("hourly", "21T02:50:00", state) };
+        let plan = decide(&ScheduleFacts { backups: vec![other], ..facts() }, at("21T03:00:20"));
+        assert_eq!((plan.create, plan.left_out), (Some(at("21T03:00:00")), None));
+    }
+    let own = backup("slow", "20T03:00:00", KnownState::Unfinished);
+    let plan = decide(&ScheduleFacts { backups: vec![own], ..facts() }, at("21T03:00:00"));
     assert_eq!(plan.create, None);
-    assert!(plan.left_out.unwrap().contains("by-hand"));
+    assert!(plan.left_out.unwrap().contains("slow"));
     assert_eq!(plan.next, Some(at("22T03:00:00")));
 }
 
@@ -106,7 +111,7 @@ fn a_run_that_another_backup_covered_is_not_made_up_for_unless_that_failed() {
 fn a_suspended_or_blocked_schedule_makes_nothing() {
     let suspended = decide(&ScheduleFacts { suspended: true, ..facts() }, at("21T03:00:00"));
     assert_eq!((suspended.create, suspended.next, suspended.stalled), (None, None, None));
-    let blocked = Some(("ClusterNotFound", "there is no PostgresCluster shop".to_owned()));
+    let blocked = Some((Reason::ClusterNotFound, "there is no PostgresCluster shop".to_owned()));
     let facts = ScheduleFacts { blocked: blocked.clone(), ..facts() };
     let plan = decide(&facts, at("21T03:00:00"));
     assert_eq!((plan.create, plan.stalled.clone()), (None, blocked));
@@ -123,7 +128,7 @@ fn a_bad_expression_stalls_with_its_field_and_waits_for_the_next_version() {
         let facts = ScheduleFacts { schedule: Schedule::parse(text, zone), ..facts() };
         let plan = decide(&facts, at("21T03:00:00"));
         let (reason, message) = plan.stalled.clone().unwrap();
-        assert_eq!(reason, "InvalidSchedule");
+        assert_eq!(reason, Reason::InvalidSchedule);
         assert!(message.starts_with(field), "{message}");
         assert_eq!(decide_wake(&facts, &plan, &Maintenance::default(), at("21T03:00:00")), None);
     }

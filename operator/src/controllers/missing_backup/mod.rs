@@ -1,0 +1,62 @@
+//! Makes a full backup of a cluster whose store holds no good one: the first of a cluster with a schedule, and a new one after the store
+//! has changed or lost something. It reads the reflector stores alone, so at rest it sends no request.
+
+mod decide;
+#[cfg(test)]
+mod tests;
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use kube::{Api, Resource, ResourceExt, api::PostParams, runtime::events::EventType};
+use pgherd_crds::{Backup, PostgresCluster};
+
+use self::decide::{Tries, decide, has_no_backup, is_failed_try};
+use super::maintenance::delete_backup;
+use crate::{context::Context, kubernetes::cache::list_backups, telemetry::error_chain};
+
+const ROUND: Duration = Duration::from_secs(2);
+
+pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
+    // By the cluster's UID. A restart of the operator begins the pauses again.
+    let mut tries: BTreeMap<Option<String>, Tries> = BTreeMap::new();
+    let rounds = async {
+        loop {
+            let clusters = context.stores.clusters.state();
+            tries.retain(|uid, _| clusters.iter().any(|cluster| cluster.metadata.uid == *uid));
+            for cluster in &clusters {
+                if has_no_backup(cluster) && context.leadership.holds() {
+                    back_up(&context, cluster, tries.entry(cluster.uid()).or_default()).await;
+                }
+            }
+            tokio::time::sleep(ROUND).await;
+        }
+    };
+    tokio::select! {
+        () = shutdown => {}
+        () = rounds => {}
+    }
+}
+
+async fn back_up(context: &Context, cluster: &PostgresCluster, tries: &mut Tries) {
+    let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
+    let schedules = context.stores.schedules.state_filter(|schedule| {
+        schedule.metadata.namespace == cluster.metadata.namespace && schedule.spec.cluster_ref.name == name
+    });
+    let backups = list_backups(&context.stores.backups, &namespace, &name);
+    let Some(backup) = decide(cluster, &schedules, &backups, tries, context.clock.now().wall) else { return };
+    let api: Api<Backup> = Api::namespaced(context.client.clone(), &namespace);
+    context.metrics.api_writes.inc();
+    let (type_, reason, outcome) = match api.create(&PostParams::default(), &backup).await {
+        Ok(_) => (EventType::Normal, "BackupCreated", "was made".to_owned()),
+        // The schedule has just made it.
+        Err(kube::Error::Api(status)) if status.is_already_exists() => return,
+        Err(error) => (EventType::Warning, "BackupFailed", format!("could not be made: {}", error_chain(&error))),
+    };
+    let note = format!("the object store holds no good backup; the Backup {} {outcome}", backup.name_any());
+    context.recorder.publish(&cluster.object_ref(&()), type_, reason, "Backup", &note).await;
+    for failed in backups.iter().filter(|backup| is_failed_try(backup)) {
+        if let Err(error) = delete_backup(context, &namespace, failed).await {
+            tracing::warn!(error = error_chain(&error), "a failed Backup stays until the next try");
+        }
+    }
+}
