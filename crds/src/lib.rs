@@ -1,6 +1,6 @@
 //! The API of pgherd: `PostgresCluster`, `PostgresRole`, `BackupSchedule` and `Backup` in group `pgherd.dev`, version `v1alpha1`.
 //!
-//! Types only: no client and no decision. The schema carries no defaults, because a GitOps tool shows them as drift:
+//! Types only: no client and no decision. The spec's schema has no defaults, because a GitOps tool shows them as drift:
 //! the operator publishes the values in effect in `status`. The manifests in this folder are generated from these
 //! types by `make crds`.
 #![forbid(unsafe_code)]
@@ -8,12 +8,14 @@
 
 pub mod manifest;
 pub mod names;
+pub mod reasons;
 pub mod reference;
 pub mod v1alpha1;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::CustomResourceExt;
 
+pub use reasons::Reason;
 pub use v1alpha1::{
     backup::{Backup, BackupSpec, BackupStatus},
     backup_schedule::{BackupSchedule, BackupScheduleSpec, BackupScheduleStatus},

@@ -1,4 +1,4 @@
-//! Writes the manifest of every custom resource into a folder, and the reference for users into a file:
+//! Writes the manifest of every custom resource into a folder, the reference for users into a file, and the tables of troubleshoot.md beside it:
 //! `crdgen crds docs/api.md`. With `--check` it writes nothing and fails if a file differs. It talks to no cluster.
 #![forbid(unsafe_code)]
 
@@ -10,6 +10,7 @@ use std::{
 
 use pgherd_crds::{
     manifest::{ManifestError, file_name, render_manifest},
+    reasons::page::render_troubles,
     reference::render_reference,
 };
 
@@ -20,6 +21,12 @@ enum CrdgenError {
     Usage,
     #[error(transparent)]
     Manifest(#[from] ManifestError),
+    #[error("failed to read {path}")]
+    Read {
+        path: PathBuf,
+        #[source]
+        source: std::io::Error,
+    },
     #[error("failed to write {path}")]
     Write {
         path: PathBuf,
@@ -55,10 +62,11 @@ fn run() -> Result<(), CrdgenError> {
     for definition in pgherd_crds::all() {
         write(&Path::new(folder).join(file_name(&definition)), &render_manifest(&definition)?, check)?;
     }
-    match reference {
-        Some(path) => write(Path::new(path), &render_reference()?, check),
-        None => Ok(()),
-    }
+    let Some(reference) = reference.map(Path::new) else { return Ok(()) };
+    write(reference, &render_reference()?, check)?;
+    let path = reference.with_file_name("troubleshoot.md");
+    let page = fs::read_to_string(&path).map_err(|source| CrdgenError::Read { path: path.clone(), source })?;
+    write(&path, &render_troubles(&page), check)
 }
 
 /// Leaves a file that is current alone, so that its time says when it changed.

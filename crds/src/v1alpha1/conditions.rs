@@ -24,6 +24,12 @@ pub const ACCESSIBLE: &str = "Accessible";
 pub const ROLES_CURRENT: &str = "RolesCurrent";
 /// No instance's volume is nearly full. Only there while it is False.
 pub const VOLUMES_HAVE_ROOM: &str = "VolumesHaveRoom";
+/// PgBouncer takes connections. Only there with `spec.pooler`.
+pub const POOLER_AVAILABLE: &str = "PoolerAvailable";
+/// No part of the spec is left out or looks mistyped. Only there while it is False.
+pub const SPEC_FOLLOWED: &str = "SpecFollowed";
+/// The user's newest certificates are in use. Only there while it is False: the ones before them still serve.
+pub const CERTIFICATES_CURRENT: &str = "CertificatesCurrent";
 /// Metrics are served as `spec.monitoring` says. Only there while it is False.
 pub const MONITORED: &str = "Monitored";
 /// WAL reaches the object store.

@@ -1,8 +1,15 @@
 //! What the status of a `PostgresCluster` says.
 
+mod failovers;
+mod members;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use self::{
+    failovers::{EarlierFailover, ElectionStatus, FailoverCandidate, LastFailover},
+    members::{DivergentStatus, MemberProgress, MemberSource, MemberStatus, VolumeUsage},
+};
 use super::{ClusterDeletionPolicy, MigrationStatus, ReplicaSource, RolloutStatus, SynchronousMode, UpgradeStatus};
 use crate::v1alpha1::shared::Condition;
 
@@ -25,6 +32,9 @@ pub struct PostgresClusterStatus {
     /// Instances that exist.
     #[serde(default)]
     pub instances: u32,
+    /// How many instances a hibernated cluster had.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hibernated_instances: Option<u32>,
     /// Ready and wanted, such as `3/3`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready_instances: Option<String>,
@@ -61,6 +71,9 @@ pub struct PostgresClusterStatus {
     /// The last planned change of the primary that was asked for, or became necessary, and what became of it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub switchover: Option<SwitchoverStatus>,
+    /// For each annotation, the last request that was refused; for `pgherd.dev/rebuild` also one that was accepted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub requests: Vec<RequestStatus>,
     /// The planned change that runs now, and those that wait for it. Absent while none runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changes: Option<ChangesStatus>,
@@ -73,6 +86,9 @@ pub struct PostgresClusterStatus {
     /// The last restore in place that was asked for, and what became of it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreStatus>,
+    /// The last completed restore in place, while `restore` shows a later request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier_restore: Option<RestoreStatus>,
     /// The last major upgrade that was asked for, and what became of it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upgrade: Option<UpgradeStatus>,
@@ -85,12 +101,63 @@ pub struct PostgresClusterStatus {
     /// The last failover, and how it was decided.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_failover: Option<LastFailover>,
+    /// Up to nine changes of the primary before `lastFailover`, newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_failovers: Vec<EarlierFailover>,
+    /// Which instances have answered in a failover that is not decided yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub election: Option<ElectionStatus>,
     /// The newest restorable backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_backup: Option<LastBackup>,
     /// What can be restored from the object store; absent without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<RestorableStatus>,
+    /// The operator that wrote this status.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub operator: Option<OperatorStatus>,
+}
+
+impl PostgresClusterStatus {
+    /// The condition of this type.
+    #[must_use]
+    pub fn condition(&self, type_: &str) -> Option<&Condition> {
+        self.conditions.iter().find(|condition| condition.type_ == type_)
+    }
+
+    /// The condition of this type is there, and True.
+    #[must_use]
+    pub fn is_true(&self, type_: &str) -> bool {
+        self.condition(type_).is_some_and(|condition| condition.status == "True")
+    }
+}
+
+/// The operator of a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct OperatorStatus {
+    /// Its version.
+    pub version: String,
+    /// The Lease that it renews while it runs, as `namespace/name`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lease: Option<String>,
+}
+
+/// The answer to a request by annotation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RequestStatus {
+    /// The annotation, such as `pgherd.dev/rebuild`.
+    pub annotation: String,
+    /// Its value.
+    pub value: String,
+    /// `Accepted` or `Refused`.
+    pub phase: String,
+    /// What is done, or why not.
+    pub message: String,
+    /// When it was answered, RFC 3339.
+    #[schemars(extend("format" = "date-time"))]
+    pub at: String,
 }
 
 /// Planned changes run one at a time.
@@ -165,11 +232,11 @@ pub struct RestoreStatus {
     pub backup: Option<String>,
 }
 
-/// What can be restored from the object store: any time from `earliest` to `latest`, but not through a gap.
+/// What can be restored from the object store: any time from `earliest` to `latest`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RestorableStatus {
-    /// The end of the oldest backup, RFC 3339.
+    /// The earliest time to restore to, RFC 3339: the end of the oldest backup with no gap behind it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub earliest_time: Option<String>,
@@ -179,17 +246,17 @@ pub struct RestorableStatus {
     /// The id of that backup in the store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earliest_backup: Option<String>,
-    /// How many backups the store has of this history.
+    /// How many backups recover to the end of the archive; 0 if none does, absent if that is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backups: Option<u32>,
-    /// When WAL last reached the archive, RFC 3339; at least: it is not written oftener than every ten minutes.
+    /// The latest time that the archive is known to reach, RFC 3339. It stands still while nothing is written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub latest_time: Option<String>,
-    /// Up to where the archive reaches, likewise.
+    /// The latest position to restore to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latest_lsn: Option<String>,
-    /// WAL files that are missing in between; of many, the first ones. No recovery passes one from before it.
+    /// WAL files that are missing behind a backup; of many, the first ones. The window begins after them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<String>,
     /// How many there are.
@@ -264,142 +331,13 @@ pub struct SwitchoverStatus {
     /// The pod that is to take over; absent for whoever is best.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
+    /// When it reached this phase, RFC 3339.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "date-time"))]
+    pub at: Option<String>,
     /// What is waited for, or why it was not done.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-}
-
-/// An instance.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct MemberStatus {
-    /// The pod.
-    pub pod: String,
-    /// `primary`, `replica` or `unknown`.
-    pub role: String,
-    /// What it does.
-    pub phase: String,
-    /// The data directory's identity.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub member: Option<String>,
-    /// The node.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub node: Option<String>,
-    /// Its timeline.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub timeline: Option<u32>,
-    /// It takes part in quorums.
-    #[serde(default)]
-    pub voter: bool,
-    /// How its data directory was made, and why so; absent if it has always been there.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub source: Option<MemberSource>,
-    /// What it waits for or what failed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub message: Option<String>,
-    /// It promises not to take part in a failover against the primary of this term, which can't reach the API server.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub vouches_for_term: Option<u64>,
-    /// WAL that it had as an earlier primary and that never became part of the cluster's history.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub divergent: Option<DivergentStatus>,
-}
-
-/// WAL of an earlier primary that never became part of the cluster's history.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct DivergentStatus {
-    /// The timeline that was left.
-    pub timeline: u32,
-    /// Where the history parted, such as 0/3000060.
-    pub from_lsn: String,
-    /// Where the WAL ended.
-    pub to_lsn: String,
-    /// How much that is, in bytes.
-    pub bytes: i64,
-    /// The object store's prefix under which it is kept; absent if it is not kept.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub kept_at: Option<String>,
-    /// Why it could not be kept.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error: Option<String>,
-}
-
-/// How a data directory was made.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct MemberSource {
-    /// `backup`, `instance`, `rewind`, `upgrade`, `initdb`, `recovery` or `import`.
-    pub source: String,
-    /// The backup's id or the pod.
-    pub from: String,
-    /// The decision in one sentence, with its numbers.
-    pub reason: String,
-    /// Where the cluster was made of data from elsewhere: what is other than there, and what helps.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub differences: Vec<String>,
-    /// WAL replayed after the copy, in bytes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub wal_bytes: Option<i64>,
-    /// Size of the copy in bytes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub copy_bytes: Option<i64>,
-    /// How long it took, in milliseconds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub took_ms: Option<i64>,
-}
-
-/// The last failover, and how it was decided.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct LastFailover {
-    /// The old primary's pod.
-    pub from: String,
-    /// The new primary's pod.
-    pub to: String,
-    /// Why the old one was given up.
-    pub reason: String,
-    /// The term that the new primary began.
-    pub term: u64,
-    /// When it was decided, RFC 3339.
-    pub at: String,
-    /// Who stood, and what became of each.
-    pub candidates: Vec<FailoverCandidate>,
-    /// From the first sign to the suspicion, in milliseconds.
-    pub detect_ms: i64,
-    /// Until enough voters had sealed.
-    pub seal_ms: i64,
-    /// Until the new primary took writes.
-    pub promote_ms: i64,
-    /// Until `<cluster>-rw` led to it.
-    pub route_ms: i64,
-    /// While commits wait for nobody: about so much WAL of the old primary may be missing on the new one. An estimate of how far the
-    /// old one could come after its last report before it was fenced, at twice its fastest pace of the last minute;
-    /// `divergentBytes` tells the true figure once it is back. 0 only where nothing can be missing: a quorum proved it, or the old
-    /// primary had stopped and the new one has all of it.
-    pub possible_loss_bytes: i64,
-    /// True: somebody forced the promotion although too few voters had answered; what those hold may be lost.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub forced: Option<bool>,
-    /// WAL of the old primary that never became part of the cluster's history, as it reported when it came back.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub divergent_bytes: Option<i64>,
-}
-
-/// A replica that stood for election.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct FailoverCandidate {
-    /// The pod.
-    pub pod: String,
-    /// Its timeline.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub timeline: Option<u32>,
-    /// What it had received, such as 0/3000060.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lsn: Option<String>,
-    /// Why it was chosen or not.
-    pub why: String,
 }
 
 /// The newest restorable backup.

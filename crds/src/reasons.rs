@@ -1,0 +1,78 @@
+//! Every word of a status, with what it means and what to type. The operator's conditions take a [`Reason`], so none exists without help.
+//! `kubectl pgherd explain` and the tables of docs/troubleshoot.md show these texts.
+
+mod alerts;
+pub mod page;
+mod table;
+
+use std::fmt;
+
+pub use self::table::Reason;
+
+/// Whether a person has to act.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Urgency {
+    /// All is well.
+    Fine,
+    /// Worth knowing, and it can wait.
+    Notice,
+    /// pgherd works on it. It needs a person only if it lasts.
+    Passing,
+    /// pgherd works on it, and with much data that takes hours.
+    Lengthy,
+    /// It stays until a person acts.
+    NeedsYou,
+}
+
+/// The help for a [`Reason`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Help {
+    /// Whether a person has to act.
+    pub urgency: Urgency,
+    /// What it means.
+    pub means: &'static str,
+    /// What to type, with commands in backticks; empty for [`Urgency::Fine`]. `CLUSTER` stands for the cluster, `POD` and `NAME` for what
+    /// the message names.
+    pub action: &'static str,
+    /// The page of the manual that says more, such as `backup.md#back-up-now`.
+    pub page: Option<&'static str>,
+}
+
+impl Reason {
+    /// None for a word that this version does not know.
+    #[must_use]
+    pub fn parse(word: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|reason| reason.as_str() == word)
+    }
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.pad(self.as_str())
+    }
+}
+
+impl PartialEq<Reason> for String {
+    fn eq(&self, reason: &Reason) -> bool {
+        self == reason.as_str()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_trouble_has_something_to_type() {
+        for reason in Reason::ALL {
+            let Help { urgency, action, .. } = reason.help();
+            assert_eq!(action.contains('`'), urgency != Urgency::Fine, "{reason}");
+        }
+    }
+
+    #[test]
+    fn a_word_is_found_by_its_exact_spelling() {
+        assert_eq!(Reason::parse("OOMKilled"), Some(Reason::OOMKilled));
+        assert_eq!(Reason::parse("oomkilled"), None);
+    }
+}

@@ -1,0 +1,124 @@
+//! What the status says of each instance.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// An instance.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MemberStatus {
+    /// The pod.
+    pub pod: String,
+    /// `primary`, `replica` or `unknown`.
+    pub role: String,
+    /// What it does.
+    pub phase: String,
+    /// The data directory's identity.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub member: Option<String>,
+    /// The node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    /// Its timeline.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeline: Option<u32>,
+    /// It takes part in quorums.
+    #[serde(default)]
+    pub voter: bool,
+    /// How its data directory was made, and why so; absent if it has always been there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<MemberSource>,
+    /// How far a copy, a restore or the replay of WAL is. Renewed at most every five seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<MemberProgress>,
+    /// The file system of its volume.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volume: Option<VolumeUsage>,
+    /// That of its volume for WAL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wal_volume: Option<VolumeUsage>,
+    /// What it waits for or what failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// It promises not to take part in a failover against the primary of this term, which can't reach the API server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vouches_for_term: Option<u64>,
+    /// WAL that it had as an earlier primary and that never became part of the cluster's history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub divergent: Option<DivergentStatus>,
+}
+
+/// WAL of an earlier primary that never became part of the cluster's history.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct DivergentStatus {
+    /// The timeline that was left.
+    pub timeline: u32,
+    /// Where the history parted, such as 0/3000060.
+    pub from_lsn: String,
+    /// Where the WAL ended.
+    pub to_lsn: String,
+    /// How much that is, in bytes.
+    pub bytes: i64,
+    /// The object store's prefix under which it is kept; absent if it is not kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept_at: Option<String>,
+    /// Why it could not be kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
+/// How a data directory was made.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MemberSource {
+    /// `backup`, `instance`, `rewind`, `upgrade`, `initdb`, `recovery` or `import`.
+    pub source: String,
+    /// The backup's id or the pod.
+    pub from: String,
+    /// The decision in one sentence, with its numbers.
+    pub reason: String,
+    /// Where the cluster was made of data from elsewhere: what is other than there, and what helps.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub differences: Vec<String>,
+    /// WAL replayed after the copy, in bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wal_bytes: Option<i64>,
+    /// Size of the copy in bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy_bytes: Option<i64>,
+    /// How long it took, in milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub took_ms: Option<i64>,
+}
+
+/// How far an instance is with getting its data.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MemberProgress {
+    /// When this was measured, RFC 3339.
+    #[schemars(extend("format" = "date-time"))]
+    pub at: String,
+    /// Bytes copied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes_done: Option<i64>,
+    /// The same in percent of the estimated size; absent once the copy has outgrown the estimate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub percent: Option<u32>,
+    /// The copy's remaining time at its recent pace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seconds_left: Option<i64>,
+    /// Up to where WAL is replayed, such as 0/3000060.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replayed_lsn: Option<String>,
+}
+
+/// How full a file system is. Renewed when that has changed by five points, or by two from 90 percent on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct VolumeUsage {
+    /// Its size in bytes.
+    pub size_bytes: i64,
+    /// The part that PostgreSQL can no longer write to, in percent.
+    pub used_percent: u32,
+}
