@@ -23,7 +23,7 @@ use pgherd_core::{
         view::ClusterView,
     },
 };
-use pgherd_crds::names;
+use pgherd_crds::{Reason, names};
 
 pub use self::{
     memory::{AwaitedWinner, Memory},
@@ -37,10 +37,6 @@ use crate::clock::Now;
 pub const POLL_MS: u64 = 1_000;
 /// Nothing is looked at again sooner, in milliseconds.
 const SOONEST_MS: u64 = 50;
-/// Why a failover can't begin.
-pub const NOBODY_ANSWERS: &str = "NobodyAnswers";
-/// Why a failover can't begin, or be decided.
-pub const QUORUM_MISSING: &str = "QuorumMissing";
 /// A promotion that is not complete after this many milliseconds is given up.
 pub const PROMOTION_MS: u64 = 30_000;
 
@@ -73,12 +69,10 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
         return plan;
     }
     if let Some(problem) = &observed.register_problem {
-        plan.stalled = Some(Stall::new("RegisterUnreadable", problem.as_str()));
+        plan.stalled = Some(Stall::new(Reason::RegisterUnreadable, problem.as_str()));
         return plan;
     }
-    let (Some(lease), Some(observation)) =
-        (observed.register.as_ref().map(|stored| &stored.view), memory.observation.as_ref())
-    else {
+    let Some(lease) = observed.register.as_ref().map(|stored| &stored.view) else {
         plan.action = Action::CreateRegister;
         plan.requeue_after_ms = SOONEST_MS;
         return plan;
@@ -92,6 +86,7 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
     if changes::plan_instead_of_failover(&input, memory, &mut plan) {
         return plan;
     }
+    let Some(observation) = &memory.observation else { return plan };
     let step = decide_failover_step(cluster, lease, observed, observation, None);
     let step = match step {
         Step::Nothing | Step::Wait { .. } if promotion_failed(&view, memory, now) => {
@@ -144,7 +139,7 @@ fn plan_step(input: &PlanInput<'_>, step: Step, plan: &mut Plan) {
             plan.action = Action::Change { register, kind: ChangeKind::Regrant };
         }
         Step::Stranded { missing, unproven, why, recheck_after_ms } => {
-            let reason = if unproven { QUORUM_MISSING } else { NOBODY_ANSWERS };
+            let reason = if unproven { Reason::QuorumMissing } else { Reason::NobodyAnswers };
             plan.blocked = Some(Blocked::new(reason, missing, why.clone(), Vec::new()));
             plan_wait(observed, why, recheck_after_ms, plan);
             settle::decide_settle(input, plan);

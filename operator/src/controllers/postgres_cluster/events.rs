@@ -6,18 +6,30 @@ mod upgrade;
 use kube::runtime::events::EventType;
 use pgherd_core::quantity::render_bytes;
 use pgherd_crds::{
-    PostgresClusterStatus,
+    PostgresClusterStatus, Reason,
     v1alpha1::{
         conditions::{
-            ARCHIVING, FAILOVER_BLOCKED, INSTANCES_CURRENT, PRIMARY_AVAILABLE, READY, RECOVERY_SKIPPED, STALLED,
-            VOLUMES_HAVE_ROOM,
+            ARCHIVING, BACKUP_HEALTHY, CERTIFICATES_CURRENT, FAILOVER_BLOCKED, INSTANCES_CURRENT, POOLER_AVAILABLE,
+            PRIMARY_AVAILABLE, READY, RECOVERY_SKIPPED, SPEC_FOLLOWED, STALLED, VOLUMES_HAVE_ROOM,
         },
         postgres_cluster::{LastFailover, MemberStatus},
         shared::Condition,
     },
 };
 
-use super::decide::hibernation::HIBERNATED;
+/// Reasons that are a warning under their own name, by condition and with the Event's action.
+const WARNINGS: [(&str, &str, &[Reason]); 6] = [
+    (
+        INSTANCES_CURRENT,
+        "Apply",
+        &[Reason::VolumeExpansionRefused, Reason::VolumesLarger, Reason::ParametersRefused, Reason::AlterSystem],
+    ),
+    (SPEC_FOLLOWED, "Apply", &[Reason::SizeTooSmall, Reason::LoadBalancerKept]),
+    (CERTIFICATES_CURRENT, "Apply", &[Reason::CertificateUnusable]),
+    (VOLUMES_HAVE_ROOM, "Observe", &[Reason::VolumeNearlyFull]),
+    (BACKUP_HEALTHY, "Observe", &[Reason::BackupGone, Reason::WalMissing, Reason::EarlierDatabase]),
+    (POOLER_AVAILABLE, "Observe", &[Reason::PoolerFailing]),
+];
 
 /// An Event to publish.
 #[derive(Clone, Debug)]
@@ -51,7 +63,7 @@ pub fn decide_events(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -
         && old.last_failover.as_ref().is_none_or(|before| before.term != failover.term)
     {
         // A planned change that went as planned is no reason to worry.
-        let planned = new.switchover.as_ref().is_some_and(|switchover| switchover.reason == failover.reason);
+        let planned = failover.planned == Some(true);
         let (type_, reason) = match planned {
             true => (EventType::Normal, "SwitchedOver"),
             false if failover.from == failover.to => (EventType::Normal, "PrimaryAgain"),
@@ -84,28 +96,35 @@ pub fn decide_events(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -
             push(EventType::Normal, "ReplicaBuilt", "BuildReplica", note);
         }
     }
+    events.extend(decide_of_conditions(old, new));
+    events
+}
+
+fn decide_of_conditions(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -> Vec<ClusterEvent> {
+    let mut events = Vec::new();
+    let mut push = |type_, reason, action, note: String| events.push(ClusterEvent { type_, reason, action, note });
     for (type_, reason, action) in [
         (FAILOVER_BLOCKED, "FailoverBlocked", "Failover"),
         (STALLED, "Stalled", "Reconcile"),
         (RECOVERY_SKIPPED, RECOVERY_SKIPPED, "Bootstrap"),
     ] {
-        if let Some(condition) = became(old, new, type_, "True").or_else(|| has_other_reason(old, new, type_, "True")) {
+        let other = changed_reason(old, new, type_).map(|(_, now)| now).filter(|now| now.status == "True");
+        if let Some(condition) = became(old, new, type_, "True").or(other) {
             push(EventType::Warning, reason, action, condition.message.clone());
         }
     }
-    if let Some((reason, note)) = not_followed(old, new) {
-        push(EventType::Warning, reason, "Apply", note);
-    }
-    for (type_, reason, action) in
-        [(PRIMARY_AVAILABLE, "PrimaryUnavailable", "Observe"), (ARCHIVING, "ArchivingFailed", "Observe")]
-    {
-        let existed = find(old, type_).is_some();
-        if let Some(condition) = became(old, new, type_, "False").filter(|now| existed && now.reason != HIBERNATED) {
-            push(EventType::Warning, reason, action, condition.message.clone());
+    for (type_, action, reasons) in WARNINGS {
+        if let Some((reason, condition)) =
+            changed_reason(old, new, type_).filter(|(reason, _)| reasons.contains(reason))
+        {
+            push(EventType::Warning, reason.as_str(), action, condition.message.clone());
         }
     }
-    if let Some(condition) = became(old, new, VOLUMES_HAVE_ROOM, "False") {
-        push(EventType::Warning, "VolumeNearlyFull", "Observe", condition.message.clone());
+    if let Some(condition) = outage_began(old, new) {
+        push(EventType::Warning, "PrimaryUnavailable", "Observe", condition.message.clone());
+    }
+    if let Some(condition) = became(old, new, ARCHIVING, "False").filter(|_| old.condition(ARCHIVING).is_some()) {
+        push(EventType::Warning, "ArchivingFailed", "Observe", condition.message.clone());
     }
     for (reason, note) in moved_in::decide(old, new).into_iter().chain(upgrade::decide(old, new)) {
         push(EventType::Warning, reason, "Observe", note);
@@ -141,10 +160,6 @@ fn exempted(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -> Option<
         .then(|| format!("with these settings commits wait for no replica, and a failover could lose them: {names}"))
 }
 
-fn find<'a>(status: &'a PostgresClusterStatus, type_: &str) -> Option<&'a Condition> {
-    status.conditions.iter().find(|condition| condition.type_ == type_)
-}
-
 /// The condition, if it has this value now and had another one before.
 fn became<'a>(
     old: &PostgresClusterStatus,
@@ -152,28 +167,26 @@ fn became<'a>(
     type_: &str,
     value: &str,
 ) -> Option<&'a Condition> {
-    let before = find(old, type_).is_some_and(|condition| condition.status == value);
-    find(new, type_).filter(|condition| condition.status == value && !before)
+    let before = old.condition(type_).is_some_and(|condition| condition.status == value);
+    new.condition(type_).filter(|condition| condition.status == value && !before)
 }
 
-/// The condition, if it has this value as before, but for another reason.
-fn has_other_reason<'a>(
+/// The condition, if it is new or has another reason than before.
+fn changed_reason<'a>(
     old: &PostgresClusterStatus,
     new: &'a PostgresClusterStatus,
     type_: &str,
-    value: &str,
-) -> Option<&'a Condition> {
-    let before = find(old, type_).filter(|condition| condition.status == value)?;
-    find(new, type_).filter(|condition| condition.status == value && condition.reason != before.reason)
+) -> Option<(Reason, &'a Condition)> {
+    let now =
+        new.condition(type_).filter(|now| old.condition(type_).is_none_or(|before| before.reason != now.reason))?;
+    Some((Reason::parse(&now.reason)?, now))
 }
 
-/// What is asked for and can't be had, while the cluster serves.
-fn not_followed(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -> Option<(&'static str, String)> {
-    let type_ = INSTANCES_CURRENT;
-    let condition = became(old, new, type_, "False").or_else(|| has_other_reason(old, new, type_, "False"))?;
-    let reasons = ["VolumeExpansionRefused", "VolumesLarger", "ParametersRefused", "AlterSystem"];
-    let reason = reasons.into_iter().find(|reason| condition.reason == *reason)?;
-    Some((reason, condition.message.clone()))
+/// Writes have stopped, and not for a hibernation, switchover, restore or upgrade.
+fn outage_began<'a>(old: &PostgresClusterStatus, new: &'a PostgresClusterStatus) -> Option<&'a Condition> {
+    let planned = [Reason::Hibernated, Reason::SwitchingOver, Reason::Restoring, Reason::Upgrading];
+    let now = became(old, new, PRIMARY_AVAILABLE, "False").filter(|_| old.is_true(PRIMARY_AVAILABLE))?;
+    planned.iter().all(|reason| now.reason != *reason).then_some(now)
 }
 
 /// A step of a restore in place that is worth telling.
@@ -261,111 +274,4 @@ fn render_failover(failover: &LastFailover) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use pgherd_crds::v1alpha1::postgres_cluster::MemberSource;
-
-    use super::*;
-
-    fn with_condition(type_: &str, value: &str) -> PostgresClusterStatus {
-        let condition = Condition {
-            type_: type_.into(),
-            status: value.into(),
-            reason: "R".into(),
-            message: "why".into(),
-            last_transition_time: "2026-01-01T00:00:00Z".into(),
-            observed_generation: None,
-        };
-        PostgresClusterStatus { conditions: vec![condition], ..PostgresClusterStatus::default() }
-    }
-
-    fn reasons(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -> Vec<&'static str> {
-        decide_events(old, new).into_iter().map(|event| event.reason).collect()
-    }
-
-    #[test]
-    fn the_same_status_again_is_no_event() {
-        let status = with_condition(FAILOVER_BLOCKED, "True");
-        assert!(reasons(&status, &status).is_empty());
-    }
-
-    #[test]
-    fn a_blocked_failover_is_told_once() {
-        assert_eq!(
-            reasons(&with_condition(FAILOVER_BLOCKED, "False"), &with_condition(FAILOVER_BLOCKED, "True")),
-            ["FailoverBlocked"]
-        );
-    }
-
-    #[test]
-    fn another_reason_for_the_same_condition_is_told_as_well() {
-        let stalled = |reason: &str| {
-            let mut status = with_condition(STALLED, "True");
-            status.conditions[0].reason = reason.into();
-            status
-        };
-        assert_eq!(reasons(&stalled("ImagePullBackOff"), &stalled("InvalidSpec")), ["Stalled"]);
-        assert!(reasons(&stalled("InvalidSpec"), &stalled("InvalidSpec")).is_empty());
-    }
-
-    #[test]
-    fn a_size_that_volumes_cannot_get_is_told_under_its_own_reason_and_a_needed_restart_is_not() {
-        let current = |reason: &str| {
-            let mut status = with_condition(INSTANCES_CURRENT, "False");
-            status.conditions[0].reason = reason.into();
-            status
-        };
-        let (restart, refused) = (current("RestartNeeded"), current("VolumeExpansionRefused"));
-        assert_eq!(reasons(&restart, &refused), ["VolumeExpansionRefused"]);
-        assert!(reasons(&PostgresClusterStatus::default(), &restart).is_empty());
-    }
-
-    #[test]
-    fn a_primary_that_is_not_there_yet_has_not_become_unavailable() {
-        assert!(reasons(&PostgresClusterStatus::default(), &with_condition(PRIMARY_AVAILABLE, "False")).is_empty());
-        assert_eq!(
-            reasons(&with_condition(PRIMARY_AVAILABLE, "True"), &with_condition(PRIMARY_AVAILABLE, "False")),
-            ["PrimaryUnavailable"]
-        );
-    }
-
-    #[test]
-    fn a_failover_is_told_with_its_numbers() {
-        let failover = LastFailover {
-            from: "shop-0".into(),
-            to: "shop-1".into(),
-            term: 2,
-            seal_ms: 42,
-            ..LastFailover::default()
-        };
-        let new = PostgresClusterStatus { last_failover: Some(failover), ..PostgresClusterStatus::default() };
-        let events = decide_events(&PostgresClusterStatus::default(), &new);
-        assert!(events[0].note.contains("sealed in 42 ms"), "{}", events[0].note);
-    }
-
-    #[test]
-    fn who_gets_the_role_again_took_over_from_nobody() {
-        let failover = LastFailover { from: "shop-0".into(), to: "shop-0".into(), term: 2, ..LastFailover::default() };
-        let new = PostgresClusterStatus { last_failover: Some(failover), ..PostgresClusterStatus::default() };
-        let events = decide_events(&PostgresClusterStatus::default(), &new);
-        assert_eq!(events[0].reason, "PrimaryAgain");
-        assert!(events[0].note.starts_with("shop-0 is primary again in term 2 ("), "{}", events[0].note);
-    }
-
-    #[test]
-    fn a_replica_built_from_a_backup_is_told_with_the_reason() {
-        let source = MemberSource {
-            source: "backup".into(),
-            from: "b1".into(),
-            reason: "4 MiB of WAL".into(),
-            ..MemberSource::default()
-        };
-        let member = MemberStatus { pod: "shop-3".into(), source: Some(source), ..MemberStatus::default() };
-        let new = PostgresClusterStatus { members: vec![member], ..PostgresClusterStatus::default() };
-        let events = decide_events(&PostgresClusterStatus::default(), &new);
-        assert_eq!(
-            (events[0].reason, events[0].note.as_str()),
-            ("ReplicaBuilt", "shop-3 was built from backup b1: 4 MiB of WAL")
-        );
-        assert!(reasons(&new, &new).is_empty());
-    }
-}
+mod tests;

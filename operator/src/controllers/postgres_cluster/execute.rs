@@ -28,11 +28,14 @@ use pgherd_core::{
         register::{LeaseView, Register},
     },
 };
-use pgherd_crds::v1alpha1::postgres_cluster::SwitchoverStatus;
+use pgherd_crds::{
+    Reason,
+    v1alpha1::postgres_cluster::{RequestStatus, SwitchoverStatus},
+};
 use tokio::time::timeout;
 
 use super::{
-    decide::{Action, Blocked, ChangeKind, Memory, POLL_MS, Plan, QUORUM_MISSING, RoleChange},
+    decide::{Action, Blocked, ChangeKind, Memory, POLL_MS, Plan, RoleChange},
     observe::Observed,
     validate::ValidatedCluster,
 };
@@ -63,6 +66,8 @@ pub struct Executed {
     pub blocked: Option<Blocked>,
     /// What became of a planned change of the primary.
     pub switchover: Option<SwitchoverStatus>,
+    /// Answers to requests by annotation.
+    pub requests: Vec<RequestStatus>,
     /// The Backup that was made of a restored cluster.
     pub restore_backup: Option<String>,
     /// What is under way, for the status.
@@ -270,7 +275,7 @@ impl Round<'_> {
                     if let Some(winner) = self.grant_force(&seen, &sealed, &candidates).await {
                         return self.claim(&seen, winner, memory).await;
                     }
-                    self.done.blocked = Some(Blocked::new(QUORUM_MISSING, missing, why, candidates));
+                    self.done.blocked = Some(Blocked::new(Reason::QuorumMissing, missing, why, candidates));
                     self.done.requeue_after_ms = POLL_MS;
                     return Ok(());
                 }

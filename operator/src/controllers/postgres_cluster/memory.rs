@@ -6,8 +6,15 @@ use std::{collections::BTreeMap, sync::Arc};
 use tokio::sync::Mutex;
 
 use super::{
-    apply::ApplyMemory, decide::Memory, deletion::DeletionMemory, lost_slots::SlotsMemory,
-    refused_clients::RefusedMemory, replace::ReplaceMemory, secrets::SecretsMemory, validate::ValidatedCluster,
+    apply::ApplyMemory,
+    decide::Memory,
+    deletion::DeletionMemory,
+    lost_slots::SlotsMemory,
+    refused_clients::RefusedMemory,
+    replace::ReplaceMemory,
+    secrets::SecretsMemory,
+    status::{Availability, StatusWriter},
+    validate::ValidatedCluster,
 };
 
 /// Everything remembered of one cluster.
@@ -28,6 +35,10 @@ pub struct ClusterMemory {
     /// Of clients that were refused.
     pub refused: RefusedMemory,
     pub secrets: SecretsMemory,
+    /// Of when clients could write.
+    pub availability: Availability,
+    /// Of the status that was written last.
+    pub status: StatusWriter,
     /// The last spec that made sense: a mistake in a newer one must not end the watch over the primary.
     pub last_valid: Option<ValidatedCluster>,
     /// Reconciliations that failed in a row.

@@ -3,6 +3,7 @@
 
 pub mod outdated;
 pub mod pod;
+pub mod pooler;
 #[cfg(test)]
 pub(crate) mod testing;
 pub mod volumes;
@@ -32,7 +33,10 @@ use pgherd_crds::{
 use tokio::time::timeout;
 
 pub use self::pod::{ObservedPod, PodProblem, observe_pod};
-use self::volumes::{find_volume_change, list_volumes};
+use self::{
+    pooler::{ObservedPooler, observe_pooler},
+    volumes::{find_volume_change, list_growing, list_volumes},
+};
 use super::{
     build::stateful_set::claims::{DATA, gives_wanted_volumes},
     validate::ValidatedCluster,
@@ -66,6 +70,9 @@ pub struct Observed {
     pub claims: BTreeMap<u32, ObservedClaim>,
     /// The storage class of each claim that has a volume, by the claim's name.
     pub volumes: BTreeMap<String, Option<String>>,
+    /// The pods with a volume that is being expanded.
+    pub growing: BTreeSet<String>,
+    pub pooler: ObservedPooler,
     /// The cluster's Backup objects.
     pub backups: Vec<Arc<Backup>>,
     /// What pods are made from now.
@@ -178,15 +185,7 @@ pub async fn observe(
 ) -> Result<Observed, ObserveError> {
     let client = context.agents.of(&cluster.uid, identity).map_err(ObserveError::AgentClient)?;
     let claims = cache::of_cluster(&context.stores.claims, &cluster.namespace, &cluster.name);
-    let mut pods: Vec<ObservedPod> = cache::of_cluster(&context.stores.pods, &cluster.namespace, &cluster.name)
-        .iter()
-        .filter_map(|pod| {
-            let observed = observe_pod(&cluster.name, pod)?;
-            let volume_change = find_volume_change(cluster, pod, claims.iter().map(|claim| &**claim));
-            Some(ObservedPod { volume_change, ..observed })
-        })
-        .collect();
-    pods.sort_by_key(|pod| pod.ordinal);
+    let mut pods = observe_pods(context, cluster, &claims);
     let (register, refusal, statuses) = tokio::join!(
         read_register(context, cluster),
         find_refusal(context, cluster, pods.len()),
@@ -203,6 +202,8 @@ pub async fn observe(
     client.retain(&agents).await;
     let held = register.as_ref().is_some_and(|stored| stored.view.register.holder.is_some());
     let volumes = list_volumes(claims.iter().map(|claim| &**claim));
+    let growing = list_growing(claims.iter().map(|claim| &**claim));
+    let pooler = cache::get(&context.stores.deployments, &cluster.namespace, &names::pooler(&cluster.name));
     let claims = if held { BTreeMap::new() } else { list_claims(context, cluster).await? };
     let backups = cache::list_backups(&context.stores.backups, &cluster.namespace, &cluster.name);
     let draining = context.stores.nodes.draining();
@@ -216,11 +217,34 @@ pub async fn observe(
         pods,
         claims,
         volumes,
+        growing,
+        pooler: pooler.as_deref().map(observe_pooler).unwrap_or_default(),
         backups,
         template,
         refusal,
         draining,
     })
+}
+
+/// By ordinal, without the answers of their agents.
+fn observe_pods(
+    context: &Context,
+    cluster: &ValidatedCluster,
+    claims: &[Arc<PersistentVolumeClaim>],
+) -> Vec<ObservedPod> {
+    let set = cache::get(&context.stores.stateful_sets, &cluster.namespace, &cluster.name);
+    let template = set.as_ref().and_then(|set| set.spec.as_ref()?.template.metadata.as_ref());
+    let mut pods: Vec<ObservedPod> = cache::of_cluster(&context.stores.pods, &cluster.namespace, &cluster.name)
+        .iter()
+        .filter_map(|pod| {
+            let observed = observe_pod(&cluster.name, pod)?;
+            let volume_change = find_volume_change(cluster, pod, claims.iter().map(|claim| &**claim));
+            let lacks_metadata = template.is_some_and(|template| pod::lacks_metadata(&pod.metadata, template));
+            Some(ObservedPod { volume_change, lacks_metadata, ..observed })
+        })
+        .collect();
+    pods.sort_by_key(|pod| pod.ordinal);
+    pods
 }
 
 fn observe_template(context: &Context, cluster: &ValidatedCluster) -> Option<ObservedTemplate> {

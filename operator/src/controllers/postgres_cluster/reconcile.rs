@@ -3,56 +3,31 @@
 //!
 //! Waiting is no error: a round ends, and the next one begins a second later and decides anew.
 
+mod round;
+
 use std::{borrow::Cow, time::Duration};
 
 use kube::{ResourceExt, runtime::controller::Action};
-use pgherd_crds::{PostgresCluster, PostgresClusterStatus, v1alpha1::postgres_cluster::ClusterDeletionPolicy};
+use pgherd_crds::{PostgresCluster, PostgresClusterStatus, Reason, v1alpha1::postgres_cluster::ClusterDeletionPolicy};
 
+use self::round::{Outcome, Round};
 use super::{
-    apply::{Applied, apply_resources},
-    build::{
-        BuildError, BuildInput, build_resources, services::keep_leading, stateful_set::claims::keep_claim_templates,
-    },
-    decide::{
-        Plan,
-        bootstrap::hold_back_first,
-        changes::{turn::keep_awake, upgrade::hold_back},
-        decide,
-    },
+    build::BuildError,
     deletion::keep_claims,
-    deliver_config::deliver_config,
-    execute::{ExecuteError, Executed, execute},
-    hibernation::end_pods,
-    lost_slots::tell_lost_slots,
+    execute::ExecuteError,
     memory::{ClusterMemory, Memories},
-    observe::{ObserveError, Observed, observe},
+    observe::ObserveError,
     problem::ApplyProblem,
     references::observe_references,
-    refused_clients::tell_refused_clients,
-    refused_pods::retry_refused_pods,
-    replace::replace_stillborn,
     rollout::put_back,
     secrets::{SecretsError, Secured, apply_secrets},
-    status::{
-        StatusError, StatusInput, apply_status, build_stalled_status, build_status, build_waiting_status,
-        sample::build_sample,
-    },
+    status::{StatusError, build_stalled_status, build_waiting_status},
     validate::{Problem, Requests, ValidatedCluster, refuse_unread, validate_cluster},
 };
-use crate::{
-    clock::Now,
-    context::Context,
-    kubernetes::{
-        agent_client::OperatorIdentity,
-        cache::get,
-        ids::{are_assigned, leave_ids_out},
-    },
-};
+use crate::{clock::Now, context::Context};
 
 /// Failure detection asks the agents this often, unless the plan asks for less.
 const ROUND: Duration = Duration::from_secs(1);
-/// However urgent it is.
-const SOONEST: Duration = Duration::from_millis(50);
 /// A cluster that waits for a change of its spec is looked at this often, for what it refers to may have come.
 const STALLED_ROUND: Duration = Duration::from_secs(15);
 
@@ -117,7 +92,22 @@ async fn run_round(
     memory: &mut ClusterMemory,
 ) -> Result<Action, ReconcileError> {
     let now = context.clock.now();
+    let cluster = &*memory.status.catch_up(cluster, now);
     let deletion = keep_claims(context, cluster, &mut memory.deletion, now).await;
+    let Outcome { mut status, executed, again_after } = follow_spec(context, cluster, unread, memory, now).await?;
+    tell_deletion(&mut status, deletion);
+    memory.status.apply(context, cluster, status).await.map_err(ReconcileError::Status)?;
+    executed.map_err(ReconcileError::Execute)?;
+    Ok(Action::requeue(again_after))
+}
+
+async fn follow_spec(
+    context: &Context,
+    cluster: &PostgresCluster,
+    unread: Vec<Problem>,
+    memory: &mut ClusterMemory,
+    now: Now,
+) -> Result<Outcome, ReconcileError> {
     let references = observe_references(context, cluster);
     let followed = put_back(cluster);
     let is_put_back = matches!(followed, Cow::Owned(_));
@@ -131,11 +121,11 @@ async fn run_round(
             match (last.or_else(|| invalid.watchable.as_deref().cloned()), invalid.to_string()) {
                 (Some(last), problems) => (last, Some(problems)),
                 (None, message) if invalid.is_passing() => {
-                    let status = build_waiting_status(cluster, "WaitingForBackup", &message, now);
+                    let status = build_waiting_status(cluster, Reason::WaitingForBackup, &message, now);
                     // All that it looks at is in memory.
-                    return stop_here(context, cluster, status, deletion, ROUND).await;
+                    return Ok(Outcome { status, executed: Ok(()), again_after: ROUND });
                 }
-                (None, problems) => return stall(context, cluster, "InvalidSpec", &problems, deletion, now).await,
+                (None, problems) => return Ok(stall(cluster, Reason::InvalidSpec, &problems, now)),
             }
         }
     };
@@ -145,22 +135,24 @@ async fn run_round(
     let Secured { identity, problem } = match apply_secrets(context, &validated, &mut memory.secrets, now).await {
         Ok(secured) => secured,
         Err(SecretsError::Blocked(problem)) => {
-            return stall(context, cluster, &problem.reason, &problem.message, deletion, now).await;
+            return Ok(stall(cluster, problem.reason, &problem.message, now));
         }
         Err(error) => return Err(ReconcileError::Secrets(error)),
     };
-    let round = Round { context, cluster: &validated, identity: &identity, may_apply: invalid.is_none(), now };
-    let Outcome { mut status, executed, again_after } = round.run(memory).await?;
-    let problem = invalid.map(|message| ApplyProblem::new("InvalidSpec", message)).or(problem);
-    if let Some(problem) = problem {
-        // What is seen of the instances stays true; only the spec is not followed.
-        status = build_stalled_status(cluster, Some(status), &problem.reason, &problem.message, now);
-    }
-    tell_deletion(&mut status, deletion);
-    status.migration = context.migrations.status(cluster);
-    apply_status(context, cluster, status).await.map_err(ReconcileError::Status)?;
-    executed.map_err(ReconcileError::Execute)?;
-    Ok(Action::requeue(again_after))
+    let may_apply = invalid.is_none();
+    let problem = invalid.map(|message| ApplyProblem::new(Reason::InvalidSpec, message)).or(problem);
+    let round = Round {
+        context,
+        object: cluster,
+        cluster: &validated,
+        identity: &identity,
+        problem: problem.as_ref(),
+        may_apply,
+        now,
+    };
+    let mut outcome = round.run(memory).await?;
+    outcome.status.migration = context.migrations.status(cluster);
+    Ok(outcome)
 }
 
 /// The last valid spec with the status and the requests as they are now.
@@ -170,143 +162,16 @@ fn with_current_status(last: Option<ValidatedCluster>, cluster: &PostgresCluster
     last.map(|last| ValidatedCluster { status, generation, requests, ..last })
 }
 
-async fn stall(
-    context: &Context,
-    cluster: &PostgresCluster,
-    reason: &str,
-    message: &str,
-    deletion: ClusterDeletionPolicy,
-    now: Now,
-) -> Result<Action, ReconcileError> {
-    let status = build_stalled_status(cluster, None, reason, message, now);
-    stop_here(context, cluster, status, deletion, STALLED_ROUND).await
-}
-
 /// Ends a round in which there is nothing to work on.
-async fn stop_here(
-    context: &Context,
-    cluster: &PostgresCluster,
-    mut status: PostgresClusterStatus,
-    deletion: ClusterDeletionPolicy,
-    again_after: Duration,
-) -> Result<Action, ReconcileError> {
-    tell_deletion(&mut status, deletion);
-    apply_status(context, cluster, status).await.map_err(ReconcileError::Status)?;
-    Ok(Action::requeue(again_after))
+fn stall(cluster: &PostgresCluster, reason: Reason, message: &str, now: Now) -> Outcome {
+    let status = build_stalled_status(cluster, None, reason, message, now);
+    Outcome { status, executed: Ok(()), again_after: STALLED_ROUND }
 }
 
 /// What becomes of the volumes, which does not depend on the rest of the spec.
 fn tell_deletion(status: &mut PostgresClusterStatus, policy: ClusterDeletionPolicy) {
     if let Some(effective) = &mut status.effective {
         effective.deletion_policy = policy;
-    }
-}
-
-struct Outcome {
-    status: PostgresClusterStatus,
-    /// A failed step shows in the status before it ends the round.
-    executed: Result<(), ExecuteError>,
-    again_after: Duration,
-}
-
-struct Round<'a> {
-    context: &'a Context,
-    cluster: &'a ValidatedCluster,
-    identity: &'a OperatorIdentity,
-    may_apply: bool,
-    now: Now,
-}
-
-impl Round<'_> {
-    async fn run(&self, memory: &mut ClusterMemory) -> Result<Outcome, ReconcileError> {
-        let observed = observe(self.context, self.cluster, self.identity).await.map_err(ReconcileError::Observe)?;
-        let cluster = &*hold_back(self.cluster, observed.register());
-        let cluster = &*keep_awake(cluster, &observed);
-        Round { cluster, ..*self }.follow(observed, memory).await
-    }
-
-    async fn follow(&self, mut observed: Observed, memory: &mut ClusterMemory) -> Result<Outcome, ReconcileError> {
-        let Self { context, cluster, identity, now, .. } = *self;
-        let mut plan = decide(cluster, &observed, &mut memory.decide, now);
-        if !self.may_apply {
-            hold_back_first(&mut plan);
-            plan.keep_stateful_set();
-        }
-        let executed: Result<Option<Executed>, ExecuteError> = if cluster.suspended {
-            Ok(None)
-        } else {
-            execute(context, cluster, identity, &observed, &plan, &mut memory.decide).await.map(Some)
-        };
-        let applied = self.apply(&plan, &observed, memory).await?;
-        tell_lost_slots(context, cluster, &observed, &mut memory.slots).await;
-        tell_refused_clients(context, cluster, &observed, &mut memory.refused, now).await;
-        if let Ok(Some(executed)) = &executed {
-            executed.renew(&mut observed);
-        }
-        let roles = context.roles.verdict(&cluster.uid);
-        let input = StatusInput {
-            cluster,
-            observed: &observed,
-            plan: &plan,
-            executed: executed.as_ref().ok().and_then(Option::as_ref),
-            applied: &applied,
-            roles: roles.as_ref(),
-            memory: &memory.decide,
-            // Executing may have taken seconds.
-            now: context.clock.now(),
-        };
-        let again_ms = input.executed.map_or(plan.requeue_after_ms, |executed| executed.requeue_after_ms);
-        let again_after = Duration::from_millis(again_ms).clamp(SOONEST, ROUND);
-        let status = build_status(input);
-        // Alarms are for clusters that should serve.
-        let sample = (cluster.instances > 0).then(|| build_sample(input, &status));
-        context.metrics.clusters.set(&cluster.uid, sample);
-        Ok(Outcome { status, executed: executed.map(|_| ()), again_after })
-    }
-
-    async fn apply(
-        &self,
-        plan: &Plan,
-        observed: &Observed,
-        memory: &mut ClusterMemory,
-    ) -> Result<Applied, ReconcileError> {
-        let Self { context, cluster, now, .. } = *self;
-        if cluster.suspended || !self.may_apply {
-            return Ok(Applied::default());
-        }
-        let live = get(&context.stores.stateful_sets, &cluster.namespace, &cluster.name);
-        // Pods whose StatefulSet was just deleted for other volumes need a new one to end them.
-        if cluster.instances == 0 && (live.is_some() || observed.pods.is_empty()) {
-            return Ok(end_pods(context, cluster, live.as_deref()).await);
-        }
-        let (replicas, protect_primary) = (plan.replicas, plan.changes.protect_primary);
-        let restarted_at = plan
-            .changes
-            .rollout
-            .as_ref()
-            .or(cluster.status.rollout.as_ref())
-            .and_then(|rollout| rollout.restarted_at.as_deref());
-        let live_pod = live.as_ref().and_then(|set| set.spec.as_ref()?.template.spec.as_ref());
-        let pgherd_image = &context.settings.image;
-        let pooler_image = &context.settings.pooler_image;
-        let input =
-            BuildInput { cluster, replicas, protect_primary, restarted_at, pgherd_image, pooler_image, live_pod };
-        let mut resources = build_resources(&input).map_err(ReconcileError::Build)?;
-        keep_claim_templates(&mut resources.stateful_set, live.as_deref());
-        for service in &mut resources.services {
-            let live = get(&context.stores.services, &cluster.namespace, &service.name_any());
-            keep_leading(service, live.as_deref());
-        }
-        if are_assigned(context.settings.assigned_ids, live.as_deref(), cluster.status.system_id.is_some()) {
-            leave_ids_out(resources.stateful_set.spec.as_mut().and_then(|set| set.template.spec.as_mut()));
-            let deployment = resources.pooler.as_mut().and_then(|pooler| pooler.deployment.spec.as_mut());
-            leave_ids_out(deployment.and_then(|deployment| deployment.template.spec.as_mut()));
-        }
-        let mut applied = apply_resources(context, cluster, &resources, observed, &mut memory.apply, now).await;
-        applied.writes += deliver_config(context, cluster, observed).await;
-        applied.writes += replace_stillborn(context, cluster, observed, &mut memory.replace, now).await;
-        retry_refused_pods(context, cluster, observed, &mut memory.pod_refused_ms, now).await;
-        Ok(applied)
     }
 }
 

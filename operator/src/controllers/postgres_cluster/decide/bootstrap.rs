@@ -9,7 +9,7 @@ use pgherd_core::{
         transitions::register_bootstrapped,
     },
 };
-use pgherd_crds::names;
+use pgherd_crds::{Reason, names};
 
 use super::{Action, ChangeKind, Plan, Stall, changes::restore::ignored};
 use crate::controllers::postgres_cluster::{observe::Observed, validate::ValidatedCluster};
@@ -38,7 +38,7 @@ pub fn decide_bootstrap(cluster: &ValidatedCluster, observed: &Observed, plan: &
         (true, None) => plan_first_holder(cluster, observed, register, plan),
         (true, Some(system)) => {
             plan.stalled = Some(Stall::new(
-                "DataLost",
+                Reason::DataLost,
                 format!(
                     "no instance holds the data of this cluster (system identifier {system}) any more, and pgherd does not begin with \
                      an empty database: make a new PostgresCluster with bootstrap.recovery from its backup"
@@ -113,7 +113,7 @@ fn plan_rebuild(
                 "the register is lost, and the volumes hold data of different clusters (system identifiers {systems:?}): remove the foreign volumes"
             )
         };
-        plan.stalled = Some(Stall::new("RegisterLost", message));
+        plan.stalled = Some(Stall::new(Reason::RegisterLost, message));
         return;
     };
     let mut voters: Vec<Voter> = members

@@ -4,6 +4,7 @@ use pgherd_core::cluster::{
     failover::Step,
     register::{CandidateVerdict, Register, Voter},
 };
+use pgherd_crds::Reason;
 
 use super::{
     RoleChange,
@@ -73,8 +74,7 @@ pub enum ChangeKind {
 /// A failover that cannot be decided, or can't begin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Blocked {
-    /// One word in CamelCase.
-    pub reason: &'static str,
+    pub reason: Reason,
     /// Registered voters' pods that did not seal.
     pub missing: Vec<String>,
     /// One sentence: what is missing, and what would help.
@@ -85,7 +85,7 @@ pub struct Blocked {
 
 impl Blocked {
     pub(in crate::controllers::postgres_cluster) fn new(
-        reason: &'static str,
+        reason: Reason,
         missing: Vec<Voter>,
         why: String,
         candidates: Vec<CandidateVerdict>,
@@ -97,14 +97,13 @@ impl Blocked {
 /// Something that does not pass by itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stall {
-    /// One word in CamelCase.
-    pub reason: String,
+    pub reason: Reason,
     /// What is wrong, and what would help.
     pub message: String,
 }
 
 impl Stall {
-    pub(in crate::controllers::postgres_cluster) fn new(reason: &str, message: impl Into<String>) -> Self {
-        Self { reason: reason.to_owned(), message: message.into() }
+    pub(in crate::controllers::postgres_cluster) fn new(reason: Reason, message: impl Into<String>) -> Self {
+        Self { reason, message: message.into() }
     }
 }

@@ -10,7 +10,7 @@ use pgherd_core::{
         view::{ClusterView, receives},
     },
 };
-use pgherd_crds::{names, v1alpha1::postgres_cluster::SynchronousMode};
+use pgherd_crds::{Reason, names, v1alpha1::postgres_cluster::SynchronousMode};
 
 use super::{Action, ChangeKind, Memory, Plan, PlanInput, Stall};
 use crate::{clock::Now, controllers::postgres_cluster::validate::ValidatedCluster};
@@ -96,5 +96,5 @@ fn foreign_system(view: &ClusterView<'_>) -> Option<Stall> {
         "{} holds data of another cluster (system identifier {theirs}, expected {ours}); it gets no clients: give it its own volume back",
         status.pod
     );
-    Some(Stall::new("ForeignData", message))
+    Some(Stall::new(Reason::ForeignData, message))
 }

@@ -103,7 +103,7 @@ fn a_primary_that_is_gone_together_with_all_voters_blocks_the_failover_and_names
     };
     assert_eq!(plan_after(MINIMAL, 11_000, seen).blocked, None);
     let blocked = plan_after(MINIMAL, 12_000, seen).blocked.unwrap();
-    assert_eq!((blocked.reason, blocked.missing.join(" ").as_str()), (NOBODY_ANSWERS, "shop-1 shop-2"));
+    assert_eq!((blocked.reason, blocked.missing.join(" ").as_str()), (Reason::NobodyAnswers, "shop-1 shop-2"));
     assert!(blocked.why.contains("or for shop-1, shop-2"), "{}", blocked.why);
 }
 
@@ -262,7 +262,7 @@ fn an_unreadable_register_stops_everything_and_is_left_as_it_is() {
     let seen = Observed { register_problem: Some("its annotation is not JSON".into()), ..Observed::default() };
     let plan = plan(MINIMAL, &seen, &mut Memory::default());
     assert_eq!(plan.action, Action::Nothing);
-    assert_eq!(plan.stalled.unwrap().reason, "RegisterUnreadable");
+    assert_eq!(plan.stalled.unwrap().reason, Reason::RegisterUnreadable);
 }
 
 /// An empty register, new claims, and these agents.
@@ -303,7 +303,7 @@ fn a_cluster_that_was_initialised_once_is_never_initialised_again() {
     cluster.status.system_id = Some("7300000000000000001".into());
     let plan = decide(&cluster, &seen, &mut Memory::default(), at(1));
     assert_eq!(plan.action, Action::Nothing);
-    assert_eq!(plan.stalled.unwrap().reason, "DataLost");
+    assert_eq!(plan.stalled.unwrap().reason, Reason::DataLost);
 }
 
 #[test]
@@ -359,7 +359,7 @@ fn volumes_of_different_clusters_are_not_mixed() {
         &unborn(vec![pod(0, None, Some(replica(0))), pod(1, None, Some(foreign))]),
         &mut Memory::default(),
     );
-    assert_eq!(plan.stalled.unwrap().reason, "RegisterLost");
+    assert_eq!(plan.stalled.unwrap().reason, Reason::RegisterLost);
 }
 
 #[test]
@@ -459,7 +459,7 @@ fn data_of_another_cluster_is_not_routed_to() {
     let plan = plan(MINIMAL, &seen, &mut Memory::default());
     assert!(plan.roles.is_empty());
     assert_eq!(plan.action, Action::Nothing);
-    assert_eq!(plan.stalled.unwrap().reason, "ForeignData");
+    assert_eq!(plan.stalled.unwrap().reason, Reason::ForeignData);
 }
 
 #[test]
@@ -500,7 +500,7 @@ fn a_drained_primary_moves_and_a_drained_replica_does_not_matter() {
     };
     assert_eq!(status.target.as_deref(), Some("shop-2"));
     let stays = plan_after(REQUIRED, 1_000, |ms| cordoned(ms, 1, &["node-1"]));
-    assert_eq!((stays.action, stays.switchover), (Action::Nothing, None));
+    assert_eq!((stays.action, stays.changes.switchover), (Action::Nothing, None));
 }
 
 #[test]
@@ -582,7 +582,7 @@ fn a_cluster_that_wakes_elects_nobody_before_the_last_primarys_data_is_there() {
     let ready = Condition {
         type_: "PrimaryAvailable".to_owned(),
         status: "False".to_owned(),
-        reason: changes::hibernation::HIBERNATED.to_owned(),
+        reason: Reason::Hibernated.to_string(),
         message: String::new(),
         last_transition_time: String::new(),
         observed_generation: None,

@@ -10,7 +10,7 @@ impl Round<'_> {
             PlannedAction::Rebuild(request) => self.rebuild_instance(request).await,
             PlannedAction::Restart(restart) => self.restart_pod(restart).await,
             PlannedAction::ReplaceStatefulSet { uid } => self.replace_stateful_set(uid).await,
-            PlannedAction::Resize(resize) => self.resize_pod(resize).await,
+            PlannedAction::Resize(resize) => self.resize_pod(resize, &mut memory.changes.rollout).await,
             PlannedAction::Check(check) => self.check(check, &mut memory.changes).await,
             PlannedAction::BackUp { name } => self.back_up(name).await?,
         }

@@ -17,7 +17,7 @@ use super::{AT_ONCE_MS, ExecuteError, Round};
 use crate::{
     clock::Now,
     controllers::postgres_cluster::decide::{
-        Memory, POLL_MS, PROMOTION_MS, Request, RoleChange, routing::decide_unrouted,
+        Memory, POLL_MS, PROMOTION_MS, RoleChange, changes::Request, routing::decide_unrouted,
     },
 };
 

@@ -73,7 +73,8 @@ fn build_record(register: &Register, promoted_at_ms: i64, routed_at_ms: i64) -> 
         route_ms: span(promoted_at_ms, routed_at_ms),
         possible_loss_bytes: number(note.possible_loss_bytes.unwrap_or(0)),
         forced: (note.kind == FailoverKind::Forced).then_some(true),
-        divergent_bytes: None,
+        planned: (note.kind == FailoverKind::Switchover).then_some(true),
+        ..LastFailover::default()
     })
 }
 
@@ -114,6 +115,7 @@ mod tests {
         assert_eq!((record.detect_ms, record.seal_ms, record.promote_ms, record.route_ms), (300, 3_000, 400, 100));
         assert_eq!((record.from.as_str(), record.to.as_str(), record.term), ("shop-1", "shop-0", 1));
         assert_eq!((record.reason.as_str(), record.possible_loss_bytes), ("switchover requested", 7));
+        assert_eq!(record.planned, Some(true));
     }
 
     #[test]

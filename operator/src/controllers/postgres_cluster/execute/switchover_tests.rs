@@ -423,7 +423,11 @@ async fn where_too_few_answer_to_begin_an_election_a_forced_promotion_begins_one
         assert!(shop.api.lock().unwrap().requests.is_empty(), "{request:?}");
         // Only a request of this term begins one; that for a pod which does not answer is refused then.
         assert_eq!(shop.register().is_sealing(), request == Some("shop-1@1"), "{request:?}");
-        assert_eq!(done.blocked.map(|blocked| blocked.reason), (term == 1).then_some(QUORUM_MISSING), "{request:?}");
+        assert_eq!(
+            done.blocked.map(|blocked| blocked.reason),
+            (term == 1).then_some(Reason::QuorumMissing),
+            "{request:?}"
+        );
     }
 }
 

@@ -100,7 +100,7 @@ pub async fn keep_monitoring(
     for problem in problems.iter().filter(|problem| !memory.told.contains(problem)) {
         context
             .recorder
-            .publish(&cluster.reference, EventType::Warning, &problem.reason, "Monitor", &problem.message)
+            .publish(&cluster.reference, EventType::Warning, problem.reason.as_str(), "Monitor", &problem.message)
             .await;
     }
     memory.told.clone_from(&problems);

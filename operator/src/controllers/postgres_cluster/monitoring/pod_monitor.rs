@@ -6,7 +6,7 @@ use kube::{
     api::{DeleteParams, DynamicObject, Patch, PatchParams, Preconditions},
     core::{ApiResource, GroupVersionKind},
 };
-use pgherd_crds::names::keys;
+use pgherd_crds::{Reason, names::keys};
 use serde_json::json;
 
 use crate::{
@@ -15,10 +15,10 @@ use crate::{
     controllers::postgres_cluster::{
         FIELD_MANAGER,
         build::{labels, selector_labels},
+        deletion::is_of_cluster,
         problem::ApplyProblem,
         validate::ValidatedCluster,
     },
-    kubernetes::owner::is_controlled_by,
     telemetry::error_chain,
 };
 
@@ -92,7 +92,7 @@ impl PodMonitorMemory {
                 return None;
             }
         };
-        let is_ours = live.as_ref().map(|live| is_controlled_by(&live.metadata, &cluster.uid));
+        let is_ours = live.as_ref().map(|live| is_of_cluster(&live.metadata, &cluster.name, &cluster.uid));
         let outcome = match (wanted, is_ours) {
             (true, Some(false)) => return Some(ApplyProblem::foreign("PodMonitor", name)),
             (false, None | Some(false)) => {
@@ -128,9 +128,9 @@ fn explain(error: &kube::Error) -> ApplyProblem {
     if is_refusal(error, 404) {
         let message = "spec.monitoring.podMonitor: Kubernetes has no PodMonitors (monitoring.coreos.com/v1). Install the Prometheus \
             Operator, or leave podMonitor out and have Prometheus scrape port 9187 of the instances in another way";
-        return ApplyProblem::new("NoPodMonitors", message);
+        return ApplyProblem::new(Reason::NoPodMonitors, message);
     }
-    ApplyProblem::new("PodMonitorFailed", format!("spec.monitoring.podMonitor: {}", error_chain(error)))
+    ApplyProblem::new(Reason::PodMonitorFailed, format!("spec.monitoring.podMonitor: {}", error_chain(error)))
 }
 
 #[cfg(test)]
@@ -162,7 +162,7 @@ mod tests {
     #[test]
     fn a_kubernetes_without_the_kind_is_told_with_what_helps() {
         let refused = |code| kube::Error::Api(Box::new(Status::failure("no", "No").with_code(code)));
-        assert_eq!(explain(&refused(404)).reason, "NoPodMonitors");
+        assert_eq!(explain(&refused(404)).reason, Reason::NoPodMonitors);
         assert!(explain(&refused(403)).message.ends_with("podMonitor: no"));
     }
 }

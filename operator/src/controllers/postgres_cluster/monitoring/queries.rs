@@ -5,7 +5,7 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use pgherd_agent::metrics::queries::{Entry, QuerySet, UserQuery};
 use pgherd_core::agent_api::QueriesText;
-use pgherd_crds::v1alpha1::shared::KeyReference;
+use pgherd_crds::{Reason, v1alpha1::shared::KeyReference};
 
 use crate::{context::Context, controllers::postgres_cluster::problem::ApplyProblem, telemetry::error_chain};
 
@@ -41,14 +41,14 @@ pub async fn read_queries(
             _ => {
                 let why =
                     format!("all queries of a cluster together may have at most {} KiB: shorten them", MAX_ALL >> 10);
-                problems.push(ApplyProblem::new("QueriesBroken", format!("{source}: {why}")));
+                problems.push(ApplyProblem::new(Reason::QueriesBroken, format!("{source}: {why}")));
                 serde_json::to_string(&broken(&why)).unwrap_or_default()
             }
         };
         for (name, entry) in &queries {
             if let Entry::Broken(why) = entry {
                 let which = if name.is_empty() { String::new() } else { format!("query {name}: ") };
-                problems.push(ApplyProblem::new("QueriesBroken", format!("{source}: {which}{why}")));
+                problems.push(ApplyProblem::new(Reason::QueriesBroken, format!("{source}: {which}{why}")));
             }
         }
         texts.push(QueriesText { source, text });

@@ -2,9 +2,14 @@
 
 use std::net::IpAddr;
 
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodSpec, ResourceRequirements};
+use kube::api::ObjectMeta;
 use pgherd_core::{agent_api::InstanceStatus, cluster::register::Register};
-use pgherd_crds::names::{self, keys};
+use pgherd_crds::{
+    Reason,
+    names::{self, keys},
+};
 
 use super::{parse_ip, volumes::VolumeChange};
 use crate::{
@@ -24,16 +29,16 @@ const MAX_MESSAGE_CHARS: usize = 400;
 pub const REVISION_LABEL: &str = "controller-revision-hash";
 
 /// Reasons of a waiting container that don't pass by themselves, or not soon.
-const STUCK: [&str; 9] = [
-    "ErrImagePull",
-    "ImagePullBackOff",
-    "InvalidImageName",
-    "ErrImageNeverPull",
-    "CreateContainerConfigError",
-    "CreateContainerError",
-    "RunContainerError",
-    "StartError",
-    "CrashLoopBackOff",
+const STUCK: [Reason; 9] = [
+    Reason::ErrImagePull,
+    Reason::ImagePullBackOff,
+    Reason::InvalidImageName,
+    Reason::ErrImageNeverPull,
+    Reason::CreateContainerConfigError,
+    Reason::CreateContainerError,
+    Reason::RunContainerError,
+    Reason::StartError,
+    Reason::CrashLoopBackOff,
 ];
 
 /// A pod of the cluster.
@@ -54,6 +59,10 @@ pub struct ObservedPod {
     pub terminating: bool,
     /// What Kubernetes cannot do for it.
     pub problem: Option<PodProblem>,
+    /// The last time that its container with PostgreSQL ended with an error.
+    pub last_crash: Option<Crash>,
+    /// It lacks a label or an annotation that the StatefulSet's template has.
+    pub lacks_metadata: bool,
     /// Of the StatefulSet's template that it was made from.
     pub revision: Option<String>,
     /// What its container with PostgreSQL asks for.
@@ -77,10 +86,18 @@ pub struct ObservedPod {
 /// Something that keeps a pod from running.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodProblem {
-    /// One word in CamelCase: `ImagePullBackOff`, `Unschedulable`…
-    pub reason: String,
+    /// `ImagePullBackOff`, `Unschedulable`…
+    pub reason: Reason,
     /// What is wrong.
     pub message: String,
+}
+
+/// A container that ended with an error.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Crash {
+    /// On its node's clock.
+    pub at: Timestamp,
+    pub why: String,
 }
 
 impl ObservedPod {
@@ -106,7 +123,7 @@ impl ObservedPod {
     /// It waits for a node.
     #[must_use]
     pub fn is_unschedulable(&self) -> bool {
-        self.problem.as_ref().is_some_and(|problem| problem.reason == "Unschedulable")
+        self.problem.as_ref().is_some_and(|problem| problem.reason == Reason::Unschedulable)
     }
 
     /// Where its agent is; none while its container does not run.
@@ -145,6 +162,8 @@ pub fn observe_pod(cluster: &str, pod: &Pod) -> Option<ObservedPod> {
         ready,
         terminating: pod.metadata.deletion_timestamp.is_some(),
         problem: pod_problem(pod),
+        last_crash: postgres.and_then(find_crash),
+        lacks_metadata: false,
         revision: pod.metadata.labels.as_ref().and_then(|labels| labels.get(REVISION_LABEL)).cloned(),
         resources: pod.spec.as_ref().and_then(find_resources),
         runs_with: postgres.and_then(|container| container.resources.clone()),
@@ -181,6 +200,25 @@ pub(super) fn find_images(pod: &PodSpec) -> Vec<Option<String>> {
     own.map(|container| container.image.clone()).collect()
 }
 
+/// Whether a label or an annotation of the template is missing on the pod, or has another value there.
+pub(super) fn lacks_metadata(pod: &ObjectMeta, template: &ObjectMeta) -> bool {
+    [(&pod.labels, &template.labels), (&pod.annotations, &template.annotations)].into_iter().any(|(has, wanted)| {
+        // The operator changes these two on the pod itself.
+        let mut wanted = wanted.iter().flatten().filter(|(key, _)| ![keys::CONFIG, keys::ROLE].contains(&key.as_str()));
+        wanted.any(|(key, value)| has.as_ref().and_then(|has| has.get(key)) != Some(value))
+    })
+}
+
+fn find_crash(container: &ContainerStatus) -> Option<Crash> {
+    let states = container.state.iter().chain(&container.last_state);
+    let ended = states.filter_map(|state| state.terminated.as_ref()).find(|ended| ended.exit_code != 0)?;
+    let why = match ended.reason.as_deref() {
+        Some("OOMKilled") => "its container ran out of memory".to_owned(),
+        _ => format!("its container ended with exit code {}", ended.exit_code),
+    };
+    Some(Crash { at: ended.finished_at.as_ref()?.0, why })
+}
+
 fn pod_problem(pod: &Pod) -> Option<PodProblem> {
     let status = pod.status.as_ref()?;
     let unschedulable = status.conditions.iter().flatten().find(|condition| {
@@ -190,7 +228,7 @@ fn pod_problem(pod: &Pod) -> Option<PodProblem> {
     });
     if let Some(condition) = unschedulable {
         let message = shorten(condition.message.as_deref()) + &hint_at_claims(pod, condition.message.as_deref());
-        return Some(PodProblem { reason: "Unschedulable".to_owned(), message });
+        return Some(PodProblem { reason: Reason::Unschedulable, message });
     }
     let init = status.init_container_statuses.iter().flatten();
     init.chain(status.container_statuses.iter().flatten()).find_map(container_problem)
@@ -210,10 +248,10 @@ fn hint_at_claims(pod: &Pod, message: Option<&str>) -> String {
 
 fn container_problem(container: &ContainerStatus) -> Option<PodProblem> {
     let waiting = container.state.as_ref().and_then(|state| state.waiting.as_ref())?;
-    let reason = waiting.reason.clone().filter(|reason| STUCK.contains(&reason.as_str()))?;
+    let reason = Reason::parse(waiting.reason.as_ref()?).filter(|reason| STUCK.contains(reason))?;
     let last = container.last_state.as_ref().and_then(|state| state.terminated.as_ref());
-    let detail = match (last, reason.as_str()) {
-        (Some(ended), "CrashLoopBackOff" | "RunContainerError") => {
+    let detail = match (last, reason) {
+        (Some(ended), Reason::CrashLoopBackOff | Reason::RunContainerError) => {
             let said = ended.message.as_deref().filter(|message| !message.trim().is_empty());
             format!("it ended with exit code {}: {}", ended.exit_code, shorten(said.or(ended.reason.as_deref())))
         }
@@ -278,7 +316,7 @@ mod tests {
         let seen = observe_pod("shop", &pod(status)).unwrap();
         assert_eq!(seen.ip, None, "its container does not run");
         let problem = seen.problem.unwrap();
-        assert_eq!(problem.reason, "ImagePullBackOff");
+        assert_eq!(problem.reason, Reason::ImagePullBackOff);
         assert!(problem.message.contains("nowhere/pg:1"), "{}", problem.message);
     }
 
@@ -290,6 +328,16 @@ mod tests {
              "lastState": {"terminated": {"exitCode": 127, "reason": "Error", "message": "no such file"}}}]});
         let problem = observe_pod("shop", &pod(status)).unwrap().problem.unwrap();
         assert!(problem.message.contains("exit code 127: no such file"), "{}", problem.message);
+    }
+
+    #[test]
+    fn a_container_that_runs_again_still_shows_that_it_ran_out_of_memory() {
+        let status = json!({"containerStatuses": [
+            {"name": "postgres", "image": "i", "imageID": "", "ready": true, "restartCount": 1, "state": {"running": {}},
+             "lastState": {"terminated": {"exitCode": 137, "reason": "OOMKilled", "finishedAt": "2026-01-01T03:00:00Z"}}}]});
+        let crash =
+            Crash { at: "2026-01-01T03:00:00Z".parse().unwrap(), why: "its container ran out of memory".into() };
+        assert_eq!(observe_pod("shop", &pod(status)).unwrap().last_crash, Some(crash));
     }
 
     #[test]

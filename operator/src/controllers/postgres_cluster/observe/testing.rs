@@ -153,6 +153,8 @@ pub(crate) fn pod(ordinal: u32, role: Option<&str>, status: Option<InstanceStatu
         ready: status.is_some(),
         terminating: false,
         problem: None,
+        last_crash: None,
+        lacks_metadata: false,
         revision: Some("r1".to_owned()),
         resources: None,
         runs_with: None,

@@ -1,9 +1,10 @@
 //! Volumes that an instance has and that it should have.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
+use pgherd_core::quantity::parse_bytes;
 
 use super::is_of_template;
 use crate::controllers::postgres_cluster::{
@@ -32,7 +33,8 @@ pub struct Claim {
 }
 
 impl Claim {
-    fn of(claim: &PersistentVolumeClaim) -> Self {
+    #[must_use]
+    pub fn of(claim: &PersistentVolumeClaim) -> Self {
         let unbound_at = claim.resource_version().filter(|_| !is_bound(claim));
         Self { name: claim.name_any(), uid: claim.uid().unwrap_or_default(), unbound_at }
     }
@@ -89,6 +91,17 @@ pub(super) fn list_volumes<'a>(
     claims.filter(|claim| is_bound(claim)).map(|claim| (claim.name_any(), find_class(claim).cloned())).collect()
 }
 
+/// The pods with a claim that asks for more than it has.
+pub(super) fn list_growing<'a>(claims: impl Iterator<Item = &'a PersistentVolumeClaim>) -> BTreeSet<String> {
+    let growing = claims.filter_map(|claim| {
+        let asked = claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?.get("storage")?;
+        let has = claim.status.as_ref()?.capacity.as_ref()?.get("storage")?;
+        let (_, pod) = claim.metadata.name.as_deref()?.split_once('-')?;
+        (parse_bytes(&asked.0).ok()? > parse_bytes(&has.0).ok()?).then(|| pod.to_owned())
+    });
+    growing.collect()
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -113,6 +126,16 @@ mod tests {
         let claims: Vec<PersistentVolumeClaim> = volumes.iter().map(claim).collect();
         let change = find_volume_change(&validated(&format!("{{instances: 1, {spec}}}")), &pod, claims.iter());
         change.map(|change| change.replaced.len())
+    }
+
+    #[test]
+    fn a_volume_grows_while_its_claim_asks_for_more_than_it_has() {
+        let claims = [("data-shop-0", "1280Mi"), ("data-shop-1", "1024Mi")].map(|(name, asked)| {
+            let claim = json!({"metadata": {"name": name}, "spec": {"resources": {"requests": {"storage": asked}}},
+                "status": {"capacity": {"storage": "1Gi"}}});
+            serde_json::from_value::<PersistentVolumeClaim>(claim).unwrap()
+        });
+        assert_eq!(list_growing(claims.iter()), BTreeSet::from(["shop-0".to_owned()]));
     }
 
     #[test]

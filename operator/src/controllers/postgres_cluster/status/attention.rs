@@ -1,17 +1,19 @@
 //! What somebody should look at beside `Ready` and its reason, in one word each.
 
-use pgherd_crds::v1alpha1::conditions::{
-    ACCESSIBLE, ARCHIVING, BACKUP_HEALTHY, CHANGES_PROCEED, COLLATIONS_CURRENT, INSTANCES_CURRENT, MONITORED,
-    PRIMARY_AVAILABLE, READY, ROLES_CURRENT, STALLED, SUSPENDED, VOLUMES_HAVE_ROOM,
-};
-
-use super::conditions::{
-    Draft,
-    primary::{COMMITS_WAIT, PRIMARY_UNAVAILABLE},
+use pgherd_crds::{
+    Reason,
+    v1alpha1::{
+        conditions::{
+            ACCESSIBLE, ARCHIVING, BACKUP_HEALTHY, CERTIFICATES_CURRENT, CHANGES_PROCEED, COLLATIONS_CURRENT,
+            INSTANCES_CURRENT, MONITORED, POOLER_AVAILABLE, PRIMARY_AVAILABLE, READY, ROLES_CURRENT, SPEC_FOLLOWED,
+            STALLED, SUSPENDED, VOLUMES_HAVE_ROOM,
+        },
+        shared::Condition,
+    },
 };
 
 /// Conditions that have no part in `Ready`.
-const BESIDE_READY: [&str; 9] = [
+const BESIDE_READY: [&str; 12] = [
     VOLUMES_HAVE_ROOM,
     ARCHIVING,
     BACKUP_HEALTHY,
@@ -20,20 +22,24 @@ const BESIDE_READY: [&str; 9] = [
     COLLATIONS_CURRENT,
     ACCESSIBLE,
     ROLES_CURRENT,
+    POOLER_AVAILABLE,
+    CERTIFICATES_CURRENT,
+    SPEC_FOLLOWED,
     MONITORED,
 ];
 
 /// Their reasons, as a column shows them; none while all is well. An outage is shown too, and the stall that it hides in `Ready`.
-pub(super) fn build_attention(conditions: &[Draft]) -> Option<String> {
-    let unready = conditions.iter().find(|draft| draft.is(READY, "False")).map(Draft::reason);
-    let is_shown = |draft: &&Draft| {
-        BESIDE_READY.iter().any(|type_| draft.is(type_, "False"))
-            || draft.is(SUSPENDED, "True")
-            || (draft.is(STALLED, "True") && unready != Some(draft.reason()))
-            || (draft.is(PRIMARY_AVAILABLE, "False") && [COMMITS_WAIT, PRIMARY_UNAVAILABLE].contains(&draft.reason()))
+pub(super) fn build_attention(conditions: &[Condition]) -> Option<String> {
+    let unready = conditions.iter().find(|is| is.type_ == READY && is.status == "False").map(|is| &is.reason);
+    let is_shown = |is: &&Condition| match (is.type_.as_str(), is.status.as_str()) {
+        (SUSPENDED, "True") => true,
+        (STALLED, "True") => unready != Some(&is.reason),
+        (PRIMARY_AVAILABLE, "False") => is.reason == Reason::CommitsWait || is.reason == Reason::PrimaryUnavailable,
+        (type_, "False") => BESIDE_READY.contains(&type_),
+        _ => is.reason == Reason::EarlierDatabase,
     };
     let mut reasons: Vec<&str> = Vec::new();
-    for reason in conditions.iter().filter(is_shown).map(Draft::reason) {
+    for reason in conditions.iter().filter(is_shown).map(|condition| condition.reason.as_str()) {
         if !reasons.contains(&reason) {
             reasons.push(reason);
         }

@@ -2,24 +2,31 @@
 
 use pgherd_core::{
     agent_api::InstanceStatus,
-    cluster::register::{MemberId, Register},
+    cluster::{
+        changes::Change,
+        register::{MemberId, Register},
+    },
 };
 use pgherd_crds::{
+    Reason,
     names::ROLE_PRIMARY,
     v1alpha1::{
         conditions::PRIMARY_AVAILABLE,
-        postgres_cluster::{MemberStatus, RolloutStatus, SynchronousMode},
+        postgres_cluster::{MemberStatus, RequestStatus, RolloutStatus, SynchronousMode, UpgradeStatus},
+        shared::Condition,
     },
 };
 
+use super::availability::Availability;
 use crate::{
     clock::Now,
-    context::roles::Verdict,
+    context::roles::SpecVerdict,
     controllers::postgres_cluster::{
         apply::Applied,
         decide::{Action, Memory, Plan},
         execute::Executed,
         observe::{Observed, ObservedPod},
+        secrets::SecretsReport,
         validate::ValidatedCluster,
     },
 };
@@ -41,16 +48,20 @@ pub struct StatusInput<'a> {
     /// What applying came to.
     pub applied: &'a Applied,
     /// What came of `spec.roles`, where that is known.
-    pub roles: Option<&'a Verdict>,
+    pub roles: Option<&'a SpecVerdict>,
+    /// What the Secrets were like at the last look.
+    pub secrets: &'a SecretsReport,
     /// Of failure detection and of the last failover.
     pub memory: &'a Memory,
+    /// When clients could write.
+    pub availability: &'a Availability,
     pub now: Now,
 }
 
 impl StatusInput<'_> {
     /// The last change that instances restart for: as decided in this round, else as published.
     pub(super) fn rollout(&self) -> Option<&RolloutStatus> {
-        self.plan.rollout.as_ref().or(self.cluster.status.rollout.as_ref())
+        self.plan.changes.rollout.as_ref().or(self.cluster.status.rollout.as_ref())
     }
 
     /// What the holder's agent says.
@@ -163,13 +174,24 @@ impl StatusInput<'_> {
         written || observation.is_some_and(|seen| seen.lease_unchanged_ms() < self.cluster.timings.take_over_ms)
     }
 
-    pub(super) fn published_reason(&self, type_: &str) -> Option<&str> {
-        let known = self.cluster.status.conditions.iter().find(|condition| condition.type_ == type_);
-        known.map(|known| known.reason.as_str())
+    /// An upgrade that waits for its window or for the instances, and not for another change.
+    pub(super) fn pending_upgrade(&self) -> Option<&UpgradeStatus> {
+        let changes = &self.plan.changes;
+        let has_turn = !changes.turn.waiting.contains(&Change::Upgrade);
+        changes.upgrade.as_ref().filter(|upgrade| has_turn && upgrade.phase == Reason::Pending)
+    }
+
+    /// The requests that this round has answered.
+    pub(super) fn answers(&self) -> &[RequestStatus] {
+        self.executed.map(|executed| executed.requests.as_slice()).unwrap_or_default()
+    }
+
+    pub(super) fn published(&self, type_: &str) -> Option<&Condition> {
+        self.cluster.status.condition(type_)
     }
 
     pub(super) fn was_true(&self, type_: &str) -> bool {
-        self.cluster.status.conditions.iter().any(|condition| condition.type_ == type_ && condition.status == "True")
+        self.cluster.status.is_true(type_)
     }
 
     pub(super) fn published_member(&self, pod: &str) -> Option<&MemberStatus> {

@@ -2,11 +2,15 @@
 
 use pgherd_core::agent_api::{DivergentTail, Phase, SourceReport};
 use pgherd_crds::{
+    Reason,
     names::{ROLE_PRIMARY, ROLE_REPLICA},
     v1alpha1::postgres_cluster::{DivergentStatus, MemberSource, MemberStatus},
 };
 
-use super::input::StatusInput;
+use super::{
+    figures::{build_progress, build_usage},
+    input::StatusInput,
+};
 use crate::controllers::postgres_cluster::observe::ObservedPod;
 
 /// The entries, by ordinal.
@@ -38,6 +42,9 @@ fn build_member(input: &StatusInput<'_>, pod: &ObservedPod) -> MemberStatus {
         timeline: status.history.as_ref().map(|history| history.timeline.0),
         voter: is_voter(input, member.as_deref()),
         source: status.source.as_ref().map(render_source).or(remembered),
+        progress: build_progress(status, before.and_then(|before| before.progress.as_ref()), input.now.wall),
+        volume: build_usage(status.volume, before.and_then(|before| before.volume.as_ref())),
+        wal_volume: build_usage(status.wal_volume, before.and_then(|before| before.wal_volume.as_ref())),
         vouches_for_term: status.promise.as_ref().map(|promise| promise.term.0),
         divergent: status.divergent.as_ref().map(render_divergent),
         message: message.or_else(|| pod.problem.as_ref().map(|problem| problem.message.clone())),
@@ -51,20 +58,21 @@ fn build_silent(input: &StatusInput<'_>, pod: &ObservedPod, before: Option<&Memb
         return MemberStatus { node: pod.node.clone(), ..before.clone() };
     }
     let (phase, message) = match (&pod.problem, pod.ip) {
-        (Some(problem), _) => (problem.reason.clone(), problem.message.clone()),
-        (None, None) if pod.terminating => ("Terminating".to_owned(), "the pod is being stopped".to_owned()),
-        (None, None) => ("Pending".to_owned(), "the pod's container does not run yet".to_owned()),
-        (None, Some(_)) => ("Unreachable".to_owned(), "its agent does not answer".to_owned()),
+        (Some(problem), _) => (problem.reason, problem.message.clone()),
+        (None, None) if pod.terminating => (Reason::Terminating, "the pod is being stopped".to_owned()),
+        (None, None) => (Reason::Pending, "the pod's container does not run yet".to_owned()),
+        (None, Some(_)) => (Reason::Unreachable, "its agent does not answer".to_owned()),
     };
     let before = before.cloned().unwrap_or_default();
     MemberStatus {
         pod: pod.name.clone(),
         role: "unknown".to_owned(),
-        phase,
+        phase: phase.to_string(),
         node: pod.node.clone(),
         voter: is_voter(input, before.member.as_deref()),
         message: Some(message),
         vouches_for_term: None,
+        progress: None,
         ..before
     }
 }

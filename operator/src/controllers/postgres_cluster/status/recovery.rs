@@ -1,9 +1,12 @@
 //! What the cluster began with, if that was somebody else's data: kept once it is known. And whether it began with that at all.
 
 use pgherd_core::agent_api::{Bootstrap, SourceReport};
-use pgherd_crds::v1alpha1::{conditions::RECOVERY_SKIPPED, postgres_cluster::RecoveryStatus};
+use pgherd_crds::{
+    Reason,
+    v1alpha1::{conditions::RECOVERY_SKIPPED, postgres_cluster::RecoveryStatus},
+};
 
-use super::{conditions::Draft, input::StatusInput};
+use super::{draft::Draft, input::StatusInput};
 use crate::clock::Now;
 
 /// Known when the first primary serves: nobody can tell it later, after other promotions.
@@ -37,9 +40,9 @@ pub(super) fn recovery_skipped(input: &StatusInput<'_>) -> Option<Draft> {
     if !is_asked_for(input) || input.cluster.status.recovery.is_some() || find_source(input).is_some() {
         return None;
     }
-    let known = input.cluster.status.conditions.iter().find(|condition| condition.type_ == RECOVERY_SKIPPED);
+    let known = input.published(RECOVERY_SKIPPED);
     if let Some(known) = known {
-        return Some(Draft::new(RECOVERY_SKIPPED, &known.status, &known.reason, known.message.clone()));
+        return Some(Draft::kept(known));
     }
     let claims = input.cluster.kept_claims.join(", ");
     let message = format!(
@@ -48,5 +51,5 @@ pub(super) fn recovery_skipped(input: &StatusInput<'_>) -> Option<Draft> {
          and these claims, and apply it again; to go back to one of the cluster's own backups, use spec.restore; to keep this database, \
          remove spec.bootstrap"
     );
-    (!claims.is_empty()).then(|| Draft::new(RECOVERY_SKIPPED, "True", "VolumesKept", message))
+    (!claims.is_empty()).then(|| Draft::new(RECOVERY_SKIPPED, "True", Reason::VolumesKept, message))
 }

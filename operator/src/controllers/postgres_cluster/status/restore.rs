@@ -1,18 +1,32 @@
 //! The last restore in place, and the last major upgrade: what the plan says of them, with times and with what was reached.
 
-use pgherd_crds::v1alpha1::postgres_cluster::{RestoreStatus, UpgradeStatus};
+use pgherd_crds::{
+    Reason,
+    v1alpha1::postgres_cluster::{RestoreStatus, UpgradeStatus},
+};
 
 use super::input::StatusInput;
 use crate::clock::Now;
 
-/// The newest word on it.
-pub(super) fn build_restore(input: &StatusInput<'_>, now: Now) -> Option<RestoreStatus> {
+/// `status.restore`, and the last completed one while that shows another.
+pub(super) fn build_restores(input: &StatusInput<'_>) -> (Option<RestoreStatus>, Option<RestoreStatus>) {
+    let published = &input.cluster.status;
+    let is_completed = |restore: &&RestoreStatus| restore.phase == Reason::Completed;
+    let completed = published.restore.as_ref().filter(is_completed).or(published.earlier_restore.as_ref()).cloned();
+    match build_restore(input, input.now) {
+        Some(newest) if is_completed(&&newest) => (Some(newest), None),
+        Some(newest) => (Some(newest), completed),
+        None => (completed, None),
+    }
+}
+
+fn build_restore(input: &StatusInput<'_>, now: Now) -> Option<RestoreStatus> {
     let published = input.cluster.status.restore.as_ref();
-    let Some(draft) = input.plan.restore.clone() else {
+    let Some(draft) = input.plan.changes.restore.clone() else {
         // Nothing stands in the spec any more: what came to an end is remembered.
         return published.filter(|known| ["Completed", "Ignored"].contains(&known.phase.as_str())).cloned();
     };
-    let known = published.filter(|known| known.id == draft.id);
+    let known = published.into_iter().chain(&input.cluster.status.earlier_restore).find(|known| known.id == draft.id);
     let started_at = known.and_then(|known| known.started_at.clone());
     match draft.phase.as_str() {
         "Completed" => Some(match known.filter(|known| known.phase == "Completed") {
@@ -43,7 +57,7 @@ fn backed_up(input: &StatusInput<'_>, known: RestoreStatus) -> RestoreStatus {
 
 /// The newest word on a major upgrade, with the Backup that followed it.
 pub(super) fn build_upgrade(input: &StatusInput<'_>) -> Option<UpgradeStatus> {
-    let known = input.plan.upgrade.as_ref().or(input.cluster.status.upgrade.as_ref())?.clone();
+    let known = input.plan.changes.upgrade.as_ref().or(input.cluster.status.upgrade.as_ref())?.clone();
     let made = input.executed.and_then(|executed| executed.restore_backup.clone());
     let backup = known.backup.clone().or(made.filter(|_| known.phase == "Completed"));
     Some(UpgradeStatus { backup, kept: input.kept().map(str::to_owned), ..known })

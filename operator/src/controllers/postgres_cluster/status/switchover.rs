@@ -2,18 +2,32 @@
 //! outcome from the register.
 
 use pgherd_core::cluster::register::FailoverKind;
-use pgherd_crds::v1alpha1::postgres_cluster::SwitchoverStatus;
+use pgherd_crds::{names::keys, v1alpha1::postgres_cluster::SwitchoverStatus};
 
 use super::input::StatusInput;
 
-/// The newest word on it.
+/// The newest word on it, with the time at which it reached its phase.
 pub(super) fn build_switchover(input: &StatusInput<'_>) -> Option<SwitchoverStatus> {
+    let newest = find_newest(input)?;
+    // A second request can end as the first did.
+    let is_refused_now = input.plan.changes.switchover.is_some()
+        && input.answers().iter().any(|answer| answer.annotation == keys::SWITCHOVER);
+    let is_new = is_refused_now || input.executed.is_some_and(|executed| executed.switchover.is_some());
+    let at = match &input.cluster.status.switchover {
+        Some(known) if !is_new && known.phase == newest.phase && known.reason == newest.reason => known.at.clone(),
+        _ => Some(input.now.wall.to_string()),
+    };
+    Some(SwitchoverStatus { at, ..newest })
+}
+
+fn find_newest(input: &StatusInput<'_>) -> Option<SwitchoverStatus> {
     let done = input.executed.and_then(|executed| executed.switchover.clone());
-    let known = done.or_else(|| input.plan.switchover.clone()).or_else(|| input.cluster.status.switchover.clone())?;
+    let known =
+        done.or_else(|| input.plan.changes.switchover.clone()).or_else(|| input.cluster.status.switchover.clone())?;
     match known.phase.as_str() {
         "Running" => Some(ended(input, known)),
         // Nobody waits for it any more: what called for it has passed.
-        "Waiting" if input.plan.switchover.is_none() && !is_open(input) => None,
+        "Waiting" if input.plan.changes.switchover.is_none() && !is_open(input) => None,
         _ => Some(known),
     }
 }

@@ -1,8 +1,11 @@
 //! Statuses over rounds made by hand.
 
 mod archiving;
+mod failovers;
 mod outages;
 mod own_history;
+mod ready;
+mod roles;
 mod volumes;
 
 use pgherd_core::{
@@ -10,17 +13,24 @@ use pgherd_core::{
     cluster::register::{Register, VoterSet},
     postgres::timeline::TimelineId,
 };
+use pgherd_crds::{
+    Reason,
+    v1alpha1::{postgres_cluster::LastFailover, shared::Condition},
+};
 
 use super::*;
+use crate::context::roles::SpecVerdict;
 use crate::controllers::postgres_cluster::{
     apply::Applied,
-    decide::{Blocked, NOBODY_ANSWERS, Plan},
+    decide::{Blocked, Memory, Plan},
+    events::decide_events,
     execute::Executed,
     observe::{
         Observed, PodProblem,
         testing::{at, empty_agent, observed, pod, replica, settled, voters},
     },
     problem::ApplyProblem,
+    secrets::SecretsReport,
     test_support::{FULL, MINIMAL, cluster, validated},
 };
 
@@ -33,6 +43,9 @@ struct Round {
     executed: Executed,
     applied: Applied,
     memory: Memory,
+    availability: Availability,
+    roles: Option<SpecVerdict>,
+    secrets: SecretsReport,
 }
 
 impl Round {
@@ -42,22 +55,34 @@ impl Round {
             memory.observe(&stored.view, &observed, at(observed.read_at_ms));
         }
         let (plan, executed, applied) = (Plan::default(), Executed::default(), Applied::default());
-        Self { cluster: validated(spec), observed, plan, executed, applied, memory }
+        let availability = Availability::reachable("u0");
+        let secrets = SecretsReport::default();
+        Self { cluster: validated(spec), observed, plan, executed, applied, memory, availability, roles: None, secrets }
+    }
+
+    fn register(&mut self) -> &mut Register {
+        &mut self.observed.register.as_mut().unwrap().view.register
+    }
+
+    fn input<'a>(&'a self, observed: &'a Observed) -> StatusInput<'a> {
+        StatusInput {
+            cluster: &self.cluster,
+            observed,
+            plan: &self.plan,
+            executed: Some(&self.executed),
+            applied: &self.applied,
+            roles: self.roles.as_ref(),
+            secrets: &self.secrets,
+            memory: &self.memory,
+            availability: &self.availability,
+            now: at(self.observed.read_at_ms),
+        }
     }
 
     fn status(&self) -> PostgresClusterStatus {
         let mut observed = self.observed.clone();
         self.executed.renew(&mut observed);
-        build_status(StatusInput {
-            cluster: &self.cluster,
-            observed: &observed,
-            plan: &self.plan,
-            executed: Some(&self.executed),
-            applied: &self.applied,
-            roles: None,
-            memory: &self.memory,
-            now: at(self.observed.read_at_ms),
-        })
+        build_status(self.input(&observed))
     }
 
     /// The status of the next round, a second later, published.
@@ -67,6 +92,7 @@ impl Round {
         let mut view = self.observed.register.clone().unwrap().view;
         view.version.push_str(&self.observed.read_at_ms.to_string());
         self.memory.observe(&view, &self.observed, now);
+        self.availability.observe(self.cluster.instances, &self.observed, now);
         self.cluster.status = self.status();
         self.cluster.status.clone()
     }
@@ -79,6 +105,10 @@ fn condition<'a>(status: &'a PostgresClusterStatus, type_: &str) -> &'a Conditio
 fn value<'a>(status: &'a PostgresClusterStatus, type_: &str) -> (&'a str, &'a str) {
     let condition = condition(status, type_);
     (&condition.status, &condition.reason)
+}
+
+fn events(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -> Vec<&'static str> {
+    decide_events(old, new).iter().map(|event| event.reason).collect()
 }
 
 #[test]
@@ -165,7 +195,7 @@ fn what_takes_effect_with_a_restart_is_said_and_no_reason_to_be_unready() {
 fn volumes_that_do_not_have_their_size_are_told_and_no_reason_to_be_unready() {
     let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
     assert_eq!(round.status().attention, None);
-    round.applied.volumes = Some(ApplyProblem::new("VolumeExpansionRefused", "set spec.storage.size back"));
+    round.applied.volumes = Some(ApplyProblem::new(Reason::VolumeExpansionRefused, "set spec.storage.size back"));
     let status = round.status();
     assert_eq!(value(&status, "InstancesCurrent"), ("False", "VolumeExpansionRefused"));
     assert_eq!(condition(&status, "InstancesCurrent").message, "set spec.storage.size back");
@@ -233,7 +263,7 @@ fn what_postgresql_does_not_take_is_named_by_its_field_and_no_reason_to_be_unrea
     let message = &condition(&status, "InstancesCurrent").message;
     assert_eq!(message.matches("spec.postgresql.parameters.work_mem: invalid value").count(), 1, "{message}");
     assert!(message.contains("shop-0 runs with an earlier value of max_connections"), "{message}");
-    assert_eq!(value(&status, "Ready").0, "True");
+    assert_eq!(value(&status, "Ready"), ("True", "ParametersRefused"));
 }
 
 #[test]
@@ -242,6 +272,7 @@ fn a_primary_that_is_not_routed_to_is_not_available() {
     round.observed.pods[0].role = None;
     assert_eq!(value(&round.status(), "PrimaryAvailable").0, "False");
     assert_eq!(value(&round.status(), "Ready").0, "False");
+    assert_eq!(condition(&round.status(), "Ready").message, "shop-0 runs, but no Service leads to it yet");
     round.executed.roles.insert("shop-0".into(), Some("primary".into()));
     assert_eq!(value(&round.status(), "Ready").0, "True", "it was routed to in this round");
 }
@@ -301,7 +332,7 @@ fn how_a_replica_was_built_is_remembered_for_the_same_data_directory_only() {
 fn an_image_that_cannot_be_pulled_stalls_with_its_name() {
     let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
     let problem = PodProblem {
-        reason: "ImagePullBackOff".into(),
+        reason: Reason::ImagePullBackOff,
         message: "container postgres of image no/where: not found".into(),
     };
     round.observed.pods[2] = pod(2, None, None);
@@ -328,7 +359,7 @@ fn an_agent_that_gave_up_is_quoted() {
 fn a_blocked_failover_names_the_missing_and_is_not_ready() {
     let mut round = Round::new(REQUIRED, settled(at(1), "1", 1));
     round.executed.blocked = Some(Blocked {
-        reason: "QuorumMissing",
+        reason: Reason::QuorumMissing,
         missing: vec!["shop-2".into()],
         why: "shop-2 is missing".into(),
         candidates: Vec::new(),
@@ -343,7 +374,7 @@ fn a_failover_that_cannot_begin_stays_blocked_for_an_operator_that_has_only_just
     let mut round = Round::new(REQUIRED, settled(at(1), "1", 1));
     round.observed.pods = (0..3).map(|ordinal| pod(ordinal, None, None)).collect();
     let (missing, why) = (vec!["shop-1".into(), "shop-2".into()], "waiting for shop-1".to_owned());
-    round.executed.blocked = Some(Blocked { reason: NOBODY_ANSWERS, missing, why, candidates: Vec::new() });
+    round.executed.blocked = Some(Blocked { reason: Reason::NobodyAnswers, missing, why, candidates: Vec::new() });
     round.cluster.status = round.status();
     assert_eq!(value(&round.cluster.status, "FailoverBlocked"), ("True", "NobodyAnswers"));
     round.executed.blocked = None;
@@ -441,7 +472,7 @@ fn what_is_waited_for_has_no_number_that_changes() {
 fn a_refused_spec_keeps_the_rest_of_the_status() {
     let mut refused = cluster(MINIMAL);
     refused.status = Some(Round::new(MINIMAL, settled(at(1), "1", 0)).status());
-    let status = build_stalled_status(&refused, None, "InvalidSpec", "instances is 0", at(5_000));
+    let status = build_stalled_status(&refused, None, Reason::InvalidSpec, "instances is 0", at(5_000));
     assert_eq!(
         (value(&status, "Ready"), value(&status, "Stalled")),
         (("False", "InvalidSpec"), ("True", "InvalidSpec"))
@@ -450,17 +481,17 @@ fn a_refused_spec_keeps_the_rest_of_the_status() {
     assert_eq!(status.primary.as_deref(), Some("shop-0"));
     // The next round sees everything well again, and the spec is still refused: nothing has changed.
     let seen = refused.status.replace(status.clone());
-    assert_eq!(build_stalled_status(&refused, seen, "InvalidSpec", "instances is 0", at(6_000)), status);
+    assert_eq!(build_stalled_status(&refused, seen, Reason::InvalidSpec, "instances is 0", at(6_000)), status);
 }
 
 #[test]
 fn a_cluster_that_waits_for_a_backup_is_reconciling_and_not_stalled() {
     let mut new = cluster(MINIMAL);
-    let status = build_waiting_status(&new, "WaitingForBackup", "b1 is Running", at(1));
+    let status = build_waiting_status(&new, Reason::WaitingForBackup, "b1 is Running", at(1));
     assert_eq!(value(&status, "Ready"), ("False", "WaitingForBackup"));
     assert_eq!((value(&status, "Reconciling").0, value(&status, "Stalled").0), ("True", "False"));
     new.status = Some(status.clone());
-    assert_eq!(build_waiting_status(&new, "WaitingForBackup", "b1 is Running", at(1_000)), status);
+    assert_eq!(build_waiting_status(&new, Reason::WaitingForBackup, "b1 is Running", at(1_000)), status);
 }
 
 #[test]

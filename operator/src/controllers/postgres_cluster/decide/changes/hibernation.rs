@@ -1,15 +1,11 @@
 //! A cluster with no instances: nobody is to serve. When it wakes, the data directory that was written last must be there before anybody
 //! is elected, whatever commits waited for; though not for ever.
 
-use pgherd_crds::v1alpha1::conditions::PRIMARY_AVAILABLE;
+use pgherd_crds::{Reason, v1alpha1::conditions::PRIMARY_AVAILABLE};
 
 use super::{Plan, PlanInput};
 use crate::controllers::postgres_cluster::validate::ValidatedCluster;
 
-/// Why there is no primary: nobody is to serve.
-pub const HIBERNATED: &str = "Hibernated";
-/// Why there is no primary yet: the data that was written last has not answered.
-pub const WAKING: &str = "Waking";
 /// A volume that is not there after this many milliseconds is lost: the others decide.
 const PATIENCE_MS: u64 = 300_000;
 /// The same where the others can prove that they have every acknowledged commit: only the role moves for nothing.
@@ -19,7 +15,7 @@ const PROVEN_PATIENCE_MS: u64 = 60_000;
 #[must_use]
 pub fn was_asleep(cluster: &ValidatedCluster) -> bool {
     let known = cluster.status.conditions.iter().find(|condition| condition.type_ == PRIMARY_AVAILABLE);
-    known.is_some_and(|known| [HIBERNATED, WAKING].contains(&known.reason.as_str()))
+    known.is_some_and(|known| known.reason == Reason::Hibernated || known.reason == Reason::Waking)
 }
 
 /// Whether the cluster wakes, and the last primary's data has not answered yet; then the plan says so.

@@ -76,7 +76,7 @@ struct Wish {
 }
 
 /// Adds the next step of a planned change, if nothing else is to be done first, and the answers to requests.
-pub fn plan_switchover(input: &PlanInput<'_>, memory: &mut ChangesMemory, plan: &mut Plan) {
+pub(super) fn plan_switchover(input: &PlanInput<'_>, memory: &mut ChangesMemory, plan: &mut Plan) {
     let now_ms = input.now.monotonic_ms;
     match input.view.register.handover {
         Some(_) => _ = memory.switchover_since_ms.get_or_insert(now_ms),
@@ -116,6 +116,7 @@ fn plan_open_switchover(input: &PlanInput<'_>, memory: &ChangesMemory, plan: &mu
         reason: handover.reason.clone(),
         target: handover.target.clone(),
         message: Some(message),
+        at: None,
     };
     let holder = super::holder_name(input.view.register);
     if left_ms > 0 {
@@ -183,6 +184,7 @@ fn plan_wish(input: &PlanInput<'_>, wish: Wish, memory: &mut ChangesMemory, plan
         reason: reason.clone(),
         target,
         message,
+        at: None,
     };
     match (verdict, wish.request) {
         (SwitchoverVerdict::Begin { target, .. }, request) => {

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::{ObservedPod, StatusInput};
+use super::StatusInput;
+use crate::controllers::postgres_cluster::observe::ObservedPod;
 
 /// Instances of other versions may say other things of the same parameter.
 pub(super) fn name_refused(input: &StatusInput<'_>) -> BTreeSet<String> {

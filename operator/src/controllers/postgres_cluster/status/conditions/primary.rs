@@ -1,71 +1,95 @@
 //! The condition `PrimaryAvailable`: whether a client can commit.
 
-use pgherd_core::cluster::register::Register;
-use pgherd_crds::v1alpha1::conditions::PRIMARY_AVAILABLE;
+use pgherd_core::{
+    agent_api::Phase,
+    cluster::register::{FailoverKind, Register},
+};
+use pgherd_crds::{Reason, names::ROLE_PRIMARY, v1alpha1::conditions::PRIMARY_AVAILABLE};
 
 use super::{Draft, StatusInput, said, serving};
-use crate::controllers::postgres_cluster::decide::hibernation::{HIBERNATED, WAKING, was_asleep};
+use crate::controllers::postgres_cluster::{decide::changes::hibernation::was_asleep, observe::ObservedPod};
 
-/// The primary lets clients in, and too few replicas stream for a commit to be acknowledged.
-pub const COMMITS_WAIT: &str = "CommitsWait";
-/// The primary is down, and that was not planned.
-pub const PRIMARY_UNAVAILABLE: &str = "PrimaryUnavailable";
 /// A replica that connects again within so many milliseconds is not reported.
 const TOLERATED_WAIT_MS: u64 = 3_000;
 
 pub(super) fn primary_available(input: &StatusInput<'_>) -> Draft {
-    let unavailable = |reason: &str, message: String| Draft::new(PRIMARY_AVAILABLE, "False", reason, message);
+    let unavailable = |reason: Reason, message: String| Draft::new(PRIMARY_AVAILABLE, "False", reason, message);
     if input.cluster.instances == 0 {
-        return unavailable(HIBERNATED, serving(0));
+        return unavailable(Reason::Hibernated, serving(0));
     }
     // The mark stays until the round has looked for that data.
-    if input.plan.wakes || (input.cluster.suspended && was_asleep(input.cluster) && !input.primary_available()) {
-        return unavailable(WAKING, input.note().unwrap_or_default());
+    if input.plan.changes.wakes || (input.cluster.suspended && was_asleep(input.cluster) && !input.primary_available())
+    {
+        return unavailable(Reason::Waking, input.note().unwrap_or_default());
     }
     let Some(register) = input.observed.register() else {
-        return unavailable("NoRegister", "there is no register yet".to_owned());
+        return unavailable(Reason::NoRegister, "there is no register yet".to_owned());
     };
     let Some(holder) = &register.holder else {
-        return unavailable("NoPrimaryYet", input.note().unwrap_or_else(|| "no instance was chosen yet".to_owned()));
+        return unavailable(
+            Reason::NoPrimaryYet,
+            input.note().unwrap_or_else(|| "no instance was chosen yet".to_owned()),
+        );
     };
     if input.primary_available() {
         if let Some(why) = explain_waiting_commits(input, register) {
-            return unavailable(COMMITS_WAIT, why);
+            return unavailable(Reason::CommitsWait, why);
         }
         return Draft::new(
             PRIMARY_AVAILABLE,
             "True",
-            "Serving",
+            Reason::Serving,
             format!("{} serves as primary of term {}", holder.pod, register.term),
         );
     }
+    let is_planned = is_switching_over(input, register);
     if register.is_sealing() {
         return unavailable(
-            "FailingOver",
+            if is_planned { Reason::SwitchingOver } else { Reason::FailingOver },
             format!("{} is replaced as primary; term {} is being decided", holder.pod, register.seal_term),
         );
     }
     let message = match input.observed.holder_pod() {
         None => format!("{}, the primary's pod, does not exist", holder.pod),
-        Some(pod) => match (pod.status(), &pod.problem) {
-            (Some(status), _) if register.released => {
-                format!("{} gave up the role: {}", pod.name, said(&status.message))
-            }
-            (Some(status), _) => {
-                format!("{} is {:?} and does not serve as primary of term {}", pod.name, status.phase, register.term)
-            }
-            (None, Some(problem)) => format!("{}: {}", pod.name, problem.message),
-            (None, None) => format!("{} does not answer", pod.name),
-        },
+        Some(pod) => explain_holder(pod, register),
     };
     let restoring = register.awaits_restore() || register.restore_of_term().is_some_and(|_| holder.member.is_none());
     let reason = match register.system_id {
-        None => "Bootstrapping",
-        Some(_) if restoring => "Restoring",
-        Some(_) if register.awaits_upgrade() || register.upgrade_of_term().is_some() => "Upgrading",
-        Some(_) => PRIMARY_UNAVAILABLE,
+        None => Reason::Bootstrapping,
+        Some(_) if restoring => Reason::Restoring,
+        Some(_) if register.awaits_upgrade() || register.upgrade_of_term().is_some() => Reason::Upgrading,
+        Some(_) if is_planned => Reason::SwitchingOver,
+        Some(_) => Reason::PrimaryUnavailable,
     };
     unavailable(reason, message)
+}
+
+/// The holder was asked to hand over, or its successor is being promoted.
+fn is_switching_over(input: &StatusInput<'_>, register: &Register) -> bool {
+    let was_planned = register.failover.as_ref().is_some_and(|note| note.kind == FailoverKind::Switchover);
+    let is_promoted =
+        input.holder_status().is_some_and(|it| register.timeline.is_none() || it.phase == Phase::Promoting);
+    register.handover.is_some() || (was_planned && is_promoted && !register.released)
+}
+
+/// Why clients can't write to the pod that holds the role.
+fn explain_holder(pod: &ObservedPod, register: &Register) -> String {
+    let (name, term) = (&pod.name, register.term);
+    let status = match (pod.status(), &pod.problem) {
+        (Some(status), _) => status,
+        (None, Some(problem)) => return format!("{name}: {}", problem.message),
+        (None, None) => return format!("{name} does not answer"),
+    };
+    match status.phase {
+        _ if register.released => format!("{name} gave up the role: {}", said(&status.message)),
+        Phase::Primary if !status.postgres_up => format!("PostgreSQL on {name} does not answer"),
+        Phase::Primary if status.term != term || !status.is_primary => format!("{name} has not begun term {term} yet"),
+        Phase::Primary if pod.role.as_deref() != Some(ROLE_PRIMARY) => {
+            format!("{name} runs, but no Service leads to it yet")
+        }
+        Phase::Primary => format!("{name} runs, but the cluster's Lease does not confirm it as primary"),
+        phase => format!("{name} is {phase:?} and takes no writes"),
+    }
 }
 
 /// Why commits hang, once they have for longer than a replica needs to connect.
@@ -73,7 +97,7 @@ fn explain_waiting_commits(input: &StatusInput<'_>, register: &Register) -> Opti
     let waited_ms = input.now.monotonic_ms.saturating_sub(input.memory.commits_wait_since_ms?);
     let set = register.quorum_to_apply();
     let has_not_begun = set.voters.is_empty() && !input.was_true(PRIMARY_AVAILABLE);
-    let is_known = input.published_reason(PRIMARY_AVAILABLE) == Some(COMMITS_WAIT);
+    let is_known = input.published(PRIMARY_AVAILABLE).is_some_and(|known| known.reason == Reason::CommitsWait);
     (waited_ms >= TOLERATED_WAIT_MS || has_not_begun || is_known).then(|| {
         format!(
             "commits wait until {} replica(s) stream, as spec.synchronous asks. The condition ReplicasReady says what keeps them; to \

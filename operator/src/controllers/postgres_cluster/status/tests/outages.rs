@@ -28,13 +28,13 @@ fn commits_that_hang_are_told_before_their_cause() {
 #[test]
 fn a_change_that_waits_or_was_refused_is_told() {
     let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
-    round.plan.turn = Turn { running: Some(Change::Migration), waiting: vec![Change::Upgrade] };
+    round.plan.changes.turn = Turn { running: Some(Change::Migration), waiting: vec![Change::Upgrade] };
     let status = round.next();
     assert_eq!(status.changes, Some(ChangesStatus { running: "Migration".into(), waiting: vec!["Upgrade".into()] }));
     assert_eq!(status.attention.as_deref(), Some("UpgradeWaiting"));
 
-    round.plan.turn = Turn::default();
-    round.plan.restore = Some(RestoreStatus { phase: "Refused".into(), ..RestoreStatus::default() });
+    round.plan.changes.turn = Turn::default();
+    round.plan.changes.restore = Some(RestoreStatus { phase: "Refused".into(), ..RestoreStatus::default() });
     let status = round.next();
     assert_eq!((status.changes, status.attention.as_deref()), (None, Some("RestoreRefused")));
 }

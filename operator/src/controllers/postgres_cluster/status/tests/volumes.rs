@@ -1,7 +1,6 @@
 //! What is said of volumes while the cluster serves.
 
 use super::*;
-use crate::controllers::postgres_cluster::events::decide_events;
 
 #[test]
 fn a_volume_that_is_nearly_full_is_named_while_the_cluster_is_ready() {
@@ -16,12 +15,13 @@ fn a_volume_that_is_nearly_full_is_named_while_the_cluster_is_ready() {
     assert_eq!((value(&status, "Ready").0, status.attention.as_deref()), ("True", Some("VolumeNearlyFull")));
     let message = &condition(&status, "VolumesHaveRoom").message;
     assert!(message.contains("on shop-1:") && message.contains("spec.storage.size"), "{message}");
-    let events: Vec<&str> = decide_events(&well, &status).iter().map(|event| event.reason).collect();
-    assert_eq!(events, ["VolumeNearlyFull"]);
+    assert_eq!(events(&well, &status), ["VolumeNearlyFull"]);
     let answers = round.observed.pods[1].clone();
     round.observed.pods[1] = pod(1, Some("replica"), None);
     assert_eq!(round.next(), status, "a missed answer changes nothing");
     round.observed.pods[1] = answers;
+    round.observed.growing.insert("shop-1".to_owned());
+    assert!(condition(&round.next(), "VolumesHaveRoom").message.contains("requested already"));
     fill(&mut round, false);
     let status = round.next();
     assert!(status.attention.is_none() && status.conditions.iter().all(|found| found.type_ != "VolumesHaveRoom"));

@@ -1,0 +1,199 @@
+//! The stages of a round for a spec that can be worked with, from observing to the status that is to be written.
+
+use std::{pin::pin, time::Duration};
+
+use kube::ResourceExt;
+use pgherd_core::cluster::register::Register;
+use pgherd_crds::{PostgresCluster, PostgresClusterStatus, Reason};
+use tokio::time::timeout;
+
+use super::{ROUND, ReconcileError};
+use crate::{
+    clock::Now,
+    context::Context,
+    controllers::postgres_cluster::{
+        apply::{Applied, apply_resources},
+        build::{BuildInput, build_resources, services::keep_leading, stateful_set::claims::keep_claim_templates},
+        decide::{
+            Action, Plan,
+            bootstrap::hold_back_first,
+            changes::{turn::keep_awake, upgrade::hold_back},
+            decide,
+        },
+        deletion::take_over_register,
+        deliver_config::deliver_config,
+        execute::{ExecuteError, Executed, execute},
+        hibernation::end_pods,
+        lost_slots::tell_lost_slots,
+        memory::ClusterMemory,
+        observe::{Observed, observe},
+        problem::ApplyProblem,
+        refused_clients::tell_refused_clients,
+        refused_pods::retry_refused_pods,
+        replace::replace_stillborn,
+        status::{
+            StatusInput, StatusWriter, build_outage_status, build_stalled_status, build_status, sample::build_sample,
+        },
+        validate::ValidatedCluster,
+    },
+    kubernetes::{
+        agent_client::OperatorIdentity,
+        cache::get,
+        ids::{are_assigned, leave_ids_out},
+    },
+    telemetry::error_chain,
+};
+
+/// However urgent it is.
+const SOONEST: Duration = Duration::from_millis(50);
+
+pub(super) struct Outcome {
+    pub(super) status: PostgresClusterStatus,
+    /// A failed step shows in the status before it ends the round.
+    pub(super) executed: Result<(), ExecuteError>,
+    pub(super) again_after: Duration,
+}
+
+pub(super) struct Round<'a> {
+    pub(super) context: &'a Context,
+    pub(super) object: &'a PostgresCluster,
+    /// The object's spec, or the last valid one.
+    pub(super) cluster: &'a ValidatedCluster,
+    pub(super) identity: &'a OperatorIdentity,
+    /// What is wrong with the spec or with a Secret.
+    pub(super) problem: Option<&'a ApplyProblem>,
+    pub(super) may_apply: bool,
+    pub(super) now: Now,
+}
+
+impl Round<'_> {
+    pub(super) async fn run(&self, memory: &mut ClusterMemory) -> Result<Outcome, ReconcileError> {
+        let mut observed = observe(self.context, self.cluster, self.identity).await.map_err(ReconcileError::Observe)?;
+        take_over_register(self.context, self.cluster, &mut observed, &mut memory.deletion)
+            .await
+            .map_err(|error| ReconcileError::Execute(error.into()))?;
+        let cluster = &*hold_back(self.cluster, observed.register());
+        let cluster = &*keep_awake(cluster, &observed);
+        Round { cluster, ..*self }.follow(observed, memory).await
+    }
+
+    async fn follow(&self, mut observed: Observed, memory: &mut ClusterMemory) -> Result<Outcome, ReconcileError> {
+        let Self { context, cluster, now, .. } = *self;
+        let mut plan = decide(cluster, &observed, &mut memory.decide, now);
+        if !self.may_apply {
+            hold_back_first(&mut plan);
+            plan.keep_stateful_set();
+        }
+        let executed: Result<Option<Executed>, ExecuteError> =
+            if cluster.suspended { Ok(None) } else { self.execute(&plan, &observed, memory).await.map(Some) };
+        let applied = self.apply(&plan, &observed, memory).await?;
+        tell_lost_slots(context, cluster, &observed, &mut memory.slots).await;
+        tell_refused_clients(context, cluster, &observed, &mut memory.refused, now).await;
+        if let Ok(Some(executed)) = &executed {
+            executed.renew(&mut observed);
+        }
+        // Executing may have taken seconds.
+        let now = context.clock.now();
+        memory.availability.observe(cluster.instances, &observed, now);
+        let roles = context.roles.verdict(&cluster.uid);
+        let input = StatusInput {
+            cluster,
+            observed: &observed,
+            plan: &plan,
+            executed: executed.as_ref().ok().and_then(Option::as_ref),
+            applied: &applied,
+            roles: roles.as_ref(),
+            memory: &memory.decide,
+            availability: &memory.availability,
+            secrets: &memory.secrets.report,
+            now,
+        };
+        let again_ms = input.executed.map_or(plan.requeue_after_ms, |executed| executed.requeue_after_ms);
+        let again_after = Duration::from_millis(again_ms).clamp(SOONEST, ROUND);
+        let mut status = build_status(input);
+        if let Some(problem) = self.problem {
+            // What is seen of the instances stays true; only the spec is not followed.
+            status = build_stalled_status(self.object, Some(status), problem.reason, &problem.message, now);
+        }
+        // Alarms are for clusters that should serve.
+        let sample = (cluster.instances > 0).then(|| build_sample(input, &status));
+        context.metrics.clusters.set(&cluster.uid, sample);
+        Ok(Outcome { status, executed: executed.map(|_| ()), again_after })
+    }
+
+    /// A failover can hold the round for many seconds. The status shows it meanwhile, and the failover does not wait for that write.
+    async fn execute(
+        &self,
+        plan: &Plan,
+        observed: &Observed,
+        memory: &mut ClusterMemory,
+    ) -> Result<Executed, ExecuteError> {
+        let mut work = pin!(execute(self.context, self.cluster, self.identity, observed, plan, &mut memory.decide));
+        let (Action::Failover(_), Some(register)) = (&plan.action, observed.register()) else { return work.await };
+        match timeout(ROUND, &mut work).await {
+            Ok(outcome) => outcome,
+            Err(_) => tokio::join!(work, self.publish_outage(register, &mut memory.status)).0,
+        }
+    }
+
+    async fn publish_outage(&self, register: &Register, writer: &mut StatusWriter) {
+        let reason = if register.handover.is_some() { Reason::SwitchingOver } else { Reason::FailingOver };
+        let Some(status) = build_outage_status(self.object, reason, self.now) else { return };
+        if let Err(error) = writer.apply(self.context, self.object, status).await {
+            tracing::warn!(error = error_chain(&error), "failed to publish that a failover is under way");
+        }
+    }
+
+    async fn apply(
+        &self,
+        plan: &Plan,
+        observed: &Observed,
+        memory: &mut ClusterMemory,
+    ) -> Result<Applied, ReconcileError> {
+        let Self { context, cluster, now, .. } = *self;
+        if cluster.suspended || !self.may_apply {
+            return Ok(Applied::default());
+        }
+        let live = get(&context.stores.stateful_sets, &cluster.namespace, &cluster.name);
+        // Pods whose StatefulSet was just deleted for other volumes need a new one to end them.
+        if cluster.instances == 0 && (live.is_some() || observed.pods.is_empty()) {
+            return Ok(end_pods(context, cluster, live.as_deref()).await);
+        }
+        let (replicas, protect_primary) = (plan.replicas, plan.changes.protect_primary);
+        let restarted_at = plan
+            .changes
+            .rollout
+            .as_ref()
+            .or(cluster.status.rollout.as_ref())
+            .and_then(|rollout| rollout.restarted_at.as_deref());
+        let live_pod = live.as_ref().and_then(|set| set.spec.as_ref()?.template.spec.as_ref());
+        let pgherd_image = &context.settings.image;
+        let pooler_image = &context.settings.pooler_image;
+        let input = BuildInput {
+            cluster,
+            replicas,
+            protect_primary,
+            restarted_at,
+            pgherd_image,
+            pooler_image,
+            live_pod,
+            operator_namespace: &context.settings.pod_namespace,
+        };
+        let mut resources = build_resources(&input).map_err(ReconcileError::Build)?;
+        keep_claim_templates(&mut resources.stateful_set, live.as_deref());
+        for service in &mut resources.services {
+            let live = get(&context.stores.services, &cluster.namespace, &service.name_any());
+            keep_leading(service, live.as_deref());
+        }
+        if are_assigned(context.settings.assigned_ids, live.as_deref(), cluster.status.system_id.is_some()) {
+            leave_ids_out(resources.stateful_set.spec.as_mut().and_then(|set| set.template.spec.as_mut()));
+            let deployment = resources.pooler.as_mut().and_then(|pooler| pooler.deployment.spec.as_mut());
+            leave_ids_out(deployment.and_then(|deployment| deployment.template.spec.as_mut()));
+        }
+        let mut applied = apply_resources(context, cluster, &resources, observed, &mut memory.apply, now).await;
+        applied.writes += deliver_config(context, cluster, observed).await;
+        applied.writes += replace_stillborn(context, cluster, observed, &mut memory.replace, now).await;
+        retry_refused_pods(context, cluster, observed, &mut memory.pod_refused_ms, now).await;
+        Ok(applied)
+    }
+}

@@ -1,0 +1,114 @@
+//! The condition `Ready`: the most pressing reason against it, or a remark on a cluster that serves.
+
+use pgherd_core::{agent_api::InstanceStatus, cluster::changes::Change};
+use pgherd_crds::{Reason, names, v1alpha1::conditions::READY};
+
+use super::{Draft, StatusInput, Why, parameters::name_refused, recovery_skipped, serving, why};
+use crate::controllers::postgres_cluster::decide::changes::rollout::{PENDING, RUNNING};
+
+/// The conditions that have a part in it.
+pub(super) struct Parts<'a> {
+    pub(super) stalled: Option<&'a Why>,
+    pub(super) blocked: &'a Draft,
+    pub(super) primary: &'a Draft,
+    pub(super) replicas: &'a Draft,
+}
+
+/// True, with a reason for `kubectl get` where the cluster is not what its spec suggests.
+pub(super) fn build_ready(input: &StatusInput<'_>) -> Draft {
+    let is_refused = |status: &InstanceStatus| status.is_primary && status.archive.refused;
+    let (reason, more) = if input.cluster.instances == 0 {
+        (Reason::Hibernated, "")
+    } else if recovery_skipped(input).is_some() {
+        (Reason::RecoverySkipped, "; spec.bootstrap.recovery was not carried out: see the condition RecoverySkipped")
+    } else if input.rollout().is_some_and(|rollout| rollout.phase == PENDING) || input.pending_upgrade().is_some() {
+        (Reason::UpdatePending, "; a change of the spec waits: see the condition InstancesCurrent")
+    } else if input.holder_status().is_some_and(is_refused) && input.cluster.store.is_some() {
+        (Reason::ArchiveRefused, "; WAL is not archived: see the condition Archiving")
+    } else if !name_refused(input).is_empty() {
+        (Reason::ParametersRefused, "; a parameter of the spec is not in effect: see the condition InstancesCurrent")
+    } else {
+        (Reason::Ready, "")
+    };
+    Draft::new(READY, "True", reason, serving(input.wanted_instances()) + more)
+}
+
+/// What keeps a cluster from hibernating.
+pub(super) fn find_unended(input: &StatusInput<'_>) -> Option<Why> {
+    let pods: Vec<&str> = input.observed.pods.iter().map(|pod| pod.name.as_str()).collect();
+    (!pods.is_empty()).then(|| why(Reason::Hibernating, format!("waiting for {} to end", pods.join(", "))))
+}
+
+/// The most pressing reason why the instances are not as the spec asks.
+pub(super) fn find_unready(input: &StatusInput<'_>, parts: &Parts<'_>) -> Option<Why> {
+    let of_pod = input.observed.pods.iter().filter(|pod| pod.status().is_none()).find_map(|pod| {
+        pod.problem.as_ref().map(|problem| why(problem.reason, format!("{}: {}", pod.name, problem.message)))
+    });
+    let rollout = input.rollout().filter(|rollout| rollout.phase == RUNNING);
+    find_outage(input, parts, parts.stalled.or(of_pod.as_ref()))
+        .or_else(|| parts.stalled.cloned())
+        .or_else(|| Some(why(Reason::Updating, rollout?.message.clone().unwrap_or_default())))
+        .or_else(|| (parts.replicas.status != "True").then(|| of_pod.unwrap_or_else(|| parts.replicas.why())))
+        .or_else(|| find_unsettled_voters(input))
+        .or_else(|| find_extra_instances(input))
+        .or_else(|| find_coming_stop(input))
+}
+
+/// A script connects as soon as the cluster is Ready, so the Service has to work by then.
+pub(super) fn find_unrouted(input: &StatusInput<'_>) -> Option<Why> {
+    let service = names::rw_service(&input.cluster.name);
+    (!input.was_true(READY) && !input.availability.is_reachable(input.now))
+        .then(|| why(Reason::Routing, format!("waiting for the Service {service} to lead to the primary")))
+}
+
+/// That clients can't write comes before its cause, but for a cluster that has no database yet.
+fn find_outage(input: &StatusInput<'_>, parts: &Parts<'_>, cause: Option<&Why>) -> Option<Why> {
+    let outage = match (parts.blocked.status.as_str(), parts.primary.status.as_str()) {
+        ("True", _) => why(Reason::FailoverBlocked, &parts.blocked.message),
+        (_, "True") => return None,
+        _ => parts.primary.why().and(input.note().as_deref()),
+    };
+    let has_database = input.observed.register().is_some_and(|register| register.system_id.is_some());
+    Some(match cause {
+        Some(cause) if !has_database => cause.clone(),
+        _ => outage.and(cause.map(|cause| cause.message.as_str())),
+    })
+}
+
+fn find_unsettled_voters(input: &StatusInput<'_>) -> Option<Why> {
+    let register = input.observed.register()?;
+    // Once it was Ready, a replica that joins or leaves the voters stops nothing.
+    let is_new = !input.was_true(READY) && (register.pending.is_some() || input.awaits_voters(register));
+    if is_new || register.sets().any(|set| set.acks != input.wanted_acks()) {
+        let message = "the set of voters, which commits wait for and elections go by, is being changed";
+        return Some(why(Reason::ChangingVoters, message));
+    }
+    let in_force = register.quorum_to_apply();
+    let message = "commits wait because fewer replicas are available than synchronous.replicas asks for";
+    (in_force.voters.len() < in_force.acks as usize).then(|| why(Reason::TooFewVoters, message))
+}
+
+fn find_extra_instances(input: &StatusInput<'_>) -> Option<Why> {
+    let pods = input.observed.pods.iter().skip(input.cluster.instances as usize);
+    let extra: Vec<&str> = pods.map(|pod| pod.name.as_str()).collect();
+    let held = input.observed.holder_pod().is_some_and(|holder| extra.contains(&holder.name.as_str()));
+    let hint = if held { "; the primary is one of them and stays until its role has moved" } else { "" };
+    let message = format!("instances above the number asked for still exist: {}{hint}", extra.join(", "));
+    (!extra.is_empty()).then(|| why(Reason::ScalingDown, message))
+}
+
+/// A restore or an upgrade that has not stopped the primary yet: `kubectl wait` must not take it for done.
+fn find_coming_stop(input: &StatusInput<'_>) -> Option<Why> {
+    let changes = &input.plan.changes;
+    let restore = changes.restore.iter().map(|it| (Change::Restore, &it.phase, format!("restore {}", it.id)));
+    let upgrade =
+        changes.upgrade.iter().map(|it| (Change::Upgrade, &it.phase, format!("upgrade to PostgreSQL {}", it.version)));
+    let mut begun = restore.chain(upgrade).filter(|(change, ..)| !changes.turn.waiting.contains(change));
+    begun.find_map(|(_, phase, what)| match Reason::parse(phase)? {
+        Reason::Checking => {
+            Some(why(Reason::Checking, format!("{what}: it is being checked; the cluster still serves")))
+        }
+        Reason::Stopping => Some(why(Reason::Stopping, format!("{what}: the primary stops"))),
+        _ => None,
+    })
+}

@@ -1,0 +1,53 @@
+//! The condition `Stalled`: what a person has to change.
+
+use pgherd_core::agent_api::Phase;
+use pgherd_crds::{Reason, v1alpha1::conditions::STALLED};
+
+use super::{StatusInput, Why, said, why};
+use crate::controllers::postgres_cluster::{decide::changes::rollout::STOPPED, observe::ObservedPod};
+
+/// Reasons of pods that don't pass by themselves.
+const PERMANENT: [Reason; 5] = [
+    Reason::ImagePullBackOff,
+    Reason::InvalidImageName,
+    Reason::ErrImageNeverPull,
+    Reason::CreateContainerConfigError,
+    Reason::CrashLoopBackOff,
+];
+
+/// What the round found, then what could not be applied, then the instances.
+pub(super) fn find_stall(input: &StatusInput<'_>) -> Option<Why> {
+    if let Some(stall) = &input.plan.stalled {
+        return Some(why(stall.reason, &stall.message));
+    }
+    if let Some(problem) = input.applied.problems.first() {
+        return Some(why(problem.reason, &problem.message));
+    }
+    if let Some(rollout) = input.rollout().filter(|rollout| rollout.phase == STOPPED && input.cluster.instances > 0) {
+        return Some(why(Reason::UpdateStopped, rollout.message.clone().unwrap_or_default()));
+    }
+    if let Some(refusal) = &input.observed.refusal {
+        return Some(why(Reason::PodRefused, format!("Kubernetes refuses the pod of an instance: {refusal}")));
+    }
+    input.observed.pods.iter().find_map(|pod| {
+        let failed = pod.status().filter(|status| status.phase == Phase::Failed);
+        let of_pod = pod.problem.as_ref().filter(|problem| PERMANENT.contains(&problem.reason));
+        match (failed, of_pod) {
+            (Some(status), _) => Some(why(Reason::InstanceFailed, format!("{}: {}", pod.name, said(&status.message)))),
+            (None, Some(problem)) => Some(why(problem.reason, format!("{}: {}", pod.name, problem.message))),
+            (None, None) => keep_between_back_offs(input, pod),
+        }
+    })
+}
+
+/// The kubelet tries again between two back-offs. The stall lasts until a try succeeds.
+fn keep_between_back_offs(input: &StatusInput<'_>, pod: &ObservedPod) -> Option<Why> {
+    let known = input.published(STALLED).filter(|known| known.message.split(':').next() == Some(&pod.name))?;
+    let reason = Reason::parse(&known.reason)?;
+    let lasts = match reason {
+        Reason::ImagePullBackOff => pod.problem.as_ref().is_some_and(|problem| problem.reason == Reason::ErrImagePull),
+        Reason::CrashLoopBackOff => pod.last_crash.is_some() && pod.status().is_none(),
+        _ => false,
+    };
+    lasts.then(|| why(reason, &known.message))
+}

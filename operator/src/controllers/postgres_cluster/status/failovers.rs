@@ -1,0 +1,82 @@
+//! Changes of the primary: the one that is being decided, the last one, and those before it.
+
+use std::{cmp::Reverse, collections::BTreeSet};
+
+use jiff::{SignedDuration, Timestamp};
+use pgherd_core::{agent_api::InstanceStatus, cluster::view::receives};
+use pgherd_crds::v1alpha1::postgres_cluster::{EarlierFailover, ElectionStatus, FailoverCandidate, LastFailover};
+
+use super::input::StatusInput;
+
+/// So many are kept beside the last one.
+const EARLIER_KEPT: usize = 9;
+/// A container that ended within this time before a failover was decided is taken for its cause.
+const CAUSED_WITHIN: SignedDuration = SignedDuration::from_mins(1);
+
+/// The newest record there is, completed by what became known later.
+pub(super) fn last_failover(input: &StatusInput<'_>) -> Option<LastFailover> {
+    let published = input.cluster.status.last_failover.as_ref();
+    let is_newer = |record: &&LastFailover| published.is_none_or(|known| known.term < record.term);
+    let record = input.memory.last_failover.as_ref().filter(is_newer).or(published)?;
+    let outage = input.availability.outage_before(record.term);
+    let deleted = outage.filter(|outage| outage.pod_is_gone).map(|_| "its pod was deleted or evicted".to_owned());
+    let cause = record.cause.clone().or_else(|| find_crash(input, record)).or(deleted);
+    Some(LastFailover {
+        divergent_bytes: record.divergent_bytes.or_else(|| divergent_bytes(input, record)),
+        without_writes_ms: record.without_writes_ms.or_else(|| i64::try_from(outage?.took_ms).ok()),
+        cause: cause.filter(|_| record.planned != Some(true)),
+        ..record.clone()
+    })
+}
+
+fn find_crash(input: &StatusInput<'_>, record: &LastFailover) -> Option<String> {
+    let crash = input.observed.pod(&record.from)?.last_crash.as_ref()?;
+    let before = record.at.parse::<Timestamp>().ok()?.duration_since(crash.at);
+    (SignedDuration::ZERO..CAUSED_WITHIN).contains(&before).then(|| crash.why.clone())
+}
+
+/// How much of its own the old primary of this failover had: of the timeline that the candidates were on.
+fn divergent_bytes(input: &StatusInput<'_>, record: &LastFailover) -> Option<i64> {
+    if input.observed.register().is_none_or(|register| register.term.0 != record.term) {
+        return None;
+    }
+    let tail = input.observed.pods.iter().find(|pod| pod.name == record.from)?.status()?.divergent.as_ref()?;
+    let left = record.candidates.iter().any(|candidate| candidate.timeline == Some(tail.timeline.0));
+    left.then(|| i64::try_from(tail.to_lsn.bytes_since(tail.from_lsn)).unwrap_or(i64::MAX))
+}
+
+/// The published ones, and the last of them once `last` has taken its place.
+pub(super) fn earlier_failovers(input: &StatusInput<'_>, last: Option<&LastFailover>) -> Vec<EarlierFailover> {
+    let published = &input.cluster.status;
+    let replaced = published.last_failover.iter().filter(|known| last.is_some_and(|last| last.term != known.term));
+    let shortened =
+        replaced.cloned().map(|LastFailover { from, to, reason, at, planned, cause, without_writes_ms, .. }| {
+            EarlierFailover { from, to, reason, at, planned, cause, without_writes_ms }
+        });
+    shortened.chain(published.earlier_failovers.iter().cloned()).take(EARLIER_KEPT).collect()
+}
+
+/// What a person needs to choose an instance by hand, while a failover is under way or `is_blocked`.
+pub(super) fn build_election(input: &StatusInput<'_>, is_blocked: bool) -> Option<ElectionStatus> {
+    let view = input.observed.view().filter(|view| is_blocked || view.register.is_sealing())?;
+    let register = view.register;
+    let answers = view.pods.values().filter_map(|pod| pod.status);
+    let mut answers: Vec<_> = answers
+        .filter(|status| status.system_id == register.system_id)
+        .filter_map(|status| Some((status, status.member.as_ref()?, status.history.as_ref()?.timeline)))
+        .collect();
+    // A position that still moves would be a new status in each round.
+    let end = |status: &InstanceStatus| (!status.is_primary && !receives(status)).then_some(status.received_lsn);
+    answers.sort_by_key(|(status, _, timeline)| Reverse((*timeline, end(status).is_none(), end(status))));
+    let holder = register.holder.iter().filter_map(|holder| Some((holder.member.as_ref()?, &holder.pod)));
+    let voters = register.sets().flat_map(|set| &set.voters).map(|voter| (&voter.member, &voter.pod));
+    let missing = holder.chain(voters).filter(|(wanted, _)| answers.iter().all(|(_, member, _)| member != wanted));
+    let missing: BTreeSet<String> = missing.map(|(_, pod)| pod.clone()).collect();
+    let answered = answers.iter().map(|(status, _, timeline)| FailoverCandidate {
+        pod: status.pod.clone(),
+        timeline: Some(timeline.0),
+        lsn: end(status).map(|lsn| lsn.to_string()),
+        why: format!("it is {:?}", status.phase),
+    });
+    Some(ElectionStatus { answered: answered.collect(), missing: missing.into_iter().collect() })
+}
