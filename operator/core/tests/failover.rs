@@ -257,6 +257,12 @@ fn a_replica_is_built_anew_when_commits_do_not_wait_for_it() {
     scene.register.seal_term = Term(2);
     scene.lose(2);
     assert_eq!(ask(&scene, "c-2"), Err(RebuildError::Silent("c-2".into())));
+    assert_eq!(ask(&scene, "c-2:delete-volumes"), Ok(()));
+    assert_eq!(ask(&scene, "c-0:delete-volumes"), Err(RebuildError::Primary("c-0".into())));
+    assert!(matches!(ask(&scene, "c-1:delete-volumes"), Err(RebuildError::CommitsWouldWait { .. })));
+    assert_eq!(ask(&scene, "c-2:delete"), Err(RebuildError::NoInstance("c-2:delete".into())));
+    show(&mut scene, Vec::new());
+    assert_eq!(ask(&scene, "c-2:delete-volumes"), Ok(()), "commits wait already");
     scene.lose(0);
     assert!(matches!(ask(&scene, "c-1"), Err(RebuildError::NoPrimary(_))));
 }

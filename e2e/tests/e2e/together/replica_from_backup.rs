@@ -6,7 +6,7 @@ use pgherd_crds::names::keys;
 use pgherd_e2e::{
     Result,
     cluster::{Cluster, PATIENCE},
-    kubectl::apply,
+    kubectl::{apply, kubectl},
     postgres::psql,
     store,
     wait::{Look, until},
@@ -39,6 +39,7 @@ async fn a_new_replica_comes_from_the_backup_and_with_a_hole_in_the_archive_from
         claim(source.reason.contains(&id), || format!("the reason does not name the backup: {}", source.reason))?;
 
         rebuild(&cluster, "c-2", &id).await?;
+        rebuild_silent(&cluster, "c-2").await?;
 
         let stop: Lsn = backup.stop_lsn.ok_or("the backup has no stop LSN")?.parse()?;
         let removed = make_hole(namespace, &primary, stop).await?;
@@ -71,6 +72,32 @@ async fn rebuild(cluster: &Cluster, pod: &str, backup: &str) -> Result<()> {
     let (ours, theirs) =
         (psql(&cluster.namespace, pod, "app", DIGEST).await?, psql(&cluster.namespace, &primary, "app", DIGEST).await?);
     claim(ours == theirs, || format!("{pod} has {ours} instead of {theirs}"))
+}
+
+/// An instance that does not answer gets a new volume, but only where the request says so, and never the primary.
+async fn rebuild_silent(cluster: &Cluster, pod: &str) -> Result<()> {
+    let (namespace, volume) = (&cluster.namespace, format!("pvc/data-{pod}"));
+    let read_uid = async || kubectl(namespace, &["get", &volume, "-o", "jsonpath={.metadata.uid}"]).await;
+    let before = read_uid().await?;
+    kubectl(namespace, &["set", "image", &format!("pod/{pod}"), "postgres=INVALID"]).await?;
+    cluster.wait_condition("Stalled", "True").await?;
+    for (value, phase, words) in [
+        (pod.to_owned(), "Refused", "does not answer"),
+        (format!("{}:delete-volumes", cluster.primary().await?), "Refused", "is the primary"),
+        (format!("{pod}:delete-volumes"), "Accepted", "on new volumes"),
+    ] {
+        let earlier = cluster.status().await?.requests;
+        cluster.patch(json!({"metadata": {"annotations": {keys::REBUILD: value}}})).await?;
+        let answer = until(&format!("the answer to {value}"), PATIENCE, async || {
+            let new = cluster.status().await?.requests.into_iter().find(|answer| !earlier.contains(answer));
+            Ok(new.map_or_else(|| Look::NotYet("there is none".to_owned()), Look::Done))
+        })
+        .await?;
+        claim(answer.phase == phase && answer.message.contains(words), || format!("{answer:?}"))?;
+    }
+    cluster.wait_ready(3).await?;
+    wait_follows(cluster, pod).await?;
+    claim(read_uid().await? != before, || format!("{pod} has its old volume"))
 }
 
 async fn grow(cluster: &Cluster, instances: u32) -> Result<()> {

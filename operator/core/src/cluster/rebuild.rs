@@ -1,14 +1,35 @@
-//! Building one instance anew because somebody asked for it: whether that may begin. Nothing is given up by it: the old data
-//! directory is kept until [`super::removal`] lets it go, and commits must not have to wait for the copy.
+//! Building one instance anew because somebody asked for it: whether that may begin. The old data directory, or its volume,
+//! is kept until [`super::removal`] lets it go, and commits must not have to wait for the copy.
 
 use super::view::{ClusterView, sends_to};
 use crate::agent_api::InstanceStatus;
+
+/// Behind the pod's name in a request, it lets the instance's volumes go.
+const DELETE_VOLUMES: &str = ":delete-volumes";
+
+/// The value of the annotation: `POD` or `POD:delete-volumes`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RebuildRequest<'a> {
+    /// The instance.
+    pub pod: &'a str,
+    /// It gets new volumes, which needs no answer from it.
+    pub deletes_volumes: bool,
+}
+
+impl<'a> RebuildRequest<'a> {
+    /// Any other text is taken for the name of a pod, which does not exist.
+    #[must_use]
+    pub fn parse(value: &'a str) -> Self {
+        let pod = value.strip_suffix(DELETE_VOLUMES);
+        Self { pod: pod.unwrap_or(value), deletes_volumes: pod.is_some() }
+    }
+}
 
 /// Why an instance is not built anew.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RebuildError {
     /// There is no such pod.
-    #[error("this cluster has no instance {0}")]
+    #[error("this cluster has no instance {0}: expected POD or POD{DELETE_VOLUMES}")]
     NoInstance(String),
     /// It holds the primary role.
     #[error("{0} is the primary: move the role first, with the annotation pgherd.dev/switchover")]
@@ -17,7 +38,7 @@ pub enum RebuildError {
     #[error("there is no primary to copy from: {0}")]
     NoPrimary(String),
     /// It can't be told to.
-    #[error("{0} does not answer")]
+    #[error("{0} does not answer: to rebuild it on new volumes, annotate pgherd.dev/rebuild={0}{DELETE_VOLUMES}")]
     Silent(String),
     /// Commits would have to wait for the copy.
     #[error(
@@ -33,21 +54,25 @@ pub enum RebuildError {
     },
 }
 
-/// Whether the instance in `pod` may be built anew now.
+/// Whether the instance that this [`RebuildRequest`] names may be built anew now.
 ///
 /// # Errors
 /// [`RebuildError`] says why not.
-pub fn decide_rebuild(view: &ClusterView<'_>, pod: &str) -> Result<(), RebuildError> {
+pub fn decide_rebuild(view: &ClusterView<'_>, request: &str) -> Result<(), RebuildError> {
+    let RebuildRequest { pod, deletes_volumes } = RebuildRequest::parse(request);
     let instance = view.pods.get(pod).ok_or_else(|| RebuildError::NoInstance(pod.to_owned()))?;
     let primary = find_primary(view)?;
     if primary.pod == pod {
         return Err(RebuildError::Primary(pod.to_owned()));
     }
-    let status = instance.status.ok_or_else(|| RebuildError::Silent(pod.to_owned()))?;
+    if instance.status.is_none() && !deletes_volumes {
+        return Err(RebuildError::Silent(pod.to_owned()));
+    }
     for set in view.register.sets() {
-        let left = set.voters.iter().filter(|voter| Some(&voter.member) != status.member.as_ref());
-        let left = left.filter(|voter| sends_to(primary, Some(&voter.member))).count();
-        if left < set.acks as usize {
+        let streaming = set.voters.iter().filter(|voter| sends_to(primary, Some(&voter.member)));
+        let left = streaming.clone().filter(|voter| voter.pod != pod).count();
+        // Where commits wait for a broken replica already, only its rebuild ends that.
+        if left < set.acks as usize && left < streaming.count() {
             return Err(RebuildError::CommitsWouldWait { pod: pod.to_owned(), acks: set.acks, left });
         }
     }

@@ -1,31 +1,49 @@
-//! Tells an instance to build itself anew.
+//! Has an instance built anew: by its agent, or on new volumes.
 
 use kube::runtime::events::EventType;
+use pgherd_core::cluster::rebuild::RebuildRequest;
+use pgherd_crds::Reason;
 
 use super::Round;
-use crate::{controllers::postgres_cluster::decide::Request, telemetry::error_chain};
+use crate::{
+    controllers::postgres_cluster::{decide::changes::Request, observe::ObservedPod},
+    telemetry::error_chain,
+};
 
 impl Round<'_> {
-    /// Drops the request, then asks the instance. What fails after that is told, and not tried again.
+    /// Drops the request, then carries it out. What fails after that is answered, and not tried again.
     pub(super) async fn rebuild_instance(&mut self, request: &Request) {
-        let pod = request.value.as_str();
-        let Some(address) = self.observed.pod(pod).and_then(|pod| pod.address(self.cluster)) else { return };
+        let asked = RebuildRequest::parse(&request.value);
+        let Some(pod) = self.observed.pod(asked.pod) else { return };
         if self.drop_request(request).await != Some(true) {
             return;
         }
-        match self.agents.rebuild(&address).await {
-            Ok(()) => {
-                tracing::info!(cluster = self.cluster.name, pod, "an instance is built anew");
-                let note = format!(
-                    "{pod} is being rebuilt; its old data directory is kept until the new one streams, if the volume has room for both"
-                );
+        let outcome =
+            if asked.deletes_volumes { self.rebuild_on_new_volumes(pod).await } else { self.ask_agent(pod).await };
+        match outcome {
+            Ok(note) => {
+                tracing::info!(cluster = self.cluster.name, request = request.value, "an instance is built anew");
+                self.record_answer(request, Reason::Accepted, &note);
                 self.tell(EventType::Normal, "InstanceRebuild", note);
             }
-            Err(error) => {
-                let error = error_chain(&error);
-                tracing::warn!(cluster = self.cluster.name, pod, error, "an instance can't be rebuilt now");
-                self.tell(EventType::Warning, "RebuildRefused", format!("{pod}: {error}"));
-            }
+            Err(why) => self.refuse(request, &why),
         }
+    }
+
+    async fn ask_agent(&self, pod: &ObservedPod) -> Result<String, String> {
+        let address = pod.address(self.cluster).ok_or("its container does not run")?;
+        self.agents.rebuild(&address).await.map_err(|error| error_chain(&error))?;
+        Ok(format!(
+            "{} is being rebuilt; its old data directory is kept until the new one streams, if the volume has room for both",
+            pod.name
+        ))
+    }
+
+    async fn rebuild_on_new_volumes(&self, pod: &ObservedPod) -> Result<String, String> {
+        self.discard_instance(pod).await.map_err(|error| error_chain(&error))?;
+        Ok(format!(
+            "{} is being rebuilt on new volumes. If its node is lost, that begins once the Node object is deleted",
+            pod.name
+        ))
     }
 }

@@ -8,13 +8,13 @@ use kube::{
     api::{Patch, PatchParams},
     runtime::events::EventType,
 };
-use pgherd_crds::{PostgresCluster, names::keys};
+use pgherd_crds::{PostgresCluster, Reason, names::keys, v1alpha1::postgres_cluster::RequestStatus};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::Round;
 use crate::{
-    controllers::postgres_cluster::decide::{Answer, Request},
+    controllers::postgres_cluster::decide::changes::{Answer, Request},
     kubernetes::watched::Watched,
     telemetry::error_chain,
 };
@@ -50,17 +50,34 @@ impl Round<'_> {
             if self.drop_request(request).await != Some(true) {
                 continue;
             }
-            let Some(why) = refused else { continue };
-            let reason = match request.key {
-                keys::FORCE_PROMOTE => "ForcePromotionRefused",
-                keys::REBUILD => "RebuildRefused",
-                keys::RESTART => "RestartRefused",
-                keys::UPGRADE => "UpgradeRequestRefused",
-                _ => "SwitchoverRefused",
-            };
-            tracing::warn!(cluster = self.cluster.name, request = request.value, why, "a request is refused");
-            self.tell(EventType::Warning, reason, format!("{}: {}: {why}", request.key, request.value));
+            if let Some(why) = refused {
+                self.refuse(request, why);
+            }
         }
+    }
+
+    /// Says why in the status and in an Event.
+    pub(super) fn refuse(&mut self, request: &Request, why: &str) {
+        let reason = match request.key {
+            keys::FORCE_PROMOTE => "ForcePromotionRefused",
+            keys::REBUILD => "RebuildRefused",
+            keys::RESTART => "RestartRefused",
+            keys::UPGRADE => "UpgradeRequestRefused",
+            _ => "SwitchoverRefused",
+        };
+        tracing::warn!(cluster = self.cluster.name, request = request.value, why, "a request is refused");
+        self.tell(EventType::Warning, reason, format!("{}: {}: {why}", request.key, request.value));
+        self.record_answer(request, Reason::Refused, why);
+    }
+
+    pub(super) fn record_answer(&mut self, request: &Request, phase: Reason, message: &str) {
+        self.done.requests.push(RequestStatus {
+            annotation: request.key.to_owned(),
+            value: request.value.clone(),
+            phase: phase.to_string(),
+            message: message.to_owned(),
+            at: self.context.clock.now().wall.to_string(),
+        });
     }
 
     /// True if the request was there, false if it is gone or another one by now; None if the API server can't or won't say.

@@ -1,6 +1,6 @@
 //! The only place where the operator deletes a volume claim. Each deletion rests on what was read right before it, never on a cache.
 
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{
     Api,
     api::{DeleteParams, Preconditions},
@@ -16,7 +16,7 @@ use crate::{
     controllers::postgres_cluster::{
         build::stateful_set::claims::wanted_volumes,
         decide::changes::PodRestart,
-        observe::{ask, volumes::Claim},
+        observe::{ObservedPod, ask, volumes::Claim},
     },
     kubernetes::register::RegisterError,
     telemetry::error_chain,
@@ -24,7 +24,7 @@ use crate::{
 
 /// Why a claim stays.
 #[derive(Debug, thiserror::Error)]
-enum KeepError {
+pub(super) enum KeepError {
     #[error(transparent)]
     Needed(#[from] RemovalError),
     #[error("the primary does not answer: {0}")]
@@ -33,36 +33,68 @@ enum KeepError {
     Ending(String),
     #[error("failed to read the register")]
     Register(#[from] RegisterError),
-    #[error("failed to read the primary's claims")]
+    #[error("failed to read a volume claim")]
     Claims(#[from] Box<kube::Error>),
+    #[error("failed to delete {0}")]
+    Delete(String, #[source] Box<kube::Error>),
 }
 
 impl Round<'_> {
     /// Deletes the claims of a pod that ends: each goes once no pod uses it. After the pod, so that an instance that stays keeps its volume.
     pub(super) async fn replace_volumes(&mut self, restart: &PodRestart) {
-        for claim @ Claim { name, uid, unbound_at } in &restart.claims {
-            if claim.has_volume() && !self.may_remove(&restart.pod).await {
-                return;
+        if let Err(why) = self.delete_claims(&restart.pod, &restart.claims).await {
+            self.tell_kept(&restart.pod, &why);
+        }
+    }
+
+    /// Deletes the pod and all of its claims. The StatefulSet makes both anew.
+    pub(super) async fn discard_instance(&self, pod: &ObservedPod) -> Result<(), KeepError> {
+        let mut claims = Vec::new();
+        for (volume, _) in wanted_volumes(self.cluster) {
+            let claim = self.claims().get_opt(&format!("{volume}-{}", pod.name)).await.map_err(Box::new)?;
+            claims.extend(claim.as_ref().map(Claim::of));
+        }
+        self.validate_removal(&pod.name).await?;
+        self.delete_pod(&pod.name).await?;
+        self.delete_claims(&pod.name, &claims).await?;
+        // A pod without a running container is replaced at once, and its successor would hold the old claims for ever.
+        self.delete_pod(&pod.name).await
+    }
+
+    async fn delete_pod(&self, name: &str) -> Result<(), KeepError> {
+        let api: Api<Pod> = Api::namespaced(self.context.client.clone(), &self.cluster.namespace);
+        self.context.metrics.api_writes.inc();
+        match api.delete(name, &DeleteParams::default()).await {
+            Ok(_) => Ok(()),
+            Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
+            Err(error) => Err(KeepError::Delete(name.to_owned(), Box::new(error))),
+        }
+    }
+
+    async fn delete_claims(&self, pod: &str, claims: &[Claim]) -> Result<(), KeepError> {
+        for claim @ Claim { name, uid, unbound_at } in claims {
+            if claim.has_volume() {
+                self.validate_removal(pod).await?;
             }
             // One that has got a volume since it was seen stays.
             let preconditions = Some(Preconditions { uid: Some(uid.clone()), resource_version: unbound_at.clone() });
             self.context.metrics.api_writes.inc();
-            if let Err(error) =
-                self.claims().delete(name, &DeleteParams { preconditions, ..DeleteParams::default() }).await
-            {
-                let note = format!("the volume {name} can't be replaced: {}", error_chain(&error));
-                self.tell(EventType::Warning, "VolumesNotChanged", note);
-                return;
-            }
+            let deleted = self.claims().delete(name, &DeleteParams { preconditions, ..DeleteParams::default() }).await;
+            deleted.map_err(|error| KeepError::Delete(name.clone(), Box::new(error)))?;
         }
+        Ok(())
     }
 
     /// Whether the claims of this pod may go now; an Event says why not.
     pub(super) async fn may_remove(&mut self, pod: &str) -> bool {
         let Err(why) = self.validate_removal(pod).await else { return true };
-        let note = format!("{pod} keeps its volume for now: {}", error_chain(&why));
-        self.tell(EventType::Warning, "VolumesNotChanged", note);
+        self.tell_kept(pod, &why);
         false
+    }
+
+    fn tell_kept(&mut self, pod: &str, why: &KeepError) {
+        let note = format!("{pod} keeps its volume for now: {}", error_chain(why));
+        self.tell(EventType::Warning, "VolumesNotChanged", note);
     }
 
     async fn validate_removal(&self, pod: &str) -> Result<(), KeepError> {

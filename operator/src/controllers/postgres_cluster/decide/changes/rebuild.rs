@@ -5,17 +5,19 @@ use pgherd_core::cluster::rebuild::decide_rebuild;
 use pgherd_crds::names::keys;
 
 use super::{
-    Action, Plan, PlanInput,
+    Action, Plan, PlanInput, PlannedAction,
     switchover::{Answer, Request},
 };
 
 /// Adds the step, or the refusal. A plan that has another step comes first: the request waits a round.
-pub fn plan_rebuild(input: &PlanInput<'_>, plan: &mut Plan) {
+pub(super) fn plan_rebuild(input: &PlanInput<'_>, plan: &mut Plan) {
     let Some(value) = input.cluster.requests.rebuild.clone() else { return };
     let request = Request { key: keys::REBUILD, value };
     match decide_rebuild(input.view, &request.value) {
-        Err(why) => plan.answers.push(Answer { request, refused: Some(why.to_string()) }),
-        Ok(()) if plan.action == Action::Nothing && plan.stalled.is_none() => plan.action = Action::Rebuild(request),
+        Err(why) => plan.changes.answers.push(Answer { request, refused: Some(why.to_string()) }),
+        Ok(()) if plan.action == Action::Nothing && plan.stalled.is_none() => {
+            plan.action = Action::Planned(PlannedAction::Rebuild(request))
+        }
         Ok(()) => {}
     }
 }
