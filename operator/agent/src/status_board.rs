@@ -83,7 +83,7 @@ impl Board {
         let message = message.into();
         self.update(|status| {
             if status.phase != phase || status.message != message {
-                tracing::info!(phase = ?phase, message = %message, "phase");
+                tracing::info!(phase = ?phase, detail = %message, "phase");
             }
             status.phase = phase;
             status.message = message;

@@ -152,7 +152,10 @@ impl UpstreamSession for TlsUpstream {
             return kept.parse().map_err(|_| self.unusable("slot"));
         }
         let made = async |client: &mut ReplicationClient| {
-            client.drop_slot(slot).await?;
+            // Dropping a slot that is not there would put an ERROR into the primary's log.
+            if client.read_slot(slot).await?.is_some() {
+                client.drop_slot(slot).await?;
+            }
             client.create_physical_slot(slot, false, true).await
         };
         self.ask(made).await?.restart_lsn.ok_or_else(|| self.unusable("slot"))

@@ -51,7 +51,7 @@ impl Decoder {
         match message {
             Message::NoticeResponse(body) => {
                 let notice = parse_server_error(body.fields())?;
-                tracing::warn!(code = notice.code, message = notice.message, "notice during the base backup");
+                tracing::warn!(code = notice.code, detail = notice.message, "notice during the base backup");
                 return Ok(None);
             }
             Message::ParameterStatus(_) | Message::CommandComplete(_) => return Ok(None),

@@ -60,7 +60,7 @@ impl Round<'_> {
                     self.wake_all();
                     memory.changes.switchover_since_ms = None;
                     let message = status.message.clone().unwrap_or_default();
-                    tracing::warn!(cluster = self.cluster.name, message, "the switchover is withdrawn");
+                    tracing::warn!(cluster = self.cluster.name, why = message, "the switchover is withdrawn");
                     self.tell(EventType::Warning, "SwitchoverWithdrawn", format!("{}: {message}", status.reason));
                     self.done.switchover = Some(status.clone());
                 }
