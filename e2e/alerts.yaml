@@ -66,7 +66,27 @@ tests:
           - exp_labels: {severity: critical, namespace: web, cluster: shop}
             exp_annotations:
               summary: "2GiB of WAL of web/shop is not archived yet"
-              description: "It could not be restored, and the volume fills up. The condition Archiving says why."
+              description: "It could not be restored, and the volume fills up. The condition Archiving says why. Run `kubectl pgherd explain shop -n web`."
+              runbook_url: "docs/troubleshoot.md#postgresarchivebehind"
+
+  - name: lost backups are told within minutes, and the lack of any after a day, across a restart of the operator
+    interval: 1m
+    input_series:
+      - {series: 'pgherd_leader{pod="pgherd-a"}', values: '1x1500'}
+      - {series: 'pgherd_cluster_without_backup_timestamp_seconds{namespace="web",cluster="new"}', values: '0x700 _x20 0x780'}
+      - {series: 'pgherd_cluster_attention{namespace="web",cluster="new",reason="NoBackup"}', values: '1x1500'}
+      - {series: 'pgherd_cluster_backup_loss_timestamp_seconds{namespace="web",cluster="shop"}', values: '0x1500'}
+      - {series: 'pgherd_cluster_attention{namespace="web",cluster="wiki",reason="VolumeNearlyFull"}', values: '1x20'}
+    promql_expr_test:
+      - expr: 'count by (alertname, cluster) (ALERTS{alertstate="firing"})'
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="PostgresBackupGone", cluster="shop"}', value: 1}
+          - {labels: '{alertname="PostgresVolumeNearlyFull", cluster="wiki"}', value: 1}
+      - {expr: 'count(ALERTS) or vector(0)', eval_time: 23h, exp_samples: [{labels: '{}', value: 0}]}
+      - expr: 'count by (alertname, cluster) (ALERTS{alertstate="firing"})'
+        eval_time: 24h15m
+        exp_samples: [{labels: '{alertname="PostgresWithoutBackup", cluster="new"}', value: 1}]
 
   - name: what PostgreSQL says of itself is told
     interval: 1m
@@ -112,4 +132,5 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: "No pgherd operator is active"
-              description: "Clusters go on serving, but no failover will happen. Look at the operator's pods and their logs."
+              description: "Clusters go on serving, but no failover will happen. Look at the operator's pods and their logs. For a cluster, run `kubectl pgherd explain NAME`."
+              runbook_url: "docs/troubleshoot.md#pgherdwithoutleader"

@@ -30,6 +30,12 @@ pub struct ClusterSample {
     pub cancelled_waits: u64,
     /// When the newest restorable backup was complete, in seconds since the Unix epoch.
     pub last_backup_at: Option<i64>,
+    /// Since when it has had a store and no backup to restore, likewise.
+    pub without_backup_since: Option<i64>,
+    /// The words of `status.attention`.
+    pub attention: Vec<String>,
+    /// When the store was last seen to lack backups or WAL, in seconds since the Unix epoch. It stays: a new backup can end that between two scrapes.
+    pub loss_seen_at: Option<i64>,
     /// WAL that the archive has yet to get, in bytes.
     pub archive_lag_bytes: Option<u64>,
     /// By pod: how far its replay is behind the primary, in bytes. Only of those that could be asked.
@@ -47,7 +53,10 @@ impl ClusterMetrics {
     pub fn set(&self, uid: &str, sample: Option<ClusterSample>) {
         let mut samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
         match sample {
-            Some(sample) => _ = samples.insert(uid.to_owned(), sample),
+            Some(sample) => {
+                let loss_seen_at = sample.loss_seen_at.or_else(|| samples.get(uid)?.loss_seen_at);
+                samples.insert(uid.to_owned(), ClusterSample { loss_seen_at, ..sample });
+            }
             None => _ = samples.remove(uid),
         }
     }
@@ -62,7 +71,7 @@ impl ClusterMetrics {
 /// Name, help and value of a gauge; no value, no line.
 type Figure = (&'static str, &'static str, fn(&ClusterSample) -> Option<i64>);
 
-const FIGURES: [Figure; 7] = [
+const FIGURES: [Figure; 9] = [
     ("pgherd_cluster_ready", "1 when the cluster is Ready", |sample| Some(i64::from(sample.ready))),
     ("pgherd_cluster_primary_available", "1 when the primary takes writes", |sample| {
         Some(i64::from(sample.primary_available))
@@ -82,6 +91,16 @@ const FIGURES: [Figure; 7] = [
         "pgherd_cluster_last_backup_timestamp_seconds",
         "When the newest restorable backup was complete; its age is time() less this",
         |sample| sample.last_backup_at,
+    ),
+    (
+        "pgherd_cluster_without_backup_timestamp_seconds",
+        "Since when the cluster has had an object store and no backup to restore",
+        |sample| sample.without_backup_since,
+    ),
+    (
+        "pgherd_cluster_backup_loss_timestamp_seconds",
+        "When the object store was last seen to lack backups or WAL",
+        |sample| sample.loss_seen_at,
     ),
     ("pgherd_cluster_archive_lag_bytes", "WAL that the archive in the object store has yet to get", |sample| {
         sample.archive_lag_bytes.and_then(|lag| i64::try_from(lag).ok())
@@ -112,6 +131,14 @@ impl Collector for ClusterMetrics {
                 ConstGauge::new(i64::try_from(*lag).unwrap_or(i64::MAX)).encode(family.encode_family(&labels)?)?;
             }
         }
+        let (name, help) = ("pgherd_cluster_attention", "1 for each word in the cluster's column ATTENTION");
+        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        for ClusterSample { namespace, cluster, attention, .. } in samples.values() {
+            for reason in attention {
+                let labels = [("namespace", namespace.as_str()), ("cluster", cluster), ("reason", reason)];
+                ConstGauge::new(1_i64).encode(family.encode_family(&labels)?)?;
+            }
+        }
         Ok(())
     }
 }
@@ -137,16 +164,20 @@ mod tests {
             namespace: "web".into(),
             cluster: "shop".into(),
             ready: true,
+            attention: vec!["BackupGone".into()],
             lag_bytes: [("shop-1".to_owned(), 64)].into(),
             ..ClusterSample::default()
         };
+        metrics.set("u1", Some(ClusterSample { loss_seen_at: Some(7), ..sample.clone() }));
         metrics.set("u1", Some(sample));
         let seen = text(&metrics);
+        assert!(seen.contains(r#"loss_timestamp_seconds{namespace="web",cluster="shop"} 7"#), "{seen}");
         assert!(seen.contains("pgherd_cluster_ready{namespace=\"web\",cluster=\"shop\"} 1"), "{seen}");
         assert!(
             seen.contains("pgherd_instance_lag_bytes{namespace=\"web\",cluster=\"shop\",pod=\"shop-1\"} 64"),
             "{seen}"
         );
+        assert!(seen.contains(r#"attention{namespace="web",cluster="shop",reason="BackupGone"} 1"#), "{seen}");
         assert!(!seen.contains("last_backup_timestamp_seconds{"), "there was no backup: {seen}");
         metrics.retain(Some("other"), &[]);
         assert!(text(&metrics).contains("shop"), "another namespace's controller knows nothing of it");

@@ -2,8 +2,8 @@
 
 use jiff::Timestamp;
 use pgherd_crds::{
-    PostgresClusterStatus,
-    v1alpha1::conditions::{FAILOVER_BLOCKED, PRIMARY_AVAILABLE, READY},
+    PostgresClusterStatus, Reason,
+    v1alpha1::conditions::{BACKUP_HEALTHY, FAILOVER_BLOCKED, PRIMARY_AVAILABLE, READY},
 };
 
 use super::{StatusInput, window::archive_lag};
@@ -13,7 +13,7 @@ use crate::telemetry::clusters::ClusterSample;
 #[must_use]
 pub fn build_sample(input: StatusInput<'_>, status: &PostgresClusterStatus) -> ClusterSample {
     let StatusInput { cluster, observed, .. } = input;
-    let is = |type_: &str| status.conditions.iter().any(|is| is.type_ == type_ && is.status == "True");
+    let is = |type_: &str| status.is_true(type_);
     let primary = observed.view().and_then(|view| view.primary());
     let replicas = observed.pods.iter().filter_map(|pod| pod.status()).filter(|status| !status.is_primary);
     let lag_bytes = primary.map(|primary| {
@@ -21,6 +21,9 @@ pub fn build_sample(input: StatusInput<'_>, status: &PostgresClusterStatus) -> C
         with_data.map(|replica| (replica.pod.clone(), primary.received_lsn.bytes_since(replica.replayed_lsn))).collect()
     });
     let completed_at = status.last_backup.as_ref().and_then(|backup| backup.completed_at.parse::<Timestamp>().ok());
+    let loss = status
+        .condition(BACKUP_HEALTHY)
+        .filter(|is| is.reason == Reason::BackupGone || is.reason == Reason::WalMissing);
     ClusterSample {
         namespace: cluster.namespace.clone(),
         cluster: cluster.name.clone(),
@@ -30,7 +33,18 @@ pub fn build_sample(input: StatusInput<'_>, status: &PostgresClusterStatus) -> C
         synchronous_replicas: status.synchronous.as_ref().map_or(0, |now| now.effective),
         cancelled_waits: primary.map_or(0, |primary| primary.cancelled_waits),
         last_backup_at: completed_at.map(Timestamp::as_second),
+        without_backup_since: cluster.store.as_ref().and_then(|_| without_backup_since(status)),
+        loss_seen_at: loss.map(|_| input.now.wall.as_second()),
+        attention: status.attention.iter().flat_map(|words| words.split(',')).map(str::to_owned).collect(),
         archive_lag_bytes: primary.and_then(|primary| archive_lag(&primary.archive, primary.received_lsn)),
         lag_bytes: lag_bytes.unwrap_or_default(),
     }
+}
+
+/// From the condition, so that a restart of the operator does not begin the count anew.
+fn without_backup_since(status: &PostgresClusterStatus) -> Option<i64> {
+    let in_store = status.backup.as_ref().and_then(|window| window.backups);
+    let has_none = in_store.map_or(status.last_backup.is_none(), |backups| backups == 0);
+    let unhealthy = status.condition(BACKUP_HEALTHY).filter(|healthy| has_none && healthy.status != "True")?;
+    unhealthy.last_transition_time.parse().ok().map(Timestamp::as_second)
 }
