@@ -1,0 +1,162 @@
+//! Talks to the API server in free JSON, and turns its errors into sentences.
+
+use std::{fmt::Display, pin::pin, time::Duration};
+
+use futures::AsyncReadExt;
+use kube::{
+    Client, Config,
+    api::{GetParams, ListParams, LogParams, Patch, PatchParams, PostParams},
+    config::{KubeConfigOptions, Kubeconfig},
+    core::Request,
+};
+use serde_json::{Value, json};
+
+use crate::{
+    cli::Connection,
+    error::{Error, Result},
+    json::Fields,
+};
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+const FIELD_MANAGER: &str = "kubectl-pgherd";
+
+/// A kind of object: its `apiVersion`, and its plural.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) struct Kind(pub &'static str, pub &'static str);
+
+pub(crate) const PGHERD: &str = "pgherd.dev/v1alpha1";
+pub(crate) const CLUSTERS: Kind = Kind(PGHERD, "postgresclusters");
+pub(crate) const BACKUPS: Kind = Kind(PGHERD, "backups");
+pub(crate) const PODS: Kind = Kind("v1", "pods");
+pub(crate) const CLAIMS: Kind = Kind("v1", "persistentvolumeclaims");
+pub(crate) const EVENTS: Kind = Kind("v1", "events");
+pub(crate) const LEASES: Kind = Kind("coordination.k8s.io/v1", "leases");
+
+/// The API server, for one namespace.
+#[derive(Clone)]
+pub(crate) struct Api {
+    client: Client,
+    server: String,
+    timeout: Duration,
+    /// Empty for all namespaces.
+    pub namespace: String,
+}
+
+impl Api {
+    pub(crate) async fn connect(flags: &Connection) -> Result<Self> {
+        let unusable = |error: &dyn Display| Error::Failed(format!("The kubeconfig can't be used: {error}"));
+        let options = KubeConfigOptions { context: flags.context.clone(), ..KubeConfigOptions::default() };
+        let is_chosen = flags.kubeconfig.is_some() || flags.context.is_some() || std::env::var("KUBECONFIG").is_ok();
+        let config = match flags.kubeconfig.as_ref().map_or_else(Kubeconfig::read, Kubeconfig::read_from) {
+            Ok(file) => Config::from_custom_kubeconfig(file, &options).await,
+            // A pod's own Kubernetes must not stand in for the one that the user chose.
+            Err(error) if is_chosen => Err(error),
+            Err(error) => Config::incluster().or(Err(error)),
+        };
+        let mut config = config.map_err(|error| unusable(&error))?;
+        if flags.user.is_some() {
+            config.auth_info.impersonate.clone_from(&flags.user);
+        }
+        let timeout = flags.request_timeout.unwrap_or(REQUEST_TIMEOUT);
+        Ok(Self {
+            server: config.cluster_url.to_string(),
+            timeout: if timeout.is_zero() { Duration::MAX } else { timeout },
+            namespace: flags.namespace.clone().unwrap_or_else(|| config.default_namespace.clone()),
+            client: Client::try_from(config).map_err(|error| unusable(&error))?,
+        })
+    }
+
+    pub(crate) fn within(&self, namespace: &str) -> Self {
+        Self { namespace: namespace.to_owned(), ..self.clone() }
+    }
+
+    pub(crate) async fn get(&self, kind: Kind, name: &str) -> Result<Value> {
+        self.send("get", kind, self.path(kind).get(name, &GetParams::default())?).await
+    }
+
+    pub(crate) async fn list(&self, kind: Kind, selection: &ListParams) -> Result<Vec<Value>> {
+        let mut list = self.send("list", kind, self.path(kind).list(selection)?).await?;
+        Ok(list.get_mut("items").and_then(Value::as_array_mut).map(std::mem::take).unwrap_or_default())
+    }
+
+    pub(crate) async fn create(&self, kind: Kind, object: &Value) -> Result<Value> {
+        let options = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
+        self.send("create", kind, self.path(kind).create(&options, object.to_string().into_bytes())?).await
+    }
+
+    /// Merges a patch into a cluster. Fails with [`Error::Conflict`] if the cluster has changed since it was read.
+    pub(crate) async fn patch(&self, cluster: &Value, mut patch: Value) -> Result<Value> {
+        patch["metadata"]["resourceVersion"] = cluster.at("metadata.resourceVersion").clone();
+        let options = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
+        self.send("patch", CLUSTERS, self.path(CLUSTERS).patch(cluster.name(), &options, &Patch::Merge(patch))?).await
+    }
+
+    /// A log is in the database's encoding, which need not be UTF-8.
+    pub(crate) async fn log(&self, pod: &str, options: &LogParams) -> Result<String> {
+        let request = self.path(PODS).logs(pod, options)?;
+        let read = async {
+            let mut bytes = Vec::new();
+            let mut stream = pin!(self.client.request_stream(request).await?);
+            stream.read_to_end(&mut bytes).await.map_err(kube::Error::ReadEvents)?;
+            Ok(String::from_utf8_lossy(&bytes).into_owned())
+        };
+        self.finish("get", Kind("v1", "pods/log"), read).await
+    }
+
+    /// Fails with [`Error::Forbidden`] unless the user has this right.
+    pub(crate) async fn require(&self, verb: &str, kind: Kind, name: &str) -> Result<()> {
+        let (resource, subresource) = kind.1.split_once('/').unwrap_or((kind.1, ""));
+        let group = kind.0.split_once('/').unwrap_or_default().0;
+        let review = json!({"spec": {"resourceAttributes": {
+            "namespace": self.namespace, "verb": verb, "group": group,
+            "resource": resource, "subresource": subresource, "name": name,
+        }}});
+        let reviews = Kind("authorization.k8s.io/v1", "selfsubjectaccessreviews");
+        let answer = self.within("").create(reviews, &review).await?;
+        if answer.at("status.allowed") == true { Ok(()) } else { Err(self.forbidden(verb, kind)) }
+    }
+
+    fn path(&self, Kind(version, plural): Kind) -> Request {
+        let root = if version.contains('/') { "apis" } else { "api" };
+        Request::new(match self.namespace.as_str() {
+            "" => format!("/{root}/{version}/{plural}"),
+            namespace => format!("/{root}/{version}/namespaces/{namespace}/{plural}"),
+        })
+    }
+
+    async fn send(&self, verb: &str, kind: Kind, request: http::Request<Vec<u8>>) -> Result<Value> {
+        self.finish(verb, kind, self.client.request(request)).await
+    }
+
+    async fn finish<T>(&self, verb: &str, kind: Kind, call: impl Future<Output = kube::Result<T>>) -> Result<T> {
+        let unreachable = |why| Error::Unreachable { server: self.server.clone(), why };
+        let status = match tokio::time::timeout(self.timeout, call).await {
+            Ok(Ok(answer)) => return Ok(answer),
+            Ok(Err(kube::Error::Api(status))) => status,
+            Ok(Err(kube::Error::Auth(error))) => return Err(Error::Failed(format!("Failed to log in: {error}"))),
+            Ok(Err(error)) => return Err(unreachable(find_cause(&error))),
+            Err(_) => return Err(unreachable(format!("--request-timeout of {:?} is over", self.timeout))),
+        };
+        Err(match status.code {
+            401 => Error::Failed(format!("{} does not accept your credentials. Log in again.", self.server)),
+            // Quotas and admission policies also answer 403, and their own words say more.
+            403 if status.message.contains(&format!("cannot {verb} resource")) => self.forbidden(verb, kind),
+            404 if status.details.as_ref().is_none_or(|details| details.name.is_empty()) => {
+                Error::NotFound(format!("{} knows no {}. Is pgherd installed there?", self.server, kind.1))
+            }
+            404 => Error::NotFound(format!("{} in namespace {}", status.message, self.namespace)),
+            409 => Error::Conflict(status.message),
+            429 | 500.. => unreachable(status.message),
+            _ => Error::Failed(status.message),
+        })
+    }
+
+    fn forbidden(&self, verb: &str, kind: Kind) -> Error {
+        let place = if self.namespace.is_empty() { "all namespaces" } else { &self.namespace };
+        Error::Forbidden(format!("{verb} {} in {place}", kind.1))
+    }
+}
+
+fn find_cause(error: &dyn std::error::Error) -> String {
+    error.source().map_or_else(|| error.to_string(), find_cause)
+}

@@ -1,0 +1,211 @@
+//! The command line. A verb or flag that was released stays.
+
+use std::{path::PathBuf, time::Duration};
+
+use clap::{Args, Parser, Subcommand, ValueEnum};
+use jiff::SignedDuration;
+
+const EXIT_CODES: &str = "Exit codes: 0 all is well, or done; 1 error; 2 wrong call; 3 needs you;
+4 no writes, or commits wait; 5 refused; 6 --timeout is over; 130 Ctrl-C";
+
+/// Inspect and operate PostgreSQL clusters. Without a verb: which cluster needs you?
+#[derive(Debug, Parser)]
+#[command(name = "kubectl-pgherd", bin_name = "kubectl pgherd", version, after_help = EXIT_CODES)]
+pub(crate) struct Cli {
+    #[command(subcommand)]
+    pub verb: Option<Verb>,
+    /// List the clusters of all namespaces
+    #[arg(short = 'A', long)]
+    pub all_namespaces: bool,
+    #[command(flatten, next_help_heading = "For all verbs")]
+    pub connection: Connection,
+    /// Stop waiting after this time, such as 10m [default: never]
+    #[arg(long, global = true, value_name = "TIME", value_parser = parse_duration)]
+    pub timeout: Option<Duration>,
+    /// Print the result for a program
+    #[arg(short, long, global = true, value_name = "FORMAT")]
+    pub output: Option<Format>,
+    /// Show and read times in UTC
+    #[arg(long, global = true)]
+    pub utc: bool,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum Format {
+    Json,
+}
+
+#[derive(Clone, Debug, Default, Args)]
+pub(crate) struct Connection {
+    /// The namespace [default: that of the context]
+    #[arg(short, long, global = true, value_parser = parse_name)]
+    pub namespace: Option<String>,
+    /// The context of the kubeconfig
+    #[arg(long, global = true)]
+    pub context: Option<String>,
+    /// The kubeconfig
+    #[arg(long, global = true, value_name = "FILE")]
+    pub kubeconfig: Option<String>,
+    /// Act as this user
+    #[arg(long = "as", global = true)]
+    pub user: Option<String>,
+    /// Limit for each request; 0 for none [default: 30s]
+    #[arg(long, global = true, value_name = "TIME", value_parser = parse_duration)]
+    pub request_timeout: Option<Duration>,
+}
+
+impl Connection {
+    /// The flags that lead kubectl to the same place.
+    pub(crate) fn to_arguments(&self) -> Vec<String> {
+        let flags = [
+            ("-n", &self.namespace),
+            ("--context", &self.context),
+            ("--kubeconfig", &self.kubeconfig),
+            ("--as", &self.user),
+        ];
+        flags.into_iter().filter_map(|(flag, value)| Some([flag.to_owned(), value.clone()?])).flatten().collect()
+    }
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Verb {
+    /// Does it take writes, and does it need you?
+    Status {
+        #[command(flatten)]
+        cluster: Named,
+        /// Show every change until Ctrl-C
+        #[arg(short, long)]
+        watch: bool,
+    },
+    /// Why, and what to type
+    Explain(Named),
+    /// Pack objects, Events and logs into a file, without secrets
+    Report {
+        #[command(flatten)]
+        cluster: Named,
+        /// The new file [default: NAME-TIME.tar.gz]
+        #[arg(long)]
+        file: Option<PathBuf>,
+    },
+    /// Open psql as superuser in the application's database
+    Psql {
+        #[command(flatten)]
+        cluster: Named,
+        /// The instance [default: the primary]
+        #[arg(value_parser = parse_name)]
+        pod: Option<String>,
+        /// Arguments for psql
+        #[arg(last = true)]
+        arguments: Vec<String>,
+    },
+    /// Make a backup, and wait until it is restorable
+    Backup(Change),
+    /// Let another instance take over as primary
+    Move {
+        #[command(flatten)]
+        change: Change,
+        /// The new primary [default: the best replica]
+        #[arg(value_parser = parse_name)]
+        pod: Option<String>,
+        /// Promote POD although the failover is blocked. Commits can be lost
+        #[arg(long, requires = "pod")]
+        force: bool,
+    },
+    /// Give a replica a new copy of the data
+    Rebuild {
+        #[command(flatten)]
+        change: Change,
+        /// The replica
+        #[arg(value_parser = parse_name)]
+        pod: String,
+        /// Also replace its volumes, as for a replica that does not answer
+        #[arg(long)]
+        delete_volumes: bool,
+    },
+    /// Get back the data of an earlier time, in a new cluster or in place
+    Restore(Restore),
+    /// Install tab completion beside this program
+    Completion,
+    #[command(hide = true)]
+    Complete {
+        #[arg(last = true)]
+        words: Vec<String>,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Named {
+    /// The cluster
+    #[arg(value_parser = parse_name)]
+    pub name: String,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Change {
+    /// The cluster
+    #[arg(value_parser = parse_name)]
+    pub name: String,
+    /// Don't ask, unless data can be lost
+    #[arg(short, long)]
+    pub yes: bool,
+    /// Don't ask even if data can be lost; takes the cluster's name
+    #[arg(long, value_name = "NAME")]
+    pub confirm: Option<String>,
+    /// Print the object or patch, and change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Restore {
+    #[command(flatten)]
+    pub change: Change,
+    /// 10:21 (the last one), "2026-11-22 10:21:30", or RFC 3339
+    #[arg(long, value_name = "TIME")]
+    pub to: String,
+    /// Set the cluster itself back. Later writes are lost
+    #[arg(long)]
+    pub in_place: bool,
+    /// The new cluster's name [default: NAME-HHMM]
+    #[arg(long, value_name = "NEW", conflicts_with = "in_place", value_parser = parse_name)]
+    pub into: Option<String>,
+}
+
+/// Names become part of URLs.
+fn parse_name(text: &str) -> Result<String, &'static str> {
+    let is_name = text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
+    match is_name && !text.is_empty() && !text.starts_with('-') {
+        true => Ok(text.to_owned()),
+        false => Err("a name has only a-z, 0-9 and '-', such as shop"),
+    }
+}
+
+/// A bare number is seconds, as for kubectl.
+fn parse_duration(text: &str) -> Result<Duration, &'static str> {
+    let with_unit = || text.parse::<SignedDuration>().ok()?.try_into().ok();
+    text.parse().ok().map(Duration::from_secs).or_else(with_unit).ok_or("write a time such as 30s, 10m or 1h")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(line: &str) -> Result<Cli, clap::Error> {
+        Cli::try_parse_from(line.split(' '))
+    }
+
+    #[test]
+    fn flags_stand_before_or_behind_the_verb() {
+        let cli = parse("pgherd -n prod status shop --as ann --timeout 1m30s --request-timeout 5").unwrap();
+        assert_eq!(cli.connection.to_arguments(), ["-n", "prod", "--as", "ann"]);
+        assert_eq!(cli.timeout, Some(Duration::from_secs(90)));
+        assert_eq!(cli.connection.request_timeout, Some(Duration::from_secs(5)));
+    }
+
+    #[test]
+    fn wrong_calls_exit_with_2() {
+        for line in ["status", "status ../secrets", "move shop --force", "restore shop", "--timeout=-1s", "-o xml"] {
+            assert_eq!(parse(&format!("pgherd {line}")).unwrap_err().exit_code(), 2, "{line}");
+        }
+    }
+}

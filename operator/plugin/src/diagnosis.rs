@@ -1,0 +1,222 @@
+//! Judges a cluster by its status: whether it takes writes, what troubles it, and whether a person is needed. Pure.
+
+mod advice;
+
+use jiff::{Timestamp, Zoned};
+use pgherd_crds::{
+    Reason,
+    reasons::Urgency,
+    v1alpha1::conditions::{
+        ACCESSIBLE, ARCHIVING, BACKUP_HEALTHY, CHANGES_PROCEED, COLLATIONS_CURRENT, FAILOVER_BLOCKED,
+        INSTANCES_CURRENT, MONITORED, PRIMARY_AVAILABLE, READY, RECONCILING, RECOVERY_SKIPPED, REPLICAS_READY,
+        ROLES_CURRENT, STALLED, SUSPENDED, VOLUMES_HAVE_ROOM,
+    },
+};
+use serde_json::Value;
+
+use self::advice::{NO_OPERATOR, advise};
+use crate::{
+    error::{DONE, NEEDS_YOU, NO_WRITES},
+    json::Fields,
+    time::age,
+};
+
+/// Seconds after which a passing trouble needs a person, as in the alerts.
+const PATIENCE: i64 = 900;
+/// The same without writes, and for an operator to notice a new spec.
+const SHORT_PATIENCE: i64 = 60;
+/// Troubles if False, also where the operator is too old to write `attention`.
+const BESIDE_READY: [&str; 9] = [
+    VOLUMES_HAVE_ROOM,
+    ARCHIVING,
+    BACKUP_HEALTHY,
+    INSTANCES_CURRENT,
+    CHANGES_PROCEED,
+    COLLATIONS_CURRENT,
+    ACCESSIBLE,
+    ROLES_CURRENT,
+    MONITORED,
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum State {
+    NoWrites,
+    CommitsWait,
+    New,
+    Writes,
+    Stopped,
+}
+
+#[derive(Debug)]
+pub(crate) struct Trouble {
+    pub reason: String,
+    pub message: String,
+    pub since: Option<Timestamp>,
+    pub urgency: Urgency,
+    /// What to type, with commands in backticks. None while waiting is enough.
+    pub advice: Option<String>,
+}
+
+impl Trouble {
+    /// An unknown reason needs a person.
+    fn new(reason: &str, message: &str, since: Option<Timestamp>) -> Self {
+        let urgency = Reason::parse(reason).map_or(Urgency::NeedsYou, |reason| reason.help().urgency);
+        Self { reason: reason.to_owned(), message: message.to_owned(), since, urgency, advice: None }
+    }
+
+    fn of(condition: &Value) -> Self {
+        Self::new(condition.text("reason"), condition.text("message"), condition.time("lastTransitionTime"))
+    }
+
+    fn escalate_after(mut self, seconds: i64, now: &Zoned) -> Self {
+        if self.urgency == Urgency::Passing && self.since.is_some_and(|since| age(since, now) >= seconds) {
+            self.urgency = Urgency::NeedsYou;
+        }
+        self
+    }
+
+    pub(crate) fn needs_you(&self) -> bool {
+        self.urgency == Urgency::NeedsYou
+    }
+}
+
+pub(crate) struct Diagnosis<'a> {
+    pub cluster: &'a Value,
+    pub state: State,
+    /// Since when it takes no writes.
+    pub since: Option<Timestamp>,
+    /// The most important first; each reason once.
+    pub troubles: Vec<Trouble>,
+}
+
+impl<'a> Diagnosis<'a> {
+    pub(crate) fn new(cluster: &'a Value, operator_is_away: bool, now: &Zoned) -> Self {
+        let state = find_state(cluster);
+        let since = find_outage_start(cluster, state);
+        let patience = if state == State::New { PATIENCE } else { SHORT_PATIENCE };
+        let outage = find_outage(cluster, state, since).map(|trouble| trouble.escalate_after(patience, now));
+        let mut others: Vec<_> =
+            find_others(cluster, state).map(|trouble| trouble.escalate_after(PATIENCE, now)).collect();
+        others.sort_by_key(|trouble| !trouble.needs_you());
+        let mut troubles: Vec<Trouble> = Vec::new();
+        for mut trouble in find_neglect(cluster, operator_is_away, now).into_iter().chain(outage).chain(others) {
+            if trouble.needs_you() || trouble.urgency == Urgency::Notice || trouble.reason == Reason::CommitsWait {
+                trouble.advice = Some(advise(cluster, &trouble.reason, &trouble.message));
+            }
+            match troubles.iter_mut().find(|known| known.reason == trouble.reason) {
+                Some(known) if trouble.needs_you() && !known.needs_you() => *known = trouble,
+                None if trouble.urgency != Urgency::Fine => troubles.push(trouble),
+                _ => {}
+            }
+        }
+        Self { cluster, state, since, troubles }
+    }
+
+    pub(crate) fn needs_you(&self) -> bool {
+        self.troubles.iter().any(Trouble::needs_you)
+    }
+
+    pub(crate) fn is_well(&self) -> bool {
+        self.troubles.iter().all(|trouble| trouble.urgency == Urgency::Notice)
+    }
+
+    pub(crate) fn exit_code(&self) -> i32 {
+        match self.state {
+            State::NoWrites | State::CommitsWait => NO_WRITES,
+            _ if self.needs_you() => NEEDS_YOU,
+            _ => DONE,
+        }
+    }
+}
+
+pub(crate) fn find_state(cluster: &Value) -> State {
+    match Reason::parse(unavailable(cluster).text("reason")) {
+        Some(Reason::Hibernated) => State::Stopped,
+        _ if cluster.given("status.systemId").is_none() => State::New,
+        Some(Reason::CommitsWait) => State::CommitsWait,
+        _ if cluster.condition(PRIMARY_AVAILABLE, "True").is_none() => State::NoWrites,
+        // Operators that don't name themselves have no condition for it.
+        _ if cluster.at("status.operator").is_null() && lacks_voters(cluster) => State::CommitsWait,
+        _ => State::Writes,
+    }
+}
+
+/// The condition `PrimaryAvailable`; null while it is True.
+fn unavailable(cluster: &Value) -> &Value {
+    ["False", "Unknown"].iter().find_map(|status| cluster.condition(PRIMARY_AVAILABLE, status)).unwrap_or(&Value::Null)
+}
+
+fn lacks_voters(cluster: &Value) -> bool {
+    let ready = cluster.text("status.readyInstances").split('/').next().and_then(|ready| ready.parse::<i64>().ok());
+    cluster.text("status.synchronous.mode") == "Required"
+        && ready.zip(cluster.number("status.synchronous.replicas")).is_some_and(|(ready, needed)| ready <= needed)
+}
+
+/// A hibernated cluster is Ready without a primary. After waking, only `Ready` tells since when one is missed.
+fn find_outage_start(cluster: &Value, state: State) -> Option<Timestamp> {
+    let unready = cluster.condition(READY, "False").and_then(|ready| ready.time("lastTransitionTime"));
+    unavailable(cluster).time("lastTransitionTime").max(unready).filter(|_| state != State::Writes)
+}
+
+/// Without an operator all the rest may be out of date.
+fn find_neglect(cluster: &Value, operator_is_away: bool, now: &Zoned) -> Option<Trouble> {
+    let edits = cluster.items("metadata.managedFields").iter().filter(|entry| entry["subresource"] != "status");
+    let edited = edits.filter_map(|entry| entry.time("time")).max();
+    let is_unread = cluster.number("status.observedGeneration") < cluster.number("metadata.generation")
+        && cluster.at("metadata.deletionTimestamp").is_null()
+        && edited.is_some_and(|edited| age(edited, now) >= SHORT_PATIENCE);
+    let message = "no operator answers: no failover will happen, and this status may be old";
+    (operator_is_away || is_unread).then(|| Trouble::new(NO_OPERATOR, message, None))
+}
+
+/// Why clients can't write.
+fn find_outage(cluster: &Value, state: State, since: Option<Timestamp>) -> Option<Trouble> {
+    if let Some(blocked) = cluster.condition(FAILOVER_BLOCKED, "True") {
+        return Some(Trouble { reason: Reason::FailoverBlocked.to_string(), ..Trouble::of(blocked) });
+    }
+    let condition = unavailable(cluster);
+    let (reason, message) = match state {
+        State::Writes | State::Stopped => return None,
+        State::CommitsWait => (Reason::CommitsWait, "fewer replicas stream than spec.synchronous asks for"),
+        State::New | State::NoWrites => (Reason::NoPrimaryYet, "the operator has not begun yet"),
+    };
+    let reason = condition.given("reason").unwrap_or(reason.as_str());
+    let general = Trouble::new(reason, condition.given("message").unwrap_or(message), since);
+    let primary = cluster.member(cluster.text("status.primary"));
+    let own = primary
+        .given("message")
+        .map(|message| Trouble::new(primary.text("phase"), &format!("{}: {message}", primary.text("pod")), since));
+    let is_restoring = matches!(cluster.text("status.restore.phase"), "Stopping" | "Restoring");
+    Some(match (own, Reason::parse(reason)) {
+        (Some(own), _) if own.reason == Reason::Failed => {
+            Trouble::new(Reason::InstanceFailed.as_str(), &own.message, since)
+        }
+        (own, _) if is_restoring => Trouble::new(Reason::Restoring.as_str(), &own.unwrap_or(general).message, since),
+        (Some(own), Some(Reason::PrimaryUnavailable | Reason::Bootstrapping)) => match own.urgency {
+            // `Pending` or `Stopped` is harmless elsewhere, but not for a primary.
+            Urgency::Fine | Urgency::Notice => Trouble { message: own.message, urgency: Urgency::Passing, ..general },
+            _ => own,
+        },
+        _ => general,
+    })
+}
+
+fn find_others(cluster: &Value, state: State) -> impl Iterator<Item = Trouble> {
+    let stalled =
+        cluster.condition(STALLED, "True").map(|found| Trouble { urgency: Urgency::NeedsYou, ..Trouble::of(found) });
+    let repeats_outage =
+        |ready: &Value| [unavailable(cluster).text("reason"), FAILOVER_BLOCKED].contains(&ready.text("reason"));
+    let unready = match state {
+        State::CommitsWait => cluster.condition(REPLICAS_READY, "False"),
+        _ => cluster.condition(READY, "False").filter(|ready| !repeats_outage(ready)),
+    };
+    let beside = cluster.items("status.conditions").iter().filter(move |condition| match condition.text("type") {
+        READY | RECONCILING | STALLED | PRIMARY_AVAILABLE => false,
+        SUSPENDED | RECOVERY_SKIPPED => condition["status"] == "True",
+        type_ if BESIDE_READY.contains(&type_) && condition["status"] == "False" => true,
+        _ => cluster.text("status.attention").split(',').any(|reason| condition["reason"] == reason),
+    });
+    let refused = (cluster.text("status.restore.phase") == "Refused")
+        .then(|| Trouble::new(Reason::RestoreRefused.as_str(), cluster.text("status.restore.message"), None));
+    stalled.or(unready.map(Trouble::of)).into_iter().chain(beside.map(Trouble::of)).chain(refused)
+}

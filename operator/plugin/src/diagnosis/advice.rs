@@ -1,0 +1,39 @@
+//! What to type about a trouble: the help of its [`Reason`], with this cluster's names filled in.
+
+use pgherd_crds::{Reason, v1alpha1::conditions::FAILOVER_BLOCKED};
+use serde_json::Value;
+
+use crate::{error::FIND_OPERATOR, json::Fields};
+
+/// The one trouble that no operator can report.
+pub(super) const NO_OPERATOR: &str = "NoOperator";
+
+/// A placeholder stays where the status does not tell the name.
+pub(super) fn advise(cluster: &Value, word: &str, message: &str) -> String {
+    let word = match cluster.condition(FAILOVER_BLOCKED, "True") {
+        _ if word == NO_OPERATOR => return format!("bring it back: `{FIND_OPERATOR}`"),
+        Some(blocked) if word == FAILOVER_BLOCKED => blocked.text("reason"),
+        _ => word,
+    };
+    let reason = Reason::parse(word).unwrap_or(Reason::Stalled);
+    let pod = match reason {
+        // The message names the missing pods. Promoting any but the one furthest ahead loses more.
+        Reason::FailoverBlocked | Reason::QuorumMissing => cluster.at("status.election.answered")[0].given("pod"),
+        _ => find_named_pod(cluster, message),
+    };
+    let secret = cluster.given("spec.backup.objectStore.credentialsSecretRef.name");
+    if let Some(secret) = secret.filter(|_| reason == Reason::ArchiveFailing && message.contains("credentials")) {
+        return format!("correct the Secret; no restart is needed: `kubectl edit secret {secret}`");
+    }
+    let action = match reason.help().action {
+        // It has lasted too long for that.
+        action if action.starts_with("wait") => "see what holds it up: `kubectl describe pod POD`",
+        action => action,
+    };
+    action.replace("CLUSTER", cluster.name()).replace("POD", pod.unwrap_or("POD"))
+}
+
+fn find_named_pod<'a>(cluster: &Value, message: &'a str) -> Option<&'a str> {
+    let mut words = message.split(|letter: char| !letter.is_alphanumeric() && letter != '-');
+    words.find(|word| !cluster.member(word).is_null())
+}

@@ -1,0 +1,62 @@
+//! How a call ends. Scripts rely on the exit codes, so they never change.
+
+use std::io;
+
+/// Nothing needs the user, or the change is done.
+pub(crate) const DONE: i32 = 0;
+/// A cluster needs the user.
+pub(crate) const NEEDS_YOU: i32 = 3;
+/// A cluster takes no writes, or its commits wait.
+pub(crate) const NO_WRITES: i32 = 4;
+
+/// Lists the pods of the operator, wherever it is installed.
+pub(crate) const FIND_OPERATOR: &str = "kubectl get pods -A -l pgherd.dev/component=operator";
+
+pub(crate) type Result<T> = std::result::Result<T, Error>;
+
+/// Why a verb did not reach its end.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Error {
+    #[error("{0}")]
+    Failed(String),
+    #[error("{0}")]
+    WrongCall(String),
+    #[error("Refused: {0}")]
+    Refused(String),
+    #[error("You may not {0}.")]
+    Forbidden(String),
+    #[error("{0}")]
+    NotFound(String),
+    /// The object exists already, or has changed since it was read.
+    #[error("{0}")]
+    Conflict(String),
+    /// Another try may succeed.
+    #[error("The API server {server} does not answer: {why}")]
+    Unreachable { server: String, why: String },
+    #[error("No operator answers. Look for it: {FIND_OPERATOR}")]
+    NoOperator,
+    #[error("The time of --timeout is over.")]
+    TimedOut,
+    #[error("Interrupted.")]
+    Interrupted,
+    #[error("Failed to {0}: {1}")]
+    Io(String, #[source] io::Error),
+    #[error("Failed to build a request: {0}")]
+    Request(#[from] kube::core::request::Error),
+    #[error("Failed to write YAML: {0}")]
+    Yaml(#[from] yaml_serde::Error),
+    #[error("Failed to prepare the search for secrets: {0}")]
+    Pattern(#[from] regex::Error),
+}
+
+impl Error {
+    pub(crate) fn exit_code(&self) -> i32 {
+        match self {
+            Self::WrongCall(_) => 2,
+            Self::Refused(_) => 5,
+            Self::TimedOut => 6,
+            Self::Interrupted => 130,
+            _ => 1,
+        }
+    }
+}

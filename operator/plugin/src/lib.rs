@@ -1,0 +1,90 @@
+//! `kubectl pgherd`. It reads statuses and asks the operator for changes. It never reads a Secret and deletes no object.
+//!
+//! `diagnosis` judges a cluster and `screens` draws it; both are pure. `verbs` talks to the API server and the user.
+
+mod api;
+mod cli;
+mod diagnosis;
+mod error;
+mod json;
+mod request;
+mod screens;
+mod session;
+mod terminal;
+mod time;
+mod verbs;
+mod wait;
+
+use clap::Parser;
+#[cfg(not(unix))]
+use tokio::signal::ctrl_c as await_signal;
+
+use self::{
+    cli::{Cli, Verb},
+    error::{Error, Result},
+    session::Session,
+    verbs::{backup, completion, move_primary, psql, rebuild, report, restore, show},
+};
+
+/// Runs the command line of this process, and returns its exit code.
+pub async fn run() -> i32 {
+    let cli = Cli::parse();
+    let mut session = None;
+    let outcome = tokio::select! {
+        // The handlers are installed before the work begins.
+        biased;
+        Ok(()) = await_signal() => Err(Error::Interrupted),
+        outcome = dispatch(&cli, &mut session) => outcome,
+    };
+    let error = match outcome {
+        Ok(code) => return code,
+        Err(error) => error,
+    };
+    terminal::warn(&error.to_string());
+    if let Some(session) = session {
+        let left = session.take_back().await;
+        session.explain_end(&error, left);
+    }
+    error.exit_code()
+}
+
+/// A cancelled job or a dropped ssh connection must not leave a request behind either.
+#[cfg(unix)]
+async fn await_signal() -> std::io::Result<()> {
+    use tokio::signal::unix::{SignalKind, signal};
+    let (mut terminate, mut hangup) = (signal(SignalKind::terminate())?, signal(SignalKind::hangup())?);
+    tokio::select! {
+        outcome = tokio::signal::ctrl_c() => outcome,
+        _ = terminate.recv() => Ok(()),
+        _ = hangup.recv() => Ok(()),
+    }
+}
+
+/// The session outlives the verb, so that a request can be taken back after Ctrl-C.
+async fn dispatch(cli: &Cli, slot: &mut Option<Session>) -> Result<i32> {
+    if cli.all_namespaces && cli.verb.is_some() {
+        return Err(Error::WrongCall("-A only lists clusters. With a verb, write -n NAMESPACE.".to_owned()));
+    }
+    let session = async move { Session::open(cli).await.map(move |session| &*Option::insert(slot, session)) };
+    match &cli.verb {
+        None => show::list(session.await?, cli.all_namespaces).await,
+        Some(Verb::Status { cluster, watch: true }) => show::watch(session.await?, &cluster.name).await,
+        Some(Verb::Status { cluster, .. }) => show::one(session.await?, &cluster.name, screens::status).await,
+        Some(Verb::Explain(cluster)) => show::one(session.await?, &cluster.name, screens::explain).await,
+        Some(Verb::Report { cluster, file }) => report::run(session.await?, &cluster.name, file.as_deref()).await,
+        Some(Verb::Psql { cluster, pod, arguments }) => {
+            psql::run(session.await?, &cluster.name, pod.as_deref(), arguments).await
+        }
+        Some(Verb::Backup(change)) => backup::run(session.await?, change).await,
+        Some(Verb::Move { change, pod: Some(pod), force: true }) => {
+            move_primary::force(session.await?, change, pod).await
+        }
+        Some(Verb::Move { change, pod, .. }) => move_primary::run(session.await?, change, pod.as_deref()).await,
+        Some(Verb::Rebuild { change, pod, delete_volumes }) => {
+            rebuild::run(session.await?, change, pod, *delete_volumes).await
+        }
+        Some(Verb::Restore(call)) => restore::run(session.await?, call).await,
+        Some(Verb::Completion) => completion::install(),
+        Some(Verb::Complete { words }) => completion::complete(words).await,
+    }
+}

@@ -1,0 +1,110 @@
+//! What the plugin writes into a cluster to ask the operator for a change, and how it takes that back. Pure.
+
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use crate::{
+    error::{Error, Result},
+    json::Fields,
+};
+
+#[derive(Clone, Debug)]
+pub(crate) enum Request {
+    Annotation { key: &'static str, value: String },
+    Restore { id: String, target: Timestamp },
+}
+
+impl Request {
+    /// Refuses what would be carried out later, when the user no longer expects it, or would replace another request.
+    pub(crate) fn check(&self, cluster: &Value) -> Result<()> {
+        let name = cluster.name();
+        Err(Error::Refused(match self {
+            _ if cluster.at("spec.suspend") == true => {
+                format!("{name} is suspended, so this would be carried out later. Remove spec.suspend first.")
+            }
+            _ if cluster.at("spec.instances") == 0 => format!("{name} is stopped. Raise spec.instances first."),
+            Self::Annotation { key, .. } if annotation(cluster, key).is_string() && !self.is_open(cluster) => {
+                format!("{name} has another request waiting, in the annotation {key}={}.", annotation(cluster, key))
+            }
+            _ => return Ok(()),
+        }))
+    }
+
+    /// As a merge patch.
+    pub(crate) fn build_patch(&self, cluster: &Value) -> Value {
+        match self {
+            Self::Annotation { key, value } => json!({"metadata": {"annotations": {*key: value}}}),
+            Self::Restore { id, target } => {
+                // A merge would keep the backup, timeline and target of an earlier restore.
+                let cleared = |path: &str| -> Value {
+                    let fields = cluster.at(path).as_object().into_iter().flatten();
+                    fields.map(|(name, _)| (name.clone(), Value::Null)).collect()
+                };
+                let mut restore = cleared("spec.restore");
+                restore["id"] = json!(id);
+                restore["target"] = cleared("spec.restore.target");
+                restore["target"]["time"] = json!(target.to_string());
+                json!({"spec": {"restore": restore}})
+            }
+        }
+    }
+
+    /// It stands in the object and has not begun. The operator checks a refused restore again every minute.
+    pub(crate) fn is_open(&self, cluster: &Value) -> bool {
+        match self {
+            Self::Annotation { key, value } => annotation(cluster, key) == value,
+            Self::Restore { id, .. } => {
+                let answer = cluster.at("status.restore");
+                cluster.text("spec.restore.id") == id && (answer.text("id") != id || answer["phase"] == "Refused")
+            }
+        }
+    }
+
+    pub(crate) fn build_withdrawal(&self) -> Value {
+        match self {
+            Self::Annotation { key, .. } => json!({"metadata": {"annotations": {*key: null}}}),
+            Self::Restore { .. } => json!({"spec": {"restore": null}}),
+        }
+    }
+}
+
+fn annotation<'a>(cluster: &'a Value, key: &str) -> &'a Value {
+    &cluster.at("metadata.annotations")[key]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn restore() -> Request {
+        Request::Restore { id: "new".into(), target: Timestamp::UNIX_EPOCH }
+    }
+
+    #[test]
+    fn a_restore_keeps_nothing_of_an_earlier_one() {
+        let cluster = json!({"spec": {"restore": {"id": "old", "timeline": 1, "target": {"lsn": "0/1"}}}});
+        let expected = json!({"id": "new", "timeline": null, "target": {"lsn": null, "time": "1970-01-01T00:00:00Z"}});
+        assert_eq!(restore().build_patch(&cluster).at("spec.restore"), &expected);
+    }
+
+    #[test]
+    fn only_our_own_restore_is_taken_back_and_only_if_it_has_not_begun() {
+        let is_open = |asked: &str, id: &str, phase: &str| {
+            restore().is_open(
+                &json!({"spec": {"restore": {"id": asked}}, "status": {"restore": {"id": id, "phase": phase}}}),
+            )
+        };
+        assert!(is_open("new", "old", "Completed") && is_open("new", "new", "Refused"));
+        assert!(!is_open("new", "new", "Stopping") && !is_open("other", "other", "Refused"));
+    }
+
+    #[test]
+    fn nothing_is_asked_for_later_or_over_another_request() {
+        let request = Request::Annotation { key: "a", value: "any".into() };
+        let asked = |value: &str| json!({"metadata": {"annotations": {"a": value}}});
+        for cluster in [json!({"spec": {"suspend": true}}), json!({"spec": {"instances": 0}}), asked("shop-1")] {
+            assert_eq!(request.check(&cluster).unwrap_err().exit_code(), 5);
+        }
+        request.check(&asked("any")).unwrap();
+    }
+}

@@ -1,0 +1,75 @@
+//! Draws a diagnosis as lines or as JSON. Pure.
+
+mod explain;
+pub(crate) mod failovers;
+pub(crate) mod layout;
+pub(crate) mod members;
+mod status;
+mod style;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use serde_json::{Value, json};
+
+use self::style::mark;
+pub(crate) use self::{explain::explain, status::status, style::Style};
+use crate::{
+    diagnosis::{Diagnosis, State, Trouble},
+    json::Fields,
+};
+
+/// Sorts those first that need a person most.
+pub(crate) fn sort(clusters: &mut [Diagnosis<'_>]) {
+    clusters.sort_by_key(|one| (-one.exit_code(), one.is_well(), one.state));
+}
+
+/// A line for each cluster.
+pub(crate) fn list(clusters: &[Diagnosis<'_>], with_namespace: bool, style: &Style) -> Vec<String> {
+    let row = |cells: [&str; 5]| cells.into_iter().skip(usize::from(!with_namespace)).map(String::from).collect();
+    let mut rows = vec![row(["NAMESPACE", "NAME", "STATE", "READY", "WHAT"])];
+    for Diagnosis { cluster, state, troubles, .. } in clusters {
+        let state = match state {
+            State::NoWrites => "NO WRITES",
+            State::CommitsWait => "COMMITS WAIT",
+            State::New => "new",
+            State::Writes => "writes",
+            State::Stopped => "stopped",
+        };
+        let what: Vec<String> = troubles.iter().map(|trouble| format!("{}{}", mark(trouble), trouble.reason)).collect();
+        let ready = cluster.given("status.readyInstances").unwrap_or("-");
+        rows.push(row([cluster.text("metadata.namespace"), cluster.name(), state, ready, &what.join(" ")]));
+    }
+    let mut lines = layout::table(&rows, style.width);
+    for (line, diagnosis) in lines.iter_mut().skip(1).zip(clusters) {
+        *line = style.paint(line, diagnosis.exit_code());
+    }
+    lines
+}
+
+/// What `-o json` prints. Fields are only ever added.
+pub(crate) fn summary(diagnosis: &Diagnosis<'_>, style: &Style) -> Value {
+    let state = match diagnosis.state {
+        State::NoWrites => "noWrites",
+        State::CommitsWait => "commitsWait",
+        State::New => "new",
+        State::Writes => "writes",
+        State::Stopped => "stopped",
+    };
+    let trouble = |trouble: &Trouble| {
+        json!({
+            "reason": trouble.reason,
+            "message": trouble.message,
+            "since": trouble.since.map(|since| since.to_string()),
+            "needsYou": trouble.needs_you(),
+            "do": trouble.advice.as_ref().map(|advice| style.split_advice(advice).concat()),
+        })
+    };
+    json!({
+        "cluster": diagnosis.cluster.name(),
+        "namespace": diagnosis.cluster.at("metadata.namespace"),
+        "primary": diagnosis.cluster.at("status.primary"),
+        "state": state,
+        "needsYou": diagnosis.needs_you(),
+        "troubles": diagnosis.troubles.iter().map(trouble).collect::<Vec<_>>(),
+    })
+}

@@ -1,0 +1,51 @@
+//! The screen of `explain`: every trouble in full, what to type, and the failovers of the last day.
+
+use pgherd_crds::{Reason, v1alpha1::conditions::PRIMARY_AVAILABLE};
+
+use super::{
+    failovers,
+    layout::{clean, wrap},
+    status::draw_verdict,
+    style::{Style, mark},
+};
+use crate::{
+    diagnosis::{Diagnosis, State},
+    json::Fields,
+    time,
+};
+
+pub(crate) fn explain(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
+    let cluster = diagnosis.cluster;
+    let mut lines = Vec::new();
+    if let Some(stopped) = cluster.condition(PRIMARY_AVAILABLE, "False").filter(|_| diagnosis.state == State::Stopped) {
+        lines.extend(wrap(stopped.text("message"), "", "", style.width));
+    }
+    for trouble in &diagnosis.troubles {
+        let title = format!("{} {}{}", mark(trouble), trouble.reason, time::since(trouble.since, &style.now));
+        lines.push(style.paint_trouble(&clean(&title), trouble));
+        lines.extend(style.indent(&style.message(cluster, trouble)));
+        if trouble.reason == Reason::FailoverBlocked || trouble.reason == Reason::FailingOver {
+            lines.extend(failovers::draw_election(cluster, style));
+        }
+        lines.extend(trouble.advice.iter().flat_map(|advice| draw_advice(advice, style)));
+    }
+    lines.extend(failovers::draw(cluster, style));
+    if lines.is_empty() { draw_verdict(diagnosis, style) } else { lines }
+}
+
+/// A command is never wrapped: its first half, pasted, would run without `--context`.
+fn draw_advice(advice: &str, style: &Style) -> Vec<String> {
+    const FIRST: &str = "  do: ";
+    const REST: &str = "      ";
+    let parts = style.split_advice(advice);
+    let whole = wrap(&parts.concat(), FIRST, REST, style.width);
+    if whole.len() == 1 {
+        return whole;
+    }
+    let mut lines = Vec::new();
+    for part in parts.iter().map(|part| part.trim_start_matches([';', ',', ' '])).filter(|part| !part.is_empty()) {
+        let width = style.width.filter(|_| !part.starts_with("kubectl "));
+        lines.extend(wrap(part, if lines.is_empty() { FIRST } else { REST }, REST, width));
+    }
+    lines
+}

@@ -1,0 +1,90 @@
+//! Past changes of the primary, and an election that is under way.
+
+use serde_json::Value;
+
+use super::{
+    layout::{size, wrap},
+    style::Style,
+};
+use crate::{json::Fields, time};
+
+const DAY: i64 = 86_400;
+const STAGES: [(&str, &str); 4] =
+    [("noticed", "detectMs"), ("asked", "sealMs"), ("promoted", "promoteMs"), ("routed", "routeMs")];
+
+/// Those of the last 24 hours, the newest first.
+fn find_recent<'a>(cluster: &'a Value, style: &Style) -> Vec<&'a Value> {
+    let all = [cluster.at("status.lastFailover")].into_iter().chain(cluster.items("status.earlierFailovers"));
+    all.filter(|failover| failover.time("at").is_some_and(|at| time::age(at, &style.now) < DAY)).collect()
+}
+
+fn is_planned(cluster: &Value, failover: &Value) -> bool {
+    // Older operators tell it only by the reason.
+    let reasons = ["switchover requested", cluster.text("status.switchover.reason")];
+    failover["planned"].as_bool().unwrap_or_else(|| reasons.contains(&failover.text("reason")))
+}
+
+/// The newest unplanned one in a sentence.
+pub(super) fn summarise(cluster: &Value, style: &Style) -> Option<String> {
+    let mut unplanned = find_recent(cluster, style);
+    unplanned.retain(|failover| !is_planned(cluster, failover));
+    let newest = unplanned.first()?;
+    let at = time::minute(newest.time("at")?, &style.now);
+    let mut parts = vec![format!("{at} {} to {}", newest.text("from"), newest.text("to"))];
+    parts.extend(describe_outage(newest).into_iter().chain(describe_loss(newest)));
+    parts.extend((unplanned.len() > 1).then(|| format!("{} failovers in 24 h", unplanned.len())));
+    Some(parts.join(", "))
+}
+
+/// Each with its cause; an unplanned one also with its times and candidates.
+pub(super) fn draw(cluster: &Value, style: &Style) -> Vec<String> {
+    let mut lines = Vec::new();
+    for failover in find_recent(cluster, style) {
+        let at = failover.time("at").map(|at| time::second(at, &style.now)).unwrap_or_default();
+        let [from, to, reason] = ["from", "to", "reason"].map(|field| failover.text(field));
+        let cause = failover.given("cause").map(|cause| format!(" ({cause})")).unwrap_or_default();
+        lines.extend(wrap(&format!("{at} {from} to {to}: {reason}{cause}"), "", "  ", style.width));
+        if let Some(outage) = describe_outage(failover).filter(|_| !is_planned(cluster, failover)) {
+            let stage = |(name, field)| Some(format!("{name} {}", seconds(failover.number(field)?)));
+            let stages: Option<Vec<String>> = STAGES.into_iter().map(stage).collect();
+            let stages = stages.map(|stages| format!(" ({})", stages.join(", "))).unwrap_or_default();
+            let loss = describe_loss(failover).map(|loss| format!(", {loss}")).unwrap_or_default();
+            lines.extend(style.indent(&format!("{outage}{stages}{loss}")));
+            for candidate in failover.items("candidates") {
+                lines.extend(style.indent(&format!("{}  {}", candidate.text("pod"), candidate.text("why"))));
+            }
+        }
+    }
+    lines
+}
+
+/// Who has answered, and how far each is.
+pub(crate) fn draw_election(cluster: &Value, style: &Style) -> Vec<String> {
+    let answered = cluster.items("status.election.answered").iter();
+    let answered = answered.map(|one| format!("{}  at {}  {}", one.text("pod"), one.text("lsn"), one.text("why")));
+    let missing = cluster.items("status.election.missing").iter().filter_map(Value::as_str);
+    answered.chain(missing.map(|pod| format!("{pod}  has not answered"))).flat_map(|line| style.indent(&line)).collect()
+}
+
+fn describe_outage(failover: &Value) -> Option<String> {
+    // The stages leave out the time before the first sign, and until a replica follows.
+    let stages: Option<i64> = STAGES.into_iter().map(|(_, field)| failover.number(field)).sum();
+    Some(match failover.number("withoutWritesMs") {
+        Some(measured) => format!("{} s without writes", seconds(measured)),
+        None => format!("at least {} s without writes", seconds(stages?)),
+    })
+}
+
+fn describe_loss(failover: &Value) -> Option<String> {
+    Some(match (failover.number("possibleLossBytes")?, failover.number("divergentBytes")) {
+        (0, _) if failover["forced"] != true => "nothing lost".to_owned(),
+        (_, Some(0)) => "nothing lost".to_owned(),
+        (_, Some(bytes)) => format!("{} of WAL LOST", size(bytes)),
+        (0, None) => "forced, commits MAY BE LOST".to_owned(),
+        (bytes, None) => format!("about {} of WAL MAY BE LOST", size(bytes)),
+    })
+}
+
+fn seconds(milliseconds: i64) -> String {
+    format!("{:.1}", milliseconds as f64 / 1e3)
+}

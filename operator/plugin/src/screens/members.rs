@@ -1,0 +1,50 @@
+//! A line for each instance.
+
+use pgherd_crds::names;
+use serde_json::Value;
+
+use super::layout::{size, table};
+use crate::{json::Fields, time};
+
+/// A volume is mentioned from this many percent on.
+const FULL: i64 = 80;
+
+/// Also those that should exist and have no pod.
+pub(super) fn draw(cluster: &Value, width: Option<usize>) -> Vec<String> {
+    let row = |pod: String| {
+        let member = cluster.member(&pod);
+        let state = match member.text("phase") {
+            "" => "no pod",
+            "Primary" | "Replica" if member["role"] != "unknown" => member.text("role"),
+            phase => phase,
+        };
+        let volumes = [("volume", "disk"), ("walVolume", "WAL disk")].into_iter().filter_map(|(field, name)| {
+            member[field].number("usedPercent").filter(|used| *used >= FULL).map(|used| format!("{name} {used}% full"))
+        });
+        let notes: Vec<String> = volumes.chain(describe_work(member)).collect();
+        vec![format!("  {pod}"), state.to_owned(), member.text("node").to_owned(), notes.join(", ")]
+    };
+    table(&list_pods(cluster).into_iter().map(row).collect::<Vec<_>>(), width)
+}
+
+/// The pods that exist or are asked for, by ordinal.
+pub(crate) fn list_pods(cluster: &Value) -> Vec<String> {
+    let wanted = cluster.number("spec.instances").and_then(|count| u32::try_from(count).ok()).unwrap_or_default();
+    let present = cluster.items("status.members").iter().map(|member| member.text("pod").to_owned());
+    let mut pods: Vec<String> = (0..wanted).map(|ordinal| names::pod(cluster.name(), ordinal)).chain(present).collect();
+    pods.sort_by_key(|pod| names::ordinal(cluster.name(), pod));
+    pods.dedup();
+    pods
+}
+
+/// What an instance does or waits for. Progress comes first, because the end may be cut.
+pub(crate) fn describe_work(member: &Value) -> Option<String> {
+    let percent = member.number("progress.percent").map(|percent| format!("{percent}%"));
+    let parts = [
+        percent.or_else(|| member.number("progress.bytesDone").map(size)),
+        member.number("progress.secondsLeft").map(|left| format!("{} left", time::span(left))),
+        member.given("progress.replayedLsn").map(|lsn| format!("at {lsn}")),
+        member.given("message").map(String::from),
+    ];
+    parts.into_iter().flatten().reduce(|all, part| format!("{all}, {part}"))
+}

@@ -1,0 +1,80 @@
+//! The screen of `status`: the verdict first, and short enough for a phone.
+
+use pgherd_crds::{Reason, v1alpha1::conditions::ARCHIVING};
+use serde_json::Value;
+
+use super::{
+    failovers,
+    layout::{abridge, wrap},
+    members,
+    style::{Style, mark},
+};
+use crate::{
+    diagnosis::{Diagnosis, State},
+    json::Fields,
+    time,
+};
+
+const MAX_TROUBLES: usize = 3;
+
+pub(crate) fn status(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
+    let Diagnosis { cluster, troubles, .. } = diagnosis;
+    let mut lines = draw_verdict(diagnosis, style);
+    // The lines of the instances already say which one does not stream.
+    let shown = troubles.iter().filter(|trouble| trouble.needs_you() || trouble.reason != Reason::NotStreaming);
+    for trouble in shown.take(MAX_TROUBLES) {
+        let text = format!("{} {}: {}", mark(trouble), trouble.reason, style.message(cluster, trouble));
+        lines.extend(abridge(&text, style.width).iter().map(|line| style.paint_trouble(line, trouble)));
+    }
+    lines.extend(members::draw(cluster, style.width));
+    for (label, fact) in
+        [("restorable", describe_window(cluster, style)), ("failover", failovers::summarise(cluster, style))]
+    {
+        lines.extend(fact.iter().flat_map(|fact| wrap(fact, &format!("{label:12}"), &" ".repeat(12), style.width)));
+    }
+    lines.extend(find_next(diagnosis).map(|command| format!("{:12}{}", "next", style.command(&command))));
+    lines
+}
+
+pub(super) fn draw_verdict(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
+    let since = time::since(diagnosis.since, &style.now);
+    let ready =
+        diagnosis.cluster.given("status.readyInstances").map(|ready| format!(", {ready} ready")).unwrap_or_default();
+    let state = match diagnosis.state {
+        State::Stopped => format!("is stopped on purpose{since}"),
+        State::New => format!("has no database yet{ready}"),
+        State::NoWrites => format!("TAKES NO WRITES{since}{ready}"),
+        State::CommitsWait => format!("HOLDS UP COMMITS{since}{ready}"),
+        State::Writes => format!("takes writes{ready}"),
+    };
+    let verdict = match diagnosis.state {
+        _ if diagnosis.needs_you() => "Needs you.",
+        State::Stopped if diagnosis.is_well() => "",
+        State::Writes if diagnosis.is_well() => "All is well.",
+        _ => "Goes on by itself.",
+    };
+    let lines = wrap(&format!("{} {state}. {verdict}", diagnosis.cluster.name()), "", "", style.width);
+    lines.iter().map(|line| style.paint(line, diagnosis.exit_code())).collect()
+}
+
+fn describe_window(cluster: &Value, style: &Style) -> Option<String> {
+    let window = cluster.at("status.backup");
+    let Some(earliest) = window.time("earliestTime") else {
+        return (window["backups"] == 0).then(|| "NOTHING".to_owned());
+    };
+    let latest = window.time("latestTime").unwrap_or(earliest).max(earliest);
+    let mut parts = vec![format!("{} to {}", time::minute(earliest, &style.now), time::minute(latest, &style.now))];
+    parts.extend(cluster.condition(ARCHIVING, "False").map(|_| "NOTHING SINCE".to_owned()));
+    parts.extend(window.number("gapCount").filter(|gaps| *gaps > 0).map(|gaps| format!("{gaps} WAL file(s) missing")));
+    Some(parts.join(", "))
+}
+
+fn find_next(diagnosis: &Diagnosis<'_>) -> Option<String> {
+    let name = diagnosis.cluster.name();
+    if diagnosis.needs_you() || diagnosis.state == State::CommitsWait || diagnosis.troubles.len() > MAX_TROUBLES {
+        return Some(format!("kubectl pgherd explain {name}"));
+    }
+    let instances =
+        diagnosis.cluster.number("status.hibernatedInstances").map_or("N".to_owned(), |count| count.to_string());
+    (diagnosis.state == State::Stopped).then(|| format!("kubectl scale pgc {name} --replicas={instances}"))
+}

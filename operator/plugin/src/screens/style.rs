@@ -1,0 +1,82 @@
+//! What a screen depends on besides the cluster: the terminal, the time, and the user's flags.
+
+use jiff::Zoned;
+
+use super::layout::{clean, wrap};
+use crate::{
+    diagnosis::Trouble,
+    error::{DONE, NEEDS_YOU, NO_WRITES},
+    json::Fields,
+    time,
+};
+
+pub(crate) struct Style {
+    /// None in a pipe.
+    pub width: Option<usize>,
+    pub has_colours: bool,
+    /// The present, in the zone in which times are shown.
+    pub now: Zoned,
+    /// The user's connection flags.
+    pub flags: Vec<String>,
+}
+
+impl Style {
+    /// A command of kubectl with the user's flags. Without them it could reach another cluster of the same name.
+    pub(crate) fn command(&self, command: &str) -> String {
+        let is_plain = |word: &str| word.chars().all(|letter| letter.is_alphanumeric() || "-_./:@".contains(letter));
+        let quote = |word: &String| match is_plain(word) {
+            true => format!(" {word}"),
+            false => format!(" '{}'", word.replace('\'', r"'\''")),
+        };
+        let flags: String = self.flags.iter().map(quote).collect();
+        let add_flags = |one: &str| {
+            let (own, passed_on) = one.split_at(one.find(" -- ").unwrap_or(one.len()));
+            clean(&format!("{own}{flags}{passed_on}"))
+        };
+        command.split("; ").map(add_flags).collect::<Vec<_>>().join("; ")
+    }
+
+    /// Prose and commands of kubectl in turns, beginning with prose.
+    pub(super) fn split_advice(&self, advice: &str) -> Vec<String> {
+        let (mut parts, mut prose) = (Vec::new(), String::new());
+        for part in advice.split('`') {
+            match part.starts_with("kubectl ") {
+                true => parts.extend([std::mem::take(&mut prose), self.command(part)]),
+                false => prose.push_str(part),
+            }
+        }
+        parts.push(prose);
+        parts
+    }
+
+    /// Colours a line by the exit code that it stands for.
+    pub(super) fn paint(&self, line: &str, exit_code: i32) -> String {
+        let styled = console::style(line).force_styling(self.has_colours);
+        match exit_code {
+            NO_WRITES => styled.red().to_string(),
+            NEEDS_YOU => styled.yellow().to_string(),
+            _ => line.to_owned(),
+        }
+    }
+
+    pub(super) fn paint_trouble(&self, line: &str, trouble: &Trouble) -> String {
+        self.paint(line, if trouble.needs_you() { NEEDS_YOU } else { DONE })
+    }
+
+    pub(super) fn indent(&self, text: &str) -> Vec<String> {
+        wrap(text, "  ", "  ", self.width)
+    }
+
+    /// A trouble's message. That of a restore in place begins with its target.
+    pub(super) fn message(&self, cluster: &serde_json::Value, trouble: &Trouble) -> String {
+        let is_running = trouble.reason == "Restoring" && cluster.time("status.restore.completedAt").is_none();
+        match cluster.time("spec.restore.target.time").filter(|_| is_running) {
+            Some(target) => format!("to {}, {}", time::second(target, &self.now), trouble.message),
+            None => trouble.message.clone(),
+        }
+    }
+}
+
+pub(super) fn mark(trouble: &Trouble) -> char {
+    if trouble.needs_you() { '!' } else { '~' }
+}

@@ -1,0 +1,139 @@
+//! One call: its connection and output, and the change that it has asked for.
+
+use std::{cell::OnceCell, time::Duration};
+
+use jiff::{Timestamp, Zoned, tz::TimeZone};
+use serde_json::Value;
+
+use crate::{
+    api::{Api, CLUSTERS},
+    cli::{Cli, Connection},
+    diagnosis::Diagnosis,
+    error::{DONE, Error, Result},
+    json::Fields,
+    request::Request,
+    screens::{self, Style, layout::wrap},
+    terminal, time,
+};
+
+/// How often a patch is tried while the cluster keeps changing.
+const TRIES: usize = 8;
+
+pub(crate) struct Session {
+    pub api: Api,
+    pub connection: Connection,
+    pub timeout: Option<Duration>,
+    pub wants_json: bool,
+    zone: TimeZone,
+    /// The cluster that was written to, and what.
+    request: OnceCell<(String, Request)>,
+    /// What to say if the watching ends before the change.
+    goes_on: OnceCell<String>,
+}
+
+impl Session {
+    pub(crate) async fn open(cli: &Cli) -> Result<Self> {
+        Ok(Self {
+            api: Api::connect(&cli.connection).await?,
+            connection: cli.connection.clone(),
+            timeout: cli.timeout,
+            wants_json: cli.output.is_some(),
+            zone: if cli.utc { TimeZone::UTC } else { TimeZone::system() },
+            request: OnceCell::new(),
+            goes_on: OnceCell::new(),
+        })
+    }
+
+    pub(crate) fn now(&self) -> Zoned {
+        Timestamp::now().to_zoned(self.zone.clone())
+    }
+
+    pub(crate) fn style(&self) -> Style {
+        let flags = self.connection.to_arguments();
+        Style { width: terminal::width(), has_colours: console::colors_enabled(), now: self.now(), flags }
+    }
+
+    /// A sentence for people. With `-o json` it goes to stderr.
+    pub(crate) fn say(&self, text: &str) -> Result<()> {
+        self.say_after("", text)
+    }
+
+    /// The same behind the time of day.
+    pub(crate) fn say_step(&self, text: &str) -> Result<()> {
+        let now = self.now();
+        self.say_after(&format!("{}  ", time::second(now.timestamp(), &now)), text)
+    }
+
+    fn say_after(&self, label: &str, text: &str) -> Result<()> {
+        if self.wants_json {
+            terminal::warn(&format!("{label}{text}"));
+            return Ok(());
+        }
+        terminal::print(&wrap(text, label, &" ".repeat(label.len()), terminal::width()).join("\n"))
+    }
+
+    /// Ends a dry run.
+    pub(crate) fn print_object(&self, object: &Value) -> Result<i32> {
+        terminal::print(&if self.wants_json { format!("{object:#}") } else { yaml_serde::to_string(object)? })?;
+        Ok(DONE)
+    }
+
+    /// Ends a change. With `-o json` it prints the cluster's summary.
+    pub(crate) fn finish(&self, cluster: &Value) -> Result<i32> {
+        if !self.wants_json {
+            return Ok(DONE);
+        }
+        self.print_object(&screens::summary(&Diagnosis::new(cluster, false, &self.now()), &self.style()))
+    }
+
+    /// Notes that a change goes on without this call, and the command that shows it.
+    pub(crate) fn note_begun(&self, name: &str, command: &str) {
+        self.goes_on.get_or_init(|| format!("{name} goes on: {}", self.style().command(command)));
+    }
+
+    /// Writes a request, unless the primary has changed since the user saw the cluster. Returns the cluster with it.
+    pub(crate) async fn submit(&self, seen: &Value, request: &Request) -> Result<Value> {
+        let name = seen.name();
+        let build = |cluster: &Value| {
+            if ["metadata.uid", "status.term"].iter().any(|path| cluster.at(path) != seen.at(path)) {
+                return Err(Error::Refused(format!("{name} has got another primary meanwhile. Look at it again.")));
+            }
+            request.check(cluster)?;
+            // Before the patch, whose answer can get lost.
+            self.request.get_or_init(|| (name.to_owned(), request.clone()));
+            Ok(Some(request.build_patch(cluster)))
+        };
+        let patched = self.update(name, build).await?;
+        self.note_begun(name, &format!("kubectl pgherd status {name}"));
+        Ok(patched.unwrap_or_default())
+    }
+
+    /// Removes a request that has not begun: an operator that returns would carry it out hours later. True if it did.
+    pub(crate) async fn take_back(&self) -> Result<bool> {
+        let Some((name, request)) = self.request.get() else { return Ok(false) };
+        let patched = self.update(name, |cluster| Ok(request.is_open(cluster).then(|| request.build_withdrawal())));
+        Ok(patched.await?.is_some())
+    }
+
+    /// Says what a call that ended with an error leaves behind.
+    pub(crate) fn explain_end(&self, error: &Error, taken_back: Result<bool>) {
+        match (taken_back, error, self.goes_on.get()) {
+            (Ok(true), ..) => terminal::warn("The request was taken back, so that it does not run later."),
+            (Err(why), ..) => terminal::warn(&format!("The request may still stand, and run later. {why}")),
+            (_, Error::Refused(_) | Error::Failed(_) | Error::NotFound(_), _) | (_, _, None) => {}
+            (_, _, Some(goes_on)) => terminal::warn(goes_on),
+        }
+    }
+
+    async fn update(&self, name: &str, build: impl Fn(&Value) -> Result<Option<Value>>) -> Result<Option<Value>> {
+        for _ in 0..TRIES {
+            let cluster = self.api.get(CLUSTERS, name).await?;
+            let Some(patch) = build(&cluster)? else { return Ok(None) };
+            match self.api.patch(&cluster, patch).await {
+                Err(Error::Conflict(_)) => {}
+                outcome => return outcome.map(Some),
+            }
+        }
+        Err(Error::Conflict(format!("{name} keeps changing. Try again.")))
+    }
+}

@@ -1,0 +1,35 @@
+//! The verbs. One that changes something checks the user's right, then asks, then writes, then waits.
+
+mod annotation;
+pub(crate) mod backup;
+pub(crate) mod completion;
+pub(crate) mod move_primary;
+pub(crate) mod psql;
+pub(crate) mod rebuild;
+pub(crate) mod report;
+pub(crate) mod restore;
+pub(crate) mod show;
+
+use serde_json::Value;
+
+use crate::{
+    error::{Error, Result},
+    json::Fields,
+    screens::members::list_pods,
+};
+
+fn require_instance(cluster: &Value, pod: &str) -> Result<()> {
+    let pods = list_pods(cluster);
+    if pods.iter().any(|known| known == pod) {
+        return Ok(());
+    }
+    let known = if pods.is_empty() { "none".to_owned() } else { pods.join(", ") };
+    Err(Error::WrongCall(format!("{} has no instance {pod}. It has {known}.", cluster.name())))
+}
+
+fn require_store(cluster: &Value) -> Result<()> {
+    match cluster.at("spec.backup.objectStore") {
+        Value::Null => Err(Error::Refused(format!("{} has no backups. Set spec.backup.objectStore.", cluster.name()))),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,83 @@
+//! `backup`: makes a Backup and waits until it is restorable. It harms nothing, so it asks nothing.
+
+use pgherd_crds::v1alpha1::conditions::READY;
+use serde_json::{Value, json};
+
+use super::require_store;
+use crate::{
+    api::{BACKUPS, CLUSTERS, PGHERD},
+    cli::Change,
+    error::{DONE, Error, Result},
+    json::Fields,
+    session::Session,
+    wait::{self, Step},
+};
+
+pub(crate) async fn run(session: &Session, change: &Change) -> Result<i32> {
+    let cluster = session.api.get(CLUSTERS, &change.name).await?;
+    require_store(&cluster)?;
+    if cluster.at("spec.instances") == 0 {
+        return Err(Error::Refused(format!("{} is stopped. Raise spec.instances first.", change.name)));
+    }
+    let name = format!("{}-{}", change.name, session.now().strftime("%Y%m%d-%H%M"));
+    let mut backup = json!({
+        "apiVersion": PGHERD,
+        "kind": "Backup",
+        "metadata": {"name": name, "namespace": session.api.namespace},
+        "spec": {"clusterRef": {"name": change.name}},
+    });
+    if change.dry_run {
+        return session.print_object(&backup);
+    }
+    let backup = match session.api.create(BACKUPS, &backup).await {
+        // The second one in this minute.
+        Err(Error::Conflict(_)) => {
+            backup["metadata"] = json!({"generateName": format!("{name}-")});
+            session.api.create(BACKUPS, &backup).await?
+        }
+        outcome => outcome?,
+    };
+    session.note_begun(backup.name(), &format!("kubectl get pgb {}", backup.name()));
+    let backup = wait::follow(session, BACKUPS, backup.name(), async |backup: &Value| judge(backup)).await?;
+    if session.wants_json {
+        session.print_object(&json!({"cluster": change.name, "backup": backup.name()}))
+    } else {
+        Ok(DONE)
+    }
+}
+
+fn judge(backup: &Value) -> Result<Step> {
+    let (name, status) = (backup.name(), &backup["status"]);
+    let unready = backup.condition(READY, "False").map(|condition| condition.text("message"));
+    let why = status.given("error").or(status.given("byHandReason")).or(unready).unwrap_or_default();
+    match (status.text("phase"), status["restorable"].as_bool()) {
+        ("", _) => Ok(Step::Unanswered),
+        ("Failed", _) => Err(Error::Failed(format!("{name} failed: {why}"))),
+        ("Completed", Some(true)) => Ok(Step::Done(format!("{name} is restorable"))),
+        ("Completed", Some(false)) => Err(Error::Failed(format!("No cluster can be restored from {name}: {why}"))),
+        ("Running", _) if status.given("error").is_none() => {
+            let left = status.given("eta").map(|eta| format!("{eta} left"));
+            let parts = [status.given("progress"), status.given("size"), left.as_deref()];
+            Ok(Step::Going(parts.into_iter().flatten().collect::<Vec<_>>().join(", ")))
+        }
+        _ => Ok(Step::Going(why.to_owned())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_restorable_backup_is_a_success() {
+        let judge = |status: Value| judge(&json!({"metadata": {"name": "b"}, "status": status})).ok();
+        let running = json!({"phase": "Running", "progress": "25%", "size": "66.1 MiB", "eta": "11 s"});
+        assert_eq!(judge(running), Some(Step::Going("25%, 66.1 MiB, 11 s left".into())));
+        assert_eq!(
+            judge(json!({"phase": "Completed", "restorable": true})),
+            Some(Step::Done("b is restorable".into()))
+        );
+        assert_eq!(judge(json!({"phase": "Completed", "restorable": false})), None);
+        assert_eq!(judge(json!({"phase": "Failed"})), None);
+    }
+}

@@ -1,0 +1,125 @@
+//! `move`: a switchover, or with `--force` a promotion while the failover is blocked.
+
+use pgherd_crds::{
+    names::keys,
+    v1alpha1::conditions::{FAILOVER_BLOCKED, PRIMARY_AVAILABLE},
+};
+use serde_json::Value;
+
+use super::{annotation::Annotation, require_instance};
+use crate::{
+    api::CLUSTERS,
+    cli::Change,
+    diagnosis::{State, find_state},
+    error::{Error, Result},
+    json::Fields,
+    screens::{failovers::draw_election, members::describe_work},
+    session::Session,
+    terminal,
+    wait::Step,
+};
+
+pub(crate) async fn run(session: &Session, change: &Change, pod: Option<&str>) -> Result<i32> {
+    let cluster = session.api.get(CLUSTERS, &change.name).await?;
+    pod.map_or(Ok(()), |pod| require_instance(&cluster, pod))?;
+    if cluster.condition(FAILOVER_BLOCKED, "True").is_some() {
+        let explain = session.style().command(&format!("kubectl pgherd explain {}", change.name));
+        return Err(Error::Refused(format!("the failover is blocked. See what helps: {explain}")));
+    }
+    let primary = cluster.given("status.primary").unwrap_or("The primary");
+    if pod == Some(primary) && find_state(&cluster) == State::Writes {
+        session.say(&format!("{primary} is the primary already."))?;
+        return session.finish(&cluster);
+    }
+    let annotation = Annotation {
+        key: keys::SWITCHOVER,
+        value: pod.unwrap_or("any").to_owned(),
+        refusal: "SwitchoverRefused",
+        effect: format!("{primary} hands over to {}. Connections end.", pod.unwrap_or("the best replica")),
+        loses_data: false,
+    };
+    let mut is_answered = false;
+    let judge = |before: &Value, now: &Value| {
+        is_answered |= now.at("status.switchover") != before.at("status.switchover");
+        judge_switchover(before, now, pod, is_answered)
+    };
+    annotation.carry_out(session, change, &cluster, judge).await
+}
+
+pub(crate) async fn force(session: &Session, change: &Change, pod: &str) -> Result<i32> {
+    let cluster = session.api.get(CLUSTERS, &change.name).await?;
+    require_instance(&cluster, pod)?;
+    if cluster.condition(FAILOVER_BLOCKED, "True").is_none() {
+        return Err(Error::Refused(format!("no failover of {} is blocked. Leave out --force.", change.name)));
+    }
+    draw_election(&cluster, &session.style()).iter().for_each(|line| terminal::warn(line));
+    let annotation = Annotation {
+        key: keys::FORCE_PROMOTE,
+        value: format!("{pod}@{}", cluster.at("status.term")),
+        refusal: "ForcePromotionRefused",
+        effect: format!("{pod} becomes the primary. Commits that only other instances have are LOST."),
+        loses_data: true,
+    };
+    let judge = |before: &Value, now: &Value| match find_state(now) {
+        _ if now.number("status.term") <= before.number("status.term") => Ok(Step::Unanswered),
+        State::CommitsWait if now.text("status.primary") == pod => {
+            Ok(Step::Done(format!("{pod} is the primary, but COMMITS WAIT until a replica streams")))
+        }
+        _ => judge_new_term(before, now, Some(pod)),
+    };
+    annotation.carry_out(session, change, &cluster, judge).await
+}
+
+/// `status.switchover` tells of an earlier one until `is_answered`.
+fn judge_switchover(before: &Value, now: &Value, wanted: Option<&str>, is_answered: bool) -> Result<Step> {
+    let switchover = now.at("status.switchover");
+    match switchover.text("phase") {
+        _ if now.number("status.term") > before.number("status.term") => judge_new_term(before, now, wanted),
+        "Refused" | "Withdrawn" if is_answered => Err(Error::Refused(switchover.text("message").to_owned())),
+        "Waiting" if is_answered => Ok(Step::Going(switchover.text("message").to_owned())),
+        "Running" => Ok(Step::Going(format!("{} hands over", before.text("status.primary")))),
+        _ => Ok(Step::Unanswered),
+    }
+}
+
+fn judge_new_term(before: &Value, now: &Value, wanted: Option<&str>) -> Result<Step> {
+    let primary = now.text("status.primary");
+    if find_state(now) != State::Writes {
+        let general = now.condition(PRIMARY_AVAILABLE, "False").map(|condition| condition.text("message").to_owned());
+        return Ok(Step::Going(describe_work(now.member(primary)).or(general).unwrap_or_default()));
+    }
+    match wanted {
+        Some(wanted) if wanted != primary => Err(Error::Refused(format!("{primary} was elected instead of {wanted}."))),
+        None if primary == before.text("status.primary") => {
+            Err(Error::Refused(format!("{primary} was elected again.")))
+        }
+        _ => Ok(Step::Done(format!("{primary} is the primary"))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::screens::tests::{cluster, with};
+
+    #[test]
+    fn an_earlier_answer_is_not_taken_for_ours() {
+        for phase in ["Completed", "Refused"] {
+            let before = with(cluster(), json!({"switchover": {"phase": phase}}));
+            assert_eq!(judge_switchover(&before, &before, None, false).unwrap(), Step::Unanswered);
+        }
+    }
+
+    #[test]
+    fn a_move_is_done_only_if_the_wanted_instance_serves() {
+        let judge = |primary: &str, wanted| {
+            let now = with(cluster(), json!({"term": 3, "primary": primary}));
+            judge_switchover(&cluster(), &now, wanted, true).map_err(|error| error.exit_code())
+        };
+        assert_eq!(judge("old-1", None), Ok(Step::Done("old-1 is the primary".into())));
+        assert_eq!(judge("old-0", None), Err(5));
+        assert_eq!(judge("old-1", Some("old-2")), Err(5));
+    }
+}

@@ -1,0 +1,148 @@
+//! A restore into a new cluster: one instance, which writes nothing to the store and draws none of the source's clients.
+
+use jiff::{Timestamp, Zoned};
+use pgherd_crds::{
+    names,
+    v1alpha1::conditions::{READY, RECOVERY_SKIPPED, STALLED},
+};
+use serde_json::{Value, json};
+
+use super::describe_result;
+use crate::{
+    api::{CLAIMS, CLUSTERS, PGHERD},
+    error::{Error, Result},
+    json::Fields,
+    screens::members::describe_work,
+    session::Session,
+    terminal,
+    wait::{self, Step},
+};
+
+/// What the copy needs to be scheduled, reach the store and open the data.
+const COPIED: [&str; 15] = [
+    "version",
+    "image",
+    "imagePullSecrets",
+    "storage",
+    "walStorage",
+    "resources",
+    "roles",
+    "postgresql",
+    "env",
+    "serviceAccount",
+    "nodeSelector",
+    "tolerations",
+    "affinity",
+    "topologySpreadConstraints",
+    "priorityClassName",
+];
+
+/// A cluster's name has at most 40 characters.
+pub(super) fn name_copy(source: &str, target: Timestamp, now: &Zoned) -> String {
+    format!("{source:.35}-{}", target.to_zoned(now.time_zone().clone()).strftime("%H%M"))
+}
+
+/// The new object, with volumes as large as those of the source have grown.
+pub(super) async fn prepare(session: &Session, source: &Value, name: &str, target: Timestamp) -> Result<Value> {
+    let mut copy = build_copy(source, name, target)?;
+    if source.at("spec.backup.objectStore.credentialsSecretRef").is_null() {
+        terminal::warn(&format!(
+            "The store's cloud role must trust the ServiceAccount {}.",
+            names::instance_account(name)
+        ));
+    }
+    for (field, volume) in [("storage", "data"), ("walStorage", "wal")] {
+        if source["spec"][field]["autoGrow"].is_null() {
+            continue;
+        }
+        match session.api.get(CLAIMS, &format!("{volume}-{}-0", source.name())).await {
+            Ok(claim) => copy["spec"][field]["size"] = claim.at("spec.resources.requests.storage").clone(),
+            Err(Error::NotFound(_) | Error::Forbidden(_)) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(copy)
+}
+
+fn build_copy(source: &Value, name: &str, target: Timestamp) -> Result<Value> {
+    let no_database = || Error::Refused(format!("{} has no database yet.", source.name()));
+    let system_id = source.given("status.systemId").ok_or_else(no_database)?;
+    let mut from =
+        json!({"objectStore": source.at("spec.backup.objectStore"), "cluster": source.name(), "systemId": system_id});
+    if let Some(prefix) = source.given("status.effective.objectStorePrefix") {
+        from["objectStore"]["prefix"] = json!(prefix);
+    }
+    if let Some(identity) = source.at("spec.backup.encryption").get("identitySecretRef") {
+        from["encryption"] = json!({"identitySecretRef": identity});
+    }
+    let mut spec: Value =
+        COPIED.iter().filter_map(|field| Some((*field, source["spec"].get(field)?.clone()))).collect();
+    // The spec may name no version, or one that an upgrade has not reached.
+    let running = source.text("status.version").split('.').next().and_then(|major| major.parse::<u32>().ok());
+    if let Some(major) = running.filter(|_| spec["image"].is_null()) {
+        spec["version"] = json!(major);
+    }
+    spec["instances"] = json!(1);
+    spec["bootstrap"] = json!({"recovery": {"from": from, "target": {"time": target.to_string()}}});
+    let metadata = json!({"name": name, "namespace": source.at("metadata.namespace")});
+    Ok(json!({"apiVersion": PGHERD, "kind": "PostgresCluster", "metadata": metadata, "spec": spec}))
+}
+
+pub(super) async fn run(session: &Session, copy: &Value) -> Result<i32> {
+    let name = copy.name();
+    match session.api.create(CLUSTERS, copy).await {
+        Err(Error::Conflict(_)) => {
+            return Err(Error::Refused(format!("{name} exists. Choose another name with --into.")));
+        }
+        outcome => outcome?,
+    };
+    session.note_begun(name, &format!("kubectl pgherd status {name}"));
+    let explain = session.style().command(&format!("kubectl pgherd explain {name}"));
+    let look = async |copy: &Value| {
+        judge(copy, &session.now()).map_err(|why| Error::Refused(format!("{why}. {name} stays: {explain}")))
+    };
+    session.finish(&wait::follow(session, CLUSTERS, name, look).await?)
+}
+
+fn judge(copy: &Value, now: &Zoned) -> std::result::Result<Step, String> {
+    // On the volumes of an earlier copy it becomes Ready with that copy's data.
+    if let Some(obstacle) = [RECOVERY_SKIPPED, STALLED].iter().find_map(|type_| copy.condition(type_, "True")) {
+        return Err(obstacle.text("message").to_owned());
+    }
+    Ok(match copy.condition(READY, "True") {
+        _ if copy["status"].is_null() => Step::Unanswered,
+        Some(_) => Step::Done(describe_result(copy, copy.at("status.recovery"), now)),
+        None => Step::Going(describe_work(&copy.at("status.members")[0]).unwrap_or_default()),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::screens::tests::{cluster, now, set};
+
+    #[test]
+    fn a_copy_reads_the_sources_archive_and_has_none_of_its_own() {
+        let mut source = cluster();
+        source["spec"] = json!({
+            "version": 18, "instances": 3, "storage": {"size": "1Gi"}, "pooler": {}, "synchronous": {"mode": "Required"},
+            "backup": {"objectStore": {"bucket": "b"}, "encryption": {"recipients": [], "identitySecretRef": {"name": "age"}}},
+        });
+        let from = json!({
+            "cluster": "old", "systemId": "7720453853481369622",
+            "objectStore": {"bucket": "b", "prefix": "released"}, "encryption": {"identitySecretRef": {"name": "age"}},
+        });
+        let expected = json!({
+            "version": 17, "instances": 1, "storage": {"size": "1Gi"},
+            "bootstrap": {"recovery": {"from": from, "target": {"time": "1970-01-01T00:00:00Z"}}},
+        });
+        assert_eq!(build_copy(&source, "copy", Timestamp::UNIX_EPOCH).unwrap()["spec"], expected);
+        assert_eq!(name_copy(&"a".repeat(40), now().timestamp(), &now()), "a".repeat(35) + "-0300");
+    }
+
+    #[test]
+    fn a_ready_cluster_on_old_volumes_is_no_restore() {
+        let copy = set(cluster(), "RecoverySkipped=True VolumesKept", 1, "old volumes");
+        assert_eq!(judge(&copy, &now()), Err("old volumes".into()));
+    }
+}

@@ -1,0 +1,104 @@
+//! A restore of the cluster itself, by `spec.restore`.
+
+use jiff::{Timestamp, Zoned};
+use pgherd_crds::v1alpha1::conditions::{FAILOVER_BLOCKED, STALLED};
+use serde_json::Value;
+
+use super::describe_result;
+use crate::{
+    api::CLUSTERS,
+    cli::Change,
+    diagnosis::{State, find_state},
+    error::{Error, Result},
+    json::Fields,
+    request::Request,
+    screens::members::describe_work,
+    session::Session,
+    terminal, time,
+    wait::{self, Step},
+};
+
+pub(super) async fn run(session: &Session, change: &Change, cluster: &Value, target: Timestamp) -> Result<i32> {
+    let (name, now) = (cluster.name(), session.now());
+    let id = now.timestamp().strftime("%Y%m%dT%H%M%S%.3fZ").to_string();
+    let request = Request::Restore { id: id.clone(), target };
+    request.check(cluster)?;
+    if cluster.condition(FAILOVER_BLOCKED, "True").is_some() {
+        return Err(Error::Refused(
+            "the failover is blocked, and the old primary may still serve. Leave out --in-place.".into(),
+        ));
+    }
+    if change.dry_run {
+        return session.print_object(&request.build_patch(cluster));
+    }
+    if let Some(tool) = find_gitops(cluster) {
+        session.print_object(&request.build_patch(cluster))?;
+        return Err(Error::Refused(format!(
+            "{tool} manages {name}, and could undo the change. Commit this patch instead."
+        )));
+    }
+    session.api.require("patch", CLUSTERS, name).await?;
+    let effect = format!("{name} stops, and LOSES what was written after {}.", time::second(target, &now));
+    terminal::confirm_loss(change, &effect).await?;
+    session.submit(cluster, &request).await?;
+    let look = async |cluster: &Value| judge(cluster, &id, &session.now());
+    session.finish(&wait::follow(session, CLUSTERS, name, look).await?)
+}
+
+fn find_gitops(cluster: &Value) -> Option<&'static str> {
+    let keys = ["metadata.labels", "metadata.annotations"].into_iter().filter_map(|path| cluster.at(path).as_object());
+    let managers = cluster.items("metadata.managedFields").iter().map(|entry| entry.text("manager"));
+    keys.flatten().map(|(key, _)| key.as_str()).chain(managers).find_map(|mark| match mark {
+        "argocd.argoproj.io/tracking-id" | "argocd.argoproj.io/instance" | "argocd-controller" => Some("Argo CD"),
+        "kustomize.toolkit.fluxcd.io/name" | "helm.toolkit.fluxcd.io/name" => Some("Flux"),
+        _ => None,
+    })
+}
+
+fn judge(cluster: &Value, id: &str, now: &Zoned) -> Result<Step> {
+    let restore = cluster.at("status.restore");
+    if restore["id"] != id {
+        let invalid = cluster.condition(STALLED, "True").filter(|stalled| stalled["reason"] == "InvalidSpec");
+        return match invalid {
+            _ if cluster.text("spec.restore.id") != id => {
+                Err(Error::Failed("spec.restore was changed meanwhile.".into()))
+            }
+            Some(invalid) => Err(Error::Refused(invalid.text("message").to_owned())),
+            None => Ok(Step::Unanswered),
+        };
+    }
+    match restore.text("phase") {
+        "Refused" | "Ignored" => Err(Error::Refused(restore.text("message").to_owned())),
+        "Completed" if find_state(cluster) == State::Writes => Ok(Step::Done(describe_result(cluster, restore, now))),
+        "Completed" => Ok(Step::Going("waiting until commits work".to_owned())),
+        phase => {
+            let general = restore.given("message").map_or_else(|| phase.to_lowercase(), String::from);
+            Ok(Step::Going(describe_work(cluster.member(restore.text("pod"))).unwrap_or(general)))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::screens::tests::{cluster, now, with};
+
+    #[test]
+    fn only_the_answer_to_our_id_counts() {
+        let restore = json!({"id": "a", "phase": "Completed", "lastTransaction": "2026-12-18 01:50:53.12+00"});
+        let mut cluster = with(cluster(), json!({"restore": restore}));
+        assert_eq!(judge(&cluster, "a", &now()).unwrap(), Step::Done("old has what was committed by 02:50:53".into()));
+        cluster["spec"]["restore"]["id"] = json!("b");
+        assert_eq!(judge(&cluster, "b", &now()).unwrap(), Step::Unanswered);
+    }
+
+    #[test]
+    fn argo_and_flux_are_recognised_and_helm_is_not() {
+        let find = |metadata: Value| find_gitops(&json!({"metadata": metadata}));
+        assert_eq!(find(json!({"managedFields": [{"manager": "argocd-controller"}]})), Some("Argo CD"));
+        assert_eq!(find(json!({"labels": {"helm.toolkit.fluxcd.io/name": "shop"}})), Some("Flux"));
+        assert_eq!(find(json!({"labels": {"app.kubernetes.io/instance": "shop"}})), None);
+    }
+}

@@ -1,0 +1,129 @@
+//! The verbs that only look: the list, `status` and `explain`.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use console::Term;
+use kube::api::ListParams;
+use serde_json::Value;
+use tokio::time::sleep;
+
+use crate::{
+    api::{CLUSTERS, LEASES},
+    diagnosis::Diagnosis,
+    error::{DONE, Error, Result},
+    json::Fields,
+    screens::{self, Style},
+    session::Session,
+    terminal, time,
+    wait::{self, PAUSE},
+};
+
+/// Where a cluster names its operator's Lease, as `namespace/name`.
+const LEASE: &str = "status.operator.lease";
+/// A Lease that was renewed fewer seconds ago has a holder, or is about to get the next one.
+const FRESH: i64 = 15;
+/// An operator renews its Lease within this time.
+const RENEWAL: Duration = Duration::from_secs(3);
+
+pub(crate) async fn list(session: &Session, all_namespaces: bool) -> Result<i32> {
+    let (here, all) = (&session.api.namespace, ListParams::default());
+    let clusters = match session.api.within(if all_namespaces { "" } else { here }).list(CLUSTERS, &all).await {
+        Err(Error::Forbidden(right)) if all_namespaces => {
+            terminal::warn(&format!("You may not {right}; here is {here}."));
+            session.api.list(CLUSTERS, &all).await?
+        }
+        outcome => outcome?,
+    };
+    let mut away = BTreeSet::new();
+    for lease in clusters.iter().map(|cluster| cluster.text(LEASE)).collect::<BTreeSet<_>>() {
+        away.extend(is_operator_away(session, lease).await?.then_some(lease));
+    }
+    let style = session.style();
+    let mut diagnoses: Vec<_> = clusters
+        .iter()
+        .map(|cluster| Diagnosis::new(cluster, away.contains(cluster.text(LEASE)), &style.now))
+        .collect();
+    screens::sort(&mut diagnoses);
+    if session.wants_json {
+        session.print_object(&diagnoses.iter().map(|diagnosis| screens::summary(diagnosis, &style)).collect())?;
+    } else if !diagnoses.is_empty() {
+        terminal::print(&screens::list(&diagnoses, all_namespaces, &style).join("\n"))?;
+    } else if all_namespaces {
+        terminal::warn("No cluster found.");
+    } else {
+        terminal::warn(&format!("No cluster in namespace {here}. -A lists all namespaces."));
+    }
+    Ok(diagnoses.iter().map(Diagnosis::exit_code).max().unwrap_or(DONE))
+}
+
+pub(crate) async fn one(session: &Session, name: &str, draw: fn(&Diagnosis<'_>, &Style) -> Vec<String>) -> Result<i32> {
+    let (cluster, is_away) = observe(session, name).await?;
+    let style = session.style();
+    let diagnosis = Diagnosis::new(&cluster, is_away, &style.now);
+    terminal::print(&match session.wants_json {
+        true => format!("{:#}", screens::summary(&diagnosis, &style)),
+        false => draw(&diagnosis, &style).join("\n"),
+    })?;
+    Ok(diagnosis.exit_code())
+}
+
+/// A terminal is redrawn. A pipe gets a screen, or a line of JSON, for each change.
+pub(crate) async fn watch(session: &Session, name: &str) -> Result<i32> {
+    let (begun, mut shown) = (session.style(), String::new());
+    let watching = async {
+        loop {
+            let observed = observe(session, name).await;
+            let style = session.style();
+            let redraws = style.width.is_some() && !session.wants_json;
+            let (content, screen) = match &observed {
+                Ok((cluster, is_away)) => {
+                    let diagnosis = Diagnosis::new(cluster, *is_away, &style.now);
+                    let draw = |style: &Style| match session.wants_json {
+                        true => screens::summary(&diagnosis, style).to_string(),
+                        false => screens::status(&diagnosis, style).join("\n"),
+                    };
+                    // In a pipe, an age that has grown is no change.
+                    (draw(if redraws { &style } else { &begun }), Some(draw(&style)))
+                }
+                Err(error @ Error::Unreachable { .. }) if !shown.is_empty() => (error.to_string(), None),
+                Err(_) => return observed.map(|_| DONE),
+            };
+            if content != shown {
+                if redraws {
+                    Term::stdout().clear_screen().map_err(|error| Error::Io("clear the screen".to_owned(), error))?;
+                }
+                match screen {
+                    Some(screen) => terminal::print(&screen)?,
+                    None => terminal::warn(&content),
+                }
+                shown = content;
+            }
+            sleep(PAUSE).await;
+        }
+    };
+    wait::limit(session, watching).await
+}
+
+/// The cluster, and whether its operator is away.
+pub(super) async fn observe(session: &Session, name: &str) -> Result<(Value, bool)> {
+    let cluster = session.api.get(CLUSTERS, name).await?;
+    let is_away = is_operator_away(session, cluster.text(LEASE)).await?;
+    Ok((cluster, is_away))
+}
+
+/// False also where that can't be known: the role `view` may not read Leases.
+async fn is_operator_away(session: &Session, lease: &str) -> Result<bool> {
+    let Some((namespace, name)) = lease.split_once('/') else { return Ok(false) };
+    let api = session.api.within(namespace);
+    let renewed = match api.get(LEASES, name).await {
+        Err(Error::Forbidden(_)) => return Ok(false),
+        Err(Error::NotFound(_)) => return Ok(true),
+        outcome => outcome?.time("spec.renewTime"),
+    };
+    if renewed.is_some_and(|renewed| time::age(renewed, &session.now()) < FRESH) {
+        return Ok(false);
+    }
+    // This machine's clock may be ahead.
+    sleep(RENEWAL).await;
+    Ok(api.get(LEASES, name).await?.time("spec.renewTime") == renewed)
+}

@@ -1,0 +1,89 @@
+//! Follows an object until a change is done, with a line for each step.
+
+use std::time::{Duration, Instant};
+
+use console::Term;
+use serde_json::Value;
+
+use crate::{
+    api::Kind,
+    error::{Error, Result},
+    session::Session,
+    terminal,
+};
+
+/// Between two looks at an object. Unlike a watch, this needs no care when a laptop's connection drops.
+pub(crate) const PAUSE: Duration = Duration::from_secs(1);
+/// How long an operator may take to answer.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Where a change stands.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Step {
+    /// No operator has reacted.
+    Unanswered,
+    /// An empty text gets no line.
+    Going(String),
+    Done(String),
+}
+
+/// Returns the object as it was at the end. An API server that does not answer is waited for.
+pub(crate) async fn follow(
+    session: &Session,
+    kind: Kind,
+    name: &str,
+    mut judge: impl AsyncFnMut(&Value) -> Result<Step>,
+) -> Result<Value> {
+    let begun = Instant::now();
+    let (mut answered, mut said) = (begun, String::new());
+    let watching = async {
+        loop {
+            let look = async {
+                let object = session.api.get(kind, name).await?;
+                Ok((judge(&object).await?, object))
+            };
+            let text = match look.await {
+                Ok((Step::Done(text), object)) => return session.say_step(&text).map(|()| object),
+                Ok((Step::Unanswered, _)) if answered.elapsed() > PATIENCE => return Err(Error::NoOperator),
+                Ok((Step::Unanswered, _)) => None,
+                Ok((Step::Going(text), _)) => Some(text),
+                Err(error @ Error::Unreachable { .. }) => Some(error.to_string()),
+                Err(error) => return Err(error),
+            };
+            if let Some(text) = text {
+                answered = Instant::now();
+                if text != said && !text.is_empty() {
+                    session.say_step(&text)?;
+                    said = text;
+                }
+            }
+            let _counter = Counter::show(begun);
+            tokio::time::sleep(PAUSE).await;
+        }
+    };
+    limit(session, watching).await
+}
+
+/// Ends the work when `--timeout` is over.
+pub(crate) async fn limit<T>(session: &Session, work: impl Future<Output = Result<T>>) -> Result<T> {
+    let timeout = session.timeout.filter(|timeout| !timeout.is_zero()).unwrap_or(Duration::MAX);
+    tokio::time::timeout(timeout, work).await.map_err(|_| Error::TimedOut)?
+}
+
+/// The seconds so far, on a terminal. Dropping it wipes them, also on Ctrl-C.
+struct Counter;
+
+impl Counter {
+    fn show(begun: Instant) -> Option<Self> {
+        Term::stderr().is_term().then(|| {
+            terminal::prompt(&format!("{:6} s", begun.elapsed().as_secs()));
+            Self
+        })
+    }
+}
+
+impl Drop for Counter {
+    fn drop(&mut self) {
+        terminal::prompt(&format!("\r{:12}\r", ""));
+    }
+}
