@@ -1,7 +1,7 @@
 //! The manifests beside this crate, rendered from the types. No file is read or written here: `crdgen` does that.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// The most bytes of compact JSON a manifest may have: plain `kubectl apply` keeps a second copy of it in an
 /// annotation, and an object's annotations end at 262,144 bytes.
@@ -50,7 +50,7 @@ pub fn file_name(definition: &CustomResourceDefinition) -> String {
     format!("{}_{}.yaml", definition.spec.group, definition.spec.names.plural)
 }
 
-/// The definition as it is published: without schema defaults, which a GitOps tool shows as drift.
+/// The definition as it is published: without defaults in the spec, which a GitOps tool shows as drift.
 ///
 /// # Errors
 /// [`ManifestError::Represent`].
@@ -67,6 +67,7 @@ pub fn build_published(definition: &CustomResourceDefinition) -> Result<Value, M
         }
         visit_schemas(schema, &mut |node| {
             node.remove("default");
+            add_resource_rules(node);
             // Kubernetes knows int32 and int64, holds numbers to their range, and warns of any other format. What the type can't hold must
             // be refused all the same: nobody could read the object.
             let largest = match node.get("format").and_then(Value::as_str) {
@@ -81,8 +82,34 @@ pub fn build_published(definition: &CustomResourceDefinition) -> Result<Value, M
                 node.insert("maximum".to_owned(), Value::from(largest));
             }
         });
+        // Flux takes an object without a status for healthy.
+        if ["PostgresCluster", "PostgresRole"].contains(&definition.spec.names.kind.as_str()) {
+            schema["properties"]["status"]["default"] = json!({"observedGeneration": -1});
+        }
     }
     Ok(value)
+}
+
+/// Kubernetes' own type for requests and limits takes any text. Other resources than these two are left to the operator: the API server
+/// limits the cost of rules, and these maps have no bound.
+fn add_resource_rules(node: &mut serde_json::Map<String, Value>) {
+    // The API server can estimate the cost of `self['cpu']`, but not of `self.cpu`.
+    let rule = |name: &str, test: &str, message: &str| {
+        let is_no_text = format!("!('{name}' in self) || self['{name}'] != string(self['{name}'])");
+        json!({"rule": format!("{is_no_text} || {test}"), "message": message})
+    };
+    for side in ["limits", "requests"] {
+        let Some(amounts) = node.get_mut("properties").and_then(|fields| fields.get_mut(side)) else { return };
+        let mut rules = vec![
+            rule("cpu", "isQuantity(self['cpu'])", "cpu must be a quantity such as 500m or 2"),
+            rule("memory", "isQuantity(self['memory'])", "memory must be a quantity such as 512Mi or 2Gi"),
+        ];
+        if side == "limits" {
+            let message = "memory must have a unit such as Mi: m means thousandths of a byte";
+            rules.push(rule("memory", "!self['memory'].matches('^[1-9][0-9]{0,5}m$')", message));
+        }
+        amounts["x-kubernetes-validations"] = rules.into();
+    }
 }
 
 /// The manifest as YAML.

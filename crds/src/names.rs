@@ -23,6 +23,8 @@ pub mod keys {
     pub const REBUILD: &str = "pgherd.dev/rebuild";
     /// Annotation on a PostgresCluster: `accept` gives up the way back from a major upgrade. Removed likewise.
     pub const UPGRADE: &str = "pgherd.dev/upgrade";
+    /// Annotation on a finished Backup: its name and status as JSON, for copies that lose the status.
+    pub const RESULT: &str = "pgherd.dev/result";
     /// Annotation on a PostgresCluster: `now` restarts all instances, one by one and the primary last. Removed likewise. On pods: when that was asked for.
     pub const RESTART: &str = "pgherd.dev/restart";
     /// Annotation on pods: the configuration that they are to read. A kubelet brings a changed ConfigMap at once to a pod that changes.

@@ -25,10 +25,13 @@ fn plain_kubectl_apply_has_room_for_its_copy() {
 }
 
 #[test]
-fn no_field_has_a_default_in_the_schema() {
+fn the_only_default_says_that_the_operator_has_not_seen_the_object() {
     for definition in pgherd_crds::all() {
         let mut published = build_published(&definition).unwrap();
         let schema = published.pointer_mut("/spec/versions/0/schema/openAPIV3Schema").unwrap();
+        let of_status = schema["properties"]["status"].as_object_mut().unwrap().remove("default");
+        let is_awaited = definition.spec.names.kind.starts_with("Postgres");
+        assert_eq!(of_status, is_awaited.then(|| serde_json::json!({"observedGeneration": -1})));
         visit_schemas(schema, &mut |node| assert!(!node.contains_key("default"), "{node:?}"));
     }
 }

@@ -32,9 +32,10 @@ pub use self::{
     postgresql::{HbaMethod, HbaRule, Postgresql, Tls, TlsMode},
     services::{ServiceTemplate, ServiceType, Services, TrafficPolicy},
     status::{
-        ArchiveFailure, ChangesStatus, DivergentStatus, EffectiveValues, FailoverCandidate, LastBackup, LastFailover,
-        MemberSource, MemberStatus, PostgresClusterStatus, RecoveryStatus, RestorableStatus, RestoreStatus,
-        SwitchoverStatus, SynchronousStatus,
+        ArchiveFailure, ChangesStatus, DivergentStatus, EarlierFailover, EffectiveValues, ElectionStatus,
+        FailoverCandidate, LastBackup, LastFailover, MemberProgress, MemberSource, MemberStatus, OperatorStatus,
+        PostgresClusterStatus, RecoveryStatus, RequestStatus, RestorableStatus, RestoreStatus, SwitchoverStatus,
+        SynchronousStatus, VolumeUsage,
     },
     updates::{MajorVersion, RolloutStatus, UpdateStrategy, UpdateWindow, Updates, UpgradeStatus},
 };
@@ -77,7 +78,7 @@ use super::{role::ClusterRole, shared::LocalReference};
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!has(self.synchronous) || self.synchronous.mode == 'Off' || self.instances == 0 || (has(self.synchronous.replicas) ? self.synchronous.replicas : 1) < self.instances")
-    .message("synchronous.replicas must be less than instances: the primary is not one of its own replicas"))]
+    .message("synchronous.replicas must be less than instances: the primary is not one of its own replicas. For one instance, remove synchronous or set its mode to \"Off\""))]
 #[x_kube(validation = Rule::new("!has(self.restore) || has(self.backup)")
     .message("restore needs backup.objectStore, which the cluster is restored from"))]
 #[x_kube(validation = Rule::new("!has(oldSelf.walStorage) || has(self.walStorage)")
@@ -92,10 +93,7 @@ pub struct PostgresClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 500))]
     pub image: Option<String>,
-    /// How many instances run: one primary, the others replicas. With two or more the primary's pod can't be evicted: when
-    /// its node is cordoned or drained, the role moves to a replica on another node first; where there is none for ten
-    /// minutes, the eviction is let through. A single instance can always be evicted, and is away until its pod runs again.
-    /// 0 hibernates the cluster: no pod runs, all else stays, and a higher number wakes it.
+    /// How many instances run: one primary, the others replicas. 0 stops the cluster and keeps its data.
     #[schemars(range(min = 0, max = 100))]
     pub instances: u32,
     /// The volume of each instance. For another storage class the instances are built anew one by one, each on a new volume.
@@ -185,7 +183,7 @@ pub struct PostgresClusterSpec {
     /// Secrets to pull the image with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_pull_secrets: Option<Vec<LocalReference>>,
-    /// True: the operator leaves the cluster as it is and decides no failover; the instances go on.
+    /// True: the operator changes nothing and does not fail over. PostgreSQL keeps running.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub suspend: Option<bool>,
 }
@@ -199,7 +197,8 @@ pub struct Storage {
     #[x_kube(validation = Rule::new("isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))").message("size must be a positive quantity such as 10Gi"))]
     #[schemars(length(min = 1, max = 32))]
     pub size: String,
-    /// Has the volumes grow by themselves: by a quarter whenever one is used to four fifths. Without it they have `size`.
+    /// Has the volumes grow by themselves: by a quarter when one is 80% full, and to twice their size if that happens again
+    /// within a day. Without it they have `size`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_grow: Option<AutoGrow>,
     /// Storage class. Without it: the default class of the Kubernetes cluster, and volumes that are there keep theirs.

@@ -3,9 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What becomes of volumes and Secrets when a PostgresCluster is deleted. `Retain`: volumes, passwords and the CA stay, and a PostgresCluster that
-/// is made under the same name goes on with them. `Delete`: they go with it. `Forbid`: the deletion is refused until another policy stands here,
-/// where the operator's ValidatingAdmissionPolicy is installed; besides as `Retain`. What is in an object store stays in any case. Without it: `Retain`.
+/// What stays when the cluster is deleted. `Retain` (default): volumes and Secrets, which a new cluster of that name uses again. `Delete`: nothing.
+/// `Forbid`: the chart's admission policy refuses the deletion; without that policy it means `Retain`. Backups always stay.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ClusterDeletionPolicy {
     /// They stay, and a new cluster of that name takes them up.

@@ -13,10 +13,8 @@ use crate::v1alpha1::shared::LocalReference;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Postgresql {
-    /// Parameters of postgresql.conf: numbers, booleans and texts, with names in any case. A value of those that are pgherd's (archiving, TLS,
-    /// replication, durability) is refused unless it is the one that pgherd sets; what PostgreSQL does not take, or a cluster would not
-    /// survive, is left out, and the condition `InstancesCurrent` names it. What ALTER SYSTEM sets ends with the server's next start: it belongs
-    /// here.
+    /// Parameters of postgresql.conf. Any may be set, except those for archiving, TLS, replication and durability. The condition
+    /// `InstancesCurrent` names a parameter that was left out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parameters: Option<Parameters>,
     /// Entries of pg_hba.conf after pgherd's own and before its closing lines. An entry is for clients with TLS, and with `tls.mode: Optional` for all.
@@ -43,6 +41,9 @@ pub struct Tls {
     /// `<cluster>-rw` and `<cluster>-ro`, each followed by `.<namespace>.svc`. Without it: one of the cluster's own CA.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_ref: Option<LocalReference>,
+    /// Secret whose `ca.crt` has further CAs for clients that `pgHba` admits by `cert`. Their certificates open none of pgherd's own roles.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_ca_secret_ref: Option<LocalReference>,
 }
 
 /// Whether clients need TLS. `Required`: a client without it is refused. `Optional`: it is let in by its password like any other, and what it
@@ -73,7 +74,7 @@ pub struct HbaRule {
     #[schemars(length(min = 1, max = 60))]
     pub address: String,
     /// How the client proves who it is. `scram-sha-256`: by a password, which is not sent. `md5`: likewise, also for roles whose password is stored
-    /// as MD5. `cert`: by a certificate of the cluster's CA whose common name is the role. `reject`: not at all, it is refused.
+    /// as MD5. `cert`: by a certificate of the cluster's CA or `tls.clientCaSecretRef` whose common name is the role. `reject`: not at all, it is refused.
     pub method: HbaMethod,
 }
 

@@ -36,7 +36,7 @@ pub struct ServiceTemplate {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxProperties" = 50))]
     pub annotations: Option<BTreeMap<String, String>>,
-    /// Which load balancer, where there are several.
+    /// Which load balancer, where there are several. Set it together with the type: an existing load balancer keeps its class.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub load_balancer_class: Option<String>,

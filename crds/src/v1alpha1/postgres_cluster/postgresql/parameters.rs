@@ -45,8 +45,8 @@ const OWNED: &[(&str, &str)] = &[
     ("recovery_end_command", "leave it out"),
     ("restore_command", "leave it out"),
     ("ssl_ca_file", "leave it out"),
-    ("ssl_cert_file", "leave it out"),
-    ("ssl_key_file", "leave it out"),
+    ("ssl_cert_file", "set tls.secretRef"),
+    ("ssl_key_file", "set tls.secretRef"),
     ("synchronous_standby_names", "set synchronous.mode and synchronous.replicas"),
     ("unix_socket_directories", "leave it out"),
 ];
@@ -123,11 +123,16 @@ impl JsonSchema for Parameters {
         let kept = KEPT.iter().map(|(name, values)| ((*name).to_owned(), build_kept(values)));
         let owned = OWNED.iter().map(|(name, fix)| {
             let rule = json!({"rule": "false", "message": format!("this parameter is set by pgherd: {fix}")});
-            ((*name).to_owned(), json!({"type": "string", "x-kubernetes-validations": [rule]}))
+            let description = format!("Refused, because pgherd sets it: {fix}.");
+            (
+                (*name).to_owned(),
+                json!({"type": "string", "description": description, "x-kubernetes-validations": [rule]}),
+            )
         });
         let message = "wal_level must be replica, or logical for logical replication: replicas and the WAL archive need all of the WAL";
         let rule = json!({"rule": "self in ['replica','logical']", "message": message});
-        let wal_level = json!({"type": "string", "x-kubernetes-validations": [rule]});
+        let description = "`replica` (default), or `logical` for logical replication.";
+        let wal_level = json!({"type": "string", "description": description, "x-kubernetes-validations": [rule]});
         let properties: Map<String, Value> = kept.chain(owned).chain([("wal_level".to_owned(), wal_level)]).collect();
         json_schema!({
             "type": "object",
@@ -144,7 +149,7 @@ fn build_kept(values: &[&str]) -> Value {
     let allowed: Vec<Value> = values.iter().map(|value| Value::from(*value)).chain(bare).collect();
     let named: Vec<String> = values.iter().map(|value| format!("`{value}`")).collect();
     json!({
-        "description": format!("pgherd keeps it at {}.", named.join(" or ")),
+        "description": format!("pgherd keeps it at {}: leave it out.", named.join(" or ")),
         "enum": allowed,
         "x-kubernetes-preserve-unknown-fields": true,
     })
@@ -189,5 +194,13 @@ mod tests {
         assert_eq!(build_kept(ON)["enum"], json!(["on", "true", true]));
         assert_eq!(build_kept(&["5432"])["enum"], json!(["5432", 5432]));
         assert_eq!(build_kept(&["5s"])["enum"], json!(["5s"]));
+    }
+
+    #[test]
+    fn kubectl_explain_says_why_each_parameter_is_listed() {
+        let schema = Parameters::json_schema(&mut SchemaGenerator::default()).to_value();
+        let listed = schema["properties"].as_object().unwrap();
+        assert_eq!(listed["hba_file"]["description"], "Refused, because pgherd sets it: set postgresql.pgHba.");
+        assert!(listed.values().all(|parameter| parameter["description"].is_string()));
     }
 }
