@@ -68,11 +68,15 @@ pub(super) fn find_upgrade(cluster: &PostgresCluster, image: &str) -> Option<Pen
     let worked = status.rollout.as_ref().map(|rollout| &rollout.worked);
     let of_data = find_version(cluster)?;
     is_upgrade(cluster, version, of_data).then_some(())?;
+    let effective = &status.effective.as_ref()?.image;
+    // A version that was raised before the data's was known has become the effective one already.
+    let worked_image = status.rollout.as_ref().and_then(|rollout| rollout.worked_image.as_ref());
+    let image_before = worked_image.filter(|_| effective == image).unwrap_or(effective).clone();
     Some(PendingUpgrade {
         version,
         goes_back: version < of_data,
         image: image.to_owned(),
-        image_before: status.effective.as_ref()?.image.clone(),
+        image_before,
         rolled_before: ["/version", "/image"]
             .map(|field| (field.to_owned(), worked.and_then(|worked| worked.get(field)).cloned()))
             .into(),
@@ -108,7 +112,10 @@ fn explain_version(asked: u32, of_data: u32) -> String {
 
 #[cfg(test)]
 mod tests {
-    use pgherd_crds::{PostgresClusterStatus, v1alpha1::postgres_cluster::RolloutStatus};
+    use pgherd_crds::{
+        PostgresClusterStatus,
+        v1alpha1::postgres_cluster::{EffectiveValues, RolloutStatus},
+    };
 
     use super::*;
     use crate::controllers::postgres_cluster::test_support::{cluster, images, validated};
@@ -167,6 +174,21 @@ mod tests {
             let why = explain_kept_image(&cluster, &images);
             assert_eq!(why.is_some(), said.is_some());
             assert!(why.unwrap_or_default().contains(said.unwrap_or_default()), "{before} at {running}");
+        }
+    }
+
+    #[test]
+    fn a_version_raised_in_the_first_seconds_keeps_the_image_of_the_data() {
+        let mut cluster =
+            cluster("{instances: 1, storage: {size: 1Gi}, version: 17, updates: {majorVersion: InPlace}}");
+        for (effective, expected) in [("pg:17", "pg:16.3"), ("pg:16.4", "pg:16.4")] {
+            cluster.status = Some(PostgresClusterStatus {
+                version: Some("16.3".into()),
+                effective: Some(EffectiveValues { image: effective.into(), ..EffectiveValues::default() }),
+                rollout: Some(RolloutStatus { worked_image: Some("pg:16.3".into()), ..RolloutStatus::default() }),
+                ..PostgresClusterStatus::default()
+            });
+            assert_eq!(find_upgrade(&cluster, "pg:17").unwrap().image_before, expected);
         }
     }
 }

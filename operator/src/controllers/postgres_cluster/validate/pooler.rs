@@ -8,7 +8,7 @@ use pgherd_crds::{
     v1alpha1::postgres_cluster::{PoolMode, Pooler},
 };
 
-use super::Problems;
+use super::{Problems, quantities::check_resources};
 
 const DEFAULT_INSTANCES: u32 = 2;
 
@@ -43,6 +43,7 @@ pub struct ValidatedPooler {
 
 pub(super) fn validate_pooler(spec: &PostgresClusterSpec, problems: &mut Problems) -> Option<ValidatedPooler> {
     let Pooler { instances, mode, parameters, resources, image, tls_secret_ref } = spec.pooler.clone()?;
+    check_resources("spec.pooler.resources", resources.as_ref(), problems);
     let mut texts = BTreeMap::new();
     for (name, value) in parameters.into_iter().flatten() {
         let value = match value {

@@ -16,8 +16,7 @@ use pgherd_crds::{
     },
 };
 
-use super::{InvalidSpec, Problems, ValidatedStore, rules};
-use crate::kubernetes::resources::find_crossed;
+use super::{InvalidSpec, Problems, ValidatedStore, quantities::check_resources, rules};
 
 /// Where `spec.backup` is wrong.
 const FIELD: &str = "spec.backup";
@@ -60,12 +59,7 @@ pub(super) fn validate_own_store(backup: &BackupConfig, namespace: &str, problem
     {
         problems.add(format!("{FIELD}.compression"), error.to_string());
     }
-    if let Some(name) = backup.resources.as_ref().and_then(find_crossed) {
-        problems.add(
-            format!("{FIELD}.resources.requests.{name}"),
-            format!("is above limits.{name}: lower it, or raise the limit"),
-        );
-    }
+    check_resources(&format!("{FIELD}.resources"), backup.resources.as_ref(), problems);
     if let Some(rate) = &backup.max_rate {
         problems.keep(&format!("{FIELD}.maxRate"), parse_rate(rate));
     }

@@ -1,17 +1,21 @@
 use std::sync::Arc;
 
 use kube::api::ObjectMeta;
-use pgherd_core::agent_api::{InstanceConfig, RecoveryTarget};
+use pgherd_core::agent_api::{Bootstrap, InstanceConfig, RecoveryTarget};
 use pgherd_crds::{
-    Backup, BackupSpec, BackupStatus,
+    Backup, BackupSpec, BackupStatus, PostgresClusterStatus,
     v1alpha1::{backup::BackupPhase, shared::LocalReference},
 };
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::*;
-use crate::controllers::postgres_cluster::{
-    build::config_map::build_instance_config,
-    test_support::{FULL, MINIMAL, cluster, images, validate, validated},
+use crate::{
+    controllers::postgres_cluster::{
+        build::config_map::build_instance_config,
+        test_support::{FULL, MINIMAL, cluster, images, validate, validated},
+    },
+    kubernetes::watched::Unread,
 };
 
 /// A recipient.
