@@ -3,7 +3,7 @@
 use pgherd_crds::v1alpha1::postgres_cluster::UpgradeStatus;
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, PATIENCE, wait_backup},
     kubectl::{apply, kubectl},
     postgres::psql,
     wait::{Look, until},
@@ -22,7 +22,8 @@ const ASK: &str = include_str!("../../../../operator/agent/tests/agent/answers/a
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn a_cluster_gets_another_major_version_in_place() -> Result<()> {
     in_namespace("e2e-upgrade", async |client, namespace| {
-        let manifest = manifests::cluster("c", 3, manifests::REQUIRED).replace(&manifests::version(), "version: 15");
+        let more = manifests::backup_to_store() + manifests::REQUIRED;
+        let manifest = manifests::cluster("c", 3, &more).replace(&manifests::version(), "version: 15");
         apply(namespace, &manifest).await?;
         let cluster = Cluster::new(client, namespace, "c");
         let before = cluster.wait_ready(3).await?;
@@ -40,6 +41,7 @@ async fn a_cluster_gets_another_major_version_in_place() -> Result<()> {
         let why = refused.message.unwrap_or_default();
         claim(why.contains("aclitem") && why.contains("public.odd.a"), || why.clone())?;
         claim(cluster.status().await?.term == before.term, || "the primary changed for what was refused".into())?;
+        check_helper(namespace, &cluster.primary().await?).await?;
 
         psql(namespace, &cluster.primary().await?, "app", "DROP TABLE odd").await?;
         let done = wait_phase(&cluster, 17, "Completed").await?;
@@ -49,6 +51,7 @@ async fn a_cluster_gets_another_major_version_in_place() -> Result<()> {
         check(&cluster, "17.", 2, 100_000).await?;
         check_answers(&cluster, &cluster.primary().await?, &answers).await?;
         check_replica(&cluster, &answers).await?;
+        wait_backup(client, namespace, "c-postgresql-17", |_| ()).await?;
         psql(namespace, &cluster.primary().await?, "app", "DELETE FROM t").await?;
 
         // Back to what one replica has kept.
@@ -108,6 +111,15 @@ async fn an_only_instance_completes_its_upgrade_after_its_pod_was_deleted() -> R
         check_answers(&cluster, "c-0", &answers).await
     })
     .await
+}
+
+/// Debian reaches awk through /etc/alternatives, like the libraries of PostGIS.
+async fn check_helper(namespace: &str, pod: &str) -> Result<()> {
+    let names = kubectl(namespace, &["get", "pod", pod, "-o=jsonpath={.spec.ephemeralContainers[*].name}"]).await?;
+    let helper = names.split(' ').find(|name| name.starts_with("upgrade-")).ok_or("the primary has no helper")?;
+    kubectl(namespace, &["exec", pod, "-c", helper, "--", "ls", "-L", "/usr/bin/awk", "/etc/ld.so.cache"])
+        .await
+        .map(drop)
 }
 
 /// Settings, rights and results of queries, as the roles of [`SETUP`] see them.

@@ -1,4 +1,4 @@
-//! A volume size that can't be had is said, disturbs nobody, and can be taken back.
+//! A volume size or a Service that can't be had is said, disturbs nobody, and can be taken back.
 
 use pgherd_e2e::{
     Result,
@@ -35,9 +35,26 @@ async fn a_refused_volume_size_is_told_while_the_cluster_is_ready_and_can_be_tak
             cluster.wait_condition("InstancesCurrent", "True").await?;
         }
         let status = cluster.wait_ready(1).await?;
-        claim(status.attention.is_none(), || format!("attention is {:?}", status.attention))
+        claim(status.attention.is_none(), || format!("attention is {:?}", status.attention))?;
+        check_services(&cluster).await
     })
     .await
+}
+
+/// A Service that Kubernetes refuses holds up no other change.
+async fn check_services(cluster: &Cluster) -> Result<()> {
+    let wait = async |object: &str, field: &str| {
+        kubectl(&cluster.namespace, &["wait", object, &format!("--for=jsonpath={field}"), "--timeout=5m"]).await
+    };
+    cluster.patch(json!({"spec": {"services": {"rw": {"type": "LoadBalancer"}}}})).await?;
+    wait("service/c-rw", "{.spec.type}=LoadBalancer").await?;
+    cluster.patch(json!({"spec": {"services": {"rw": {"loadBalancerClass": "example.com/nlb"}}}})).await?;
+    wait("pgc/c", "{.status.attention}=LoadBalancerKept").await?;
+    cluster.wait_ready(1).await?;
+    let refused = json!({"ro": {"type": "LoadBalancer", "loadBalancerClass": "no such name"}});
+    cluster.patch(json!({"spec": {"services": refused, "inheritedMetadata": {"labels": {"team": "shop"}}}})).await?;
+    cluster.wait_condition("Stalled", "True").await?;
+    wait("statefulset/c", "{.spec.template.metadata.labels.team}=shop").await.map(drop)
 }
 
 async fn wait_reason(cluster: &Cluster, expected: &str) -> Result<String> {

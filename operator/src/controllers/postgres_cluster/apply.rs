@@ -1,12 +1,12 @@
 //! Applies what was built, in an order in which each object finds what it needs, and the sizes of the volumes.
 
-use k8s_openapi::api::apps::v1::Deployment;
-use kube::{Api, Resource, api::DeleteParams};
-use pgherd_crds::names;
+use k8s_openapi::api::{apps::v1::Deployment, core::v1::Service};
+use kube::{Api, Resource, ResourceExt, api::DeleteParams};
+use pgherd_crds::{Reason, names};
 
 use super::{
     FIELD_MANAGER,
-    build::{Resources, pooler::PoolerResources, pooler_peers::with_peers},
+    build::{Resources, pooler::PoolerResources, pooler_peers::with_peers, services::keep_balancer_class},
     deletion::await_former,
     monitoring::{MonitoringMemory, keep_monitoring},
     observe::Observed,
@@ -42,6 +42,8 @@ pub struct Applied {
     pub volumes: Option<ApplyProblem>,
     /// What of `spec.monitoring` can't be had, and why. The instances serve all the same.
     pub monitoring: Vec<ApplyProblem>,
+    /// Other parts of the spec that can't be followed, or look mistyped. The instances serve all the same.
+    pub warnings: Vec<ApplyProblem>,
     /// Objects that were written in this round.
     pub writes: u32,
 }
@@ -74,20 +76,23 @@ pub async fn apply_resources(
     round.note(applier.apply(&stores.roles, role, objects).await);
     round.note(applier.apply(&stores.role_bindings, role_binding, objects).await);
     round.note(applier.apply(&stores.config_maps, config_map, objects).await);
+    let claims = of_cluster(&stores.claims, &cluster.namespace, &cluster.name);
+    round.applied.problems.extend(await_former(claims.iter().map(|claim| &**claim), &cluster.name, &cluster.uid));
+    let pods_can_run = round.applied.problems.is_empty();
     for service in services {
-        round.note(applier.apply(&stores.services, service, objects).await);
+        round.keep_service(&applier, service.clone(), objects).await;
     }
     for budget in budgets {
         round.note(applier.apply(&stores.budgets, budget, objects).await);
     }
     round.note(applier.apply(&stores.network_policies, network_policy, objects).await);
     round.keep_pooler(&applier, cluster, pooler.as_ref(), objects).await;
-    let claims = of_cluster(&stores.claims, &cluster.namespace, &cluster.name);
-    round.applied.problems.extend(await_former(claims.iter().map(|claim| &**claim), &cluster.name, &cluster.uid));
-    if round.applied.problems.is_empty() {
+    // A new cluster waits for everything: its names may be taken. Later a refused Service or pooler must not hold up a new image.
+    if round.applied.problems.is_empty() || (pods_can_run && cluster.status.system_id.is_some()) {
         round.note(applier.apply(&stores.stateful_sets, stateful_set, objects).await);
     }
     let mut applied = round.applied;
+    applied.warnings.extend(cluster.tiny_sizes.iter().map(|why| ApplyProblem::new(Reason::SizeTooSmall, why)));
     let (writes, problem) = apply_sizes(context, cluster, observed, &mut memory.sizes, now).await;
     applied.writes += writes;
     applied.volumes = problem;
@@ -100,6 +105,14 @@ struct Round<'a> {
 }
 
 impl Round<'_> {
+    async fn keep_service(&mut self, applier: &Applier<'_>, mut service: Service, objects: &mut AppliedObjects) {
+        let store = &self.context.stores.services;
+        let live = get(store, &service.namespace().unwrap_or_default(), &service.name_any());
+        let kept = keep_balancer_class(&mut service, live.as_deref());
+        self.applied.warnings.extend(kept.map(|why| ApplyProblem::new(Reason::LoadBalancerKept, why)));
+        self.note(applier.apply(store, &service, objects).await);
+    }
+
     /// The Deployment first: what it needs belongs to it, and goes with it where no pooler is wanted any more.
     async fn keep_pooler(
         &mut self,
@@ -117,7 +130,7 @@ impl Round<'_> {
                 self.context.metrics.api_writes.inc();
                 if let Err(error) = api.delete(&name, &DeleteParams::background()).await {
                     let message = format!("failed to delete the Deployment {name}: {}", error_chain(&error));
-                    self.applied.problems.push(ApplyProblem::new("ApplyFailed", message));
+                    self.applied.problems.push(ApplyProblem::new(Reason::ApplyFailed, message));
                 }
             }
             return;
@@ -144,14 +157,14 @@ impl Round<'_> {
                 self.context.metrics.api_writes.inc();
                 self.applied.writes += 1;
             }
-            Err(error @ ApplyError::Foreign { .. }) => self.problem("ForeignObject", &error),
-            Err(error) => self.problem("ApplyFailed", &error),
+            Err(error @ ApplyError::Foreign { .. }) => self.problem(Reason::ForeignObject, &error),
+            Err(error) => self.problem(Reason::ApplyFailed, &error),
         }
     }
 
-    fn problem(&mut self, reason: &str, error: &ApplyError) {
+    fn problem(&mut self, reason: Reason, error: &ApplyError) {
         let message = error_chain(error);
-        tracing::warn!(reason, error = message, "an object could not be applied");
-        self.applied.problems.push(ApplyProblem { reason: reason.to_owned(), message });
+        tracing::warn!(%reason, error = message, "an object could not be applied");
+        self.applied.problems.push(ApplyProblem { reason, message });
     }
 }

@@ -23,6 +23,7 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
         instances,
         parameters: cluster.parameters.clone(),
         hba: cluster.hba.clone(),
+        has_client_ca: cluster.client_ca_secret.is_some(),
         plain_clients: cluster.plain_clients,
         superuser_clients: cluster.superuser_clients,
         has_pooler: cluster.pooler.is_some(),

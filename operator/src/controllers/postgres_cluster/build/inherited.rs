@@ -58,6 +58,7 @@ mod tests {
             restarted_at: None,
             pgherd_image: "registry/pgherd:dev",
             pooler_image: "registry/pgbouncer",
+            operator_namespace: "pgherd-system",
             live_pod: None,
         };
         build_resources(&input).unwrap()

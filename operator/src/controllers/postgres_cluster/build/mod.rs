@@ -32,6 +32,8 @@ use super::validate::{ValidatedCluster, ValidatedPooler};
 
 /// Value of the label `app.kubernetes.io/name` on everything of a cluster.
 pub const APP_NAME: &str = "postgresql";
+/// Value of the label `app.kubernetes.io/name` on the poolers.
+pub const POOLER_APP: &str = "pgbouncer";
 
 /// What the objects depend on besides the cluster.
 #[derive(Clone, Debug)]
@@ -47,6 +49,8 @@ pub struct BuildInput<'a> {
     pub pgherd_image: &'a str,
     /// The image with PgBouncer, where `spec.pooler` names none.
     pub pooler_image: &'a str,
+    /// Where the operator's pods run.
+    pub operator_namespace: &'a str,
     /// The pods of the live StatefulSet.
     pub live_pod: Option<&'a PodSpec>,
 }
@@ -85,7 +89,7 @@ pub fn build_resources(input: &BuildInput<'_>) -> Result<Resources, BuildError> 
         config_map: config_map::build_config_map(cluster, input.replicas)?,
         services: services::build_services(cluster),
         budgets: pdb::build_budgets(cluster, input.protect_primary),
-        network_policy: network_policy::build_network_policy(cluster),
+        network_policy: network_policy::build_network_policy(cluster, input.operator_namespace),
         pooler: cluster.pooler.as_ref().map(build_pooler).transpose()?,
         stateful_set: stateful_set::build_stateful_set(input),
     })
@@ -95,6 +99,14 @@ pub fn build_resources(input: &BuildInput<'_>) -> Result<Resources, BuildError> 
 #[must_use]
 pub fn labels(cluster: &str) -> BTreeMap<String, String> {
     [(keys::MANAGED_BY, MANAGER), (keys::NAME, APP_NAME), (keys::CLUSTER, cluster)]
+        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .into()
+}
+
+/// Labels of the poolers' pods, and what selects them.
+#[must_use]
+pub fn pooler_labels(cluster: &str) -> BTreeMap<String, String> {
+    [(keys::MANAGED_BY, MANAGER), (keys::NAME, POOLER_APP), (keys::CLUSTER, cluster)]
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
         .into()
 }

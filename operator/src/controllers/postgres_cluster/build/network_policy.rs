@@ -23,9 +23,10 @@ const MESH_PORT: u16 = 15_008;
 /// pass anyway, but in an ambient mesh they come from another address. Metrics from everywhere where they are asked for: a Prometheus can be
 /// in any namespace.
 #[must_use]
-pub fn build_network_policy(cluster: &ValidatedCluster) -> NetworkPolicy {
+pub fn build_network_policy(cluster: &ValidatedCluster, operator_namespace: &str) -> NetworkPolicy {
     let own = peer([(keys::CLUSTER, cluster.name.as_str())].into_iter(), None);
-    let operator = peer(OPERATOR_LABELS.into_iter(), Some(LabelSelector::default()));
+    let match_labels = Some([("kubernetes.io/metadata.name".to_owned(), operator_namespace.to_owned())].into());
+    let operator = peer(OPERATOR_LABELS.into_iter(), Some(LabelSelector { match_labels, match_expressions: None }));
     let metrics = cluster.monitoring.is_some().then_some(METRICS_PORT);
     let open = [POSTGRES_PORT, PROBE_PORT, MESH_PORT].into_iter().chain(metrics).map(port).collect();
     let jobs = peer([(keys::NAME, BACKUP_APP)].into_iter(), None);
@@ -68,7 +69,7 @@ mod tests {
     #[test]
     fn the_port_of_the_metrics_is_open_only_where_they_are_asked_for() {
         let is_open = |spec: &str| {
-            let rules = build_network_policy(&validated(spec)).spec.unwrap().ingress.unwrap();
+            let rules = build_network_policy(&validated(spec), "pgherd-system").spec.unwrap().ingress.unwrap();
             let to_all = rules.iter().filter(|rule| rule.from.is_none()).flat_map(|rule| rule.ports.iter().flatten());
             to_all.filter(|open| open.port == Some(IntOrString::Int(9187))).count() == 1
         };

@@ -1,7 +1,5 @@
 //! PgBouncer: a Deployment, and what it needs. All of it belongs to the Deployment, so that it goes with it.
 
-use std::collections::BTreeMap;
-
 use k8s_openapi::{
     api::{
         apps::v1::{Deployment, DeploymentSpec, DeploymentStrategy, RollingUpdateDeployment},
@@ -19,22 +17,17 @@ use k8s_openapi::{
 };
 use kube::{Resource, api::ObjectMeta};
 use pgherd_core::agent_api::{POSTGRES_PORT, PoolerConfig, paths};
-use pgherd_crds::{
-    names::{self, MANAGER, keys},
-    v1alpha1::postgres_cluster::PoolMode,
-};
+use pgherd_crds::{names, v1alpha1::postgres_cluster::PoolMode};
 
 use super::{
-    BuildError,
+    BuildError, POOLER_APP,
     inherited::inherit,
-    rbac,
+    pooler_labels, rbac,
     services::{POSTGRES_PORT_NAME, build_pooler_service},
     stateful_set::{affinity::build_pooler_affinity, build_base_pod_spec, containers, volumes},
 };
 use crate::controllers::postgres_cluster::validate::{ValidatedCluster, ValidatedPooler};
 
-/// Value of the label `app.kubernetes.io/name` on the poolers.
-pub const POOLER_APP: &str = "pgbouncer";
 const POOLER_JSON: &str = "pooler.json";
 const CONFIG: &str = "config";
 const TLS: &str = "tls";
@@ -69,14 +62,6 @@ impl PoolerResources {
         }
         self
     }
-}
-
-/// Labels of the pods, and what selects them.
-#[must_use]
-pub fn pooler_labels(cluster: &str) -> BTreeMap<String, String> {
-    [(keys::MANAGED_BY, MANAGER), (keys::NAME, POOLER_APP), (keys::CLUSTER, cluster)]
-        .map(|(key, value)| (key.to_owned(), value.to_owned()))
-        .into()
 }
 
 /// Builds all of it.

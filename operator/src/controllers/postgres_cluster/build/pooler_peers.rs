@@ -7,7 +7,7 @@ use kube::ResourceExt;
 use pgherd_core::agent_api::PoolerPeers;
 use pgherd_crds::names::keys;
 
-use super::pooler::POOLER_APP;
+use super::POOLER_APP;
 
 /// The poolers' ConfigMap with the poolers among the cluster's `pods`. A pod is listed before it is ready, and until its last client has gone.
 #[must_use]

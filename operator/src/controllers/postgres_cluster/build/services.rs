@@ -75,6 +75,22 @@ pub fn keep_leading(service: &mut Service, live: Option<&Service>) {
     }
 }
 
+/// Kubernetes refuses another class for a load balancer, and with it every other change of the Service. So the live class stays.
+/// Returns what to do if the spec names another one.
+pub fn keep_balancer_class(service: &mut Service, live: Option<&Service>) -> Option<String> {
+    let name = service.name_any();
+    let (wanted, live) = (service.spec.as_mut()?, live?.spec.as_ref()?);
+    if wanted.type_ != live.type_ || wanted.load_balancer_class == live.load_balancer_class {
+        return None;
+    }
+    let asked = std::mem::replace(&mut wanted.load_balancer_class, live.load_balancer_class.clone())?;
+    let field = format!("spec.services.{}", name.rsplit('-').next()?);
+    Some(format!(
+        "{field}.loadBalancerClass is {asked:?}, but Kubernetes can't change the class of an existing load balancer: remove {field}, \
+         wait until the Service {name} has the type ClusterIP, and add it again. The external address changes"
+    ))
+}
+
 /// It leads to the poolers.
 pub(super) fn build_pooler_service(cluster: &ValidatedCluster, labels: BTreeMap<String, String>) -> Service {
     Service {
@@ -111,5 +127,32 @@ fn port(name: &str, number: u16) -> ServicePort {
         protocol: Some("TCP".to_owned()),
         target_port: Some(IntOrString::String(name.to_owned())),
         ..ServicePort::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::controllers::postgres_cluster::test_support::validated;
+
+    fn build(template: &str) -> Service {
+        let spec = format!("{{instances: 1, storage: {{size: 1Gi}}, services: {{rw: {{{template}}}}}}}");
+        build_services(&validated(&spec)).remove(0)
+    }
+
+    #[test]
+    fn a_load_balancer_keeps_its_class_and_takes_other_changes() {
+        let ranges = "type: LoadBalancer, loadBalancerSourceRanges: [10.0.0.0/8]";
+        let asked = build(&format!("{ranges}, loadBalancerClass: nlb"));
+        let mut sent = asked.clone();
+        for live in [None, Some(&build("")), Some(&asked)] {
+            assert_eq!(keep_balancer_class(&mut sent, live), None);
+            assert_eq!(sent, asked);
+        }
+        let advice = keep_balancer_class(&mut sent, Some(&build("type: LoadBalancer"))).unwrap();
+        assert!(advice.contains("remove spec.services.rw, wait until the Service shop-rw"), "{advice}");
+        assert_eq!(sent, build(ranges));
+        assert_eq!(keep_balancer_class(&mut sent, Some(&asked)), None, "a cloud's webhook may have set the class");
+        assert_eq!(sent, asked);
     }
 }

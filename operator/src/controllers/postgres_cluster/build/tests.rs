@@ -10,6 +10,7 @@ fn build(spec: &str) -> Resources {
         restarted_at: None,
         pgherd_image: "registry/pgherd:dev",
         pooler_image: "registry/pgbouncer",
+        operator_namespace: "pgherd-system",
         live_pod: None,
     })
     .unwrap()
@@ -72,6 +73,7 @@ fn the_end_of_a_recovery_leaves_the_template_as_it_is_until_an_image_changes() {
             restarted_at: None,
             pgherd_image: image,
             pooler_image: "registry/pgbouncer",
+            operator_namespace: "pgherd-system",
             live_pod: live,
         };
         build_resources(&input).unwrap().stateful_set.spec.unwrap().template.spec.unwrap()

@@ -9,10 +9,7 @@ use k8s_openapi::{
 use pgherd_crds::names::{ROLE_PRIMARY, keys};
 
 use crate::controllers::postgres_cluster::{
-    build::{
-        pooler::{POOLER_APP, pooler_labels},
-        selector_labels,
-    },
+    build::{POOLER_APP, pooler_labels, selector_labels},
     validate::ValidatedCluster,
 };
 

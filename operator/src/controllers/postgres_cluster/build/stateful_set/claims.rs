@@ -109,6 +109,7 @@ mod tests {
             restarted_at: None,
             pgherd_image: "registry/pgherd:dev",
             pooler_image: "registry/pgbouncer",
+            operator_namespace: "pgherd-system",
             live_pod: None,
         };
         let mut built = build_resources(&input).unwrap().stateful_set;

@@ -80,6 +80,21 @@ pub fn build_upgrade_helper(cluster: &ValidatedCluster, image: &str) -> Ephemera
     }
 }
 
+/// Runs once before that helper, and copies what its `/etc` would hide: the files by which the image finds libraries, such as BLAS for PostGIS.
+#[must_use]
+pub fn build_etc_copier(helper: &EphemeralContainer) -> EphemeralContainer {
+    let script = format!(
+        "cd /etc; for file in alternatives ld.so.cache ld-musl-*.path; do rm -rf {run}/$file; [ ! -e $file ] || cp -RP $file {run}; done",
+        run = paths::RUN
+    );
+    EphemeralContainer {
+        name: format!("etc-{}", helper.name),
+        command: Some(vec!["/bin/sh".to_owned(), "-ec".to_owned(), script]),
+        volume_mounts: Some(vec![volumes::mount(volumes::RUN, paths::RUN)]),
+        ..helper.clone()
+    }
+}
+
 /// The agent's own, and the user's.
 fn build_env(cluster: &ValidatedCluster) -> Vec<EnvVar> {
     let own = [
