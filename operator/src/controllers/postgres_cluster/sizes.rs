@@ -9,6 +9,7 @@ use kube::{
     api::{Patch, PatchParams},
 };
 use pgherd_core::{agent_api::VolumeRoom, quantity::parse_bytes};
+use pgherd_crds::Reason;
 
 use super::{
     build::stateful_set::claims::{WAL, wanted_volumes},
@@ -25,10 +26,18 @@ const MEBIBYTE: u64 = 1 << 20;
 /// A file system is this part of its volume at least, in percent: the rest is its own.
 const GROWN_PERCENT: u64 = 85;
 
-/// What was refused last, by claim template.
+/// Volumes that fill again within so many milliseconds double: Amazon EBS takes only four changes a day.
+const RECENT_MS: u64 = 86_400_000;
+
+/// What was asked for last, by claim template. After a restart of the operator the next growth is a quarter again.
 #[derive(Debug, Default)]
-pub struct SizesMemory {
-    refused: BTreeMap<&'static str, Option<Refused>>,
+pub struct SizesMemory(BTreeMap<&'static str, Asked>);
+
+#[derive(Debug, Default)]
+struct Asked {
+    refused: Option<Refused>,
+    /// The size that `autoGrow` chose, and when.
+    grown: Option<(u64, u64)>,
 }
 
 #[derive(Debug)]
@@ -72,27 +81,38 @@ pub fn plan_sizes<'a>(claims: impl IntoIterator<Item = &'a PersistentVolumeClaim
 }
 
 /// The size that all volumes are to have where they grow by themselves: that of the largest, since a replica holds what its primary holds;
-/// and a quarter more once one of them is used to four fifths.
+/// and a quarter more once one of them is used to four fifths. If they have recently grown to `recent` bytes, twice as much.
 #[must_use]
 pub fn grow<'a>(
     claims: impl IntoIterator<Item = &'a PersistentVolumeClaim>,
     rooms: impl IntoIterator<Item = VolumeRoom>,
     storage: &ValidatedStorage,
+    recent: Option<u64>,
 ) -> u64 {
     let Some(limit) = storage.max_bytes else { return storage.bytes };
     let limit = limit / MEBIBYTE * MEBIBYTE;
-    let largest = claims.into_iter().filter_map(find_request).max().unwrap_or_default();
+    let largest = claims.into_iter().filter_map(find_request).chain(recent).max().unwrap_or_default();
     let size = largest.min(limit).max(storage.bytes);
     // A file system that has yet to grow says nothing of the volume that it will have.
     let has_grown = |room: &VolumeRoom| room.size >= size / 100 * GROWN_PERCENT;
     let is_filling = |room: VolumeRoom| room.free < room.size / 5;
     let mut grown = rooms.into_iter().filter(has_grown);
-    if grown.any(is_filling) { (size + size / 4).next_multiple_of(MEBIBYTE).min(limit) } else { size }
+    let step = if recent.is_some() { size } else { size / 4 };
+    if grown.any(is_filling) { size.saturating_add(step).min(limit).next_multiple_of(MEBIBYTE) } else { size }
 }
 
 fn find_request(claim: &PersistentVolumeClaim) -> Option<u64> {
     let requests = claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?;
     parse_bytes(&requests.get("storage")?.0).ok()
+}
+
+/// The API server took the new size, and the storage driver did not.
+fn find_failed_growth(claim: &PersistentVolumeClaim) -> Option<ApplyProblem> {
+    let mut conditions = claim.status.as_ref()?.conditions.iter().flatten();
+    let failed = conditions.find(|condition| condition.type_.ends_with("ResizeError") && condition.status == "True")?;
+    let (name, why) = (claim.name_any(), failed.message.as_ref().unwrap_or(&failed.type_));
+    let message = format!("the volume {name} does not grow: {why}; see kubectl describe pvc {name}");
+    Some(ApplyProblem::new(Reason::VolumeExpansionRefused, message))
 }
 
 /// Has the claims ask for what the spec says. Returns how many were written, and what stands in the way.
@@ -106,8 +126,8 @@ pub(super) async fn apply_sizes(
     let (mut writes, mut problem) = (0, None);
     for (template, storage) in wanted_volumes(cluster) {
         let volumes = Volumes { cluster, template, storage };
-        let refused = memory.refused.entry(template).or_default();
-        let (more, stands_in_the_way) = volumes.apply(context, observed, refused, now).await;
+        let asked = memory.0.entry(template).or_default();
+        let (more, stands_in_the_way) = volumes.apply(context, observed, asked, now).await;
         writes += more;
         problem = problem.or(stands_in_the_way);
     }
@@ -126,11 +146,32 @@ impl Volumes<'_> {
         if self.template == WAL { "spec.walStorage" } else { "spec.storage" }
     }
 
+    fn larger(&self, volume: &str, has: &str) -> ApplyProblem {
+        let (field, size) = (self.field(), &self.storage.size);
+        let message = format!(
+            "the volume {volume} has {has}, more than {field}.size ({size}), and volumes can't shrink: set {field}.size to \
+             {has}, or restore a backup into a new cluster"
+        );
+        ApplyProblem::new(Reason::VolumesLarger, message)
+    }
+
+    fn refused(&self, volume: &str, size: &str, error: &kube::Error) -> ApplyProblem {
+        let (field, error) = (self.field(), error_chain(error));
+        let way_back = match self.storage.max_bytes {
+            Some(_) => format!("remove {field}.autoGrow"),
+            None => format!("set {field}.size back"),
+        };
+        let message = format!(
+            "the volume {volume} can't grow to {size}: {error}; use a storage class with allowVolumeExpansion, or {way_back}"
+        );
+        ApplyProblem::new(Reason::VolumeExpansionRefused, message)
+    }
+
     async fn apply(
         &self,
         context: &Context,
         observed: &Observed,
-        memory: &mut Option<Refused>,
+        memory: &mut Asked,
         now: Now,
     ) -> (u32, Option<ApplyProblem>) {
         let Self { cluster, template, storage } = self;
@@ -139,27 +180,23 @@ impl Volumes<'_> {
         let claims: Vec<&PersistentVolumeClaim> = claims.collect();
         let rooms = observed.pods.iter().filter_map(|pod| pod.status());
         let rooms = rooms.filter_map(|status| if *template == WAL { status.wal_volume } else { status.volume });
-        let wanted = grow(claims.iter().copied(), rooms, storage);
+        let recent = memory.grown.filter(|(_, at_ms)| now.monotonic_ms.saturating_sub(*at_ms) < RECENT_MS);
+        let wanted = grow(claims.iter().copied(), rooms, storage, recent.map(|(bytes, _)| bytes));
+        let is_growth = wanted > storage.bytes && claims.iter().all(|claim| find_request(claim) < Some(wanted));
+        let failed = claims.iter().find_map(|claim| find_failed_growth(claim));
         let SizePlan { ask, larger } = plan_sizes(claims, wanted);
         let size = &match wanted == storage.bytes {
             true => storage.size.clone(),
             false if wanted.is_multiple_of(MEBIBYTE) => format!("{}Mi", wanted / MEBIBYTE),
             false => wanted.to_string(),
         };
-        let field = self.field();
         // Where volumes grow by themselves, they may have more than the spec says.
-        let larger = larger.filter(|_| storage.max_bytes.is_none()).map(|(volume, has)| {
-            let message = format!(
-                "the volume {volume} has {has}, more than {field}.size ({size}), and volumes can't shrink: set {field}.size to \
-                 {has}, or restore a backup into a new cluster"
-            );
-            ApplyProblem::new("VolumesLarger", message)
-        });
+        let larger = larger.filter(|_| storage.max_bytes.is_none()).map(|(volume, has)| self.larger(&volume, &has));
         if ask.is_empty() {
-            *memory = None;
-            return (0, larger);
+            memory.refused = None;
+            return (0, failed.or(larger));
         }
-        if let Some(refused) = memory
+        if let Some(refused) = &memory.refused
             && refused.bytes == wanted
             && now.monotonic_ms.saturating_sub(refused.at_ms) < RETRY_MS
         {
@@ -171,15 +208,12 @@ impl Volumes<'_> {
         for name in ask {
             context.metrics.api_writes.inc();
             if let Err(error) = api.patch(&name, &PatchParams::default(), &Patch::Merge(&patch)).await {
-                let way_back = if storage.max_bytes.is_some() { "remove" } else { "set" };
-                let back = if storage.max_bytes.is_some() { "autoGrow" } else { "size back" };
-                let message = format!(
-                    "the volume {name} can't grow to {size}: {}; use a storage class with allowVolumeExpansion, or {way_back} {field}.{back}",
-                    error_chain(&error)
-                );
-                let problem = ApplyProblem::new("VolumeExpansionRefused", message);
-                *memory = Some(Refused { bytes: wanted, at_ms: now.monotonic_ms, problem: problem.clone() });
+                let problem = self.refused(&name, size, &error);
+                memory.refused = Some(Refused { bytes: wanted, at_ms: now.monotonic_ms, problem: problem.clone() });
                 return (writes, Some(problem));
+            }
+            if is_growth {
+                memory.grown = Some((wanted, now.monotonic_ms));
             }
             writes += 1;
         }
@@ -188,77 +222,4 @@ impl Volumes<'_> {
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    const GI: u64 = 1 << 30;
-
-    /// A claim that asks for `asked` Gi and has `has`.
-    fn claim(name: &str, asked: u64, has: u64) -> PersistentVolumeClaim {
-        serde_json::from_value(json!({
-            "metadata": {"name": name},
-            "spec": {"resources": {"requests": {"storage": format!("{asked}Gi")}}},
-            "status": {"phase": "Bound", "capacity": {"storage": format!("{has}Gi")}},
-        }))
-        .unwrap()
-    }
-
-    fn plan(asked: u64, has: u64, wanted: u64) -> (bool, Option<String>) {
-        let SizePlan { ask, larger } = plan_sizes([&claim("a", asked, has)], wanted * GI);
-        (!ask.is_empty(), larger.map(|(_, size)| size))
-    }
-
-    #[test]
-    fn volumes_grow_and_what_they_have_is_left_alone() {
-        assert_eq!(plan(1, 1, 2), (true, None));
-        assert_eq!(plan(2, 2, 2), (false, None));
-        assert_eq!(plan(2, 1, 2), (false, None), "it is growing");
-        assert_eq!(plan(1, 10, 1), (false, None), "some classes give more than is asked for");
-    }
-
-    #[test]
-    fn a_growth_that_did_not_come_can_be_taken_back_as_far_as_kubernetes_lets_it() {
-        assert_eq!(plan(1, 1, 1), (false, None), "it was refused: the claim is as it was");
-        assert_eq!(plan(5, 1, 3), (true, None));
-        assert_eq!(plan(5, 1, 1), (false, None), "the API server takes no request for just what is there");
-    }
-
-    #[test]
-    fn a_volume_that_has_more_is_named() {
-        assert_eq!(plan(2, 2, 1), (false, Some("2Gi".to_owned())));
-    }
-
-    #[test]
-    fn a_claim_without_a_volume_is_left_alone() {
-        let mut pending = claim("a", 1, 1);
-        pending.status.as_mut().unwrap().phase = Some("Pending".into());
-        assert_eq!(plan_sizes([&pending], 5 * GI), SizePlan::default());
-    }
-
-    #[test]
-    fn volumes_grow_by_a_quarter_once_one_is_used_to_four_fifths_and_stop_at_the_limit() {
-        let storage = |limit: Option<u64>| ValidatedStorage {
-            size: "10Gi".to_owned(),
-            bytes: 10 * GI,
-            max_bytes: limit.map(|limit| limit * GI),
-            class: None,
-        };
-        let room = |size: u64, used: u64| VolumeRoom {
-            size: size * GI / 100 * 97,
-            free: (size * GI / 100 * 97) * (100 - used) / 100,
-        };
-        let grow = |asked: [u64; 2], room: VolumeRoom, limit: Option<u64>| {
-            let claims = asked.map(|asked| claim("a", asked, asked));
-            grow(&claims, [room], &storage(limit)) / GI
-        };
-        assert_eq!(grow([10, 10], room(10, 99), None), 10);
-        assert_eq!(grow([10, 10], room(10, 79), Some(100)), 10);
-        assert_eq!(grow([20, 10], room(20, 79), Some(100)), 20, "a new replica gets as much");
-        assert_eq!(grow([20, 20], room(20, 81), Some(100)), 25);
-        assert_eq!(grow([25, 20], room(20, 81), Some(100)), 25, "it is growing");
-        assert_eq!(grow([25, 25], room(25, 99), Some(30)), 30);
-        assert_eq!(grow([40, 40], room(40, 99), Some(30)), 30, "the limit was lowered");
-    }
-}
+mod tests;
