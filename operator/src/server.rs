@@ -6,6 +6,7 @@ use std::sync::{
 };
 
 use axum::{Router, extract::State, http::StatusCode, http::header, response::IntoResponse, routing::get};
+use pgherd_agent::api::plain::serve_plain;
 use prometheus_client::{encoding::text::encode, registry::Registry};
 use tokio::net::TcpListener;
 
@@ -34,11 +35,8 @@ struct Shared {
 }
 
 /// Serves until it is dropped.
-///
-/// # Errors
-/// If the server breaks.
-pub async fn serve(listener: TcpListener, readiness: Readiness, registry: Arc<Registry>) -> std::io::Result<()> {
-    axum::serve(listener, router(readiness, registry)).await
+pub async fn serve(listener: TcpListener, readiness: Readiness, registry: Arc<Registry>) {
+    serve_plain(listener, router(readiness, registry)).await;
 }
 
 fn router(readiness: Readiness, registry: Arc<Registry>) -> Router {

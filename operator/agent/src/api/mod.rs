@@ -2,6 +2,7 @@
 
 pub mod client;
 pub mod local_backup;
+pub mod plain;
 pub mod probes;
 pub mod restore_check;
 pub mod roles;

@@ -17,7 +17,10 @@ use axum::{
 use pgherd_core::agent_api::{InstanceStatus, Phase};
 use serde::Deserialize;
 
-use crate::{agent::Agent, api::server::bind_any};
+use crate::{
+    agent::Agent,
+    api::{plain::serve_plain, server::bind_any},
+};
 
 /// The control loop gives a sign of life far more often.
 const MAX_SILENCE: Duration = Duration::from_secs(120);
@@ -40,11 +43,7 @@ struct Asked {
 pub async fn serve(agent: Arc<Agent>) {
     loop {
         match bind_any(agent.layout.probe_port).await {
-            Ok(listener) => {
-                if let Err(error) = axum::serve(listener, build_router(Arc::clone(&agent))).await {
-                    tracing::warn!(error = %error, "the probe server ended");
-                }
-            }
+            Ok(listener) => serve_plain(listener, build_router(Arc::clone(&agent))).await,
             Err(error) => {
                 tracing::warn!(error = %error, port = agent.layout.probe_port, "the probe port can't be opened")
             }
