@@ -95,7 +95,7 @@ async fn sort(layout: &Layout, wanted: &Parameters, before: &Parameters) -> Resu
             sorted.accepted = with_it;
             continue;
         };
-        sorted.refused.push(format!("{name}: {why}"));
+        sorted.refused.push(explain_refusal(name, &why));
         // By another version of PostgreSQL, perhaps.
         if let Some(value) = before.get(name) {
             let with_it = add(&sorted.accepted, name, value);
@@ -105,6 +105,16 @@ async fn sort(layout: &Layout, wanted: &Parameters, before: &Parameters) -> Resu
         }
     }
     Ok(sorted)
+}
+
+/// The official images lack names that older systems and managed services know.
+fn explain_refusal(name: &str, why: &str) -> String {
+    match name {
+        "timezone" | "log_timezone" => format!(
+            "{name}: {why}; use a name from pg_timezone_names, such as America/New_York: Debian 13 images lack old names like US/Eastern"
+        ),
+        _ => format!("{name}: {why}"),
+    }
 }
 
 fn add(parameters: &Parameters, name: &str, value: &str) -> Parameters {
@@ -154,5 +164,13 @@ mod tests {
                        t GMT [1] FATAL:  configuration file \"/run/p/postgresql.conf\" contains errors\n";
         assert_eq!(parse_reason(unknown), "unrecognized configuration parameter \"no_such\"");
         assert_eq!(parse_reason("postgres: not found\n"), "postgres: not found");
+    }
+
+    #[test]
+    fn an_unknown_time_zone_is_told_with_what_to_write() {
+        assert!(
+            explain_refusal("timezone", "invalid").starts_with("timezone: invalid; use a name from pg_timezone_names")
+        );
+        assert_eq!(explain_refusal("work_mem", "invalid"), "work_mem: invalid");
     }
 }
