@@ -44,6 +44,11 @@ rbac:
   create: true
   # Let the built-in roles admin, edit and view cover the custom resources.
   aggregateClusterRoles: true
+  # False: the operator may not add containers to running pods, and major upgrades in place are refused.
+  inPlaceUpgrades: true
+  # True where the API server has OwnerReferencesPermissionEnforcement: changing an object's owner then needs the right to
+  # delete it. Always so on OpenShift.
+  ownerReferencesEnforced: false
 
 serviceAccount:
   create: true
@@ -82,7 +87,9 @@ monitoring:
   podMonitorEnabled: false
   # Alerts, as a PrometheusRule.
   alertsEnabled: false
-  # Labels of both, by which a Prometheus chooses them, such as release: kube-prometheus-stack.
+  # Where your people read pgherd's folder docs/. Each alert's runbook_url begins with it.
+  docsUrl: ""
+  # Labels of the PodMonitor and the alerts, by which a Prometheus chooses them, such as release: kube-prometheus-stack.
   labels: {}
   # A dashboard for Grafana, as a ConfigMap with the label grafana_dashboard: "1".
   dashboardEnabled: false

@@ -9,6 +9,7 @@ cluster:
   storage:
     size: 10Gi
     # storageClassName: fast
+  # Left out with one instance, which has no replica to wait for.
   synchronous:
     mode: Required
     replicas: 1
@@ -23,4 +24,4 @@ cluster:
 
 # Schedules by name; each becomes <cluster>-<name>. They need cluster.backup.
 schedules: {}
-#  nightly: {schedule: "0 3 * * *", timeZone: Europe/Berlin}
+#  nightly: {schedule: "0 3 * * *", timeZone: Europe/Berlin, retention: {keepFor: 30d}}

@@ -4,7 +4,7 @@ What the operator may do where PostgresClusters are. It must itself hold what it
 and claims that it replaces: what belongs to a cluster goes with it, by owner references. On OpenShift only those who may delete an object may change its owner references.
 */ -}}
 {{- define "pgherd.rules" -}}
-{{- $owners := ternary ", delete" "" (eq (include "pgherd.assignedIds" .) "true") -}}
+{{- $owners := ternary ", delete" "" (or .Values.rbac.ownerReferencesEnforced (eq (include "pgherd.assignedIds" .) "true")) -}}
 # Patch: a request by annotation is removed once it was taken up.
 - apiGroups: [pgherd.dev]
   resources: [postgresclusters]
@@ -21,20 +21,16 @@ and claims that it replaces: what belongs to a cluster goes with it, by owner re
 - apiGroups: [pgherd.dev]
   resources: [postgresclusters/status, backupschedules/status, backups/status, postgresroles/status]
   verbs: [get, patch, update]
-# Clusters where an owner's deletion can be blocked (OwnerReferencesPermissionEnforcement) ask for this.
-- apiGroups: [pgherd.dev]
-  resources: [postgresclusters/finalizers, backupschedules/finalizers, backups/finalizers]
-  verbs: [update]
 - apiGroups: [apps]
   resources: [statefulsets]
-  verbs: [get, list, watch, create, patch, update, delete]
+  verbs: [get, list, watch, create, patch, delete]
 # PgBouncer, for clusters with a pooler; it goes when none is wanted any more.
 - apiGroups: [apps]
   resources: [deployments]
-  verbs: [get, list, watch, create, patch, update, delete]
+  verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [""]
   resources: [services, configmaps, serviceaccounts]
-  verbs: [get, list, watch, create, patch, update]
+  verbs: [get, list, watch, create, patch{{ $owners }}]
 # No list and no watch: the operator knows the names of the Secrets that are its business.
 - apiGroups: [""]
   resources: [secrets]
@@ -47,10 +43,12 @@ and claims that it replaces: what belongs to a cluster goes with it, by owner re
 - apiGroups: [""]
   resources: [pods/resize]
   verbs: [patch]
+{{- if dig "inPlaceUpgrades" true .Values.rbac }}
 # The next major version of PostgreSQL beside an instance that is to be upgraded.
 - apiGroups: [""]
   resources: [pods/ephemeralcontainers]
   verbs: [patch]
+{{- end }}
 # Volumes grow, go with their cluster where its deletionPolicy is Delete, and are replaced by those of another storage class.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
@@ -65,21 +63,21 @@ and claims that it replaces: what belongs to a cluster goes with it, by owner re
 # The register of each cluster; list and watch are granted on to its instances.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
-  verbs: [get, list, watch, create, patch, update]
+  verbs: [get, list, watch, create, patch, update{{ $owners }}]
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
-  verbs: [get, list, watch, create, patch, update]
+  verbs: [get, list, watch, create, patch{{ $owners }}]
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
-  verbs: [get, list, watch, create, patch, update]
+  verbs: [get, list, watch, create, patch{{ $owners }}]
 - apiGroups: [batch]
   resources: [jobs]
-  verbs: [get, list, watch, create, patch, update]
+  verbs: [get, list, watch, create]
 # The PodMonitor that spec.monitoring asks for; it goes when it is not asked for any more.
 - apiGroups: [monitoring.coreos.com]
   resources: [podmonitors]
   verbs: [get, create, patch, delete]
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [roles, rolebindings]
-  verbs: [get, list, watch, create, patch, update]
+  verbs: [get, list, watch, create, patch{{ $owners }}]
 {{- end }}

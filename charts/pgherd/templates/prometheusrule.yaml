@@ -12,5 +12,5 @@ metadata:
   {{- include "pgherd.annotations" . | nindent 2 }}
 spec:
   {{- /* As text: what stands in braces there is for Prometheus. */}}
-  {{- .Files.Get "files/alerts.yaml" | nindent 2 }}
+  {{- .Files.Get "files/alerts.yaml" | replace "runbook_url: \"docs/" (printf "runbook_url: \"%s/" (.Values.monitoring.docsUrl | default "docs" | trimSuffix "/")) | nindent 2 }}
 {{- end }}

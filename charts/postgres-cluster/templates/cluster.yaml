@@ -1,3 +1,7 @@
+{{- $spec := .Values.cluster }}
+{{- if eq (int $spec.instances) 1 }}
+{{- $spec = omit $spec "synchronous" }}
+{{- end }}
 apiVersion: pgherd.dev/v1alpha1
 kind: PostgresCluster
 metadata:
@@ -5,4 +9,4 @@ metadata:
   namespace: {{ .Release.Namespace }}
   {{- include "cluster.metadata" . | nindent 2 }}
 spec:
-  {{- toYaml .Values.cluster | nindent 2 }}
+  {{- toYaml $spec | nindent 2 }}
