@@ -1,6 +1,6 @@
 //! What applications would find different on this cluster, for its status. Changes nothing, and names no value that may be a secret.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     properties::{Declared, Properties, observe_major},
@@ -33,6 +33,8 @@ const LEFT_BEHIND: &str = "SELECT 'large objects' WHERE EXISTS (SELECT FROM pg_l
     ORDER BY 1";
 
 const ROLE_MAKERS: &str = "SELECT quote_ident(rolname) FROM pg_roles WHERE rolcreaterole AND NOT rolsuper ORDER BY 1";
+const TABLE_OWNERS: &str = "SELECT quote_ident(rolname) FROM pg_roles WHERE NOT rolsuper \
+    AND oid IN (SELECT relowner FROM pg_class WHERE relkind = 'r' AND relpersistence = 'p')";
 
 /// One sentence for each kind of difference. A failure is one of them: it must not hide which server takes the writes.
 pub(super) async fn find_differences(theirs: &Side, ours: &Side, declared: &Declared) -> Vec<String> {
@@ -51,10 +53,18 @@ async fn compare(theirs: &Side, ours: &Side, declared: &Declared) -> Result<Vec<
     let properties = Properties::observe(&theirs.admin, &ours.admin, &ours.names()).await?;
     tell(&mut found, "missing or different here", &properties.name_lacking(declared));
     tell(&mut found, "only here", &properties.name_extra(declared));
+    let mut owners = BTreeSet::new();
     for (name, session) in &theirs.databases {
+        owners.extend(list(session, TABLE_OWNERS).await?);
         tell(&mut found, &format!("not copied from the database {name}"), &list(session, LEFT_BEHIND).await?);
     }
-    if observe_major(&theirs.admin).await? < 16 && observe_major(&ours.admin).await? >= 16 {
+    let is_before_16 = observe_major(&theirs.admin).await? < 16;
+    // A single owner has all the data anyway.
+    if is_before_16 && owners.len() > 1 {
+        let what = "while a server before PostgreSQL 16 follows, it runs triggers and checks of these owners of tables as superuser";
+        tell(&mut found, what, &Vec::from_iter(owners));
+    }
+    if is_before_16 && observe_major(&ours.admin).await? >= 16 {
         let what =
             "from PostgreSQL 16 on, these roles with CREATEROLE can only change roles that they have WITH ADMIN OPTION";
         tell(&mut found, what, &list(&theirs.admin, ROLE_MAKERS).await?);

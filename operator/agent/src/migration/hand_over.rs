@@ -7,11 +7,13 @@ use tokio::time::{Instant, sleep};
 use super::{
     MigrationError, PATIENCE,
     side::{Side, has_subscription, make_slot, one, subscribe, unsubscribe},
-    statements::{ALL_SEQUENCES, END_CLIENTS, LAST_LIMIT},
+    statements::{ALL_SEQUENCES, END_CLIENTS, LAST_LIMIT, WRITERS},
 };
 use crate::postgres::sql::SqlError;
 
 const POLL: Duration = Duration::from_millis(2);
+/// A transaction that stays open for this long would keep clients waiting.
+const LONG: Duration = Duration::from_secs(2);
 
 /// Moves the writes from one server to the other.
 pub(super) async fn hand_over(from: &Side, to: &Side) -> Result<(), MigrationError> {
@@ -19,6 +21,9 @@ pub(super) async fn hand_over(from: &Side, to: &Side) -> Result<(), MigrationErr
         return Err(MigrationError::Waits(format!("writes can't move yet: {trouble}")));
     }
     if from.is_open().await? == Some(true) {
+        // A new slot waits for every transaction of its server. Prepared ones of the leader outlive their sessions.
+        outwait_writers(to, false, "that is to take them").await?;
+        outwait_writers(from, true, "that takes them").await?;
         mark(from, "(SELECT datconnlimit FROM pg_database WHERE datname = current_database())").await?;
     }
     from.close().await?;
@@ -28,6 +33,25 @@ pub(super) async fn hand_over(from: &Side, to: &Side) -> Result<(), MigrationErr
     }
     // From here on the other one may be open already, also where no answer comes: the next call looks.
     Ok(to.open().await?)
+}
+
+/// Waits a moment for the transactions that are open now, while clients still work, and names one that goes on.
+async fn outwait_writers(side: &Side, only_prepared: bool, server: &str) -> Result<(), MigrationError> {
+    let end = Instant::now() + LONG;
+    let mut open = side.admin.query(WRITERS, &[]).await?;
+    open.retain(|writer| !only_prepared || writer.get::<_, bool>(1));
+    while let Some(writer) = open.first() {
+        if Instant::now() > end {
+            let writer: &str = writer.get(2);
+            return Err(MigrationError::Waits(format!(
+                "writes can't move yet: {writer} is open on the server {server}: commit it, or roll it back"
+            )));
+        }
+        sleep(LONG / 50).await;
+        let now = side.admin.query(WRITERS, &[]).await?;
+        open.retain(|writer| now.iter().any(|other| other.get::<_, &str>(0) == writer.get::<_, &str>(0)));
+    }
+    Ok(())
 }
 
 /// The follower gets all that the leader has, and keeps what will be written to it from now on.

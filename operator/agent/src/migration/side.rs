@@ -5,7 +5,7 @@ use std::time::Duration;
 use pgherd_core::postgres::quote::{quote_identifier, quote_literal};
 
 use super::{
-    MigrationError, NEAR_BYTES,
+    MigrationError, NEAR_BYTES, PATIENCE,
     statements::{FOLLOWED, HIDE_STATEMENTS, LAST_LIMIT, NAME, SLOT},
 };
 use crate::postgres::{
@@ -160,9 +160,12 @@ pub(super) async fn make_slot(session: &Session) -> Result<(), MigrationError> {
     drop_slot(session, Duration::ZERO).await?;
     let slot: String = one(session, SLOT, &[]).await?.get(0);
     let more = if knows_failover(session).await? { ", false, false, true" } else { "" };
-    let sql = format!("SELECT pg_create_logical_replication_slot($1::text, 'pgoutput'{more})");
-    session.query(&sql, &[&slot]).await?;
-    Ok(())
+    // The server must give up too, or the slot stays in use.
+    let (limit, slot) = (PATIENCE.as_millis(), quote_literal(&slot));
+    let sql = format!(
+        "SET LOCAL statement_timeout = {limit}; SELECT pg_create_logical_replication_slot({slot}, 'pgoutput'{more})"
+    );
+    Ok(session.execute(&sql).await?)
 }
 
 /// Ends that, and drops the slot that the leader kept for it.

@@ -28,7 +28,8 @@ pub(super) fn publish() -> String {
 }
 
 /// What a database has while it moves: marks that tell the other server that everything has arrived, and a guard, since nobody carries changes of the schema over.
-/// From version 17 on event triggers are off in pgherd's own sessions.
+/// From version 17 on event triggers are off in pgherd's own sessions. They don't learn what a GRANT is on: it passes if the catalog rows of
+/// no permanent table were written since the transaction began.
 pub(super) const PREPARE: &str = "CREATE SCHEMA pgherd_migration; \
     CREATE TABLE pgherd_migration.mark (id int8 PRIMARY KEY, connection_limit int4 NOT NULL); \
     CREATE FUNCTION pgherd_migration.guard() RETURNS event_trigger LANGUAGE plpgsql SET search_path = pg_catalog AS $guard$ \
@@ -42,7 +43,11 @@ pub(super) const PREPARE: &str = "CREATE SCHEMA pgherd_migration; \
         SELECT min(coalesce(object_identity, object_type)) INTO changed FROM pg_event_trigger_ddl_commands() \
           WHERE schema_name IS DISTINCT FROM 'pg_temp' AND command_tag NOT IN ('REFRESH MATERIALIZED VIEW', 'REINDEX') \
           AND CASE WHEN object_type IN ('rule', 'trigger', 'policy') \
-            THEN (pg_identify_object_as_address(classid, objid, objsubid)).object_names[1] !~ '^pg_temp' ELSE true END; \
+            THEN (pg_identify_object_as_address(classid, objid, objsubid)).object_names[1] !~ '^pg_temp' \
+            WHEN command_tag IN ('GRANT', 'REVOKE') AND object_type IN ('TABLE', 'SEQUENCE') \
+            THEN EXISTS (SELECT FROM pg_class c WHERE relpersistence <> 't' \
+              AND (age(c.xmin) <= 0 OR c.oid IN (SELECT attrelid FROM pg_attribute a WHERE age(a.xmin) <= 0))) \
+            ELSE true END; \
       END IF; \
       IF changed IS NOT NULL THEN \
         RAISE EXCEPTION '% of % is refused while this database moves to another server', tg_tag, changed \
@@ -85,3 +90,8 @@ pub(super) const FOLLOWED: &str = "SELECT count(*), count(*) FILTER (WHERE activ
 /// Ends the sessions of all clients in these databases; how many there were.
 pub(super) const END_CLIENTS: &str = "SELECT count(pg_terminate_backend(a.pid)) FROM pg_stat_activity a JOIN pg_roles r ON r.oid = a.usesysid \
     WHERE a.backend_type = 'client backend' AND a.datname::text = ANY ($1) AND NOT r.rolsuper";
+
+/// Transactions that have written, in all databases: ID, whether it is prepared, and words for it.
+pub(super) const WRITERS: &str = "SELECT backend_xid::text, false, format('the transaction of process %s in the database %I', pid, coalesce(datname, '')) \
+    FROM pg_stat_activity WHERE backend_xid IS NOT NULL \
+    UNION ALL SELECT transaction::text, true, format('the prepared transaction %L in the database %I', gid, database) FROM pg_prepared_xacts ORDER BY 3";

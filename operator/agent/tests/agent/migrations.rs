@@ -2,6 +2,7 @@
 
 mod carried;
 mod login;
+mod obstacles;
 mod restored;
 
 use std::{fs, process::Command, time::Duration};
@@ -140,6 +141,15 @@ async fn databases_move_both_ways_and_a_move_that_was_cut_off_comes_to_its_end()
     let temporary = "CREATE TEMP VIEW v AS SELECT 1; DROP VIEW v; CREATE TEMP TABLE t (id int); \
         CREATE TRIGGER quiet BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger(); DROP TABLE t; REINDEX TABLE things";
     assert_eq!(source.try_as_client(temporary), "");
+    let grant = |what: &str| {
+        source.try_as_client(&format!("CREATE TEMP TABLE t (id int); BEGIN; SAVEPOINT s; GRANT {what} TO app; COMMIT"))
+    };
+    assert_eq!(grant("SELECT ON t"), "");
+    for what in
+        ["SELECT ON t, things", "SELECT (name) ON things", "USAGE ON SEQUENCE things_id_seq", "CREATE ON SCHEMA public"]
+    {
+        assert!(grant(what).contains("is refused while"), "{what}");
+    }
 
     // Given up: the source goes on, and a copy is here.
     source.close().await;
