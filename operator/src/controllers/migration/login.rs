@@ -15,7 +15,7 @@ use crate::{
         declared_roles::{ConnectionSecret, Declared},
         roles::keep::keep_roles,
     },
-    kubernetes::events::EventType,
+    kubernetes::{cache::get, events::EventType},
 };
 
 /// Without an operator the password expires within this time.
@@ -50,10 +50,10 @@ pub(super) async fn make_login(
 /// Drops the login unless a migration needs it, and says when to look again.
 pub(super) async fn take_back(context: &Context, cluster: &PostgresCluster) -> Result<Action, MigrationRoundError> {
     let again = Ok(Action::requeue(LOOK_AGAIN));
-    let (name, namespace) = (cluster.name_any(), cluster.namespace());
-    let others = context.stores.clusters.state_filter(|other| other.namespace() == namespace);
-    let parts =
-        others.iter().map(|other| find_part(&name, other, &context.migrations.status(other).unwrap_or_default()));
+    let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
+    let targets = context.migrations.targets(&namespace, || context.stores.clusters.state());
+    let others = targets.iter().filter_map(|target| get(&context.stores.clusters, &namespace, target));
+    let parts = others.map(|other| find_part(&name, &other, &context.migrations.status(&other).unwrap_or_default()));
     let part = parts.max().unwrap_or(Part::None);
     let is_declared = cluster.spec.roles.iter().flatten().any(|role| role.name == MIGRATION_ROLE);
     if part == Part::Running || is_declared || cluster.spec.suspend == Some(true) {

@@ -30,7 +30,7 @@ use self::{
 };
 use super::{
     control_loop::{ControlLoop, RoundError},
-    postgres_cluster::decide::changes::is_waiting,
+    postgres_cluster::decide::changes::turn::is_waiting,
     roles::keep::{RolesError, find_primary},
 };
 use crate::{
@@ -86,6 +86,7 @@ async fn reconcile(
 ) -> Result<Action, MigrationRoundError> {
     let Some(cluster) = cluster.whole() else { return Ok(Action::await_change()) };
     let uid = cluster.uid().unwrap_or_default();
+    context.migrations.note_target(cluster);
     let known = context.migrations.status(cluster).unwrap_or_default();
     if cluster.metadata.deletion_timestamp.is_some() {
         context.migrations.forget(&uid);
