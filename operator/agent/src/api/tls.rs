@@ -10,7 +10,7 @@ use std::{
 };
 
 use pgherd_backup::replication::tls::PostgresTls;
-use pgherd_core::agent_api::paths::SERVER_CA;
+use pgherd_core::agent_api::paths::{CLIENT_CA, SERVER_CA};
 use rustls::{ClientConfig, RootCertStore, ServerConfig, crypto::ring, server::WebPkiClientVerifier};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 
@@ -56,7 +56,10 @@ pub fn apply_certificates(source: &Path, target: &Path) -> Result<bool, TlsError
             source,
         })
     };
-    let files = FILES.iter().map(|name| read(name)).collect::<Result<Vec<_>, _>>()?;
+    let mut files = FILES.iter().map(|name| read(name)).collect::<Result<Vec<_>, _>>()?;
+    // The configuration may name this file before the Secret has it, and PostgreSQL would not start.
+    let (_, of_clients) = read(if source.join(CLIENT_CA).exists() { CLIENT_CA } else { "ca.crt" })?;
+    files.push((CLIENT_CA.to_owned(), of_clients));
     let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(target);
     made.map_err(|source| TlsError::Io { action: "create", path: target.to_owned(), source })?;
     let mut changed = false;

@@ -1,8 +1,12 @@
 //! CA files that mean the same to OpenSSL and to rustls. Not for applications: some of their libraries refuse OpenSSL's format.
 
+mod clients;
+
 use base64::{Engine, engine::general_purpose::STANDARD};
 use rustls_pki_types::{CertificateDer, pem::PemObject};
 use x509_parser::prelude::{FromDer, X509Certificate};
+
+pub use self::clients::trust_for_clients;
 
 /// What `openssl x509 -addtrust serverAuth` appends to a certificate, in DER.
 const TRUSTED_FOR_SERVERS: &[u8] = b"\x30\x0c\x30\x0a\x06\x08\x2b\x06\x01\x05\x05\x07\x03\x01";
@@ -18,13 +22,13 @@ pub fn trust_intermediates(authorities: &str) -> String {
     let mut marked = String::new();
     for der in CertificateDer::pem_slice_iter(authorities.as_bytes()).map_while(Result::ok) {
         if X509Certificate::from_der(&der).is_ok_and(|(_, parsed)| parsed.subject() != parsed.issuer()) {
-            marked.push_str("-----BEGIN TRUSTED CERTIFICATE-----\n");
-            for line in [der.as_ref(), TRUSTED_FOR_SERVERS].concat().chunks(LINE) {
-                STANDARD.encode_string(line, &mut marked);
-                marked.push('\n');
-            }
-            marked.push_str("-----END TRUSTED CERTIFICATE-----\n");
+            marked.push_str(&render_pem("TRUSTED CERTIFICATE", &[der.as_ref(), TRUSTED_FOR_SERVERS].concat()));
         }
     }
     marked + authorities
+}
+
+fn render_pem(label: &str, der: &[u8]) -> String {
+    let lines: Vec<String> = der.chunks(LINE).map(|line| STANDARD.encode(line)).collect();
+    format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", lines.join("\n"))
 }

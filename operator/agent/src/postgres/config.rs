@@ -9,7 +9,7 @@ use std::{
 };
 
 use pgherd_core::{
-    agent_api::{InstanceConfig, RecoveryTarget},
+    agent_api::{InstanceConfig, RecoveryTarget, paths::CLIENT_CA},
     cluster::{quorum::names_of_nobody, register::VoterSet},
     postgres::{
         conf::{ConfInput, StandbyConf, render_conf},
@@ -136,7 +136,7 @@ fn build_conf_input(
         socket_dir: layout.socket_dir.display().to_string(),
         ssl_cert_file: tls("tls.crt"),
         ssl_key_file: tls("tls.key"),
-        ssl_ca_file: tls("ca.crt"),
+        ssl_ca_file: tls(if config.has_client_ca { CLIENT_CA } else { "ca.crt" }),
         hba_file: layout.pgdata.join("pg_hba.conf").display().to_string(),
         ident_file: layout.pgdata.join("pg_ident.conf").display().to_string(),
         archive_command: match role {
@@ -181,7 +181,7 @@ pub fn apply_config(layout: &Layout, config: &InstanceConfig, role: &Role, pod: 
     let mut changed = write_if_changed(&layout.pgdata.join("postgresql.conf"), &conf)?;
     let hba = match admits_clients(role) {
         true => render_hba(&config.hba, observe_major(&layout.pgdata), config.admitted()),
-        false => render_closed_hba(),
+        false => render_closed_hba(config.admitted()),
     };
     changed |= write_if_changed(&layout.pgdata.join("pg_hba.conf"), &hba)?;
     changed |= write_if_changed(

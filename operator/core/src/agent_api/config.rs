@@ -136,6 +136,9 @@ pub struct InstanceConfig {
     /// Poolers ask this cluster for clients' password verifiers.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_pooler: bool,
+    /// PostgreSQL also trusts the user's CAs for clients.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_client_ca: bool,
     /// Roles of `spec.roles` whose passwords something else rotates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub external_passwords: Vec<String>,
@@ -165,7 +168,12 @@ impl InstanceConfig {
     /// Which clients pg_hba.conf lets in.
     #[must_use]
     pub fn admitted(&self) -> Admitted {
-        Admitted { plain: self.plain_clients, superuser: self.superuser_clients, pooler: self.has_pooler }
+        Admitted {
+            plain: self.plain_clients,
+            superuser: self.superuser_clients,
+            pooler: self.has_pooler,
+            client_ca: self.has_client_ca,
+        }
     }
 
     /// A cluster of which nothing else is said.
@@ -181,6 +189,7 @@ impl InstanceConfig {
             plain_clients: false,
             superuser_clients: false,
             has_pooler: false,
+            has_client_ca: false,
             external_passwords: Vec::new(),
             size: InstanceSize::default(),
             bootstrap,

@@ -17,6 +17,8 @@ pub const CONFIG: &str = "/etc/pgherd/config/instance.json";
 pub const TLS: &str = "/etc/pgherd/tls";
 /// In that folder: the CAs by which servers are verified. Where a user gave their certificate, its CA is no authority over clients.
 pub const SERVER_CA: &str = "server-ca.crt";
+/// In that folder, with `spec.tls.clientCaSecretRef`: the CAs by which PostgreSQL verifies clients. Agents never trust them.
+pub const CLIENT_CA: &str = "client-ca.crt";
 /// The ConfigMap with [`super::PoolerConfig`] as `pooler.json`.
 pub const POOLER_CONFIG: &str = "/etc/pgherd/pooler/pooler.json";
 /// `tls.crt` and `tls.key` that a pooler shows its clients.

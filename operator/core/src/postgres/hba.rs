@@ -3,16 +3,21 @@
 //! The order carries the safety: the superuser and the replication role are settled before the user's entries come, and
 //! the last line rejects whatever no line before it has taken.
 
-use super::quote::quote_hba_field;
+use super::{
+    quote::quote_hba_field,
+    roles::{OWN_ROLES, SUPERUSER},
+};
 use crate::agent_api::{HbaEntry, METRICS_ROLE, POOLER_ROLE, REPLICATION_ROLE};
 
 /// Name of the map in pg_ident.conf that lets the instance's operating system user in as a local role.
 pub const IDENT_MAP: &str = "pgherd";
+/// pgherd's roles that log in by certificate.
+pub const CERTIFIED_ROLES: [&str; 2] = [POOLER_ROLE, REPLICATION_ROLE];
+/// The map from the subjects of their certificates to these roles.
+const SUBJECT_MAP: &str = "pgherd_subjects";
 /// From this major version on a name that begins with `/` is a regular expression, in quotes as well (`regcomp_auth_token` in `hba.c`), and
 /// pg_ident.conf knows `all`.
 const KNOWS_EXPRESSIONS: u32 = 16;
-/// The bootstrap superuser. Over the network it is let in only where that is asked for.
-pub const SUPERUSER: &str = "postgres";
 
 /// Which clients are let in besides those with TLS that are no superuser.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -23,17 +28,26 @@ pub struct Admitted {
     pub superuser: bool,
     /// Poolers, by their certificate.
     pub pooler: bool,
+    /// Those with a certificate of the user's CA.
+    pub client_ca: bool,
+}
+
+/// The method for [`CERTIFIED_ROLES`]. A user's CA can be barred from a whole subject, not from a common name, so the whole subject must match.
+fn render_own_method(admitted: Admitted) -> String {
+    if admitted.client_ca { format!("cert clientname=DN map={SUBJECT_MAP}") } else { "cert".to_owned() }
 }
 
 /// The local superuser and pgherd's own role: what comes before everything else.
-fn render_own(superuser: bool) -> String {
-    let superuser = if superuser { format!("hostssl all {SUPERUSER} all scram-sha-256\n") } else { String::new() };
+fn render_own(admitted: Admitted) -> String {
+    let cert = render_own_method(admitted);
+    let superuser =
+        if admitted.superuser { format!("hostssl all {SUPERUSER} all scram-sha-256\n") } else { String::new() };
     format!(
         "# Written by pgherd at every start; changes are lost. Entries of your own go into postgresql.pgHba.\n\
          # TYPE  DATABASE  USER  ADDRESS  METHOD\n\
          local all all peer map={IDENT_MAP}\n\
-         hostssl replication {REPLICATION_ROLE} all cert\n\
-         hostssl postgres {REPLICATION_ROLE} all cert\n\
+         hostssl replication {REPLICATION_ROLE} all {cert}\n\
+         hostssl postgres {REPLICATION_ROLE} all {cert}\n\
          host all {REPLICATION_ROLE} all reject\n\
          host replication all all reject\n\
          {superuser}host all {SUPERUSER} all reject\n"
@@ -43,8 +57,8 @@ fn render_own(superuser: bool) -> String {
 /// Renders pg_hba.conf of a primary that lets no client in yet: replicas, pg_rewind and the local superuser may come,
 /// everybody else gets an error at once.
 #[must_use]
-pub fn render_closed_hba() -> String {
-    let mut text = render_own(false);
+pub fn render_closed_hba(admitted: Admitted) -> String {
+    let mut text = render_own(Admitted { superuser: false, ..admitted });
     text.push_str(
         "# Clients are let in once enough replicas have what this primary had when it started.\nhost all all all reject\n",
     );
@@ -55,14 +69,22 @@ pub fn render_closed_hba() -> String {
 /// major version. Where plain clients are admitted, whatever lets a client in or keeps it out by TLS does so without, too.
 #[must_use]
 pub fn render_hba(entries: &[HbaEntry], version: u32, admitted: Admitted) -> String {
-    let mut text = render_own(admitted.superuser);
+    let mut text = render_own(admitted);
     if admitted.pooler {
-        text.push_str(&format!("hostssl postgres {POOLER_ROLE} all cert\nhost all {POOLER_ROLE} all reject\n"));
+        let cert = render_own_method(admitted);
+        text.push_str(&format!("hostssl postgres {POOLER_ROLE} all {cert}\nhost all {POOLER_ROLE} all reject\n"));
     }
     let clients = if admitted.plain { "host" } else { "hostssl" };
     for entry in entries {
         let address = if entry.address == "all" { "all".to_owned() } else { quote_hba_field(&entry.address) };
-        let whom = format!("{} {} {address}", render_name(&entry.database, version), render_name(&entry.user, version));
+        let database = render_name(&entry.database, version);
+        let whom = format!("{database} {} {address}", render_name(&entry.user, version));
+        if entry.method == "cert" && admitted.client_ca {
+            // The user's CA must open none of pgherd's roles. Only that of a migration has a password.
+            for own in OWN_ROLES.into_iter().filter(|own| entry.user == "all" || entry.user == *own) {
+                text.push_str(&format!("hostssl {database} {own} {address} scram-sha-256\n"));
+            }
+        }
         if entry.method == "cert" && admitted.plain {
             // A certificate comes by TLS alone, and a later line must not let the same clients in without one.
             text.push_str(&format!("hostnossl {whom} reject\nhostssl {whom} \"cert\"\n"));
@@ -95,6 +117,9 @@ fn render_expression(name: &str) -> String {
 #[must_use]
 pub fn render_ident(os_user: &str, version: u32) -> String {
     let mut text = "# Written by pgherd at every start; changes are lost.\n".to_owned();
+    for role in CERTIFIED_ROLES {
+        text.push_str(&format!("{SUBJECT_MAP} \"CN={role}\" {role}\n"));
+    }
     let roles: &[&str] = if version >= KNOWS_EXPRESSIONS { &["all"] } else { &[METRICS_ROLE, SUPERUSER] };
     for role in roles {
         text.push_str(&format!("{IDENT_MAP} {} {role}\n", quote_hba_field(os_user)));
@@ -208,11 +233,13 @@ mod tests {
     #[test]
     fn while_closed_only_pgherd_itself_comes_in() {
         let open = render_hba(&[entry("shop", "all", "all", "cert")], 17, Admitted::default());
-        let closed = render_closed_hba();
+        let closed = render_closed_hba(Admitted::default());
         let admitting = closed.lines().filter(|line| !line.starts_with('#') && !line.ends_with(" reject"));
         assert!(admitting.clone().count() == 3 && admitting.clone().all(|line| open.contains(line)));
         assert!(admitting.skip(1).all(|line| line.contains(REPLICATION_ROLE)), "{closed}");
         assert_eq!(closed.lines().last(), Some("host all all all reject"));
+        let strict = render_closed_hba(Admitted { client_ca: true, ..Admitted::default() });
+        assert_eq!(strict, closed.replace(" cert\n", " cert clientname=DN map=pgherd_subjects\n"));
     }
 
     #[test]
@@ -258,10 +285,11 @@ mod tests {
     #[test]
     fn the_superuser_is_let_in_by_tls_and_password_alone_and_only_on_request() {
         let line = "hostssl all postgres all scram-sha-256\n";
-        let asked = render_hba(&[], 17, Admitted { plain: true, superuser: true, pooler: false });
+        let admitted = Admitted { plain: true, superuser: true, ..Admitted::default() };
+        let asked = render_hba(&[], 17, admitted);
         assert!(asked.contains(&format!("{line}host all postgres all reject\n")), "{asked}");
         assert!(!render_hba(&[], 17, Admitted::default()).contains(line));
-        assert!(!render_closed_hba().contains(line));
+        assert!(!render_closed_hba(admitted).contains(line));
     }
 
     #[test]

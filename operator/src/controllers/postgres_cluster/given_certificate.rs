@@ -1,8 +1,10 @@
-//! Certificates that a user gives (`spec.tls.secretRef`, `spec.pooler.tlsSecretRef`), in the keys that cert-manager writes. Pure.
+//! Certificates that a user gives (`spec.tls`, `spec.pooler.tlsSecretRef`), in the keys that cert-manager writes. Pure.
 
 use std::{sync::Arc, time::Duration};
 
 use jiff::Timestamp;
+use pgherd_agent::api::trust::trust_for_clients;
+use pgherd_core::agent_api::paths::SERVER_CA;
 use pgherd_crds::names;
 use rustls::{
     CertificateError, Error, InconsistentKeys, RootCertStore,
@@ -56,6 +58,22 @@ pub fn check_given(given: &SecretData, hosts: &[String], now: Timestamp) -> Resu
     Ok(given.iter().filter(|(name, _)| [certificate, key, CA_CRT].contains(&name.as_str())).map(clone).collect())
 }
 
+/// Whether `tls`, the data of `<cluster>-tls`, has a valid certificate of another CA than the cluster's own.
+#[must_use]
+pub fn serves_given(tls: &SecretData, hosts: &[String], now: Timestamp) -> bool {
+    let mut with_any_ca = tls.clone();
+    with_any_ca.insert(CA_CRT.to_owned(), tls.get(SERVER_CA).cloned().unwrap_or_default());
+    check_given(&with_any_ca, hosts, now).is_ok() && check_given(tls, hosts, now).is_err()
+}
+
+/// PostgreSQL's CA file with the given CAs for clients, and the cluster's own from `tls`.
+///
+/// # Errors
+/// What is wrong with the given ones.
+pub fn check_client_ca(given: &SecretData, tls: &SecretData) -> Result<Vec<u8>, String> {
+    trust_for_clients(read_bytes(tls, CA_CRT)?, read_bytes(given, CA_CRT)?).map_err(|why| format!("its {CA_CRT} {why}"))
+}
+
 /// Whether PgBouncer can start with this certificate. Only clients verify it, so its CA and its names are not checked.
 ///
 /// # Errors
@@ -92,7 +110,6 @@ fn clone((name, value): (&String, &Vec<u8>)) -> (String, Vec<u8>) {
 mod tests {
     use std::{fs, process::Command};
 
-    use pgherd_core::agent_api::paths::SERVER_CA;
     use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 
     use super::*;
@@ -135,6 +152,28 @@ mod tests {
         assert_eq!(check_for_pooler(&fewer), Ok(()));
         mixed.insert("tls.crt".to_owned(), b"nonsense".to_vec());
         assert!(check(&mixed, 1).unwrap_err().contains("holds no certificate"));
+    }
+
+    #[test]
+    fn only_a_valid_certificate_of_the_users_bridges_a_bad_renewal() {
+        let (hosts, day) =
+            (needed_hosts("shop", "web"), |days: i64| Timestamp::from_second(1_800_000_000 + days * 86_400).unwrap());
+        let server = ServerCertificate::Given(made(hosts.clone()));
+        let wanted = WantedCertificates { cluster: "shop", namespace: "web", server, has_pooler: false };
+        let tls = plan_certificates(&wanted, None, None, day(0)).unwrap().tls;
+        assert!(serves_given(&tls, &hosts, day(1)));
+        assert!(!serves_given(&tls, &hosts, day(200)));
+        assert!(!serves_given(&made(hosts.clone()), &hosts, day(1)));
+    }
+
+    #[test]
+    fn what_is_no_ca_for_clients_is_named() {
+        let tls = made(Vec::new());
+        let check = |key: &str, pem: &[u8]| check_client_ca(&[(key.to_owned(), pem.to_vec())].into(), &tls);
+        assert_eq!(check("ca.pem", &tls[CA_CRT]).unwrap_err(), "it lacks the key ca.crt");
+        assert!(check(CA_CRT, &tls["tls.key"]).unwrap_err().contains("holds no certificate"));
+        assert!(check(CA_CRT, &tls["tls.crt"]).unwrap_err().contains("\"CN=other\", which is no CA"));
+        assert_eq!(check(CA_CRT, &tls[CA_CRT]).unwrap(), tls[CA_CRT]);
     }
 
     fn made_by_intermediate() -> SecretData {

@@ -1,28 +1,25 @@
 //! Reads and writes the cluster's Secrets, each by its name: the operator has no right to list them. What exists and is
 //! valid is never written again; a password is generated once.
 
+mod certificates;
+
 use jiff::Timestamp;
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use kube::{Api, api::PostParams};
-use pgherd_crds::names::{self, MANAGER, keys};
+use pgherd_crds::{
+    Reason,
+    names::{self, MANAGER, keys},
+};
 
 use super::{
     FIELD_MANAGER,
-    build::secrets::{AppRole, build_app_secret, build_ca_secret, build_tls_secret},
+    build::secrets::{AppRole, build_app_secret},
     deletion::is_of_cluster,
-    given_certificate::{check_for_pooler, check_given, needed_hosts},
     problem::ApplyProblem,
-    tls::{
-        SecretData, ServerCertificate, TlsError, WantedCertificates, plan_certificates, read_identity, server_hosts,
-        sign_by_other,
-    },
+    tls::{SecretData, TlsError},
     validate::ValidatedCluster,
 };
-use crate::{
-    clock::Now,
-    context::Context,
-    kubernetes::{agent_client::OperatorIdentity, cache::get},
-};
+use crate::{clock::Now, context::Context, kubernetes::agent_client::OperatorIdentity};
 
 /// Between two looks at the Secrets, in milliseconds: no watch tells that one was deleted.
 const RECHECK_MS: u64 = 30_000;
@@ -63,6 +60,18 @@ pub enum SecretsError {
 pub struct SecretsMemory {
     known: Option<Secured>,
     checked_at_ms: u64,
+    /// Of the spec that they were checked for.
+    generation: i64,
+    pub report: SecretsReport,
+}
+
+/// What the status says of the Secrets, beside a problem.
+#[derive(Debug, Default)]
+pub struct SecretsReport {
+    /// There is no `<cluster>-app`, and none is made.
+    pub lacks_app: bool,
+    /// Why a certificate of the user's can't be used, while the one before it still serves.
+    pub unused_renewals: Vec<String>,
 }
 
 /// What the cluster can be worked on with.
@@ -74,7 +83,7 @@ pub struct Secured {
     pub problem: Option<ApplyProblem>,
 }
 
-/// Makes sure that the cluster's Secrets are there. Looks at them every 30 s only, and goes on with what it knows when one has become
+/// Makes sure that the cluster's Secrets are there. Looks at them every 30 s and when the spec changes, and goes on with what it knows when one has become
 /// unusable: a running cluster must not lose its failover.
 ///
 /// # Errors
@@ -85,12 +94,16 @@ pub async fn apply_secrets(
     memory: &mut SecretsMemory,
     now: Now,
 ) -> Result<Secured, SecretsError> {
-    let is_recent = cluster.suspended || now.monotonic_ms.saturating_sub(memory.checked_at_ms) < RECHECK_MS;
-    if let Some(known) = memory.known.as_ref().filter(|_| is_recent) {
+    let is_recent =
+        memory.generation == cluster.generation && now.monotonic_ms.saturating_sub(memory.checked_at_ms) < RECHECK_MS;
+    if let Some(known) = memory.known.as_ref().filter(|_| is_recent || cluster.suspended) {
         return Ok(known.clone());
     }
     let secured = match (ensure_secrets(context, cluster, now.wall).await, memory.known.take()) {
-        (Ok(secured), _) => secured,
+        (Ok((secured, report)), _) => {
+            memory.report = report;
+            secured
+        }
         (Err(error), None) => return Err(error),
         (Err(SecretsError::Blocked(problem)), Some(known)) => Secured { problem: Some(problem), ..known },
         (Err(error), Some(known)) => {
@@ -101,57 +114,42 @@ pub async fn apply_secrets(
             known
         }
     };
-    *memory = SecretsMemory { known: Some(secured.clone()), checked_at_ms: now.monotonic_ms };
+    memory.known = Some(secured.clone());
+    (memory.checked_at_ms, memory.generation) = (now.monotonic_ms, cluster.generation);
     Ok(secured)
-}
-
-/// Names and addresses that load balancers have for the cluster's Services.
-fn find_balanced_hosts(context: &Context, cluster: &ValidatedCluster) -> Vec<String> {
-    let services =
-        [names::rw_service(&cluster.name), names::ro_service(&cluster.name), names::r_service(&cluster.name)];
-    let live = services.iter().filter_map(|name| get(&context.stores.services, &cluster.namespace, name));
-    let points = live.filter_map(|service| service.status.clone()?.load_balancer?.ingress);
-    points.flatten().flat_map(|point| [point.hostname, point.ip]).flatten().collect()
 }
 
 async fn ensure_secrets(
     context: &Context,
     cluster: &ValidatedCluster,
     now: Timestamp,
-) -> Result<Secured, SecretsError> {
+) -> Result<(Secured, SecretsReport), SecretsError> {
     let secrets = Secrets { api: Api::namespaced(context.client.clone(), &cluster.namespace), context, cluster };
     let app = secrets.read_app().await?;
-    let ca = secrets.read(&names::ca_secret(&cluster.name)).await?;
-    let tls = secrets.read(&names::tls_secret(&cluster.name)).await?;
-    let (ca_data, tls_data) = (ca.as_ref().map(data_of), tls.as_ref().map(data_of));
-    let (server, refused) = secrets.choose_certificate(tls_data.as_ref(), now).await?;
-    let refused = refused.or(secrets.check_pooler_certificate().await?);
-    let wanted = WantedCertificates {
-        cluster: &cluster.name,
-        namespace: &cluster.namespace,
-        server,
-        has_pooler: cluster.pooler.is_some(),
-    };
-    let planned = plan_certificates(&wanted, ca_data.as_ref(), tls_data.as_ref(), now)
-        .map_err(|error| unusable_or_failed(cluster, error))?;
-    secrets.put(ca, ca_data.as_ref() == Some(&planned.ca), build_ca_secret(cluster, &planned.ca)).await?;
-    secrets.put(tls, tls_data.as_ref() == Some(&planned.tls), build_tls_secret(cluster, &planned.tls)).await?;
-    let identity = read_identity(&planned.ca);
-    let (app, problem) = match app {
-        App::Users(problem) => return Ok(Secured { identity, problem: problem.or(refused) }),
-        App::Ours(secret) => (Some(*secret), refused),
-        App::Missing if cluster.has_own_roles => return Ok(Secured { identity, problem: refused }),
-        App::Missing => (None, refused),
-    };
-    let is_new = app.is_none();
-    match secrets.apply_app(app, cluster, &identity.ca_pem).await {
-        // A policy may keep it from being written; applications still get in by its keys username and password.
-        Err(error) if !is_new => {
-            tracing::warn!(error = crate::telemetry::error_chain(&error), "failed to update the application's Secret")
+    let (mut secured, unused_renewals) = secrets.apply_certificates(now).await?;
+    let mut report = SecretsReport { lacks_app: false, unused_renewals };
+    let ca = &secured.identity.ca_pem;
+    match app {
+        App::Users(problem) => secured.problem = problem.or(secured.problem),
+        App::Missing if wants_app(cluster) => secrets.apply_app(None, cluster, ca).await?,
+        App::Missing => report.lacks_app = true,
+        App::Ours(secret) => {
+            // A policy may keep it from being written; applications still get in by its keys username and password.
+            if let Err(error) = secrets.apply_app(Some(*secret), cluster, ca).await {
+                tracing::warn!(
+                    error = crate::telemetry::error_chain(&error),
+                    "failed to update the application's Secret"
+                );
+            }
         }
-        applied => applied?,
     }
-    Ok(Secured { identity, problem })
+    Ok((secured, report))
+}
+
+/// The Secret brings a role and a database. So it is made for a new cluster, and again for one that had it.
+fn wants_app(cluster: &ValidatedCluster) -> bool {
+    let had_it = cluster.status.app_secret == Some(names::app_secret(&cluster.name));
+    !cluster.has_own_roles && (cluster.status.system_id.is_none() || had_it)
 }
 
 /// The Secret `<cluster>-app`, from which the application's role is made.
@@ -162,16 +160,6 @@ enum App {
     Ours(Box<Secret>),
     /// A user made it: it is only read, and may lack something.
     Users(Option<ApplyProblem>),
-}
-
-fn unusable_or_failed(cluster: &ValidatedCluster, error: TlsError) -> SecretsError {
-    match error {
-        TlsError::UnusableCa { .. } => SecretsError::Blocked(ApplyProblem {
-            reason: "UnusableCertificateAuthority".to_owned(),
-            message: format!("the Secret {} cannot be used: {error}", names::ca_secret(&cluster.name)),
-        }),
-        TlsError::Generate(_) => SecretsError::Certificates(error),
-    }
 }
 
 struct Secrets<'a> {
@@ -204,64 +192,6 @@ impl Secrets<'_> {
     /// pgherd made it, for this cluster or for an earlier one of the name.
     fn is_ours(&self, secret: &Secret) -> bool {
         is_of_cluster(&secret.metadata, &self.cluster.name, &self.cluster.uid)
-    }
-
-    /// The server's certificate: the user's where there is one, and why that can't be used.
-    async fn choose_certificate(
-        &self,
-        tls: Option<&SecretData>,
-        now: Timestamp,
-    ) -> Result<(ServerCertificate, Option<ApplyProblem>), SecretsError> {
-        let (context, cluster) = (self.context, self.cluster);
-        let domain = &context.settings.cluster_domain;
-        let mut hosts = server_hosts(&cluster.name, &cluster.namespace, domain, cluster.pooler.is_some());
-        hosts.extend(cluster.alt_names.iter().cloned().chain(find_balanced_hosts(context, cluster)));
-        let Some(name) = &cluster.tls_secret else {
-            return Ok((self.make_certificate(tls, hosts, now).await?, None));
-        };
-        let read = |source| SecretsError::Read { name: name.clone(), source: Box::new(source) };
-        let checked = match self.api.get_opt(name).await.map_err(read)? {
-            Some(secret) => check_given(&data_of(&secret), &needed_hosts(&cluster.name, &cluster.namespace), now),
-            None => Err("it does not exist".to_owned()),
-        };
-        Ok(match checked {
-            Ok(given) => (ServerCertificate::Given(given), None),
-            Err(why) => {
-                let message = format!(
-                    "the Secret {name} of spec.tls.secretRef can't be used: {why}. Until then servers keep the certificate that they have"
-                );
-                (ServerCertificate::Kept(hosts), Some(ApplyProblem::new("CertificateUnusable", message)))
-            }
-        })
-    }
-
-    /// Poolers that run keep the certificate that they have, so a bad one would show only at their next start.
-    async fn check_pooler_certificate(&self) -> Result<Option<ApplyProblem>, SecretsError> {
-        let Some(name) = self.cluster.pooler.as_ref().and_then(|pooler| pooler.tls_secret.as_ref()) else {
-            return Ok(None);
-        };
-        let given = self.read_other(name).await?.ok_or_else(|| "it does not exist".to_owned());
-        Ok(given.and_then(|given| check_for_pooler(&given)).err().map(|why| {
-            let message = format!("the Secret {name} of spec.pooler.tlsSecretRef can't be used: {why}. No pooler can start until that is corrected");
-            ApplyProblem::new("CertificateUnusable", message)
-        }))
-    }
-
-    /// Clients of a cluster whose databases come here trust its CA, and know its names.
-    async fn make_certificate(
-        &self,
-        tls: Option<&SecretData>,
-        mut hosts: Vec<String>,
-        now: Timestamp,
-    ) -> Result<ServerCertificate, SecretsError> {
-        let (cluster, domain) = (self.cluster, &self.context.settings.cluster_domain);
-        let Some(source) = &cluster.migrates_from else { return Ok(ServerCertificate::Made(hosts)) };
-        let Some(ca) = self.read_other(&names::ca_secret(source)).await? else {
-            return Ok(ServerCertificate::Made(hosts));
-        };
-        hosts.extend(server_hosts(source, &cluster.namespace, domain, false));
-        let signed = sign_by_other(&ca, tls, &cluster.name, &hosts, now).map_err(SecretsError::Certificates)?;
-        Ok(ServerCertificate::Given(signed))
     }
 
     /// Of another cluster, or of the user.
@@ -297,7 +227,7 @@ impl Secrets<'_> {
                 "the Secret {name}, which pgherd did not make, lacks the key {key}: the application's role is made from its keys username, password \
                  and dbname; add it, or delete the Secret and pgherd makes one"
             );
-            ApplyProblem::new("AppSecretIncomplete", message)
+            ApplyProblem::new(Reason::AppSecretIncomplete, message)
         });
         match problem {
             // Of a new cluster it is what the application's role is made from.
@@ -384,7 +314,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::controllers::postgres_cluster::test_support::{MINIMAL, validated};
+    use crate::controllers::postgres_cluster::{
+        build::secrets::build_tls_secret,
+        test_support::{MINIMAL, validated},
+    };
 
     #[test]
     fn what_others_wrote_on_a_secret_stays_when_its_certificates_are_renewed() {
@@ -401,6 +334,17 @@ mod tests {
                 && desired.metadata.labels.unwrap().iter().all(|(key, _)| labels.contains_key(key))
         );
         assert_eq!(ObjectMeta { labels: None, ..written.metadata }, ObjectMeta { labels: None, ..live.metadata });
+    }
+
+    #[test]
+    fn a_cluster_that_never_had_the_database_app_does_not_get_it_later() {
+        let mut cluster = validated(MINIMAL);
+        assert!(wants_app(&cluster));
+        cluster.status.system_id = Some("7".into());
+        for (published, is_wanted) in [(Some("shop-app"), true), (Some("shop-wiki-app"), false), (None, false)] {
+            cluster.status.app_secret = published.map(str::to_owned);
+            assert_eq!(wants_app(&cluster), is_wanted, "{published:?}");
+        }
     }
 
     #[test]

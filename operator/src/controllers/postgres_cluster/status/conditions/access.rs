@@ -1,8 +1,11 @@
 //! Whether clients can use what the cluster has: a primary serves, and yet a database can't be opened by anybody.
 
-use pgherd_crds::v1alpha1::conditions::ACCESSIBLE;
+use pgherd_crds::{
+    Reason,
+    v1alpha1::conditions::{ACCESSIBLE, CERTIFICATES_CURRENT},
+};
 
-use super::{Draft, NAMED, StatusInput};
+use super::{Draft, StatusInput, name_some};
 
 /// None where nothing is known to be closed: it is worth no line then.
 pub(super) fn accessible(input: &StatusInput<'_>) -> Option<Draft> {
@@ -10,8 +13,7 @@ pub(super) fn accessible(input: &StatusInput<'_>) -> Option<Draft> {
     let found = primary.and_then(|primary| Some((primary.closed_databases.as_ref()?, primary.closed_roles.as_ref()?)));
     let Some((databases, roles)) = found else {
         // A new primary has yet to look.
-        let known = input.cluster.status.conditions.iter().find(|condition| condition.type_ == ACCESSIBLE)?;
-        return Some(Draft::new(ACCESSIBLE, &known.status, &known.reason, known.message.clone()));
+        return input.published(ACCESSIBLE).map(Draft::kept);
     };
     let mut texts = Vec::new();
     if !databases.is_empty() {
@@ -27,11 +29,13 @@ pub(super) fn accessible(input: &StatusInput<'_>) -> Option<Draft> {
              method md5 in spec.postgresql.pgHba"
         ));
     }
-    let reason = if databases.is_empty() { "Md5Passwords" } else { "LocaleMissing" };
+    let reason = if databases.is_empty() { Reason::Md5Passwords } else { Reason::LocaleMissing };
     (!texts.is_empty()).then(|| Draft::new(ACCESSIBLE, "False", reason, texts.join("; ")))
 }
 
-fn name_some(names: &[String]) -> String {
-    let more = if names.len() > NAMED { ", …" } else { "" };
-    format!("{}{more}", names.get(..NAMED).unwrap_or(names).join(", "))
+/// Only there while a renewal can't be used. Clients are served meanwhile.
+pub(super) fn certificates_current(input: &StatusInput<'_>) -> Option<Draft> {
+    let texts = &input.secrets.unused_renewals;
+    (!texts.is_empty())
+        .then(|| Draft::new(CERTIFICATES_CURRENT, "False", Reason::CertificateUnusable, texts.join("; ")))
 }
