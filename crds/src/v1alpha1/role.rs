@@ -10,7 +10,7 @@ use super::{postgres_cluster::LocaleProvider, shared::LocalReference};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RoleDefinition {
-    /// Secret with the key `password`, made before or after this; a change of it holds within a minute. Without it pgherd makes a password.
+    /// Secret with the key `password` (not a hash), made before or after this; a change of it holds within a minute. Without it pgherd makes a password.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_secret_ref: Option<LocalReference>,
     /// Who keeps the password in PostgreSQL. Without it: `Managed`.

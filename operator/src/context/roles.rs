@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use kube::ResourceExt;
 use pgherd_core::postgres::roles::RoleProblem;
-use pgherd_crds::PostgresCluster;
+use pgherd_crds::{PostgresCluster, v1alpha1::role::ClusterRole};
 
 use crate::clock::Now;
 
@@ -20,11 +20,24 @@ pub enum Verdict {
     Done(Vec<RoleProblem>),
 }
 
+/// What came of `spec.roles`. It says nothing of other roles, or of another term: a restore or a failover may have undone it.
+#[derive(Clone, Debug)]
+pub struct SpecVerdict {
+    pub roles: Vec<ClusterRole>,
+    /// The term whose primary was asked, if one served.
+    pub term: Option<u64>,
+    pub verdict: Verdict,
+    /// Connection Secrets of databases' owners that don't exist.
+    pub missing_secrets: Vec<String>,
+}
+
+/// The UID of the primary's pod, and the term that it serves: after a restore in place the same pod has other data.
+pub(crate) type Primary = (String, Option<u64>);
+
 /// What the agent was asked last, and what it said.
 #[derive(Clone, Debug)]
 struct Asked {
-    /// The UID of the primary's pod.
-    primary: String,
+    primary: Primary,
     digest: Vec<u8>,
     at_ms: u64,
     problems: Vec<RoleProblem>,
@@ -34,7 +47,7 @@ struct Asked {
 #[derive(Debug, Default)]
 pub struct RolesBook {
     asked: std::sync::Mutex<BTreeMap<String, Asked>>,
-    verdicts: std::sync::Mutex<BTreeMap<String, Verdict>>,
+    verdicts: std::sync::Mutex<BTreeMap<String, SpecVerdict>>,
     /// What Secrets go with.
     pub(crate) owners: OwnersBook,
 }
@@ -42,29 +55,25 @@ pub struct RolesBook {
 impl RolesBook {
     /// What came of the roles that this object declares.
     #[must_use]
-    pub fn verdict(&self, uid: &str) -> Option<Verdict> {
+    pub fn verdict(&self, uid: &str) -> Option<SpecVerdict> {
         lock(&self.verdicts).get(uid).cloned()
     }
 
-    pub fn note(&self, uid: &str, verdict: Verdict) {
+    pub fn note(&self, uid: &str, verdict: SpecVerdict) {
         lock(&self.verdicts).insert(uid.to_owned(), verdict);
     }
 
     pub fn forget(&self, uid: &str) {
         self.ask_again(uid);
-        self.forget_verdict(uid);
-    }
-
-    pub(crate) fn forget_verdict(&self, uid: &str) {
         lock(&self.verdicts).remove(uid);
     }
 
-    /// What the agent said to the very same question, if that was lately and all was well.
-    pub(crate) fn answered(&self, uid: &str, primary: &str, digest: &[u8], now: Now) -> Option<Vec<RoleProblem>> {
+    /// What the agent said to the very same question, if that was lately and all was done.
+    pub(crate) fn answered(&self, uid: &str, primary: &Primary, digest: &[u8], now: Now) -> Option<Vec<RoleProblem>> {
         let all = lock(&self.asked);
-        let asked = all
-            .get(uid)
-            .filter(|asked| asked.primary == primary && asked.digest == digest && asked.problems.is_empty())?;
+        let asked = all.get(uid).filter(|asked| {
+            asked.primary == *primary && asked.digest == digest && asked.problems.iter().all(RoleProblem::is_warning)
+        })?;
         (now.monotonic_ms.saturating_sub(asked.at_ms) < REPEAT_MS).then(|| asked.problems.clone())
     }
 
@@ -78,15 +87,17 @@ impl RolesBook {
         lock(&self.asked).remove(uid);
     }
 
+    /// Returns the problems of the answer before.
     pub(crate) fn note_answer(
         &self,
         uid: &str,
-        primary: String,
+        primary: Primary,
         digest: Vec<u8>,
         now: Now,
         problems: Vec<RoleProblem>,
-    ) {
-        lock(&self.asked).insert(uid.to_owned(), Asked { primary, digest, at_ms: now.monotonic_ms, problems });
+    ) -> Vec<RoleProblem> {
+        let asked = Asked { primary, digest, at_ms: now.monotonic_ms, problems };
+        lock(&self.asked).insert(uid.to_owned(), asked).map(|before| before.problems).unwrap_or_default()
     }
 }
 

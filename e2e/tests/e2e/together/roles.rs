@@ -1,4 +1,4 @@
-//! An application's own role and database, from its first start; a rotated password; a PostgresRole from another folder; plain clients.
+//! An application's own role and database, from its first start; a rotated password; a PostgresRole from another folder; a restore; plain clients.
 
 use pgherd_e2e::{
     Result,
@@ -7,8 +7,12 @@ use pgherd_e2e::{
     postgres::{major, psql},
     wait::{Look, until},
 };
+use serde_json::json;
 
-use crate::{checks::claim, in_namespace, manifests};
+use crate::{
+    checks::{NOW, claim, take_backup},
+    in_namespace, manifests,
+};
 
 /// Characters that end a string, a URI, a path or a shell word.
 const ODD: &str = "p@ss/w#rd,=:%";
@@ -20,9 +24,9 @@ async fn an_application_has_its_own_role_database_and_secret() -> Result<()> {
         let vault = "apiVersion: v1\nkind: Secret\nmetadata: {name: login-db}\ntype: kubernetes.io/basic-auth\n\
                      stringData: {username: login, password: \"first=one,two:three%\"}\n";
         let roles = "  roles:\n  - name: login\n    passwordSecretRef: {name: login-db}\n    databases: [{name: login, extensions: \
-                     [{name: pg_trgm}]}]\n  - {name: postgres, passwordSecretRef: {name: login-db}}\n";
+                     [{name: absent}, {name: pg_trgm}]}]\n  - {name: postgres, passwordSecretRef: {name: login-db}}\n";
         apply(namespace, vault).await?;
-        apply(namespace, &manifests::cluster("c", 1, roles)).await?;
+        apply(namespace, &manifests::cluster("c", 1, &(manifests::backup_to_store() + roles))).await?;
         let cluster = Cluster::new(client, namespace, "c");
         let status = cluster.wait_ready(1).await?;
         claim(status.app_secret.as_deref() == Some("c-login-app"), || format!("the Secret is {:?}", status.app_secret))?;
@@ -30,6 +34,9 @@ async fn an_application_has_its_own_role_database_and_secret() -> Result<()> {
         let extensions = "SELECT current_user || ' ' || string_agg(extname, ',') FROM pg_extension WHERE extname LIKE 'pg_trgm'";
         claim_answer(namespace, "c-login-app", extensions, "login pg_trgm").await?;
         claim_answer(namespace, "c-postgres-app", "SELECT current_setting('is_superuser')", "on").await?;
+        wait_event(namespace, "RoleRefused", "the image has no extension \"absent\"").await?;
+        take_backup(client, namespace, "before", "c").await?;
+        let before = psql(namespace, "c-0", "login", NOW).await?;
         let patch = format!("{{\"stringData\": {{\"password\": \"{ODD}\"}}}}");
         kubectl(namespace, &["patch", "secret", "login-db", "--type=merge", "-p", &patch]).await?;
         until("the connection Secret to follow the new password", PATIENCE, async || {
@@ -42,6 +49,7 @@ async fn an_application_has_its_own_role_database_and_secret() -> Result<()> {
         check_uri(namespace).await?;
         check_in_pod(namespace).await?;
         check_role_of_its_own(namespace).await?;
+        check_restore(&cluster, &before).await?;
         check_plain_client(namespace).await
     })
     .await
@@ -53,6 +61,24 @@ async fn check_uri(namespace: &str) -> Result<()> {
     let query = ["exec", "c-0", "-c", "postgres", "--", "psql", "-XAtwq", "-d", &uri, "-c", "SELECT current_user"];
     let user = kubectl(namespace, &query).await?;
     claim(user.trim() == "login", || format!("by its URI somebody is {user}"))
+}
+
+/// Once a cluster that was restored to before a new password and a new role is Ready, it has both.
+async fn check_restore(cluster: &Cluster, time: &str) -> Result<()> {
+    let namespace = &cluster.namespace;
+    let login = json!({"name": "login", "passwordSecretRef": {"name": "login-db"}, "databases": [{"name": "login"}]});
+    cluster.patch(json!({"spec": {"roles": [login, {"name": "late", "databases": [{"name": "late"}]}]}})).await?;
+    cluster.wait_ready(1).await?;
+    claim_answer(namespace, "c-late-app", "CREATE TABLE undone ()", "").await?;
+    cluster.patch(json!({"spec": {"restore": {"id": "a", "target": {"time": time}}}})).await?;
+    until("the restore", PATIENCE, async || {
+        let restore = cluster.status().await?.restore.unwrap_or_default();
+        Ok(if restore.phase == "Completed" { Look::Done(()) } else { Look::NotYet(format!("{restore:?}")) })
+    })
+    .await?;
+    cluster.wait_ready(1).await?;
+    claim_answer(namespace, "c-late-app", "SELECT to_regclass('undone') IS NULL", "t").await?;
+    check_uri(namespace).await
 }
 
 /// In the pod a role needs no password.
@@ -93,7 +119,7 @@ pub(super) async fn check_app_role(namespace: &str, cluster: &Cluster) -> Result
     kubectl(namespace, &["wait", "postgresrole/app", "--for=condition=Ready", "--timeout=60s"]).await?;
     kubectl(namespace, &["delete", "postgresrole", "app", "--timeout=60s"]).await?;
     wait_event(namespace, "RoleKept", "\"app\"").await?;
-    cluster.patch(serde_json::json!({"spec": {"roles": [{"name": "app", "passwordPolicy": "External"}]}})).await?;
+    cluster.patch(json!({"spec": {"roles": [{"name": "app", "passwordPolicy": "External"}]}})).await?;
     cluster.wait_condition("RolesCurrent", "True").await?;
     psql(namespace, &pod, "app", "ALTER ROLE app PASSWORD 'rotated'").await?;
     let verifier = "SELECT md5(rolpassword) FROM pg_authid WHERE rolname = 'app'";

@@ -2,16 +2,17 @@
 //! primary is asked anew. One role that can't be had doesn't keep the others from being made.
 
 mod access;
+mod database;
+mod locale;
 mod own;
 
-use std::{collections::BTreeMap, time::Duration};
+use std::time::Duration;
 
 use pgherd_core::postgres::{
     quote::quote_identifier,
     roles::{
-        Access, MIGRATION_ROLE, RoleProblem, RolesReport, RolesRequest, WantedDatabase, WantedRole,
-        is_reserved_database, is_superuser, render_database, render_database_settings, render_drop_owned,
-        render_extension, render_memberships, render_schema, why_not_ordinary, why_reserved,
+        Access, Lack, MIGRATION_ROLE, RoleProblem, RolesReport, RolesRequest, WantedRole, is_superuser,
+        render_drop_owned, render_memberships, why_not_ordinary, why_reserved,
     },
 };
 
@@ -20,6 +21,7 @@ use crate::{
     postgres::{
         roles::{has_role, put_role, render_is_powerful},
         sql::{Session, SqlError},
+        verifier::is_hash,
     },
 };
 
@@ -62,7 +64,7 @@ pub async fn apply_roles(agent: &Agent, request: &RolesRequest) -> Result<RolesR
     let session = sessions.open("postgres").await?;
     if request.ends_migration {
         let refusal = own::drop_migration_role(&session, &sessions).await.err();
-        let problems = refusal.map(|error| describe(MIGRATION_ROLE, &error.into())).into_iter().collect();
+        let problems = refusal.map(|error| describe(MIGRATION_ROLE, Lack::Login, &error.into())).into_iter().collect();
         return Ok(RolesReport { problems, ..RolesReport::default() });
     }
     let (mut problems, mut replaced) = (Vec::new(), Vec::new());
@@ -76,32 +78,48 @@ pub async fn apply_roles(agent: &Agent, request: &RolesRequest) -> Result<RolesR
         match make_role(&session, role).await {
             Ok(is_replaced) => {
                 replaced.extend(is_replaced.then(|| role.name.clone()));
+                problems.extend(warn_of_hash(role));
                 made.push(role);
             }
-            Err(refusal) => problems.push(describe(&role.name, &refusal)),
+            Err(refusal) => problems.push(describe(&role.name, Lack::Login, &refusal)),
+        }
+    }
+    for role in &made {
+        for statement in render_memberships(&role.name, &role.in_roles) {
+            let refusal = session.execute(&statement).await.err();
+            problems.extend(refusal.map(|error| describe(&role.name, Lack::Part, &error.into())));
         }
     }
     for access in [true, false] {
         for role in &made {
             let databases = role.databases.iter().filter(|database| (database.access == Access::Owner) == access);
             for database in databases {
-                if let Err(refusal) = make_database(&session, &sessions, role, database, &mut revoked).await {
-                    problems.push(describe(&role.name, &refusal));
-                }
+                problems.extend(database::apply_database(&session, &sessions, role, database, &mut revoked).await);
             }
         }
     }
+    if request.is_whole_spec {
+        problems.extend(own::find_app_problems(&session, &sessions, &request.roles).await?);
+    }
     for role in &request.dropped {
         if let Err(refusal) = drop_role(&session, &sessions, role).await {
-            problems.push(describe(role, &refusal));
+            problems.push(describe(role, Lack::Login, &refusal));
         }
     }
     Ok(RolesReport { problems, replaced: Some(replaced), revoked })
 }
 
-fn describe(role: &str, refusal: &Refusal) -> RoleProblem {
+fn describe(role: &str, lacks: Lack, refusal: &Refusal) -> RoleProblem {
     tracing::warn!(role, error = %refusal, "failed to make a role as declared");
-    RoleProblem { role: role.to_owned(), message: refusal.to_string() }
+    RoleProblem::new(role, lacks, refusal.to_string())
+}
+
+/// Other operators store such a text as it is. Here it is the password, and applications that read the connection Secret depend on that.
+fn warn_of_hash(role: &WantedRole) -> Option<RoleProblem> {
+    let password = role.password.as_deref().or(role.first_password.as_deref())?;
+    let message = "the key password of its Secret holds a hash, and pgherd takes that text as the password: put the password itself there. \
+        If you have only the hash, put any password there, declare passwordPolicy: External, and set the hash with ALTER ROLE … PASSWORD";
+    is_hash(password).then(|| RoleProblem::new(&role.name, Lack::Nothing, message))
 }
 
 struct Sessions<'a> {
@@ -124,11 +142,7 @@ async fn make_role(session: &Session, role: &WantedRole) -> Result<bool, Refusal
     if role.ordinary {
         refuse_power(session, role, has_role(session, &role.name).await?).await?;
     }
-    let is_replaced = put_role(session, role).await?;
-    for statement in render_memberships(&role.name, &role.in_roles) {
-        session.execute(&statement).await?;
-    }
-    Ok(is_replaced)
+    Ok(put_role(session, role).await?)
 }
 
 /// Who may declare an ordinary role must not get hold of a powerful one by its name, or by being its member.
@@ -145,83 +159,6 @@ async fn refuse_power(session: &Session, role: &WantedRole, exists: bool) -> Res
             );
             return Err(Refusal::Rule(message));
         }
-    }
-    Ok(())
-}
-
-async fn make_database(
-    session: &Session,
-    sessions: &Sessions<'_>,
-    role: &WantedRole,
-    database: &WantedDatabase,
-    revoked: &mut Vec<String>,
-) -> Result<(), Refusal> {
-    let name = &database.name;
-    if is_reserved_database(name) {
-        return Err(Refusal::Rule(format!("the database \"{name}\" is PostgreSQL's own: name another one")));
-    }
-    let owner = observe_owner(session, name).await?;
-    if database.access != Access::Owner {
-        let owner = owner.ok_or_else(|| Refusal::Rule(format!("the database \"{name}\" does not exist yet")))?;
-        return access::let_in(&sessions.open(name).await?, role, database, &owner, revoked).await;
-    }
-    match owner {
-        None => session.execute(&render_database(&role.name, database)).await?,
-        Some(owner) if owner == role.name => {}
-        Some(owner) => {
-            let message = format!(
-                "the database \"{name}\" belongs to \"{owner}\": set access to ReadOnly or ReadWrite, or run ALTER DATABASE {} OWNER TO {}",
-                quote_identifier(name),
-                quote_identifier(&role.name)
-            );
-            return Err(Refusal::Rule(message));
-        }
-    }
-    if let Some(statement) = render_database_settings(database)
-        && !is_closed_for_migration(&sessions.open(name).await?).await?
-    {
-        session.execute(&statement).await?;
-    }
-    if database.schemas.is_empty() && database.extensions.is_empty() {
-        return Ok(());
-    }
-    fill_database(&sessions.open(name).await?, role, database).await
-}
-
-/// A migration keeps clients out of the follower by the connection limit.
-async fn is_closed_for_migration(session: &Session) -> Result<bool, SqlError> {
-    let query = "SELECT FROM pg_database, pg_publication WHERE datname = current_database() AND datconnlimit = 0 AND pubname = 'pgherd_migration'";
-    Ok(!session.query(query, &[]).await?.is_empty())
-}
-
-async fn observe_owner(session: &Session, database: &str) -> Result<Option<String>, SqlError> {
-    let query = "SELECT pg_get_userbyid(datdba)::text FROM pg_database WHERE datname = $1";
-    Ok(session.query(query, &[&database]).await?.first().map(|row| row.get(0)))
-}
-
-/// Schemas and extensions. For an ordinary role the server decides what it may create: the session is its own.
-async fn fill_database(session: &Session, role: &WantedRole, database: &WantedDatabase) -> Result<(), Refusal> {
-    let placed = database.extensions.iter().filter_map(|extension| extension.schema.as_ref());
-    for schema in database.schemas.iter().chain(placed) {
-        let exists = session.query("SELECT 1 FROM pg_namespace WHERE nspname = $1", &[schema]).await?;
-        if exists.is_empty() {
-            session.execute(&render_schema(&role.name, schema)).await?;
-        }
-    }
-    let rows = session.query("SELECT extname::text, extversion FROM pg_extension", &[]).await?;
-    let present: BTreeMap<String, String> = rows.iter().map(|row| (row.get(0), row.get(1))).collect();
-    for extension in &database.extensions {
-        let fixed =
-            "SELECT schema::text FROM pg_available_extension_versions WHERE name = $1 AND schema IS NOT NULL LIMIT 1";
-        let fixed: Option<String> = session.query(fixed, &[&extension.name]).await?.first().map(|row| row.get(0));
-        let present = present.get(&extension.name).map(String::as_str);
-        let Some(statement) = render_extension(extension, present, fixed.as_deref()) else { continue };
-        if role.ordinary {
-            session.execute(&format!("SET ROLE {}", quote_identifier(&role.name))).await?;
-        }
-        let made = session.execute(&statement).await;
-        session.execute("RESET ROLE").await?;
-        made?;
     }
     Ok(())
 }

@@ -26,7 +26,7 @@ const REPLACED: &str = "app-password-replaced";
 pub struct AppCredentials {
     pub(crate) username: String,
     password: String,
-    dbname: String,
+    pub(crate) dbname: String,
     /// Something else rotates the password.
     is_external: bool,
 }

@@ -12,6 +12,12 @@ pub(crate) fn choose_verifier(known: Option<&str>, password: &str) -> Option<Str
     (!is_kept).then(|| postgres_protocol::password::scram_sha_256(password.as_bytes()))
 }
 
+/// It has the form in which PostgreSQL stores a password.
+pub(crate) fn is_hash(text: &str) -> bool {
+    let is_digest = |rest: &str| rest.len() == 32 && rest.bytes().all(|byte| byte.is_ascii_hexdigit());
+    text.starts_with("SCRAM-SHA-256$") || text.strip_prefix("md5").is_some_and(is_digest)
+}
+
 /// True when a client with this password accepts a server that has this verifier.
 fn is_verifier_of(verifier: &str, password: &[u8]) -> bool {
     log_in(verifier, password).is_some()

@@ -1,5 +1,8 @@
 //! Roles and databases that a spec declares are made as it says, by a real server; what an ordinary role may not have is refused.
 
+mod client_ca;
+mod problems;
+
 use std::{ffi::OsStr, time::Duration};
 
 use pgherd_agent::{

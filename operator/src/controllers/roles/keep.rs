@@ -1,11 +1,12 @@
 //! Has the primary make declared roles, and their Secrets follow: the password is set in PostgreSQL first. Asks the agent again when something
-//! changed, when there is another primary, and now and then, since somebody may have changed a role by hand.
+//! changed, with each new primary or term, and now and then, since somebody may have changed a role by hand.
 
 use kube::{Resource, ResourceExt};
-use pgherd_core::postgres::roles::{RoleProblem, RolesReport, RolesRequest};
+use pgherd_core::postgres::roles::{Lack, RoleProblem, RolesReport, RolesRequest};
 use pgherd_crds::{
     PostgresCluster,
     names::{ROLE_PRIMARY, keys},
+    v1alpha1::conditions::PRIMARY_AVAILABLE,
 };
 use sha2::{Digest, Sha256};
 
@@ -72,6 +73,7 @@ pub async fn keep_roles(
     let Some((primary, address)) = find_primary(context, cluster) else {
         return waits("the cluster has no primary at the moment");
     };
+    let primary = (primary, find_served_term(cluster));
     let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
     let (ca_pem, extras) = (identity.ca_pem.as_str(), PodExtras::of(&cluster.spec));
     let secrets = Secrets { context, cluster: &name, namespace: &namespace, uid: &cluster_uid, ca_pem, extras };
@@ -81,7 +83,7 @@ pub async fn keep_roles(
         match secrets.find_password(role).await? {
             Password::Known(password) => wanted = wanted.with_password(password),
             Password::NotNeeded => {}
-            Password::Missing(message) => problems.push(RoleProblem { role: wanted.name.clone(), message }),
+            Password::Missing(message) => problems.push(RoleProblem::new(&wanted.name, Lack::Login, message)),
         }
         request.roles.push(wanted);
     }
@@ -93,18 +95,21 @@ pub async fn keep_roles(
             let report = client.apply_roles(&address, &request).await?;
             publish_changes(context, cluster, &report, context.roles.is_repeated(uid, &digest)).await;
             let answered = list_problems(&request, report);
-            context.roles.note_answer(uid, primary, digest, now, answered.clone());
+            let before = context.roles.note_answer(uid, primary, digest, now, answered.clone());
+            for problem in answered.iter().filter(|problem| !before.contains(problem) && !request.ends_migration) {
+                let (about, note) = (cluster.object_ref(&()), format!("{}: {}", problem.role, problem.message));
+                context.recorder.publish(&about, EventType::Warning, "RoleRefused", "KeepRoles", &note).await;
+            }
             answered
         }
     };
     for (role, wanted) in declared.iter().zip(&request.roles) {
-        // A Secret that says how to connect must not be there before one can.
+        let of_role = answered.iter().filter(|problem| problem.role == wanted.name);
+        let lacks: Vec<Lack> = of_role.map(|problem| problem.lacks.clone()).collect();
         let password = wanted.password.as_deref().or(wanted.first_password.as_deref());
-        let Some(password) = password.filter(|_| !is_unmade(&answered, &wanted.name)) else {
-            continue;
-        };
-        if let Some(message) = secrets.write(role, password).await? {
-            problems.push(RoleProblem { role: wanted.name.clone(), message });
+        let Some(password) = password.filter(|_| !lacks.contains(&Lack::Login)) else { continue };
+        if let Some(message) = secrets.write(role, password, &lacks).await? {
+            problems.push(RoleProblem::new(&wanted.name, Lack::Login, message));
         }
     }
     problems.extend(answered);
@@ -132,19 +137,25 @@ async fn publish_changes(context: &Context, cluster: &PostgresCluster, report: &
 fn list_problems(request: &RolesRequest, report: RolesReport) -> Vec<RoleProblem> {
     let unknown = request.roles.iter().filter(|role| role.has_external_password && report.replaced.is_none());
     let message = "the instances run an older pgherd that does not know passwordPolicy: restart them";
-    let unknown = unknown.map(|role| RoleProblem { role: role.name.clone(), message: message.to_owned() });
+    let unknown = unknown.map(|role| RoleProblem::new(&role.name, Lack::Login, message));
     unknown.chain(report.problems).collect()
 }
 
-fn is_unmade(answered: &[RoleProblem], role: &str) -> bool {
-    answered.iter().any(|problem| problem.role == role)
+/// The term of the status, once its primary serves. Until then an answer may come from the data of the term before.
+pub(super) fn find_served_term(cluster: &PostgresCluster) -> Option<u64> {
+    let status = cluster.status.as_ref()?;
+    let serves = status.conditions.iter().any(|known| known.type_ == PRIMARY_AVAILABLE && known.status == "True");
+    status.term.filter(|_| serves)
 }
 
 /// The pod that clients are led to: its UID, and where its agent is.
 pub fn find_primary(context: &Context, cluster: &PostgresCluster) -> Option<(String, AgentAddress)> {
     let (name, namespace) = (cluster.name_any(), cluster.namespace()?);
     let pods = of_cluster(&context.stores.pods, &namespace, &name);
-    let pod = pods.iter().find(|pod| pod.labels().get(keys::ROLE).is_some_and(|role| role == ROLE_PRIMARY))?;
+    // The watch of pods may be behind the status, or ahead of it.
+    let holder = cluster.status.as_ref()?.primary.as_ref()?;
+    let pod = pods.iter().find(|pod| pod.name_any() == *holder)?;
+    pod.labels().get(keys::ROLE).filter(|role| *role == ROLE_PRIMARY)?;
     let ip = pod.status.as_ref()?.pod_ip.as_ref()?.parse().ok()?;
     Some((pod.uid()?, AgentAddress::new(&name, &namespace, &pod.name_any(), ip)))
 }
@@ -163,5 +174,7 @@ mod tests {
         let problems = |answer: &str| list_problems(&request, serde_json::from_str(answer).unwrap());
         assert!(problems(r#"{"problems": []}"#)[0].message.contains("restart"));
         assert_eq!(problems(r#"{"problems": [], "replaced": []}"#), []);
+        let unspecific = problems(r#"{"problems": [{"role": "wiki", "message": "no"}], "replaced": []}"#);
+        assert_eq!(unspecific[0].lacks, Lack::Login);
     }
 }

@@ -8,13 +8,18 @@ use pgherd_core::postgres::roles::RolesRequest;
 use pgherd_crds::PostgresCluster;
 
 use super::{
-    keep::{RolesError, keep_roles},
+    keep::{RolesError, find_served_term, keep_roles},
     owners::keep_owners,
+    passwords::find_missing_secrets,
 };
 use crate::{
-    context::{Context, roles::Verdict},
-    controllers::declared_roles::declare_cluster_role,
+    context::{
+        Context,
+        roles::{SpecVerdict, Verdict},
+    },
+    controllers::declared_roles::{Declared, declare_cluster_role},
     kubernetes::watched::Watched,
+    telemetry::error_chain,
 };
 
 /// Secrets are not watched, and are looked at this often.
@@ -42,22 +47,24 @@ pub(super) async fn reconcile(
     if cluster.spec.suspend == Some(true) {
         return Ok(Action::requeue(LOOK_AGAIN));
     }
-    let declared = roles.iter().map(|role| declare_cluster_role(&cluster.name_any(), role)).collect();
-    // Also without roles: the application's password is checked.
-    let request = RolesRequest { is_whole_spec: true, ..RolesRequest::default() };
-    let verdict = match keep_roles(&context, cluster, &uid, declared, request).await {
-        Err(error) if roles.is_empty() && error.is_too_early() => return Ok(Action::requeue(LOOK_AGAIN)),
-        verdict => verdict?,
+    let declared: Vec<Declared> = roles.iter().map(|role| declare_cluster_role(&cluster.name_any(), role)).collect();
+    let note = |verdict, missing_secrets| {
+        let (roles, term) = (roles.to_vec(), find_served_term(cluster));
+        context.roles.note(&uid, SpecVerdict { roles, term, verdict, missing_secrets });
     };
-    if roles.is_empty() {
-        context.roles.forget_verdict(&uid);
-        return Ok(Action::requeue(LOOK_AGAIN));
+    // Also without roles: the application's role is checked.
+    let request = RolesRequest { is_whole_spec: true, ..RolesRequest::default() };
+    let verdict = match keep_roles(&context, cluster, &uid, declared.clone(), request).await {
+        Err(error) if roles.is_empty() && error.is_too_early() => return Ok(Action::requeue(LOOK_AGAIN)),
+        verdict => verdict.inspect_err(|error| note(Verdict::Pending(error_chain(error)), Vec::new()))?,
+    };
+    let mut missing_secrets = Vec::new();
+    if let Verdict::Done(problems) = &verdict {
+        for role in declared.iter().filter(|role| problems.iter().any(|problem| problem.role == role.wanted.name)) {
+            missing_secrets.extend(find_missing_secrets(&context, cluster, role).await?);
+        }
     }
-    let is_done = verdict == Verdict::Done(Vec::new());
-    let again = if matches!(verdict, Verdict::Pending(_)) { SOON } else { LOOK_AGAIN };
-    if !is_done {
-        tracing::debug!(?verdict, "not every role is as its cluster says");
-    }
-    context.roles.note(&uid, verdict);
-    Ok(Action::requeue(again))
+    let waits = matches!(verdict, Verdict::Pending(_)) && !roles.is_empty() && cluster.spec.instances > 0;
+    note(verdict, missing_secrets);
+    Ok(Action::requeue(if waits { SOON } else { LOOK_AGAIN }))
 }

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::{ByteString, api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use kube::{Api, ResourceExt, api::PostParams};
-use pgherd_core::postgres::connection::{Connection, render_connection};
+use pgherd_core::postgres::{
+    connection::{Connection, render_connection},
+    roles::{Access, Lack},
+};
 use pgherd_crds::{PostgresCluster, names};
 
 use crate::{
@@ -65,8 +68,7 @@ impl Secrets<'_> {
     }
 
     async fn read(&self, name: &str) -> Result<Option<Secret>, PasswordError> {
-        let failed = |source| PasswordError::Secret { verb: "read", name: name.to_owned(), source: Box::new(source) };
-        self.api().get_opt(name).await.map_err(failed)
+        read_secret(self.context, self.namespace, name).await
     }
 
     /// The password that the role is to have: the user's, or the one in the role's own Secret, or a random one.
@@ -89,7 +91,12 @@ impl Secrets<'_> {
     }
 
     /// Brings the role's connection Secrets up to date. Says which can't be had, for people.
-    pub(super) async fn write(&self, declared: &Declared, password: &str) -> Result<Option<String>, PasswordError> {
+    pub(super) async fn write(
+        &self,
+        declared: &Declared,
+        password: &str,
+        lacks: &[Lack],
+    ) -> Result<Option<String>, PasswordError> {
         // A Secret of the user's is only read, also where it has the name that pgherd would give.
         for wanted in declared.secrets.iter().filter(|wanted| declared.password_secret.as_ref() != Some(&wanted.name)) {
             let live = self.read(&wanted.name).await?;
@@ -99,7 +106,23 @@ impl Secrets<'_> {
                     wanted.name
                 )));
             }
-            let desired = self.build(&wanted.name, &declared.wanted.name, &wanted.database, password);
+            let holds_password = declared.password_secret.is_none() && declared.secrets.first() == Some(wanted);
+            // No new Secret leads to a database that can't be used. One that exists keeps its database and follows the password.
+            let database = match &live {
+                _ if !lacks.contains(&Lack::Database(wanted.database.clone())) => None,
+                Some(live) => read_key(live, "dbname"),
+                // PostgreSQL takes a first password only once, so it must not be lost.
+                None if holds_password && declared.wanted.has_external_password => None,
+                // The next round draws another password.
+                None if holds_password => break,
+                None => continue,
+            };
+            let desired = self.build(
+                &wanted.name,
+                &declared.wanted.name,
+                database.as_ref().unwrap_or(&wanted.database),
+                password,
+            );
             self.put(live, desired).await?;
         }
         Ok(None)
@@ -159,16 +182,34 @@ impl Secrets<'_> {
     }
 }
 
+/// The connection Secrets that don't exist, of the databases that the role is to own.
+pub(super) async fn find_missing_secrets(
+    context: &Context,
+    cluster: &PostgresCluster,
+    declared: &Declared,
+) -> Result<Vec<String>, PasswordError> {
+    let (namespace, mut missing) = (cluster.namespace().unwrap_or_default(), Vec::new());
+    for (secret, database) in declared.secrets.iter().zip(&declared.wanted.databases) {
+        if database.access == Access::Owner && read_secret(context, &namespace, &secret.name).await?.is_none() {
+            missing.push(secret.name.clone());
+        }
+    }
+    Ok(missing)
+}
+
+async fn read_secret(context: &Context, namespace: &str, name: &str) -> Result<Option<Secret>, PasswordError> {
+    let failed = |source| PasswordError::Secret { verb: "read", name: name.to_owned(), source: Box::new(source) };
+    Api::namespaced(context.client.clone(), namespace).get_opt(name).await.map_err(failed)
+}
+
 /// Whether agents make this role from the Secret `<cluster>-app`.
 pub(super) async fn is_app_role(
     context: &Context,
     cluster: &PostgresCluster,
     role: &str,
 ) -> Result<bool, PasswordError> {
-    let api: Api<Secret> = Api::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default());
     let name = names::app_secret(&cluster.name_any());
-    let secret = api.get_opt(&name).await;
-    let secret = secret.map_err(|source| PasswordError::Secret { verb: "read", name, source: Box::new(source) })?;
+    let secret = read_secret(context, &cluster.namespace().unwrap_or_default(), &name).await?;
     Ok(secret.and_then(|secret| read_key(&secret, "username")).as_deref().unwrap_or(APP) == role)
 }
 

@@ -7,9 +7,9 @@ use kube::{
     api::{Patch, PatchParams},
     runtime::controller::Action,
 };
-use pgherd_core::postgres::roles::{OWN_ROLES, RolesRequest, why_not_ordinary};
+use pgherd_core::postgres::roles::{OWN_ROLES, RoleProblem, RolesRequest, why_not_ordinary};
 use pgherd_crds::{
-    PostgresCluster, PostgresRole, PostgresRoleStatus,
+    PostgresCluster, PostgresRole, PostgresRoleStatus, Reason,
     v1alpha1::{conditions::READY, postgres_role::RoleDeletionPolicy, shared::LocalReference},
 };
 use serde_json::json;
@@ -33,8 +33,8 @@ use crate::{
 const FIELD_MANAGER: &str = "pgherd/postgres-role";
 /// Holds the object until its role is dropped.
 const FINALIZER: &str = "pgherd.dev/role";
-/// Reason of the condition while something is to come by itself.
-const PENDING: &str = "Pending";
+/// The primary may come at any moment, and with restored data.
+const SOON: Duration = Duration::from_secs(2);
 /// Secrets are not watched, nor is the primary, and are looked at this often.
 const LOOK_AGAIN: Duration = Duration::from_secs(10);
 /// What somebody has to change first.
@@ -56,7 +56,11 @@ pub(super) async fn reconcile(role: Arc<Watched<PostgresRole>>, context: Arc<Con
         keep_finalizer(&context, &role, wants_finalizer).await?;
     }
     let condition = keep_role(&context, &role, cluster.as_deref(), &declared).await?;
-    let again = if condition.holds || condition.reason == PENDING { LOOK_AGAIN } else { SELDOM };
+    let again = match condition.reason == Reason::Pending {
+        true if cluster.is_some_and(|cluster| cluster.spec.instances > 0) => SOON,
+        false if !condition.holds => SELDOM,
+        _ => LOOK_AGAIN,
+    };
     publish_status(&context, &role, &declared, condition).await?;
     Ok(Action::requeue(again))
 }
@@ -71,33 +75,35 @@ async fn keep_role(
     let refuse = |reason, message: String| Ok(NewCondition::new(READY, false, reason, message));
     let name = &declared.wanted.name;
     let Some(cluster) = cluster else {
-        return refuse("ClusterMissing", format!("there is no PostgresCluster {}", role.spec.cluster_ref.name));
+        return refuse(Reason::ClusterMissing, format!("there is no PostgresCluster {}", role.spec.cluster_ref.name));
     };
     if let Some(rival) = find_rival(context, cluster, role, name) {
-        return refuse("RoleConflict", format!("{rival} declares the role {name} already"));
+        return refuse(Reason::RoleConflict, format!("{rival} declares the role {name} already"));
     }
     // Older agents don't refuse this.
     if let Some(why) = why_not_ordinary(&declared.wanted) {
-        return refuse("RoleRefused", why);
+        return refuse(Reason::RoleRefused, why);
     }
     if declared.wanted.has_external_password && is_app_role(context, cluster, name).await? {
         let why = format!(
             "each primary sets the password of {name}: declare its passwordPolicy in spec.roles of the PostgresCluster"
         );
-        return refuse("RoleConflict", why);
+        return refuse(Reason::RoleConflict, why);
     }
     if role.status.as_ref().and_then(|status| status.observed_generation) != role.metadata.generation {
         keep_owners(context, cluster).await;
     }
     let uid = role.uid().unwrap_or_default();
     match keep_roles(context, cluster, &uid, vec![declared.clone()], RolesRequest::default()).await? {
-        Verdict::Pending(why) => refuse(PENDING, why),
-        Verdict::Done(problems) if problems.is_empty() => {
-            Ok(NewCondition::new(READY, true, "Ready", "the role can log in"))
+        Verdict::Pending(why) => refuse(Reason::Pending, why),
+        Verdict::Done(problems) if problems.iter().all(RoleProblem::is_warning) => {
+            let warnings = problems.iter().map(|problem| problem.message.as_str());
+            let texts: Vec<&str> = ["the role can log in"].into_iter().chain(warnings).collect();
+            Ok(NewCondition::new(READY, true, Reason::Ready, texts.join("; ")))
         }
         Verdict::Done(problems) => {
             let texts: Vec<String> = problems.into_iter().map(|problem| problem.message).collect();
-            refuse("RoleRefused", texts.join("; "))
+            refuse(Reason::RoleRefused, texts.join("; "))
         }
     }
 }
@@ -134,8 +140,10 @@ async fn finalize(
     {
         let request = RolesRequest { dropped: vec![name.clone()], ..RolesRequest::default() };
         let obstacle = match keep_roles(context, &cluster, &uid, Vec::new(), request).await? {
-            Verdict::Done(problems) => problems.into_iter().next().map(|problem| ("DropBlocked", problem.message)),
-            Verdict::Pending(why) => Some((PENDING, why)),
+            Verdict::Done(problems) => {
+                problems.into_iter().next().map(|problem| (Reason::DropBlocked, problem.message))
+            }
+            Verdict::Pending(why) => Some((Reason::Pending, why)),
         };
         if let Some((reason, message)) = obstacle {
             publish_status(context, role, declared, NewCondition::new(READY, false, reason, message)).await?;

@@ -4,11 +4,11 @@ use pgherd_core::{
     agent_api::POOLER_ROLE,
     postgres::{
         quote::quote_identifier,
-        roles::{MIGRATION_ROLE, RolesRequest, WantedRole},
+        roles::{Lack, MIGRATION_ROLE, RoleProblem, RolesRequest, WantedRole},
     },
 };
 
-use super::Sessions;
+use super::{Sessions, database::explain_other_owner, warn_of_hash};
 use crate::{
     agent::Agent,
     postgres::{
@@ -22,6 +22,13 @@ const MEMBERS: &str = "SELECT DISTINCT pg_get_userbyid(roleid)::text, pg_get_use
 /// Databases in which a role has objects or rights. Those that belong to no database are reached from `postgres`.
 const DATABASES_OF: &str = "SELECT datname::text FROM pg_database WHERE datname = 'postgres' OR oid IN \
     (SELECT dbid FROM pg_shdepend WHERE refclassid = 'pg_authid'::regclass AND pg_get_userbyid(refobjid) = $1)";
+/// The owner of the database `$2`, unless the role `$1` is or can become that.
+const OTHER_OWNER: &str = "SELECT pg_get_userbyid(datdba)::text FROM pg_database, pg_roles r \
+    WHERE rolname = $1 AND datname = $2 AND NOT pg_has_role(r.oid, datdba, 'MEMBER')";
+/// There are tables besides those of extensions, and the role can use none.
+const IS_SHUT_OUT: &str = "SELECT FROM pg_class c WHERE oid >= 16384 AND relkind IN ('r', 'p', 'v', 'm') \
+    AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e') \
+    HAVING NOT bool_or(has_any_column_privilege($1::name, oid, 'SELECT, INSERT'))";
 
 /// Ends memberships in pgherd's roles that `spec.roles` does not ask for: they lead to all password verifiers, or to a superuser. Says which.
 pub(super) async fn revoke_members(session: &Session, request: &RolesRequest) -> Result<Vec<String>, SqlError> {
@@ -51,6 +58,30 @@ pub(super) async fn check_app_password(
     let is_declared = declared.iter().any(|role| role.name == app.username);
     let is_replaced = !is_declared && has_role(session, &app.username).await? && put_role(session, &app.role()).await?;
     Ok((take_replaced(&agent.layout) || is_replaced).then_some(app.username))
+}
+
+/// What keeps the role of the application's Secret from its data, as when that was restored under another user name.
+pub(super) async fn find_app_problems(
+    session: &Session,
+    sessions: &Sessions<'_>,
+    declared: &[WantedRole],
+) -> Result<Vec<RoleProblem>, SqlError> {
+    let app = read_app_credentials(sessions.agent).ok().flatten();
+    let Some(app) = app.filter(|app| declared.iter().all(|role| role.name != app.username)) else {
+        return Ok(Vec::new());
+    };
+    let (role, database) = (&app.username, &app.dbname);
+    let mut problems = Vec::from_iter(warn_of_hash(&app.role()));
+    for owner in session.query(OTHER_OWNER, &[role, database]).await? {
+        let shut_out = async { sessions.open(database).await?.query(IS_SHUT_OUT, &[role]).await };
+        let message = match shut_out.await {
+            Ok(rows) if rows.is_empty() => continue,
+            Ok(_) => format!("it can read no table, because {}", explain_other_owner(database, owner.get(0), role)),
+            Err(error) => error.to_string(),
+        };
+        problems.push(RoleProblem::new(role, Lack::Part, message));
+    }
+    Ok(problems)
 }
 
 /// What the role owns goes to the superuser: a cluster that was deleted in mid-migration can be applied again and go on.

@@ -9,11 +9,10 @@ pub use statements::{
     render_no_access, render_role, render_schema,
 };
 
-use crate::{
-    agent_api::{METRICS_ROLE, POOLER_ROLE, REPLICATION_ROLE},
-    postgres::hba::SUPERUSER,
-};
+use crate::agent_api::{METRICS_ROLE, POOLER_ROLE, REPLICATION_ROLE};
 
+/// The bootstrap superuser. Over the network it is let in only where that is asked for.
+pub const SUPERUSER: &str = "postgres";
 /// The databases that PostgreSQL makes for itself.
 const RESERVED_DATABASES: [&str; 3] = ["postgres", "template0", "template1"];
 
@@ -56,6 +55,37 @@ pub struct RoleProblem {
     pub role: String,
     /// What is wrong, for people.
     pub message: String,
+    /// How much of the role is affected.
+    #[serde(default)]
+    pub lacks: Lack,
+}
+
+impl RoleProblem {
+    /// A problem of the role with this name.
+    #[must_use]
+    pub fn new(role: &str, lacks: Lack, message: impl Into<String>) -> Self {
+        Self { role: role.to_owned(), message: message.into(), lacks }
+    }
+
+    /// The role has all that pgherd can give it.
+    #[must_use]
+    pub fn is_warning(&self) -> bool {
+        self.lacks == Lack::Nothing
+    }
+}
+
+/// What a role with a problem lacks.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Lack {
+    /// It may not exist, or have another password. Older agents tell no more than this.
+    #[default]
+    Login,
+    /// It has its password, but not this database.
+    Database(String),
+    /// It can connect, but lacks an extension, a schema, a membership or rights.
+    Part,
+    /// All was done, but the result is probably not what was meant.
+    Nothing,
 }
 
 /// A role. No `Debug`: it holds a password.

@@ -1,31 +1,48 @@
-//! Whether the roles of `spec.roles` are there.
+//! Whether the roles of `spec.roles` are there: as the spec has them now, and in the data of this term.
 
-use pgherd_crds::v1alpha1::conditions::ROLES_CURRENT;
+use pgherd_core::postgres::roles::RoleProblem;
+use pgherd_crds::{Reason, v1alpha1::conditions::ROLES_CURRENT};
 
-use super::{Draft, StatusInput, Why, why};
+use super::{Draft, StatusInput, Why};
 use crate::context::roles::Verdict;
 
-/// None where the spec has none.
+/// None where the spec has no roles and the application's own is fine.
 pub(super) fn roles_current(input: &StatusInput<'_>) -> Option<Draft> {
-    if !input.cluster.declares_roles {
-        return None;
-    }
-    let known = input.cluster.status.conditions.iter().find(|condition| condition.type_ == ROLES_CURRENT);
-    Some(match (input.roles, known) {
-        (Some(Verdict::Done(problems)), _) if problems.is_empty() => Draft::new(ROLES_CURRENT, "True", "Current", ""),
-        (Some(Verdict::Done(problems)), _) => {
-            let texts: Vec<String> =
-                problems.iter().map(|problem| format!("{}: {}", problem.role, problem.message)).collect();
-            Draft::new(ROLES_CURRENT, "False", "RoleRefused", texts.join("; "))
-        }
-        // They are in the data; what changed since is made once there is a primary.
-        (_, Some(known)) => Draft::new(ROLES_CURRENT, &known.status, &known.reason, known.message.clone()),
-        (_, None) => Draft::new(ROLES_CURRENT, "Unknown", "RolesPending", "the roles of spec.roles are not made yet"),
-    })
+    let cluster = input.cluster;
+    let term = input.observed.register().map(|register| register.term.0);
+    let found = input.roles.filter(|found| found.roles == cluster.roles && found.term == term);
+    // It outlasts a restart of the operator, and a primary that does not answer.
+    let known = input.published(ROLES_CURRENT).filter(|known| {
+        known.status != "Unknown"
+            && known.observed_generation == Some(cluster.generation)
+            && cluster.status.term == term
+    });
+    let pending = |message: String| Draft::new(ROLES_CURRENT, "Unknown", Reason::RolesPending, message);
+    let waits = "waiting for the primary to apply spec.roles";
+    let draft = match (found.map(|found| (&found.verdict, &found.missing_secrets)), known) {
+        (Some((Verdict::Done(problems), missing_secrets)), _) => describe(problems, missing_secrets),
+        (_, Some(known)) => Draft::kept(known),
+        (Some((Verdict::Pending(why), _)), None) => pending(format!("{waits}: {why}")),
+        (None, None) => pending(waits.to_owned()),
+    };
+    (!cluster.roles.is_empty() || draft.is(ROLES_CURRENT, "False")).then_some(draft)
 }
 
-/// A cluster is not ready for its applications before their roles are there.
-pub(super) fn find_pending(roles: Option<&Draft>) -> Option<Why> {
-    let pending = roles.filter(|draft| draft.status == "Unknown")?;
-    Some(why(&pending.reason, pending.message.clone()))
+fn describe(problems: &[RoleProblem], missing_secrets: &[String]) -> Draft {
+    let texts: Vec<String> = problems.iter().map(|problem| format!("{}: {}", problem.role, problem.message)).collect();
+    match (problems, missing_secrets) {
+        ([], _) => Draft::new(ROLES_CURRENT, "True", Reason::Current, ""),
+        (_, []) => Draft::new(ROLES_CURRENT, "False", Reason::RoleRefused, texts.join("; ")),
+        _ => {
+            let message = format!("there is no Secret {} yet; {}", missing_secrets.join(", "), texts.join("; "));
+            Draft::new(ROLES_CURRENT, "False", Reason::RoleSecretMissing, message)
+        }
+    }
+}
+
+/// A cluster is not ready before its applications have their roles and Secrets. A suspended one would wait for ever.
+pub(super) fn find_pending(input: &StatusInput<'_>, roles: Option<&Draft>) -> Option<Why> {
+    let roles = roles?;
+    let waits = roles.reason == Reason::RolesPending && !input.cluster.suspended;
+    (waits || roles.reason == Reason::RoleSecretMissing).then(|| roles.why())
 }

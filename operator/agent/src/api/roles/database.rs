@@ -1,0 +1,142 @@
+//! One database of a declared role. A schema or an extension that is refused holds up nothing else.
+
+use pgherd_core::postgres::{
+    quote::quote_identifier,
+    roles::{
+        Access, Lack, RoleProblem, WantedDatabase, WantedExtension, WantedRole, is_reserved_database, is_superuser,
+        render_database, render_database_settings, render_extension, render_schema,
+    },
+};
+
+use super::{Refusal, Sessions, access::let_in, describe, locale::find_other_locale};
+use crate::postgres::sql::{Session, SqlError};
+
+/// The version that is installed, whether the image has the extension, and the schema that it insists on.
+const EXTENSION: &str = "SELECT (SELECT extversion FROM pg_extension WHERE extname = $1), count(*) > 0, min(schema::text) \
+    FROM pg_available_extension_versions WHERE name = $1";
+
+/// Does what can be done, and returns what could not.
+pub(super) async fn apply_database(
+    session: &Session,
+    sessions: &Sessions<'_>,
+    role: &WantedRole,
+    database: &WantedDatabase,
+    revoked: &mut Vec<String>,
+) -> Vec<RoleProblem> {
+    let name = &database.name;
+    if let Err(refusal) = make_database(session, sessions, role, database, revoked).await {
+        return vec![describe(&role.name, Lack::Database(name.clone()), &refusal)];
+    }
+    let mut refusals = fill_database(sessions, role, database).await.unwrap_or_else(|error| vec![error.into()]);
+    let mut problems = Vec::new();
+    match find_other_locale(session, database).await {
+        Ok(other) => problems.extend(other.map(|message| RoleProblem::new(&role.name, Lack::Nothing, message))),
+        Err(error) => refusals.push(error.into()),
+    }
+    for refusal in refusals {
+        problems.push(describe(
+            &role.name,
+            Lack::Part,
+            &Refusal::Rule(format!("in the database \"{name}\": {refusal}")),
+        ));
+    }
+    problems
+}
+
+async fn make_database(
+    session: &Session,
+    sessions: &Sessions<'_>,
+    role: &WantedRole,
+    database: &WantedDatabase,
+    revoked: &mut Vec<String>,
+) -> Result<(), Refusal> {
+    let name = &database.name;
+    if is_reserved_database(name) {
+        return Err(Refusal::Rule(format!("the database \"{name}\" is PostgreSQL's own: name another one")));
+    }
+    let owner = observe_owner(session, name).await?;
+    if database.access != Access::Owner {
+        let owner = owner.ok_or_else(|| Refusal::Rule(format!("the database \"{name}\" does not exist yet")))?;
+        return let_in(&sessions.open(name).await?, role, database, &owner, revoked).await;
+    }
+    match owner {
+        None => session.execute(&render_database(&role.name, database)).await?,
+        Some(owner) if owner == role.name => {}
+        Some(owner) => return Err(Refusal::Rule(explain_other_owner(name, &owner, &role.name))),
+    }
+    if let Some(statement) = render_database_settings(database)
+        && !is_closed_for_migration(&sessions.open(name).await?).await?
+    {
+        session.execute(&statement).await?;
+    }
+    Ok(())
+}
+
+/// ALTER DATABASE alone leaves the tables with their owner. PostgreSQL refuses REASSIGN OWNED for its first superuser.
+pub(super) fn explain_other_owner(database: &str, owner: &str, role: &str) -> String {
+    let [database, from, to] = [database, owner, role].map(quote_identifier);
+    let fix = if is_superuser(owner) {
+        format!("ALTER DATABASE {database} OWNER TO {to}, and the same for its schemas and tables")
+    } else {
+        format!("REASSIGN OWNED BY {from} TO {to} in it, which also hands over any other database of {from}")
+    };
+    format!("the database {database} belongs to {from}: declare it with access ReadOnly or ReadWrite, or run {fix}")
+}
+
+/// A migration keeps clients out of the follower by the connection limit.
+async fn is_closed_for_migration(session: &Session) -> Result<bool, SqlError> {
+    let query = "SELECT FROM pg_database, pg_publication WHERE datname = current_database() AND datconnlimit = 0 AND pubname = 'pgherd_migration'";
+    Ok(!session.query(query, &[]).await?.is_empty())
+}
+
+async fn observe_owner(session: &Session, database: &str) -> Result<Option<String>, SqlError> {
+    let query = "SELECT pg_get_userbyid(datdba)::text FROM pg_database WHERE datname = $1";
+    Ok(session.query(query, &[&database]).await?.first().map(|row| row.get(0)))
+}
+
+/// Schemas and extensions. Returns those that were refused.
+async fn fill_database(
+    sessions: &Sessions<'_>,
+    role: &WantedRole,
+    database: &WantedDatabase,
+) -> Result<Vec<Refusal>, SqlError> {
+    let mut refusals = Vec::new();
+    if database.schemas.is_empty() && database.extensions.is_empty() {
+        return Ok(refusals);
+    }
+    let session = sessions.open(&database.name).await?;
+    let placed = database.extensions.iter().filter_map(|extension| extension.schema.as_ref());
+    for schema in database.schemas.iter().chain(placed) {
+        if session.query("SELECT FROM pg_namespace WHERE nspname = $1", &[schema]).await?.is_empty() {
+            refusals.extend(session.execute(&render_schema(&role.name, schema)).await.err().map(Refusal::Sql));
+        }
+    }
+    for extension in &database.extensions {
+        match make_extension(&session, role, extension).await {
+            // The session is still busy with it.
+            Err(Refusal::Sql(SqlError::Timeout)) => return Err(SqlError::Timeout),
+            made => refusals.extend(made.err()),
+        }
+    }
+    Ok(refusals)
+}
+
+/// For an ordinary role the server decides what it may create: the statement runs as that role.
+async fn make_extension(session: &Session, role: &WantedRole, extension: &WantedExtension) -> Result<(), Refusal> {
+    let rows = session.query(EXTENSION, &[&extension.name]).await?;
+    let (present, is_available, fixed): (Option<&str>, bool, Option<&str>) =
+        rows.first().map(|row| (row.get(0), row.get(1), row.get(2))).unwrap_or_default();
+    let Some(statement) = render_extension(extension, present, fixed) else { return Ok(()) };
+    if !is_available {
+        return Err(Refusal::Rule(format!(
+            "the image has no extension \"{}\": set the cluster's spec.image to one that has it, or remove it from extensions",
+            extension.name
+        )));
+    }
+    if role.ordinary {
+        session.execute(&format!("SET ROLE {}", quote_identifier(&role.name))).await?;
+    }
+    let made = session.execute(&statement).await;
+    session.execute("RESET ROLE").await?;
+    Ok(made?)
+}
