@@ -8,7 +8,7 @@ cd "$HERE/../.."
 OUT=$(mktemp -d)
 trap 'rm -rf "$OUT"' EXIT
 
-need_prometheus promtool "$OUT"
+need_unpacked promtool prometheus
 cp charts/pgherd/files/alerts.yaml "$OUT/alerts.rules.yaml"
 cp e2e/alerts.yaml "$OUT/test.yaml"
 promtool check rules "$OUT/alerts.rules.yaml"

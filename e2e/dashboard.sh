@@ -34,7 +34,7 @@ write_targets() {
 }
 
 start_prometheus() {
-  need_prometheus prometheus "$OUT"
+  need_unpacked prometheus prometheus
   cp "$CHART/files/alerts.yaml" "$OUT/alerts.yaml"
   cat >"$OUT/prometheus.yaml" <<C
 global: {scrape_interval: 2s, evaluation_interval: 2s}

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Builds the programs that the embedded cluster, the demo and the tests run, once, into $PGHERD_CACHE/bin-<hash of tools/>.
-# tools/go.mod says which, and their versions; those of tools/conda.txt are downloaded where micromamba, mamba or conda is installed.
+# tools/go.mod says which, and their versions; those of tools/conda.txt are downloaded where micromamba, mamba or conda is installed,
+# and containerd is then the distribution's.
 # What is there already is skipped, and an interrupted run goes on where it stopped.
 #   build.sh               the embedded cluster's, and the tools
-#   build.sh --tools-only  the tools, all that a cluster made by others needs: kubectl, helm, MinIO, mc
+#   build.sh --tools-only  the tools, all that a cluster made by others needs: MinIO, mc, and kubectl and helm unless on PATH
 #   build.sh NAME...       just these
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -13,8 +14,7 @@ CLUSTER=(kube-apiserver kube-controller-manager kube-scheduler kubelet kube-prox
   containerd containerd-shim-runc-v2 ctr runc coredns local-path-provisioner)
 PACKAGES=(
   etcd-server etcd-client containernetworking-plugins nftables iptables conntrack iproute2 kmod socat
-  mmdebstrap busybox debian-archive-keyring
-  gcc libc6-dev pkg-config libseccomp-dev
+  busybox gcc libc6-dev pkg-config libseccomp-dev
   openssl ca-certificates curl jq util-linux procps
 )
 
@@ -63,17 +63,20 @@ fetch_go() {
 # compile NAME... : leaves them in $TMP. As one module has them all, a package that several use is compiled once; and as one
 # `go build` makes them, no processor waits while another links.
 compile() {
-  local tools package packages=() version v=k8s.io/component-base/version
+  local tools package packages=() flags=() version v=k8s.io/component-base/version
   # Debug information would be thrown away by the linker. Fewer collections in the compiler cost some memory: 5 % less time.
   export GOFLAGS="-buildvcs=false -mod=readonly -trimpath -gcflags=all=-dwarf=false" GOGC=400
+  # What conda-forge lacks has little work to do, and compiles faster without inlining and optimiser.
+  [ -z "$CONDA" ] || flags=(-gcflags='all=-dwarf=false -l -N')
   cd "$HERE/tools"
   version=$(go list -m -f '{{.Version}}' k8s.io/kubernetes)
-  tools=$(go list tool)
+  # `go list tool` would download the modules of all tools.
+  tools=$(go mod edit -json | jq -r '.Tool[].Path')
   for package in $tools; do
     if [[ " $* " = *" ${package##*/} "* && $package != */runc ]]; then packages+=("$package"); fi
   done
   if [ ${#packages[@]} -gt 0 ]; then
-    CGO_ENABLED=0 go build -v -o "$TMP/" -ldflags "-s -w -X $v.gitVersion=$version -X $v.gitMajor=1 \
+    CGO_ENABLED=0 go build -v "${flags[@]}" -o "$TMP/" -ldflags "-s -w -X $v.gitVersion=$version -X $v.gitMajor=1 \
       -X $v.gitMinor=$(cut -d. -f2 <<<"$version") -X $v.gitTreeState=clean" "${packages[@]}"
   fi
   # A part of runc is C: it enters namespaces before Go's runtime starts.
@@ -86,31 +89,46 @@ compile() {
 download() {
   local prefix=$BIN/conda name
   [ ! -x "$BIN/runc" ] || return 0
-  rm -rf "$prefix"
   with_heartbeat "programs from conda-forge (PGHERD_KUBERNETES=source compiles them instead)" "$LOGS/conda.log" \
-    "$CONDA" create --yes --prefix "$prefix" --override-channels --channel conda-forge --file "$HERE/tools/conda.txt"
+    conda_create "$prefix" --file "$HERE/tools/conda.txt"
   # Symbolic links, as runc finds its library beside its own folder. It comes last, and so tells that all are there.
   for name in "${TOOLS[@]}" "${CLUSTER[@]}"; do
     if [ -x "$prefix/bin/$name" ]; then ln -sf "conda/bin/$name" "$BIN/$name"; fi
   done
 }
 
+# The newest Kubernetes, which is compiled without conda, needs a newer containerd than distributions have.
+unpack_containerd() {
+  local name
+  [ ! -x "$BIN/containerd" ] || return 0
+  unpack_package containerd "$BIN/package"
+  for name in ctr containerd-shim-runc-v2 containerd; do ln -sf "package/usr/bin/$name" "$BIN/$name"; done
+}
+
 main() {
-  local wanted=("${CLUSTER[@]}" "${TOOLS[@]}") missing=() name
-  if [ "${1:-}" = --tools-only ]; then
-    wanted=("${TOOLS[@]}")
-  elif [ $# -gt 0 ]; then
-    wanted=("$@")
-  fi
+  local wanted=("$@") missing=() name
   mkdir -p "$BIN" "$CACHE/log"
   LOGS=$CACHE/log
   # One builder at a time; a second one waits and then finds all done.
   exec 9>"$CACHE/build.lock"
   flock -n 9 || { log "another build.sh is at work, waiting for it"; flock 9; }
-  install_packages
+  case ${1:-} in
+    '')
+      wanted=("${CLUSTER[@]}" "${TOOLS[@]}")
+      install_packages
+      [ -z "$CONDA" ] || unpack_containerd
+      ;;
+    --tools-only)
+      wanted=(minio mc)
+      command -v kubectl >/dev/null || wanted+=(kubectl)
+      [[ $(helm version --short 2>/dev/null) = v4* ]] || wanted+=(helm)
+      need_packages busybox iproute2 procps
+      ;;
+  esac
   [ -z "$CONDA" ] || download
   for name in "${wanted[@]}"; do [ -x "$BIN/$name" ] || missing+=("$name"); done
   [ ${#missing[@]} -gt 0 ] || return 0
+  need_packages jq
   find_go
   TMP=$(mktemp -d "$BIN/.tmp.XXXXXX")
   trap 'rm -rf "$TMP"' EXIT

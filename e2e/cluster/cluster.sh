@@ -1,18 +1,17 @@
 #!/usr/bin/env bash
-# cluster.sh build|up|down|status|kubeconfig : a Kubernetes for demo and tests, the
-# first of these which can be had:
-#   external  KUBECONFIG is set and its cluster answers: used as it is, and left alone
-#   kind      docker works and kind is there: a kind cluster called pgherd, three workers
-#   embedded  else: Kubernetes built from source, three nodes on this machine (root)
-# PGHERD_ENGINE=external|kind|embedded asks for one of them. build makes the programs that up starts, and starts nothing.
+# cluster.sh ask|build|up|down|status|kubeconfig : a Kubernetes for demo and tests:
+#   kind      where docker works and kind is there: a kind cluster called pgherd, three workers
+#   embedded  else: three nodes as processes of this machine (root)
+#   external  the cluster of KUBECONFIG, only on request and only for the demo
+# PGHERD_ENGINE names one of them. ask offers the external one. build makes the programs that up starts, and starts nothing.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
+. "$HERE/external.sh"
+PATH=$PATH:$BIN
 
 choose() {
   if [ -n "${PGHERD_ENGINE:-}" ]; then
     echo "$PGHERD_ENGINE"
-  elif [ -n "${KUBECONFIG:-}" ] && [ "$KUBECONFIG" != "$STATE/admin.kubeconfig" ] && answers; then
-    echo external
   elif [ -e "$STATE/engine" ]; then
     engine # up twice is the same one
   elif command -v docker >/dev/null && docker info >/dev/null 2>&1 && command -v kind >/dev/null; then
@@ -22,10 +21,16 @@ choose() {
   fi
 }
 
-answers() {
-  PATH=$PATH:$BIN
-  command -v kubectl >/dev/null || "$HERE/build.sh" --tools-only >&2
-  kubectl --request-timeout=10s get --raw /readyz >/dev/null 2>&1
+refuse_second_engine() {
+  [ ! -e "$STATE/engine" ] || [ "$(choose)" = "$(engine)" ] ||
+    die "a cluster of the engine $(engine) is up, but PGHERD_ENGINE=$(choose): run \`make cluster-down\` first"
+}
+
+ask() {
+  refuse_second_engine
+  if [ "$(choose)" = external ] || { [ -z "${PGHERD_ENGINE:-}" ] && [ ! -e "$STATE/engine" ] && external_wanted; }; then
+    choose_external
+  fi
 }
 
 kind_up() {
@@ -42,14 +47,6 @@ C
   echo kind >"$STATE/engine"
 }
 
-external_up() {
-  "$HERE/build.sh" --tools-only
-  mkdir -p "$STATE"
-  echo "$KUBECONFIG" >"$STATE/external"
-  echo external >"$STATE/engine"
-  log "using the cluster of KUBECONFIG=$KUBECONFIG"
-}
-
 build() {
   case $(choose) in
     embedded) "$HERE/build.sh" ;;
@@ -58,30 +55,23 @@ build() {
 }
 
 up() {
-  local e
-  e=$(choose)
-  if [ -e "$STATE/engine" ] && [ "$e" != "$(engine)" ]; then
-    die "a cluster of the engine $(engine) is up, but $e was asked for: cluster.sh down first, or unset KUBECONFIG"
-  fi
-  case $e in
+  refuse_second_engine
+  case $(choose) in
     external) external_up ;;
     kind) kind_up ;;
     embedded)
       "$HERE/build.sh"
       "$HERE/up.sh"
       ;;
-    *) die "no such engine: $e" ;;
+    *) die "PGHERD_ENGINE must be embedded, kind or external, not $(choose)" ;;
   esac
 }
 
 down() {
   case $(engine) in
-    external)
-      rm -f "$STATE/engine" "$STATE/external"
-      rmdir "$STATE" 2>/dev/null || true
-      ;;
+    external) external_down ;;
     kind)
-      kind delete cluster --name pgherd
+      kind delete cluster --name pgherd --kubeconfig "$STATE/admin.kubeconfig"
       rm -rf "$STATE"
       ;;
     embedded) "$HERE/down.sh" ;;
@@ -89,6 +79,7 @@ down() {
 }
 
 case ${1:-} in
+  ask) ask ;;
   build) build ;;
   up) up ;;
   down) down ;;
@@ -97,5 +88,5 @@ case ${1:-} in
     use_cluster
     echo "$KUBECONFIG"
     ;;
-  *) die "usage: cluster.sh build|up|down|status|kubeconfig" ;;
+  *) die "usage: cluster.sh ask|build|up|down|status|kubeconfig" ;;
 esac

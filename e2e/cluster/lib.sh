@@ -3,8 +3,11 @@
 # versions are used. Sourced, never run.
 
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+CHECKOUT=${HERE%/e2e/cluster}
+TARGET=${CARGO_TARGET_DIR:-$CHECKOUT/target}
 CACHE=${PGHERD_CACHE:-${HOME:-/root}/.cache/pgherd}
-STATE=${PGHERD_CLUSTER_DIR:-/var/lib/pgherd-cluster}
+if [ "$EUID" = 0 ]; then STATE=/var/lib/pgherd-cluster; else STATE=$CACHE/cluster; fi
+STATE=${PGHERD_CLUSTER_DIR:-$STATE}
 API_PORT=${PGHERD_API_PORT:-6443}
 
 GO_VERSION=1.26.8 # fetched only where there is no Go, or one too old
@@ -18,6 +21,8 @@ bin_hash() { cat "$HERE"/tools/{go.mod,go.sum,coredns/main.go} ${CONDA:+"$HERE/t
 BIN=${PGHERD_BIN:-$CACHE/bin-$(bin_hash)}
 
 NODES=(kn1 kn2 kn3)
+# The label of the namespaces that the demo and the tests made.
+MADE_HERE=pgherd.dev/made-by=demo
 
 log() { printf '%s  %s\n' "$(date +%H:%M:%S)" "$*"; }
 die() {
@@ -39,10 +44,18 @@ until_ok() {
   done
 }
 
-# with_heartbeat WHAT LOGFILE COMMAND... : runs a slow command with its output
-# in a file, says every 15 s that it lives, and shows the end of it if it fails.
+# show_progress SECONDS LOGFILE : rewrites the terminal's last line with the time and the log's last line.
+show_progress() {
+  local width
+  width=$(tput cols 2>/dev/null || echo 80)
+  printf '\r\033[K%d:%02d  %.*s' $(($1 / 60)) $(($1 % 60)) $((width - 9)) "$(last_line "$2")"
+}
+last_line() { tail -n 1 "$1" 2>/dev/null | tr -cd '[:print:]' | sed -E 's/^([0-9:]{8}|==>)? +//'; }
+
+# with_heartbeat WHAT LOGFILE COMMAND... : runs a slow command with its output in a file, and shows the end of it if it fails.
+# Meanwhile a terminal gets one line that moves, anything else a line every 30 s.
 with_heartbeat() {
-  local what=$1 file=$2 start=$SECONDS pid rc=0 next=15
+  local what=$1 file=$2 start=$SECONDS pid rc=0 next=30
   shift 2
   log "$what ..."
   # A process group of its own (set -m), so that an interrupt can take all of it
@@ -53,14 +66,17 @@ with_heartbeat() {
   set +m
   trap 'kill -- "-$pid" 2>/dev/null; exit 130' INT TERM
   while kill -0 "$pid" 2>/dev/null; do
-    if [ $((SECONDS - start)) -ge "$next" ]; then
-      log "$what ... ${next}s, $(wc -l <"$file") lines of output"
-      next=$((next + 15))
+    if [ -t 1 ]; then
+      show_progress $((SECONDS - start)) "$file"
+    elif [ $((SECONDS - start)) -ge "$next" ]; then
+      log "$what ... ${next}s: $(last_line "$file" | cut -c1-80)"
+      next=$((next + 30))
     fi
     sleep 0.5
   done
   wait "$pid" || rc=$?
   trap - INT TERM
+  [ ! -t 1 ] || printf '\r\033[K'
   if [ "$rc" != 0 ]; then
     tail -n 30 "$file" >&2
     die "$what failed (exit $rc); all of its output: $file"
@@ -76,7 +92,7 @@ need_packages() {
   done
   [ ${#missing[@]} -gt 0 ] || return 0
   command -v apt-get >/dev/null || die "not a Debian: please install the like of: ${missing[*]}"
-  need_root
+  [ "$(id -u)" = 0 ] || die "packages are missing: sudo apt-get install ${missing[*]}"
   mkdir -p "$CACHE/log"
   (
     flock 8 # apt-get does not wait for another one
@@ -89,15 +105,44 @@ need_packages() {
 # The operator, by its chart, with the images that are on the nodes.
 install_pgherd() {
   helm upgrade --install pgherd "$HERE/../../charts/pgherd" --namespace pgherd-system --create-namespace --take-ownership \
-    --values "$HERE/values.yaml" >/dev/null
+    --force-conflicts --values "$HERE/values.yaml" >/dev/null
   kubectl --namespace pgherd-system rollout status deployment/pgherd --timeout=180s >/dev/null
 }
 
-# need_prometheus PROGRAM FOLDER : takes prometheus or promtool out of Debian's package, which would start a server if it were installed.
-need_prometheus() {
-  if command -v "$1" >/dev/null; then return 0; fi
-  (cd "$2" && apt-get download -q -o APT::Sandbox::User=root prometheus >/dev/null && dpkg -x prometheus_*.deb package)
-  export PATH="$PATH:$2/package/usr/bin"
+# unpack_package NAME FOLDER : the files of a package that would start a server, or displace docker's, if it were installed.
+unpack_package() {
+  mkdir -p "$2"
+  (
+    cd "$2" || exit 1
+    flock 8
+    fetch() { apt-get download -qq -o APT::Sandbox::User=root "$1"; }
+    # The package lists may be missing or stale.
+    fetch "$1" 2>/dev/null || { apt-get update -qq && fetch "$1"; } || die "could not download the package $1"
+    dpkg -x "$1"_*.deb . && rm "$1"_*.deb
+  ) 8>"$CACHE/apt.lock"
+}
+
+# need_unpacked PROGRAM PACKAGE : puts a program of such a package on PATH.
+need_unpacked() {
+  export PATH=$PATH:$CACHE/packages/$2/usr/bin
+  command -v "$1" >/dev/null || unpack_package "$2" "$CACHE/packages/$2"
+}
+
+# conda_create FOLDER WHAT... : installs packages of conda-forge there, anew.
+conda_create() {
+  rm -rf "$1"
+  "$CONDA" create --yes --prefix "$1" --override-channels --channel conda-forge "${@:2}"
+}
+
+# The registry that an external cluster pulls from. Our own nodes have their images as localhost/NAME.
+registry() { cat "$STATE/registry" 2>/dev/null || echo localhost; }
+
+is_registry() { [[ $1 =~ ^[a-z0-9.-]+(:[0-9]+)?(/[a-z0-9._-]+)*$ && ${1%%/*} = *[.:]* ]]; }
+
+# own_namespace NAME : makes it with our label, unless it exists.
+own_namespace() {
+  if kubectl get namespace "$1" >/dev/null 2>&1; then return 0; fi
+  kubectl create namespace "$1" --dry-run=client -o yaml | kubectl label --local -f - -o yaml "$MADE_HERE" | kubectl create -f -
 }
 
 # Points kubectl and helm (and all else in $BIN) at the cluster that is up.
@@ -107,5 +152,8 @@ use_cluster() {
   else
     KUBECONFIG=$STATE/admin.kubeconfig
   fi
-  export KUBECONFIG PATH=$BIN:$PATH
+  PGHERD_ENGINE=$(engine)
+  PGHERD_REGISTRY=$(registry)
+  PATH=$BIN:$TARGET/$(uname -m)-unknown-linux-gnu/debug:$PATH
+  export KUBECONFIG PGHERD_ENGINE PGHERD_REGISTRY PATH
 }

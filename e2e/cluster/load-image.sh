@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # load-image.sh [--node NODE] ARCHIVE.tar... : brings image archives (docker save
 # or OCI) to every node, in parallel. An image that is there already is skipped.
-# Pods name them with imagePullPolicy IfNotPresent or Never.
+# Pods name them with imagePullPolicy IfNotPresent or Never. For an external cluster they go to its registry.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
@@ -35,6 +35,13 @@ load_embedded() { # ARCHIVE
   log "loaded $name into ${missing[*]} in $((SECONDS - start))s"
 }
 
+push() { # ARCHIVE
+  local name
+  name=$(tar -xOf "$1" --occurrence=1 manifest.json | jq -r '.[0].RepoTags[0]')
+  skopeo copy --quiet "docker-archive:$1" "docker://$(registry)/${name#localhost/}"
+  log "pushed $(registry)/${name#localhost/}"
+}
+
 TARGETS=("${NODES[@]}")
 if [ "${1:-}" = --node ]; then
   TARGETS=("$2")
@@ -46,6 +53,6 @@ for archive in "$@"; do
   case $(engine) in
     embedded) load_embedded "$archive" ;;
     kind) kind load image-archive "$archive" --name pgherd ;;
-    external) log "not loaded, as this cluster is not ours: its nodes must be able to pull what $archive holds" ;;
+    external) push "$archive" ;;
   esac
 done

@@ -45,11 +45,13 @@ main() {
   local start=$SECONDS
   TMP=$(mktemp -d)
   trap 'rm -rf "$TMP"' EXIT
-  kubectl get namespace minio >/dev/null 2>&1 || kubectl create namespace minio
+  own_namespace minio
+  [ "$(engine)" != external ] || kubectl get namespace -l "$MADE_HERE" -o name | grep -qx namespace/minio ||
+    die "this cluster has a namespace minio that the demo did not make"
   kubectl label namespace minio --overwrite pod-security.kubernetes.io/enforce=restricted >/dev/null
   credentials
   certificates
-  kubectl apply -f "$HERE/minio.yaml"
+  sed "s|image: localhost/|image: $(registry)/|" "$HERE/minio.yaml" | kubectl apply -f -
   kubectl -n minio rollout status deploy/minio --timeout=180s
   until_ok 60 "the bucket" make_bucket
   log "MinIO is ready in $((SECONDS - start))s: https://minio.minio.svc:9000, bucket backups"

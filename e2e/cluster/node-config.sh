@@ -12,29 +12,31 @@ cni_config() {
 C
 }
 
+# Version 2 is what containerd 1.6 reads, and later ones too.
 containerd_config() {
   cat <<C
-version = 3
+version = 2
 root = "$STATE/$1/containerd"
 state = "/run/$1/containerd"
 [grpc]
 address = "/run/$1/containerd.sock"
-[plugins.'io.containerd.cri.v1.runtime']
+[plugins."io.containerd.grpc.v1.cri"]
+sandbox_image = "localhost/pause:1"
 # Without CAP_SYS_RESOURCE no process may lower its score, and runc would fail.
 restrict_oom_score_adj = true
 # Else they go to /run/netns, among those of others.
 netns_mounts_under_state_dir = true
 # Its socket is one path for all of them: of three that start at once, one would find the address in use and end.
-[plugins.'io.containerd.nri.v1.nri']
+[plugins."io.containerd.nri.v1.nri"]
 disable = true
-[plugins.'io.containerd.cri.v1.runtime'.cni]
+[plugins."io.containerd.grpc.v1.cri".cni]
 conf_dir = "$STATE/$1/cni"
-bin_dirs = ["/usr/lib/cni"]
-[plugins.'io.containerd.cri.v1.images'.pinned_images]
-sandbox = "localhost/pause:1"
-[plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.runc]
+bin_dir = "/usr/lib/cni"
+[plugins."io.containerd.grpc.v1.cri".registry]
+config_path = "$STATE/registries"
+[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
 runtime_type = "io.containerd.runc.v2"
-[plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.runc.options]
+[plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
 SystemdCgroup = false
 BinaryName = "$BIN/runc"
 C

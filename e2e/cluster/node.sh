@@ -4,6 +4,7 @@
 #          runs on it runs on.   heal plugs it in again.
 #   freeze stops everything on it, as if the machine hung.   thaw lets it go on.
 #   ip     prints its address.
+# node.sh list : the nodes that this can be done to.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 . "$HERE/proc.sh"
@@ -32,7 +33,14 @@ in_kind() { # ACTION NODE
   esac
 }
 
-[[ $# = 2 && $1 =~ ^(cut|heal|freeze|thaw|ip)$ ]] || die "usage: node.sh cut|heal|freeze|thaw|ip NODE"
+if [ "$*" = list ]; then
+  case $(engine) in
+    embedded) printf '%s\n' "${NODES[@]}" ;;
+    kind) kind get nodes --name pgherd ;;
+  esac
+  exit
+fi
+[[ $# = 2 && $1 =~ ^(cut|heal|freeze|thaw|ip)$ ]] || die "usage: node.sh cut|heal|freeze|thaw|ip NODE, or node.sh list"
 case $(engine) in
   embedded) embedded "$1" "$2" ;;
   kind) in_kind "$1" "$2" ;;

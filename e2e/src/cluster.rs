@@ -19,7 +19,7 @@ use pgherd_crds::{
 use serde_json::json;
 
 use crate::{
-    Result,
+    Result, engine,
     kubectl::{kubectl, root, run, script},
     wait::{Look, until},
 };
@@ -32,8 +32,9 @@ pub const PATIENCE: Duration = Duration::from_secs(300);
 /// A client for the cluster that `KUBECONFIG` names.
 ///
 /// # Errors
-/// There is no usable kubeconfig.
+/// There is no usable kubeconfig, or not the one that `make cluster-up` chose.
 pub async fn connect() -> Result<Client> {
+    engine::require_chosen()?;
     // Only the first call in a process can install the provider; later ones find it there.
     let _installed_before = rustls::crypto::ring::default_provider().install_default();
     Ok(Client::try_default().await?)
@@ -62,13 +63,16 @@ pub async fn install_operator_of(earlier: Option<&Path>) -> Result<()> {
         None => ("charts/pgherd".into(), "e2e/cluster/values.yaml".into(), "image.tag=dev".into()),
     };
     let release = ["upgrade", "--install", "pgherd", &chart, "--namespace", OPERATOR_NAMESPACE, "--create-namespace"];
-    // The definitions may be there from `kubectl apply -f crds/`.
-    let options = ["--take-ownership", "--values", &values, "--set-string", &tag];
+    let values = engine::with_registry(&std::fs::read_to_string(root().join(values))?);
+    let pull = if engine::is_external() { "image.pullPolicy=Always" } else { "image.pullPolicy=IfNotPresent" };
+    // The definitions may be there from `kubectl apply -f crds/`, and a test may have patched them.
+    let options = ["--take-ownership", "--force-conflicts", "--values", "-", "--set-string", &tag, "--set", pull];
     // The tag stays the same: a pod of another build must not pass for this one.
     let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from);
-    let build = std::fs::read_to_string(target.join("images/pgherd.tar.inputs")).unwrap_or_default();
+    let images = target.join("images").join(std::env::var("PGHERD_E2E_PROFILE").unwrap_or_default());
+    let build = std::fs::read_to_string(images.join("pgherd.tar.inputs")).unwrap_or_default();
     let build = format!("podAnnotations.build={}", build.split_whitespace().next().unwrap_or("unknown"));
-    run("helm", &[&release[..], &options, &["--set-string", &build]].concat(), None).await?;
+    run("helm", &[&release[..], &options, &["--set-string", &build]].concat(), Some(&values)).await?;
     kubectl(OPERATOR_NAMESPACE, &["rollout", "status", "deployment/pgherd", "--timeout=180s"]).await?;
     Ok(())
 }

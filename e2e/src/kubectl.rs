@@ -4,7 +4,7 @@ use std::{path::PathBuf, process::Stdio};
 
 use tokio::{io::AsyncWriteExt, process::Command};
 
-use crate::Result;
+use crate::{Result, engine};
 
 /// The checkout's root: the folder that this program runs in, or one above it. The place where it was compiled may be gone
 /// (cargo takes programs from a shared target folder whichever checkout they were compiled in).
@@ -57,7 +57,7 @@ pub async fn kubectl(namespace: &str, arguments: &[&str]) -> Result<String> {
 /// # Errors
 /// As [`run`]; a rejection by the API server is in the text.
 pub async fn apply(namespace: &str, manifest: &str) -> Result<String> {
-    run("kubectl", &["-n", namespace, "apply", "-f", "-"], Some(manifest)).await
+    run("kubectl", &["-n", namespace, "apply", "-f", "-"], Some(&engine::with_registry(manifest))).await
 }
 
 /// Runs one of the scripts under `e2e/cluster`.

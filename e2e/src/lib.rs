@@ -8,6 +8,7 @@ pub mod certificates;
 pub mod cluster;
 pub mod containers;
 pub mod control_plane;
+pub mod engine;
 pub mod kubectl;
 pub mod ledger;
 pub mod namespace;

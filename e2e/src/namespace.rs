@@ -3,10 +3,13 @@
 use std::path::PathBuf;
 
 use crate::{
-    Result,
+    Result, engine,
     kubectl::{apply, kubectl, root, run},
     wait::{Look, until},
 };
+
+/// The label of the namespaces that were made here, as in `e2e/cluster/lib.sh`.
+const MADE_BY: &str = "pgherd.dev/made-by";
 
 /// Makes the namespace anew: what an earlier run left in it is removed first.
 ///
@@ -16,7 +19,7 @@ pub async fn recreate(name: &str) -> Result<()> {
     remove(name).await?;
     let manifest = format!(
         "apiVersion: v1\nkind: Namespace\nmetadata:\n  name: {name}\n  labels:\n    \
-         pod-security.kubernetes.io/enforce: restricted\n"
+         pod-security.kubernetes.io/enforce: restricted\n    {MADE_BY}: demo\n"
     );
     apply(name, &manifest).await?;
     Ok(())
@@ -25,8 +28,14 @@ pub async fn recreate(name: &str) -> Result<()> {
 /// Removes the namespace and waits until it is gone.
 ///
 /// # Errors
-/// kubectl failed or it took too long.
+/// kubectl failed, it took too long, or the namespace is the user's own.
 pub async fn remove(name: &str) -> Result<()> {
+    let foreign = format!("kubernetes.io/metadata.name={name},{MADE_BY}!=demo");
+    if engine::is_external()
+        && !run("kubectl", &["get", "namespace", "-l", &foreign, "-o", "name"], None).await?.is_empty()
+    {
+        return Err(format!("this cluster has a namespace {name} that the demo did not make").into());
+    }
     run("kubectl", &["delete", "namespace", name, "--ignore-not-found", "--wait=false"], None).await?;
     until(&format!("namespace {name} to be gone"), crate::cluster::PATIENCE, async || {
         let found = run("kubectl", &["get", "namespace", name, "--ignore-not-found", "-o", "name"], None).await?;

@@ -5,13 +5,12 @@ use crate::{
     kubectl::{run, script},
 };
 
-/// Plugs every node in again: what an interrupted run left cut off would fail everything after it. A Kubernetes whose
-/// nodes are not ours has nothing to heal, therefore errors count for nothing.
+/// Plugs every node in again: what an interrupted run left cut off would fail everything after it. Errors count for
+/// nothing: kind refuses to thaw a node that is not frozen.
 pub async fn heal_all() {
-    for node in 1..=3 {
-        let node = format!("kn{node}");
-        drop(script("node.sh", &["thaw", &node]).await);
-        drop(script("node.sh", &["heal", &node]).await);
+    for node in script("node.sh", &["list"]).await.unwrap_or_default().lines() {
+        drop(script("node.sh", &["thaw", node]).await);
+        drop(script("node.sh", &["heal", node]).await);
     }
 }
 

@@ -36,13 +36,16 @@ async fn alone_in_namespace(name: &str, test: impl AsyncFnOnce(&Client, &str) ->
 async fn prepare(name: &str, test: impl AsyncFnOnce(&Client, &str) -> Result<()>) -> Result<()> {
     let client = cluster::connect().await?;
     OPERATOR.get_or_try_init(install_operator).await?;
-    namespace::with_namespace(name, async |namespace| {
+    let begun = std::time::Instant::now();
+    let outcome = namespace::with_namespace(name, async |namespace| {
         store::await_answer().await?;
         store::forget(&format!("{namespace}/")).await?;
         store::provide_credentials(&client, namespace).await?;
         test(&client, namespace).await
     })
-    .await
+    .await;
+    println!("{name} took {} s", begun.elapsed().as_secs());
+    outcome
 }
 
 /// `PGHERD_E2E_INSTALLED=1` says that the operator is there already, as this checkout builds it.

@@ -1,0 +1,10 @@
+#!/usr/bin/env bash
+# test-on.sh local|embedded COMMAND... : as with-cluster.sh, for tests. They replace CRDs and close nodes, so they refuse an
+# external cluster. With `embedded`, kind skips them.
+set -euo pipefail
+. "$(dirname "${BASH_SOURCE[0]}")/cluster/lib.sh"
+case ${PGHERD_ENGINE:-},$(engine),$1 in
+  *external,*) die "only the demo runs on an external cluster: run \`make cluster-down\`, and unset PGHERD_ENGINE" ;;
+  *,kind,embedded) echo "skipped: this needs the embedded Kubernetes (PGHERD_ENGINE=embedded)" ;;
+  *) exec "$CHECKOUT/e2e/with-cluster.sh" "${@:2}" ;;
+esac
