@@ -8,36 +8,25 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../../cluster/lib.sh"
 . "$HERE/image-lib.sh"
 
-ROOT=$(cd "$HERE/../.." && pwd)
-TARGET=${CARGO_TARGET_DIR:-$ROOT/target}
 BUILT=$TARGET/$(rustc -vV | sed -n 's/^host: //p')/${PROFILE:-debug}
 OUT=$TARGET/images${PROFILE:+/$PROFILE}
 CERTIFICATES=/etc/ssl/certs/ca-certificates.crt
 
 static_image() { # BINARY NAME:TAG USER PROGRAM [VARIABLE=VALUE]
-  local root=$TMP/$1 binary=$4
-  mkdir -p "$root/usr/bin" "$root/etc/ssl/certs" "$root/tmp"
-  chmod 1777 "$root/tmp"
-  # Names of functions stay, for backtraces; line tables are most of the size.
-  strip --strip-debug -o "$root/usr/bin/$1" "$binary"
-  chmod 0755 "$root/usr/bin/$1"
-  install -m 0644 "$CERTIFICATES" "$root/etc/ssl/certs/ca-certificates.crt"
-  printf 'root:x:0:0:root:/:/sbin/nologin\npgherd:x:65532:65532:pgherd:/tmp:/sbin/nologin\n' >"$root/etc/passwd"
-  printf 'root:x:0:\npgherd:x:65532:\n' >"$root/etc/group"
+  local root=$TMP/$1
+  "$CHECKOUT/release/image-root.sh" "$root" "$1" "$4"
+  # Without the optimiser, names of functions are much of the program, and every instance copies it.
+  [ -n "${PROFILE:-}" ] || strip "$root/usr/bin/$1"
   layer_of "$root" "$TMP/$1.tar"
   docker_archive "$OUT/$1.tar" "$2" "{\"User\": \"$3\", \"Entrypoint\": [\"/usr/bin/$1\"],
     \"Env\": [\"PATH=/usr/bin\", \"SSL_CERT_FILE=$CERTIFICATES\"${5:+, \"$5\"}]}" "$TMP/$1.tar"
-  log "wrote ${OUT#"$ROOT/"}/$1.tar, $2 ($(du -h "$OUT/$1.tar" | cut -f1))"
+  log "wrote ${OUT#"$CHECKOUT/"}/$1.tar, $2 ($(du -h "$OUT/$1.tar" | cut -f1))"
 }
 
 image_of() { # BINARY NAME:TAG
   local binary=$BUILT/$1
   [ -x "$binary" ] || die "no $binary: run \`cargo build --workspace --bins\` first"
-  # A binary that needs a library would run here and not in the image.
-  if LC_ALL=C readelf -l "$binary" | grep -q 'Requesting program interpreter'; then
-    die "$binary is not static: it must be built with this tree's .cargo/config.toml"
-  fi
-  build_once "$OUT/$1.tar" "${BASH_SOURCE[0]}" "$HERE/image-lib.sh" "$CERTIFICATES" "$binary" -- \
+  build_once "$OUT/$1.tar" "${BASH_SOURCE[0]}" "$HERE/image-lib.sh" "$CHECKOUT/release/image-root.sh" "$CERTIFICATES" "$binary" -- \
     static_image "$1" "$2" 65532:65532 "$binary"
 }
 

@@ -1,0 +1,14 @@
+# pgherd's image, on any machine with docker or podman:  docker build -t REGISTRY/pgherd:TAG .
+FROM docker.io/library/rust:1.95-bookworm AS compiled
+WORKDIR /source
+COPY . .
+RUN cargo build --release --locked --package pgherd --bin pgherd \
+ && release/image-root.sh /image pgherd target/*/release/pgherd
+
+# `make publish` cross-compiles, and runs only this stage.
+FROM scratch
+COPY --from=compiled /image/ /
+ENV PATH=/usr/bin SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
+LABEL org.opencontainers.image.title=pgherd org.opencontainers.image.licenses=Apache-2.0
+USER 65532:65532
+ENTRYPOINT ["/usr/bin/pgherd"]
