@@ -8,24 +8,37 @@ MAKEFLAGS += --no-print-directory
 export PATH := $(PATH):$(HOME)/.cargo/bin
 
 STEP := e2e/step.sh
+LOCAL := e2e/test-on.sh local
+EMBEDDED := e2e/test-on.sh embedded
 CLUSTER := e2e/cluster/cluster.sh
 IMAGES := $(or $(PGHERD_CACHE),$(HOME)/.cache/pgherd)/images
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 BUILT = $(TARGET)/$(shell rustc -vV | sed -n 's/^host: //p')/debug
+RELEASED = $(dir $(BUILT))release
 # One selection of packages for everything, so that cargo compiles each dependency once.
 ALL := --workspace --locked
 # Names of test programs: tests/NAME.rs or tests/NAME/main.rs.
 tests_in = $(foreach d,$(1),$(patsubst $(d)/tests/%.rs,--test %,$(wildcard $(d)/tests/*.rs)) \
   $(patsubst $(d)/tests/%/main.rs,--test %,$(wildcard $(d)/tests/*/main.rs)))
-UNIT_TESTS := --lib --bins $(call tests_in,crds operator operator/core operator/backup operator/agent)
+UNIT_TESTS := --lib --bin pgherd-e2e --bin demo --bin faults --bin 'bench-*' \
+  $(subst --test model,,$(call tests_in,crds operator operator/core operator/backup operator/agent operator/plugin))
 E2E_TESTS := $(call tests_in,e2e)
 # The PostgreSQL of the tests on Kubernetes: 15, 17 or 18.
 VERSION := 17
 # What e2e-versions runs.
 OF_EACH_VERSION := create:: failover_required:: backup_restore:: replica_from_backup:: restore_in_place:: incremental:: verification::
+# Tests without a cluster that `test` leaves to `test-long`.
+SLOW := on_versity:: memory::a_hundred_thousand memory::a_gigabyte memory::files_are_read lost_wal:: \
+  unarchived::a_former_primary_that_follows unarchived::a_former_primary_that_is_built store_outage::a_seal
+# Those that need PostgreSQL 17.
+OF_17 := incremental:: lives::
+# What `test` runs on Kubernetes. `test-long` runs the others.
+QUICK := failover_required:: backup_restore:: manual:: plugin:: pooler:: restore_in_place:: roles:: upgrade::
+QUICK_FAULTS := agent-stopped primary-isolated rollout
+skip = $(addprefix --skip ,$(1))
 CHARTS := charts/pgherd charts/postgres-cluster
 SCRIPTS := .ci/run crds/tests/*.sh e2e/*.sh e2e/bench/backup/*.sh e2e/bench/backup/peers/*.sh e2e/bench/defaults/*.sh \
-  e2e/cluster/*.sh e2e/images/*/*.sh e2e/clients/*.sh
+  e2e/cluster/*.sh e2e/images/*/*.sh e2e/clients/*.sh release/*.sh
 
 .PHONY: help
 help: ## Lists the verbs.
@@ -34,17 +47,23 @@ help: ## Lists the verbs.
 ##@ The two that a newcomer needs
 
 .PHONY: demo
-demo: KUBERNETES := demo-cluster
-demo: BESIDE := image
-demo: LOADED := $(TARGET)/images/*.tar
-# The rest is benchmarks, faults and a generator.
-demo: export BINS := --bin pgherd --bin pgherd-e2e --bin demo
-demo: deps programs load ## Shows the whole job on a local Kubernetes, step by step (builds what it needs).
+demo: ## Shows the whole job on a local Kubernetes, step by step (builds what it needs).
+	@echo "On two cores this takes about 10 minutes the first time (20 without micromamba, mamba or conda), and 3 after that."
+	@e2e/deps.sh
+	@$(CLUSTER) ask
+	@e2e/quietly.sh "building pgherd and starting Kubernetes ($(TARGET)/demo.log)" $(TARGET)/demo.log $(MAKE) demo-ready
 	@$(STEP) "demo" e2e/with-cluster.sh $(BUILT)/demo
 
 .PHONY: test
-test: BESIDE := test-programs
-test: deps fmt-check programs check sim images cluster-up load store e2e faults-short ## Runs all checks, all tests, and the tests on a local Kubernetes.
+test: local test-packages fmt-check test-ready check sim cluster-up load store e2e-quick ## Runs all checks, and the tests that take half an hour, also on a local Kubernetes.
+
+.PHONY: test-long
+test-long: local deps test-ready unit-slow second-store model lives-short cluster-up load store e2e-rest faults-short ## Runs the tests that `test` leaves out.
+	@$(MAKE) sim FIRST=11 SEEDS=100
+
+.PHONY: local
+local: # Refuses an external cluster before anything is built.
+	@$(LOCAL) true
 
 .PHONY: ci
 ci: test ## The same as test: what .ci/run runs.
@@ -52,34 +71,47 @@ ci: test ## The same as test: what .ci/run runs.
 # Building
 
 .PHONY: deps
-deps: ## Installs Debian packages that are missing, and checks for Rust.
+deps: test-packages stores ## Installs what `cargo test` needs (packages, PostgreSQL, two object stores), and checks for Rust.
+
+.PHONY: packages
+packages: # What a build needs.
 	@e2e/deps.sh
+
+.PHONY: test-packages
+test-packages:
+	@e2e/deps.sh tests
 
 BINS ?= --bins
 .PHONY: build
 build: ## Compiles all programs.
 	@$(STEP) "cargo build" cargo build $(ALL) $(BINS)
 
-.PHONY: test-programs
-test-programs: # Compiles all tests besides.
-	@$(STEP) "cargo build with all tests" cargo test $(ALL) --all-targets --no-run
+# Two runs of make at a time: neither keeps all processors busy from its beginning to its end.
+beside = $(MAKE) $(1) & first=$$!; $(MAKE) $(2) || { kill $$first; wait $$first; exit 1; }; wait $$first
 
-# What is done at the same time.
-KUBERNETES := cluster-build
-BESIDE := build
-.PHONY: programs
-programs: # Neither keeps all processors busy from its beginning to its end.
-	@$(MAKE) $(KUBERNETES) & kubernetes=$$!; \
-	  $(MAKE) $(BESIDE) || { kill $$kubernetes; wait $$kubernetes; exit 1; }; wait $$kubernetes
+# PostgreSQL comes first: it is mostly downloaded, and the compiler keeps the processors busy meanwhile.
+.PHONY: demo-ready
+demo-ready:
+	+@$(call beside,postgres cluster-up minio load store LOADED="$(IMAGES)/postgres-17.tar $(IMAGES)/minio.tar", \
+	  image BINS="--bin pgherd --bin pgherd-e2e --bin demo --bin kubectl-pgherd")
+	@$(MAKE) load LOADED="$(TARGET)/images/*.tar"
+
+.PHONY: test-ready
+test-ready:
+	+@$(call beside,postgres former cluster-build minio,image BINS="--bins --tests")
 
 .PHONY: image
 image: build ## Builds the images of pgherd and of the tests' writer into target/images.
 	@$(STEP) "pgherd images" e2e/images/pgherd/build.sh
 
 .PHONY: release
-release: deps ## Builds pgherd's image, optimised, for a cluster of your own: target/images/release/pgherd.tar.
+release: packages ## Builds pgherd's image, optimised, for a cluster of your own: target/images/release/pgherd.tar.
 	@$(STEP) "cargo build --release" cargo build --release --locked --package pgherd --bin pgherd
 	@$(STEP) "pgherd image" env PROFILE=release e2e/images/pgherd/build.sh
+
+.PHONY: publish
+publish: packages ## Pushes the image and the charts to REGISTRY=host/path [TAG=version], and packs the plugin; see release/publish.sh.
+	@release/publish.sh
 
 .PHONY: postgres
 postgres: # The image of PostgreSQL 17.
@@ -126,16 +158,13 @@ chart: ## Copies crds/*.yaml into the chart, and the version from Cargo.toml.
 	  sed -i -E "s/^(version|appVersion): .*/\1: $$version/" $(addsuffix /Chart.yaml,$(CHARTS))
 
 .PHONY: manifest
-manifest: ## Renders target/install.yaml, for `kubectl apply` without Helm.
-	@mkdir -p $(TARGET)
-	@{ printf 'apiVersion: v1\nkind: Namespace\nmetadata:\n  name: pgherd-system\n'; \
-	  e2e/with-cluster.sh helm template pgherd charts/pgherd --namespace pgherd-system; } >$(TARGET)/install.yaml
-	@echo "wrote $(TARGET)/install.yaml"
+manifest: ## Renders target/install.yaml for IMAGE=host/path/pgherd:tag, to install by `kubectl apply`.
+	@release/manifest.sh $(TARGET)/install.yaml "$${IMAGE:-}"
 
 # Checking
 
 .PHONY: check
-check: deps fmt-check lint unit second-store drift alerts ## Runs everything that needs no cluster.
+check: test-packages fmt-check lint drift alerts unit ## Runs the part of `test` that needs no cluster.
 
 .PHONY: fmt
 fmt: ## Formats the code.
@@ -150,18 +179,40 @@ lint: ## Runs clippy and shellcheck; a warning fails.
 	@$(STEP) "shellcheck" shellcheck -x -S warning $(SCRIPTS)
 	@$(STEP) "clippy" cargo clippy $(ALL) --all-targets -- -D warnings
 
+.PHONY: audit
+audit: ## Checks the dependencies for vulnerabilities, licences and sources; T=licenses runs one check. Needs the network.
+	@$(STEP) "cargo deny" release/audit.sh $(T)
+
+# More at a time than there are processors: many wait for a server.
+CARGO_TEST := env INSTA_UPDATE=no RUST_TEST_THREADS=4 cargo test $(ALL)
 .PHONY: unit
-unit: ## Runs unit, property and snapshot tests. More at a time than there are processors: many wait for a server.
-	@$(STEP) "unit, property and snapshot tests" env INSTA_UPDATE=no RUST_TEST_THREADS=4 cargo test $(ALL) $(UNIT_TESTS)
+unit: first-store ## Runs unit, property and snapshot tests, and those with PostgreSQL and MinIO, but not the slow ones.
+	@$(STEP) "tests without a cluster" $(CARGO_TEST) $(UNIT_TESTS) -- $(call skip,$(SLOW) $(OF_17))
+	@$(STEP) "tests with PostgreSQL 17" e2e/with-postgres-17.sh $(CARGO_TEST) $(UNIT_TESTS) -- $(OF_17) $(call skip,$(SLOW))
+ifdef PGHERD_RELEASED
+	@$(STEP) "backups of released versions" e2e/with-postgres-17.sh $(CARGO_TEST) --test streams -- --ignored released::
+endif
+
+.PHONY: unit-slow
+unit-slow: stores ## Runs the slow ones.
+	@$(STEP) "slow tests without a cluster" $(CARGO_TEST) $(UNIT_TESTS) -- $(SLOW)
+
+LIVES := 200
+.PHONY: lives lives-short
+lives-short: LIVES := 10
+lives: ## Draws lives of an archive, and restores what the status shows: LIVES=n of them, from FIRST=seed on.
+lives lives-short: first-store
+	@$(STEP) "lives of an archive" e2e/with-postgres-17.sh env PGHERD_LIVES=$(LIVES) PGHERD_FIRST=$(FIRST) \
+	  $(CARGO_TEST) --test agent -- lives:: --nocapture
 
 .PHONY: second-store
-second-store: ## Runs the tests of backups, restores and the WAL archive again, on versitygw instead of MinIO.
-	@$(STEP) "backups and restores on versitygw" env PGHERD_TEST_STORE=versitygw RUST_TEST_THREADS=4 cargo test $(ALL) \
+second-store: stores ## Runs the tests of backups, restores and the WAL archive again, on versitygw instead of MinIO.
+	@$(STEP) "backups and restores on versitygw" env PGHERD_TEST_STORE=versitygw $(CARGO_TEST) \
 	  --test streams --test verification -- --skip on_minio --skip on_versity --skip memory
 
 .PHONY: model
 model: ## Checks the failover protocol in every order of steps within bounds; T=deep goes further (docs/decisions.md, no. 3).
-	@$(STEP) "model of the failover" cargo test --locked -p pgherd-core --test model -- --nocapture \
+	@$(STEP) "model of the failover" cargo --config profile.dev.package.pgherd-core.opt-level=3 test $(ALL) --test model -- --nocapture \
 	  $(if $(filter deep%,$(T)),--ignored) $(T)
 
 # How often each property is tried.
@@ -176,7 +227,7 @@ fuzz: ## Feeds what comes from servers and stores, changed at random, to everyth
 
 # The first seed, and how many there are.
 FIRST := 1
-SEEDS := 30
+SEEDS := 10
 .PHONY: sim
 sim: ## Simulates clusters under random changes and faults: SEEDS=n of them, from FIRST=seed on; TRACE=1 prints what happens.
 	@$(STEP) "simulation" env PGHERD_SIM_FIRST=$(FIRST) PGHERD_SIM_SEEDS=$(SEEDS) $(if $(TRACE),PGHERD_SIM_TRACE=1) \
@@ -192,7 +243,7 @@ alerts: ## Tests the chart's alerts, and that they and the dashboard ask for met
 
 .PHONY: chart-check
 chart-check: ## Lints and renders the charts (needs helm, which cluster-up builds).
-	@$(STEP) "charts" e2e/with-cluster.sh e2e/charts.sh
+	@$(STEP) "charts" $(LOCAL) e2e/charts.sh
 
 # The cluster
 
@@ -204,16 +255,13 @@ cluster-build: ## Builds the programs of the local Kubernetes, and starts nothin
 stores: # The object stores that tests without a cluster use.
 	@$(STEP) "object stores" e2e/cluster/build.sh minio mc versitygw
 
-unit second-store: stores
+.PHONY: first-store
+first-store:
+	@e2e/cluster/build.sh minio mc
 
 .PHONY: cluster-up
-cluster-up: ## Starts a local Kubernetes, or takes that of KUBECONFIG (the first time: builds it).
+cluster-up: ## Starts a local Kubernetes (the first time: builds it).
 	@$(STEP) "Kubernetes" $(CLUSTER) up
-
-# PostgreSQL comes first: it is mostly downloaded, and compilers keep the processors busy meanwhile.
-.PHONY: demo-cluster
-demo-cluster: LOADED := $(IMAGES)/postgres-17.tar $(IMAGES)/minio.tar
-demo-cluster: postgres cluster-up minio load store # All of the demo that isn't pgherd.
 
 .PHONY: cluster-down
 cluster-down: ## Stops the local Kubernetes and leaves nothing behind.
@@ -225,11 +273,28 @@ cluster-status: ## Says what is up.
 
 # Tests at a time, of those that may run beside each other.
 TOGETHER := 3
+E2E = $(STEP) "tests on Kubernetes" $(1) env PGHERD_E2E_POSTGRES=$(VERSION) \
+  cargo test $(ALL) $(E2E_TESTS) -- --ignored --test-threads=$(TOGETHER) --nocapture
 .PHONY: e2e
-e2e: chart-check crds-e2e version ## Runs the tests on the cluster that is up; T=name runs one, VERSION=18 (15) another PostgreSQL.
-	@[ -n "$(strip $(E2E_TESTS))" ] || { echo "error: no tests in e2e/tests" >&2; exit 1; }
-	@$(STEP) "tests on Kubernetes" e2e/with-cluster.sh env PGHERD_E2E=1 PGHERD_E2E_POSTGRES=$(VERSION) \
-	  cargo test $(ALL) $(E2E_TESTS) -- --ignored --test-threads=$(TOGETHER) --nocapture $(T)
+e2e: build $(if $(T),,chart-check crds-e2e) version ## Runs the tests on the cluster that is up; T=name runs one, VERSION=18 (15) another PostgreSQL.
+	@$(call E2E,$(LOCAL)) $(T)
+
+.PHONY: e2e-quick
+e2e-quick: chart-check
+	@$(call E2E,$(LOCAL)) $(QUICK)
+	@$(MAKE) faults SHORT=1 T="$(QUICK_FAULTS)"
+	@$(MAKE) faults T=pairs RUNS=2
+
+# It needs a feature gate of the API server.
+OF_EMBEDDED := job_pods::a_container_beside
+.PHONY: e2e-rest
+e2e-rest: crds-e2e
+	@$(call E2E,$(LOCAL)) $(call skip,$(QUICK) $(OF_EMBEDDED))
+	@$(call E2E,$(EMBEDDED)) $(OF_EMBEDDED)
+
+.PHONY: e2e-publish
+e2e-publish: release build ## Publishes the release build to a registry beside the cluster that is up, and runs a database from there.
+	@$(STEP) "publishing" $(EMBEDDED) e2e/cluster/with-registry.sh e2e/publish.sh $(RELEASED)/pgherd $(BUILT)/kubectl-pgherd
 
 .PHONY: e2e-versions
 e2e-versions: ## Runs a part of the tests with PostgreSQL 15 and 18 on the cluster that is up; T=name some.
@@ -237,52 +302,52 @@ e2e-versions: ## Runs a part of the tests with PostgreSQL 15 and 18 on the clust
 
 # FROM=commit names an earlier pgherd: e2e-upgrade begins with it, and faults and bench-failover run it instead of this one.
 FROM :=
-EARLIER = $(IMAGES)/earlier/$(shell git rev-parse --verify --quiet --short=12 '$(FROM)^{commit}')$(if $(OPTIMISED),-optimised)
+PROFILE :=
+EARLIER = $(IMAGES)/earlier/$(shell git rev-parse --verify --quiet --short=12 '$(FROM)^{commit}')$(if $(PROFILE),-$(PROFILE))
 WITH_EARLIER = $(if $(FROM),PGHERD_E2E_EARLIER=$(EARLIER))
 .PHONY: earlier
 earlier: # Builds its image, once for each commit.
 	@[ -n "$(FROM)" ] || { echo "error: name the earlier commit: FROM=commit" >&2; exit 1; }
-	@$(STEP) "pgherd of $(FROM)" env OPTIMISED=$(OPTIMISED) e2e/images/pgherd/earlier.sh '$(FROM)' $(EARLIER)
+	@$(STEP) "pgherd of $(FROM)" env PROFILE=$(PROFILE) e2e/images/pgherd/earlier.sh '$(FROM)' $(EARLIER)
 
 .PHONY: e2e-upgrade
 e2e-upgrade: earlier images load store ## Upgrades the operator from the commit FROM under a writer, on the cluster that is up.
-	@$(STEP) "upgrade from $(FROM)" e2e/with-cluster.sh $(BUILT)/faults --upgrade-from $(EARLIER)
+	@$(STEP) "upgrade from $(FROM)" $(EMBEDDED) $(BUILT)/faults --upgrade-from $(EARLIER)
 
 .PHONY: faults
 faults: version $(if $(FROM),earlier) ## Injects faults on the cluster that is up; T=name (or number) some, SHORT=1 a few, RUNS=n times each. T=pairs draws RUNS seeds, from FIRST on.
-	@$(STEP) "faults" e2e/with-cluster.sh env PGHERD_E2E_POSTGRES=$(VERSION) $(WITH_EARLIER) \
+	@$(STEP) "faults" $(EMBEDDED) env PGHERD_E2E_POSTGRES=$(VERSION) $(WITH_EARLIER) \
 	  $(BUILT)/faults --first $(FIRST) $(if $(SHORT),--short) $(if $(RUNS),--runs $(RUNS)) $(T)
 
 .PHONY: faults-short
-faults-short: ## Injects the faults of continuous integration: seconds without writes are noted, anything lost fails.
+faults-short: ## Injects a selection of faults: seconds without writes are noted, anything lost fails.
 	@$(MAKE) faults SHORT=1
-	@$(MAKE) faults T=pairs RUNS=3
+	@$(MAKE) faults T=pairs FIRST=3 RUNS=3
 
 .PHONY: bench-failover
-bench-failover: OPTIMISED := 1
-bench-failover: former $(if $(FROM),earlier) ## Measures failovers, rollouts and an upgrade on the cluster that is up: RUNS=n (20) of each; T=name some.
-	@$(STEP) "cargo build, optimised as a release is" cargo --config profile.dev.package.pgherd.opt-level=1 build $(ALL) --bins
-	@$(STEP) "pgherd images" e2e/images/pgherd/build.sh
-	@$(MAKE) load
-	@$(STEP) "failover benchmark" e2e/with-cluster.sh env $(WITH_EARLIER) $(BUILT)/bench-failover $(if $(RUNS),--runs $(RUNS)) $(T)
+bench-failover: PROFILE := release
+bench-failover: image release former $(if $(FROM),earlier) ## Measures failovers, rollouts and an upgrade on the cluster that is up: RUNS=n (20) of each; T=name some.
+	@$(MAKE) load LOADED="$(IMAGES)/postgres-1[57].tar $(TARGET)/images/pgherd-e2e.tar $(TARGET)/images/release/pgherd.tar"
+	@$(STEP) "failover benchmark" $(LOCAL) env PGHERD_E2E_PROFILE=release $(WITH_EARLIER) $(BUILT)/bench-failover $(if $(RUNS),--runs $(RUNS)) $(T)
 
 .PHONY: bench-defaults
 bench-defaults: ## Measures the settings that fit an instance beside PostgreSQL's own, without Kubernetes: ROUNDS=n (4).
 	@$(STEP) "defaults benchmark" env $(if $(ROUNDS),ROUNDS=$(ROUNDS)) e2e/bench/defaults/run.sh
 
 .PHONY: bench-backup
-bench-backup: deps build ## Measures backups beside other tools', without Kubernetes: GIB=n (3), RUNS=n (2); T=name some.
-	@$(STEP) "backup benchmark" e2e/bench/backup/run.sh $(BUILT)/bench-backup $(or $(PGHERD),$(BUILT)/pgherd) \
+bench-backup: test-packages release ## Measures backups beside other tools', without Kubernetes: GIB=n (3), RUNS=n (2); T=name some.
+	@$(STEP) "cargo build --release" cargo build --release --locked --package pgherd --package pgherd-e2e --bin bench-backup
+	@$(STEP) "backup benchmark" e2e/bench/backup/run.sh $(RELEASED)/bench-backup $(or $(PGHERD),$(RELEASED)/pgherd) \
 	  $(if $(GIB),--gib $(GIB)) $(if $(RUNS),--runs $(RUNS)) $(T)
 
 .PHONY: e2e-clients
 e2e-clients: ## Connects the client libraries of applications with a cluster, also after a new password and a failover.
-	@$(STEP) "client libraries" e2e/with-cluster.sh e2e/clients/run.sh
+	@$(STEP) "client libraries" $(LOCAL) e2e/clients/run.sh
 
 .PHONY: e2e-dashboard
 e2e-dashboard: ## Asks every question of the dashboard of a real Prometheus that scrapes a cluster.
-	@$(STEP) "dashboard" e2e/with-cluster.sh e2e/dashboard.sh
+	@$(STEP) "dashboard" $(LOCAL) e2e/dashboard.sh
 
 .PHONY: crds-e2e
 crds-e2e: ## Checks the custom resources' rules against the API server of the cluster that is up.
-	@$(STEP) "rules of the custom resources on Kubernetes" e2e/with-cluster.sh crds/tests/apply.sh
+	@$(STEP) "rules of the custom resources on Kubernetes" $(LOCAL) crds/tests/apply.sh

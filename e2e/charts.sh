@@ -38,6 +38,7 @@ kubectl apply -f crds/ >/dev/null
 helm template shop charts/postgres-cluster --namespace default --set-string $store.endpoint=https://minio.minio.svc:9000 \
   --set $store.bucket=backups --set $store.credentialsSecretRef.name=minio \
   --set 'schedules.nightly.schedule=0 3 * * *' >"$OUT/cluster.yaml"
+helm template one charts/postgres-cluster --namespace default --set cluster.instances=1 >"$OUT/one.yaml"
 for file in "$OUT"/*.yaml; do
   kubectl apply --dry-run=server -f "$file" >/dev/null
   echo "$(basename "$file"): $(grep -c '^kind:' "$file") objects accepted"

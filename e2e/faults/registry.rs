@@ -30,8 +30,8 @@ pub(crate) struct Fault {
 
 impl Fault {
     pub(crate) fn is_chosen(&self, only: &[String], short: bool) -> bool {
-        if short {
-            return matches!(self.plan, Plan::Inject { short: true, .. });
+        if short && !matches!(self.plan, Plan::Inject { short: true, .. }) {
+            return false;
         }
         let named = |wanted: &String| self.number == wanted || self.name.starts_with(wanted.as_str());
         only.is_empty() || only.iter().any(named)
