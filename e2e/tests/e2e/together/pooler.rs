@@ -57,6 +57,13 @@ async fn behind_the_pooler_a_planned_switchover_is_a_pause_and_no_error() -> Res
         let verified = writer.verify().await?;
         claim(verified.lost + verified.phantom == 0, || format!("{verified:?}"))?;
 
+        cluster.scale(0).await?;
+        kubectl(namespace, &["wait", "deployment/c-pooler", "--for=jsonpath={.spec.replicas}=0", "--timeout=5m"])
+            .await?;
+        cluster.scale(3).await?;
+        kubectl(namespace, &["wait", "deployment/c-pooler", "--for=jsonpath={.spec.replicas}=2", "--timeout=5m"])
+            .await?;
+
         cluster.patch(json!({"spec": {"pooler": null}})).await?;
         let deployments: Api<Deployment> = Api::namespaced(client.clone(), namespace);
         until("the poolers to be gone", PATIENCE, async || {

@@ -3,12 +3,12 @@
 
 pub mod console;
 mod peers;
+mod primary;
 mod reset;
 pub mod settings;
 
 use std::{
     fs, io,
-    net::IpAddr,
     path::{Path, PathBuf},
     pin::pin,
     process::ExitCode,
@@ -16,17 +16,16 @@ use std::{
     time::Duration,
 };
 
+use futures::future::OptionFuture;
 use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
 use pgherd_core::{
-    agent_api::{PROBE_PORT, PoolerConfig, PoolerPeers, paths},
+    agent_api::{PoolerConfig, PoolerPeers, paths},
     cluster::register::{Holder, Register},
 };
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
     process::{Child, Command},
     sync::watch,
     task::JoinHandle,
@@ -36,6 +35,7 @@ use tokio::{
 use self::{
     console::{await_console, await_long_clients, run_on_console},
     peers::{Relays, watch_peers},
+    primary::Primary,
     settings::{Certificates, read_config, render_settings},
 };
 use crate::{
@@ -51,8 +51,6 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 const ASK_EVERY: Duration = Duration::from_millis(50);
 /// PgBouncer starts within this.
 const START_WITHIN: Duration = Duration::from_secs(30);
-/// An answer takes no longer.
-const ANSWER_WITHIN: Duration = Duration::from_millis(500);
 /// A primary that is asked to stop still serves for longer than this: nobody has to wait yet.
 const SERVES_STILL: Duration = Duration::from_millis(500);
 /// Nodes lead new clients to a pod that ends for so long.
@@ -89,22 +87,25 @@ async fn serve() -> io::Result<ExitCode> {
     let mut end = pin!(await_end(signals, folder.clone()));
     let mut relays = Relays::default();
     let mut pooler = Pooler { pod, folder, leads_to: None, written: None, child: None, pause: None };
+    let mut known = Register::default();
     loop {
         let listed = peers.borrow_and_update().clone();
         relays.keep(&listed, &pooler.folder)?;
-        let awaited = match register.read().await {
-            Ok(seen) => pooler.follow(&seen.register, &listed).await?,
+        match register.read().await {
+            Ok(seen) => known = seen.register,
             // Whoever is primary goes on without the API server, and so do its clients.
-            Err(error) => {
-                tracing::warn!(error = %describe_chain(&error), "failed to read the register");
-                None
-            }
-        };
+            Err(error) => tracing::warn!(error = %describe_chain(&error), "failed to read the register"),
+        }
+        pooler.follow(&known, &listed).await?;
+        let primary = find_leader(&known).and_then(|leader| leader.address).map(Primary::at);
+        let is_waiting = pooler.leads_to.is_none();
         tokio::select! {
             () = register.changed() => {}
             Ok(()) = peers.changed() => {}
             () = sleep(LOOK_EVERY) => {}
-            () = await_admission(awaited) => {}
+            Some(()) = OptionFuture::from(primary.map(Primary::await_admission)), if is_waiting => {}
+            // The register tells of a crash only later, and PgBouncer turns clients away unless it is paused.
+            Some(()) = OptionFuture::from(primary.map(Primary::await_crash)), if !is_waiting => pooler.pause(false).await,
             () = &mut end => return pooler.end().await,
             code = pooler.ended() => {
                 tracing::error!(?code, "PgBouncer ended");
@@ -144,20 +145,19 @@ struct Pooler {
 }
 
 impl Pooler {
-    /// Returns the address of a leader that does not let clients in yet.
-    async fn follow(&mut self, register: &Register, peers: &PoolerPeers) -> io::Result<Option<IpAddr>> {
+    async fn follow(&mut self, register: &Register, peers: &PoolerPeers) -> io::Result<()> {
         let Some(leader) = find_leader(register) else {
             let is_planned = register.handover.is_some() && !register.released;
             self.pause(is_planned).await;
-            return Ok(None);
+            return Ok(());
         };
         let is_new = self.leads_to.as_ref() != Some(&leader.pod);
         // Where it is not known yet, PgBouncer finds out.
         if let Some(address) = leader.address.filter(|_| is_new)
-            && !admits_clients(address).await
+            && !Primary::at(address).admits_clients().await
         {
             self.pause(false).await;
-            return Ok(Some(address));
+            return Ok(());
         }
         let config = read_config(Path::new(paths::POOLER_CONFIG))?;
         let wanted =
@@ -165,7 +165,7 @@ impl Pooler {
         if is_new || self.written.as_ref() != Some(&wanted) {
             self.lead(&config, &leader.pod, wanted).await?;
         }
-        Ok(None)
+        Ok(())
     }
 
     /// Clients wait from now on, once their transactions have ended.
@@ -245,26 +245,6 @@ async fn start_pgbouncer(folder: &Path) -> io::Result<Child> {
         () = sleep(START_WITHIN) => "no answer in time".to_owned(),
     };
     Err(io::Error::other(format!("PgBouncer did not start: {why}")))
-}
-
-/// Returns once the instance lets clients in; never where none is awaited.
-async fn await_admission(awaited: Option<IpAddr>) {
-    let Some(address) = awaited else { return std::future::pending().await };
-    while !admits_clients(address).await {
-        sleep(ASK_EVERY).await;
-    }
-}
-
-/// It says so to everybody who asks.
-async fn admits_clients(address: IpAddr) -> bool {
-    let ask = async {
-        let mut stream = TcpStream::connect((address, PROBE_PORT)).await?;
-        stream.write_all(b"GET /readyz?role=primary HTTP/1.1\r\nHost: pooler\r\nConnection: close\r\n\r\n").await?;
-        let mut answer = [0; 12];
-        stream.read_exact(&mut answer).await?;
-        Ok::<bool, io::Error>(answer.ends_with(b" 200"))
-    };
-    matches!(timeout(ANSWER_WITHIN, ask).await, Ok(Ok(true)))
 }
 
 #[cfg(test)]
