@@ -12,6 +12,7 @@ mod failsafe;
 mod fencing;
 mod imports;
 mod initdb;
+mod lives;
 mod local_backup;
 mod lost_wal;
 mod lowering;

@@ -23,10 +23,15 @@ use crate::support::{
 };
 
 pub(crate) async fn back_up(primary: &Instance) {
-    let tls = primary.agent.layout.tls();
+    let progress = watch::Sender::new(BackupProgress::default());
+    run_backup(backup_options(primary), progress, CancellationToken::new()).await.unwrap();
+}
+
+pub(crate) fn backup_options(source: &Instance) -> BackupOptions {
+    let tls = source.agent.layout.tls();
     let connect = ConnectOptions {
         host: "localhost".to_owned(),
-        port: primary.agent.layout.postgres_port,
+        port: source.agent.layout.postgres_port,
         server_name: "localhost".to_owned(),
         user: REPLICATION_ROLE.to_owned(),
         database: None,
@@ -39,8 +44,7 @@ pub(crate) async fn back_up(primary: &Instance) {
         application_name: "pgherd-test".to_owned(),
         connect_timeout: Duration::from_secs(10),
     };
-    let options = BackupOptions::new(connect, own_location(&primary.agent).unwrap());
-    run_backup(options, watch::Sender::new(BackupProgress::default()), CancellationToken::new()).await.unwrap();
+    BackupOptions::new(connect, own_location(&source.agent).unwrap())
 }
 
 /// A cluster of two whose primary alone runs and has a backup, from which a replica is to be made.

@@ -30,23 +30,20 @@ pub fn archive(name: &str) -> Request {
     Request::Archive { path: format!("pg_wal/{name}"), name: name.to_owned() }
 }
 
-/// What `pgherd archive-wal` and `pgherd restore-wal` do, for whichever instance calls it.
+/// What `pgherd archive-wal` and `pgherd restore-wal` do, for whichever instance calls it. Perl's modules would take ten times as
+/// long to load as this takes to run.
 pub const CLIENT: &str = r#"#!/usr/bin/perl
-use strict;
-use Cwd;
-use File::Basename;
-use IO::Socket::UNIX;
 my ($verb, @given) = @ARGV;
 my $restores = $verb eq 'restore-wal';
 my ($path, $name) = $restores ? reverse @given : @given;
 my $whole = $path =~ m{^/};
-my $pgdata = $whole ? dirname(dirname($path)) : getcwd();
+my $pgdata = $whole ? $path =~ s{/[^/]+/[^/]+$}{}r : '.';
 my $kind = $restores ? 'restore' : 'archive';
 my $answer = '';
-my $socket = IO::Socket::UNIX->new(Peer => "$pgdata/../../run/agent.sock");
-if ($socket) {
-    print $socket qq({"$kind":{"path":"$path","name":"$name"}}\n);
-    $socket->flush();
+my ($AF_UNIX, $SOCK_STREAM) = (1, 1);
+socket(my $socket, $AF_UNIX, $SOCK_STREAM, 0);
+if (connect($socket, pack('S Z108', $AF_UNIX, "$pgdata/../../run/agent.sock"))) {
+    syswrite $socket, qq({"$kind":{"path":"$path","name":"$name"}}\n);
     $answer = <$socket> // '';
 }
 print STDERR "archive client: $verb $name: $answer";

@@ -22,12 +22,13 @@ fn find() -> PathBuf {
     if let Ok(path) = std::env::var("PGHERD_MINIO") {
         return path.into();
     }
-    let cache = PathBuf::from(std::env::var("HOME").unwrap_or_default()).join(".cache/pgherd");
+    let usual = || PathBuf::from(std::env::var("HOME").unwrap_or_default()).join(".cache/pgherd");
+    let cache = std::env::var_os("PGHERD_CACHE").map_or_else(usual, PathBuf::from);
     let folders = fs::read_dir(cache).into_iter().flatten().flatten().map(|entry| entry.path());
     let cached = folders.map(|folder| folder.join("minio")).find(|path| path.is_file());
     let path = std::env::var_os("PATH").unwrap_or_default();
     let on_path = || std::env::split_paths(&path).map(|folder| folder.join("minio")).find(|path| path.is_file());
-    cached.or_else(on_path).expect("no MinIO: set PGHERD_MINIO")
+    cached.or_else(on_path).expect("no MinIO: run `make deps`, or set PGHERD_MINIO")
 }
 
 /// [`super::ran_as_postgres`] for a test that starts MinIO.
@@ -41,7 +42,10 @@ pub fn ran_as_postgres(test: &str) -> bool {
 pub fn share(folder: &Path) -> (&'static str, String) {
     fs::set_permissions(folder, fs::Permissions::from_mode(0o755)).unwrap();
     let copy = folder.join("minio");
-    fs::copy(find(), &copy).unwrap();
+    let program = fs::canonicalize(find()).unwrap();
+    if fs::hard_link(&program, &copy).is_err() {
+        fs::copy(&program, &copy).unwrap();
+    }
     fs::set_permissions(&copy, fs::Permissions::from_mode(0o755)).unwrap();
     ("PGHERD_MINIO", copy.to_str().unwrap().to_owned())
 }

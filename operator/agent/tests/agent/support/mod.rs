@@ -157,7 +157,11 @@ pub struct Instance {
 
 impl Cluster {
     pub fn new(register: MemoryRegister, instances: u32) -> Self {
-        let root = tempfile::Builder::new().prefix("pgherd").tempdir_in("/tmp").unwrap();
+        Self::within(Path::new("/tmp"), register, instances)
+    }
+
+    pub fn within(parent: &Path, register: MemoryRegister, instances: u32) -> Self {
+        let root = tempfile::Builder::new().prefix("pgherd").tempdir_in(parent).unwrap();
         write_certificates(&root.path().join("certificates"));
         let app = root.path().join("app");
         fs::create_dir(&app).unwrap();

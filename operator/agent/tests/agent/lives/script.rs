@@ -1,0 +1,79 @@
+//! What a seed draws. Pure. A `usize` in a step picks one of whatever there is by then.
+
+use fastrand::Rng;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Step {
+    Change(Change),
+    /// A checkpoint and a new segment, without a commit.
+    Quiet,
+    Backup {
+        of_replica: bool,
+        incremental: bool,
+    },
+    Switchover,
+    Restart,
+    RestoreInPlace(usize),
+    /// The life goes on in a new cluster that is recovered from this one.
+    Copy(usize),
+    Retention {
+        keep_last: u32,
+    },
+    NewPrefix,
+    /// A lifecycle rule deletes all that was there at an earlier step. With `restart`, the agent that finds out is a new one.
+    Expire {
+        up_to: usize,
+        restart: bool,
+    },
+    LoseObject(usize),
+}
+
+/// One transaction.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Change {
+    Row,
+    /// A row with more WAL than a segment holds.
+    LargeRow,
+    /// Creates a table, or drops it.
+    Table,
+    /// Creates a database, or drops it.
+    Database,
+}
+
+/// A fault that the lives must find. It is played from outside the product.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Mutant {
+    /// PostgreSQL is told the newest timeline, also for a target before that began.
+    NewestTimeline,
+    /// A history that a place lacks is not archived again.
+    HistoriesOnce,
+    /// A look that finds nothing leaves the window as it was.
+    WindowKept,
+    /// PostgreSQL is told the time, and replays up to the next commit.
+    TimeToPostgres,
+}
+
+pub(super) fn draw(rng: &mut Rng) -> Vec<Step> {
+    let mut steps = Vec::new();
+    for _ in 0..rng.u32(3..=7) {
+        for _ in 0..rng.u32(0..=2) {
+            let changes =
+                [Change::Row, Change::Row, Change::LargeRow, Change::Table, Change::Database, Change::Database];
+            steps.push(Step::Change(rng.choice(changes).unwrap()));
+        }
+        let pick = rng.usize(..1000);
+        steps.push(match rng.u32(..20) {
+            0..2 => Step::Quiet,
+            2..7 => Step::Backup { of_replica: rng.u32(..3) == 0, incremental: rng.bool() },
+            7..9 => Step::Switchover,
+            9 => Step::Restart,
+            10..12 => Step::RestoreInPlace(pick),
+            12 => Step::Copy(pick),
+            13..15 => Step::Retention { keep_last: rng.u32(1..=2) },
+            15 => Step::NewPrefix,
+            16..18 => Step::Expire { up_to: pick, restart: rng.bool() },
+            _ => Step::LoseObject(pick),
+        });
+    }
+    steps
+}
