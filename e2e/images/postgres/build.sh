@@ -22,6 +22,7 @@ case $MAJOR in
 esac
 OUT=$IMAGES/postgres-$MAJOR.tar
 MIRROR=${PGHERD_DEBIAN_MIRROR:-http://deb.debian.org/debian}
+if [ "$EUID" = 0 ]; then MODE=root; else MODE=unshare; fi
 
 root_file_system() {
   local bin=/usr/lib/postgresql/$MAJOR/bin
@@ -31,7 +32,7 @@ root_file_system() {
   # - The manual pages go last, since the packages insist on them when set up.
   # - PgBouncer is there for poolers: one image less.
   # - Without LLVM the image is half the size; PostgreSQL goes without JIT then.
-  mmdebstrap --mode=root --variant=essential --format=tar "${APT_OPTIONS[@]}" \
+  mmdebstrap --mode="$MODE" --variant=essential --format=tar "${APT_OPTIONS[@]}" \
     --include="postgresql-$MAJOR,postgresql-client-$MAJOR,ca-certificates,tzdata,zstd,pgbouncer" \
     --aptopt='Acquire::Languages "none"' \
     --dpkgopt='path-exclude=/usr/share/doc/*' \
@@ -54,6 +55,8 @@ root_file_system() {
 }
 
 postgres_image() {
+  need_packages mmdebstrap debian-archive-keyring
+  [ "$MODE" = root ] || need_packages uidmap
   with_heartbeat "PostgreSQL $MAJOR image: root file system from Debian $SUITE" \
     "$CACHE/log/postgres-$MAJOR.log" root_file_system "$TMP/root.tar"
   docker_archive "$OUT" "localhost/pgherd-postgres:$MAJOR" "{
@@ -64,8 +67,6 @@ postgres_image() {
 }
 
 main() {
-  need_root
-  need_packages mmdebstrap debian-archive-keyring
   mkdir -p "$IMAGES" "$CACHE/log"
   TMP=$(mktemp -d "$IMAGES/.tmp.XXXXXX")
   trap 'rm -rf "$TMP"' EXIT
