@@ -56,7 +56,7 @@ mod tests {
             let cluster = stopped(spec, before);
             let spec = put_back(&cluster).spec.clone();
             let (found, worked) = (find_rolled_fields(&spec), find_rolled_fields(&self::cluster(before).spec));
-            for field in FIELDS {
+            for field in found.keys().chain(worked.keys()).filter(|field| !field.starts_with("/backup")) {
                 assert_eq!(found.get(field), worked.get(field), "{field}");
             }
             assert_eq!((&spec.backup, &spec.synchronous), (&cluster.spec.backup, &cluster.spec.synchronous));

@@ -16,7 +16,7 @@ use serde_json::json;
 use super::{AT_ONCE_MS, ExecuteError, Round};
 use crate::{
     controllers::postgres_cluster::{
-        build::stateful_set::containers::build_upgrade_helper,
+        build::stateful_set::containers::{build_etc_copier, build_upgrade_helper},
         decide::changes::{Answered, ChangesMemory, Check, Question},
         observe::ObservedPod,
     },
@@ -82,7 +82,8 @@ impl Round<'_> {
             MAX_HELPERS.. => return Ok(false),
             ended => helper.name = format!("{}-{ended}", helper.name),
         }
-        let patch = Patch::Strategic(json!({"metadata": {"uid": uid}, "spec": {"ephemeralContainers": [helper]}}));
+        let containers = [build_etc_copier(&helper), helper];
+        let patch = Patch::Strategic(json!({"metadata": {"uid": uid}, "spec": {"ephemeralContainers": containers}}));
         self.context.metrics.api_writes.inc();
         api.patch_subresource("ephemeralcontainers", pod, &PatchParams::default(), &patch).await.map(|_| true)
     }

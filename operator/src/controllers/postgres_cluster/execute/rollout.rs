@@ -12,17 +12,16 @@ use super::{AT_ONCE_MS, Round};
 use crate::{
     controllers::postgres_cluster::{
         build::stateful_set::containers::CONTAINER,
-        decide::changes::{PodResize, PodRestart},
+        decide::changes::{PodResize, PodRestart, rollout::RolloutMemory},
         observe::{pod::REVISION_LABEL, volumes::Claim},
     },
     telemetry::error_chain,
 };
 
 impl Round<'_> {
-    /// What the API server or the kubelet refuses ends with a restart.
-    pub(super) async fn resize_pod(&mut self, resize: &PodResize) {
+    pub(super) async fn resize_pod(&mut self, resize: &PodResize, memory: &mut RolloutMemory) {
         let (PodRestart { pod, uid, .. }, subresource, patch) = match resize {
-            PodResize::Await { .. } => return,
+            PodResize::Await { .. } | PodResize::Refused { .. } => return,
             PodResize::Ask { pod, resources } => {
                 let container = json!({"name": CONTAINER, "resources": resources});
                 (pod, Some("resize"), json!({"spec": {"containers": [container]}}))
@@ -51,11 +50,11 @@ impl Round<'_> {
             Ok(_) => {}
             Err(error) => {
                 let error = error_chain(&error);
-                tracing::warn!(
-                    cluster = self.cluster.name,
-                    pod,
-                    error,
-                    "an instance can't get other resources while it runs"
+                memory.resizes.note_refusal(uid, &error);
+                self.tell(
+                    EventType::Warning,
+                    "ResizeRefused",
+                    format!("{pod} can't get other resources while it runs: {error}"),
                 );
             }
         }

@@ -6,6 +6,8 @@
 mod failure;
 mod instances;
 mod memory;
+mod message;
+mod old_agent;
 mod resize;
 mod volumes;
 
@@ -124,14 +126,12 @@ impl Round<'_> {
             return Some(RolloutStatus { phase: PENDING.to_owned(), message: waits, ..status });
         }
         if let Some(resize) = self.find_resize(&status, &step, resizes) {
-            let (PodResize::Ask { pod: PodRestart { pod, .. }, .. }
-            | PodResize::Confirm { pod: PodRestart { pod, .. }, .. }
-            | PodResize::Await { pod }) = &resize;
-            status.message =
-                Some(format!("{pod} gets the processor time and memory of spec.resources without a restart"));
-            status.phase = RUNNING.to_owned();
-            if self.is_free(plan) {
+            let phase = if matches!(resize, PodResize::Refused { .. }) { PENDING } else { RUNNING };
+            (status.phase, status.message) = (phase.to_owned(), Some(resize.describe()));
+            if phase == RUNNING && self.is_free(plan) {
                 plan.action = Action::Planned(PlannedAction::Resize(resize));
+            } else if let PodResize::Ask { pod, .. } = resize {
+                resizes.forget(&pod.uid);
             }
             return Some(status);
         }
@@ -141,7 +141,7 @@ impl Round<'_> {
             status.started_at = Some(self.now());
         }
         status.phase = if held.is_some() { PENDING } else { RUNNING }.to_owned();
-        status.message = Some(held.unwrap_or_else(|| self.describe(&step)));
+        status.message = Some(held.unwrap_or_else(|| self.describe(&step, &status.worked, plan.replicas)));
         Some(status)
     }
 
@@ -333,28 +333,6 @@ impl Round<'_> {
             RolloutStep::Done | RolloutStep::Wait { .. } => false,
         }
     }
-
-    fn describe(&self, step: &RolloutStep) -> String {
-        let current = self.instances.values().filter(|instance| !instance.is_outdated).count();
-        let holder = super::holder_name(self.input.view.register);
-        let next = match step {
-            RolloutStep::Restart { pod, .. } if self.commits_wait() => {
-                format!("{pod} restarts next, and commits wait for it, as spec.synchronous says")
-            }
-            RolloutStep::Restart { pod, .. } => format!("{pod} restarts next"),
-            RolloutStep::MovePrimary => format!("the primary role moves away from {holder}, which then restarts"),
-            RolloutStep::Wait { pods } if pods.is_empty() => format!("waiting for {holder}"),
-            RolloutStep::Wait { pods } => format!("waiting for {}", pods.join(", ")),
-            RolloutStep::Done => "the StatefulSet is made anew".to_owned(),
-        };
-        format!("{current} of {} instances run with the spec as it is now; {next}", self.instances.len())
-    }
-
-    /// Without one of the replicas too few are left.
-    fn commits_wait(&self) -> bool {
-        let acks = self.input.view.register.quorum_to_apply().acks as usize;
-        acks > 0 && acks + 1 >= self.instances.len()
-    }
 }
 
 fn restart(pod: &ObservedPod, claims: Vec<Claim>) -> Action {
@@ -369,16 +347,9 @@ pub(super) fn kind_of_rollout(observed: &Observed) -> Change {
     }
 }
 
-/// Whether another rollout begins: the spec has changed, or the agent of an earlier release would carry out a major upgrade. That one
-/// loses settings, and can't go on after an interruption.
+/// Whether another rollout begins: the spec has changed, or the primary can't do without the present agent.
 pub(super) fn is_due(cluster: &ValidatedCluster, observed: &Observed, status: &RolloutStatus) -> bool {
-    let phase = cluster.status.upgrade.as_ref().map(|upgrade| upgrade.phase.as_str());
-    let upgrades = cluster.upgrade.as_ref().is_some_and(|pending| !pending.goes_back);
-    // The first container brings the agent.
-    let agents = observed.holder_pod().and_then(|pod| pod.images.first()).zip(observed.template.images.first());
-    let needs_agent =
-        upgrades && !matches!(phase, Some("Refused" | "Failed")) && agents.is_some_and(|(has, new)| has != new);
-    needs_agent || find_wanted(cluster, status) != status.worked
+    old_agent::is_in_the_way(cluster, observed) || find_wanted(cluster, status) != status.worked
 }
 
 /// What [`RolloutStatus::worked`] is once all instances run with the spec.

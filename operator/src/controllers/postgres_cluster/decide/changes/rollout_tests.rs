@@ -1,6 +1,6 @@
 //! Whole rollouts, round by round over published statuses.
 
-use pgherd_crds::PostgresClusterStatus;
+use pgherd_crds::{PostgresClusterStatus, Reason};
 
 use super::*;
 use crate::controllers::postgres_cluster::{
@@ -223,7 +223,7 @@ fn an_instance_that_does_not_come_up_ends_it_and_the_others_are_spared() {
     }
     let stuck = cluster.seen.pods[2].answer.take();
     cluster.seen.pods[2].problem =
-        Some(PodProblem { reason: "ImagePullBackOff".to_owned(), message: "image bad: not found".to_owned() });
+        Some(PodProblem { reason: Reason::ImagePullBackOff, message: "image bad: not found".to_owned() });
     // For a moment nobody answers as primary: that is no outage.
     let primary = cluster.seen.pods[0].answer.take();
     cluster.rounds(30);
@@ -251,14 +251,14 @@ fn an_instance_that_does_not_come_up_ends_it_and_the_others_are_spared() {
 }
 
 /// These instances have a volume of the former class, and don't answer.
-fn restarted_for_volumes(silent: &[usize], problem: Option<&str>) -> Vec<String> {
+fn restarted_for_volumes(silent: &[usize], problem: Option<Reason>) -> Vec<String> {
     let mut cluster = Cluster::new("");
     cluster.spec = "{instances: 3, storage: {size: 10Gi, storageClassName: fast}}".to_owned();
     for (ordinal, pod) in cluster.seen.pods.iter_mut().enumerate() {
         let claim = Claim { name: format!("data-{}", pod.name), uid: "u".to_owned(), unbound_at: None };
         if silent.contains(&ordinal) {
             pod.volume_change = Some(VolumeChange { replaced: vec![claim], ..VolumeChange::default() });
-            pod.problem = problem.map(|reason| PodProblem { reason: reason.to_owned(), message: String::new() });
+            pod.problem = problem.map(|reason| PodProblem { reason, message: String::new() });
             pod.answer = None;
         }
     }
@@ -269,11 +269,11 @@ fn restarted_for_volumes(silent: &[usize], problem: Option<&str>) -> Vec<String>
 
 #[test]
 fn a_volume_is_replaced_only_while_another_instance_serves_and_never_for_want_of_a_node() {
-    for problem in [Some("Unschedulable"), Some("CrashLoopBackOff"), None] {
+    for problem in [Some(Reason::Unschedulable), Some(Reason::CrashLoopBackOff), None] {
         assert_eq!(restarted_for_volumes(&[0, 1, 2], problem), [""; 0], "{problem:?}");
     }
-    assert_eq!(restarted_for_volumes(&[1], Some("Unschedulable")), [""; 0]);
-    assert_eq!(restarted_for_volumes(&[1], Some("CrashLoopBackOff")), ["shop-1"]);
+    assert_eq!(restarted_for_volumes(&[1], Some(Reason::Unschedulable)), [""; 0]);
+    assert_eq!(restarted_for_volumes(&[1], Some(Reason::CrashLoopBackOff)), ["shop-1"]);
 }
 
 #[test]
@@ -289,4 +289,50 @@ fn instances_get_the_present_agent_before_a_major_upgrade() {
         assert_eq!((turn.running, turn.waiting), (Some(Change::Rollout), vec![Change::Upgrade]));
     }
     assert_eq!(cluster.restarted, ["shop-2", "shop-1"]);
+}
+
+#[test]
+fn an_archive_that_an_old_agent_refuses_gets_the_present_one_and_a_store_that_is_down_does_not() {
+    for (error, restarted) in
+        [("00000003.history does not belong here: it leaves", 2), ("the store can't be reached", 0)]
+    {
+        let mut cluster = Cluster::new("");
+        (cluster.seen.template.revision, cluster.seen.template.images) = (Some("r2".into()), vec![Some("new".into())]);
+        cluster.seen.pods[0].images = vec![Some("old".into())];
+        cluster.seen.pods[0].answer.as_mut().expect("it answers").archive.last_error = Some(error.to_owned());
+        cluster.rounds(20);
+        assert_eq!(cluster.restarted.len(), restarted, "{error}");
+    }
+}
+
+#[test]
+fn a_second_pod_that_fails_with_a_change_ends_it_within_seconds_of_an_outage() {
+    let mut cluster = Cluster::new("");
+    cluster.change(", image: bad, postgresql: {parameters: {max_connections: '200'}}", "r2");
+    let fail = |pod: &mut ObservedPod| {
+        (pod.revision, pod.answer) = (Some("r2".to_owned()), None);
+        pod.problem = Some(PodProblem { reason: Reason::ImagePullBackOff, message: "not found".to_owned() });
+    };
+    fail(&mut cluster.seen.pods[2]);
+    cluster.rounds(10);
+    let message = cluster.rollout().message.as_deref();
+    assert_eq!(message, Some("0 of 3 instances have the new image, max_connections; waiting for shop-2"));
+    fail(&mut cluster.seen.pods[0]);
+    cluster.rounds(5);
+    assert_eq!(cluster.rollout().phase, STOPPED);
+}
+
+#[test]
+fn a_change_whose_pods_are_refused_is_put_back_after_a_minute_without_a_primary() {
+    for (change, phase) in [(", resources: {limits: {memory: 2Gi}}", STOPPED), (", image: new", RUNNING)] {
+        let mut cluster = Cluster::new("");
+        cluster.change(change, "r2");
+        (cluster.seen.pods, cluster.seen.refusal) = (Vec::new(), Some("exceeded quota: team".to_owned()));
+        cluster.rounds(65);
+        let RolloutStatus { phase: found, message, .. } = cluster.rollout();
+        assert_eq!(
+            (found.as_str(), message.iter().any(|said| said.contains("exceeded quota"))),
+            (phase, phase == STOPPED)
+        );
+    }
 }

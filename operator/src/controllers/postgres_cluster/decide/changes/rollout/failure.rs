@@ -3,12 +3,14 @@
 use pgherd_core::cluster::rollout::InstanceState;
 use serde_json::{Map, Value};
 
-use super::{PATIENCE_MS, RESTARTED_AT, Round};
+use super::{PATIENCE_MS, Round, message::list_changed, resize::RESOURCES};
 use crate::controllers::postgres_cluster::observe::ObservedPod;
 
 /// Once nobody has served for so many milliseconds it is enough that an instance has made no progress for as long, where it is known why
 /// it can't run.
 const OUTAGE_PATIENCE_MS: u64 = 60_000;
+/// The same where a second pod fails with the change: that is no accident of one node.
+const REPEATED_PATIENCE_MS: u64 = 3_000;
 
 /// Fields of the spec that the scheduler does not look at.
 const UNSCHEDULED: [&str; 5] = ["/image", "/version", "/env", "/postgresql/parameters", "/imagePullSecrets"];
@@ -28,10 +30,12 @@ impl Round<'_> {
             return None;
         }
         let tried_ms = now_ms.saturating_sub(tried.since_ms);
+        let refusal = |pod: &str| self.find_refusal(worked).filter(|_| self.input.observed.pod(pod).is_none());
+        let failing = current.clone().filter(|(pod, _)| self.input.observed.pod(pod).is_some_and(fails_on_node));
+        let in_outage = if failing.count() > 1 { REPEATED_PATIENCE_MS } else { OUTAGE_PATIENCE_MS };
         let (pod, _) = current.find(|(pod, instance)| {
-            let is_outage =
-                self.memory.away_ms(now_ms) >= OUTAGE_PATIENCE_MS && instance.state == InstanceState::Broken;
-            let patience = if is_outage { OUTAGE_PATIENCE_MS } else { PATIENCE_MS };
+            let is_broken = instance.state == InstanceState::Broken || refusal(pod).is_some();
+            let patience = if is_broken && self.memory.away_ms(now_ms) >= in_outage { in_outage } else { PATIENCE_MS };
             self.memory.progress.stuck_ms(pod, now_ms).min(tried_ms) >= patience
         })?;
         let seen = self.input.observed.pod(pod);
@@ -42,14 +46,23 @@ impl Round<'_> {
         Some(format!(
             "{pod} did not come up with the spec as it is now: {}. The instances go on with what they ran with before. Correct the spec, or \
              try again with the annotation pgherd.dev/restart=now",
-            said.unwrap_or("its log may say why").trim_end_matches('.')
+            said.or(refusal(pod)).unwrap_or("its log may say why").trim_end_matches('.')
         ))
     }
 
     /// The change may be why a pod finds no node.
     fn changes_scheduling(&self, worked: &Map<String, Value>) -> bool {
-        let rolled = &self.input.cluster.rolled;
-        let mut changed = rolled.keys().chain(worked.keys()).filter(|field| rolled.get(*field) != worked.get(*field));
-        changed.any(|field| field != RESTARTED_AT && !UNSCHEDULED.contains(&field.as_str()))
+        list_changed(worked, &self.input.cluster.rolled).iter().any(|field| !UNSCHEDULED.contains(field))
     }
+
+    /// Why Kubernetes makes no pod, if the change may be the cause. A quota is full whatever the image is.
+    fn find_refusal(&self, worked: &Map<String, Value>) -> Option<&str> {
+        let changes_resources = worked.get(RESOURCES) != self.input.cluster.rolled.get(RESOURCES);
+        self.input.observed.refusal.as_deref().filter(|why| changes_resources || !why.contains("quota"))
+    }
+}
+
+/// It has a node, and the kubelet can't run it.
+fn fails_on_node(pod: &ObservedPod) -> bool {
+    pod.problem.is_some() && !pod.is_unschedulable() && pod.answer.is_none()
 }

@@ -33,13 +33,10 @@ pub(super) fn observe_instances(
     let wanted: Vec<String> = (0..replicas).map(|ordinal| names::pod(&cluster.name, ordinal)).collect();
     let config = build_instance_config(cluster, replicas).revision;
     let now_ms = input.now.monotonic_ms;
-    // Until it is known what pods are made from now, nobody can say that one is current.
-    let template = &input.observed.template;
-    let is_applied = template.revision.is_some() && template.config.as_ref() == Some(&config);
     let seen = wanted.iter().map(|name| {
         let pod = input.observed.pod(name);
         let status = pod.and_then(ObservedPod::status);
-        let is_good = is_applied
+        let is_good = is_applied(input, &config)
             && pod.is_some_and(|pod| !pod.terminating)
             && status.is_some_and(|status| serves(input, status) && has_read(status, &config));
         let position = status.map_or(0, |status| {
@@ -78,6 +75,22 @@ pub(super) fn observe_instances(
         (name, Instance { state, is_outdated })
     };
     wanted.into_iter().map(instance).collect()
+}
+
+/// How many instances run PostgreSQL with the present template and configuration.
+pub(super) fn count_current(input: &PlanInput<'_>, replicas: u32) -> usize {
+    let config = build_instance_config(input.cluster, replicas).revision;
+    let is_current = |pod: &&ObservedPod| {
+        let runs = pod.status().is_some_and(|status| status.postgres_up && has_read(status, &config));
+        runs && pod.ordinal < replicas && find_outdated(input.observed, pod, input.view.admitting_primary()).is_none()
+    };
+    if is_applied(input, &config) { input.observed.pods.iter().filter(is_current).count() } else { 0 }
+}
+
+/// Until it is known what pods are made from now, none counts as current.
+fn is_applied(input: &PlanInput<'_>, config: &str) -> bool {
+    let template = &input.observed.template;
+    template.revision.is_some() && template.config.as_deref() == Some(config)
 }
 
 /// The StatefulSet makes no pod while one below it has other volumes than its claim templates.

@@ -16,7 +16,7 @@ pub struct RolloutMemory {
     away_since_ms: Option<u64>,
     /// What is being brought.
     pub(super) tried: Option<Tried>,
-    pub(super) resizes: Asked,
+    pub resizes: Asked,
     /// What was decided last, over which published status: a watch may show that one for a while.
     pub(super) decided: Option<(Option<RolloutStatus>, RolloutStatus)>,
 }
