@@ -1,5 +1,7 @@
 //! `make e2e-upgrade`: this operator takes over a cluster and its backups from an earlier one, while a client writes.
 
+mod stuck_archives;
+
 use std::{path::Path, time::Duration};
 
 use kube::{Client, ResourceExt};
@@ -30,13 +32,15 @@ const WATCH: Duration = Duration::from_secs(15);
 pub(crate) async fn run_from(earlier: &Path) -> Result<()> {
     let client = cluster::connect().await?;
     uninstall().await?;
-    let outcome = with_namespace(NAMESPACE, async |_| upgrade(&client, earlier).await).await;
+    let both = async |_: &str| with_namespace(NAMESPACE, async |_| upgrade(&client, earlier).await).await;
+    let outcome = with_namespace(stuck_archives::NAMESPACE, both).await;
     outcome.and(cluster::install_operator_of(None).await)
 }
 
 /// The earlier version must find none of today's definitions or rights.
 async fn uninstall() -> Result<()> {
     pgherd_e2e::namespace::remove(NAMESPACE).await?;
+    pgherd_e2e::namespace::remove(stuck_archives::NAMESPACE).await?;
     let all = run("kubectl", &["get", "crd", "-o", "jsonpath={.items[*].metadata.name}"], None).await?;
     let ours: Vec<&str> = all.split_whitespace().filter(|name| name.ends_with(".pgherd.dev")).collect();
     for kind in &ours {
@@ -58,6 +62,7 @@ async fn upgrade(client: &Client, earlier: &Path) -> Result<()> {
     let more = format!("  synchronous: {{mode: Required, replicas: 1}}\n  backup:\n{}", store::object_store_yaml(4));
     apply(NAMESPACE, &single("c", &more).replace("instances: 1", "instances: 3")).await?;
     let cluster = Cluster::new(client, NAMESPACE, "c");
+    let [forked, expired] = stuck_archives::prepare(client).await?;
     cluster.wait_ready(3).await?;
     let writer = WriterPod::start_slow(client, NAMESPACE, "c").await?;
     let backup_id = take_backup(&cluster, "earlier").await?;
@@ -78,7 +83,8 @@ async fn upgrade(client: &Client, earlier: &Path) -> Result<()> {
     restart(&cluster).await?;
     check_after("restart of all instances").await?;
     writer.stop().await?;
-    restore(&cluster, &backup_id).await?;
+    tokio::try_join!(restore(&cluster, &backup_id), stuck_archives::check(&forked), stuck_archives::check(&expired))?;
+    store::forget(&format!("{}/", stuck_archives::NAMESPACE)).await?;
     store::forget(&format!("{NAMESPACE}/")).await
 }
 

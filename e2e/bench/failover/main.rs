@@ -34,6 +34,9 @@ struct Cli {
     /// How often each is done.
     #[arg(long, default_value_t = 20)]
     runs: u32,
+    /// `synchronous.mode`. In another one than Required a cut node loses rows, and the run fails.
+    #[arg(long, default_value = "Required")]
+    mode: String,
     /// Only ways of these names.
     only: Vec<String>,
 }
@@ -47,7 +50,7 @@ async fn main() -> Result<()> {
     control_plane::wait_api().await?;
     cluster::install_operator().await?;
     namespace::recreate(NAMESPACE).await?;
-    apply(NAMESPACE, CLUSTER).await?;
+    apply(NAMESPACE, &CLUSTER.replace("Required", &json!(cli.mode).to_string())).await?;
     let cluster = Cluster::new(&client, NAMESPACE, "b");
     let mut all = Vec::new();
     for way in
