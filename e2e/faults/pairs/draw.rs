@@ -46,6 +46,13 @@ const FAULTS: [Fault; 8] = {
     [PrimaryDeleted, AllDeleted, PostgresKilled, ContainerKilled, Quota, NoNode, NoStore, OperatorKilled]
 };
 
+/// How a cluster loses its archive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Loss {
+    OtherPrefix,
+    Emptied,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Ask(Change),
@@ -54,6 +61,7 @@ pub(super) enum Step {
     TakeBack(Change),
     Inject(Fault),
     Heal,
+    Lose(Loss),
 }
 
 #[derive(Clone, Debug)]
@@ -61,6 +69,10 @@ pub(super) struct Draw {
     pub(super) instances: u32,
     /// Each with the pause before it, in milliseconds.
     pub(super) steps: Vec<(u64, Step)>,
+    /// One of the steps; but where a restore needs the archive, it comes once the cluster has settled.
+    pub(super) loss: Option<Loss>,
+    /// Which end of the window is restored in the end.
+    pub(super) restores_latest: bool,
 }
 
 /// SplitMix64: a seed must mean the same with every version of every library.
@@ -83,8 +95,8 @@ impl Random {
 }
 
 impl Draw {
-    /// Runs are few, so the kinds go in turn: 3, 7 and 8 share no factor, and any 24 seeds in a row bring each of the three main
-    /// changes together with each other change and each fault. The rest is random.
+    /// Runs are few, so the kinds go in turn: 3, 5, 7 and 8 share no factor, and any 24 seeds in a row bring each of the three main
+    /// changes together with each other change, each fault and each loss. The rest is random.
     pub(super) fn new(seed: u64) -> Self {
         let main = CHANGES[(seed % REAL) as usize];
         let others: Vec<_> = CHANGES.into_iter().filter(|change| *change != main).rev().collect();
@@ -114,7 +126,12 @@ impl Draw {
             // Some phases last a moment, and pg_upgrade lasts seconds.
             _ => (random.below(1_000) << random.below(4), step),
         };
-        Self { instances, steps: steps.into_iter().map(with_pause).collect() }
+        let mut steps: Vec<_> = steps.into_iter().map(with_pause).collect();
+        let loss = [Loss::OtherPrefix, Loss::Emptied].get((seed % 5) as usize).copied();
+        if let Some(loss) = loss.filter(|_| ![main, second].contains(&Change::Restore)) {
+            steps.insert(random.below(steps.len() as u64 + 1) as usize, (0, Step::Lose(loss)));
+        }
+        Self { instances, steps, loss, restores_latest: random.below(3) > 0 }
     }
 
     pub(super) fn has(&self, step: Step) -> bool {
@@ -128,7 +145,7 @@ impl Draw {
 
 impl fmt::Display for Draw {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "instances {}", self.instances)?;
+        write!(f, "instances {}, loss {:?}", self.instances, self.loss)?;
         self.steps.iter().try_for_each(|(pause_ms, step)| write!(f, ", +{pause_ms} ms {step:?}"))
     }
 }
@@ -142,6 +159,12 @@ mod tests {
         for first in 0..200 {
             let draws: Vec<_> = (first..first + 24).map(Draw::new).collect();
             for main in &CHANGES[..REAL as usize] {
+                for loss in [Loss::OtherPrefix, Loss::Emptied] {
+                    assert!(
+                        draws.iter().any(|draw| draw.asks(*main) && draw.loss == Some(loss)),
+                        "{main:?} lacks {loss:?}"
+                    );
+                }
                 for step in CHANGES.map(Step::Ask).into_iter().chain(FAULTS.map(Step::Inject)) {
                     assert!(draws.iter().any(|draw| draw.asks(*main) && draw.has(step)), "{main:?} lacks {step:?}");
                 }

@@ -1,9 +1,10 @@
 //! `make faults T=pairs`: two planned changes and a fault at once, drawn from a seed. One of the changes needs real programs, which
 //! the simulation lacks. No acknowledged row may be lost unless a restore was asked to drop it, and once the fault is over the cluster
-//! serves and is as its spec says, or its status says why not.
+//! serves and is as its spec says, or its status says why not. Where it has a store, it archives, and the window that it shows restores.
 //!
 //! A seed fixes the steps and the pauses between them. It does not fix how far the cluster has come at each step.
 
+mod archive;
 mod draw;
 mod outcome;
 mod steps;

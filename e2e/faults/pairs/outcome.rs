@@ -23,7 +23,7 @@ use crate::{
 
 impl Trial {
     pub(super) async fn check(&self) -> Result<String> {
-        let ends =
+        let mut ends =
             until("the cluster to settle", PATIENCE, async || self.check_settled().await.map(Look::Done)).await?;
         self.writer.wait_progress(5).await?;
         let found = self.writer.verify().await?;
@@ -33,6 +33,8 @@ impl Trial {
         let must_drop = is_restored && !self.draw.asks(Change::Migration);
         claim(!must_drop || found.lost > 0, || "the restore is Completed, but dropped no row".to_owned())?;
         self.wait_replicas().await?;
+        ends.extend(self.check_archive().await?);
+        ends.extend(self.cluster.status().await?.attention.map(|reasons| format!("ATTENTION {reasons}")));
         Ok(format!(
             "{} rows acknowledged, {} dropped by a restore; {}",
             found.acknowledged,
@@ -52,7 +54,7 @@ impl Trial {
             return Err(format!("it was given {patch}").into());
         }
         let asked = [Change::Upgrade, Change::Migration, Change::Restore].into_iter().filter(|it| self.draw.asks(*it));
-        let mut ends: Vec<_> = asked.map(|change| self.check_ended(&status, change)).collect::<Result<_>>()?;
+        let ends: Vec<_> = asked.map(|change| self.check_ended(&status, change)).collect::<Result<_>>()?;
         for type_ in ["Ready", "PrimaryAvailable", "InstancesCurrent"] {
             let found = status.conditions.iter().find(|condition| condition.type_ == type_);
             claim(found.is_some_and(|condition| condition.status == "True"), || format!("{type_}: {found:?}"))?;
@@ -61,7 +63,6 @@ impl Trial {
         let ledger = self.writer.ledger().await?;
         claim(ledger.since_last_ack_ms < 2_000, || format!("it is Ready, but writes fail: {}", ledger.last_error))?;
         self.check_instances().await?;
-        ends.extend(status.attention.map(|reasons| format!("ATTENTION {reasons}")));
         Ok(ends)
     }
 

@@ -156,7 +156,7 @@ pub(super) fn phase_of(status: &PostgresClusterStatus, change: Change) -> (&str,
     found.map(|(phase, message)| (phase.as_str(), message.as_deref().unwrap_or_default())).unwrap_or_default()
 }
 
-async fn create(client: &Client, namespace: &str, name: &str, spec: &Value) -> Result<Cluster> {
+pub(super) async fn create(client: &Client, namespace: &str, name: &str, spec: &Value) -> Result<Cluster> {
     let object = json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": {"name": name}, "spec": spec});
     apply(namespace, &object.to_string()).await?;
     Ok(Cluster::new(client, namespace, name))
@@ -164,11 +164,14 @@ async fn create(client: &Client, namespace: &str, name: &str, spec: &Value) -> R
 
 async fn provide_store(client: &Client, namespace: &str, draw: &Draw, spec: &mut Value) -> Result<Option<StoreProxy>> {
     let fails = draw.has(Step::Inject(Fault::NoStore));
-    if !fails && !draw.asks(Change::Restore) {
+    if !fails && draw.loss.is_none() && !draw.asks(Change::Restore) {
         return Ok(None);
     }
     store::forget(&format!("{namespace}/")).await?;
     store::provide_credentials(client, namespace).await?;
+    let schedule = json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "BackupSchedule", "metadata": {"name": "yearly"},
+        "spec": {"clusterRef": {"name": NAME}, "schedule": "@yearly"}});
+    apply(namespace, &schedule.to_string()).await?;
     let store = if fails { StoreProxy::object_store_yaml(namespace, 0) } else { store::object_store_yaml(0) };
     spec["backup"] = yaml_serde::from_str(&store)?;
     Ok(if fails { Some(StoreProxy::start(client, namespace).await?) } else { None })

@@ -30,6 +30,7 @@ async fn a_backup_is_restored_by_hand_by_its_object_and_from_the_bucket_alone() 
         let expected = psql(namespace, &primary, "app", DIGEST).await?;
         let backup = take_backup(client, namespace, "by-hand", "c").await?;
         check_figures(&backup, &primary)?;
+        psql(namespace, &primary, "app", "CREATE TABLE earlier ()").await?;
         let between = psql(namespace, &primary, "app", NOW).await?;
         // What comes after the backup is in the archive alone.
         psql(namespace, &primary, "app", "CREATE TABLE later AS SELECT generate_series(1, 1000) AS id").await?;
@@ -59,7 +60,7 @@ async fn recover_to_a_time(cluster: &Cluster, time: &str, expected: &str) -> Res
     };
     for (target, said) in [
         ("time: \"2020-01-01T00:00:00Z\"", "no backup is as old as the target"),
-        ("name: nowhere", "recovery ended before configured recovery target was reached"),
+        ("name: nowhere", "the archive has no restore point"),
     ] {
         apply(namespace, &to(target)).await?;
         until(&format!("the status to say of {target}: {said}"), PATIENCE, async || {

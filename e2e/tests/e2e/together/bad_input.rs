@@ -62,7 +62,11 @@ async fn a_store_that_does_not_work_is_said_in_conditions_and_the_database_runs(
         kubectl(namespace, &literal).await?;
         let working = manifests::backup_to_store();
         let cases = [
-            ("credentials", working.replace("{name: minio}", "{name: wrong}"), "refuses the credentials"),
+            (
+                "credentials",
+                working.replace("{name: minio}", "{name: wrong}"),
+                "refuses the credentials in the Secret wrong",
+            ),
             (
                 "bucket",
                 working.replace("bucket: backups", "bucket: no-such-bucket"),

@@ -2,16 +2,20 @@
 
 mod backup_restore;
 mod bad_input;
+mod changing_store;
 mod deletion;
 mod encryption;
 mod import;
 mod incremental;
 mod job_pods;
 mod local_backup;
+mod made_anew;
+mod manual;
 mod migration;
 mod monitoring;
 mod one_history;
 mod other_volumes;
+mod plugin;
 mod pooler;
 mod replica_from_backup;
 mod restore_in_place;

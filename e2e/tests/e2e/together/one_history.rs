@@ -72,9 +72,8 @@ async fn a_restore_that_is_done_twice_is_refused_in_the_place_of_the_first() -> 
         archive_segment(namespace, "app-0").await?;
         let (reason, _) = app.wait_condition("InstancesCurrent", "True").await?;
         println!("after a recovery: InstancesCurrent is True: {reason}");
-        // The only backup is of another place.
-        let (reason, message) = app.wait_condition("BackupHealthy", "Unknown").await?;
-        println!("BackupHealthy=Unknown {reason}: {message}");
+        // The only backup is of another place, so pgherd makes one here.
+        app.wait_condition("BackupHealthy", "True").await?;
         delete(namespace, true).await?;
 
         apply(namespace, &copy("copy")).await?;
