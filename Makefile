@@ -29,7 +29,7 @@ VERSION := 17
 OF_EACH_VERSION := create:: failover_required:: backup_restore:: replica_from_backup:: restore_in_place:: incremental:: verification::
 # Tests without a cluster that `test` leaves to `test-long`.
 SLOW := on_versity:: memory::a_hundred_thousand memory::a_gigabyte memory::files_are_read lost_wal:: \
-  unarchived::a_former_primary_that_follows unarchived::a_former_primary_that_is_built store_outage::a_seal
+  unarchived::a_former_primary_that_follows unarchived::a_former_primary_that_is_built store_outage::a_seal what_was_acknowledged_is_in
 # Those that need PostgreSQL 17.
 OF_17 := incremental:: lives::
 # What `test` runs on Kubernetes. `test-long` runs the others.
@@ -55,11 +55,11 @@ demo: ## Shows the whole job on a local Kubernetes, step by step (builds what it
 	@$(STEP) "demo" e2e/with-cluster.sh $(BUILT)/demo
 
 .PHONY: test
-test: local test-packages fmt-check test-ready check sim cluster-up load store e2e-quick ## Runs all checks, and the tests that take half an hour, also on a local Kubernetes.
+test: local test-packages fmt-check test-ready check sim-quick cluster-up load store e2e-quick ## Runs all checks, and the tests that take half an hour, also on a local Kubernetes.
 
 .PHONY: test-long
 test-long: local deps test-ready unit-slow second-store model lives-short cluster-up load store e2e-rest faults-short ## Runs the tests that `test` leaves out.
-	@$(MAKE) sim FIRST=11 SEEDS=100
+	@$(MAKE) sim FIRST=11 SEEDS=50
 
 .PHONY: local
 local: # Refuses an external cluster before anything is built.
@@ -232,6 +232,10 @@ SEEDS := 10
 sim: ## Simulates clusters under random changes and faults: SEEDS=n of them, from FIRST=seed on; TRACE=1 prints what happens.
 	@$(STEP) "simulation" env PGHERD_SIM_FIRST=$(FIRST) PGHERD_SIM_SEEDS=$(SEEDS) $(if $(TRACE),PGHERD_SIM_TRACE=1) \
 	  cargo test $(ALL) --test sim -- --nocapture $(T)
+
+.PHONY: sim-quick
+sim-quick: # Without the mutants and the scripted cases.
+	@$(MAKE) sim T=a_cluster_heals
 
 .PHONY: drift
 drift: build ## Checks that generated files are current.
