@@ -3,7 +3,6 @@
 use std::{pin::pin, time::Duration};
 
 use kube::ResourceExt;
-use pgherd_core::cluster::register::Register;
 use pgherd_crds::{PostgresCluster, PostgresClusterStatus, Reason};
 use tokio::time::timeout;
 
@@ -17,7 +16,7 @@ use crate::{
         decide::{
             Action, Plan,
             bootstrap::hold_back_first,
-            changes::{turn::keep_awake, upgrade::hold_back},
+            changes::{PlannedAction, turn::keep_awake, upgrade::hold_back},
             decide,
         },
         deletion::take_over_register,
@@ -46,6 +45,8 @@ use crate::{
 
 /// However urgent it is.
 const SOONEST: Duration = Duration::from_millis(50);
+/// A round waits less than this for the primary to stop. One that lasts longer is promoting the successor.
+const HANDED_OVER: Duration = Duration::from_secs(4);
 
 pub(super) struct Outcome {
     pub(super) status: PostgresClusterStatus,
@@ -129,15 +130,19 @@ impl Round<'_> {
         memory: &mut ClusterMemory,
     ) -> Result<Executed, ExecuteError> {
         let mut work = pin!(execute(self.context, self.cluster, self.identity, observed, plan, &mut memory.decide));
-        let (Action::Failover(_), Some(register)) = (&plan.action, observed.register()) else { return work.await };
-        match timeout(ROUND, &mut work).await {
+        let is_planned = observed.register().is_some_and(|register| register.handover.is_some());
+        let (patience, reason) = match &plan.action {
+            Action::Failover(_) => (ROUND, if is_planned { Reason::SwitchingOver } else { Reason::FailingOver }),
+            Action::Planned(PlannedAction::HandOver(_)) => (HANDED_OVER, Reason::SwitchingOver),
+            _ => return work.await,
+        };
+        match timeout(patience, &mut work).await {
             Ok(outcome) => outcome,
-            Err(_) => tokio::join!(work, self.publish_outage(register, &mut memory.status)).0,
+            Err(_) => tokio::join!(work, self.publish_outage(reason, &mut memory.status)).0,
         }
     }
 
-    async fn publish_outage(&self, register: &Register, writer: &mut StatusWriter) {
-        let reason = if register.handover.is_some() { Reason::SwitchingOver } else { Reason::FailingOver };
+    async fn publish_outage(&self, reason: Reason, writer: &mut StatusWriter) {
         let Some(status) = build_outage_status(self.object, reason, self.now) else { return };
         if let Err(error) = writer.apply(self.context, self.object, status).await {
             tracing::warn!(error = error_chain(&error), "failed to publish that a failover is under way");

@@ -54,8 +54,11 @@ pub(super) fn primary_available(input: &StatusInput<'_>) -> Draft {
         Some(pod) => explain_holder(pod, register),
     };
     let restoring = register.awaits_restore() || register.restore_of_term().is_some_and(|_| holder.member.is_none());
+    // The first primary gets its label a round after its database is on record.
+    let is_first = input.published(PRIMARY_AVAILABLE).is_some_and(|known| known.reason == Reason::Bootstrapping);
     let reason = match register.system_id {
         None => Reason::Bootstrapping,
+        Some(_) if is_first && input.holder_status().is_some_and(|status| status.is_primary) => Reason::Bootstrapping,
         Some(_) if restoring => Reason::Restoring,
         Some(_) if register.awaits_upgrade() || register.upgrade_of_term().is_some() => Reason::Upgrading,
         Some(_) if is_planned => Reason::SwitchingOver,

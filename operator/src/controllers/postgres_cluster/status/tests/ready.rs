@@ -10,6 +10,18 @@ fn next_reason(round: &mut Round) -> String {
 }
 
 #[test]
+fn a_first_primary_that_has_no_label_yet_is_no_outage() {
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let system_id = round.register().system_id.take();
+    round.observed.pods[0].role = None;
+    round.next();
+    round.register().system_id = system_id;
+    assert_eq!(next_reason(&mut round), "Bootstrapping");
+    round.observed.pods.clear();
+    assert_eq!(next_reason(&mut round), "PrimaryUnavailable");
+}
+
+#[test]
 fn ready_waits_until_the_nodes_know_the_primary() {
     let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
     round.observed.pods[0].ready = false;
