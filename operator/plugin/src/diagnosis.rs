@@ -212,6 +212,12 @@ fn find_others(cluster: &Value, state: State) -> impl Iterator<Item = Trouble> {
     };
     let beside = cluster.items("status.conditions").iter().filter(move |condition| match condition.text("type") {
         READY | RECONCILING | STALLED | PRIMARY_AVAILABLE => false,
+        // Neither can be otherwise before there is a database.
+        _ if state == State::New
+            && matches!(Reason::parse(condition.text("reason")), Some(Reason::NoBackup | Reason::PoolerFailing)) =>
+        {
+            false
+        }
         SUSPENDED | RECOVERY_SKIPPED => condition["status"] == "True",
         type_ if BESIDE_READY.contains(&type_) && condition["status"] == "False" => true,
         _ => cluster.text("status.attention").split(',').any(|reason| condition["reason"] == reason),

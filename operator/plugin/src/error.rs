@@ -44,7 +44,7 @@ pub(crate) enum Error {
     #[error("Failed to build a request: {0}")]
     Request(#[from] kube::core::request::Error),
     #[error("Failed to write YAML: {0}")]
-    Yaml(#[from] yaml_serde::Error),
+    Yaml(#[from] serde_saphyr::SerializeError),
     #[error("Failed to prepare the search for secrets: {0}")]
     Pattern(#[from] regex::Error),
 }

@@ -74,7 +74,7 @@ impl Session {
 
     /// Ends a dry run.
     pub(crate) fn print_object(&self, object: &Value) -> Result<i32> {
-        terminal::print(&if self.wants_json { format!("{object:#}") } else { yaml_serde::to_string(object)? })?;
+        terminal::print(&if self.wants_json { format!("{object:#}") } else { serde_saphyr::to_string(object)? })?;
         Ok(DONE)
     }
 

@@ -30,7 +30,11 @@ pub(super) fn advise(cluster: &Value, word: &str, message: &str) -> String {
         action if action.starts_with("wait") => "see what holds it up: `kubectl describe pod POD`",
         action => action,
     };
-    action.replace("CLUSTER", cluster.name()).replace("POD", pod.unwrap_or("POD"))
+    let secret = message.split_once("Secret ").and_then(|(_, rest)| rest.split([' ', ':', ',']).next());
+    action
+        .replace("secret NAME", &format!("secret {}", secret.unwrap_or("NAME")))
+        .replace("CLUSTER", cluster.name())
+        .replace("POD", pod.unwrap_or("POD"))
 }
 
 fn find_named_pod<'a>(cluster: &Value, message: &'a str) -> Option<&'a str> {

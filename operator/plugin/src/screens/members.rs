@@ -7,7 +7,7 @@ use super::layout::{size, table};
 use crate::{json::Fields, time};
 
 /// A volume is mentioned from this many percent on.
-const FULL: i64 = 80;
+const FULL: i64 = 90;
 
 /// Also those that should exist and have no pod.
 pub(super) fn draw(cluster: &Value, width: Option<usize>) -> Vec<String> {

@@ -53,7 +53,11 @@ pub(super) fn draw_verdict(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<Stri
         State::Writes if diagnosis.is_well() => "All is well.",
         _ => "Goes on by itself.",
     };
-    let lines = wrap(&format!("{} {state}. {verdict}", diagnosis.cluster.name()), "", "", style.width);
+    let state = format!("{} {state}.", diagnosis.cluster.name());
+    let mut lines = wrap(&format!("{state} {verdict}"), "", "", style.width);
+    if lines.len() > 1 && !verdict.is_empty() {
+        lines = [wrap(&state, "", "", style.width), vec![verdict.to_owned()]].concat();
+    }
     lines.iter().map(|line| style.paint(line, diagnosis.exit_code())).collect()
 }
 

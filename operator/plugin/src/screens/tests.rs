@@ -11,7 +11,7 @@ pub(crate) fn now() -> Zoned {
 
 /// Two healthy instances in mode `Required`, after a switchover.
 pub(crate) fn cluster() -> Value {
-    yaml_serde::from_str(include_str!("../../fixtures/f72f63d.yaml")).unwrap()
+    serde_saphyr::from_str(include_str!("../../fixtures/f72f63d.yaml")).unwrap()
 }
 
 /// Replaces fields of the status.
@@ -66,7 +66,7 @@ fn objects_of_older_operators_are_understood() {
     ];
     assert_eq!(draw(status, &cluster()), expected);
     assert_eq!(draw(explain, &cluster()), ["02:44:28 old-1 to old-0: switchover requested"]);
-    let later = yaml_serde::from_str(include_str!("../../fixtures/e431a5d.yaml")).unwrap();
+    let later = serde_saphyr::from_str(include_str!("../../fixtures/e431a5d.yaml")).unwrap();
     assert_eq!(draw(status, &later)[..2], [expected[0], "  old-0  replica  kn2"]);
     let alone = with(cluster(), json!({"readyInstances": "1/2"}));
     assert!(draw(status, &alone)[0].starts_with("old HOLDS UP COMMITS, 1/2 ready."));
@@ -83,6 +83,21 @@ fn a_passing_trouble_needs_a_person_once_it_lasts() {
     let notice = set(cluster(), "InstancesCurrent=False RestartNeeded", 9_000, "");
     assert_eq!(judge(&notice), "0 ~RestartNeeded");
     assert!(draw(status, &notice)[0].ends_with("All is well."));
+}
+
+#[test]
+fn a_backup_is_missed_only_once_there_is_a_database() {
+    let without_backup = |cluster| set(cluster, "BackupHealthy=False NoBackup", 5, "");
+    assert_eq!(judge(&without_backup(cluster())), "3 !NoBackup");
+    assert_eq!(judge(&without_backup(with(outage("Bootstrapping", 5), json!({"systemId": null})))), "0 ~Bootstrapping");
+}
+
+#[test]
+fn advice_names_the_secret_or_pod_of_the_message() {
+    let advice =
+        |reason: &str, message| draw(explain, &set(cluster(), &format!("Stalled=True {reason}"), 5, message)).remove(2);
+    assert_eq!(advice("CertificateUnusable", "the Secret own has no key"), "  do: kubectl edit secret own -n prod");
+    assert_eq!(advice("StartError", "old-1: no such file"), "  do: kubectl describe pod old-1 -n prod");
 }
 
 #[test]

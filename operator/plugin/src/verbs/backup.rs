@@ -56,7 +56,7 @@ fn judge(backup: &Value) -> Result<Step> {
         ("Completed", Some(true)) => Ok(Step::Done(format!("{name} is restorable"))),
         ("Completed", Some(false)) => Err(Error::Failed(format!("No cluster can be restored from {name}: {why}"))),
         ("Running", _) if status.given("error").is_none() => {
-            let left = status.given("eta").map(|eta| format!("{eta} left"));
+            let left = status.given("eta").filter(|eta| *eta != "unknown").map(|eta| format!("{eta} left"));
             let parts = [status.given("progress"), status.given("size"), left.as_deref()];
             Ok(Step::Going(parts.into_iter().flatten().collect::<Vec<_>>().join(", ")))
         }

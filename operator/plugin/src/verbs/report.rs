@@ -77,7 +77,7 @@ pub(crate) async fn run(session: &Session, name: &str, file: Option<&Path>) -> R
     let path = file.map_or_else(|| PathBuf::from(format!("{folder}.tar.gz")), Path::to_owned);
     let shown = path.display().to_string();
     let bytes = pack(&path, &folder, &report.files, now).map_err(|error| Error::Io(format!("write {shown}"), error))?;
-    session.say(&format!("{shown}, {}: {} kinds of objects, {} logs", size(bytes), report.kinds, report.logs))?;
+    session.say(&format!("{shown}, {}: {} kind(s) of objects, {} log(s)", size(bytes), report.kinds, report.logs))?;
     notes.iter().try_for_each(|note| session.say(note))?;
     if session.wants_json { session.print_object(&json!({"cluster": name, "file": shown})) } else { Ok(DONE) }
 }
@@ -111,7 +111,7 @@ impl Report {
     fn add_objects(&mut self, kind: Kind, mut objects: Vec<Value>) -> Result<()> {
         if !objects.is_empty() {
             objects.iter_mut().for_each(|object| self.redactor.object(object));
-            self.files.push((format!("{}.yaml", kind.1), yaml_serde::to_string(&objects)?));
+            self.files.push((format!("{}.yaml", kind.1), serde_saphyr::to_string(&objects)?));
             self.kinds += 1;
         }
         Ok(())

@@ -69,10 +69,10 @@ fn introduce(cluster: &Value, target: Timestamp, now: &Zoned) -> Result<Vec<Stri
     Ok(lines)
 }
 
-/// The last line of a restore. `outcome` is `status.restore` or `status.recovery`.
-fn describe_result(cluster: &Value, outcome: &Value, now: &Zoned) -> String {
-    match outcome.time("lastTransaction") {
-        Some(last) => format!("{} has what was committed by {}", cluster.name(), time::second(last, now)),
+/// The last line of a restore. `request` is the path of the part of the spec that asked for it.
+fn describe_result(cluster: &Value, request: &str, now: &Zoned) -> String {
+    match cluster.at(request).time("target.time") {
+        Some(target) => format!("{} has what was committed by {}", cluster.name(), time::second(target, now)),
         None => format!("{} is restored", cluster.name()),
     }
 }

@@ -110,8 +110,8 @@ fn judge(copy: &Value, now: &Zoned) -> std::result::Result<Step, String> {
         return Err(obstacle.text("message").to_owned());
     }
     Ok(match copy.condition(READY, "True") {
-        _ if copy["status"].is_null() => Step::Unanswered,
-        Some(_) => Step::Done(describe_result(copy, copy.at("status.recovery"), now)),
+        _ if copy.items("status.conditions").is_empty() => Step::Unanswered,
+        Some(_) => Step::Done(describe_result(copy, "spec.bootstrap.recovery", now)),
         None => Step::Going(describe_work(&copy.at("status.members")[0]).unwrap_or_default()),
     })
 }

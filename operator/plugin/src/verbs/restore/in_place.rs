@@ -69,7 +69,9 @@ fn judge(cluster: &Value, id: &str, now: &Zoned) -> Result<Step> {
     }
     match restore.text("phase") {
         "Refused" | "Ignored" => Err(Error::Refused(restore.text("message").to_owned())),
-        "Completed" if find_state(cluster) == State::Writes => Ok(Step::Done(describe_result(cluster, restore, now))),
+        "Completed" if find_state(cluster) == State::Writes => {
+            Ok(Step::Done(describe_result(cluster, "spec.restore", now)))
+        }
         "Completed" => Ok(Step::Going("waiting until commits work".to_owned())),
         phase => {
             let general = restore.given("message").map_or_else(|| phase.to_lowercase(), String::from);
@@ -87,8 +89,8 @@ mod tests {
 
     #[test]
     fn only_the_answer_to_our_id_counts() {
-        let restore = json!({"id": "a", "phase": "Completed", "lastTransaction": "2026-12-18 01:50:53.12+00"});
-        let mut cluster = with(cluster(), json!({"restore": restore}));
+        let mut cluster = with(cluster(), json!({"restore": {"id": "a", "phase": "Completed"}}));
+        cluster["spec"]["restore"] = json!({"id": "a", "target": {"time": "2026-12-18T01:50:53Z"}});
         assert_eq!(judge(&cluster, "a", &now()).unwrap(), Step::Done("old has what was committed by 02:50:53".into()));
         cluster["spec"]["restore"]["id"] = json!("b");
         assert_eq!(judge(&cluster, "b", &now()).unwrap(), Step::Unanswered);
