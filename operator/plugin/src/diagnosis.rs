@@ -212,6 +212,8 @@ fn find_others(cluster: &Value, state: State) -> impl Iterator<Item = Trouble> {
     };
     let beside = cluster.items("status.conditions").iter().filter(move |condition| match condition.text("type") {
         READY | RECONCILING | STALLED | PRIMARY_AVAILABLE => false,
+        // A change waits for as long as the cluster sleeps.
+        CHANGES_PROCEED if state == State::Stopped && condition.text("reason").ends_with("Waiting") => false,
         // Neither can be otherwise before there is a database.
         _ if state == State::New
             && matches!(Reason::parse(condition.text("reason")), Some(Reason::NoBackup | Reason::PoolerFailing)) =>

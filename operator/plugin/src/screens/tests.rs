@@ -156,7 +156,7 @@ fn a_stopped_cluster_says_how_to_wake_it() {
     let expected =
         ["old is stopped on purpose since 02:59 (11 s).", "next        kubectl scale pgc old --replicas=2 -n prod"];
     assert_eq!(draw(status, &stopped), expected);
-    assert_eq!(judge(&stopped), "0");
+    assert_eq!(judge(&set(stopped, "ChangesProceed=False RolloutWaiting", 9_000, "")), "0");
 }
 
 #[test]
