@@ -1,0 +1,84 @@
+//! `kubectl pgherd` as a script uses it: every verb on one cluster, with Kubernetes' roles `view` and `edit`.
+
+mod away;
+mod call;
+mod report;
+
+use pgherd_e2e::{Result, cluster::Cluster, kubectl::apply, postgres::psql};
+use serde_json::json;
+
+use self::call::Plugin;
+use crate::{
+    checks::{NOW, archive_segment, claim},
+    in_namespace, manifests,
+};
+
+#[tokio::test]
+#[ignore = "needs a Kubernetes: make e2e"]
+async fn every_verb_of_the_plugin_does_its_job() -> Result<()> {
+    in_namespace("e2e-plugin", async |client, namespace| {
+        apply(namespace, &manifests::cluster("c", 2, &(manifests::backup_to_store() + report::SPEC))).await?;
+        let (view, edit) = (Plugin::with_role(namespace, "view").await?, Plugin::with_role(namespace, "edit").await?);
+        let cluster = Cluster::new(client, namespace, "c");
+        cluster.wait_ready(2).await?;
+        edit.expect("backup c", 0, "is restorable").await?;
+        cluster.wait_condition("BackupHealthy", "True").await?;
+        only_looks(&view).await?;
+        report::has_no_secret(&cluster, &view).await?;
+        moves_and_rebuilds(&cluster, &edit).await?;
+        restores(&cluster, &edit).await?;
+
+        cluster.patch(json!({"spec": {"suspend": true}})).await?;
+        edit.expect("move c --yes", 5, "is suspended").await?;
+        cluster.wait_condition("Suspended", "True").await?;
+        view.expect("explain c", 3, "! Suspended").await
+    })
+    .await
+}
+
+async fn only_looks(view: &Plugin) -> Result<()> {
+    view.expect("status c", 0, "c takes writes, 2/2 ready. All is well.").await?;
+    view.expect("explain c -o json", 0, r#""state": "writes""#).await?;
+    view.expect("-A", 0, "You may not list postgresclusters in all namespaces; here is e2e-plugin.").await?;
+    view.expect("status nothing", 1, "not found").await?;
+    view.expect("complete -- -n e2e-plugin move c c", 0, "c-0\nc-1\n:4").await?;
+    // A question would end with 2, since there is no terminal.
+    for line in ["psql c", "backup c", "move c"] {
+        view.expect(line, 1, "You may not").await?;
+    }
+    Ok(())
+}
+
+async fn moves_and_rebuilds(cluster: &Cluster, edit: &Plugin) -> Result<()> {
+    let old = cluster.primary().await?;
+    edit.expect("move c", 2, "add --yes").await?;
+    edit.expect("move c c-1 --force --confirm c", 5, "Leave out --force").await?;
+    edit.expect(&format!("rebuild c {old} --yes"), 5, "is the primary").await?;
+    edit.expect("move c --yes", 0, "is the primary").await?;
+    claim(cluster.primary().await? != old, || format!("{old} is still the primary"))?;
+
+    let identity = async || -> Result<_> {
+        Ok(cluster.status().await?.members.into_iter().find(|member| member.pod == old).and_then(|found| found.member))
+    };
+    cluster.wait_ready(2).await?;
+    let before = identity().await?;
+    edit.expect(&format!("rebuild c {old} --delete-volumes --yes"), 2, "add --confirm c").await?;
+    edit.expect(&format!("rebuild c {old} --yes"), 0, &format!("{old} streams")).await?;
+    claim(identity().await? != before, || format!("{old} has its old data directory"))
+}
+
+async fn restores(cluster: &Cluster, edit: &Plugin) -> Result<()> {
+    let (namespace, primary) = (&cluster.namespace, cluster.primary().await?);
+    psql(namespace, &primary, "app", "CREATE TABLE orders AS SELECT 'precious'").await?;
+    let target = psql(namespace, &primary, "app", NOW).await?;
+    edit.expect("psql c -- -c TRUNCATE\torders", 0, "TRUNCATE").await?;
+    archive_segment(namespace, &primary).await?;
+
+    edit.expect("restore c --to 2020-01-01T00:00:00Z --yes", 5, "only as far as").await?;
+    edit.expect(&format!("restore c --to {target} --in-place --yes"), 2, "add --confirm c").await?;
+    for (name, how) in [("copy", "--into copy --yes"), ("c", "--in-place --confirm c")] {
+        edit.expect(&format!("restore c --to {target} {how}"), 0, &format!("{name} has what was committed by")).await?;
+        edit.expect(&format!("psql {name} -- -c TABLE\torders"), 0, "precious").await?;
+    }
+    Ok(())
+}
