@@ -1,10 +1,10 @@
 //! The part of the demo that people come for: a lagging replica, a primary that is cut off, and its return.
 
-use std::time::Duration;
-
+use pgherd_crds::{PostgresClusterStatus, v1alpha1::postgres_cluster::MemberStatus};
 use pgherd_e2e::{
     Result,
     cluster::{Cluster, PATIENCE},
+    engine,
     kubectl::{kubectl, script},
     postgres::{position, stop_receiving},
     wait::{Look, until},
@@ -22,7 +22,8 @@ const LAG_BYTES: u64 = 64 * 1024;
 /// What the cut showed.
 pub(crate) struct Cut {
     pub(crate) node: String,
-    pub(crate) old_primary: String,
+    /// As it was before the cut.
+    pub(crate) old_primary: MemberStatus,
     pub(crate) figures: FailoverFigures,
 }
 
@@ -55,13 +56,12 @@ pub(crate) async fn cut(shop: &Cluster, writer: &WriterPod, lagging: &str) -> Re
     let node = shop.node_of(&old_primary).await?;
     writer.wait_progress(20).await?;
     writer.reset_gap().await?;
-    if script("node.sh", &["cut", &node]).await.is_ok() {
-        println!("   node {node} of the primary {old_primary} is cut off from everything");
-    } else {
-        println!(
-            "   this Kubernetes is not the demo's own: the primary's pod is force-deleted instead of cutting its node"
-        );
+    if engine::is_external() {
+        println!("   these nodes are not the demo's own, so the pod of the primary {old_primary} is deleted by force");
         kubectl(NAMESPACE, &["delete", "pod", &old_primary, "--force", "--grace-period=0"]).await?;
+    } else {
+        script("node.sh", &["cut", &node]).await?;
+        println!("   node {node} of the primary {old_primary} is cut off from everything");
     }
     let failed_over = shop.wait_successor(&before).await?;
     let ledger = writer.wait_progress(100).await?;
@@ -87,18 +87,25 @@ pub(crate) async fn cut(shop: &Cluster, writer: &WriterPod, lagging: &str) -> Re
         promoted: failed_over.to,
         candidates: candidates.map(|c| Candidate { pod: c.pod, lsn: c.lsn.unwrap_or_default(), why: c.why }).collect(),
     };
-    Ok(Cut { node, old_primary, figures })
+    Ok(Cut { node, old_primary: find_member(before, &old_primary)?, figures })
 }
 
-pub(crate) async fn heal(shop: &Cluster, node: &str, old_primary: &str) -> Result<()> {
-    // Only the demo's own Kubernetes had its node cut; elsewhere there is nothing to heal.
-    if script("node.sh", &["heal", node]).await.is_ok() {
+pub(crate) async fn heal(shop: &Cluster, node: &str, before: &MemberStatus) -> Result<()> {
+    if !engine::is_external() {
+        script("node.sh", &["heal", node]).await?;
         println!("   node {node} is back");
     }
-    let status = tokio::time::timeout(Duration::from_secs(300), shop.wait_ready(4)).await??;
-    let member =
-        status.members.iter().find(|member| member.pod == old_primary).ok_or("the old primary is not in status")?;
-    let source = member.source.clone().map(|source| source.reason).unwrap_or_default();
-    println!("   {old_primary} is a {} again: {source}", member.role);
-    if member.role == "replica" { Ok(()) } else { Err(format!("{old_primary} is {}", member.role).into()) }
+    let MemberStatus { pod, role, source, .. } = find_member(shop.wait_ready(4).await?, &before.pod)?;
+    // `source` tells how the data directory was made, and stays the same if that was kept.
+    let how = match source.filter(|source| Some(source) != before.source.as_ref()) {
+        None => "it kept its data, since the new primary has all of its WAL".to_owned(),
+        Some(source) if source.source == "rewind" => format!("it was rewound: {}", source.reason),
+        Some(source) => format!("it got a new copy from {} {}: {}", source.source, source.from, source.reason),
+    };
+    println!("   {pod} is a {role} now: {how}");
+    if role == "replica" { Ok(()) } else { Err(format!("{pod} is {role}").into()) }
+}
+
+fn find_member(status: PostgresClusterStatus, pod: &str) -> Result<MemberStatus> {
+    status.members.into_iter().find(|member| member.pod == pod).ok_or_else(|| format!("{pod} is not in status").into())
 }

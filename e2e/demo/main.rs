@@ -24,11 +24,11 @@ async fn main() -> Result<()> {
         let namespace = steps::NAMESPACE;
         println!("\nLook around, in a shell with KUBECONFIG, kubectl, helm and mc:");
         println!("  e2e/with-cluster.sh bash");
-        println!("  kubectl -n {namespace} get pgc,pgb,pgbs");
-        println!("  kubectl -n {namespace} get pgc shop -o yaml        # status.lastFailover, status.members[].source");
-        println!("  kubectl -n {namespace} exec -it shop-0 -c postgres -- psql -U postgres app");
+        for verb in ["status", "psql", "move", "backup"] {
+            println!("  kubectl pgherd {verb} shop -n {namespace}");
+        }
         println!("A database of your own, with backups in this MinIO: e2e/cluster/README.md");
-        println!("To remove the local Kubernetes: make cluster-down");
+        println!("To end: make cluster-down");
     }
     outcome?;
     report.verdict()

@@ -22,8 +22,8 @@ spec:
 apiVersion: pgherd.dev/v1alpha1
 kind: BackupSchedule
 metadata:
-  name: shop-often
+  name: shop-nightly
 spec:
   clusterRef: {name: shop}
-  schedule: "* * * * *"
+  schedule: "0 3 * * *"
   timeZone: Europe/Berlin

@@ -1,21 +1,17 @@
 //! The steps of the demo, in order.
 
-use kube::{
-    Api, Client,
-    api::{ListParams, Patch, PatchParams},
-};
-use pgherd_crds::{Backup, BackupSchedule, names::keys, v1alpha1::backup::BackupPhase};
+use kube::{Api, Client, api::ListParams};
+use pgherd_crds::{Backup, names::keys, v1alpha1::backup::BackupPhase};
 use pgherd_e2e::{
     Result,
     cluster::{self, Cluster, PATIENCE},
-    kubectl::{apply, kubectl, script},
-    namespace,
+    kubectl::{apply, kubectl},
+    namespace, nodes,
     postgres::psql,
     store,
     wait::{Look, until},
     writer::WriterPod,
 };
-use serde_json::json;
 
 use crate::{failover, report::Report};
 
@@ -33,29 +29,23 @@ pub(crate) async fn run(client: &Client, report: &mut Report) -> Result<()> {
     report.step("a cluster of three on three nodes becomes Ready", create(&shop)).await?;
     let writer =
         report.step("a writer inserts through shop-rw without pause; 150 MB of other data", write(&shop)).await?;
-    let backup = report.step("the schedule streams a backup to MinIO", backup(client, "shop-often")).await;
+    let backup = report.step("a new schedule streams its first backup to MinIO", backup(client, "shop-nightly")).await;
     let backup = note_backup(report, backup)?;
     let source = report.step("a fourth replica is built from that backup and follows the primary", grow(&shop)).await?;
     report.replica.source = source;
     let lagging = report.step("one replica is made to lag", failover::make_lag(&shop, &writer)).await?;
     let cut = report
-        .step(
-            "the primary's node is cut off; the replica furthest ahead takes over",
-            failover::cut(&shop, &writer, &lagging),
-        )
+        .step("the primary is lost; the replica furthest ahead takes over", failover::cut(&shop, &writer, &lagging))
         .await?;
     report.failover = cut.figures;
     report
-        .step(
-            "the node comes back and the old primary rejoins as a replica",
-            failover::heal(&shop, &cut.node, &cut.old_primary),
-        )
+        .step("the old primary comes back and rejoins as a replica", failover::heal(&shop, &cut.node, &cut.old_primary))
         .await?;
     let verified = report.step("every acknowledged row is there", check_ledger(&writer)).await?;
     report.rows.acknowledged = verified.acknowledged;
     report.rows.lost = verified.lost;
     report.step("a second cluster is restored from the backup and compared", restore(&shop, &writer, &backup)).await?;
-    Ok(())
+    report.step("kubectl pgherd says how things are, and what happened", show_plugin()).await
 }
 
 fn note_backup(report: &mut Report, backup: Result<Backup>) -> Result<String> {
@@ -75,18 +65,20 @@ fn note_backup(report: &mut Report, backup: Result<Backup>) -> Result<String> {
 }
 
 async fn install(client: &Client) -> Result<()> {
-    // A node that an interrupted run left cut off would fail everything after it.
-    for node in 1..=3 {
-        drop(script("node.sh", &["heal", &format!("kn{node}")]).await);
-    }
+    nodes::heal_all().await;
     namespace::recreate(NAMESPACE).await?;
     store::provide_credentials(client, NAMESPACE).await?;
     cluster::install_operator().await
 }
 
+/// The cluster and its schedule. The schedule is applied after the data is there, because it makes a backup at once.
+fn split_quickstart() -> Result<(&'static str, &'static str)> {
+    Ok(include_str!("quickstart.yaml").split_once("\n---\n").ok_or("quickstart.yaml has no schedule")?)
+}
+
 async fn create(shop: &Cluster) -> Result<()> {
-    println!("   kubectl apply -f e2e/demo/quickstart.yaml");
-    apply(NAMESPACE, include_str!("quickstart.yaml")).await?;
+    println!("   kubectl apply: the PostgresCluster of e2e/demo/quickstart.yaml");
+    apply(NAMESPACE, split_quickstart()?.0).await?;
     let status = shop.wait_ready(3).await?;
     for member in &status.members {
         println!("   {:8} {:8} on {}", member.pod, member.role, member.node.clone().unwrap_or_default());
@@ -107,15 +99,12 @@ async fn write(shop: &Cluster) -> Result<WriterPod> {
 async fn backup(client: &Client, schedule: &str) -> Result<Backup> {
     let backups: Api<Backup> = Api::namespaced(client.clone(), NAMESPACE);
     let selector = format!("{}={schedule}", keys::SCHEDULE);
-    let names = async || -> Result<Vec<String>> {
+    println!("   kubectl apply: the BackupSchedule of e2e/demo/quickstart.yaml");
+    apply(NAMESPACE, split_quickstart()?.1).await?;
+    let name = until("the schedule's first backup", PATIENCE, async || {
         let list = backups.list(&ListParams::default().labels(&selector)).await?;
-        Ok(list.items.into_iter().filter_map(|backup| backup.metadata.name).collect())
-    };
-    // An earlier one was made before the data was there.
-    let before = names().await?;
-    let name = until("the schedule's next backup", PATIENCE, async || {
-        let new = names().await?.into_iter().find(|name| !before.contains(name));
-        Ok(new.map_or_else(|| Look::NotYet("no new Backup yet".into()), Look::Done))
+        let name = list.items.into_iter().find_map(|backup| backup.metadata.name);
+        Ok(name.map_or_else(|| Look::NotYet("no Backup yet".into()), Look::Done))
     })
     .await?;
     let mut last = String::new();
@@ -134,9 +123,6 @@ async fn backup(client: &Client, schedule: &str) -> Result<Backup> {
         }
     })
     .await?;
-    // One is enough to show; the next would only take the machine's time.
-    let schedules: Api<BackupSchedule> = Api::namespaced(client.clone(), NAMESPACE);
-    schedules.patch(schedule, &PatchParams::default(), &Patch::Merge(json!({"spec": {"suspend": true}}))).await?;
     let status = backup.status.clone().unwrap_or_default();
     println!(
         "   read from {}, stored at {}",
@@ -194,6 +180,19 @@ async fn restore(shop: &Cluster, writer: &WriterPod, backup: &str) -> Result<()>
     let foreign = psql(NAMESPACE, &new, "app", "SELECT count(*) FROM ledger").await?.parse::<u64>()?;
     if foreign == 0 {
         return Err("the restored ledger is empty".into());
+    }
+    Ok(())
+}
+
+async fn show_plugin() -> Result<()> {
+    for verb in ["", " status shop", " explain shop"] {
+        let line = format!("pgherd{verb} -n {NAMESPACE}");
+        println!("\n$ kubectl {line}");
+        let status = tokio::process::Command::new("kubectl").args(line.split(' ')).status().await?;
+        // 3, "needs you", is a true answer on a machine whose disk is nearly full.
+        if !matches!(status.code(), Some(0 | 3)) {
+            return Err(format!("kubectl {line} ended with {status}").into());
+        }
     }
     Ok(())
 }
