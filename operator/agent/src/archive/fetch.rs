@@ -32,6 +32,7 @@ const STREAM_FIRST: Duration = Duration::from_secs(10);
 
 /// A standby has another source of WAL, the primary, to which PostgreSQL goes on as soon as this one has failed.
 pub(super) async fn fetch_for_standby(agent: &Agent, shared: &Shared, name: &str, dest: &Path) -> Answer {
+    agent.server.streaming.note_request(name);
     if is_from_the_future(agent, name) {
         return Answer::Absent;
     }

@@ -22,6 +22,8 @@ struct Streaming {
     checked_at: Option<Boottime>,
     /// How far it is, and when it was first seen there.
     position: Option<(Lsn, Boottime)>,
+    /// The last segments that it asked for. At a gap it asks for the same few again and again.
+    asked: [Option<u64>; 8],
     receiver: Option<(i32, Boottime)>,
     /// How often its server ended in its recovery since it last streamed.
     deaths: u32,
@@ -74,6 +76,11 @@ impl StreamingWatch {
         self.lock().stands_for(position, Boottime::now())
     }
 
+    /// The standby asks the archive for a file. Until it is consistent, only that shows its progress.
+    pub fn note_request(&self, name: &str) {
+        self.lock().note_request(name);
+    }
+
     /// The standby's server ended in its recovery; how often it has done so since it last streamed.
     #[must_use]
     pub fn note_death(&self) -> u32 {
@@ -93,6 +100,15 @@ impl Streaming {
                 self.receiver = Some((pid, now));
                 false
             }
+        }
+    }
+
+    fn note_request(&mut self, name: &str) {
+        // Behind the timeline, since it tries each segment on every timeline.
+        let segment = name.get(8..).and_then(|number| u64::from_str_radix(number, 16).ok());
+        if segment.is_some() && !self.asked.contains(&segment) {
+            self.asked.rotate_right(1);
+            (self.asked[0], self.position) = (segment, None);
         }
     }
 
@@ -124,6 +140,17 @@ mod tests {
         assert_eq!((stands(100, 20), stands(100, 50)), (10, 40));
         assert_eq!((stands(101, 60), stands(101, 70)), (0, 10));
         assert_eq!(stands(90, 80), 20, "back is not farther");
+    }
+
+    #[test]
+    fn a_standby_that_asks_for_new_segments_does_not_stand_still() {
+        let mut streaming = Streaming::default();
+        let mut stands = |name, seconds| {
+            streaming.note_request(name);
+            streaming.stands_for(Lsn(100), at(seconds)).as_secs()
+        };
+        assert_eq!((stands("000000010000000000000003", 10), stands("000000010000000000000004", 90)), (0, 0));
+        assert_eq!((stands("000000020000000000000003", 100), stands("00000003.history", 110)), (10, 20));
     }
 
     #[test]
