@@ -28,6 +28,7 @@ async fn a_running_cluster_is_restored_in_place_and_back() -> Result<()> {
         sql(&fill(50_000)).await?;
         let expected = sql(DIGEST).await?;
         take_backup(client, namespace, "before", "c").await?;
+        let before_the_mark = sql(NOW).await?;
         sql("CREATE TABLE marks (name text); INSERT INTO marks VALUES ('kept')").await?;
         let before_the_mistake = sql(NOW).await?;
         sql("DROP TABLE goods; INSERT INTO marks VALUES ('late')").await?;
@@ -44,6 +45,11 @@ async fn a_running_cluster_is_restored_in_place_and_back() -> Result<()> {
         println!("restored: {restored:?}");
         claim(restored.timeline == Some(3) && restored.lsn.is_some(), || format!("{restored:?}"))?;
         cluster.wait_ready(3).await?;
+        let last = restored.last_transaction.unwrap_or_default();
+        let is_mark =
+            sql(&format!("SELECT '{last}'::timestamptz BETWEEN '{before_the_mark}' AND '{before_the_mistake}'"))
+                .await?;
+        claim(is_mark == "t", || format!("the last transaction is said to be of {last}"))?;
         check(&cluster, "kept", Some(&expected)).await?;
         let backup = until("the Backup of the restored cluster", PATIENCE, async || {
             let backup = cluster.status().await?.restore.and_then(|restore| restore.backup);

@@ -29,7 +29,7 @@ use pgherd_core::{
 use self::{
     choice::{choose, refuse_tablespaces, validate_room},
     prepare::Additions,
-    stop::Archive,
+    stop::{Archive, Stop},
     target::Target,
 };
 pub use self::{
@@ -78,6 +78,8 @@ pub struct ProvenRecovery {
     pub target: RecoveryTarget,
     /// It ends with the backup, because `history` does.
     pub ends_with_backup: bool,
+    /// The commit at which a recovery to a time ends. PostgreSQL's log names the one before it.
+    pub last_commit: Option<Timestamp>,
     /// Why the restored data may be wrong.
     pub warning: Option<String>,
     additions: Additions,
@@ -99,11 +101,14 @@ pub async fn prove_recovery(
     validate_room(&chain, question.room)?;
     let reach = inventory.reach_along(&backup, &history, question.written);
     let stop = Archive { store, location, backup: &backup, reach: &reach }.find_stop(&target).await?;
-    let ends_with_backup = stop.is_none();
-    let (target, timeline, history) = match stop {
-        Some((target, last)) => (target, history.timeline_at(last).max(backup.timeline), history),
-        None => (RecoveryTarget::Latest, backup.timeline, end_history_at(backup.timeline, backup.stop_lsn)),
+    let ends_with_backup = matches!(stop, Stop::EndOfBackup);
+    let history = if ends_with_backup { end_history_at(backup.timeline, backup.stop_lsn) } else { history };
+    let (target, last, last_commit) = match stop {
+        Stop::Behind(at, time) => (RecoveryTarget::Lsn(at), at, time),
+        Stop::EndOfArchive => (RecoveryTarget::Latest, Lsn(reach.end.0.saturating_sub(1)), None),
+        Stop::EndOfBackup => (RecoveryTarget::Latest, Lsn(backup.stop_lsn.0.saturating_sub(1)), None),
     };
+    let timeline = history.timeline_at(last).max(backup.timeline);
     Ok(ProvenRecovery {
         location: BackupLocation { cluster: location.clone(), backup_id: backup.id.clone() },
         warning: warn_of_chain(&chain),
@@ -117,6 +122,7 @@ pub async fn prove_recovery(
         timeline,
         target,
         ends_with_backup,
+        last_commit,
     })
 }
 

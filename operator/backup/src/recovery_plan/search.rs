@@ -20,6 +20,8 @@ pub enum Goal {
 pub enum Found {
     /// Where the record begins.
     Record(Lsn),
+    /// Where the last commit up to a time begins, and its own time.
+    Commit(Lsn, Timestamp),
     /// Nothing was committed between the start and the time.
     Start,
     /// A commit before the start is later than the time.
@@ -81,7 +83,7 @@ impl Search {
     fn note_time(&mut self, at: Lsn, event: Event<'_>, time: Timestamp) {
         let (is_commit, is_later) = (event.kind == EventKind::Commit, event.time > time);
         match (is_commit, is_later, at >= self.start) {
-            (true, false, true) => self.last_commit = Found::Record(at),
+            (true, false, true) => self.last_commit = Found::Commit(at, event.time),
             (true, true, false) => (self.last_commit, self.is_over) = (Found::BeforeStart, true),
             (_, true, true) => self.is_over = true,
             _ => {}
@@ -110,8 +112,8 @@ mod tests {
             }
             search.found()
         };
-        let record = |at| Some(Found::Record(Lsn(at)));
+        let commit = |at, time| Some(Found::Commit(Lsn(at), second(time)));
         assert_eq!([9, 10, 19].map(find), [Found::BeforeStart, Found::Start, Found::Start].map(Some));
-        assert_eq!([20, 35, 45, 50, 51].map(find), [record(3), record(3), record(6), record(6), None]);
+        assert_eq!([20, 35, 45, 50, 51].map(find), [commit(3, 20), commit(3, 20), commit(6, 30), commit(6, 30), None]);
     }
 }

@@ -3,7 +3,6 @@
 
 use jiff::Timestamp;
 use pgherd_core::{
-    agent_api::RecoveryTarget,
     backup::record::{BackupRecord, ClusterLocation},
     postgres::lsn::Lsn,
 };
@@ -20,8 +19,13 @@ use crate::{
     wal::{self, Event, EventKind, RecordReader, WalError, last_record},
 };
 
-/// What PostgreSQL is told, and a position in the last WAL that it replays. None for the end of the backup.
-type Stop = Option<(RecoveryTarget, Lsn)>;
+/// Where a recovery ends.
+pub(super) enum Stop {
+    EndOfBackup,
+    EndOfArchive,
+    /// Behind the record that begins here; with its time, if it is the last commit up to a target.
+    Behind(Lsn, Option<Timestamp>),
+}
 
 /// The archive behind a backup.
 pub(super) struct Archive<'a> {
@@ -35,13 +39,13 @@ impl Archive<'_> {
     pub(super) async fn find_stop(&self, target: &Target) -> Result<Stop, ProofError> {
         let has_gaps = self.reach.gap_count > 0;
         match target {
-            Target::EndOfBackup => Ok(None),
+            Target::EndOfBackup => Ok(Stop::EndOfBackup),
             Target::EndOfArchive if has_gaps => Err(self.explain_gaps().await),
-            Target::EndOfArchive => Ok(Some((RecoveryTarget::Latest, Lsn(self.reach.end.0.saturating_sub(1))))),
+            Target::EndOfArchive => Ok(Stop::EndOfArchive),
             Target::Time(time) => self.find_time(*time).await,
             Target::Lsn(lsn) => self.find_lsn(*lsn).await,
             Target::Name(name) => match self.search(Goal::Name(name.clone()), self.backup.stop_lsn).await? {
-                Some(Found::Record(at)) => Ok(Some((RecoveryTarget::Lsn(at), at))),
+                Some(Found::Record(at)) => Ok(Stop::Behind(at, None)),
                 _ if has_gaps => Err(self.explain_gaps().await),
                 _ => Err(ProofError::NoRestorePoint { name: name.clone(), id: self.backup.id.clone() }),
             },
@@ -55,7 +59,7 @@ impl Archive<'_> {
         let refuse = |last| ProofError::NotReached { target, last, gap: self.reach.gaps.first().cloned() };
         match last {
             // The time that is shown for a backup stands for that backup, also while no later WAL is archived.
-            Ok(None) if stopped_at.parse().ok() == Some(target) => return Ok(None),
+            Ok(None) if stopped_at.parse().ok() == Some(target) => return Ok(Stop::EndOfBackup),
             Ok(last) if last < Some(target) => return Err(refuse(last)),
             Ok(_) => {}
             Err(ref error) => {
@@ -63,18 +67,18 @@ impl Archive<'_> {
             }
         }
         match self.search(Goal::Time(target), stop_lsn).await? {
-            Some(Found::Record(commit)) => Ok(Some((RecoveryTarget::Lsn(commit), commit))),
-            Some(Found::Start) => Ok(None),
+            Some(Found::Commit(at, time)) => Ok(Stop::Behind(at, Some(time))),
+            Some(Found::Start) => Ok(Stop::EndOfBackup),
             Some(Found::BeforeStart) => Err(ProofError::AfterTarget { id, stop_lsn, stopped_at }),
-            None => Err(refuse(last?)),
+            _ => Err(refuse(last?)),
         }
     }
 
     async fn find_lsn(&self, target: Lsn) -> Result<Stop, ProofError> {
         let (timeline, written) = (self.reach.history.timeline, self.reach.archived);
         match self.search(Goal::Lsn(target), target).await? {
-            Some(Found::Record(at)) => Ok(Some((RecoveryTarget::Lsn(at), at))),
-            _ if target == self.backup.stop_lsn => Ok(None),
+            Some(Found::Record(at)) => Ok(Stop::Behind(at, None)),
+            _ if target == self.backup.stop_lsn => Ok(Stop::EndOfBackup),
             _ if target > written => Err(ProofError::Ahead { target, timeline, written }),
             _ if self.reach.gap_count > 0 => Err(self.explain_gaps().await),
             _ => Err(ProofError::NoRecord { target, timeline, reachable: self.find_last().await }),

@@ -69,13 +69,14 @@ pub(super) async fn recover(
     if timeline.is_some() {
         forget_partial(&agent.layout.pgdata.join("pg_wal"));
     }
+    let last_commit = plan.last_commit.map(|time| time.strftime("%F %T%.f+00").to_string());
     Ok(SourceReport {
         source: "recovery".to_owned(),
         from: record.id.clone(),
         reason: reason + &render_disabled(&disabled),
         differences,
         copy_bytes: Some(outcome.bytes),
-        last_transaction: agent.server.postgres.log().last_transaction(),
+        last_transaction: last_commit.or_else(|| agent.server.postgres.log().last_transaction()),
         ..SourceReport::default()
     })
 }
