@@ -11,7 +11,7 @@ use std::{
 
 use axum::{
     Json, Router,
-    body::{Body, Bytes},
+    body::Body,
     extract::{Extension, State},
     http::StatusCode,
     response::{IntoResponse, Response},
@@ -25,8 +25,8 @@ use hyper_util::{
 use nix::sys::socket::{setsockopt, sockopt};
 use pgherd_core::{
     agent_api::{
-        AgentError, ArchiveBarrier, InstanceStatus, MigrationReport, MigrationRequest, OPERATOR_CN, PromiseRequest,
-        REPLICATION_ROLE, RestoreAnswer, RestoreQuestion, SealRequest, UpgradeAnswer, UpgradeQuestion, WalSpan,
+        AgentError, ArchiveBarrier, BackupCheck, InstanceStatus, MigrationReport, MigrationRequest, OPERATOR_CN,
+        PromiseRequest, REPLICATION_ROLE, RestoreAnswer, RestoreQuestion, SealRequest, UpgradeAnswer, UpgradeQuestion,
     },
     backup::local::{LOCAL_BACKUP_PATH, LocalBackupRequest},
     cluster::failsafe::PeerPromise,
@@ -47,7 +47,10 @@ use crate::{
         roles::{RolesUnavailable, apply_roles},
         tls::{build_server_config, parse_common_name},
     },
-    archive::barrier::{BarrierError, find_missing, pass_archive_barrier},
+    archive::{
+        barrier::{BarrierError, pass_archive_barrier},
+        window::check_backups,
+    },
     causes::describe_chain,
     failsafe::{book::PromiseError, give::give_promise},
     migration::{MigrationError, migrate},
@@ -139,6 +142,7 @@ pub fn build_router(agent: Arc<Agent>, client: String) -> Router {
         .route("/v1/seal", post(post_seal))
         .route("/v1/vouch", post(post_promise))
         .route("/v1/archive-barrier", post(post_barrier))
+        .route("/v1/backup-check", post(post_backup_check))
         .route("/v1/rebuild", post(post_rebuild))
         .route("/v1/restore-check", post(post_restore_check))
         .route("/v1/upgrade-check", post(post_upgrade_check))
@@ -214,28 +218,25 @@ async fn post_promise(
 async fn post_barrier(
     State(agent): State<Arc<Agent>>,
     Extension(client): Extension<ClientName>,
-    body: Bytes,
 ) -> Result<Json<ArchiveBarrier>, Refusal> {
     check_operator(&client)?;
-    // An operator of before sends no body.
-    let span: Option<WalSpan> = match body.is_empty() {
-        true => None,
-        false => serde_json::from_slice(&body)
-            .map_err(|error| Refusal(StatusCode::BAD_REQUEST, format!("the span of WAL is malformed: {error}")))?,
-    };
-    let refuse = |error: BarrierError| {
+    pass_archive_barrier(&agent).await.map(Json).map_err(|error| {
         let code = match &error {
-            BarrierError::NotPrimary | BarrierError::NoStore | BarrierError::Elsewhere(..) => StatusCode::CONFLICT,
+            BarrierError::NotPrimary | BarrierError::NoStore => StatusCode::CONFLICT,
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };
         Refusal(code, describe_chain(&error))
-    };
-    let barrier = pass_archive_barrier(&agent).await.map_err(refuse)?;
-    let missing = match &span {
-        Some(span) if barrier.archived => Some(find_missing(&agent, span).await.map_err(refuse)?),
-        _ => None,
-    };
-    Ok(Json(ArchiveBarrier { missing, ..barrier }))
+    })
+}
+
+async fn post_backup_check(
+    State(agent): State<Arc<Agent>>,
+    Extension(client): Extension<ClientName>,
+    Json(ids): Json<Vec<String>>,
+) -> Result<Json<BackupCheck>, Refusal> {
+    check_operator(&client)?;
+    let check = check_backups(&agent, ids.into_iter().collect()).await;
+    check.map(Json).map_err(|why| Refusal(StatusCode::SERVICE_UNAVAILABLE, why))
 }
 
 async fn post_rebuild(
