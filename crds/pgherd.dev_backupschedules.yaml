@@ -40,10 +40,10 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Makes a Backup of a cluster at the times of a cron expression, and keeps as many as it is told.
+        description: Makes a Backup of a cluster at the times of a cron expression, and keeps as many as it is told. A cluster without a good backup gets one at once.
         properties:
           spec:
-            description: Makes a Backup of a cluster at the times of a cron expression, and keeps as many as it is told.
+            description: Makes a Backup of a cluster at the times of a cron expression, and keeps as many as it is told. A cluster without a good backup gets one at once.
             properties:
               clusterRef:
                 description: The cluster, in this namespace.
@@ -68,7 +68,7 @@ spec:
                 type: integer
               incremental:
                 description: |-
-                  Only what changed since the newest backup of the cluster, where that is possible (PostgreSQL 17 and later, with its parameter summarize_wal on). Without it:
+                  Only what changed since the newest backup of the cluster, where that is possible (PostgreSQL 17.12, 18.7 and later, with its parameter summarize_wal on). Without it:
                   full backups.
                 nullable: true
                 properties:
@@ -176,7 +176,7 @@ spec:
                       rule: self.matches('^[1-9][0-9]{0,4}[hdw]$')
                   scratch:
                     description: |-
-                      Where a backup is restored to for its verification. `Volume`: a volume of the size and class of the cluster's own, which goes with the
+                      Where a backup is restored to for its verification. `Volume`: a volume of the size and class of the cluster's own, or larger if the backup needs it, which goes with the
                       Job's pod. `EmptyDir`: the node's own disk. Without it: `Volume`.
                     enum:
                     - Volume

@@ -786,12 +786,24 @@ spec:
                           x-kubernetes-int-or-string: true
                         description: 'Limits describes the maximum amount of compute resources allowed. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
                         type: object
+                        x-kubernetes-validations:
+                        - message: cpu must be a quantity such as 500m or 2
+                          rule: '!(''cpu'' in self) || self[''cpu''] != string(self[''cpu'']) || isQuantity(self[''cpu''])'
+                        - message: memory must be a quantity such as 512Mi or 2Gi
+                          rule: '!(''memory'' in self) || self[''memory''] != string(self[''memory'']) || isQuantity(self[''memory''])'
+                        - message: 'memory must have a unit such as Mi: m means thousandths of a byte'
+                          rule: '!(''memory'' in self) || self[''memory''] != string(self[''memory'']) || !self[''memory''].matches(''^[1-9][0-9]{0,5}m$'')'
                       requests:
                         additionalProperties:
                           description: "Quantity is a fixed-point representation of a number. It provides convenient marshaling/unmarshaling in JSON and YAML, in addition to String() and AsInt64() accessors.\n\nThe serialization format is:\n\n``` <quantity>        ::= <signedNumber><suffix>\n\n\t(Note that <suffix> may be empty, from the \"\" case in <decimalSI>.)\n\n<digit>           ::= 0 | 1 | ... | 9 <digits>          ::= <digit> | <digit><digits> <number>          ::= <digits> | <digits>.<digits> | <digits>. | .<digits> <sign>            ::= \"+\" | \"-\" <signedNumber>    ::= <number> | <sign><number> <suffix>          ::= <binarySI> | <decimalExponent> | <decimalSI> <binarySI>        ::= Ki | Mi | Gi | Ti | Pi | Ei\n\n\t(International System of units; See: http://physics.nist.gov/cuu/Units/binary.html)\n\n<decimalSI>       ::= m | \"\" | k | M | G | T | P | E\n\n\t(Note that 1024 = 1Ki but 1000 = 1k; I didn't choose the capitalization.)\n\n<decimalExponent> ::= \"e\" <signedNumber> | \"E\" <signedNumber> ```\n\nNo matter which of the three exponent forms is used, no quantity may represent a number greater than 2^63-1 in magnitude, nor may it have more than 3 decimal places. Numbers larger or more precise will be capped or rounded up. (E.g.: 0.1m will rounded up to 1m.) This may be extended in the future if we require larger or smaller quantities.\n\nWhen a Quantity is parsed from a string, it will remember the type of suffix it had, and will use the same type again when it is serialized.\n\nBefore serializing, Quantity will be put in \"canonical form\". This means that Exponent/suffix will be adjusted up or down (with a corresponding increase or decrease in Mantissa) such that:\n\n- No precision is lost - No fractional digits will be emitted - The exponent (or suffix) is as large as possible.\n\nThe sign will be omitted unless the number is negative.\n\nExamples:\n\n- 1.5 will be serialized as \"1500m\" - 1.5Gi will be serialized as \"1536Mi\"\n\nNote that the quantity will NEVER be internally represented by a floating point number. That is the whole point of this exercise.\n\nNon-canonical values will still parse as long as they are well formed, but will be re-emitted in their canonical form. (So always use canonical form, or don't diff.)\n\nThis format is intended to make it difficult to use these numbers without writing some sort of special handling code in the hopes that that will cause implementors to also use a fixed point implementation."
                           x-kubernetes-int-or-string: true
                         description: 'Requests describes the minimum amount of compute resources required. If Requests is omitted for a container, it defaults to Limits if that is explicitly specified, otherwise to an implementation-defined value. Requests cannot exceed Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
                         type: object
+                        x-kubernetes-validations:
+                        - message: cpu must be a quantity such as 500m or 2
+                          rule: '!(''cpu'' in self) || self[''cpu''] != string(self[''cpu'']) || isQuantity(self[''cpu''])'
+                        - message: memory must be a quantity such as 512Mi or 2Gi
+                          rule: '!(''memory'' in self) || self[''memory''] != string(self[''memory'']) || isQuantity(self[''memory''])'
                     type: object
                 required:
                 - objectStore
@@ -1073,9 +1085,8 @@ spec:
                   rule: '!(has(self.initdb) && has(self.recovery))'
               deletionPolicy:
                 description: |-
-                  What becomes of volumes and Secrets when a PostgresCluster is deleted. `Retain`: volumes, passwords and the CA stay, and a PostgresCluster that
-                  is made under the same name goes on with them. `Delete`: they go with it. `Forbid`: the deletion is refused until another policy stands here,
-                  where the operator's ValidatingAdmissionPolicy is installed; besides as `Retain`. What is in an object store stays in any case. Without it: `Retain`.
+                  What stays when the cluster is deleted. `Retain` (default): volumes and Secrets, which a new cluster of that name uses again. `Delete`: nothing.
+                  `Forbid`: the chart's admission policy refuses the deletion; without that policy it means `Retain`. Backups always stay.
                 enum:
                 - Retain
                 - Delete
@@ -1174,11 +1185,7 @@ spec:
                     type: object
                 type: object
               instances:
-                description: |-
-                  How many instances run: one primary, the others replicas. With two or more the primary's pod can't be evicted: when
-                  its node is cordoned or drained, the role moves to a replica on another node first; where there is none for ten
-                  minutes, the eviction is let through. A single instance can always be evicted, and is away until its pod runs again.
-                  0 hibernates the cluster: no pod runs, all else stays, and a higher number wakes it.
+                description: 'How many instances run: one primary, the others replicas. 0 stops the cluster and keeps its data.'
                 format: int64
                 maximum: 100.0
                 minimum: 0.0
@@ -1354,12 +1361,24 @@ spec:
                           x-kubernetes-int-or-string: true
                         description: 'Limits describes the maximum amount of compute resources allowed. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
                         type: object
+                        x-kubernetes-validations:
+                        - message: cpu must be a quantity such as 500m or 2
+                          rule: '!(''cpu'' in self) || self[''cpu''] != string(self[''cpu'']) || isQuantity(self[''cpu''])'
+                        - message: memory must be a quantity such as 512Mi or 2Gi
+                          rule: '!(''memory'' in self) || self[''memory''] != string(self[''memory'']) || isQuantity(self[''memory''])'
+                        - message: 'memory must have a unit such as Mi: m means thousandths of a byte'
+                          rule: '!(''memory'' in self) || self[''memory''] != string(self[''memory'']) || !self[''memory''].matches(''^[1-9][0-9]{0,5}m$'')'
                       requests:
                         additionalProperties:
                           description: "Quantity is a fixed-point representation of a number. It provides convenient marshaling/unmarshaling in JSON and YAML, in addition to String() and AsInt64() accessors.\n\nThe serialization format is:\n\n``` <quantity>        ::= <signedNumber><suffix>\n\n\t(Note that <suffix> may be empty, from the \"\" case in <decimalSI>.)\n\n<digit>           ::= 0 | 1 | ... | 9 <digits>          ::= <digit> | <digit><digits> <number>          ::= <digits> | <digits>.<digits> | <digits>. | .<digits> <sign>            ::= \"+\" | \"-\" <signedNumber>    ::= <number> | <sign><number> <suffix>          ::= <binarySI> | <decimalExponent> | <decimalSI> <binarySI>        ::= Ki | Mi | Gi | Ti | Pi | Ei\n\n\t(International System of units; See: http://physics.nist.gov/cuu/Units/binary.html)\n\n<decimalSI>       ::= m | \"\" | k | M | G | T | P | E\n\n\t(Note that 1024 = 1Ki but 1000 = 1k; I didn't choose the capitalization.)\n\n<decimalExponent> ::= \"e\" <signedNumber> | \"E\" <signedNumber> ```\n\nNo matter which of the three exponent forms is used, no quantity may represent a number greater than 2^63-1 in magnitude, nor may it have more than 3 decimal places. Numbers larger or more precise will be capped or rounded up. (E.g.: 0.1m will rounded up to 1m.) This may be extended in the future if we require larger or smaller quantities.\n\nWhen a Quantity is parsed from a string, it will remember the type of suffix it had, and will use the same type again when it is serialized.\n\nBefore serializing, Quantity will be put in \"canonical form\". This means that Exponent/suffix will be adjusted up or down (with a corresponding increase or decrease in Mantissa) such that:\n\n- No precision is lost - No fractional digits will be emitted - The exponent (or suffix) is as large as possible.\n\nThe sign will be omitted unless the number is negative.\n\nExamples:\n\n- 1.5 will be serialized as \"1500m\" - 1.5Gi will be serialized as \"1536Mi\"\n\nNote that the quantity will NEVER be internally represented by a floating point number. That is the whole point of this exercise.\n\nNon-canonical values will still parse as long as they are well formed, but will be re-emitted in their canonical form. (So always use canonical form, or don't diff.)\n\nThis format is intended to make it difficult to use these numbers without writing some sort of special handling code in the hopes that that will cause implementors to also use a fixed point implementation."
                           x-kubernetes-int-or-string: true
                         description: 'Requests describes the minimum amount of compute resources required. If Requests is omitted for a container, it defaults to Limits if that is explicitly specified, otherwise to an implementation-defined value. Requests cannot exceed Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
                         type: object
+                        x-kubernetes-validations:
+                        - message: cpu must be a quantity such as 500m or 2
+                          rule: '!(''cpu'' in self) || self[''cpu''] != string(self[''cpu'']) || isQuantity(self[''cpu''])'
+                        - message: memory must be a quantity such as 512Mi or 2Gi
+                          rule: '!(''memory'' in self) || self[''memory''] != string(self[''memory'']) || isQuantity(self[''memory''])'
                     type: object
                   tlsSecretRef:
                     description: 'Secret with `tls.crt` and `tls.key` that clients of the pooler are shown, such as one of a public CA. Without it: the servers'' certificate.'
@@ -1380,196 +1399,212 @@ spec:
                 properties:
                   parameters:
                     description: |-
-                      Parameters of postgresql.conf: numbers, booleans and texts, with names in any case. A value of those that are pgherd's (archiving, TLS,
-                      replication, durability) is refused unless it is the one that pgherd sets; what PostgreSQL does not take, or a cluster would not
-                      survive, is left out, and the condition `InstancesCurrent` names it. What ALTER SYSTEM sets ends with the server's next start: it belongs
-                      here.
+                      Parameters of postgresql.conf. Any may be set, except those for archiving, TLS, replication and durability. The condition
+                      `InstancesCurrent` names a parameter that was left out.
                     maxProperties: 300
                     nullable: true
                     properties:
                       archive_cleanup_command:
+                        description: 'Refused, because pgherd sets it: set retention in a BackupSchedule.'
                         type: string
                         x-kubernetes-validations:
                         - message: 'this parameter is set by pgherd: set retention in a BackupSchedule'
                           rule: 'false'
                       archive_command:
+                        description: 'Refused, because pgherd sets it: set backup.objectStore.'
                         type: string
                         x-kubernetes-validations:
                         - message: 'this parameter is set by pgherd: set backup.objectStore'
                           rule: 'false'
                       archive_library:
+                        description: 'Refused, because pgherd sets it: set backup.objectStore.'
                         type: string
                         x-kubernetes-validations:
                         - message: 'this parameter is set by pgherd: set backup.objectStore'
                           rule: 'false'
                       archive_mode:
-                        description: pgherd keeps it at `on` or `true`.
+                        description: 'pgherd keeps it at `on` or `true`: leave it out.'
                         enum:
                         - 'on'
                         - 'true'
                         - true
                         x-kubernetes-preserve-unknown-fields: true
                       cluster_name:
+                        description: 'Refused, because pgherd sets it: leave it out.'
                         type: string
                         x-kubernetes-validations:
                         - message: 'this parameter is set by pgherd: leave it out'
                           rule: 'false'
                       data_directory:
+                        description: 'Refused, because pgherd sets it: leave it out.'
                         type: string
                         x-kubernetes-validations:
                         - message: 'this parameter is set by pgherd: leave it out'
                           rule: 'false'
                       data_sync_retry:
-                        description: pgherd keeps it at `off` or `false`.
+                        description: 'pgherd keeps it at `off` or `false`: leave it out.'
                         enum:
                         - 'off'
                         - 'false'
                         - false
                         x-kubernetes-preserve-unknown-fields: true
                       fsync:
-                        description: pgherd keeps it at `on` or `true`.
+                        description: 'pgherd keeps it at `on` or `true`: leave it out.'
                         enum:
                         - 'on'
                         - 'true'
                         - true
                         x-kubernetes-preserve-unknown-fields: true
                       full_page_writes:
-                        description: pgherd keeps it at `on` or `true`.
+                        description: 'pgherd keeps it at `on` or `true`: leave it out.'
                         enum:
                         - 'on'
                         - 'true'
                         - true
                         x-kubernetes-preserve-unknown-fields: true
                       hba_file:
+                        description: 'Refused, because pgherd sets it: set postgresql.pgHba.'
                         type: string
                         x-kubernetes-validations:
                         - message: 'this parameter is set by pgherd: set postgresql.pgHba'
                           rule: 'false'
                       hot_standby:
-                        description: pgherd keeps it at `on` or `true`.
+                        description: 'pgherd keeps it at `on` or `true`: leave it out.'
                         enum:
                         - 'on'
                         - 'true'
                         - true
                         x-kubernetes-preserve-unknown-fields: true
                       ident_file:
+                        description: 'Refused, because pgherd sets it: leave it out.'
                         type: string
                         x-kubernetes-validations:
                         - message: 'this parameter is set by pgherd: leave it out'
                           rule: 'false'
                       listen_addresses:
-                        description: pgherd keeps it at `*`.
+                        description: 'pgherd keeps it at `*`: leave it out.'
                         enum:
                         - '*'
                         x-kubernetes-preserve-unknown-fields: true
                       log_directory:
+                        description: 'Refused, because pgherd sets it: leave it out; read the log with kubectl logs.'
                         type: string
                         x-kubernetes-validations:
                         - message: 'this parameter is set by pgherd: leave it out; read the log with kubectl logs'
                           rule: 'false'
                       logging_collector:
-                        description: pgherd keeps it at `off` or `false`.
+                        description: 'pgherd keeps it at `off` or `false`: leave it out.'
                         enum:
                         - 'off'
                         - 'false'
                         - false
                         x-kubernetes-preserve-unknown-fields: true
                       password_encryption:
-                        description: pgherd keeps it at `scram-sha-256`.
+                        description: 'pgherd keeps it at `scram-sha-256`: leave it out.'
                         enum:
                         - scram-sha-256
                         x-kubernetes-preserve-unknown-fields: true
                       port:
-                        description: pgherd keeps it at `5432`.
+                        description: 'pgherd keeps it at `5432`: leave it out.'
                         enum:
                         - '5432'
                         - 5432
                         x-kubernetes-preserve-unknown-fields: true
                       primary_conninfo:
+                        description: 'Refused, because pgherd sets it: leave it out.'
                         type: string
                         x-kubernetes-validations:
                         - message: 'this parameter is set by pgherd: leave it out'
                           rule: 'false'
                       primary_slot_name:
+                        description: 'Refused, because pgherd sets it: leave it out.'
                         type: string
                         x-kubernetes-validations:
                         - message: 'this parameter is set by pgherd: leave it out'
                           rule: 'false'
                       recovery_end_command:
+                        description: 'Refused, because pgherd sets it: leave it out.'
                         type: string
                         x-kubernetes-validations:
                         - message: 'this parameter is set by pgherd: leave it out'
                           rule: 'false'
                       restart_after_crash:
-                        description: pgherd keeps it at `off` or `false`.
+                        description: 'pgherd keeps it at `off` or `false`: leave it out.'
                         enum:
                         - 'off'
                         - 'false'
                         - false
                         x-kubernetes-preserve-unknown-fields: true
                       restore_command:
+                        description: 'Refused, because pgherd sets it: leave it out.'
                         type: string
                         x-kubernetes-validations:
                         - message: 'this parameter is set by pgherd: leave it out'
                           rule: 'false'
                       ssl:
-                        description: pgherd keeps it at `on` or `true`.
+                        description: 'pgherd keeps it at `on` or `true`: leave it out.'
                         enum:
                         - 'on'
                         - 'true'
                         - true
                         x-kubernetes-preserve-unknown-fields: true
                       ssl_ca_file:
+                        description: 'Refused, because pgherd sets it: leave it out.'
                         type: string
                         x-kubernetes-validations:
                         - message: 'this parameter is set by pgherd: leave it out'
                           rule: 'false'
                       ssl_cert_file:
+                        description: 'Refused, because pgherd sets it: set tls.secretRef.'
                         type: string
                         x-kubernetes-validations:
-                        - message: 'this parameter is set by pgherd: leave it out'
+                        - message: 'this parameter is set by pgherd: set tls.secretRef'
                           rule: 'false'
                       ssl_key_file:
+                        description: 'Refused, because pgherd sets it: set tls.secretRef.'
                         type: string
                         x-kubernetes-validations:
-                        - message: 'this parameter is set by pgherd: leave it out'
+                        - message: 'this parameter is set by pgherd: set tls.secretRef'
                           rule: 'false'
                       synchronous_commit:
-                        description: pgherd keeps it at `on` or `true`.
+                        description: 'pgherd keeps it at `on` or `true`: leave it out.'
                         enum:
                         - 'on'
                         - 'true'
                         - true
                         x-kubernetes-preserve-unknown-fields: true
                       synchronous_standby_names:
+                        description: 'Refused, because pgherd sets it: set synchronous.mode and synchronous.replicas.'
                         type: string
                         x-kubernetes-validations:
                         - message: 'this parameter is set by pgherd: set synchronous.mode and synchronous.replicas'
                           rule: 'false'
                       unix_socket_directories:
+                        description: 'Refused, because pgherd sets it: leave it out.'
                         type: string
                         x-kubernetes-validations:
                         - message: 'this parameter is set by pgherd: leave it out'
                           rule: 'false'
                       wal_level:
+                        description: '`replica` (default), or `logical` for logical replication.'
                         type: string
                         x-kubernetes-validations:
                         - message: 'wal_level must be replica, or logical for logical replication: replicas and the WAL archive need all of the WAL'
                           rule: self in ['replica','logical']
                       wal_log_hints:
-                        description: pgherd keeps it at `on` or `true`.
+                        description: 'pgherd keeps it at `on` or `true`: leave it out.'
                         enum:
                         - 'on'
                         - 'true'
                         - true
                         x-kubernetes-preserve-unknown-fields: true
                       wal_receiver_timeout:
-                        description: pgherd keeps it at `5s`.
+                        description: 'pgherd keeps it at `5s`: leave it out.'
                         enum:
                         - 5s
                         x-kubernetes-preserve-unknown-fields: true
                       wal_sender_timeout:
-                        description: pgherd keeps it at `5s`.
+                        description: 'pgherd keeps it at `5s`: leave it out.'
                         enum:
                         - 5s
                         x-kubernetes-preserve-unknown-fields: true
@@ -1599,7 +1634,7 @@ spec:
                         method:
                           description: |-
                             How the client proves who it is. `scram-sha-256`: by a password, which is not sent. `md5`: likewise, also for roles whose password is stored
-                            as MD5. `cert`: by a certificate of the cluster's CA whose common name is the role. `reject`: not at all, it is refused.
+                            as MD5. `cert`: by a certificate of the cluster's CA or `tls.clientCaSecretRef` whose common name is the role. `reject`: not at all, it is refused.
                           enum:
                           - scram-sha-256
                           - md5
@@ -1668,12 +1703,24 @@ spec:
                       x-kubernetes-int-or-string: true
                     description: 'Limits describes the maximum amount of compute resources allowed. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
                     type: object
+                    x-kubernetes-validations:
+                    - message: cpu must be a quantity such as 500m or 2
+                      rule: '!(''cpu'' in self) || self[''cpu''] != string(self[''cpu'']) || isQuantity(self[''cpu''])'
+                    - message: memory must be a quantity such as 512Mi or 2Gi
+                      rule: '!(''memory'' in self) || self[''memory''] != string(self[''memory'']) || isQuantity(self[''memory''])'
+                    - message: 'memory must have a unit such as Mi: m means thousandths of a byte'
+                      rule: '!(''memory'' in self) || self[''memory''] != string(self[''memory'']) || !self[''memory''].matches(''^[1-9][0-9]{0,5}m$'')'
                   requests:
                     additionalProperties:
                       description: "Quantity is a fixed-point representation of a number. It provides convenient marshaling/unmarshaling in JSON and YAML, in addition to String() and AsInt64() accessors.\n\nThe serialization format is:\n\n``` <quantity>        ::= <signedNumber><suffix>\n\n\t(Note that <suffix> may be empty, from the \"\" case in <decimalSI>.)\n\n<digit>           ::= 0 | 1 | ... | 9 <digits>          ::= <digit> | <digit><digits> <number>          ::= <digits> | <digits>.<digits> | <digits>. | .<digits> <sign>            ::= \"+\" | \"-\" <signedNumber>    ::= <number> | <sign><number> <suffix>          ::= <binarySI> | <decimalExponent> | <decimalSI> <binarySI>        ::= Ki | Mi | Gi | Ti | Pi | Ei\n\n\t(International System of units; See: http://physics.nist.gov/cuu/Units/binary.html)\n\n<decimalSI>       ::= m | \"\" | k | M | G | T | P | E\n\n\t(Note that 1024 = 1Ki but 1000 = 1k; I didn't choose the capitalization.)\n\n<decimalExponent> ::= \"e\" <signedNumber> | \"E\" <signedNumber> ```\n\nNo matter which of the three exponent forms is used, no quantity may represent a number greater than 2^63-1 in magnitude, nor may it have more than 3 decimal places. Numbers larger or more precise will be capped or rounded up. (E.g.: 0.1m will rounded up to 1m.) This may be extended in the future if we require larger or smaller quantities.\n\nWhen a Quantity is parsed from a string, it will remember the type of suffix it had, and will use the same type again when it is serialized.\n\nBefore serializing, Quantity will be put in \"canonical form\". This means that Exponent/suffix will be adjusted up or down (with a corresponding increase or decrease in Mantissa) such that:\n\n- No precision is lost - No fractional digits will be emitted - The exponent (or suffix) is as large as possible.\n\nThe sign will be omitted unless the number is negative.\n\nExamples:\n\n- 1.5 will be serialized as \"1500m\" - 1.5Gi will be serialized as \"1536Mi\"\n\nNote that the quantity will NEVER be internally represented by a floating point number. That is the whole point of this exercise.\n\nNon-canonical values will still parse as long as they are well formed, but will be re-emitted in their canonical form. (So always use canonical form, or don't diff.)\n\nThis format is intended to make it difficult to use these numbers without writing some sort of special handling code in the hopes that that will cause implementors to also use a fixed point implementation."
                       x-kubernetes-int-or-string: true
                     description: 'Requests describes the minimum amount of compute resources required. If Requests is omitted for a container, it defaults to Limits if that is explicitly specified, otherwise to an implementation-defined value. Requests cannot exceed Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
                     type: object
+                    x-kubernetes-validations:
+                    - message: cpu must be a quantity such as 500m or 2
+                      rule: '!(''cpu'' in self) || self[''cpu''] != string(self[''cpu'']) || isQuantity(self[''cpu''])'
+                    - message: memory must be a quantity such as 512Mi or 2Gi
+                      rule: '!(''memory'' in self) || self[''memory''] != string(self[''memory'']) || isQuantity(self[''memory''])'
                 type: object
               restore:
                 description: |-
@@ -1909,7 +1956,7 @@ spec:
                       nullable: true
                       type: string
                     passwordSecretRef:
-                      description: Secret with the key `password`, made before or after this; a change of it holds within a minute. Without it pgherd makes a password.
+                      description: Secret with the key `password` (not a hash), made before or after this; a change of it holds within a minute. Without it pgherd makes a password.
                       nullable: true
                       properties:
                         name:
@@ -1987,7 +2034,7 @@ spec:
                         nullable: true
                         type: string
                       loadBalancerClass:
-                        description: Which load balancer, where there are several.
+                        description: 'Which load balancer, where there are several. Set it together with the type: an existing load balancer keeps its class.'
                         maxLength: 253
                         minLength: 1
                         nullable: true
@@ -2040,7 +2087,7 @@ spec:
                         nullable: true
                         type: string
                       loadBalancerClass:
-                        description: Which load balancer, where there are several.
+                        description: 'Which load balancer, where there are several. Set it together with the type: an existing load balancer keeps its class.'
                         maxLength: 253
                         minLength: 1
                         nullable: true
@@ -2093,7 +2140,7 @@ spec:
                         nullable: true
                         type: string
                       loadBalancerClass:
-                        description: Which load balancer, where there are several.
+                        description: 'Which load balancer, where there are several. Set it together with the type: an existing load balancer keeps its class.'
                         maxLength: 253
                         minLength: 1
                         nullable: true
@@ -2130,7 +2177,9 @@ spec:
                 description: The volume of each instance. For another storage class the instances are built anew one by one, each on a new volume.
                 properties:
                   autoGrow:
-                    description: 'Has the volumes grow by themselves: by a quarter whenever one is used to four fifths. Without it they have `size`.'
+                    description: |-
+                      Has the volumes grow by themselves: by a quarter when one is 80% full, and to twice their size if that happens again
+                      within a day. Without it they have `size`.
                     nullable: true
                     properties:
                       maxSize:
@@ -2164,7 +2213,7 @@ spec:
                 - size
                 type: object
               suspend:
-                description: 'True: the operator leaves the cluster as it is and decides no failover; the instances go on.'
+                description: 'True: the operator changes nothing and does not fail over. PostgreSQL keeps running.'
                 nullable: true
                 type: boolean
               synchronous:
@@ -2209,6 +2258,18 @@ spec:
                     x-kubernetes-validations:
                     - message: altNames must be DNS names in small letters, or IP addresses
                       rule: self.all(name, isIP(name) || name.matches('^([*][.])?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'))
+                  clientCaSecretRef:
+                    description: Secret whose `ca.crt` has further CAs for clients that `pgHba` admits by `cert`. Their certificates open none of pgherd's own roles.
+                    nullable: true
+                    properties:
+                      name:
+                        description: The object's name.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
                   mode:
                     description: |-
                       Whether clients need TLS. `Required`: a client without it is refused. `Optional`: it is let in by its password like any other, and what it
@@ -2410,7 +2471,9 @@ spec:
                 nullable: true
                 properties:
                   autoGrow:
-                    description: 'Has the volumes grow by themselves: by a quarter whenever one is used to four fifths. Without it they have `size`.'
+                    description: |-
+                      Has the volumes grow by themselves: by a quarter when one is 80% full, and to twice their size if that happens again
+                      within a day. Without it they have `size`.
                     nullable: true
                     properties:
                       maxSize:
@@ -2448,13 +2511,15 @@ spec:
             - storage
             type: object
             x-kubernetes-validations:
-            - message: 'synchronous.replicas must be less than instances: the primary is not one of its own replicas'
+            - message: 'synchronous.replicas must be less than instances: the primary is not one of its own replicas. For one instance, remove synchronous or set its mode to "Off"'
               rule: '!has(self.synchronous) || self.synchronous.mode == ''Off'' || self.instances == 0 || (has(self.synchronous.replicas) ? self.synchronous.replicas : 1) < self.instances'
             - message: restore needs backup.objectStore, which the cluster is restored from
               rule: '!has(self.restore) || has(self.backup)'
             - message: 'walStorage cannot be removed: the instances have their WAL there; for a cluster without it restore a backup into a new one'
               rule: '!has(oldSelf.walStorage) || has(self.walStorage)'
           status:
+            default:
+              observedGeneration: -1
             description: What is, as far as the operator knows.
             nullable: true
             properties:
@@ -2478,7 +2543,7 @@ spec:
                     nullable: true
                     type: integer
                   backups:
-                    description: How many backups the store has of this history.
+                    description: How many backups recover to the end of the archive; 0 if none does, absent if that is not known.
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
@@ -2493,7 +2558,7 @@ spec:
                     nullable: true
                     type: string
                   earliestTime:
-                    description: The end of the oldest backup, RFC 3339.
+                    description: 'The earliest time to restore to, RFC 3339: the end of the oldest backup with no gap behind it.'
                     format: date-time
                     nullable: true
                     type: string
@@ -2505,7 +2570,7 @@ spec:
                     nullable: true
                     type: integer
                   gaps:
-                    description: WAL files that are missing in between; of many, the first ones. No recovery passes one from before it.
+                    description: WAL files that are missing behind a backup; of many, the first ones. The window begins after them.
                     items:
                       type: string
                     type: array
@@ -2525,11 +2590,11 @@ spec:
                     - message
                     type: object
                   latestLsn:
-                    description: Up to where the archive reaches, likewise.
+                    description: The latest position to restore to.
                     nullable: true
                     type: string
                   latestTime:
-                    description: 'When WAL last reached the archive, RFC 3339; at least: it is not written oftener than every ten minutes.'
+                    description: The latest time that the archive is known to reach, RFC 3339. It stands still while nothing is written.
                     format: date-time
                     nullable: true
                     type: string
@@ -2587,6 +2652,100 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              earlierFailovers:
+                description: Up to nine changes of the primary before `lastFailover`, newest first.
+                items:
+                  description: An earlier change of the primary.
+                  properties:
+                    at:
+                      description: When it was decided, RFC 3339.
+                      type: string
+                    cause:
+                      description: What happened to the old primary's pod.
+                      nullable: true
+                      type: string
+                    from:
+                      description: The old primary's pod.
+                      type: string
+                    planned:
+                      description: True for a switchover.
+                      nullable: true
+                      type: boolean
+                    reason:
+                      description: Why the old one was given up.
+                      type: string
+                    to:
+                      description: The new primary's pod.
+                      type: string
+                    withoutWritesMs:
+                      description: For how long no commit worked, in milliseconds.
+                      format: int64
+                      nullable: true
+                      type: integer
+                  required:
+                  - at
+                  - from
+                  - reason
+                  - to
+                  type: object
+                type: array
+              earlierRestore:
+                description: The last completed restore in place, while `restore` shows a later request.
+                nullable: true
+                properties:
+                  backup:
+                    description: The Backup that was made of the restored cluster.
+                    nullable: true
+                    type: string
+                  backupId:
+                    description: The backup that is restored.
+                    nullable: true
+                    type: string
+                  completedAt:
+                    description: When the restored primary served, RFC 3339.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  id:
+                    description: '`spec.restore.id`.'
+                    type: string
+                  lastTransaction:
+                    description: The commit time of the last transaction that was replayed, as PostgreSQL says it; absent where it replayed none.
+                    nullable: true
+                    type: string
+                  lsn:
+                    description: The position that recovery reached, such as 0/3000060.
+                    nullable: true
+                    type: string
+                  message:
+                    description: What is waited for, or why it is refused.
+                    nullable: true
+                    type: string
+                  phase:
+                    description: |-
+                      `Checking` (the cluster serves), `Refused` (it can't be done; the cluster serves), `Stopping`, `Restoring`, `Completed`, or
+                      `Ignored` (the id is from before the cluster was made).
+                    type: string
+                  pod:
+                    description: The pod that restores, and is the primary then.
+                    nullable: true
+                    type: string
+                  startedAt:
+                    description: When the primary was asked to stop, RFC 3339.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  timeline:
+                    description: The timeline that began with it.
+                    format: int64
+                    maximum: 4294967295.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
+                required:
+                - id
+                - phase
+                type: object
               effective:
                 description: The values in effect where the spec says nothing.
                 nullable: true
@@ -2631,10 +2790,54 @@ spec:
                 - synchronousMode
                 - synchronousReplicas
                 type: object
+              election:
+                description: Which instances have answered in a failover that is not decided yet.
+                nullable: true
+                properties:
+                  answered:
+                    description: The instances that have answered, the one furthest ahead first. One that still receives WAL has no `lsn`.
+                    items:
+                      description: A replica that stood for election.
+                      properties:
+                        lsn:
+                          description: What it had received, such as 0/3000060.
+                          nullable: true
+                          type: string
+                        pod:
+                          description: The pod.
+                          type: string
+                        timeline:
+                          description: Its timeline.
+                          format: int64
+                          maximum: 4294967295.0
+                          minimum: 0.0
+                          nullable: true
+                          type: integer
+                        why:
+                          description: Why it was chosen or not.
+                          type: string
+                      required:
+                      - pod
+                      - why
+                      type: object
+                    type: array
+                  missing:
+                    description: The pods of the voters and of the old primary that have not.
+                    items:
+                      type: string
+                    type: array
+                type: object
               endpoint:
                 description: Where clients connect for writing.
                 nullable: true
                 type: string
+              hibernatedInstances:
+                description: How many instances a hibernated cluster had.
+                format: int64
+                maximum: 4294967295.0
+                minimum: 0.0
+                nullable: true
+                type: integer
               instances:
                 description: Instances that exist.
                 format: int64
@@ -2690,6 +2893,10 @@ spec:
                       - why
                       type: object
                     type: array
+                  cause:
+                    description: 'What happened to the old primary''s pod, where Kubernetes shows it: deleted, evicted, out of memory.'
+                    nullable: true
+                    type: string
                   detectMs:
                     description: From the first sign to the suspicion, in milliseconds.
                     format: int64
@@ -2706,6 +2913,10 @@ spec:
                   from:
                     description: The old primary's pod.
                     type: string
+                  planned:
+                    description: True for a switchover.
+                    nullable: true
+                    type: boolean
                   possibleLossBytes:
                     description: |-
                       While commits wait for nobody: about so much WAL of the old primary may be missing on the new one. An estimate of how far the
@@ -2737,6 +2948,13 @@ spec:
                   to:
                     description: The new primary's pod.
                     type: string
+                  withoutWritesMs:
+                    description: |-
+                      From when the operator last saw commits work until they worked again, in milliseconds. Absent until then, and if the operator
+                      restarted in between.
+                    format: int64
+                    nullable: true
+                    type: integer
                 required:
                 - at
                 - candidates
@@ -2807,6 +3025,38 @@ spec:
                     pod:
                       description: The pod.
                       type: string
+                    progress:
+                      description: How far a copy, a restore or the replay of WAL is. Renewed at most every five seconds.
+                      nullable: true
+                      properties:
+                        at:
+                          description: When this was measured, RFC 3339.
+                          format: date-time
+                          type: string
+                        bytesDone:
+                          description: Bytes copied.
+                          format: int64
+                          nullable: true
+                          type: integer
+                        percent:
+                          description: The same in percent of the estimated size; absent once the copy has outgrown the estimate.
+                          format: int64
+                          maximum: 4294967295.0
+                          minimum: 0.0
+                          nullable: true
+                          type: integer
+                        replayedLsn:
+                          description: Up to where WAL is replayed, such as 0/3000060.
+                          nullable: true
+                          type: string
+                        secondsLeft:
+                          description: The copy's remaining time at its recent pace.
+                          format: int64
+                          nullable: true
+                          type: integer
+                      required:
+                      - at
+                      type: object
                     role:
                       description: '`primary`, `replica` or `unknown`.'
                       type: string
@@ -2855,6 +3105,24 @@ spec:
                       minimum: 0.0
                       nullable: true
                       type: integer
+                    volume:
+                      description: The file system of its volume.
+                      nullable: true
+                      properties:
+                        sizeBytes:
+                          description: Its size in bytes.
+                          format: int64
+                          type: integer
+                        usedPercent:
+                          description: The part that PostgreSQL can no longer write to, in percent.
+                          format: int64
+                          maximum: 4294967295.0
+                          minimum: 0.0
+                          type: integer
+                      required:
+                      - sizeBytes
+                      - usedPercent
+                      type: object
                     voter:
                       description: It takes part in quorums.
                       type: boolean
@@ -2864,6 +3132,24 @@ spec:
                       minimum: 0.0
                       nullable: true
                       type: integer
+                    walVolume:
+                      description: That of its volume for WAL.
+                      nullable: true
+                      properties:
+                        sizeBytes:
+                          description: Its size in bytes.
+                          format: int64
+                          type: integer
+                        usedPercent:
+                          description: The part that PostgreSQL can no longer write to, in percent.
+                          format: int64
+                          maximum: 4294967295.0
+                          minimum: 0.0
+                          type: integer
+                      required:
+                      - sizeBytes
+                      - usedPercent
+                      type: object
                   required:
                   - phase
                   - pod
@@ -2905,6 +3191,20 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              operator:
+                description: The operator that wrote this status.
+                nullable: true
+                properties:
+                  lease:
+                    description: The Lease that it renews while it runs, as `namespace/name`.
+                    nullable: true
+                    type: string
+                  version:
+                    description: Its version.
+                    type: string
+                required:
+                - version
+                type: object
               primary:
                 description: The pod of the primary.
                 nullable: true
@@ -2943,6 +3243,35 @@ spec:
                 required:
                 - from
                 type: object
+              requests:
+                description: For each annotation, the last request that was refused; for `pgherd.dev/rebuild` also one that was accepted.
+                items:
+                  description: The answer to a request by annotation.
+                  properties:
+                    annotation:
+                      description: The annotation, such as `pgherd.dev/rebuild`.
+                      type: string
+                    at:
+                      description: When it was answered, RFC 3339.
+                      format: date-time
+                      type: string
+                    message:
+                      description: What is done, or why not.
+                      type: string
+                    phase:
+                      description: '`Accepted` or `Refused`.'
+                      type: string
+                    value:
+                      description: Its value.
+                      type: string
+                  required:
+                  - annotation
+                  - at
+                  - message
+                  - phase
+                  - value
+                  type: object
+                type: array
               restore:
                 description: The last restore in place that was asked for, and what became of it.
                 nullable: true
@@ -3051,6 +3380,11 @@ spec:
                 description: The last planned change of the primary that was asked for, or became necessary, and what became of it.
                 nullable: true
                 properties:
+                  at:
+                    description: When it reached this phase, RFC 3339.
+                    format: date-time
+                    nullable: true
+                    type: string
                   message:
                     description: What is waited for, or why it was not done.
                     nullable: true

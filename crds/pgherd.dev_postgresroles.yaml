@@ -212,7 +212,7 @@ spec:
                 nullable: true
                 type: string
               passwordSecretRef:
-                description: Secret with the key `password`, made before or after this; a change of it holds within a minute. Without it pgherd makes a password.
+                description: Secret with the key `password` (not a hash), made before or after this; a change of it holds within a minute. Without it pgherd makes a password.
                 nullable: true
                 properties:
                   name:
@@ -238,6 +238,8 @@ spec:
             - message: 'clusterRef and name cannot be changed: make another PostgresRole'
               rule: self.clusterRef == oldSelf.clusterRef && has(self.name) == has(oldSelf.name) && (!has(self.name) || self.name == oldSelf.name)
           status:
+            default:
+              observedGeneration: -1
             description: What became of a role.
             nullable: true
             properties:

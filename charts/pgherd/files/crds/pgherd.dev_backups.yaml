@@ -82,7 +82,7 @@ spec:
                 type: string
               incremental:
                 description: |-
-                  Only what changed since the newest backup of the cluster, where that is possible (PostgreSQL 17 and later, with its parameter summarize_wal on); else a full
+                  Only what changed since the newest backup of the cluster, where that is possible (PostgreSQL 17.12, 18.7 and later, with its parameter summarize_wal on); else a full
                   backup, and `status.fullReason` says why. Without it: a full backup.
                 nullable: true
                 properties:
@@ -267,7 +267,7 @@ spec:
                 nullable: true
                 type: string
               pitrReady:
-                description: Besides, the archive has every WAL segment up to the backup's end, so that recovery can go on from there.
+                description: Besides, the archive has all WAL from the backup's end on, along the cluster's present history. Checked every ten minutes.
                 nullable: true
                 type: boolean
               progress:
