@@ -55,11 +55,14 @@ struct Target {
     /// The cluster's CA.
     #[arg(long, default_value = "/etc/ca/ca.crt")]
     ca: PathBuf,
+    /// A commit that takes longer is given up as unknown: the connection may be dead without a word.
+    #[arg(long, default_value_t = 3)]
+    commit_seconds: u64,
 }
 
 impl Target {
     fn connector(&self) -> Result<Connector> {
-        Connector::new(&self.host, self.address, &self.credentials, &self.ca)
+        Connector::new(&self.host, self.address, &self.credentials, &self.ca, Duration::from_secs(self.commit_seconds))
     }
 }
 

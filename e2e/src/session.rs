@@ -16,19 +16,26 @@ use rustls_pki_types::{CertificateDer, pem::PemObject};
 use tokio_postgres::{AsyncMessage, Client, Config, Connection, Statement, types::ToSql};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-/// A commit that takes longer than this is given up as unknown: the connection may be dead without a word.
-const COMMIT_PATIENCE: Duration = Duration::from_secs(3);
+/// A connection whose packets go unanswered for so long is dead.
+const TCP_PATIENCE: Duration = Duration::from_secs(3);
 
 /// Knows how to connect.
 #[derive(Clone)]
 pub(crate) struct Connector {
     config: Config,
     tls: MakeRustlsConnect,
+    commit_patience: Duration,
 }
 
 impl Connector {
     /// `host` is what the certificate is checked against, and what is looked up unless `address` is given.
-    pub(crate) fn new(host: &str, address: Option<IpAddr>, credentials: &Path, ca: &Path) -> Result<Self> {
+    pub(crate) fn new(
+        host: &str,
+        address: Option<IpAddr>,
+        credentials: &Path,
+        ca: &Path,
+        commit_patience: Duration,
+    ) -> Result<Self> {
         let read = |name: &str| std::fs::read_to_string(credentials.join(name));
         let mut roots = rustls::RootCertStore::empty();
         for certificate in CertificateDer::pem_file_iter(ca)? {
@@ -44,12 +51,12 @@ impl Connector {
             .dbname(read("dbname")?)
             .ssl_mode(tokio_postgres::config::SslMode::Require)
             .connect_timeout(Duration::from_secs(1))
-            .tcp_user_timeout(COMMIT_PATIENCE)
+            .tcp_user_timeout(TCP_PATIENCE)
             .application_name("pgherd-e2e-writer");
         if let Some(address) = address {
             config.hostaddr(address);
         }
-        Ok(Self { config, tls: MakeRustlsConnect::new(tls) })
+        Ok(Self { config, tls: MakeRustlsConnect::new(tls), commit_patience })
     }
 
     /// Connections to an instance that takes writes, or none.
@@ -64,7 +71,7 @@ impl Connector {
         let (client, connection) = tokio::time::timeout(patience, connect).await??;
         let cancelled = Arc::new(AtomicBool::new(false));
         tokio::spawn(drive(connection, Arc::clone(&cancelled)));
-        Ok(Session { client, cancelled })
+        Ok(Session { client, cancelled, commit_patience: self.commit_patience })
     }
 }
 
@@ -93,6 +100,7 @@ fn is_cancelled_wait(message: &str) -> bool {
 pub(crate) struct Session {
     pub(crate) client: Client,
     cancelled: Arc<AtomicBool>,
+    commit_patience: Duration,
 }
 
 /// What became of a statement, with the error if the session is of no use any more.
@@ -105,7 +113,7 @@ pub(crate) struct Attempt {
 impl Session {
     /// Runs a statement in a transaction of its own and tells what became of it.
     pub(crate) async fn attempt(&self, statement: &Statement, values: &[&(dyn ToSql + Sync)]) -> Attempt {
-        self.attempt_within(COMMIT_PATIENCE, statement, values).await
+        self.attempt_within(self.commit_patience, statement, values).await
     }
 
     /// As [`Self::attempt`], given up after `patience`.

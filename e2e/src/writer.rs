@@ -50,8 +50,9 @@ impl WriterPod {
     /// # Errors
     /// As [`Self::start`].
     pub async fn start_pooled(client: &Client, namespace: &str, cluster: &str) -> Result<Self> {
-        Self::start_from(client, namespace, cluster, "none", &MANIFEST.replace(HOST, "CLUSTER-pooler.NAMESPACE.svc"))
-            .await
+        // A pooler holds commits during a switchover, which takes a while on a busy machine.
+        let target = "CLUSTER-pooler.NAMESPACE.svc, --commit-seconds=30";
+        Self::start_from(client, namespace, cluster, "none", &MANIFEST.replace(HOST, target)).await
     }
 
     /// As [`Self::start`], with ten rows a second: for tests that share the processors. A writer that runs already goes on.

@@ -182,7 +182,7 @@ async fn a_local_backup_under_writes_comes_back_and_the_server_s_programs_verify
     progress.wait_for(|progress| progress.bytes_done > 0).await.unwrap();
     let mut writes = server
         .client("pgbench")
-        .args(["-T", "4", "-c", "2", "-n"])
+        .args(["-t", "60", "-R", "40", "-c", "2", "-n"])
         .stdout(std::process::Stdio::null())
         .spawn()
         .unwrap();
@@ -208,7 +208,7 @@ async fn a_local_backup_under_writes_comes_back_and_the_server_s_programs_verify
     let restored = Postgres::on(dir.path(), "restored");
     let sums = "SELECT (SELECT sum(abalance) FROM pgbench_accounts) = (SELECT sum(delta) FROM pgbench_history), \
                 (SELECT sum(tbalance) FROM pgbench_tellers) = (SELECT sum(delta) FROM pgbench_history), \
-                (SELECT count(*) > 100 FROM pgbench_history)";
+                (SELECT count(*) = 120 FROM pgbench_history)";
     assert_eq!(restored.sql(sums), "t|t|t", "each transaction is there as a whole or not at all");
     assert_eq!(restored.sql("SELECT to_regclass('doomed') IS NULL, (SELECT count(*) FROM shrinking)"), "t|1000");
     assert_eq!(restored.sql("SELECT count(*) FROM later"), "1000");
