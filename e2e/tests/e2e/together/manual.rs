@@ -9,10 +9,11 @@ use std::{collections::BTreeMap, fs};
 use kube::Client;
 use pgherd_e2e::{
     Result,
-    cluster::Cluster,
+    cluster::{Cluster, PATIENCE},
     kubectl::{kubectl, root, run},
     postgres::{major, psql},
     store,
+    wait::{Look, until},
 };
 use serde_json::{Value, json};
 
@@ -100,11 +101,19 @@ impl Reader<'_> {
     async fn make_cluster(&mut self) -> Result<String> {
         let mut shop = self.complete(&self.manual.manifest("backup.md", "/spec/backup/objectStore")?)?;
         let spec = &mut shop["spec"];
-        (spec["instances"], spec["version"], spec["monitoring"]) = (json!(2), major().parse()?, json!({}));
+        (spec["instances"], spec["version"]) = (json!(2), major().parse()?);
+        spec["monitoring"] = json!({"queries": [{"configMapKeyRef": {"name": "shop-queries", "key": "queries.yaml"}}]});
         spec["backup"]["objectStore"]["endpoint"] = json!(store::ENDPOINT);
         spec["backup"]["objectStore"]["caSecretRef"] = json!({"name": "minio-ca"});
         fs::write(self.shell.folder.join("shop.yaml"), shop.to_string())?;
-        for words in ["apply -f shop.yaml", "wait --for=condition=Ready pgc/shop", "exec -it svc/shop-rw"] {
+        let queries = self.manual.manifest("monitoring.md", "/orders/query")?;
+        fs::write(self.shell.folder.join("queries.yaml"), queries.to_string())?;
+        for words in [
+            "configmap shop-queries",
+            "apply -f shop.yaml",
+            "wait --for=condition=Ready pgc/shop",
+            "exec -it svc/shop-rw",
+        ] {
             self.follow(words).await?;
         }
         let password = self.follow("get secret shop-app").await?;
@@ -139,6 +148,12 @@ impl Reader<'_> {
     }
 
     async fn try_other_commands(&mut self, backup: &str) -> Result<()> {
+        let primary = Cluster::new(self.client, self.shell.namespace, "shop").primary().await?;
+        until("the role of the user's queries", PATIENCE, async || {
+            let role = psql(self.shell.namespace, &primary, "app", "SELECT to_regrole('pgherd_metrics')").await?;
+            Ok(if role.is_empty() { Look::NotYet("it is missing".to_owned()) } else { Look::Done(()) })
+        })
+        .await?;
         // These two only have to exist.
         let mut schedule = self.manual.manifest("backup.md", "/spec/retention")?;
         let mut successor = self.complete(&self.manual.manifest("move.md", "/spec/migration")?)?;
