@@ -234,7 +234,10 @@ impl Cluster {
         let (config_sender, config) = watch::channel(Arc::new(self.config.clone()));
         let (certificates_sender, certificates) = watch::channel(0);
         let board = Board::new(&identity);
-        let agent = Arc::new(assemble(identity, layout, config, Box::new(Arc::clone(&self.register)), fencer, board));
+        let mut agent = assemble(identity, layout, config, Box::new(Arc::clone(&self.register)), fencer, board);
+        // The volume is a folder on a disk that may be more than half full of other things.
+        agent.has_room = |_| true;
+        let agent = Arc::new(agent);
         let task = tokio::spawn(run_agent(Arc::clone(&agent), certificates));
         Instance { agent, task, config: config_sender, _certificates: certificates_sender }
     }
