@@ -119,3 +119,12 @@ pub(crate) async fn restarts(namespace: &str, selector: &str) -> Result<u32> {
     let counts = kubectl(namespace, &["get", "pods", "-l", selector, "-o", path]).await?;
     Ok(counts.split_whitespace().filter_map(|count| count.parse::<u32>().ok()).sum())
 }
+
+/// Waits until a condition is False with these words in its message, and returns its reason.
+pub(crate) async fn wait_complaint(cluster: &Cluster, type_: &str, words: &str) -> Result<String> {
+    until(&format!("{type_} of {} to say {words}", cluster.name), PATIENCE, async || {
+        let (reason, message) = cluster.wait_condition(type_, "False").await?;
+        Ok(if message.contains(words) { Look::Done(reason) } else { Look::NotYet(message) })
+    })
+    .await
+}

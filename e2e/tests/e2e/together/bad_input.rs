@@ -14,7 +14,7 @@ use pgherd_e2e::{
 };
 
 use crate::{
-    checks::{claim, restarts},
+    checks::{claim, restarts, wait_complaint},
     in_namespace, manifests,
 };
 
@@ -105,11 +105,7 @@ async fn check_bad_store(client: &Client, namespace: &str, name: &str, expected:
     .await?;
     claim(error.contains(expected), || format!("backup {name} does not say \"{expected}\": {error}"))?;
     for type_ in ["Archiving", "BackupHealthy"] {
-        let (reason, message) = cluster.wait_condition(type_, "False").await?;
-        println!("{name}: {type_}=False {reason}: {message}");
-        claim(message.contains(expected), || {
-            format!("{type_} of {name} does not say \"{expected}\": {reason}: {message}")
-        })?;
+        println!("{name}: {type_}=False {}", wait_complaint(&cluster, type_, expected).await?);
     }
     Ok(())
 }

@@ -6,7 +6,10 @@ use pgherd_e2e::{
     kubectl::{apply, kubectl},
 };
 
-use crate::{checks::claim, in_namespace, manifests};
+use crate::{
+    checks::{claim, wait_complaint},
+    in_namespace, manifests,
+};
 
 /// Beside the data directory, on the instance's volume.
 const PLACE: &str = "/var/lib/pgherd/data/space";
@@ -27,8 +30,8 @@ async fn a_backup_with_tablespaces_is_restorable_by_hand_only_and_says_so() -> R
         let why = status.by_hand_reason.unwrap_or_default();
         println!("{why}");
         claim(why.contains(PLACE), || format!("the tablespace is not named: {why}"))?;
-        let (reason, message) = cluster.wait_condition("BackupHealthy", "False").await?;
-        claim(reason == "NotRestorable" && message.contains("by hand"), || format!("{reason}: {message}"))?;
+        let reason = wait_complaint(&cluster, "BackupHealthy", "by hand").await?;
+        claim(reason == "NotRestorable", || format!("BackupHealthy says {reason}"))?;
 
         // Not begun, as it could not be done.
         apply(namespace, &manifests::cluster("copy", 1, &manifests::recovery_from_object("b"))).await?;
