@@ -63,11 +63,9 @@ fetch_go() {
 # compile NAME... : leaves them in $TMP. As one module has them all, a package that several use is compiled once; and as one
 # `go build` makes them, no processor waits while another links.
 compile() {
-  local tools package packages=() flags=() version v=k8s.io/component-base/version
+  local tools package packages=() version v=k8s.io/component-base/version
   # Debug information would be thrown away by the linker. Fewer collections in the compiler cost some memory: 5 % less time.
   export GOFLAGS="-buildvcs=false -mod=readonly -trimpath -gcflags=all=-dwarf=false" GOGC=400
-  # What conda-forge lacks has little work to do, and compiles faster without inlining and optimiser.
-  [ -z "$CONDA" ] || flags=(-gcflags='all=-dwarf=false -l -N')
   cd "$HERE/tools"
   version=$(go list -m -f '{{.Version}}' k8s.io/kubernetes)
   # `go list tool` would download the modules of all tools.
@@ -76,7 +74,7 @@ compile() {
     if [[ " $* " = *" ${package##*/} "* && $package != */runc ]]; then packages+=("$package"); fi
   done
   if [ ${#packages[@]} -gt 0 ]; then
-    CGO_ENABLED=0 go build -v "${flags[@]}" -o "$TMP/" -ldflags "-s -w -X $v.gitVersion=$version -X $v.gitMajor=1 \
+    CGO_ENABLED=0 go build -v -o "$TMP/" -ldflags "-s -w -X $v.gitVersion=$version -X $v.gitMajor=1 \
       -X $v.gitMinor=$(cut -d. -f2 <<<"$version") -X $v.gitTreeState=clean" "${packages[@]}"
   fi
   # A part of runc is C: it enters namespaces before Go's runtime starts.
