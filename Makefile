@@ -48,14 +48,14 @@ help: ## Lists the verbs.
 
 .PHONY: demo
 demo: ## Shows the whole job on a local Kubernetes, step by step (builds what it needs).
-	@echo "On two cores this takes about 10 minutes the first time (20 without micromamba, mamba or conda), and 3 after that."
+	@echo "On two cores this takes 3 minutes. The first time it compiles for about 15 more (30 without micromamba, mamba or conda)."
 	@e2e/deps.sh
 	@$(CLUSTER) ask
 	@e2e/quietly.sh "building pgherd and starting Kubernetes ($(TARGET)/demo.log)" $(TARGET)/demo.log $(MAKE) demo-ready
 	@$(STEP) "demo" e2e/with-cluster.sh $(BUILT)/demo
 
 .PHONY: test
-test: local test-packages fmt-check test-ready check sim-quick cluster-up load store e2e-quick ## Runs all checks, and the tests that take half an hour, also on a local Kubernetes.
+test: local test-packages fmt-check test-ready check sim-quick cluster-up load store e2e-quick ## Runs all checks, and the tests for each change, also on a local Kubernetes.
 
 .PHONY: test-long
 test-long: local deps test-ready unit-slow second-store model lives-short cluster-up load store e2e-rest faults-short ## Runs the tests that `test` leaves out.
