@@ -14,7 +14,7 @@ use super::{
     shared::observe_archived,
     state::{OwnerFinding, Refusal},
 };
-use crate::{agent::Agent, causes::describe_chain};
+use crate::{agent::Agent, causes::describe_chain, postgres::probe::Sample};
 
 /// What helps where a place is another cluster's.
 pub const REMEDY: &str = "set another spec.backup.objectStore.prefix";
@@ -68,7 +68,7 @@ async fn prove(agent: &Agent, store: &ObjectStore, location: &ClusterLocation, c
     let found = if claims {
         let cluster = format!("{}/{}", agent.identity.namespace, agent.config().cluster);
         let pg_wal = agent.layout.pgdata.join("pg_wal");
-        let wal = agent.server.sample().filter(|sample| !sample.in_recovery).map(|sample| OwnWal {
+        let wal = sample_primary(agent).await.map(|sample| OwnWal {
             first: find_first_timeline(&text, history.timeline),
             archived: observe_archived(&agent.layout.pgdata, &sample),
             segment_bytes: sample.segment_bytes,
@@ -88,6 +88,15 @@ async fn prove(agent: &Agent, store: &ObjectStore, location: &ClusterLocation, c
         *book = Some(OwnerFinding { location: location.clone(), origin, answer: answer.clone(), until, was_owner });
     }
     answer
+}
+
+/// None unless PostgreSQL runs as primary. It archives right after a promotion, while the last sample still shows a standby.
+async fn sample_primary(agent: &Agent) -> Option<Sample> {
+    let mut sample = agent.server.sample()?;
+    if sample.in_recovery {
+        sample = agent.server.sample_now().await.inspect_err(|error| tracing::debug!(%error, "no sample")).ok()?;
+    }
+    (!sample.in_recovery).then_some(sample)
 }
 
 /// In words that help.
