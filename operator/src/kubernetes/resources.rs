@@ -16,9 +16,15 @@ pub fn find_crossed(resources: &ResourceRequirements) -> Option<&str> {
 /// Whether one amount of a resource is less than another; not where one can't be read.
 #[must_use]
 pub fn is_less(resource: &str, one: &Quantity, other: &Quantity) -> bool {
-    let read = |amount: &Quantity| match resource {
+    let read = |amount| parse_amount(resource, amount);
+    matches!((read(one), read(other)), (Some(one), Some(other)) if one < other)
+}
+
+/// Millicores of `cpu`, and bytes of any other resource.
+#[must_use]
+pub fn parse_amount(resource: &str, amount: &Quantity) -> Option<u64> {
+    match resource {
         "cpu" => parse_millicores(&amount.0).ok(),
         _ => parse_bytes(&amount.0).ok(),
-    };
-    matches!((read(one), read(other)), (Some(one), Some(other)) if one < other)
+    }
 }

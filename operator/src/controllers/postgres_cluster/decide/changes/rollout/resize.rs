@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::{api::core::v1::ResourceRequirements, apimachinery::pkg::api::resource::Quantity};
-use pgherd_core::quantity::{parse_bytes, parse_millicores};
+use pgherd_core::quantity::parse_bytes;
 use serde_json::{Map, Value};
 
 use super::PodRestart;
-use crate::controllers::postgres_cluster::observe::{Observed, ObservedPod};
+use crate::{
+    controllers::postgres_cluster::observe::{Observed, ObservedPod},
+    kubernetes::resources::parse_amount,
+};
 
 /// The one field that can change so.
 pub(super) const RESOURCES: &str = "/resources";
@@ -119,10 +122,7 @@ fn with_requests(template: &ResourceRequirements) -> ResourceRequirements {
 fn includes(pod: &ResourceRequirements, template: &ResourceRequirements) -> bool {
     [(&pod.limits, &template.limits), (&pod.requests, &template.requests)].into_iter().all(|(has, wants)| {
         wants.iter().flatten().all(|(name, wanted)| {
-            let read = |amount: &Quantity| match name.as_str() {
-                "cpu" => parse_millicores(&amount.0).ok(),
-                _ => parse_bytes(&amount.0).ok(),
-            };
+            let read = |amount| parse_amount(name, amount);
             let has = has.as_ref().and_then(|has| has.get(name));
             has.is_some_and(|has| has == wanted || (read(has).is_some() && read(has) == read(wanted)))
         })
