@@ -38,7 +38,7 @@ QUICK_FAULTS := agent-stopped primary-isolated rollout
 skip = $(addprefix --skip ,$(1))
 CHARTS := charts/pgherd charts/postgres-cluster
 SCRIPTS := .ci/run crds/tests/*.sh e2e/*.sh e2e/bench/backup/*.sh e2e/bench/backup/peers/*.sh e2e/bench/defaults/*.sh \
-  e2e/cluster/*.sh e2e/images/*/*.sh e2e/clients/*.sh release/*.sh
+  e2e/bench/scale/*.sh e2e/cluster/*.sh e2e/images/*/*.sh e2e/clients/*.sh release/*.sh
 
 .PHONY: help
 help: ## Lists the verbs.
@@ -343,6 +343,13 @@ bench-backup: test-packages release ## Measures backups beside other tools', wit
 	@$(STEP) "cargo build --release" cargo build --release --locked --package pgherd --package pgherd-e2e --bin bench-backup
 	@$(STEP) "backup benchmark" e2e/bench/backup/run.sh $(RELEASED)/bench-backup $(or $(PGHERD),$(RELEASED)/pgherd) \
 	  $(if $(GIB),--gib $(GIB)) $(if $(RUNS),--runs $(RUNS)) $(T)
+
+.PHONY: bench-scale
+bench-scale: packages ## Measures the operator with CLUSTERS=n (10) clusters, on a control plane of its own; T=name some parts, PGHERD=path another build.
+	@$(STEP) "cargo build --release" cargo build --release --locked --package pgherd --package pgherd-bench-scale \
+	  --bin bench-scale $(if $(PGHERD),,--bin pgherd)
+	@$(STEP) "scale benchmark" e2e/bench/scale/run.sh $(RELEASED)/bench-scale $(or $(PGHERD),$(RELEASED)/pgherd) \
+	  $(if $(CLUSTERS),--clusters $(CLUSTERS)) $(T)
 
 .PHONY: e2e-clients
 e2e-clients: ## Connects the client libraries of applications with a cluster, also after a new password and a failover.
