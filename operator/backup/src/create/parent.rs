@@ -11,8 +11,9 @@ use pgherd_core::backup::{
 
 use super::{BackupError, begin::BackupIdentity};
 use crate::{
-    catalog::{CatalogError, list_backups, read_record},
+    catalog::{CatalogError, read_record},
     format::encryption::Keys,
+    recovery_plan::Inventory,
     restore::{RestoreError, RestoreLock, read_manifest},
     store::ObjectStore,
 };
@@ -63,9 +64,9 @@ pub(super) async fn find_parent(
     identity: &BackupIdentity,
     options: &IncrementalOptions,
 ) -> Result<(Parent, Vec<u8>), String> {
-    let backups = list_backups(store, location).await.map_err(|error| describe(&error))?;
+    let inventory = Inventory::observe_backups(store, location).await.map_err(|error| describe(&error))?;
     let question = KindQuestion {
-        backups: &backups,
+        backups: &inventory.found.backups,
         parent: &options.parent,
         damaged: &options.damaged,
         system_id: &identity.system_id,
@@ -78,6 +79,7 @@ pub(super) async fn find_parent(
         KindDecision::Full(reason) => return Err(reason),
         KindDecision::Incremental { parent, length } => (parent, length),
     };
+    inventory.prove_backup(record).map_err(|error| describe(&error))?;
     let at = BackupLocation { cluster: location.clone(), backup_id: record.id.clone() };
     // As for a reader: whoever deletes backups looks for it after having said so. What the parent needs stays with it.
     let lock = RestoreLock::take(store, &at).await.map_err(|error| describe(&error))?;

@@ -37,12 +37,7 @@ pub struct Inventory {
 impl Inventory {
     /// Lists backups and WAL. Reads each backup's record, and the histories from the oldest backup's on.
     pub async fn observe(store: &ObjectStore, location: &ClusterLocation) -> Result<Self, ProofError> {
-        // Records first: each is written after its objects.
-        let found = list_readable(store, location).await?;
-        let base = format!("{}/base/", location.root());
-        let keys = store.list(&base).await.map_err(CatalogError::from)?;
-        let objects = keys.iter().filter_map(|(key, _)| key.strip_prefix(&base).map(str::to_owned)).collect();
-        let mut inventory = Self { found, objects, ..Self::default() };
+        let mut inventory = Self::observe_backups(store, location).await?;
         inventory.list_wal(store, location).await?;
         if let Some(oldest) = inventory.found.backups.first() {
             for timeline in inventory.histories.listed.clone().split_off(&oldest.timeline) {
@@ -50,6 +45,16 @@ impl Inventory {
             }
         }
         Ok(inventory)
+    }
+
+    /// Without the WAL: enough for [`Self::prove_backup`].
+    pub(crate) async fn observe_backups(store: &ObjectStore, location: &ClusterLocation) -> Result<Self, CatalogError> {
+        // Records first: each is written after its objects.
+        let found = list_readable(store, location).await?;
+        let base = format!("{}/base/", location.root());
+        let keys = store.list(&base).await?;
+        let objects = keys.iter().filter_map(|(key, _)| key.strip_prefix(&base).map(str::to_owned)).collect();
+        Ok(Self { found, objects, ..Self::default() })
     }
 
     async fn list_wal(&mut self, store: &ObjectStore, location: &ClusterLocation) -> Result<(), WalError> {
