@@ -22,8 +22,9 @@ pub(super) fn changes_proceed(input: &StatusInput<'_>) -> Option<Draft> {
     let turn = &plan.changes.turn;
     let waiting = turn.waiting.iter().filter_map(|change| Some((name_waiting(*change), turn.why_waiting(*change)?)));
     let all: Vec<(Reason, String)> = ended.chain(waiting).collect();
-    let texts: Vec<String> = all.iter().map(|(reason, why)| format!("{reason}: {why}")).collect();
-    Some(Draft::new(CHANGES_PROCEED, "False", all.first()?.0, texts.join("; ")))
+    let ((reason, why), others) = all.split_first()?;
+    let others: String = others.iter().map(|(reason, why)| format!("; {reason}: {why}")).collect();
+    Some(Draft::new(CHANGES_PROCEED, "False", *reason, format!("{why}{others}")))
 }
 
 fn name_waiting(change: Change) -> Reason {
