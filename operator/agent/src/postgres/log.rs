@@ -43,6 +43,7 @@ pub struct LogWatch {
     cancelled_waits: AtomicU64,
     disk_full: AtomicBool,
     recovery_failed: AtomicBool,
+    ran_out_of_wal: AtomicBool,
     last_transaction: Mutex<Option<String>>,
     last_fatal: Mutex<Option<String>>,
     plain_refusals: Mutex<PlainRefusals>,
@@ -54,6 +55,7 @@ impl LogWatch {
         self.cancelled_waits.store(0, Ordering::SeqCst);
         self.disk_full.store(false, Ordering::SeqCst);
         self.recovery_failed.store(false, Ordering::SeqCst);
+        self.ran_out_of_wal.store(false, Ordering::SeqCst);
         *lock(&self.last_transaction) = None;
         *lock(&self.last_fatal) = None;
     }
@@ -74,6 +76,12 @@ impl LogWatch {
     #[must_use]
     pub fn recovery_failed(&self) -> bool {
         self.recovery_failed.load(Ordering::SeqCst)
+    }
+
+    /// A standby had replayed all the WAL that it could get.
+    #[must_use]
+    pub fn ran_out_of_wal(&self) -> bool {
+        self.ran_out_of_wal.load(Ordering::SeqCst)
     }
 
     /// The commit time of the last transaction that a recovery replayed, in PostgreSQL's words; none if it replayed none.
@@ -104,6 +112,9 @@ impl LogWatch {
         }
         if is_failed_recovery(&line) {
             self.recovery_failed.store(true, Ordering::SeqCst);
+        }
+        if line.contains("waiting for WAL to become available at ") {
+            self.ran_out_of_wal.store(true, Ordering::SeqCst);
         }
         if let Some(time) = find_last_transaction(&line) {
             *lock(&self.last_transaction) = Some(time.to_owned());

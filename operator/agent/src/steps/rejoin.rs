@@ -76,8 +76,17 @@ pub async fn rejoin(agent: &Agent, register: &Register, pod: &str) -> Result<(),
             return Err(error);
         }
     };
-    let own = observe_end(agent).await?;
-    let local = read_local(&agent.layout)?;
+    let (local, ran_out) = (read_local(&agent.layout)?, agent.server.postgres.log().ran_out_of_wal());
+    let ran_out = ran_out && agent.server.postgres.state().await == ProcessState::Running;
+    let own = match observe_end(agent).await {
+        // Its source failed right after a rewind or a copy, and took the WAL along that makes this data consistent.
+        Err(StepError::NotYet(_)) if ran_out && !local.was_primary && !agent.server.has_answered() => {
+            let why = format!("its data needs WAL that is not on the history of {pod}");
+            tracing::warn!(why, "the data directory is moved aside and rebuilt");
+            return move_aside(agent, why).await;
+        }
+        own => own?,
+    };
     let led = local.was_primary && local.term < register.term;
     let plan = decide_plan(agent, session.as_ref(), &theirs, &own, led, pod).await?;
     tracing::info!(plan = ?plan, timeline = %own.history.timeline, end = %own.lsn, "rejoin");

@@ -1,4 +1,5 @@
 //! pg_rewind reads the target's WAL back to the last checkpoint that both share; what the target has removed comes from the archive.
+//! Afterwards the target needs the source's WAL.
 
 use std::fs;
 
@@ -65,4 +66,43 @@ async fn a_rewind_takes_from_the_archive_what_its_target_has_removed() {
     assert_eq!(source.source, "rewind", "{}", source.reason);
     first.terminate().await;
     second.terminate().await;
+}
+
+/// pg_rewind that begins and ends when files say so. The source's last segments are not copied, as if they were written meanwhile.
+fn write_slow_rewind() -> String {
+    format!(
+        "#!/bin/sh\nfor a in \"$@\"; do case $a in --target-pgdata=*) d=${{a#*=}};; esac; done\n\
+         await() {{ for _ in $(seq 1200); do [ -e \"$d/../../$1\" ] && return; sleep 0.1; done; exit 1; }}\n\
+         await begin\n{} \"$@\" || exit 1\n\
+         ls \"$d\"/pg_wal/000000020* | tail -n +2 | xargs rm && touch \"$d/../../rewound\"\nawait end\n",
+        Binaries::observe().unwrap().program("pg_rewind").display()
+    )
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rewound_instance_whose_source_is_lost_too_early_is_rebuilt() {
+    if ran_with_rewind("rewind_wal::a_rewound_instance_whose_source_is_lost_too_early_is_rebuilt", &write_slow_rewind())
+    {
+        return;
+    }
+    let cluster = Cluster::new(MemoryRegister::new(first_register()), 3);
+    let mut all = bring_up(&cluster, 3).await;
+    let (third, second, first) = (all.pop().unwrap(), all.pop().unwrap(), all.pop().unwrap());
+    let folder = first.agent.layout.pgdata.join("../..");
+    seal(&third.agent, Term(3)).await.unwrap();
+    wait_write(&first, "CREATE TABLE public.t (id int)").await;
+    seal(&second.agent, Term(2)).await.unwrap();
+    session(&first, "app").await.execute("SET synchronous_commit = local; DROP TABLE public.t").await.unwrap();
+    claim(&cluster, &second, &[], 2, 0).await;
+    wait_write(&second, "SELECT pg_switch_wal(); INSERT INTO public.t VALUES (1)").await;
+    fs::write(folder.join("begin"), "").unwrap();
+    wait_for(&first, "rewound", |_| folder.join("rewound").exists()).await;
+
+    second.terminate().await;
+    claim(&cluster, &third, &[], 3, 0).await;
+    fs::write(folder.join("end"), "").unwrap();
+    let source = wait_for(&first, "a replica", streams).await.source.unwrap();
+    assert!(source.reason.contains("needs WAL that is not on the history of c-2"), "{source:?}");
+    first.terminate().await;
+    third.terminate().await;
 }
