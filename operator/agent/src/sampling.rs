@@ -16,11 +16,8 @@ use crate::{
     api::tls::apply_certificates,
     clock::Boottime,
     file_work,
-    postgres::{
-        interface::{LocalSession, PATIENCE},
-        probe::Sample,
-    },
-    server::Server,
+    postgres::{interface::LocalSession, probe::Sample},
+    server::{SAMPLE_MAX_AGE, Server},
     status, volume,
 };
 
@@ -70,7 +67,8 @@ pub async fn keep_sampling(agent: Arc<Agent>) {
 async fn sample(server: &Server, session: &mut Option<Box<dyn LocalSession>>) -> Option<Sample> {
     server.role()?;
     if session.is_none() {
-        *session = Some(server.postgres.connect(PATIENCE).await.ok()?);
+        // A slow answer is waited for as long as it would count: a new session costs a busy server more.
+        *session = Some(server.postgres.connect(SAMPLE_MAX_AGE).await.ok()?);
     }
     let open = session.as_ref()?;
     open.sample().await.inspect_err(|error| tracing::debug!(error = %error, "no sample")).ok()

@@ -191,7 +191,7 @@ impl Postgres for LocalPostgres {
     async fn connect(&self, patience: Duration) -> Result<Box<dyn LocalSession>, SqlError> {
         let (layout, generation) = (&self.layout, self.generation());
         let session = Session::connect_own(layout, "postgres", patience).await?;
-        Ok(Box::new(OwnSession { session, generation, layout: layout.clone(), patience }))
+        Ok(Box::new(OwnSession { session, sampling: OnceCell::new(), generation, layout: layout.clone(), patience }))
     }
 
     async fn meet(&self, upstream: &Upstream) -> Result<Box<dyn UpstreamSession>, UpstreamError> {

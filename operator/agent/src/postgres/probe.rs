@@ -4,7 +4,8 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use pgherd_core::{agent_api::Standby, cluster::quorum::parse_receiver_name, postgres::lsn::Lsn};
-use tokio_postgres::Row;
+use tokio::sync::OnceCell;
+use tokio_postgres::{Row, Statement};
 
 use super::sql::{Session, SqlError};
 use crate::clock::Boottime;
@@ -105,20 +106,21 @@ const SLOTS: &str = "SELECT slot_name::text, active FROM pg_replication_slots WH
 ///
 /// # Errors
 /// [`SqlError`]; the session should then be opened anew.
-pub async fn observe_sample(session: &Session, generation: u64) -> Result<Sample, SqlError> {
+pub async fn observe_sample(
+    session: &Session,
+    prepared: &OnceCell<Vec<Statement>>,
+    generation: u64,
+) -> Result<Sample, SqlError> {
     let at = Boottime::now();
-    let rows = session.query(STATE, &[]).await?;
-    let row = rows.first().ok_or(SqlError::Timeout)?;
+    let answers = session.query_all(&[STATE, RECEIVER, STANDBYS, SLOTS], prepared).await?;
+    let [state, receiver, standbys, slots] = answers.as_slice() else { return Err(SqlError::Timeout) };
+    let row = state.first().ok_or(SqlError::Timeout)?;
     let in_recovery: bool = row.get(0);
-    let (mut receiver, mut standbys) = (None, Vec::new());
-    if in_recovery {
-        receiver = session.query(RECEIVER, &[]).await?.first().map(read_receiver);
-    } else {
-        standbys = session.query(STANDBYS, &[]).await?.iter().map(read_standby).collect();
-    }
+    let receiver = receiver.first().filter(|_| in_recovery).map(read_receiver);
+    let standbys = standbys.iter().filter(|_| !in_recovery).map(read_standby).collect();
     let startup_waits_for: Option<String> = row.get(10);
     let between_tries = startup_waits_for.as_deref() == Some(BETWEEN_TRIES);
-    let slots = session.query(SLOTS, &[]).await?.iter().map(|row| (row.get(0), row.get(1))).collect();
+    let slots = slots.iter().map(|row| (row.get(0), row.get(1))).collect();
     let streamed = read_lsn(row, 6);
     let replayed = read_lsn(row, 7).or_else(|| read_lsn(row, 4)).unwrap_or_default();
     Ok(Sample {

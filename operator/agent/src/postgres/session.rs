@@ -3,7 +3,11 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
-use tokio::time::{Instant, sleep};
+use tokio::{
+    sync::OnceCell,
+    time::{Instant, sleep},
+};
+use tokio_postgres::Statement;
 
 use super::{
     clients::end_clients,
@@ -38,6 +42,8 @@ pub(crate) const KNOWS_FAILOVER: &str = "SELECT current_setting('server_version_
 /// See the module.
 pub(super) struct OwnSession {
     pub(super) session: Session,
+    /// The queries of a sample, once they are prepared.
+    pub(super) sampling: OnceCell<Vec<Statement>>,
     pub(super) generation: u64,
     pub(super) layout: Layout,
     /// For each statement.
@@ -57,7 +63,7 @@ impl LocalSession for OwnSession {
     }
 
     async fn sample(&self) -> Result<Sample, SqlError> {
-        observe_sample(&self.session, self.generation).await
+        observe_sample(&self.session, &self.sampling, self.generation).await
     }
 
     async fn replication(&self) -> Result<Option<Replication>, SqlError> {

@@ -3,9 +3,10 @@
 
 use std::{path::Path, time::Duration};
 
+use futures::future::try_join_all;
 use pgherd_backup::replication::settings::{render_options, settings_of_superuser};
-use tokio::{task::JoinHandle, time::timeout};
-use tokio_postgres::{Client, NoTls, Row, Socket, tls::MakeTlsConnect, types::ToSql};
+use tokio::{sync::OnceCell, task::JoinHandle, time::timeout};
+use tokio_postgres::{Client, NoTls, Row, Socket, Statement, tls::MakeTlsConnect, types::ToSql};
 
 use crate::layout::Layout;
 
@@ -94,6 +95,22 @@ impl Session {
         let answer =
             timeout(self.patience, self.client.query(statement, values)).await.map_err(|_| SqlError::Timeout)?;
         answer.map_err(|source| SqlError::Statement { statement: beginning(statement), source })
+    }
+
+    /// Runs queries in their order, and waits for the server only once: on a busy machine each wait is long. `prepared` belongs to this
+    /// session and these queries.
+    pub async fn query_all(
+        &self,
+        queries: &[&str],
+        prepared: &OnceCell<Vec<Statement>>,
+    ) -> Result<Vec<Vec<Row>>, SqlError> {
+        let ask = async {
+            let prepare = || try_join_all(queries.iter().map(|query| self.client.prepare(query)));
+            try_join_all(prepared.get_or_try_init(prepare).await?.iter().map(|query| self.client.query(query, &[])))
+                .await
+        };
+        let answer = timeout(self.patience, ask).await.map_err(|_| SqlError::Timeout)?;
+        answer.map_err(|source| SqlError::Statement { statement: beginning(&queries.join("; ")), source })
     }
 
     /// Runs statements without values or results.
