@@ -230,7 +230,7 @@ FIRST := 1
 SEEDS := 10
 .PHONY: sim
 sim: ## Simulates clusters under random changes and faults: SEEDS=n of them, from FIRST=seed on; TRACE=1 prints what happens.
-	@$(STEP) "simulation" env PGHERD_SIM_FIRST=$(FIRST) PGHERD_SIM_SEEDS=$(SEEDS) $(if $(TRACE),PGHERD_SIM_TRACE=1) \
+	@$(STEP) "simulation" env PGHERD_SIM_THREADS=$(if $(TRACE),1,$$(nproc)) PGHERD_SIM_FIRST=$(FIRST) PGHERD_SIM_SEEDS=$(SEEDS) $(if $(TRACE),PGHERD_SIM_TRACE=1) \
 	  cargo test $(ALL) --test sim -- --nocapture $(T)
 
 .PHONY: sim-quick

@@ -7,6 +7,7 @@ use pgherd_core::{
     cluster::register::Term,
     postgres::lsn::Lsn,
 };
+use tokio::sync::Notify;
 
 use crate::identity::Identity;
 
@@ -14,6 +15,7 @@ use crate::identity::Identity;
 #[derive(Clone, Debug)]
 pub struct Board {
     status: Arc<Mutex<InstanceStatus>>,
+    updated: Arc<Notify>,
 }
 
 impl Board {
@@ -63,8 +65,9 @@ impl Board {
             plain_refusals: Default::default(),
             silence: None,
             divergent: None,
+            digest: None,
         };
-        Self { status: Arc::new(Mutex::new(status)) }
+        Self { status: Arc::new(Mutex::new(status)), updated: Arc::default() }
     }
 
     /// A copy of the status.
@@ -75,7 +78,20 @@ impl Board {
 
     /// Changes the status.
     pub fn update<T>(&self, change: impl FnOnce(&mut InstanceStatus) -> T) -> T {
-        change(&mut self.status.lock().unwrap_or_else(PoisonError::into_inner))
+        let outcome = change(&mut self.status.lock().unwrap_or_else(PoisonError::into_inner));
+        self.updated.notify_waiters();
+        outcome
+    }
+
+    /// The status's digest, once it is another than `known`.
+    pub async fn await_change(&self, known: u64) -> u64 {
+        loop {
+            let updated = self.updated.notified();
+            match self.status().digest() {
+                digest if digest == known => updated.await,
+                digest => return digest,
+            }
+        }
     }
 
     /// Says what the agent is doing.

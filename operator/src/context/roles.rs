@@ -21,7 +21,7 @@ pub enum Verdict {
 }
 
 /// What came of `spec.roles`. It says nothing of other roles, or of another term: a restore or a failover may have undone it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct SpecVerdict {
     pub roles: Vec<ClusterRole>,
     /// The term whose primary was asked, if one served.
@@ -59,8 +59,9 @@ impl RolesBook {
         lock(&self.verdicts).get(uid).cloned()
     }
 
-    pub fn note(&self, uid: &str, verdict: SpecVerdict) {
-        lock(&self.verdicts).insert(uid.to_owned(), verdict);
+    /// True if that is new.
+    pub fn note(&self, uid: &str, verdict: SpecVerdict) -> bool {
+        lock(&self.verdicts).insert(uid.to_owned(), verdict.clone()) != Some(verdict)
     }
 
     pub fn forget(&self, uid: &str) {

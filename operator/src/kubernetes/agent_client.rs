@@ -4,7 +4,13 @@
 //! It decides nothing; "did not answer" and "answered no" are different errors, because only the first may mean that a
 //! node is lost.
 
-use std::{collections::BTreeMap, fmt, net::IpAddr, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+    net::IpAddr,
+    sync::Arc,
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -12,8 +18,8 @@ use http::{Method, StatusCode};
 use pgherd_agent::api::client::{Connection, describe_refusal, read_answer};
 use pgherd_core::{
     agent_api::{
-        AGENT_PORT, ArchiveBarrier, BackupCheck, InstanceStatus, MigrationReport, MigrationRequest, RestoreAnswer,
-        RestoreQuestion, SealReport, SealRequest, UpgradeAnswer, UpgradeQuestion, WalSpan,
+        AGENT_PORT, ArchiveBarrier, BackupCheck, HEARTBEAT, InstanceStatus, MigrationReport, MigrationRequest,
+        RestoreAnswer, RestoreQuestion, SealReport, SealRequest, UpgradeAnswer, UpgradeQuestion, WalSpan,
     },
     postgres::roles::{RolesReport, RolesRequest},
 };
@@ -168,7 +174,7 @@ impl AgentClients {
     }
 
     /// Forgets all clusters but these.
-    pub fn retain(&self, cluster_uids: &[String]) {
+    pub fn retain(&self, cluster_uids: &BTreeSet<String>) {
         let mut clients = self.by_cluster.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         clients.retain(|uid, _| cluster_uids.contains(uid));
     }
@@ -210,6 +216,11 @@ impl AgentClient {
         let status: InstanceStatus = self.call(agent, Method::GET, "/v1/status", Bytes::new(), STATUS_TIMEOUT).await?;
         check_pod(agent, &status.pod)?;
         Ok(status)
+    }
+
+    /// `POST /v1/changes`: the digest of its status, once that is another than `known` or the heartbeat is due.
+    pub async fn await_change(&self, agent: &AgentAddress, known: u64) -> Result<u64, AgentCallError> {
+        self.call(agent, Method::POST, "/v1/changes", render_body(agent, &known)?, HEARTBEAT + STATUS_TIMEOUT).await
     }
 
     /// `POST /v1/seal`, within 12 s: the agent answers once the promise is kept.
@@ -354,8 +365,10 @@ impl AgentClient {
         {
             return Ok(answer);
         }
-        let opened =
-            timeout(CONNECT_TIMEOUT, Connection::open(Arc::clone(&self.tls), &agent.host, (agent.ip, agent.port)));
+        let opened = timeout(
+            CONNECT_TIMEOUT,
+            Box::pin(Connection::open(Arc::clone(&self.tls), &agent.host, (agent.ip, agent.port))),
+        );
         let connection = opened
             .await
             .map_err(|_| format!("no connection within {} ms", CONNECT_TIMEOUT.as_millis()))?

@@ -1,5 +1,5 @@
 //! Server-side apply of one object, done only when it is needed: what was applied is remembered, and what watches show is
-//! compared with it. A settled object costs no request at all.
+//! compared with it. A settled object costs no request at all, also from a new leader.
 
 use std::{collections::BTreeMap, fmt::Debug, hash::Hasher};
 
@@ -11,7 +11,7 @@ use kube::{
 };
 use pgherd_crds::names::keys;
 use serde::{Serialize, de::DeserializeOwned};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{
     cache,
@@ -20,6 +20,9 @@ use super::{
 
 /// How long a watch may take to show what was just applied, in milliseconds.
 const WATCH_LAG_MS: u64 = 5_000;
+
+/// Annotation with the hash of what was applied.
+const APPLIED: &str = "pgherd.dev/applied";
 
 /// An object could not be applied.
 #[derive(Debug, thiserror::Error)]
@@ -141,15 +144,21 @@ impl Applier<'_> {
         let api = Api::<K>::namespaced(self.client.clone(), &namespace);
         let found = match memory.need(&id, hash, before.as_deref(), self.now_ms) {
             Need::Nothing => return Ok(false),
-            Need::Apply => live.map(|live| live.meta().clone()),
+            Need::Apply => live.as_ref().map(|live| live.meta().clone()),
             Need::Look => Self::look(&api, &key).await?,
         };
+        let mut desired = desired.clone();
+        desired.annotations_mut().insert(APPLIED.to_owned(), format!("{hash:x}"));
+        if let Some(live) = live.filter(|live| !memory.entries.contains_key(&id) && holds(&**live, &desired)) {
+            memory.record(id, hash, None, version_of(live.meta()), self.now_ms);
+            return Ok(false);
+        }
         let unowned = found.filter(|found| !is_controlled_by(found, self.owner_uid));
         let is_orphan = |found| desired.labels().get(keys::CLUSTER).is_some_and(|cluster| is_orphan_of(found, cluster));
         if !unowned.as_ref().is_none_or(is_orphan) {
             return Err(ApplyError::Foreign { kind: key.kind, name: key.name });
         }
-        let applied = self.write(&api, desired, unowned.is_some()).await;
+        let applied = self.write(&api, &desired, unowned.is_some()).await;
         let applied =
             applied.map_err(|source| ApplyError::Patch { kind: key.kind, name: key.name, source: Box::new(source) })?;
         memory.record(id, hash, before, version_of(applied.meta()), self.now_ms);
@@ -193,6 +202,28 @@ impl Applier<'_> {
         let mut hasher = std::hash::DefaultHasher::new();
         hasher.write(&bytes);
         Ok(hasher.finish())
+    }
+}
+
+/// Whether applying would change nothing. The annotation shows that no field has to go, the comparison that nobody changed one.
+fn holds<K: Serialize>(live: &K, desired: &K) -> bool {
+    matches!((serde_json::to_value(live), serde_json::to_value(desired)), (Ok(live), Ok(desired)) if contains(&live, &desired))
+}
+
+/// The API server adds defaults, and leaves out what is empty. One more key in a selector changes its meaning.
+fn contains(live: &Value, desired: &Value) -> bool {
+    match (live, desired) {
+        (Value::Object(_) | Value::Null, Value::Object(fields)) => {
+            fields.iter().all(|(key, field)| match key.as_str() {
+                "selector" | "podSelector" | "rules" => live[key] == *field,
+                _ => contains(&live[key], field),
+            })
+        }
+        (Value::Array(live), Value::Array(desired)) => {
+            live.len() == desired.len() && live.iter().zip(desired).all(|(live, desired)| contains(live, desired))
+        }
+        (Value::Null, _) => [json!([]), json!(""), json!(false), Value::Null].contains(desired),
+        _ => live == desired,
     }
 }
 
@@ -259,5 +290,20 @@ mod tests {
         assert_eq!(version_of(&meta(Some(3), "10")), version_of(&meta(Some(3), "11")));
         assert_ne!(version_of(&meta(Some(3), "10")), version_of(&meta(Some(4), "11")));
         assert_ne!(version_of(&meta(None, "10")), version_of(&meta(None, "11")));
+    }
+
+    #[test]
+    fn a_new_leader_applies_what_somebody_changed_and_not_what_got_defaults() {
+        let desired = json!({"selector": {"role": "primary"}, "ports": [{"port": 5432}], "externalIPs": []});
+        let live = |selector, ports| json!({"selector": selector, "ports": ports, "type": "ClusterIP"});
+        let (selector, ports) = (json!({"role": "primary"}), json!([{"port": 5432, "protocol": "TCP"}]));
+        assert!(holds(&live(&selector, &ports), &desired));
+        let (narrower, other, more) =
+            (json!({"role": "primary", "a": "b"}), json!([{"port": 1}]), json!([{"port": 5432}, {}]));
+        for changed in
+            [live(&narrower, &ports), live(&selector, &other), live(&selector, &more), live(&selector, &Value::Null)]
+        {
+            assert!(!holds(&changed, &desired), "{changed}");
+        }
     }
 }

@@ -20,6 +20,7 @@ use kube::{
         WatchStreamExt,
         reflector::{ObjectRef, Store, store},
         watcher,
+        watcher::Event,
     },
 };
 use pgherd_crds::{
@@ -30,6 +31,7 @@ use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 
 use super::{
+    changes::Changes,
     client::watch_config,
     nodes::Nodes,
     scope::Scope,
@@ -45,6 +47,7 @@ pub struct Stores {
     pub schedules: Store<BackupSchedule>,
     pub backups: Store<Backup>,
     pub postgres_roles: Store<PostgresRole>,
+    /// Without what [`trim_pod`] drops.
     pub pods: Store<Pod>,
     pub claims: Store<PersistentVolumeClaim>,
     pub jobs: Store<Job>,
@@ -58,6 +61,7 @@ pub struct Stores {
     pub budgets: Store<PodDisruptionBudget>,
     pub network_policies: Store<NetworkPolicy>,
     pub nodes: Nodes,
+    pub changes: Changes,
 }
 
 /// The tasks that fill the stores; dropping them ends the watches.
@@ -67,15 +71,16 @@ impl Stores {
     /// Starts one watch for each kind.
     #[must_use]
     pub fn start(client: &Client, scope: &Scope) -> (Self, Watches) {
-        let mut starter = Starter { client, scope, tasks: JoinSet::new() };
+        let mut starter = Starter { client, scope, tasks: JoinSet::new(), changes: Changes::default() };
         let (nodes, watch_nodes) = Nodes::start(client);
         starter.tasks.spawn(watch_nodes);
         let stores = Self {
-            clusters: starter.start(None),
-            schedules: starter.start(None),
-            backups: starter.start(None),
-            postgres_roles: starter.start(None),
-            pods: starter.start_owned(),
+            // Their controller has a watch of its own.
+            clusters: starter.start(None, |_| None, |_| ()),
+            schedules: starter.start(None, |schedule: &BackupSchedule| Some(&schedule.spec.cluster_ref.name), |_| ()),
+            backups: starter.start(None, |backup: &Backup| Some(&backup.spec.cluster_ref.name), |_| ()),
+            postgres_roles: starter.start(None, |role: &PostgresRole| Some(&role.spec.cluster_ref.name), |_| ()),
+            pods: starter.start(Some(managed()), find_cluster, trim_pod),
             claims: starter.start_owned(),
             jobs: starter.start_owned(),
             stateful_sets: starter.start_owned(),
@@ -88,6 +93,7 @@ impl Stores {
             budgets: starter.start_owned(),
             network_policies: starter.start_owned(),
             nodes,
+            changes: starter.changes,
         };
         (stores, Watches(starter.tasks))
     }
@@ -113,6 +119,7 @@ impl Stores {
             nodes: _,
             postgres_roles: _,
             deployments: _,
+            changes: _,
         } = self;
         wait(clusters).await;
         wait(schedules).await;
@@ -140,10 +147,32 @@ where
     }
 }
 
+fn managed() -> String {
+    format!("{}={MANAGER}", keys::MANAGED_BY)
+}
+
+fn find_cluster<K: ResourceExt>(object: &K) -> Option<&String> {
+    object.labels().get(keys::CLUSTER)
+}
+
+/// Pods take most of the operator's memory, and nobody reads the largest parts of them.
+fn trim_pod(pod: &mut Pod) {
+    let Some(spec) = &mut pod.spec else { return };
+    spec.affinity = None;
+    for container in spec.init_containers.iter_mut().flatten().chain(&mut spec.containers) {
+        (container.env, container.volume_mounts, container.ports) = (None, None, None);
+    }
+    if let Some(volumes) = &mut spec.volumes {
+        volumes.retain(|volume| volume.persistent_volume_claim.is_some());
+        volumes.shrink_to_fit();
+    }
+}
+
 struct Starter<'a> {
     client: &'a Client,
     scope: &'a Scope,
     tasks: JoinSet<()>,
+    changes: Changes,
 }
 
 impl Starter<'_> {
@@ -157,10 +186,10 @@ impl Starter<'_> {
             + Sync
             + 'static,
     {
-        self.start(Some(format!("{}={MANAGER}", keys::MANAGED_BY)))
+        self.start(Some(managed()), find_cluster, |_| ())
     }
 
-    fn start<K>(&mut self, labels: Option<String>) -> Store<K>
+    fn start<K>(&mut self, labels: Option<String>, cluster_of: fn(&K) -> Option<&String>, trim: fn(&mut K)) -> Store<K>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
             + Clone
@@ -176,19 +205,24 @@ impl Starter<'_> {
         let events = watcher(self.scope.api::<Watched<K>>(self.client), config)
             .default_backoff()
             .filter_map(move |event| ready(event.map(|event| keep_readable(event, &known)).transpose()))
-            // They can be as large as the object itself, and nobody reads them.
-            .modify(|object| object.managed_fields_mut().clear())
+            .modify(trim)
             .reflect(writer);
-        self.tasks.spawn(async move {
-            events
-                .for_each(|event| {
-                    if let Err(error) = event {
-                        tracing::warn!(kind = %K::kind(&()), error = error_chain(&error), "a watch failed and begins again");
+        let changes = self.changes.clone();
+        self.tasks.spawn(events.for_each(move |event| {
+            match event {
+                Ok(Event::Apply(object) | Event::Delete(object)) => {
+                    if let Some(cluster) = cluster_of(&object) {
+                        changes.tell(object.namespace().unwrap_or_default(), cluster.clone());
                     }
-                    ready(())
-                })
-                .await;
-        });
+                }
+                Ok(Event::InitDone) => changes.tell_all(),
+                Ok(Event::Init | Event::InitApply(_)) => {}
+                Err(error) => {
+                    tracing::warn!(kind = %K::kind(&()), error = error_chain(&error), "a watch failed and begins again");
+                }
+            }
+            ready(())
+        }));
         reader
     }
 }
@@ -209,9 +243,8 @@ where
     K: Resource<DynamicType = ()> + Clone + 'static,
 {
     store.state_filter(|object| {
-        let meta = object.meta();
-        let label = meta.labels.as_ref().and_then(|labels| labels.get(keys::CLUSTER));
-        meta.namespace.as_deref() == Some(namespace) && label.is_some_and(|label| label == cluster)
+        object.meta().namespace.as_deref() == Some(namespace)
+            && find_cluster(object).is_some_and(|label| label == cluster)
     })
 }
 

@@ -3,6 +3,7 @@
 pub mod agent_client;
 pub mod apply;
 pub mod cache;
+pub mod changes;
 pub mod client;
 pub mod events;
 pub mod ids;

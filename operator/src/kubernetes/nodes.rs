@@ -15,7 +15,7 @@ use kube::{
     Api, Client, ResourceExt,
     runtime::{
         WatchStreamExt,
-        reflector::{Store, store},
+        reflector::{ObjectRef, Store, store},
         watcher,
     },
 };
@@ -57,6 +57,12 @@ impl Nodes {
             std::future::ready(())
         });
         (Self { store: reader, denied }, watch)
+    }
+
+    /// Whether this node is known to be cordoned or being drained.
+    #[must_use]
+    pub fn is_draining(&self, name: &str) -> bool {
+        self.store.get(&ObjectRef::new(name)).is_some_and(|node| is_draining(&node))
     }
 
     /// The nodes that are cordoned or being drained; None while that can't be known.

@@ -125,7 +125,11 @@ where
 
 impl<'de, K: DeserializeOwned> Deserialize<'de> for Watched<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let value = Value::deserialize(deserializer)?;
+        let mut value = Value::deserialize(deserializer)?;
+        // They take more memory than the object itself, and nobody reads them.
+        if let Some(Value::Object(metadata)) = value.get_mut("metadata") {
+            metadata.remove("managedFields");
+        }
         if let Ok(object) = K::deserialize(&value) {
             return Ok(Self::Whole(Arc::new(object)));
         }

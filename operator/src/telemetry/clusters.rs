@@ -2,7 +2,7 @@
 //! the cluster. Values are those of the last round: nobody is asked when they are read.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
     sync::{Arc, Mutex, PoisonError},
 };
@@ -62,7 +62,7 @@ impl ClusterMetrics {
     }
 
     /// Forgets the clusters of this scope that are gone; those of other scopes are not this caller's.
-    pub fn retain(&self, namespace: Option<&str>, uids: &[String]) {
+    pub fn retain(&self, namespace: Option<&str>, uids: &BTreeSet<String>) {
         let mut samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
         samples.retain(|uid, sample| uids.contains(uid) || namespace.is_some_and(|own| own != sample.namespace));
     }
@@ -179,9 +179,9 @@ mod tests {
         );
         assert!(seen.contains(r#"attention{namespace="web",cluster="shop",reason="BackupGone"} 1"#), "{seen}");
         assert!(!seen.contains("last_backup_timestamp_seconds{"), "there was no backup: {seen}");
-        metrics.retain(Some("other"), &[]);
+        metrics.retain(Some("other"), &BTreeSet::new());
         assert!(text(&metrics).contains("shop"), "another namespace's controller knows nothing of it");
-        metrics.retain(Some("web"), &[]);
+        metrics.retain(Some("web"), &BTreeSet::new());
         assert!(!text(&metrics).contains("shop"));
     }
 }

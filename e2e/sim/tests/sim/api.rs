@@ -67,6 +67,8 @@ pub(crate) struct Api {
     pub(crate) objects: Mutex<Objects>,
     pub(crate) trouble: Mutex<Trouble>,
     pub(crate) writes: Mutex<Vec<Write>>,
+    /// How often the register was read.
+    pub(crate) register_reads: AtomicU64,
     pub(crate) changed: Signal,
 }
 
@@ -89,6 +91,7 @@ impl Api {
             objects: Mutex::default(),
             trouble: Mutex::default(),
             writes: Mutex::default(),
+            register_reads: AtomicU64::default(),
             changed: Signal::default(),
         }
     }
@@ -291,6 +294,9 @@ fn carry_out(world: &World, caller: &Caller, parts: &http::request::Parts, path:
     let wall = jiff::Timestamp::from_second(wall().as_second()).unwrap().to_string();
     let content = parts.headers.get("content-type").and_then(|kind| kind.to_str().ok()).unwrap_or_default();
     let mut objects = world.api.objects.lock().unwrap();
+    if parts.method == Method::GET && path.plural == "leases" && path.name.as_deref() == Some("shop") {
+        world.api.register_reads.fetch_add(1, Ordering::SeqCst);
+    }
     let before = objects.version;
     let answer = match (&parts.method, &path.name) {
         (&Method::GET, Some(name)) => match objects.live.get(&path.key(name)) {

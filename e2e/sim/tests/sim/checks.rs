@@ -1,6 +1,10 @@
 //! What must hold once everything is healed: I1, I3, I4, I6, I9, I10, I13, and that all copies are the same.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
@@ -79,7 +83,7 @@ pub(crate) async fn after_healing(world: &Arc<World>) {
         sleep(Duration::from_millis(500)).await;
     }
     check_settled(world).await;
-    world.quiet.store(true, std::sync::atomic::Ordering::SeqCst);
+    world.quiet.store(true, Ordering::SeqCst);
     // What is on its way arrives.
     sleep(Duration::from_secs(8)).await;
     check_data(world);
@@ -103,19 +107,29 @@ fn check_spec(world: &World) {
     }
 }
 
-/// I9: a settled cluster causes no writes but renewals. A write to a disk that hung when its fault ended may come half a
+/// I9: a settled cluster causes no writes but renewals, and a healthy one no reads of its register. A write to a disk that hung when its fault ended may come half a
 /// minute later, and be told of: a cluster that is not settled by then never is.
 async fn check_settled(world: &World) {
     sleep(Duration::from_secs(10)).await;
     let mut writes = BTreeSet::new();
     for _ in 0..4 {
+        world.api.register_reads.store(0, Ordering::SeqCst);
         writes = observe_writes(world).await;
+        if should_rest(world) && world.api.register_reads.load(Ordering::SeqCst) > 0 {
+            writes.insert("reads of the register".to_owned());
+        }
         if writes.is_empty() {
             return;
         }
     }
     let writes: Vec<String> = writes.into_iter().collect();
-    world.violate(format!("I9: a settled cluster causes writes: {}", writes.join(", ")));
+    world.violate(format!("I9: a settled cluster causes requests: {}", writes.join(", ")));
+}
+
+fn should_rest(world: &World) -> bool {
+    let cluster = world.api.get("postgresclusters", "web", "shop").unwrap();
+    let is_true = |type_| condition(&cluster, type_).is_some_and(|said| said["status"] == "True");
+    cluster["spec"]["instances"] != 0 && is_true("Ready") && is_true("InstancesCurrent")
 }
 
 /// What is written within 20 s.

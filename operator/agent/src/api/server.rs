@@ -25,8 +25,9 @@ use hyper_util::{
 use nix::sys::socket::{setsockopt, sockopt};
 use pgherd_core::{
     agent_api::{
-        AgentError, ArchiveBarrier, BackupCheck, InstanceStatus, MigrationReport, MigrationRequest, OPERATOR_CN,
-        PromiseRequest, REPLICATION_ROLE, RestoreAnswer, RestoreQuestion, SealRequest, UpgradeAnswer, UpgradeQuestion,
+        AgentError, ArchiveBarrier, BackupCheck, HEARTBEAT, InstanceStatus, MigrationReport, MigrationRequest,
+        OPERATOR_CN, PromiseRequest, REPLICATION_ROLE, RestoreAnswer, RestoreQuestion, SealRequest, UpgradeAnswer,
+        UpgradeQuestion,
     },
     backup::local::{LOCAL_BACKUP_PATH, LocalBackupRequest},
     cluster::failsafe::PeerPromise,
@@ -119,6 +120,9 @@ pub async fn serve_on(agent: Arc<Agent>, listener: TcpListener, certificates: &m
         if let Err(error) = setsockopt(&stream, sockopt::TcpUserTimeout, &USER_TIMEOUT_MS) {
             tracing::debug!(error = %error, "no bound for what a client does not acknowledge");
         }
+        if let Err(error) = stream.set_nodelay(true) {
+            tracing::debug!(error = %error, "answers may wait for the client's acknowledgement");
+        }
         let Some(acceptor) = acceptor.clone() else { continue };
         drop(tokio::spawn(serve_connection(acceptor, stream, Arc::clone(&agent))));
     }
@@ -139,6 +143,7 @@ async fn serve_connection(acceptor: TlsAcceptor, stream: TcpStream, agent: Arc<A
 pub fn build_router(agent: Arc<Agent>, client: String) -> Router {
     Router::new()
         .route("/v1/status", get(show_status))
+        .route("/v1/changes", post(await_change))
         .route("/v1/seal", post(post_seal))
         .route("/v1/vouch", post(post_promise))
         .route("/v1/archive-barrier", post(post_barrier))
@@ -174,7 +179,12 @@ fn check_operator(client: &ClientName) -> Result<(), Refusal> {
 async fn show_status(State(agent): State<Arc<Agent>>) -> Json<InstanceStatus> {
     let mut status = agent.board.status();
     status.promise = agent.lease.promises.show(status.member.as_ref());
+    status.digest = Some(status.digest());
     Json(status)
+}
+
+async fn await_change(State(agent): State<Arc<Agent>>, Json(known): Json<u64>) -> Json<u64> {
+    Json(timeout(HEARTBEAT, agent.board.await_change(known)).await.unwrap_or(known))
 }
 
 async fn post_seal(

@@ -139,7 +139,12 @@ impl Lease {
         self.register.borrow().as_ref().is_some_and(|seen| {
             let register = &seen.lease.register;
             let is_led = !register.released && !register.is_sealing();
-            is_led && Boottime::now() < seen.unchanged_since.plus_millis(fence_ms)
+            let renewed_at = match self.store.watched() {
+                Some((version, at)) if version == seen.lease.version => at.min(seen.unchanged_since),
+                Some((_, at)) => at.max(seen.unchanged_since),
+                None => seen.unchanged_since,
+            };
+            is_led && Boottime::now() < renewed_at.plus_millis(fence_ms)
         })
     }
 

@@ -8,7 +8,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     holding::{LeaseError, Tenure},
-    store::RegisterError,
+    store::{POLL_EVERY, RegisterError},
 };
 use crate::{
     agent::Agent,
@@ -16,8 +16,6 @@ use crate::{
     failsafe::ask::{ask_peers, note_addresses},
 };
 
-/// The register is read at least this often, whatever the watch says.
-const POLL_EVERY: Duration = Duration::from_secs(2);
 /// PostgreSQL and the disk must have proved themselves within this time for a renewal.
 const PROOF_MAX_AGE: Duration = Duration::from_secs(5);
 /// A renewal that failed is tried again after this long.
@@ -32,13 +30,16 @@ pub async fn watch_register(agent: Arc<Agent>) {
     let lease = &agent.lease;
     loop {
         match lease.refresh().await {
-            Ok(_) => lease.set_read_error(None),
+            Ok(_) => {
+                lease.set_read_error(None);
+                lease.store.changed().await;
+            }
             Err(error) => {
                 tracing::warn!(error = %error, "the register can't be read; going on with the last one");
                 lease.set_read_error(Some(error.to_string()));
+                let _ = timeout(POLL_EVERY, lease.store.changed()).await;
             }
         }
-        let _ = timeout(POLL_EVERY, lease.store.changed()).await;
     }
 }
 

@@ -11,30 +11,29 @@ use std::{
     time::Duration,
 };
 
-use futures::{StreamExt, future::BoxFuture};
+use futures::future::BoxFuture;
 use jiff::Timestamp;
 use k8s_openapi::{api::coordination::v1::Lease, apimachinery::pkg::apis::meta::v1::MicroTime};
-use kube::{
-    Api, Client,
-    api::PostParams,
-    runtime::{WatchStreamExt, watcher},
-};
+use kube::{Api, Client, api::PostParams};
 use pgherd_core::{
     cluster::register::{
         LSN_ANNOTATION, LSN_LIMIT_ANNOTATION, LeaseView, Position, REGISTER_ANNOTATION, Register, holder_identity,
     },
     postgres::lsn::{Lsn, ParseLsnError},
 };
-use tokio::{sync::Notify, time::timeout};
+use tokio::time::timeout;
 
-use crate::lease::store::{RegisterError, RegisterStore};
+use crate::{
+    clock::Boottime,
+    lease::{
+        store::{RegisterError, RegisterStore},
+        watch::LeaseWatch,
+    },
+};
 
 /// One request must not take longer: a renewal that hangs is a renewal that failed, and two that come late still fit into
 /// the fencing time (8 s, counted from before each was sent).
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(3_000);
-
-/// The API server ends a watch after this many seconds, and it is begun anew.
-const WATCH_SECONDS: u32 = 20;
 
 /// A register as it was read, with the Lease around it that a write has to replace.
 #[derive(Clone, Debug)]
@@ -86,7 +85,7 @@ pub struct KubernetesRegister {
     name: String,
     /// What was read or written last, so that a renewal is one request.
     last: Mutex<Option<StoredRegister>>,
-    hint: Notify,
+    watch: LeaseWatch,
 }
 
 impl KubernetesRegister {
@@ -94,20 +93,12 @@ impl KubernetesRegister {
     #[must_use]
     pub fn new(client: Client, namespace: &str, name: &str) -> Self {
         let api = Api::namespaced(client, namespace);
-        Self { api, name: name.to_owned(), last: Mutex::new(None), hint: Notify::new() }
+        Self { api, name: name.to_owned(), last: Mutex::new(None), watch: LeaseWatch::default() }
     }
 
-    /// Watches the Lease and turns every event into a hint; never ends. The watch backs off by itself when it fails.
+    /// Watches the Lease; never ends.
     pub async fn watch(&self) {
-        // A watch that died without a word is noticed soon.
-        let config = watcher::Config::default().timeout(WATCH_SECONDS).fields(&format!("metadata.name={}", self.name));
-        let mut events = Box::pin(watcher(self.api.clone(), config).default_backoff());
-        while let Some(event) = events.next().await {
-            match event {
-                Ok(_) => self.hint.notify_one(),
-                Err(error) => tracing::debug!(error = %error, "the watch on the Lease failed; polling goes on"),
-            }
-        }
+        self.watch.run(&self.api, &self.name).await;
     }
 
     fn last(&self) -> MutexGuard<'_, Option<StoredRegister>> {
@@ -159,7 +150,11 @@ impl RegisterStore for std::sync::Arc<KubernetesRegister> {
     }
 
     fn changed(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.hint.notified())
+        Box::pin(self.watch.changed())
+    }
+
+    fn watched(&self) -> Option<(String, Boottime)> {
+        self.watch.last_version()
     }
 }
 

@@ -4,3 +4,4 @@ pub mod holding;
 pub mod keep;
 pub mod kubernetes;
 pub mod store;
+mod watch;

@@ -7,11 +7,20 @@ use std::{
         Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
+    time::Duration,
 };
 
-use futures::future::BoxFuture;
+use futures::{FutureExt, future::BoxFuture};
 use pgherd_core::cluster::register::{LeaseView, Position, Register};
-use tokio::sync::{Notify, watch};
+use tokio::{
+    sync::{Notify, watch},
+    time::timeout,
+};
+
+use crate::clock::Boottime;
+
+/// The register is read this often while no watch shows renewals.
+pub const POLL_EVERY: Duration = Duration::from_secs(2);
 
 /// Why the register could not be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -69,8 +78,12 @@ pub trait RegisterStore: Send + Sync + 'static {
         register: Register,
         position: Option<Position>,
     ) -> BoxFuture<'_, Result<LeaseView, RegisterError>>;
-    /// Returns when the register may have changed; only a hint, reading decides.
+    /// Returns when the register may have changed; only a hint, reading decides. A renewal is no change.
     fn changed(&self) -> BoxFuture<'_, ()>;
+    /// The version that a watch showed last, and when it came.
+    fn watched(&self) -> Option<(String, Boottime)> {
+        None
+    }
 }
 
 #[derive(Debug, Default)]
@@ -160,7 +173,7 @@ impl RegisterStore for std::sync::Arc<MemoryRegister> {
     }
 
     fn changed(&self) -> BoxFuture<'_, ()> {
-        Box::pin(self.notify.notified())
+        Box::pin(timeout(POLL_EVERY, self.notify.notified()).map(drop))
     }
 }
 

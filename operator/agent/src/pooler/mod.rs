@@ -87,20 +87,22 @@ async fn serve() -> io::Result<ExitCode> {
     let mut end = pin!(await_end(signals, folder.clone()));
     let mut relays = Relays::default();
     let mut pooler = Pooler { pod, folder, leads_to: None, written: None, child: None, pause: None };
-    let mut known = Register::default();
+    let (mut known, mut is_current) = (Register::default(), false);
     loop {
         let listed = peers.borrow_and_update().clone();
         relays.keep(&listed, &pooler.folder)?;
-        match register.read().await {
-            Ok(seen) => known = seen.register,
-            // Whoever is primary goes on without the API server, and so do its clients.
-            Err(error) => tracing::warn!(error = %describe_chain(&error), "failed to read the register"),
+        if !is_current || pooler.leads_to.is_none() {
+            match register.read().await {
+                Ok(seen) => (known, is_current) = (seen.register, true),
+                // Whoever is primary goes on without the API server, and so do its clients.
+                Err(error) => tracing::warn!(error = %describe_chain(&error), "failed to read the register"),
+            }
         }
         pooler.follow(&known, &listed).await?;
         let primary = find_leader(&known).and_then(|leader| leader.address).map(Primary::at);
         let is_waiting = pooler.leads_to.is_none();
         tokio::select! {
-            () = register.changed() => {}
+            () = register.changed() => is_current = false,
             Ok(()) = peers.changed() => {}
             () = sleep(LOOK_EVERY) => {}
             Some(()) = OptionFuture::from(primary.map(Primary::await_admission)), if is_waiting => {}

@@ -2,6 +2,7 @@
 
 mod archive;
 mod config;
+mod digest;
 mod initdb;
 mod migration;
 mod monitoring;
@@ -19,6 +20,7 @@ pub use archive::{
     RestorableWindow, WalSpan, WindowEnd,
 };
 pub use config::{Bootstrap, HbaEntry, InstanceConfig, InstanceSize, RecoveryTarget, ReplicaSourcePolicy, Timings};
+pub use digest::HEARTBEAT;
 pub use initdb::InitdbOptions;
 pub use migration::{MigrationGoal, MigrationPhase, MigrationReport, MigrationRequest, ServerAccess};
 pub use monitoring::{METRICS_ROLE, MonitoringConfig, QueriesText};

@@ -47,6 +47,12 @@ impl Observation {
         Self { now_ms, asked_ms, lease_version: lease_version.to_owned(), lease_since_ms, unreachable_since_ms }
     }
 
+    /// A watch showed this version of the Lease at `at_ms`. It was written no later, so its age is never overstated.
+    #[must_use]
+    pub fn of_renewal(lease_version: &str, at_ms: u64) -> Self {
+        Self { now_ms: at_ms, lease_version: lease_version.to_owned(), lease_since_ms: at_ms, ..Self::default() }
+    }
+
     /// For how long the Lease is unchanged, in milliseconds.
     #[must_use]
     pub fn lease_unchanged_ms(&self) -> u64 {

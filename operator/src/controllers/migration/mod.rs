@@ -112,6 +112,9 @@ async fn reconcile(
     // What has said the same twice will need its time, or somebody's help.
     let is_settled = status.message.is_none() || status == known;
     context.migrations.note(&uid, status.clone());
+    if status != known {
+        context.stores.changes.tell(cluster.namespace().unwrap_or_default(), cluster.name_any());
+    }
     clients::lead(&context, cluster, &status).await?;
     if status.differences != known.differences && !status.differences.is_empty() {
         let note = format!("see status.migration.differences: {}", status.differences.join(". "));

@@ -1,7 +1,10 @@
 //! What the operator remembers of one cluster between reconciliations. Losing it costs time or a needless apply, never
 //! safety.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use tokio::sync::Mutex;
 
@@ -12,6 +15,7 @@ use super::{
     lost_slots::SlotsMemory,
     refused_clients::RefusedMemory,
     replace::ReplaceMemory,
+    rest::RestMemory,
     secrets::SecretsMemory,
     status::{Availability, StatusWriter},
     validate::ValidatedCluster,
@@ -35,6 +39,7 @@ pub struct ClusterMemory {
     /// Of clients that were refused.
     pub refused: RefusedMemory,
     pub secrets: SecretsMemory,
+    pub rest: RestMemory,
     /// Of when clients could write.
     pub availability: Availability,
     /// Of the status that was written last.
@@ -60,7 +65,7 @@ impl Memories {
     }
 
     /// Forgets all clusters but these.
-    pub fn retain(&self, uids: &[String]) {
+    pub fn retain(&self, uids: &BTreeSet<String>) {
         let mut all = self.by_uid.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         all.retain(|uid, _| uids.contains(uid));
     }

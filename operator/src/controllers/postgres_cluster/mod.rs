@@ -19,6 +19,7 @@ pub mod references;
 pub mod refused_clients;
 pub mod refused_pods;
 pub mod replace;
+pub mod rest;
 pub mod rollout;
 pub mod secrets;
 pub mod sizes;
@@ -28,16 +29,23 @@ pub(crate) mod test_support;
 pub mod tls;
 pub mod validate;
 
-use std::{sync::Arc, time::Instant};
+use std::{
+    collections::BTreeSet,
+    future::ready,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
-use futures::{StreamExt, future::BoxFuture};
+use futures::{Stream, StreamExt, channel::mpsc, future::BoxFuture};
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{
     ResourceExt,
     runtime::{
-        Controller, controller,
+        Controller, WatchStreamExt, controller,
         controller::Action,
         reflector::{ObjectRef, Store},
+        watcher,
+        watcher::Event,
     },
 };
 use pgherd_crds::{
@@ -53,7 +61,12 @@ use self::{
 };
 use crate::{
     context::Context,
-    kubernetes::{client::watch_config, register::parse_lease, watched::Watched},
+    kubernetes::{
+        changes::{Changes, Renewal},
+        client::watch_config,
+        register::parse_lease,
+        watched::Watched,
+    },
     telemetry::error_chain,
 };
 
@@ -63,26 +76,33 @@ pub const FIELD_MANAGER: &str = "pgherd/postgres-cluster";
 /// Clusters that are worked on at once. A round that seals waits for seconds, therefore more than there are processors.
 const CONCURRENCY: u16 = 64;
 const NAME: &str = "postgres-cluster";
+/// Deleted clusters are forgotten this often.
+const FORGET_EVERY: Duration = Duration::from_secs(5);
+
+type ClusterRef = ObjectRef<Watched<PostgresCluster>>;
 
 /// What the rounds of all clusters share.
 struct Shared {
     context: Arc<Context>,
     memories: Memories,
+    /// Takes the clusters whose rest has ended.
+    wake: mpsc::UnboundedSender<ClusterRef>,
 }
 
 /// Runs until `shutdown` resolves and the rounds under way have ended.
 pub async fn run(context: Arc<Context>, shutdown: BoxFuture<'static, ()>) {
-    let shared = Arc::new(Shared { context: Arc::clone(&context), memories: Memories::default() });
+    let (wake, woken) = mpsc::unbounded();
+    let shared = Arc::new(Shared { context: Arc::clone(&context), memories: Memories::default(), wake });
     let (signal, stop) = tokio::sync::oneshot::channel::<()>();
     tokio::spawn(async move {
         shutdown.await;
         drop(signal);
     });
-    let leases = watch_config().labels(&format!("{}={MANAGER}", keys::MANAGED_BY));
     let controller = Controller::new(context.api::<Watched<PostgresCluster>>(), watch_config());
     let clusters = controller.store();
-    controller
-        .watches(context.api::<Lease>(), leases, released_cluster)
+    let rounds = controller
+        .reconcile_on(woken)
+        .reconcile_on(watch_leases(Arc::clone(&context)))
         .with_config(controller::Config::default().concurrency(CONCURRENCY))
         .graceful_shutdown_on(async move {
             // Dropping the sender is the signal.
@@ -94,18 +114,35 @@ pub async fn run(context: Arc<Context>, shutdown: BoxFuture<'static, ()>) {
             if let Err(error @ (controller::Error::QueueError(_) | controller::Error::RunnerError(_))) = result {
                 tracing::warn!(controller = NAME, error = error_chain(&error), "the controller's watch failed");
             }
-            forget_deleted(&shared, &clusters);
-            std::future::ready(())
-        })
-        .await;
+            ready(())
+        });
+    tokio::select! {
+        biased;
+        () = rounds => {}
+        () = forget_deleted(&shared, &clusters) => {}
+    }
 }
 
-/// The cluster whose holder has released its Lease: its round must not wait for the next second. It decides on a register
-/// that it reads itself; this is only the hint. A plain renewal is none.
-fn released_cluster(lease: Lease) -> Option<ObjectRef<Watched<PostgresCluster>>> {
+/// Notes each renewal, and gives the clusters whose holder has released its Lease: their round must not wait for the next second.
+fn watch_leases(context: Arc<Context>) -> impl Stream<Item = ClusterRef> {
+    let leases = watch_config().labels(&format!("{}={MANAGER}", keys::MANAGED_BY));
+    watcher(context.api::<Lease>(), leases).default_backoff().filter_map(move |event| {
+        let event = event.inspect_err(|error| tracing::warn!(error = error_chain(error), "the watch on Leases failed"));
+        ready(event.ok().and_then(|event| note_lease(&context.stores.changes, event, context.clock.now().monotonic_ms)))
+    })
+}
+
+fn note_lease(changes: &Changes, event: Event<Lease>, at_ms: u64) -> Option<ClusterRef> {
+    let exists = !matches!(event, Event::Delete(_));
+    let (Event::Apply(mut lease) | Event::InitApply(mut lease) | Event::Delete(mut lease)) = event else { return None };
+    lease.metadata.managed_fields = None;
     let (name, namespace) = (lease.name_any(), lease.namespace()?);
-    let register = parse_lease(lease).ok()?.view.register;
-    (register.released && !register.is_sealing()).then(|| ObjectRef::new(&name).within(&namespace))
+    let stored = parse_lease(lease).ok().filter(|_| exists);
+    let is_released =
+        stored.as_ref().is_some_and(|stored| stored.view.register.released && !stored.view.register.is_sealing());
+    let released = is_released.then(|| ObjectRef::new(&name).within(&namespace));
+    changes.tell_lease(namespace, name, stored.map(|stored| Renewal { stored, at_ms }));
+    released
 }
 
 /// The cluster without what can't be read of its spec, and what that is: its instances are watched over all the same.
@@ -135,7 +172,10 @@ async fn reconcile_measured(
         generation = cluster.metadata.generation,
     );
     let started = Instant::now();
-    let result = reconcile(context, &shared.memories, &cluster, unread).instrument(span).await;
+    let (sender, own) = (shared.wake.clone(), ObjectRef::from_obj(&*watched));
+    // Nobody receives once the controller has ended.
+    let wake = move || drop(sender.unbounded_send(own));
+    let result = reconcile(context, &shared.memories, &cluster, unread, wake).instrument(span).await;
     context.metrics.reconciled(NAME, started.elapsed(), result.as_ref().err().map(ReconcileError::stage));
     result
 }
@@ -157,12 +197,19 @@ fn retry(cluster: Arc<Watched<PostgresCluster>>, error: &ReconcileError, shared:
     Action::requeue(delay)
 }
 
-/// Memories of clusters that are gone. Cheap: a handful of UIDs.
-fn forget_deleted(Shared { context, memories }: &Shared, clusters: &Store<Watched<PostgresCluster>>) {
-    let uids: Vec<String> = clusters.state().iter().filter_map(|cluster| cluster.uid()).collect();
-    memories.retain(&uids);
-    context.agents.retain(&uids);
-    context.metrics.clusters.retain(context.scope.namespace(), &uids);
+/// Drops the memories of clusters that are gone; never ends.
+async fn forget_deleted(Shared { context, memories, .. }: &Shared, clusters: &Store<Watched<PostgresCluster>>) {
+    loop {
+        tokio::time::sleep(FORGET_EVERY).await;
+        let uids: BTreeSet<String> = clusters.state().iter().filter_map(|cluster| cluster.uid()).collect();
+        memories.retain(&uids);
+        context.agents.retain(&uids);
+        context.metrics.clusters.retain(context.scope.namespace(), &uids);
+        context
+            .stores
+            .changes
+            .retain(|namespace, name| clusters.get(&ObjectRef::new(name).within(namespace)).is_some());
+    }
 }
 
 #[cfg(test)]
@@ -181,6 +228,7 @@ mod tests {
 
     #[test]
     fn a_released_lease_is_looked_at_at_once_and_a_renewed_one_is_not() {
+        let released_cluster = |lease| note_lease(&Changes::default(), Event::Apply(lease), 0);
         let released = Register { released: true, ..Register::default() };
         assert_eq!(released_cluster(lease(&Register::default())), None);
         assert_eq!(released_cluster(lease(&released)), Some(ObjectRef::new("shop").within("web")));

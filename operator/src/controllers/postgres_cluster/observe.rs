@@ -174,7 +174,7 @@ impl Observed {
     }
 }
 
-/// Reads everything.
+/// Reads everything, but for a register that is `watched`: nothing may be done on that one.
 ///
 /// # Errors
 /// If the API server does not answer.
@@ -182,12 +182,13 @@ pub async fn observe(
     context: &Context,
     cluster: &ValidatedCluster,
     identity: &OperatorIdentity,
+    watched: Option<StoredRegister>,
 ) -> Result<Observed, ObserveError> {
     let client = context.agents.of(&cluster.uid, identity).map_err(ObserveError::AgentClient)?;
     let claims = cache::of_cluster(&context.stores.claims, &cluster.namespace, &cluster.name);
     let mut pods = observe_pods(context, cluster, &claims);
     let (register, refusal, statuses) = tokio::join!(
-        read_register(context, cluster),
+        read_register(context, cluster, watched),
         find_refusal(context, cluster, pods.len()),
         join_all(pods.iter().map(|pod| ask(&client, pod.address(cluster), &pod.uid))),
     );
@@ -277,7 +278,14 @@ async fn find_refusal(context: &Context, cluster: &ValidatedCluster, pods: usize
 
 type ReadRegister = (Option<StoredRegister>, Option<String>, u64);
 
-async fn read_register(context: &Context, cluster: &ValidatedCluster) -> Result<ReadRegister, ObserveError> {
+async fn read_register(
+    context: &Context,
+    cluster: &ValidatedCluster,
+    watched: Option<StoredRegister>,
+) -> Result<ReadRegister, ObserveError> {
+    if watched.is_some() {
+        return Ok((watched, None, context.clock.now().monotonic_ms));
+    }
     let client = RegisterClient::new(context.client.clone(), &cluster.namespace);
     let read =
         timeout(REGISTER_TIMEOUT, client.read(&cluster.name)).await.map_err(|_| ObserveError::RegisterTimeout)?;

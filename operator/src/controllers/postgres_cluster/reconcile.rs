@@ -1,11 +1,11 @@
 //! One round for one cluster, as a row of stages: validate -> secrets -> observe -> decide -> execute -> build -> apply ->
 //! status. Executing comes before applying: an object that can't be applied must not hold up a failover.
 //!
-//! Waiting is no error: a round ends, and the next one begins a second later and decides anew.
+//! Waiting is no error: a round ends, and the next one begins a second later and decides anew. A settled cluster [rests](super::rest) instead.
 
 mod round;
 
-use std::{borrow::Cow, time::Duration};
+use std::{borrow::Cow, sync::Arc, time::Duration};
 
 use kube::{ResourceExt, runtime::controller::Action};
 use pgherd_crds::{PostgresCluster, PostgresClusterStatus, Reason, v1alpha1::postgres_cluster::ClusterDeletionPolicy};
@@ -19,12 +19,13 @@ use super::{
     observe::ObserveError,
     problem::ApplyProblem,
     references::observe_references,
+    rest::Rest,
     rollout::put_back,
     secrets::{SecretsError, Secured, apply_secrets},
     status::{StatusError, build_stalled_status, build_waiting_status},
     validate::{Problem, Requests, ValidatedCluster, refuse_unread, validate_cluster},
 };
-use crate::{clock::Now, context::Context};
+use crate::{clock::Now, context::Context, kubernetes::register::StoredRegister};
 
 /// Failure detection asks the agents this often, unless the plan asks for less.
 const ROUND: Duration = Duration::from_secs(1);
@@ -65,15 +66,16 @@ impl ReconcileError {
     }
 }
 
-/// One round. `unread` is what could not be read of the spec and is missing in it.
+/// One round. `unread` is what could not be read of the spec and is missing in it. `wake` asks for the round after a rest.
 ///
 /// # Errors
 /// [`ReconcileError`], when the API server does not do as it should; tried again after a moment.
 pub async fn reconcile(
-    context: &Context,
+    context: &Arc<Context>,
     memories: &Memories,
     cluster: &PostgresCluster,
     unread: Vec<Problem>,
+    wake: impl FnOnce() + Send + 'static,
 ) -> Result<Action, ReconcileError> {
     if cluster.metadata.deletion_timestamp.is_some() || !context.leadership.holds() {
         return Ok(Action::requeue(ROUND));
@@ -82,7 +84,10 @@ pub async fn reconcile(
     let mut memory = memory.lock().await;
     let outcome = run_round(context, cluster, unread, &mut memory).await;
     memory.failures = if outcome.is_ok() { 0 } else { memory.failures.saturating_add(1) };
-    outcome
+    let (again_after, rest) = outcome?;
+    let until_ms = memory.secrets.due_at_ms();
+    let rests = memory.rest.rest(context, cluster, rest, until_ms, wake);
+    Ok(if rests { Action::await_change() } else { Action::requeue(again_after) })
 }
 
 async fn run_round(
@@ -90,21 +95,24 @@ async fn run_round(
     cluster: &PostgresCluster,
     unread: Vec<Problem>,
     memory: &mut ClusterMemory,
-) -> Result<Action, ReconcileError> {
+) -> Result<(Duration, Option<Rest>), ReconcileError> {
+    let watched = memory.rest.wake(context, cluster, &mut memory.decide, &mut memory.availability);
     let now = context.clock.now();
     let cluster = &*memory.status.catch_up(cluster, now);
     let deletion = keep_claims(context, cluster, &mut memory.deletion, now).await;
-    let Outcome { mut status, executed, again_after } = follow_spec(context, cluster, unread, memory, now).await?;
+    let Outcome { mut status, executed, again_after, rest } =
+        follow_spec(context, cluster, unread, watched, memory, now).await?;
     tell_deletion(&mut status, deletion);
     memory.status.apply(context, cluster, status).await.map_err(ReconcileError::Status)?;
     executed.map_err(ReconcileError::Execute)?;
-    Ok(Action::requeue(again_after))
+    Ok((again_after, rest))
 }
 
 async fn follow_spec(
     context: &Context,
     cluster: &PostgresCluster,
     unread: Vec<Problem>,
+    watched: Option<StoredRegister>,
     memory: &mut ClusterMemory,
     now: Now,
 ) -> Result<Outcome, ReconcileError> {
@@ -123,7 +131,7 @@ async fn follow_spec(
                 (None, message) if invalid.is_passing() => {
                     let status = build_waiting_status(cluster, Reason::WaitingForBackup, &message, now);
                     // All that it looks at is in memory.
-                    return Ok(Outcome { status, executed: Ok(()), again_after: ROUND });
+                    return Ok(Outcome { status, executed: Ok(()), again_after: ROUND, rest: None });
                 }
                 (None, problems) => return Ok(stall(cluster, Reason::InvalidSpec, &problems, now)),
             }
@@ -150,7 +158,7 @@ async fn follow_spec(
         may_apply,
         now,
     };
-    let mut outcome = round.run(memory).await?;
+    let mut outcome = round.run(watched, memory).await?;
     outcome.status.migration = context.migrations.status(cluster);
     Ok(outcome)
 }
@@ -165,7 +173,7 @@ fn with_current_status(last: Option<ValidatedCluster>, cluster: &PostgresCluster
 /// Ends a round in which there is nothing to work on.
 fn stall(cluster: &PostgresCluster, reason: Reason, message: &str, now: Now) -> Outcome {
     let status = build_stalled_status(cluster, None, reason, message, now);
-    Outcome { status, executed: Ok(()), again_after: STALLED_ROUND }
+    Outcome { status, executed: Ok(()), again_after: STALLED_ROUND, rest: None }
 }
 
 /// What becomes of the volumes, which does not depend on the rest of the spec.

@@ -65,6 +65,13 @@ pub struct SecretsMemory {
     pub report: SecretsReport,
 }
 
+impl SecretsMemory {
+    /// When they are looked at again, in milliseconds of the monotonic clock.
+    pub(super) fn due_at_ms(&self) -> u64 {
+        self.checked_at_ms + RECHECK_MS
+    }
+}
+
 /// What the status says of the Secrets, beside a problem.
 #[derive(Debug, Default)]
 pub struct SecretsReport {

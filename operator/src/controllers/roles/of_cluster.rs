@@ -50,7 +50,9 @@ pub(super) async fn reconcile(
     let declared: Vec<Declared> = roles.iter().map(|role| declare_cluster_role(&cluster.name_any(), role)).collect();
     let note = |verdict, missing_secrets| {
         let (roles, term) = (roles.to_vec(), find_served_term(cluster));
-        context.roles.note(&uid, SpecVerdict { roles, term, verdict, missing_secrets });
+        if context.roles.note(&uid, SpecVerdict { roles, term, verdict, missing_secrets }) {
+            context.stores.changes.tell(cluster.namespace().unwrap_or_default(), cluster.name_any());
+        }
     };
     // Also without roles: the application's role is checked.
     let request = RolesRequest { is_whole_spec: true, ..RolesRequest::default() };

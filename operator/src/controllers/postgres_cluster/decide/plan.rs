@@ -34,6 +34,15 @@ pub struct Plan {
     pub requeue_after_ms: u64,
 }
 
+impl Plan {
+    /// There is nothing to do and nothing to wait for.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        let acts = self.action != Action::Nothing || !self.roles.is_empty() || !self.changes.answers.is_empty();
+        !acts && self.note.is_none() && self.blocked.is_none() && self.stalled.is_none()
+    }
+}
+
 /// A step that changes the register.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum Action {

@@ -97,6 +97,7 @@ pub(crate) fn empty_agent(ordinal: u32) -> InstanceStatus {
         plain_refusals: Default::default(),
         silence: None,
         divergent: None,
+        digest: None,
     }
 }
 

@@ -30,6 +30,7 @@ use crate::{
         refused_clients::tell_refused_clients,
         refused_pods::retry_refused_pods,
         replace::replace_stillborn,
+        rest::Rest,
         status::{
             StatusInput, StatusWriter, build_outage_status, build_stalled_status, build_status, sample::build_sample,
         },
@@ -39,6 +40,7 @@ use crate::{
         agent_client::OperatorIdentity,
         cache::get,
         ids::{are_assigned, leave_ids_out},
+        register::StoredRegister,
     },
     telemetry::error_chain,
 };
@@ -53,6 +55,8 @@ pub(super) struct Outcome {
     /// A failed step shows in the status before it ends the round.
     pub(super) executed: Result<(), ExecuteError>,
     pub(super) again_after: Duration,
+    /// If the next round can wait for a change instead.
+    pub(super) rest: Option<Rest>,
 }
 
 pub(super) struct Round<'a> {
@@ -68,19 +72,36 @@ pub(super) struct Round<'a> {
 }
 
 impl Round<'_> {
-    pub(super) async fn run(&self, memory: &mut ClusterMemory) -> Result<Outcome, ReconcileError> {
-        let mut observed = observe(self.context, self.cluster, self.identity).await.map_err(ReconcileError::Observe)?;
-        take_over_register(self.context, self.cluster, &mut observed, &mut memory.deletion)
-            .await
-            .map_err(|error| ReconcileError::Execute(error.into()))?;
-        let cluster = &*hold_back(self.cluster, observed.register());
-        let cluster = &*keep_awake(cluster, &observed);
-        Round { cluster, ..*self }.follow(observed, memory).await
+    pub(super) async fn run(
+        &self,
+        mut watched: Option<StoredRegister>,
+        memory: &mut ClusterMemory,
+    ) -> Result<Outcome, ReconcileError> {
+        loop {
+            let is_read = watched.is_none();
+            let mut observed = observe(self.context, self.cluster, self.identity, watched.take())
+                .await
+                .map_err(ReconcileError::Observe)?;
+            take_over_register(self.context, self.cluster, &mut observed, &mut memory.deletion)
+                .await
+                .map_err(|error| ReconcileError::Execute(error.into()))?;
+            let cluster = &*hold_back(self.cluster, observed.register());
+            let cluster = &*keep_awake(cluster, &observed);
+            let plan = decide(cluster, &observed, &mut memory.decide, self.now);
+            // It reads again before it acts.
+            if is_read || plan.is_idle() {
+                return Round { cluster, ..*self }.follow(plan, observed, memory).await;
+            }
+        }
     }
 
-    async fn follow(&self, mut observed: Observed, memory: &mut ClusterMemory) -> Result<Outcome, ReconcileError> {
+    async fn follow(
+        &self,
+        mut plan: Plan,
+        mut observed: Observed,
+        memory: &mut ClusterMemory,
+    ) -> Result<Outcome, ReconcileError> {
         let Self { context, cluster, now, .. } = *self;
-        let mut plan = decide(cluster, &observed, &mut memory.decide, now);
         if !self.may_apply {
             hold_back_first(&mut plan);
             plan.keep_stateful_set();
@@ -119,7 +140,8 @@ impl Round<'_> {
         // Alarms are for clusters that should serve.
         let sample = (cluster.instances > 0).then(|| build_sample(input, &status));
         context.metrics.clusters.set(&cluster.uid, sample);
-        Ok(Outcome { status, executed: executed.map(|_| ()), again_after })
+        let rest = Rest::of(&input, &status).filter(|_| again_after == ROUND);
+        Ok(Outcome { status, executed: executed.map(|_| ()), again_after, rest })
     }
 
     /// A failover can hold the round for many seconds. The status shows it meanwhile, and the failover does not wait for that write.

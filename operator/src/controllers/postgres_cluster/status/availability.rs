@@ -66,6 +66,13 @@ impl Availability {
         self.served = Some(Served { pod_uid: pod.uid.clone(), term, at_ms });
     }
 
+    /// Nothing has changed between the last round and this time.
+    pub fn extend(&mut self, until_ms: u64) {
+        if let Some(served) = &mut self.served {
+            served.at_ms = served.at_ms.max(until_ms);
+        }
+    }
+
     /// The nodes have had the time to learn that `<cluster>-rw` leads to the primary.
     pub(super) fn is_reachable(&self, now: Now) -> bool {
         self.endpoint.as_ref().is_some_and(|(_, from_ms)| now.monotonic_ms >= *from_ms)
