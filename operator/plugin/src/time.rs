@@ -1,7 +1,7 @@
 //! Shows and reads times in the user's zone. Pure: the present is passed in.
 
 use jiff::{
-    Timestamp, Zoned,
+    RoundMode, Timestamp, TimestampRound, Unit, Zoned,
     civil::{DateTime, Time},
     tz::AmbiguousOffset,
 };
@@ -17,6 +17,15 @@ pub(crate) fn minute(time: Timestamp, now: &Zoned) -> String {
 /// `10:21:30`, likewise.
 pub(crate) fn second(time: Timestamp, now: &Zoned) -> String {
     format!("{}:{}", minute(time, now), time.strftime("%S"))
+}
+
+/// `10:22 to 10:40`, rounded inwards, because people type what they see. It has seconds where no whole minute lies within.
+pub(crate) fn window(from: Timestamp, to: Timestamp, now: &Zoned) -> String {
+    let up = |unit| from.round(TimestampRound::new().smallest(unit).mode(RoundMode::Ceil)).ok().filter(|up| *up <= to);
+    match up(Unit::Minute) {
+        Some(from) => format!("{} to {}", minute(from, now), minute(to, now)),
+        None => format!("{} to {}", second(up(Unit::Second).unwrap_or(from), now), second(to, now)),
+    }
 }
 
 /// Seconds since then; 0 if this machine's clock is behind.

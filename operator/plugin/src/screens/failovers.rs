@@ -30,7 +30,7 @@ pub(super) fn summarise(cluster: &Value, style: &Style) -> Option<String> {
     unplanned.retain(|failover| !is_planned(cluster, failover));
     let newest = unplanned.first()?;
     let at = time::minute(newest.time("at")?, &style.now);
-    let mut parts = vec![format!("{at} {} to {}", newest.text("from"), newest.text("to"))];
+    let mut parts = vec![format!("{at} {}", describe_move(newest))];
     parts.extend(describe_outage(newest).into_iter().chain(describe_loss(newest)));
     parts.extend((unplanned.len() > 1).then(|| format!("{} failovers in 24 h", unplanned.len())));
     Some(parts.join(", "))
@@ -41,9 +41,9 @@ pub(super) fn draw(cluster: &Value, style: &Style) -> Vec<String> {
     let mut lines = Vec::new();
     for failover in find_recent(cluster, style) {
         let at = failover.time("at").map(|at| time::second(at, &style.now)).unwrap_or_default();
-        let [from, to, reason] = ["from", "to", "reason"].map(|field| failover.text(field));
+        let (moved, reason) = (describe_move(failover), failover.text("reason"));
         let cause = failover.given("cause").map(|cause| format!(" ({cause})")).unwrap_or_default();
-        lines.extend(wrap(&format!("{at} {from} to {to}: {reason}{cause}"), "", "  ", style.width));
+        lines.extend(wrap(&format!("{at} {moved}: {reason}{cause}"), "", "  ", style.width));
         if let Some(outage) = describe_outage(failover).filter(|_| !is_planned(cluster, failover)) {
             let stage = |(name, field)| Some(format!("{name} {}", seconds(failover.number(field)?)));
             let stages: Option<Vec<String>> = STAGES.into_iter().map(stage).collect();
@@ -64,6 +64,11 @@ pub(crate) fn draw_election(cluster: &Value, style: &Style) -> Vec<String> {
     let answered = answered.map(|one| format!("{}  at {}  {}", one.text("pod"), one.text("lsn"), one.text("why")));
     let missing = cluster.items("status.election.missing").iter().filter_map(Value::as_str);
     answered.chain(missing.map(|pod| format!("{pod}  has not answered"))).flat_map(|line| style.indent(&line)).collect()
+}
+
+fn describe_move(failover: &Value) -> String {
+    let (from, to) = (failover.text("from"), failover.text("to"));
+    if from == to { format!("{to} started again") } else { format!("{from} to {to}") }
 }
 
 fn describe_outage(failover: &Value) -> Option<String> {

@@ -67,7 +67,7 @@ fn describe_window(cluster: &Value, style: &Style) -> Option<String> {
         return (window["backups"] == 0).then(|| "NOTHING".to_owned());
     };
     let latest = window.time("latestTime").unwrap_or(earliest).max(earliest);
-    let mut parts = vec![format!("{} to {}", time::minute(earliest, &style.now), time::minute(latest, &style.now))];
+    let mut parts = vec![time::window(earliest, latest, &style.now)];
     parts.extend(cluster.condition(ARCHIVING, "False").map(|_| "NOTHING SINCE".to_owned()));
     parts.extend(window.number("gapCount").filter(|gaps| *gaps > 0).map(|gaps| format!("{gaps} WAL file(s) missing")));
     Some(parts.join(", "))

@@ -62,7 +62,7 @@ fn objects_of_older_operators_are_understood() {
         "old takes writes, 2/2 ready. All is well.",
         "  old-0  primary  kn3",
         "  old-1  replica  kn1",
-        "restorable  02:44 to 02:44",
+        "restorable  02:44:16 to 02:44:32",
     ];
     assert_eq!(draw(status, &cluster()), expected);
     assert_eq!(draw(explain, &cluster()), ["02:44:28 old-1 to old-0: switchover requested"]);
@@ -133,6 +133,12 @@ fn a_blocked_failover_offers_the_instance_that_is_furthest_ahead() {
 }
 
 #[test]
+fn both_ends_of_the_window_can_be_typed() {
+    let window = json!({"earliestTime": "2026-12-18T01:01:14.5Z", "latestTime": "2026-12-18T01:09:59Z"});
+    assert_eq!(draw(status, &with(cluster(), json!({"backup": window})))[3], "restorable  02:02 to 02:09");
+}
+
+#[test]
 fn a_failover_tells_what_may_be_lost() {
     let line = |field: &str, value: Value| {
         let mut failover = json!({
@@ -142,6 +148,7 @@ fn a_failover_tells_what_may_be_lost() {
         draw(status, &with(cluster(), json!({"lastFailover": failover}))).pop().unwrap()
     };
     assert_eq!(line("planned", json!(false)), "failover    02:50 a to b, 2.8 s without writes, nothing lost");
+    assert!(line("to", json!("a")).contains("02:50 a started again, "));
     assert!(line("possibleLossBytes", json!(4096)).ends_with("about 4 KiB of WAL MAY BE LOST"));
     assert!(line("forced", json!(true)).ends_with("MAY BE LOST"));
     assert!(line("planned", json!(true)).starts_with("restorable"));
