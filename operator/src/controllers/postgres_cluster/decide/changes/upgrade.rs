@@ -174,10 +174,12 @@ fn find_hold(input: &PlanInput<'_>, pending: &PendingUpgrade, waiting: Option<St
     let failed = status.upgrade.as_ref().filter(|known| known.phase == FAILED && known.version == pending.version);
     // Each attempt stops the primary: neither a change of other fields nor a new default image of the operator starts one.
     let has_other_image = |known: &UpgradeStatus| {
-        known.generation != input.cluster.generation && known.image.as_ref() != Some(&pending.image)
+        known.generation != input.cluster.generation && known.image.as_ref().is_some_and(|was| *was != pending.image)
     };
     if let Some(failed) = failed.filter(|known| !has_other_image(known)) {
-        return Some(failed.clone());
+        // Both follow, so that only a change of the spec that itself brings another image counts.
+        let (generation, image) = (input.cluster.generation, Some(pending.image.clone()));
+        return Some(UpgradeStatus { generation, image, ..failed.clone() });
     }
     let waits = |why: String| Some(new_status(input, pending.version, PENDING, Some(why)));
     if let Some(why) = waiting {

@@ -44,6 +44,25 @@ fn a_failed_upgrade_is_tried_again_only_on_request_or_with_another_image() {
 }
 
 #[test]
+fn a_new_default_image_and_another_change_of_the_spec_do_not_add_up_to_a_retry() {
+    // An earlier release has noted no image.
+    for (noted, steps) in [
+        (Some("next"), [(3, "next"), (3, "other")]),
+        (Some("next"), [(2, "other"), (3, "other")]),
+        (None, [(3, "next"), (4, "next")]),
+    ] {
+        let mut known = cluster(FAILED, None).status.upgrade.unwrap();
+        known.image = noted.map(str::to_owned);
+        for (generation, image) in steps {
+            let mut failed = cluster(FAILED, Some(image));
+            (failed.generation, failed.status.upgrade) = (generation, Some(known));
+            known = decide(&failed, &settled(at(1), "1", 0), &mut Memory::default(), at(1)).changes.upgrade.unwrap();
+            assert_eq!(known.phase, FAILED, "{steps:?}");
+        }
+    }
+}
+
+#[test]
 fn an_upgrade_that_the_spec_no_longer_asks_for_is_cancelled() {
     for phase in [PENDING, "Refused", FAILED] {
         assert_eq!(next_phase(&cluster(phase, None)), "Cancelled");
