@@ -102,7 +102,7 @@ reasons! {
     AlterSystem => NeedsYou, "a setting will be lost", "move it into the spec, then `ALTER SYSTEM RESET name` on that instance";
 
     // Databases, roles and clients.
-    ReindexNeeded => NeedsYou, "queries may miss rows", "`REINDEX DATABASE NAME`, then `ALTER DATABASE NAME REFRESH COLLATION VERSION`";
+    ReindexNeeded => NeedsYou, "queries may miss rows", "`REINDEX DATABASE NAME`, then the second statement of the message";
     LocaleMissing => NeedsYou, "a database can't be opened", "use an image built with its locale: `localedef -i de_DE -f UTF-8 de_DE.UTF-8`";
     Md5Passwords => NeedsYou, "a role can't log in", r"`\password NAME` in psql, or allow `md5` in `spec.postgresql.pgHba`";
     RoleRefused | RoleSecretMissing | RoleConflict | DropBlocked => NeedsYou, "a role is not as declared",

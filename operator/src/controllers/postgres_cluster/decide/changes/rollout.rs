@@ -260,7 +260,7 @@ impl Round<'_> {
         if let Some(stale) = self.find_other_collations().filter(|_| *step == RolloutStep::MovePrimary) {
             return Some(format!(
                 "the new image sorts text otherwise than the indexes were built, of database {stale}: queries would miss rows until REINDEX \
-                 DATABASE and ALTER DATABASE … REFRESH COLLATION VERSION. To go on, annotate pgherd.dev/switchover=any; else set the image back"
+                 DATABASE. To go on, annotate pgherd.dev/switchover=any; else set the image back"
             ));
         }
         if is_asked_for(status) || is_broken {

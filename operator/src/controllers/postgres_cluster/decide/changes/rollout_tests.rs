@@ -233,7 +233,7 @@ fn an_instance_that_does_not_come_up_ends_it_and_the_others_are_spared() {
     cluster.rounds(10);
     let rollout = cluster.rollout().clone();
     assert_eq!((rollout.phase.as_str(), cluster.restarted.len()), (STOPPED, 1));
-    assert!(rollout.message.as_ref().expect("a message").starts_with("shop-2 did not come up"), "{rollout:?}");
+    assert!(rollout.message.as_ref().expect("a message").contains("shop-2 did not come up"), "{rollout:?}");
     assert_eq!(rollout.refused["/image"], "bad");
     assert_eq!(rollout.worked, find_rolled_fields(&self::cluster(&format!("{{{SPEC}}}")).spec));
 

@@ -44,8 +44,8 @@ impl Round<'_> {
             of_pod.or_else(|| seen.status().map(|status| status.message.as_str()).filter(|said| !said.is_empty()))
         });
         Some(format!(
-            "{pod} did not come up with the spec as it is now: {}. The instances go on with what they ran with before. Correct the spec, or \
-             try again with the annotation pgherd.dev/restart=now",
+            "the last change is undone. Correct the spec, or try again with the annotation pgherd.dev/restart=now. {pod} did not \
+             come up with it: {}",
             said.or(refusal(pod)).unwrap_or("its log may say why").trim_end_matches('.')
         ))
     }
