@@ -20,6 +20,7 @@ use crate::{
     agent::Agent,
     postgres::{
         roles::{has_role, put_role, render_is_powerful},
+        sort_order::list_databases,
         sql::{Session, SqlError},
         verifier::is_hash,
     },
@@ -184,8 +185,8 @@ async fn drop_role(session: &Session, sessions: &Sessions<'_>, role: &str) -> Re
         let database: String = row.get(0);
         session.execute(&format!("DROP DATABASE {} WITH (FORCE)", quote_identifier(&database))).await?;
     }
-    for row in session.query("SELECT datname::text FROM pg_database WHERE datallowconn", &[]).await? {
-        sessions.open(row.get(0)).await?.execute(&render_drop_owned(role)).await?;
+    for database in list_databases(session).await? {
+        sessions.open(&database).await?.execute(&render_drop_owned(role)).await?;
     }
     Ok(session.execute(&format!("DROP ROLE {}", quote_identifier(role))).await?)
 }

@@ -177,7 +177,8 @@ pub(super) async fn find_application_database(layout: &Layout) -> Result<String,
 
 /// The oldest one first.
 async fn list_databases(layout: &Layout) -> Result<Vec<String>, String> {
-    let statement = "SELECT datname::text FROM pg_database WHERE datallowconn AND NOT datistemplate ORDER BY oid";
+    let statement = "SELECT datname::text FROM pg_database WHERE datallowconn AND datconnlimit <> -2 \
+        AND NOT datistemplate ORDER BY oid";
     let session = Session::connect_own(layout, "postgres", LONGEST).await;
     let rows = session.map_err(|error| error.to_string())?.query(statement, &[]).await;
     Ok(rows.map_err(|error| error.to_string())?.iter().map(|row| row.get(0)).collect())

@@ -4,7 +4,8 @@
 pub(super) const NAME: &str = "pgherd_migration";
 
 /// Databases that can move.
-pub(super) const DATABASES: &str = "SELECT datname::text FROM pg_database WHERE datallowconn AND NOT datistemplate AND datname <> 'postgres' ORDER BY 1";
+pub(super) const DATABASES: &str = "SELECT datname::text FROM pg_database WHERE datallowconn AND datconnlimit <> -2 \
+    AND NOT datistemplate AND datname <> 'postgres' ORDER BY 1";
 
 /// Tables whose rows move. Those of extensions come with the extension.
 const TABLES: &str = "FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace \

@@ -25,6 +25,8 @@ use crate::{
 
 /// So many of a kind are named.
 const NAMED: usize = 30;
+/// `DROP DATABASE` sets this mark and removes the files before it commits.
+const HALF_DROPPED: &str = "SELECT datname::text FROM pg_database WHERE datconnlimit = -2 ORDER BY 1";
 
 /// The configuration that came with the data; to be read before it is replaced.
 pub struct SourceFiles {
@@ -79,6 +81,8 @@ pub async fn find_differences(agent: &Agent, source: &SourceFiles) -> Result<Vec
     let Closed { databases, roles } = observe_closed(&session, &config.hba).await?;
     tell(&mut found, "databases that can't be opened, since the image lacks their locale", &databases);
     tell(&mut found, "roles that can't log in, since their password is stored as MD5", &roles);
+    let dropped: Vec<String> = session.query(HALF_DROPPED, &[]).await?.iter().map(|row| row.get(0)).collect();
+    tell(&mut found, "databases that were being dropped (for their data, restore to an earlier target)", &dropped);
     for difference in &found {
         tracing::warn!(difference, "this differs from the server that the data came from");
     }

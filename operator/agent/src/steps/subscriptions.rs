@@ -16,7 +16,7 @@ const PATIENCE: Duration = Duration::from_secs(20);
 const NAMED: usize = 10;
 /// In a database that takes no sessions no worker runs either.
 const ENABLED: &str = "SELECT d.datname::text, s.subname::text FROM pg_subscription s JOIN pg_database d ON d.oid = s.subdbid \
-    WHERE s.subenabled AND d.datallowconn ORDER BY 1, 2";
+    WHERE s.subenabled AND d.datallowconn AND d.datconnlimit <> -2 ORDER BY 1, 2";
 
 /// Disables all subscriptions of all databases; which ones, as `database.name`.
 pub(super) async fn disable_subscriptions(layout: &Layout) -> Result<Vec<String>, SqlError> {

@@ -172,6 +172,8 @@ async fn what_is_other_than_on_the_source_is_said_by_name() {
         "CREATE ROLE new LOGIN PASSWORD 'geheim'; CREATE ROLE app LOGIN PASSWORD 'geheim'",
         "CREATE DATABASE kunde",
         "CREATE DATABASE app",
+        "CREATE DATABASE gone",
+        "UPDATE pg_database SET datconnlimit = -2 WHERE datname = 'gone'",
         "UPDATE pg_database SET datcollate = 'de_DE.UTF-8', datctype = 'de_DE.UTF-8' WHERE datname = 'kunde'",
     ] {
         source.sql("postgres", statement).await;
@@ -189,6 +191,7 @@ async fn what_is_other_than_on_the_source_is_said_by_name() {
         "the database app existed already and belongs to postgres; to change that, run ALTER DATABASE \"app\" OWNER TO \"app\"",
         "databases that can't be opened, since the image lacks their locale: kunde (de_DE.UTF-8)",
         "roles that can't log in, since their password is stored as MD5: old",
+        "databases that were being dropped (for their data, restore to an earlier target): gone",
     ];
     assert_eq!(told, expected);
     assert_eq!(ask(&new, "SHOW default_text_search_config").await, "pg_catalog.german");
