@@ -183,7 +183,8 @@ pub struct PostgresClusterSpec {
     /// Secrets to pull the image with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_pull_secrets: Option<Vec<LocalReference>>,
-    /// True: the operator changes nothing and does not fail over. PostgreSQL keeps running.
+    /// True: the operator changes nothing and does not fail over. PostgreSQL keeps running. Requests by annotation wait, and are
+    /// carried out afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub suspend: Option<bool>,
 }

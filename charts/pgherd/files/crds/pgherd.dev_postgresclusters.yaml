@@ -2213,7 +2213,9 @@ spec:
                 - size
                 type: object
               suspend:
-                description: 'True: the operator changes nothing and does not fail over. PostgreSQL keeps running.'
+                description: |-
+                  True: the operator changes nothing and does not fail over. PostgreSQL keeps running. Requests by annotation wait, and are
+                  carried out afterwards.
                 nullable: true
                 type: boolean
               synchronous:
