@@ -188,7 +188,7 @@ CARGO_TEST := env INSTA_UPDATE=no RUST_TEST_THREADS=4 cargo test $(ALL)
 .PHONY: unit
 unit: first-store ## Runs unit, property and snapshot tests, and those with PostgreSQL and MinIO, but not the slow ones.
 	@$(STEP) "tests without a cluster" $(CARGO_TEST) $(UNIT_TESTS) -- $(call skip,$(SLOW) $(OF_17))
-	@$(STEP) "tests with PostgreSQL 17" e2e/with-postgres-17.sh $(CARGO_TEST) $(UNIT_TESTS) -- $(OF_17) $(call skip,$(SLOW) lives::each_mutant)
+	@$(STEP) "tests with PostgreSQL 17" e2e/with-postgres-17.sh $(CARGO_TEST) $(UNIT_TESTS) -- $(OF_17) upgrades::a_logical_slot $(call skip,$(SLOW) lives::each_mutant)
 ifdef PGHERD_RELEASED
 	@$(STEP) "backups of released versions" e2e/with-postgres-17.sh $(CARGO_TEST) --test streams -- --ignored released::
 endif
@@ -293,6 +293,7 @@ e2e-quick: chart-check
 OF_EMBEDDED := job_pods::a_container_beside
 .PHONY: e2e-rest
 e2e-rest: crds-e2e
+	@$(STEP) "the demo and a foreign cluster" $(LOCAL) e2e/foreign.sh
 	@$(call E2E,$(LOCAL)) $(call skip,$(QUICK) $(OF_EMBEDDED))
 	@$(call E2E,$(EMBEDDED)) $(OF_EMBEDDED)
 

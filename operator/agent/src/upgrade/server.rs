@@ -109,3 +109,19 @@ impl PrivateServer<'_> {
         self.folder.join("private.log")
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn it_has_room_for_the_instances_tables_and_slots_and_none_of_its_commands() {
+        let data = tempfile::tempdir().unwrap();
+        let carried =
+            "max_locks_per_transaction = '512'\noutput_plugin_libraries = 'wal2json'\nwal_level = 'logical'\n";
+        fs::write(data.path().join("postgresql.conf"), format!("archive_command = 'x'\n{carried}")).unwrap();
+        let server = PrivateServer { data: data.path(), folder: Path::new("/f"), binaries: &Binaries::at("/") };
+        let own = "port = 5433\nlisten_addresses = ''\nunix_socket_directories = '/f'\n";
+        assert_eq!(server.render_settings(), format!("{own}{carried}"));
+    }
+}

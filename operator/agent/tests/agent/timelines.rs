@@ -65,6 +65,10 @@ async fn the_number_of_a_timeline_that_was_archived_and_lost_is_not_taken_again(
     let follows = |status: &InstanceStatus| streams(status) && status.replayed_lsn >= written;
     let status = wait_for(&third, "following the new timeline", follows).await;
     assert_eq!(status.history.unwrap().timeline, TimelineId(4));
+    // That a replica does not archive is no failure of the store.
+    let refused = ask(&third, &archive("00000004.history")).await.unwrap();
+    assert_eq!(refused, Answer::Failed("only the primary archives".to_owned()));
+    assert_eq!(third.agent.board.status().archive.last_error, None);
     third.terminate().await;
     second.terminate().await;
 }

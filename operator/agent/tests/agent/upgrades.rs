@@ -129,6 +129,9 @@ async fn the_next_pod_completes_an_upgrade_that_an_earlier_release_left() {
         app.execute(&create).await.unwrap();
         session(&primary, database).await.execute(index).await.unwrap();
     }
+    let named = "CREATE COLLATION public.c (provider = icu, locale = 'de', version = '0.1'); \
+        CREATE INDEX ON public.t (name COLLATE public.c)";
+    session(&primary, "good").await.execute(named).await.unwrap();
     app.execute("UPDATE pg_database SET datcollversion = '0.1' WHERE datlocprovider = 'i'").await.unwrap();
     let before = ask_answers(&primary).await;
     primary.terminate().await;
@@ -144,6 +147,7 @@ async fn the_next_pod_completes_an_upgrade_that_an_earlier_release_left() {
     assert_eq!([ask(&primary, "good", invalid).await, ask(&primary, "bad", invalid).await], ["", "public.labels"]);
     let stale = "SELECT string_agg(datname, ' ') FROM pg_database WHERE datcollversion = '0.1'";
     assert_eq!(ask(&primary, "app", stale).await, "bad");
+    assert_ne!(ask(&primary, "good", "SELECT collversion FROM pg_collation WHERE collname = 'c'").await, "0.1");
     let warnings = primary.agent.board.status().upgraded.unwrap().warnings.join("; ");
     assert!(
         warnings.contains("in database bad, an index is invalid because REINDEX INDEX public.labels"),
@@ -159,9 +163,6 @@ async fn an_upgrade_that_fails_early_says_why_and_the_old_data_serves() {
     }
     let (cluster, primary, upgrade) = prepare().await;
     let app = session(&primary, "app").await;
-    app.execute("SELECT pg_create_logical_replication_slot('cdc', 'pgoutput')").await.unwrap();
-    assert!(matches!(upgrade.check().await, Err(UpgradeError::LogicalSlots(names)) if names == "cdc"));
-    app.execute("SELECT pg_drop_replication_slot('cdc')").await.unwrap();
     app.execute(BAD_INDEX).await.unwrap();
     // pg_restore inlines this one when it makes the index.
     let inlined = "CREATE OR REPLACE FUNCTION label(t text) RETURNS text LANGUAGE sql IMMUTABLE AS 'SELECT norm(t)'";
@@ -180,5 +181,25 @@ async fn an_upgrade_that_fails_early_says_why_and_the_old_data_serves() {
     assert_eq!(primary.agent.board.status().member, member);
     session(&primary, "app").await.execute("DROP INDEX public.labels").await.unwrap();
     assert_eq!(ask(&primary, "app", "SELECT name FROM public.c").await, "Name");
+    primary.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_logical_slot_is_refused_before_17_and_kept_from_then_on() {
+    if ran_as_postgres("upgrades::a_logical_slot_is_refused_before_17_and_kept_from_then_on") {
+        return;
+    }
+    let (cluster, primary, upgrade) = prepare().await;
+    let slot = "SELECT pg_create_logical_replication_slot('cdc', 'pgoutput')";
+    session(&primary, "app").await.execute(slot).await.unwrap();
+    let checked = upgrade.check().await;
+    primary.terminate().await;
+    if upgrade.binaries.observe_major().await.unwrap() < Some(17) {
+        return assert!(matches!(checked, Err(UpgradeError::LogicalSlots(names)) if names == "cdc"));
+    }
+    checked.unwrap();
+    perform(&upgrade).await.unwrap();
+    let primary = serve_again(&cluster).await;
+    assert_eq!(ask(&primary, "app", "SELECT slot_name::text FROM pg_replication_slots").await, "cdc");
     primary.terminate().await;
 }

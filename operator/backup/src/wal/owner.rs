@@ -61,7 +61,9 @@ pub struct Claimant<'a> {
 #[derive(Debug, thiserror::Error)]
 pub enum OwnerError {
     /// It is the archive of another cluster.
-    #[error("{place} is the archive of another cluster with the same data, {by}")]
+    #[error(
+        "{place} is the archive of another cluster with the same data, {by} (or of this one before it was made anew)"
+    )]
     Taken {
         /// `s3://…`.
         place: String,

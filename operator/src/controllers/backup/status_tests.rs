@@ -37,6 +37,15 @@ fn an_end_is_in_the_conditions_and_the_numbers() {
 }
 
 #[test]
+fn an_incremental_backup_of_an_unsound_release_warns() {
+    for (parent, server_version, warns) in [(true, 170_011, true), (true, 170_012, false), (false, 170_011, false)] {
+        let made = BackupSummary { parent: parent.then(|| "p".to_owned()), server_version, ..summary() };
+        let done = build_status(&BackupStatus::default(), &Report::Completed(&made), Some(1), now());
+        assert_eq!(done.conditions[0].message.contains("can bring deleted rows back"), warns, "{done:?}");
+    }
+}
+
+#[test]
 fn a_backup_with_tablespaces_is_good_and_not_restorable_whatever_is_found_later() {
     let by_hand = BackupSummary { by_hand_reason: Some("tablespaces: 16388 (/ts1)".to_owned()), ..summary() };
     let done = build_status(&BackupStatus::default(), &Report::Completed(&by_hand), Some(1), now());

@@ -370,4 +370,26 @@ mod tests {
         job.metadata.labels.get_or_insert_default().insert(SET_POD_LABEL.to_owned(), "shop-1".to_owned());
         assert!(observe_pod("shop", &job).is_some());
     }
+
+    #[test]
+    fn a_helper_that_has_ended_is_none() {
+        let status = |name, state| json!({"name": name, "image": "", "imageID": "", "ready": false, "restartCount": 0, "state": state});
+        let statuses = [status("a", json!({"terminated": {"exitCode": 137}})), status("b", json!({"running": {}}))];
+        let helpers = ["a", "b", "c"].map(|name| json!({"name": name, "image": name}));
+        let mut pod = pod(json!({"ephemeralContainerStatuses": statuses}));
+        pod.spec.as_mut().unwrap().ephemeral_containers = serde_json::from_value(json!(helpers)).unwrap();
+        assert_eq!(find_helper_images(&pod), ["b", "c"]);
+    }
+
+    #[test]
+    fn a_pod_lacks_what_the_template_has_unless_the_operator_sets_it() {
+        let has = pod(json!({})).metadata;
+        for (template, lacks) in [
+            (json!({"labels": {"team": "a"}}), true),
+            (json!({"annotations": {"team": "a"}}), true),
+            (json!({"labels": {keys::ROLE: "primary"}, "annotations": {keys::CONFIG: "1"}}), false),
+        ] {
+            assert_eq!(lacks_metadata(&has, &serde_json::from_value(template.clone()).unwrap()), lacks, "{template}");
+        }
+    }
 }

@@ -22,3 +22,23 @@ pub(super) fn observe_pooler(deployment: &Deployment) -> ObservedPooler {
         problem: find("ReplicaFailure", "True").or_else(|| find("Progressing", "False")),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn refused_and_stuck_pods_are_a_problem_in_the_deployments_words() {
+        for (type_, value, problem) in [
+            ("ReplicaFailure", "True", Some("why")),
+            ("Progressing", "False", Some("why")),
+            ("Progressing", "True", None),
+        ] {
+            let status = json!({"conditions": [{"type": type_, "status": value, "message": "why"}]});
+            let seen = observe_pooler(&serde_json::from_value(json!({"status": status})).unwrap());
+            assert_eq!((seen.serves, seen.problem.as_deref()), (false, problem));
+        }
+    }
+}

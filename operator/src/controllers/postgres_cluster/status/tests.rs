@@ -121,6 +121,7 @@ fn a_settled_cluster_is_ready_and_its_status_stays_the_same() {
         assert_eq!((status.ready_instances.as_deref(), status.primary.as_deref()), (Some("3/3"), Some("shop-0")));
         assert_eq!((status.version.as_deref(), status.timeline), (Some("17.11"), Some(1)));
         assert_eq!(status.endpoint.as_deref(), Some("shop-rw.web.svc:5432"));
+        assert_eq!(status.selector.as_deref(), Some("pgherd.dev/cluster=shop,app.kubernetes.io/name=postgresql"));
         assert!(status.members.iter().skip(1).all(|member| member.voter && member.role == "replica"));
         assert_eq!(round.next(), status);
     }
@@ -151,7 +152,10 @@ fn collations_of_another_version_are_told_until_the_primary_says_that_they_are_n
     assert_eq!((with(None), with(Some(&[]))), (None, None));
     let told = with(Some(&["app (made with 2.31, now 2.36)"])).unwrap();
     assert!(told.0 == "False" && told.1.contains("app (made with 2.31, now 2.36)"), "{told:?}");
+    assert!(told.1.ends_with("REFRESH COLLATION VERSION"), "{told:?}");
     assert_eq!(with(None), Some(told), "while a new primary has not looked yet");
+    let told = with(Some(&["app (made with 2.41, now no version)"])).unwrap();
+    assert!(told.1.contains("then UPDATE pg_database SET datcollversion"), "{told:?}");
     assert_eq!(with(Some(&[])), None);
 }
 
@@ -245,8 +249,9 @@ fn what_nobody_can_use_is_said_while_it_is_so() {
     assert_eq!((closed.status.as_str(), closed.reason.as_str()), ("False", "LocaleMissing"));
     assert!(closed.message.contains("kunde (de_DE.UTF-8)") && closed.message.contains("old can't log in"));
     assert_eq!(with(None, None).unwrap().message, closed.message, "a new primary has not looked yet");
-    assert_eq!(with(Some(&[]), Some(&["old"])).unwrap().reason, "Md5Passwords");
     assert!(with(Some(&[]), Some(&[])).is_none());
+    assert_eq!(with(Some(&[]), Some(&["old"])).unwrap().reason, "Md5Passwords");
+    assert_eq!(round.next().attention.as_deref(), Some("Md5Passwords"));
 }
 
 #[test]

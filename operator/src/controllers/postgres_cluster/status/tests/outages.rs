@@ -1,9 +1,10 @@
 //! That clients can't write, or that a change does not happen, is in the columns of `kubectl get`.
 
 use pgherd_core::cluster::changes::{Change, Turn};
-use pgherd_crds::v1alpha1::postgres_cluster::RestoreStatus;
+use pgherd_crds::v1alpha1::postgres_cluster::{RestoreStatus, UpgradeStatus};
 
 use super::*;
+use crate::controllers::postgres_cluster::validate::PendingUpgrade;
 
 #[test]
 fn commits_that_hang_are_told_before_their_cause() {
@@ -37,4 +38,37 @@ fn a_change_that_waits_or_was_refused_is_told() {
     round.plan.changes.restore = Some(RestoreStatus { phase: "Refused".into(), ..RestoreStatus::default() });
     let status = round.next();
     assert_eq!((status.changes, status.attention.as_deref()), (None, Some("RestoreRefused")));
+}
+
+#[test]
+fn an_upgrade_that_was_refused_or_has_failed_is_told_with_its_cause() {
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let (image, image_before) = ("next".to_owned(), round.cluster.image.clone());
+    round.cluster.upgrade =
+        Some(PendingUpgrade { version: 18, goes_back: false, image, image_before, rolled_before: Vec::new() });
+    for (phase, told) in [("Refused", "UpgradeRefused"), ("Failed", "UpgradeFailed")] {
+        let (phase, message) = (phase.to_owned(), Some("an index".to_owned()));
+        round.plan.changes.upgrade = Some(UpgradeStatus { version: 18, phase, message, ..UpgradeStatus::default() });
+        let status = round.next();
+        assert_eq!(status.attention.as_deref(), Some(told));
+        assert_eq!(condition(&status, "ChangesProceed").message, "an index");
+    }
+}
+
+#[test]
+fn a_suspended_cluster_needs_attention() {
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    round.cluster.suspended = true;
+    assert_eq!(round.next().attention.as_deref(), Some("Suspended"));
+}
+
+#[test]
+fn a_hibernation_is_no_outage() {
+    for (instances, is_outage) in [(3, true), (0, false)] {
+        let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+        let before = round.next();
+        round.cluster.instances = instances;
+        round.observed.pods.clear();
+        assert_eq!(events(&before, &round.next()).contains(&"PrimaryUnavailable"), is_outage);
+    }
 }
