@@ -20,6 +20,21 @@ fi
   echo "error: all definitions must outlive the release" >&2
   exit 1
 }
+# How many lines of the rights match, with this value of the chart.
+rights() { # COUNT VALUE PATTERN
+  local found
+  found=$(helm template pgherd charts/pgherd --show-only templates/rbac.yaml --set "$2" | grep -v '^ *#' | grep -cE -- "$3" || true)
+  [ "$found" = "$1" ] || {
+    echo "error: with $2 the rights have $3 $found times instead of $1" >&2
+    exit 1
+  }
+}
+rights 2 rbac.aggregateClusterRoles=true 'postgresroles, backupschedules, backups]'
+rights 0 rbac.ownerReferencesEnforced=false /finalizers
+rights 0 rbac.ownerReferencesEnforced=false 'get, create, patch, update, delete'
+rights 1 rbac.ownerReferencesEnforced=true 'get, create, patch, update, delete'
+rights 1 rbac.inPlaceUpgrades=true pods/ephemeralcontainers
+rights 0 rbac.inPlaceUpgrades=false pods/ephemeralcontainers
 helm template pgherd charts/pgherd --namespace default --set openshift=true --set crds.enabled=false >"$OUT/openshift.yaml"
 if grep -q 'runAsUser' "$OUT/openshift.yaml" || ! grep -q -- '--assigned-ids' "$OUT/openshift.yaml"; then
   echo "error: with openshift=true no pod may name its user" >&2

@@ -48,7 +48,17 @@ async fn finish(cluster: &Cluster, writer: &WriterPod, old_primary: &str) -> Res
     let source = member.source.clone().unwrap_or_default();
     println!("{old_primary} is a {} ({}: {})", member.role, source.source, source.reason);
     writer.wait_progress(50).await?;
+    check_logs(cluster).await?;
     check_nothing_lost(writer).await
+}
+
+/// Log collectors refuse a key that stands twice, and people are woken for an ERROR.
+async fn check_logs(cluster: &Cluster) -> Result<()> {
+    let instances = "--selector=app.kubernetes.io/name=postgresql";
+    let logs = kubectl(&cluster.namespace, &["logs", instances, "-c", "postgres", "--tail=-1"]).await?;
+    let is_wrong = |line: &&str| line.matches("\"message\":").count() > 1 || line.contains("ERROR:  replication slot");
+    let wrong: Vec<&str> = logs.lines().filter(is_wrong).collect();
+    claim(logs.contains("\"message\":") && wrong.is_empty(), || format!("the instances have logged {wrong:?}"))
 }
 
 async fn cut_off(cluster: &Cluster, writer: &WriterPod) -> Result<()> {

@@ -1,4 +1,4 @@
-# What docs/backup-by-hand.md says, with BACKUP and WAL set to folders in the store and `mc` able to reach it.
+# The way of docs/backup-by-hand.md for a plain, full backup, with BACKUP and WAL set to folders in the store and `mc` able to reach it.
 mkdir -m 0700 /work/pgdata
 cd /work/pgdata
 for name in $(mc ls "$BACKUP/" | awk '{print $NF}' | grep '^base[.]tar[.]zst' | sort); do mc cat "$BACKUP/$name"; done |
@@ -10,6 +10,7 @@ cat >postgresql.conf <<'CONF'
 port = 5433
 unix_socket_directories = '/tmp'
 restore_command = 'bash /work/fetch-wal %f %p'
+max_logical_replication_workers = 0
 CONF
 # What recovery insists on is at least what the primary had.
 pg_controldata . | sed -n 's/^\(max_[a-z_]*\) setting: *\([0-9]*\)$/\1 = \2/p' |

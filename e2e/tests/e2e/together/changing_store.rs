@@ -26,6 +26,11 @@ async fn backups_that_are_gone_and_those_of_an_earlier_database_are_in_attention
         apply(namespace, &manifest).await?;
         app.wait_ready(1).await?;
         wait_status(namespace, "pgc/app", "attention", "NoBackup").await?;
+        // What stops a Backup stands in its status, and it goes on once that is gone.
+        kubectl(namespace, &["create", "serviceaccount", "app-backup"]).await?;
+        apply(namespace, &manifests::backup("b1", "app")).await?;
+        wait_status(namespace, "backups.pgherd.dev/b1", "conditions[0].reason", "ForeignObject").await?;
+        kubectl(namespace, &["delete", "serviceaccount", "app-backup"]).await?;
         take_backup(client, namespace, "b1", "app").await?;
         take_backup(client, namespace, "b2", "app").await?;
         wait_status(namespace, "pgc/app", "backup.backups", "2").await?;

@@ -81,6 +81,8 @@ async fn databases_move_to_another_version_and_back_while_clients_write() -> Res
 }
 
 async fn check_carried(namespace: &str, new: &Cluster) -> Result<()> {
+    // From 17 on this fires the trigger that refuses changes of the schema.
+    psql(namespace, &new.primary().await?, "app", "REINDEX TABLE things").await?;
     let app = "SELECT pg_has_role(oid, 'sales', 'USAGE'), rolconfig FROM pg_roles WHERE rolname = 'app'";
     let app = psql(namespace, &new.primary().await?, "app", app).await?;
     claim(app == "t|{lock_timeout=33s}", || format!("the role app has {app}"))?;

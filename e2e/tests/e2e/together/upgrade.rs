@@ -17,6 +17,7 @@ use crate::{
 
 const SETUP: &str = include_str!("../../../../operator/agent/tests/agent/answers/setup.sql");
 const ASK: &str = include_str!("../../../../operator/agent/tests/agent/answers/ask.sql");
+const INDEX_FILE: &str = "SELECT pg_relation_filepath('t_name_idx')";
 
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
@@ -35,13 +36,14 @@ async fn a_cluster_gets_another_major_version_in_place() -> Result<()> {
         psql(namespace, &cluster.primary().await?, "app", table).await?;
         psql(namespace, &cluster.primary().await?, "app", SETUP).await?;
         let answers = ask(&cluster, &cluster.primary().await?).await?;
+        let index = psql(namespace, &cluster.primary().await?, "app", INDEX_FILE).await?;
 
         cluster.patch(json!({"spec": {"version": 17, "updates": {"majorVersion": "InPlace"}}})).await?;
         let refused = wait_phase(&cluster, 17, "Refused").await?;
         let why = refused.message.unwrap_or_default();
         claim(why.contains("aclitem") && why.contains("public.odd.a"), || why.clone())?;
         claim(cluster.status().await?.term == before.term, || "the primary changed for what was refused".into())?;
-        check_helper(namespace, &cluster.primary().await?).await?;
+        check_and_end_helper(namespace, &cluster.primary().await?).await?;
 
         psql(namespace, &cluster.primary().await?, "app", "DROP TABLE odd").await?;
         let done = wait_phase(&cluster, 17, "Completed").await?;
@@ -50,6 +52,8 @@ async fn a_cluster_gets_another_major_version_in_place() -> Result<()> {
         claim(after.system_id != before.system_id, || "the data is the one of before".into())?;
         check(&cluster, "17.", 2, 100_000).await?;
         check_answers(&cluster, &cluster.primary().await?, &answers).await?;
+        let now = psql(namespace, &cluster.primary().await?, "app", INDEX_FILE).await?;
+        claim(now == index, || "an index was rebuilt although it sorts as before".into())?;
         check_replica(&cluster, &answers).await?;
         wait_backup(client, namespace, "c-postgresql-17", |_| ()).await?;
         psql(namespace, &cluster.primary().await?, "app", "DELETE FROM t").await?;
@@ -113,13 +117,17 @@ async fn an_only_instance_completes_its_upgrade_after_its_pod_was_deleted() -> R
     .await
 }
 
-/// Debian reaches awk through /etc/alternatives, like the libraries of PostGIS.
-async fn check_helper(namespace: &str, pod: &str) -> Result<()> {
+/// Debian reaches awk through /etc/alternatives, like the libraries of PostGIS. Kubernetes never starts the helper again, so the upgrade
+/// needs another one.
+async fn check_and_end_helper(namespace: &str, pod: &str) -> Result<()> {
     let names = kubectl(namespace, &["get", "pod", pod, "-o=jsonpath={.spec.ephemeralContainers[*].name}"]).await?;
     let helper = names.split(' ').find(|name| name.starts_with("upgrade-")).ok_or("the primary has no helper")?;
-    kubectl(namespace, &["exec", pod, "-c", helper, "--", "ls", "-L", "/usr/bin/awk", "/etc/ld.so.cache"])
-        .await
-        .map(drop)
+    kubectl(namespace, &["exec", pod, "-c", helper, "--", "ls", "-L", "/usr/bin/awk", "/etc/ld.so.cache"]).await?;
+    // The shell is gone before its container is.
+    kubectl(namespace, &["exec", pod, "-c", helper, "--", "sh", "-c", "(sleep 1; kill 1) >/dev/null 2>&1 &"]).await?;
+    let ended =
+        format!("--for=jsonpath={{.status.ephemeralContainerStatuses[?(@.name==\"{helper}\")].state.terminated}}");
+    kubectl(namespace, &["wait", "pod", pod, &ended, "--timeout=120s"]).await.map(drop)
 }
 
 /// Settings, rights and results of queries, as the roles of [`SETUP`] see them.
