@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     backups::back_up,
     encryption::{Pair, with_keys},
-    failures::assert_no_upload,
+    failures::assert_nothing_to_abort,
     postgres::{Postgres, workspace},
     process::{Errand, Process},
     server::{Brand, Server},
@@ -92,7 +92,7 @@ async fn kill_one_of_two(brand: Brand, encrypted: bool) {
     assert_eq!(store.list_uploads(&killed_object).await.unwrap().len(), 1, "a killed process leaves its upload");
     let next = run_attempt(&server, &location, "the Backup", 2).await;
 
-    assert_no_upload(&store, &killed_object).await;
+    assert_nothing_to_abort(&store, &killed_object).await;
     assert_eq!(store.list(killed_object.rsplit_once('/').unwrap().0).await.unwrap(), []);
     // It may have ended by now; without its uploads it could not.
     let found = other.finish().await;
@@ -115,11 +115,11 @@ async fn a_process_that_was_taken_for_dead_cannot_complete_its_backup(brand: Bra
     let (frozen, frozen_object) = start_slow(&server, &store, &location, "the Backup", 1).await;
     frozen.signal(Signal::SIGSTOP);
     let next = run_attempt(&server, &location, "the Backup", 2).await;
-    assert_no_upload(&store, &frozen_object).await;
+    assert_nothing_to_abort(&store, &frozen_object).await;
     frozen.signal(Signal::SIGCONT);
     let found = frozen.finish().await;
     assert!(found.error.is_some(), "{found:?}");
-    assert_no_upload(&store, &frozen_object).await;
+    assert_nothing_to_abort(&store, &frozen_object).await;
     assert_eq!(store.list(frozen_object.rsplit_once('/').unwrap().0).await.unwrap(), []);
     let ids: Vec<String> = list_backups(&store, &location).await.unwrap().into_iter().map(|record| record.id).collect();
     assert_eq!(ids, [next]);

@@ -76,7 +76,13 @@ pub(super) async fn remove_failed(store: &ObjectStore, prefix: &str, archives: &
 pub(crate) async fn remove_rest(store: &ObjectStore, prefix: &str, archives: &[String]) -> Result<(), StoreError> {
     let present = store.list(prefix).await?;
     let keys = decide_keys(prefix, archives, present.iter().map(|(key, _)| key.as_str()));
-    store.abort_stale_uploads(&keys).await?;
+    for key in keys {
+        match store.abort_stale_uploads(&[key]).await {
+            // MinIO lists an upload until it expires if a part arrived after its abort (minio/minio#21456). Nobody can complete it.
+            Err(error @ StoreError::Damaged { .. }) => tracing::warn!(error = %error, "an upload can't be removed"),
+            aborted => _ = aborted?,
+        }
+    }
     let marker = format!("{prefix}{MARKER_NAME}");
     let rest: Vec<String> = present.into_iter().map(|(key, _)| key).filter(|key| *key != marker).collect();
     store.delete_all(&rest).await?;
@@ -196,6 +202,18 @@ fn decide_keys<'a>(prefix: &str, archives: &[String], present: impl Iterator<Ite
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::store::{MultipartUpload, fake::FakeStore};
+
+    #[tokio::test]
+    async fn objects_go_although_the_store_keeps_listing_an_upload() {
+        let fake = FakeStore::start();
+        let store = fake.connect().await;
+        fake.hold(["p/base.tar.zst.0000".to_owned(), format!("p/{MARKER_NAME}")]);
+        MultipartUpload::begin(&store, "p/base.tar.zst.0001", 1).await.unwrap();
+        fake.ignore_aborts();
+        remove_rest(&store, "p/", &["base".to_owned()]).await.unwrap();
+        assert_eq!((fake.keys(), fake.uploads()), (vec![], vec![1]));
+    }
 
     fn marker(owner: Option<(&str, u32)>) -> Marker {
         Marker {

@@ -58,6 +58,7 @@ struct State {
     hides_absence: bool,
     /// The first abort comes when somebody has just begun another upload of the key.
     begins_at_abort: bool,
+    ignores_aborts: bool,
 }
 
 impl FakeStore {
@@ -158,6 +159,10 @@ impl FakeStore {
         self.lock().rival = Some(bytes.to_vec());
     }
 
+    pub(crate) fn ignore_aborts(&self) {
+        self.lock().ignores_aborts = true;
+    }
+
     pub(crate) fn begin_at_abort(&self) {
         self.lock().begins_at_abort = true;
     }
@@ -199,6 +204,7 @@ impl State {
                 self.listings += 1;
                 xml("ListBucketResult", self.render_objects(request))
             }
+            ("DELETE", Some(_)) if self.ignores_aborts => (204, Vec::new()),
             ("DELETE", Some(id)) => {
                 if std::mem::take(&mut self.begins_at_abort) {
                     self.begin(key);
