@@ -27,8 +27,21 @@ const LEVEL: i32 = 1;
 struct Contents {
     /// The last checkpoint of the former server.
     stopped_at: Lsn,
+    /// An earlier release has left this out.
+    #[serde(default)]
+    stopped_with: Option<Checkpoint>,
     /// The users' files with their sizes.
     linked: Vec<(PathBuf, u64)>,
+}
+
+/// A checkpoint's position does not identify it: a server that stops begins a new segment first, so branches often end at the same one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Checkpoint {
+    lsn: Lsn,
+    timeline: u32,
+    next_transaction: u64,
+    /// In seconds. Two promotions can take the same timeline number.
+    time: u64,
 }
 
 /// Why a replica needs a whole copy.
@@ -36,6 +49,8 @@ struct Contents {
 pub enum UnfitError {
     #[error("its data ends at {own}, and the primary's was upgraded at {primary}")]
     Elsewhere { own: Lsn, primary: Lsn },
+    #[error("its data ends at {0}, but is not known to have the primary's history")]
+    OtherHistory(Lsn),
     #[error("its file {0} is not as long as the primary's")]
     Size(String),
     #[error("what the primary kept for it can't be used: {0}")]
@@ -48,23 +63,25 @@ pub enum UnfitError {
 ///
 /// # Errors
 /// If it was not shut down.
-pub(super) fn read_end(data: &Path) -> io::Result<Lsn> {
+pub(super) fn read_end(data: &Path) -> io::Result<Checkpoint> {
     let control = fs::read(data.join(CONTROL))?;
-    let state = control.get(16..20).and_then(|field| field.try_into().ok()).map(u32::from_le_bytes);
-    let checkpoint = control.get(32..40).and_then(|field| field.try_into().ok()).map(u64::from_le_bytes);
-    match (state, checkpoint) {
-        // As a primary, or in recovery.
-        (Some(1 | 2), Some(checkpoint)) => Ok(Lsn(checkpoint)),
-        _ => Err(io::Error::other("the former server was not shut down")),
-    }
+    let short = |at: usize| Some(u32::from_le_bytes(*control.get(at..)?.first_chunk()?));
+    let long = |at: usize| Some(u64::from_le_bytes(*control.get(at..)?.first_chunk()?));
+    let read = || {
+        Some(Checkpoint { lsn: Lsn(long(32)?), timeline: short(48)?, next_transaction: long(64)?, time: long(104)? })
+    };
+    // As a primary, or in recovery.
+    let is_shut_down = matches!(short(16), Some(1 | 2));
+    read().filter(|_| is_shut_down).ok_or_else(|| io::Error::other("the former server was not shut down"))
 }
 
 /// Puts the archive into the upgraded data directory `next`, of which no server has run. The former one had stopped at `stopped_at`.
 ///
 /// # Errors
 /// If a file can't be read or written.
-pub(super) fn keep(next: &Path, stopped_at: Lsn) -> io::Result<()> {
-    let (mut contents, mut others) = (Contents { stopped_at, linked: Vec::new() }, Vec::new());
+pub(super) fn keep(next: &Path, stopped_at: Checkpoint) -> io::Result<()> {
+    let mut contents = Contents { stopped_at: stopped_at.lsn, stopped_with: Some(stopped_at), linked: Vec::new() };
+    let mut others = Vec::new();
     sort_files(next, Path::new(""), &mut contents.linked, &mut others)?;
     let compressed = zstd::Encoder::new(File::create(next.join(ARCHIVE))?, LEVEL)?;
     let mut archive = tar::Builder::new(compressed);
@@ -112,17 +129,20 @@ pub fn assemble(archive: &Path, former: &Path, next: &Path) -> Result<Lsn, Unfit
     DirBuilder::new().mode(0o700).create(next)?;
     tar::Archive::new(zstd::Decoder::new(File::open(archive)?)?).unpack(next)?;
     let list = next.join(CONTENTS);
-    let Contents { stopped_at, linked } = serde_json::from_slice(&fs::read(&list)?)?;
+    let Contents { stopped_at, stopped_with, linked } = serde_json::from_slice(&fs::read(&list)?)?;
     fs::remove_file(list)?;
     let own = read_end(former)?;
-    if own != stopped_at {
-        return Err(UnfitError::Elsewhere { own, primary: stopped_at });
+    if own.lsn != stopped_at {
+        return Err(UnfitError::Elsewhere { own: own.lsn, primary: stopped_at });
+    }
+    if stopped_with != Some(own) {
+        return Err(UnfitError::OtherHistory(own.lsn));
     }
     for (path, size) in &linked {
         link(&former.join(path), &next.join(path), *size)?;
     }
     syncfs(File::open(next)?).map_err(io::Error::from)?;
-    Ok(read_end(next)?)
+    Ok(read_end(next)?.lsn)
 }
 
 fn link(from: &Path, to: &Path, size: u64) -> Result<(), UnfitError> {
@@ -205,7 +225,7 @@ mod tests {
     fn a_replica_is_made_of_its_own_tables_and_the_primarys_catalogs() {
         let root = tempfile::tempdir().unwrap();
         let (next, replica) = prepare(root.path());
-        keep(&next, Lsn(700)).unwrap();
+        keep(&next, read_end(&replica).unwrap()).unwrap();
         let made = root.path().join("made");
         assert_eq!(assemble(&next.join(ARCHIVE), &replica, &made).unwrap(), Lsn(900));
         let read = |path: &str| fs::read(made.join(path)).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
@@ -223,13 +243,21 @@ mod tests {
     fn a_replica_that_stopped_elsewhere_or_was_killed_needs_a_whole_copy() {
         let root = tempfile::tempdir().unwrap();
         let (next, replica) = prepare(root.path());
-        keep(&next, Lsn(700)).unwrap();
+        keep(&next, read_end(&replica).unwrap()).unwrap();
         let refusal = |control: Vec<u8>, name: &str| {
             write(&replica, CONTROL, &control);
             assemble(&next.join(ARCHIVE), &replica, &root.path().join(name)).unwrap_err().to_string()
         };
         let said = refusal(control(2, 600), "behind");
         assert_eq!(said, "its data ends at 0/258, and the primary's was upgraded at 0/2BC");
+        for (field, at) in [("timeline", 48), ("transaction", 64), ("time", 104)] {
+            let mut branch = control(1, 700);
+            branch[at] = 1;
+            assert_eq!(
+                refusal(branch, field),
+                "its data ends at 0/2BC, but is not known to have the primary's history"
+            );
+        }
         assert!(refusal(control(5, 700), "killed").contains("was not shut down"));
         write(&replica, "base/5/1", b"more rows");
         assert!(refusal(control(2, 700), "longer").contains("not as long as the primary's"));
