@@ -20,7 +20,7 @@ says() { # WORDS [VARIABLE=VALUE...] COMMAND...
 }
 says "is left alone" e2e/cluster/cluster.sh ask
 says "set PGHERD_REGISTRY" PGHERD_ENGINE=external e2e/cluster/cluster.sh ask
-says "has a namespace demo that the demo did not make" PGHERD_ENGINE=external PGHERD_REGISTRY=localhost/x e2e/cluster/cluster.sh ask
+says "has a namespace demo that the demo did not make" PGHERD_ENGINE=external PGHERD_REGISTRY=localhost:5000/x e2e/cluster/cluster.sh ask
 says "only the demo runs on an external cluster" PGHERD_ENGINE=external e2e/test-on.sh local true
 [ ! -e "$OUT/state" ] || {
   echo "error: a cluster that was refused is remembered" >&2
