@@ -20,7 +20,9 @@ use crate::controllers::postgres_cluster::{
 
 /// Whether all run with the spec as it is now; where not, what comes of it.
 pub(super) fn instances_current(input: &StatusInput<'_>) -> Draft {
-    let rollout = input.rollout().filter(|rollout| rollout.phase != COMPLETED);
+    // No rollout is planned during a hibernation, so one that was stopped stays in the status although the spec was corrected.
+    let is_corrected = input.cluster.instances == 0 && !input.cluster.is_put_back;
+    let rollout = input.rollout().filter(|it| it.phase != COMPLETED && !(it.phase == STOPPED && is_corrected));
     let by_hand = input.cluster.updates.strategy == UpdateStrategy::OnDelete;
     let restart = match rollout.filter(|_| !by_hand) {
         Some(rollout) => Some((name_phase(rollout), rollout.message.clone().unwrap_or_default())),

@@ -1,7 +1,7 @@
 //! That clients can't write, or that a change does not happen, is in the columns of `kubectl get`.
 
 use pgherd_core::cluster::changes::{Change, Turn};
-use pgherd_crds::v1alpha1::postgres_cluster::{RestoreStatus, UpgradeStatus};
+use pgherd_crds::v1alpha1::postgres_cluster::{RestoreStatus, RolloutStatus, UpgradeStatus};
 
 use super::*;
 use crate::controllers::postgres_cluster::validate::PendingUpgrade;
@@ -70,5 +70,16 @@ fn a_hibernation_is_no_outage() {
         round.cluster.instances = instances;
         round.observed.pods.clear();
         assert_eq!(events(&before, &round.next()).contains(&"PrimaryUnavailable"), is_outage);
+    }
+}
+
+#[test]
+fn a_hibernated_cluster_whose_spec_was_corrected_needs_no_attention() {
+    for (is_put_back, attention) in [(true, Some("UpdateStopped")), (false, None)] {
+        let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+        round.plan.changes.rollout = Some(RolloutStatus { phase: "Stopped".into(), ..RolloutStatus::default() });
+        (round.cluster.instances, round.cluster.is_put_back) = (0, is_put_back);
+        round.observed.pods.clear();
+        assert_eq!(round.next().attention.as_deref(), attention);
     }
 }
