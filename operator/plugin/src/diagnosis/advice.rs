@@ -23,7 +23,10 @@ pub(super) fn advise(cluster: &Value, word: &str, message: &str) -> String {
     };
     let secret = cluster.given("spec.backup.objectStore.credentialsSecretRef.name");
     if let Some(secret) = secret.filter(|_| reason == Reason::ArchiveFailing && message.contains("credentials")) {
-        return format!("correct the Secret; no restart is needed: `kubectl edit secret {secret}`");
+        return match message.contains("is missing") {
+            true => format!("create the Secret {secret}, or correct its name: `kubectl edit pgc {}`", cluster.name()),
+            false => format!("correct the Secret; no restart is needed: `kubectl edit secret {secret}`"),
+        };
     }
     let action = match reason.help().action {
         // It has lasted too long for that.

@@ -50,6 +50,10 @@ pub(crate) async fn run(session: &Session, call: &Restore) -> Result<i32> {
 /// Says what can be restored, and how the time was understood. The operator judges the window's end, which moves.
 fn introduce(cluster: &Value, target: Timestamp, now: &Zoned) -> Result<Vec<String>> {
     let (name, window) = (cluster.name(), cluster.at("status.backup"));
+    // The window learns of a new backup a moment later.
+    if window["backups"] == 0 && cluster.at("status.lastBackup").is_null() {
+        return Err(Error::Refused(format!("{name} has no backup, so there is nothing to restore.")));
+    }
     let mut lines = Vec::new();
     if let Some(earliest) = window.time("earliestTime") {
         // An older backup can reach a time before a gap.
@@ -58,8 +62,8 @@ fn introduce(cluster: &Value, target: Timestamp, now: &Zoned) -> Result<Vec<Stri
             return Err(Error::Refused(format!("{name} can go back only as far as {}.", time::second(first, now))));
         }
         let latest = window.time("latestTime").unwrap_or(earliest).max(earliest);
-        let [from, to] = [earliest, latest].map(|end| time::minute(end, now));
-        lines.push(format!("{name} can go back to any moment from {from} to {to}, perhaps later."));
+        let window = time::window(earliest, latest, now);
+        lines.push(format!("{name} can go back to any moment from {window}, perhaps later."));
     }
     let (local, utc) = (time::second(target, now), time::second(target, &now.with_time_zone(TimeZone::UTC)));
     lines.push(match local == utc {
@@ -88,5 +92,12 @@ mod tests {
         assert_eq!(introduce("2026-12-18T01:50:00Z").unwrap()[1], "02:50:00 in Europe/Berlin is 01:50:00 UTC.");
         let refusal = introduce("2026-12-18T01:44:15Z").unwrap_err();
         assert_eq!(refusal.to_string(), "Refused: old can go back only as far as 02:44:16.");
+    }
+
+    #[test]
+    fn a_cluster_without_a_backup_gets_no_copy() {
+        let cluster = serde_json::json!({"metadata": {"name": "one"}, "status": {"backup": {"backups": 0}}});
+        let refusal = introduce(&cluster, now().timestamp(), &now()).unwrap_err();
+        assert_eq!(refusal.to_string(), "Refused: one has no backup, so there is nothing to restore.");
     }
 }
