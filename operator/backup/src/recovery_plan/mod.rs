@@ -140,6 +140,8 @@ fn decide_start(
         return Err(ProofError::NoSuchBackup(id.to_owned()));
     }
     let history = match question.timeline {
+        // Without a backup no history was read.
+        Some(timeline) if backups.is_empty() => return Err(ProofError::NoBackup(timeline)),
         Some(timeline) => inventory.history(timeline)?,
         None => inventory.choose_history(&backups, target)?,
     };

@@ -102,6 +102,11 @@ async fn a_replay_needs_the_wal_from_the_backups_end_on_and_stops_at_the_first_h
 async fn refusals_say_what_helps() {
     let mut place = Place::new().await;
     assert!(place.plan("", RecoveryTarget::Latest).await.unwrap_err().contains("make a Backup"));
+    let (target, timeline, now) = (RecoveryTarget::Latest, Some(TimelineId(2)), Timestamp::now());
+    let in_place =
+        RecoveryQuestion { backup_id: None, target, timeline, written: None, tablespaces: false, room: None, now };
+    let refused = decide_start(&Inventory::default(), &in_place, &Target::parse(&in_place).unwrap()).unwrap_err();
+    assert!(matches!(refused, ProofError::NoBackup(TimelineId(2))), "{refused}");
     place.back_up(1, 1).await;
     place.location.system_id = "8".to_owned();
     place.archive(1, [1]);

@@ -42,7 +42,8 @@ pub enum RebuildError {
     Silent(String),
     /// Commits would have to wait for the copy.
     #[error(
-        "commits wait for {acks} voter(s), and without {pod} only {left} would stream: wait until more replicas stream"
+        "commits need {acks} replica(s), and without {pod} only {left} would stream: wait for the others, raise spec.instances, \
+         or set spec.synchronous.mode to Preferred"
     )]
     CommitsWouldWait {
         /// The pod.
