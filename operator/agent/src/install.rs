@@ -55,7 +55,8 @@ pub fn install_into(run: &Path, executable: &Path) -> Result<(), InstallError> {
 /// The user of the container is called `postgres`, unless it is root.
 #[must_use]
 pub fn render_passwd(uid: u32, gid: u32) -> String {
-    let postgres = format!("postgres:x:{uid}:{gid}::{}:/bin/sh\n", "/var/lib/pgherd");
+    // psql saves its history in the home, and complains if it can't.
+    let postgres = format!("postgres:x:{uid}:{gid}::/tmp:/bin/sh\n");
     let root = "root:x:0:0:root:/root:/bin/sh\n";
     if uid == 0 { root.to_owned() } else { format!("{root}{postgres}") }
 }
@@ -74,7 +75,7 @@ mod tests {
     fn any_uid_is_called_postgres() {
         assert_eq!(
             render_passwd(1000650000, 0),
-            "root:x:0:0:root:/root:/bin/sh\npostgres:x:1000650000:0::/var/lib/pgherd:/bin/sh\n"
+            "root:x:0:0:root:/root:/bin/sh\npostgres:x:1000650000:0::/tmp:/bin/sh\n"
         );
         assert_eq!(render_group(26), "root:x:0:\npostgres:x:26:\n");
     }
