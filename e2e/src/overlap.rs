@@ -83,11 +83,12 @@ pub fn last_acknowledged(looks: &[Look], after_ms: i64) -> Option<i64> {
     acknowledged.map(|look| look.at_ms + look.took_ms).max()
 }
 
-/// When a pod acknowledged last before it was silent for two seconds, after a point in time: what comes after that is
-/// another life.
+/// When a pod acknowledged last before it refused a client or was silent for two seconds, after a point in time: what comes
+/// after that is another life.
 #[must_use]
 pub fn last_before_silence(looks: &[Look], after_ms: i64) -> Option<i64> {
-    let acknowledged = looks.iter().filter(|look| look.answer == Answer::Acknowledged && look.at_ms >= after_ms);
+    let life = looks.iter().filter(|look| look.at_ms >= after_ms).take_while(|look| look.answer != Answer::Refused);
+    let acknowledged = life.filter(|look| look.answer == Answer::Acknowledged);
     let mut last = None;
     for at in acknowledged.map(|look| look.at_ms + look.took_ms) {
         if at - last.unwrap_or(after_ms) > 2_000 {
@@ -139,5 +140,15 @@ mod tests {
             look.answer = Answer::Silent;
         }
         assert_eq!(overlap(silent, acks((0..20).map(|n| n * 100))), 0);
+    }
+
+    #[test]
+    fn a_server_that_is_back_within_two_seconds_has_another_life() {
+        let looks = |between| {
+            let look = |(at_ms, answer)| Look { at_ms, took_ms: 0, answer, row: None, in_recovery: None };
+            [(100, Answer::Acknowledged), (200, between), (1_500, Answer::Acknowledged)].map(look)
+        };
+        assert_eq!(last_before_silence(&looks(Answer::Refused), 0), Some(100));
+        assert_eq!(last_before_silence(&looks(Answer::Silent), 0), Some(1_500));
     }
 }
