@@ -22,8 +22,9 @@ fi
 }
 # How many lines of the rights match, with this value of the chart.
 rights() { # COUNT VALUE PATTERN
-  local found
-  found=$(helm template pgherd charts/pgherd --show-only templates/rbac.yaml --set "$2" | grep -v '^ *#' | grep -cE -- "$3" || true)
+  local text found
+  text=$(helm template pgherd charts/pgherd --show-only templates/rbac.yaml --set "$2")
+  found=$(grep -v '^ *#' <<<"$text" | grep -cE -- "$3" || true)
   [ "$found" = "$1" ] || {
     echo "error: with $2 the rights have $3 $found times instead of $1" >&2
     exit 1
