@@ -15,8 +15,8 @@ use tokio::{sync::mpsc, time::timeout};
 use super::peers::PeerError;
 use crate::{agent::Agent, clock::Boottime, layout::slot_name};
 
-/// One peer, from looking its name up to its answer.
-const PEER_TIMEOUT: Duration = Duration::from_millis(1_200);
+/// One peer, from looking its name up to its answer. A busy machine needs seconds, and two tries still fit into the fencing time.
+const PEER_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// The promise outlasts the asker's deadline by this much, in milliseconds: SIGQUIT, a second later SIGKILL.
 pub const OUTLAST_MS: u64 = 2_000;
 

@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use pgherd_core::cluster::register::Term;
 use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
 
 use super::{
     holding::{LeaseError, Tenure},
@@ -111,21 +112,32 @@ async fn renew_if_well(agent: &Agent, tenure: Tenure, promised_at: &mut Option<B
 /// with a slow API server both go on at once. Only an outage counts: an answer that refuses is none.
 async fn renew_or_ask(agent: &Agent, tenure: Tenure, promised_at: &mut Option<Boottime>) -> Result<(), LeaseError> {
     let bound = renewal_timeout(agent.config().timings.fence_ms);
+    let has_failed = CancellationToken::new();
     let renewal = async {
         let late = || LeaseError::Register(RegisterError::Unreachable("no answer in time".into()));
         let renewed = timeout(bound, agent.lease.renew_while_led(tenure.term, || agent.position())).await;
-        renewed.unwrap_or_else(|_| Err(late()))
-    };
-    let mut renewal = std::pin::pin!(renewal);
-    match timeout(API_PATIENCE.min(bound), &mut renewal).await {
-        Ok(outcome) => {
-            if matches!(outcome, Err(LeaseError::Register(RegisterError::Unreachable(_)))) {
-                go_on_by_promises(agent, tenure, promised_at).await;
+        match renewed.unwrap_or_else(|_| Err(late())) {
+            Err(outage @ LeaseError::Register(RegisterError::Unreachable(_))) => {
+                has_failed.cancel();
+                Ok(outage)
             }
-            outcome
+            // It ends the asking at once.
+            answered => Err(answered),
         }
-        Err(_) => tokio::join!(renewal, go_on_by_promises(agent, tenure, promised_at)).0,
-    }
+    };
+    // Again and again: with one try for each renewal, a single peer that is late would end this primary.
+    let asking = async {
+        let mut pause = API_PATIENCE;
+        loop {
+            let _ = timeout(pause, has_failed.cancelled()).await;
+            go_on_by_promises(agent, tenure, promised_at).await;
+            if has_failed.is_cancelled() {
+                return Ok(());
+            }
+            pause = RETRY;
+        }
+    };
+    tokio::try_join!(renewal, asking).map_or_else(|answered| answered, |(outage, ())| Err(outage))
 }
 
 /// Two renewals in a row that take this long still fit into the fencing time.

@@ -82,6 +82,31 @@ async fn a_primary_goes_on_by_the_word_of_its_voter_which_does_not_seal_before_t
     second.terminate().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_voter_that_misses_one_question_is_asked_again_in_time() {
+    if ran_as_postgres("failsafe::a_voter_that_misses_one_question_is_asked_again_in_time") {
+        return;
+    }
+    let mut cluster = cluster(2);
+    cluster.config.timings = Timings::default();
+    let (first, second, deadline) = bring_up(&cluster).await;
+    let wait_until_it_says = async |words: &str| {
+        while !first.agent.board.status().message.contains(words) {
+            assert!(!deadline.has_passed(), "it was fenced before it said \"{words}\"");
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    cluster.register.set_hanging(true);
+    wait_until_it_says("enough other instances confirm").await;
+    second.terminate().await;
+    wait_until_it_says("do not confirm").await;
+    let second = cluster.start("c-1", "uid-1");
+    wait_until_it_says("enough other instances confirm").await;
+    cluster.register.set_hanging(false);
+    first.terminate().await;
+    second.terminate().await;
+}
+
 const VOUCH: &str = r#"{"term":1,"pod":"c-0","podUid":"uid-0","forMs":5000}"#;
 
 #[tokio::test(flavor = "multi_thread")]
