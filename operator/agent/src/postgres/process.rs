@@ -51,7 +51,7 @@ const QUICK_DEATH: Duration = Duration::from_secs(10);
 /// From so many on a server is taken for one that can't start.
 const TOO_MANY_DEATHS: u32 = 3;
 /// A stop looks this often whether all is written.
-const STOP_POLL: Duration = Duration::from_millis(10);
+const STOP_POLL: Duration = Duration::from_millis(5);
 /// The statistics are written within this time of the shutdown checkpoint, or lost.
 const LAST_WORK: Duration = Duration::from_secs(1);
 /// The longest pause between two starts.

@@ -18,8 +18,9 @@ use super::{
     interface::{PATIENCE, UpstreamSession},
     upstream::{Upstream, UpstreamError, UpstreamState},
 };
+use crate::clock::pause_after;
 
-/// How often an instance that is being promoted is asked.
+/// An instance that is being promoted is asked at least this often.
 const PROMOTION_POLL: Duration = Duration::from_millis(25);
 
 const STATE: &str = "SELECT r.rec, current_setting('server_version_num'), \
@@ -76,9 +77,9 @@ impl TlsUpstream {
 impl UpstreamSession for TlsUpstream {
     /// Waits on this session, for at most `bound`, until it takes writes: much cheaper than to connect over and over.
     async fn await_writes(&self, bound: Duration) -> Result<(), UpstreamError> {
-        let end = Instant::now() + bound;
-        while self.query_value("SELECT pg_is_in_recovery()").await?.as_deref() != Some("f") && Instant::now() < end {
-            sleep(PROMOTION_POLL).await;
+        let began = Instant::now();
+        while self.query_value("SELECT pg_is_in_recovery()").await?.as_deref() != Some("f") && began.elapsed() < bound {
+            sleep(pause_after(began.elapsed(), PROMOTION_POLL)).await;
         }
         Ok(())
     }

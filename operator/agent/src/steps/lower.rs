@@ -8,7 +8,11 @@ use pgherd_core::{
     postgres::outdated::find_outdated,
 };
 
-use crate::{agent::Agent, clock::Boottime, error::StepError, postgres::process::StopMode};
+use crate::{
+    agent::Agent,
+    clock::Boottime,
+    postgres::{probe::Sample, process::StopMode},
+};
 
 /// The checkpoint of the stop writes what was replayed since the last one. A longer one is cut off, and its WAL replayed.
 const STOP_PATIENCE: Duration = Duration::from_secs(10);
@@ -17,17 +21,16 @@ const MARGIN_MS: u64 = 5_000;
 
 /// Stops the server that was just promoted if it has more than it was configured with; true then. The next step starts it as the
 /// primary that it is.
-pub async fn stop_if_raised(agent: &Agent, register: &Register) -> Result<bool, StepError> {
+pub async fn stop_if_raised(agent: &Agent, register: &Register, sample: &Sample) -> bool {
     let config = agent.config();
     let on_purpose = register.failover.as_ref().is_some_and(|note| is_on_purpose(note.kind));
     // Whoever waits for the end of an outage does not wait longer for this.
     if !on_purpose && config.instances > 1 {
-        return Ok(false);
+        return false;
     }
-    let sample = agent.server.sample_now().await?;
     let raised = find_outdated(&sample.pending_restart, &sample.sizes, &config.parameters).raised;
     if raised.is_empty() {
-        return Ok(false);
+        return false;
     }
     tracing::info!(parameters = ?raised, "the new primary starts once more, with less of them");
     let patience = u64::try_from(STOP_PATIENCE.as_millis()).unwrap_or_default() + MARGIN_MS;
@@ -36,7 +39,7 @@ pub async fn stop_if_raised(agent: &Agent, register: &Register) -> Result<bool, 
     agent.server.postgres.stop(StopMode::Fast, STOP_PATIENCE).await;
     agent.server.set_role(None);
     agent.wake.notify_one();
-    Ok(true)
+    true
 }
 
 /// The former primary stopped by itself, or was asked to.

@@ -6,7 +6,7 @@ use pgherd_core::{
     agent_api::Phase,
     cluster::{quorum::synchronous_standby_names, register::Register},
 };
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::{
     data_dir::read_local,
@@ -16,7 +16,7 @@ use super::{
 use crate::{
     agent::Agent,
     archive::timeline_numbers::hold_taken_numbers,
-    clock::Boottime,
+    clock::{Boottime, pause_after},
     error::StepError,
     lease::keep::renew,
     postgres::{config::Role, interface::LocalSession},
@@ -57,7 +57,9 @@ pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError
     local.write(&agent.layout.pgdata)?;
     // It is a primary now, whatever fails below: the next turn must keep it, not stop it as a standby.
     agent.server.set_role(Some(primary_role(register, false)));
-    if lower::stop_if_raised(agent, register).await? {
+    let sample = session.sample().await?;
+    agent.server.publish_sample(sample.clone());
+    if lower::stop_if_raised(agent, register, &sample).await {
         return Ok(());
     }
     let admits = admission.admits(generation);
@@ -66,7 +68,7 @@ pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError
     agent.server.set_role(Some(role));
     note_quorum(&agent.server, register);
     start_checkpoint(agent);
-    let _ = agent.server.sample_now().await.map(|sample| status::show_sample(agent, &sample));
+    status::show_sample(agent, &sample);
     if admits {
         admission.note_open(generation);
         agent.board.set_phase(Phase::Primary, "");
@@ -84,7 +86,8 @@ async fn make_strict(agent: &Agent, register: &Register) -> Result<Box<dyn Local
     agent.server.postgres.change_role(&role).await?;
     agent.server.set_role(Some(role));
     let session = agent.server.postgres.connect(PROMOTE_PATIENCE).await?;
-    for _ in 0..150 {
+    let began = Instant::now();
+    while began.elapsed() < Duration::from_secs(3) {
         let sample = session.sample().await?;
         agent.server.publish_sample(sample.clone());
         if sample.synchronous_standby_names == names
@@ -93,7 +96,7 @@ async fn make_strict(agent: &Agent, register: &Register) -> Result<Box<dyn Local
         {
             return Ok(session);
         }
-        sleep(Duration::from_millis(20)).await;
+        sleep(pause_after(began.elapsed(), Duration::from_millis(20))).await;
     }
     Err(StepError::NotYet("the synchronous settings did not take effect within three seconds".to_owned()))
 }

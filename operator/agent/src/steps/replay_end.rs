@@ -7,6 +7,7 @@ use pgherd_core::postgres::lsn::Lsn;
 use tokio::time::{Instant, sleep};
 
 use crate::{
+    clock::pause_after,
     postgres::{
         interface::{LocalSession, PATIENCE},
         probe::Sample,
@@ -14,7 +15,7 @@ use crate::{
     server::Server,
 };
 
-/// PostgreSQL is asked this often.
+/// PostgreSQL is asked at least this often.
 const POLL: Duration = Duration::from_millis(20);
 /// A server that still starts refuses each connection with a line in its log.
 const RECONNECT: Duration = Duration::from_millis(100);
@@ -92,7 +93,7 @@ pub async fn await_replay_end(server: &Server, deadline: Instant) -> Result<Samp
     let (mut waiting, mut standstill) = (Waiting::default(), Standstill::default());
     let mut waiting_for = "PostgreSQL does not answer";
     while Instant::now() < deadline {
-        let mut pause = POLL;
+        let mut pause = pause_after(started.elapsed(), POLL);
         if session.as_ref().is_none_or(|open| open.generation() != server.postgres.generation()) {
             session = server.postgres.connect(PATIENCE).await.ok();
         }

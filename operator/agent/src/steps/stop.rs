@@ -13,7 +13,7 @@ use crate::{
     lease::holding::{Seen, Tenure},
     postgres::{config::Role, control::ControlData, process::StopMode},
     server::QuorumProgress,
-    volume,
+    status, volume,
 };
 
 /// A clean stop may take this long, then it is an immediate one; the pod's grace period must be longer.
@@ -22,7 +22,7 @@ const CLEAN_STOP: Duration = Duration::from_secs(10);
 const HANDOVER_CHECKPOINT: Duration = Duration::from_secs(20);
 /// How long who is connected is still served once the operator has begun to change what Services lead to (docs/decisions.md, no. 6). A node's
 /// kube-proxy changes its rules once a second by default (`minSyncPeriod`): the successor takes over as that second ends.
-const ROUTES_CHANGE: Duration = Duration::from_millis(600);
+const ROUTES_CHANGE: Duration = Duration::from_millis(700);
 /// Nodes know of a change of a Service after so long.
 const NODES_LEARN: Duration = Duration::from_secs(1);
 /// For how long a former primary may stay down for its successor.
@@ -43,6 +43,8 @@ pub async fn stop_now(agent: &Agent, why: &str) {
 /// No process is left that could take a write: nothing more to renew or to fence.
 fn end_tenure(agent: &Agent) {
     agent.server.set_role(None);
+    // Not only with the next sample: the operator leaves the label to a primary that it knows to be down.
+    status::show_silence(&agent.board);
     agent.server.update_quorum(|progress| *progress = QuorumProgress::default());
     if let Err(error) = agent.lease.disarm() {
         tracing::error!(error = %error, "failed to tell pgherd's supervisor process that PostgreSQL is stopped");

@@ -40,6 +40,7 @@ async fn a_primary_that_hands_over_follows_its_successor_as_it_is() {
     wake(&[first]).await;
     wait_released(&cluster).await;
     let released = began.elapsed();
+    assert!(!first.agent.board.status().postgres_up, "the operator would take its label, and lead to nobody");
     // Everything is on the replica by then: nothing that the old primary wrote is missing.
     let written = cluster.register.view().position.flushed;
     assert!(written.0 > 0 && second.agent.server.sample_now().await.unwrap().received >= written);

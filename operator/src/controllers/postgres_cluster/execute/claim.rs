@@ -2,6 +2,7 @@
 
 use std::{net::IpAddr, time::Duration};
 
+use pgherd_agent::clock::pause_after;
 use pgherd_core::{
     agent_api::Phase,
     cluster::{
@@ -21,7 +22,7 @@ use crate::{
     },
 };
 
-/// How often the winner is asked whether it takes writes.
+/// The winner is asked at least this often whether it takes writes.
 const POLL: Duration = Duration::from_millis(50);
 /// A winner that was promoted and lets no client in for this long is looked at by the next rounds.
 const GATE: Duration = Duration::from_secs(3);
@@ -104,12 +105,9 @@ impl Round<'_> {
 
     /// True once the winner takes writes in this term. False when it failed, fell silent, or took too long.
     ///
-    /// After a failure it is routed to while it is being promoted: it refuses clients then, and the nodes learn meanwhile where the Service
-    /// leads. Of a planned change they are about to learn ([`Self::prepare_routes`]), and clients are refused by the old primary, which costs
-    /// nothing: TLS handshakes would hold up the promotion.
+    /// It is routed to while it is being promoted: it refuses clients then, and the nodes learn meanwhile where the Service leads.
     async fn await_promotion(&mut self, winner: &RoleChange, next: &Register) -> Result<bool, ExecuteError> {
         let term = next.term;
-        let is_planned = next.failover.as_ref().is_some_and(|note| note.kind == FailoverKind::Switchover);
         let (pod, uid) = (winner.pod.as_str(), winner.uid.as_str());
         let Some(address) = self.observed.pod(pod).and_then(|pod| pod.address(self.cluster)) else { return Ok(false) };
         let started = Instant::now();
@@ -128,7 +126,7 @@ impl Round<'_> {
                     if started.elapsed() >= STAYS_DOWN {
                         self.change_roles(&self.find_routed(winner)).await?;
                     }
-                    if closed && (!is_planned || self.find_routed(winner).is_empty()) {
+                    if closed {
                         self.route(winner).await?;
                     }
                     // It lets nobody in before its voters have what it had. They may need the next rounds for that: a
@@ -147,7 +145,7 @@ impl Round<'_> {
                 }
                 _ => {}
             }
-            sleep(POLL).await;
+            sleep(pause_after(started.elapsed(), POLL)).await;
         }
         Ok(false)
     }

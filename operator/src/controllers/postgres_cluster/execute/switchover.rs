@@ -17,7 +17,7 @@ use crate::{
     kubernetes::register::StoredRegister,
 };
 
-/// How often the register is read while the holder stops.
+/// How often the register is read while the holder stops, and whenever a watch shows a change.
 const POLL: Duration = Duration::from_millis(50);
 /// An answer that takes longer is asked for anew.
 const READ_WITHIN: Duration = Duration::from_secs(1);
@@ -80,6 +80,9 @@ impl Round<'_> {
     async fn await_release(&mut self, within: Duration, memory: &mut Memory) -> Result<(), ExecuteError> {
         let deadline = Instant::now() + within;
         let registers = self.registers();
+        let mut shown =
+            self.context.stores.changes.subscribe(self.cluster.namespace.clone(), self.cluster.name.clone());
+        let mut is_prepared = false;
         while Instant::now() < deadline {
             if let Ok(Ok(Some(stored))) = timeout(READ_WITHIN, registers.read(&self.cluster.name)).await {
                 let register = &stored.view.register;
@@ -89,11 +92,16 @@ impl Round<'_> {
                 if register.handover.is_none() {
                     return Ok(());
                 }
-                if self.is_about_to_stop().await {
+                if !is_prepared && self.is_about_to_stop().await {
                     self.prepare_routes(register).await?;
+                    is_prepared = true;
                 }
             }
-            sleep(POLL).await;
+            tokio::select! {
+                biased;
+                Ok(()) = shown.changed() => {}
+                () = sleep(POLL) => {}
+            }
         }
         Ok(())
     }

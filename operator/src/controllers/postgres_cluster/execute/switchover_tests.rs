@@ -131,20 +131,26 @@ impl Shop {
     }
 }
 
+async fn release_once_unrouted(api: Arc<Mutex<Api>>) {
+    let is_unrouted = |api: &Api| api.roles["shop-0"].is_none() || api.roles.get("shop-2") == Some(&None);
+    while !is_unrouted(&api.lock().unwrap()) {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    api.lock().unwrap().release();
+}
+
 async fn serve(pki: &Pki, api: &Arc<Mutex<Api>>, net: u8, ordinal: u32, manners: Manners) {
-    let api = Arc::clone(api);
+    let shared = Arc::clone(api);
     let name = format!("shop-{ordinal}.shop-pods.web.svc");
     let address = Ipv4Addr::new(127, 77, net, ordinal as u8 + 1);
     let answer = move |path: &str| {
-        let mut api = api.lock().unwrap();
+        let mut api = shared.lock().unwrap();
         let register = api.register();
         let holds = register.holder.as_ref().is_some_and(|holder| holder.pod == format!("shop-{ordinal}"));
         match path {
             _ if !manners.answers => (500, String::new()),
             "/v1/status" if manners.announces && holds && register.handover.is_some() && !register.released => {
-                if api.roles["shop-0"].is_none() || api.roles.get("shop-2") == Some(&None) {
-                    api.release();
-                }
+                tokio::spawn(release_once_unrouted(Arc::clone(&shared)));
                 let status = InstanceStatus { phase: Phase::HandingOver, ..says(&register, ordinal) };
                 (200, serde_json::to_string(&status).unwrap())
             }
@@ -207,7 +213,7 @@ async fn when_the_holder_is_about_to_stop_the_nodes_second_begins() {
         "register term=2 seal=2 holder=shop-2",
         "label shop-2 \"primary\"",
     ];
-    for (net, spec, acks, wanted) in [(47, REQUIRED, 1, &spared[..]), (48, both, 2, &needed)] {
+    for (net, spec, acks, wanted) in [(52, REQUIRED, 1, &spared[..]), (53, both, 2, &needed)] {
         let mut shop = Shop::new(net, spec, voters(&[1, 2], acks), [announces, WELL, WELL]).await;
         shop.ask(keys::SWITCHOVER, "shop-2");
         shop.round(&mut Memory::default(), |_| {}).await;
