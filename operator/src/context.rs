@@ -1,4 +1,4 @@
-//! What every reconciler gets: the client, the settings, the reflector stores, the clock and the memories that outlive
+//! What every reconciler gets: the client, the settings, the stores, the clock and the memories that outlive
 //! one reconciliation. Nothing here decides.
 
 pub mod migrations;

@@ -23,8 +23,10 @@ use crate::{
 
 /// PostgreSQL is asked this often.
 const SAMPLE_EVERY: Duration = Duration::from_millis(400);
-/// While it starts: who waits for it is told at once.
-const SAMPLE_STARTING: Duration = Duration::from_millis(100);
+/// While it starts, or its primary is silent: who waits for it is told at once.
+const SAMPLE_SOON: Duration = Duration::from_millis(100);
+/// An idle primary is heard at half of `wal_sender_timeout`.
+const KEEPALIVE_MS: u64 = 2_600;
 /// A start that takes longer than so many questions is a recovery.
 const STARTING_TRIES: u32 = 50;
 
@@ -43,6 +45,9 @@ pub async fn keep_sampling(agent: Arc<Agent>) {
         match sample(server, &mut session).await {
             Some(sample) => {
                 status::show_sample(&agent, &sample);
+                if sample.receiver.as_ref().is_some_and(|receiver| receiver.silent_ms > KEEPALIVE_MS) {
+                    pause = SAMPLE_SOON;
+                }
                 server.publish_sample(sample);
                 if answered != generation {
                     answered = generation;
@@ -56,7 +61,7 @@ pub async fn keep_sampling(agent: Arc<Agent>) {
                 }
                 tries = if tries.0 == generation { (generation, tries.1.saturating_add(1)) } else { (generation, 0) };
                 if answered != generation && server.role().is_some() && tries.1 < STARTING_TRIES {
-                    pause = SAMPLE_STARTING;
+                    pause = SAMPLE_SOON;
                 }
             }
         }
@@ -105,6 +110,8 @@ fn prove_disk(path: &Path) -> io::Result<()> {
 /// Copies changed certificates, tells PostgreSQL and whoever watches `changed`; never ends.
 pub async fn keep_certificates(agent: Arc<Agent>, changed: watch::Sender<u64>) {
     loop {
+        let changed_at_ms = [&agent.layout.app, &agent.layout.tls_source].map(|mount| observe_change(mount));
+        agent.board.update(|status| status.secrets_changed_at_ms = changed_at_ms.into_iter().max().flatten());
         sleep(Duration::from_secs(5)).await;
         match apply_certificates(&agent.layout.tls_source, &agent.layout.tls()) {
             Ok(true) => {
@@ -116,4 +123,10 @@ pub async fn keep_certificates(agent: Arc<Agent>, changed: watch::Sender<u64>) {
             Err(error) => tracing::warn!(error = %error, "failed to read the new certificates; keeping the last ones"),
         }
     }
+}
+
+/// The kubelet changes a mounted Secret by a new link `..data`. The mount's own time also moves when nothing changes.
+fn observe_change(mount: &Path) -> Option<i64> {
+    let changed_at = mount.join("..data").symlink_metadata().ok()?.modified().ok()?;
+    Some(jiff::Timestamp::try_from(changed_at).ok()?.as_millisecond())
 }

@@ -63,6 +63,7 @@ impl Board {
             wal_volume: None,
             logical_slots: Vec::new(),
             plain_refusals: Default::default(),
+            secrets_changed_at_ms: None,
             silence: None,
             divergent: None,
             digest: None,

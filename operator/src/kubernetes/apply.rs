@@ -7,14 +7,13 @@ use k8s_openapi::NamespaceResourceScope;
 use kube::{
     Api, Client, Resource, ResourceExt,
     api::{ObjectMeta, Patch, PatchParams},
-    runtime::reflector::Store,
 };
 use pgherd_crds::names::keys;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
 use super::{
-    cache,
+    kept::Kept,
     owner::{is_controlled_by, is_orphan_of},
 };
 
@@ -126,7 +125,7 @@ impl Applier<'_> {
     ///
     /// # Errors
     /// [`ApplyError`]; nothing was written but perhaps in the case of [`ApplyError::Patch`].
-    pub async fn apply<K>(&self, store: &Store<K>, desired: &K, memory: &mut AppliedObjects) -> Result<bool, ApplyError>
+    pub async fn apply<K>(&self, store: &Kept<K>, desired: &K, memory: &mut AppliedObjects) -> Result<bool, ApplyError>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
             + Clone
@@ -139,7 +138,7 @@ impl Applier<'_> {
         let id = format!("{}/{}", key.kind, key.name);
         let namespace = desired.namespace().unwrap_or_default();
         let hash = self.hash(desired, &key)?;
-        let live = cache::get(store, &namespace, &key.name);
+        let live = store.get(&namespace, &key.name);
         let before = live.as_ref().map(|live| version_of(live.meta()));
         let api = Api::<K>::namespaced(self.client.clone(), &namespace);
         let found = match memory.need(&id, hash, before.as_deref(), self.now_ms) {

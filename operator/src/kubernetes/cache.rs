@@ -1,7 +1,7 @@
-//! Reflector stores: what watches have seen, selected by the label `app.kubernetes.io/managed-by=pgherd`. Reads are
+//! The stores: what watches have seen, selected by the label `app.kubernetes.io/managed-by=pgherd`. Reads are
 //! stale by the watch's delay; the register is never read from here.
 
-use std::{fmt::Debug, future::ready, sync::Arc};
+use std::{fmt::Debug, future::ready};
 
 use futures::StreamExt;
 
@@ -15,24 +15,20 @@ use k8s_openapi::api::{
     rbac::v1::{Role, RoleBinding},
 };
 use kube::{
-    Client, Resource, ResourceExt,
-    runtime::{
-        WatchStreamExt,
-        reflector::{ObjectRef, Store, store},
-        watcher,
-        watcher::Event,
-    },
+    Client, ResourceExt,
+    runtime::{WatchStreamExt, watcher, watcher::Event},
 };
 use pgherd_crds::{
     Backup, BackupSchedule, PostgresCluster, PostgresRole,
     names::{MANAGER, keys},
 };
-use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 
 use super::{
     changes::Changes,
     client::watch_config,
+    copies::Copies,
+    kept::{Form, Keepable, Keeper, Kept},
     nodes::Nodes,
     scope::Scope,
     watched::{Watched, keep_readable},
@@ -43,25 +39,25 @@ use crate::telemetry::error_chain;
 #[derive(Clone)]
 #[expect(missing_docs, reason = "each field is named after its kind")]
 pub struct Stores {
-    pub clusters: Store<PostgresCluster>,
-    pub schedules: Store<BackupSchedule>,
-    pub backups: Store<Backup>,
-    pub postgres_roles: Store<PostgresRole>,
-    /// Without what [`trim_pod`] drops.
-    pub pods: Store<Pod>,
-    pub claims: Store<PersistentVolumeClaim>,
-    pub jobs: Store<Job>,
-    pub stateful_sets: Store<StatefulSet>,
-    pub deployments: Store<Deployment>,
-    pub services: Store<Service>,
-    pub config_maps: Store<ConfigMap>,
-    pub accounts: Store<ServiceAccount>,
-    pub roles: Store<Role>,
-    pub role_bindings: Store<RoleBinding>,
-    pub budgets: Store<PodDisruptionBudget>,
-    pub network_policies: Store<NetworkPolicy>,
+    pub clusters: Kept<PostgresCluster>,
+    pub schedules: Kept<BackupSchedule>,
+    pub backups: Kept<Backup>,
+    pub postgres_roles: Kept<PostgresRole>,
+    pub pods: Kept<Pod>,
+    pub claims: Kept<PersistentVolumeClaim>,
+    pub jobs: Kept<Job>,
+    pub stateful_sets: Kept<StatefulSet>,
+    pub deployments: Kept<Deployment>,
+    pub services: Kept<Service>,
+    pub config_maps: Kept<ConfigMap>,
+    pub accounts: Kept<ServiceAccount>,
+    pub roles: Kept<Role>,
+    pub role_bindings: Kept<RoleBinding>,
+    pub budgets: Kept<PodDisruptionBudget>,
+    pub network_policies: Kept<NetworkPolicy>,
     pub nodes: Nodes,
     pub changes: Changes,
+    pub copies: Copies,
 }
 
 /// The tasks that fill the stores; dropping them ends the watches.
@@ -76,11 +72,12 @@ impl Stores {
         starter.tasks.spawn(watch_nodes);
         let stores = Self {
             // Their controller has a watch of its own.
-            clusters: starter.start(None, |_| None, |_| ()),
-            schedules: starter.start(None, |schedule: &BackupSchedule| Some(&schedule.spec.cluster_ref.name), |_| ()),
-            backups: starter.start(None, |backup: &Backup| Some(&backup.spec.cluster_ref.name), |_| ()),
-            postgres_roles: starter.start(None, |role: &PostgresRole| Some(&role.spec.cluster_ref.name), |_| ()),
-            pods: starter.start(Some(managed()), find_cluster, trim_pod),
+            clusters: starter.start(None, Form::Whole, |_| None),
+            schedules: starter
+                .start(None, Form::Whole, |schedule: &BackupSchedule| Some(&schedule.spec.cluster_ref.name)),
+            backups: starter.start(None, Form::Whole, |backup: &Backup| Some(&backup.spec.cluster_ref.name)),
+            postgres_roles: starter.start(None, Form::Whole, |role: &PostgresRole| Some(&role.spec.cluster_ref.name)),
+            pods: starter.start_owned(),
             claims: starter.start_owned(),
             jobs: starter.start_owned(),
             stateful_sets: starter.start_owned(),
@@ -94,6 +91,7 @@ impl Stores {
             network_policies: starter.start_owned(),
             nodes,
             changes: starter.changes,
+            copies: Copies::default(),
         };
         (stores, Watches(starter.tasks))
     }
@@ -120,30 +118,22 @@ impl Stores {
             postgres_roles: _,
             deployments: _,
             changes: _,
+            copies: _,
         } = self;
-        wait(clusters).await;
-        wait(schedules).await;
-        wait(backups).await;
-        wait(pods).await;
-        wait(claims).await;
-        wait(jobs).await;
-        wait(stateful_sets).await;
-        wait(services).await;
-        wait(config_maps).await;
-        wait(accounts).await;
-        wait(roles).await;
-        wait(role_bindings).await;
-        wait(budgets).await;
-        wait(network_policies).await;
-    }
-}
-
-async fn wait<K>(store: &Store<K>)
-where
-    K: Resource<DynamicType = ()> + Clone + 'static,
-{
-    if store.wait_until_ready().await.is_err() {
-        tracing::error!(kind = %K::kind(&()), "a watch ended");
+        clusters.wait_until_ready().await;
+        schedules.wait_until_ready().await;
+        backups.wait_until_ready().await;
+        pods.wait_until_ready().await;
+        claims.wait_until_ready().await;
+        jobs.wait_until_ready().await;
+        stateful_sets.wait_until_ready().await;
+        services.wait_until_ready().await;
+        config_maps.wait_until_ready().await;
+        accounts.wait_until_ready().await;
+        roles.wait_until_ready().await;
+        role_bindings.wait_until_ready().await;
+        budgets.wait_until_ready().await;
+        network_policies.wait_until_ready().await;
     }
 }
 
@@ -155,19 +145,6 @@ fn find_cluster<K: ResourceExt>(object: &K) -> Option<&String> {
     object.labels().get(keys::CLUSTER)
 }
 
-/// Pods take most of the operator's memory, and nobody reads the largest parts of them.
-fn trim_pod(pod: &mut Pod) {
-    let Some(spec) = &mut pod.spec else { return };
-    spec.affinity = None;
-    for container in spec.init_containers.iter_mut().flatten().chain(&mut spec.containers) {
-        (container.env, container.volume_mounts, container.ports) = (None, None, None);
-    }
-    if let Some(volumes) = &mut spec.volumes {
-        volumes.retain(|volume| volume.persistent_volume_claim.is_some());
-        volumes.shrink_to_fit();
-    }
-}
-
 struct Starter<'a> {
     client: &'a Client,
     scope: &'a Scope,
@@ -176,82 +153,52 @@ struct Starter<'a> {
 }
 
 impl Starter<'_> {
-    fn start_owned<K>(&mut self) -> Store<K>
+    fn start_owned<K>(&mut self) -> Kept<K>
     where
-        K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
-            + Clone
-            + Debug
-            + DeserializeOwned
-            + Send
-            + Sync
-            + 'static,
+        K: Keepable<Scope = NamespaceResourceScope> + Clone + Debug + Send + Sync + 'static,
     {
-        self.start(Some(managed()), find_cluster, |_| ())
+        self.start(Some(managed()), Form::Json, find_cluster)
     }
 
-    fn start<K>(&mut self, labels: Option<String>, cluster_of: fn(&K) -> Option<&String>, trim: fn(&mut K)) -> Store<K>
+    fn start<K>(&mut self, labels: Option<String>, form: Form, cluster_of: fn(&K) -> Option<&String>) -> Kept<K>
     where
-        K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
-            + Clone
-            + Debug
-            + DeserializeOwned
-            + Send
-            + Sync
-            + 'static,
+        K: Keepable<Scope = NamespaceResourceScope> + Clone + Debug + Send + Sync + 'static,
     {
         let config = watcher::Config { label_selector: labels, ..watch_config() };
-        let (reader, writer) = store::<K>();
-        let known = reader.clone();
+        let (mut keeper, kept) = Keeper::new(form, cluster_of);
+        let (known, changes) = (kept.clone(), self.changes.clone());
         let events = watcher(self.scope.api::<Watched<K>>(self.client), config)
             .default_backoff()
-            .filter_map(move |event| ready(event.map(|event| keep_readable(event, &known)).transpose()))
-            .modify(trim)
-            .reflect(writer);
-        let changes = self.changes.clone();
+            .filter_map(move |event| ready(event.map(|event| keep_readable(event, &known)).transpose()));
         self.tasks.spawn(events.for_each(move |event| {
             match event {
-                Ok(Event::Apply(object) | Event::Delete(object)) => {
-                    if let Some(cluster) = cluster_of(&object) {
-                        changes.tell(object.namespace().unwrap_or_default(), cluster.clone());
-                    }
-                }
-                Ok(Event::InitDone) => changes.tell_all(),
-                Ok(Event::Init | Event::InitApply(_)) => {}
+                Ok(event) => note(event, &mut keeper, &changes, cluster_of),
                 Err(error) => {
                     tracing::warn!(kind = %K::kind(&()), error = error_chain(&error), "a watch failed and begins again");
                 }
             }
             ready(())
         }));
-        reader
+        kept
     }
 }
 
-/// The object with this name.
-#[must_use]
-pub fn get<K>(store: &Store<K>, namespace: &str, name: &str) -> Option<Arc<K>>
-where
-    K: Resource<DynamicType = ()> + Clone + 'static,
-{
-    store.get(&ObjectRef::new(name).within(namespace))
-}
-
-/// The objects that carry the label of this cluster, in no order.
-#[must_use]
-pub fn of_cluster<K>(store: &Store<K>, namespace: &str, cluster: &str) -> Vec<Arc<K>>
-where
-    K: Resource<DynamicType = ()> + Clone + 'static,
-{
-    store.state_filter(|object| {
-        object.meta().namespace.as_deref() == Some(namespace)
-            && find_cluster(object).is_some_and(|label| label == cluster)
-    })
-}
-
-/// The Backups of this cluster, in no order.
-#[must_use]
-pub fn list_backups(store: &Store<Backup>, namespace: &str, cluster: &str) -> Vec<Arc<Backup>> {
-    store.state_filter(|backup| {
-        backup.metadata.namespace.as_deref() == Some(namespace) && backup.spec.cluster_ref.name == cluster
-    })
+/// A cluster is told of a change once that can be read.
+fn note<K: Keepable>(
+    event: Event<K>,
+    keeper: &mut Keeper<K>,
+    changes: &Changes,
+    cluster_of: fn(&K) -> Option<&String>,
+) {
+    let is_listed = matches!(event, Event::InitDone);
+    let changed = match &event {
+        Event::Apply(object) | Event::Delete(object) => object.namespace().zip(cluster_of(object).cloned()),
+        Event::Init | Event::InitApply(_) | Event::InitDone => None,
+    };
+    keeper.note(event);
+    if let Some((namespace, cluster)) = changed {
+        changes.tell(namespace, cluster);
+    } else if is_listed {
+        changes.tell_all();
+    }
 }

@@ -8,6 +8,8 @@ use kube::{Client, Config, runtime::watcher};
 /// The API server ends a watch after this many seconds, and it is begun anew from where it was; five seconds later it counts
 /// as dead.
 const WATCH_SECONDS: u32 = 20;
+/// Objects in one page of a list. All kinds are listed at once, and a page is in memory several times over.
+const PAGE: u32 = 100;
 /// An answer on which nothing arrives for this long has failed. Longer than a watch.
 const READ: Duration = Duration::from_secs(30);
 /// Connecting, and sending a request.
@@ -30,5 +32,5 @@ pub async fn connect() -> Result<Client, Box<dyn std::error::Error>> {
 /// What every watch begins with.
 #[must_use]
 pub fn watch_config() -> watcher::Config {
-    watcher::Config::default().timeout(WATCH_SECONDS)
+    watcher::Config::default().timeout(WATCH_SECONDS).page_size(PAGE)
 }

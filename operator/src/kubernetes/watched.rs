@@ -6,11 +6,7 @@ use std::{borrow::Cow, sync::Arc};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::{
     Resource,
-    runtime::{
-        events::EventType,
-        reflector::{ObjectRef, Store},
-        watcher::Event,
-    },
+    runtime::{events::EventType, watcher::Event},
 };
 use serde::{
     Deserialize, Deserializer,
@@ -18,7 +14,10 @@ use serde::{
 };
 use serde_json::Value;
 
-use super::events::Recorder;
+use super::{
+    events::Recorder,
+    kept::{Keepable, Kept},
+};
 
 /// An object of the kind `K`, or what is known of one that can't be read.
 #[derive(Clone, Debug)]
@@ -99,10 +98,7 @@ impl<K: Resource<DynamicType = ()> + Clone> Watched<K> {
 
 /// What a store of readable objects learns from an event. An object that can't be read is there without the fields in question, for it does
 /// exist; if it is nothing without them, as it was read last.
-pub fn keep_readable<K>(event: Event<Watched<K>>, known: &Store<K>) -> Option<Event<K>>
-where
-    K: Resource<DynamicType = ()> + DeserializeOwned + Clone + 'static,
-{
+pub fn keep_readable<K: Keepable + Clone>(event: Event<Watched<K>>, known: &Kept<K>) -> Option<Event<K>> {
     let whole = |watched: Watched<K>| match watched {
         Watched::Whole(object) => Some(Arc::unwrap_or_clone(object)),
         Watched::Unreadable(object) => {
@@ -110,7 +106,7 @@ where
             let name = metadata.name.as_deref().unwrap_or_default();
             let namespace = metadata.namespace.as_deref().unwrap_or_default();
             tracing::error!(kind = %K::kind(&()), namespace, name, field = unread.path, error = unread.why, "an object can't be read");
-            let last = || known.get(&ObjectRef::new(name).within(namespace)).map(Arc::unwrap_or_clone);
+            let last = || known.get(namespace, name).map(Arc::unwrap_or_clone);
             object.read_partly().map(|(object, _)| object).or_else(last)
         }
     };

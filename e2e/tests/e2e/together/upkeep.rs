@@ -24,6 +24,7 @@ async fn pods_are_restarted_by_hand_and_the_cluster_sleeps_over_night() -> Resul
         cluster.wait_ready(2).await?;
         let rows = "CREATE TABLE t AS SELECT 'evening' AS x; ALTER TABLE t OWNER TO app";
         psql(namespace, &cluster.primary().await?, "app", rows).await?;
+        change_password(&cluster).await?;
         restart(&cluster).await?;
         dump_from_replica(namespace).await?;
         psql(namespace, &cluster.primary().await?, "app", "INSERT INTO t VALUES ('late')").await?;
@@ -33,6 +34,22 @@ async fn pods_are_restarted_by_hand_and_the_cluster_sleeps_over_night() -> Resul
         claim(found == "evening late", || format!("after the night there is \"{found}\""))
     })
     .await
+}
+
+/// The operator reads the Secrets of a cluster at rest less often than this test waits, so the agents must tell it.
+async fn change_password(cluster: &Cluster) -> Result<()> {
+    let namespace = &cluster.namespace;
+    // The second time it has been at rest for a while.
+    for password in ["first-one", "second-one"] {
+        let patch = json!({"stringData": {"password": password}}).to_string();
+        kubectl(namespace, &["patch", "secret", "c-app", "--patch", &patch]).await?;
+        until("the Secret's uri to follow its password", PATIENCE, async || {
+            let follows = read_key(namespace, "c-app", "uri").await?.contains(password);
+            Ok(if follows { Look::Done(()) } else { Look::NotYet("it has another one".to_owned()) })
+        })
+        .await?;
+    }
+    Ok(())
 }
 
 /// Pods are deleted in the order that the condition gives.

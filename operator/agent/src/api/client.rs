@@ -10,7 +10,7 @@ use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri, header};
 use hyper::{
     body::Incoming,
-    client::conn::http1::{SendRequest, handshake},
+    client::conn::http1::{Builder, SendRequest},
 };
 use hyper_util::rt::TokioIo;
 use pgherd_core::agent_api::AgentError;
@@ -20,11 +20,15 @@ use tokio::net::{TcpStream, ToSocketAddrs};
 use tokio_rustls::TlsConnector;
 use tokio_util::task::AbortOnDropHandle;
 
+/// The operator holds a connection to every agent. The head of an answer must fit; a body comes in pieces.
+const READ_BYTES: usize = 2 << 10;
+
 /// A connection to an agent. Requests follow one another, and what is under way ends when it is dropped.
 pub struct Connection {
     requests: SendRequest<Body>,
     host: HeaderValue,
-    _driver: AbortOnDropHandle<()>,
+    /// Its error is seen by the request.
+    _driver: AbortOnDropHandle<hyper::Result<()>>,
 }
 
 impl Connection {
@@ -39,12 +43,9 @@ impl Connection {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         let stream = TlsConnector::from(tls).connect(name, stream).await?;
-        let (requests, driver) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-        let driver = tokio::spawn(async move {
-            // The error is seen by the request.
-            let _ = driver.await;
-        });
-        Ok(Self { requests, host, _driver: AbortOnDropHandle::new(driver) })
+        let opened = Builder::new().read_buf_exact_size(Some(READ_BYTES)).handshake(TokioIo::new(stream));
+        let (requests, driver) = opened.await.map_err(io::Error::other)?;
+        Ok(Self { requests, host, _driver: AbortOnDropHandle::new(tokio::spawn(driver)) })
     }
 
     /// Sends JSON; answers as soon as the answer begins.

@@ -288,6 +288,9 @@ pub struct InstanceStatus {
     /// What an earlier primary had beyond the history, and where it is kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub divergent: Option<DivergentTail>,
+    /// When the kubelet last changed a mounted Secret of the cluster, in Unix milliseconds. The operator then reads them again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secrets_changed_at_ms: Option<i64>,
     /// [`Self::digest`] as the agent computes it; none from an agent without `POST /v1/changes`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<u64>,

@@ -182,6 +182,17 @@ impl HolderWatch<'_> {
         if self.view.can_prove(is_deaf) { CONFIRM_MS.min(silence_ms) } else { silence_ms }
     }
 
+    /// In how many milliseconds the holder will have been silent for long enough, on this observer's clock or on those of its replicas.
+    fn silence_left_ms(&self, unreachable_ms: u64) -> u64 {
+        let own_ms = self.silence_needed_ms().saturating_sub(unreachable_ms);
+        let heard = self.view.others().filter_map(|status| status.silence.as_ref());
+        let shortest_ms = heard.filter(|heard| heard.upstream == self.holder.pod).map(|heard| heard.ms).min();
+        match shortest_ms.map(|ms| self.timings.silence_ms.saturating_add(self.delay_ms).saturating_sub(ms)) {
+            Some(theirs_ms @ 1..) => own_ms.min(theirs_ms.max(CONFIRM_MS.saturating_sub(unreachable_ms))),
+            _ => own_ms,
+        }
+    }
+
     /// No instance that answers has heard from its upstream lately. Replicas that are no voters speak for the holder
     /// as well.
     fn nobody_receives(&self) -> bool {
@@ -277,7 +288,7 @@ impl HolderWatch<'_> {
                 (format!("{pod}, the primary's pod, does not exist any more"), left)
             }
             Some(ms) => {
-                let quick = self.silence_needed_ms().saturating_sub(ms).max(self.hearing_left_ms());
+                let quick = self.silence_left_ms(ms).max(self.hearing_left_ms());
                 let left = if quick > 0 { left.min(quick) } else { left };
                 (format!("{pod} has not answered for {ms} ms"), left)
             }

@@ -30,10 +30,7 @@ use super::{
 use crate::{
     context::Context,
     controllers::postgres_cluster::tls,
-    kubernetes::{
-        agent_client::{AgentAddress, AgentCallError, AgentClient, OperatorIdentity},
-        cache,
-    },
+    kubernetes::agent_client::{AgentAddress, AgentCallError, AgentClient, OperatorIdentity},
     telemetry::error_chain,
 };
 
@@ -65,7 +62,7 @@ impl Round<'_> {
             return Ok(Action::requeue(ASK_EVERY));
         }
         self.context.archive_looks.note(&key, self.now);
-        let cached = cache::list_backups(&self.context.stores.backups, &self.namespace, cluster);
+        let cached = self.context.stores.backups.of_cluster(&self.namespace, cluster);
         let others = cached.iter().map(|other| &**other).filter(|other| other.uid() != self.backup.uid());
         let all: Vec<&Backup> = others.chain([self.backup]).filter(|backup| is_announced(backup)).collect();
         if is_new {
@@ -140,12 +137,12 @@ impl Round<'_> {
 
     async fn find_primary(&self) -> Result<(Arc<AgentClient>, AgentAddress), String> {
         let (context, namespace, name) = (self.context, &self.namespace, &self.backup.spec.cluster_ref.name);
-        let Some(cluster) = cache::get(&context.stores.clusters, namespace, name) else {
+        let Some(cluster) = context.stores.clusters.get(namespace, name) else {
             context.archive_looks.forget(&format!("{namespace}/{name}"));
             return Err("the cluster is gone".to_owned());
         };
         let primary = cluster.status.as_ref().and_then(|status| status.primary.as_deref()).unwrap_or_default();
-        let pod = cache::get(&context.stores.pods, namespace, primary);
+        let pod = context.stores.pods.get(namespace, primary);
         let ip = pod.and_then(|pod| find_ip(&pod)).ok_or("the cluster has no primary")?;
         let identity = read_identity(context, namespace, name).await?;
         let client =

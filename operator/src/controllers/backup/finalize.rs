@@ -28,7 +28,7 @@ use crate::{
             store_job::{build_store_job, render_job_name},
         },
     },
-    kubernetes::{cache::list_backups, owner::controller_reference},
+    kubernetes::owner::controller_reference,
 };
 
 /// The data is to go with the object.
@@ -82,7 +82,7 @@ impl Round<'_> {
     /// When the newest restorable backup of the cluster, another one than this, was complete.
     fn find_newest_complete(&self) -> Option<Timestamp> {
         let cluster = &self.backup.spec.cluster_ref.name;
-        let backups = list_backups(&self.context.stores.backups, &self.namespace, cluster);
+        let backups = self.context.stores.backups.of_cluster(&self.namespace, cluster);
         let others = backups.iter().filter(|other| other.uid().as_deref() != Some(&self.uid));
         let complete = others.filter_map(|other| {
             let status = other.status.as_ref().filter(|status| is_good(status))?;
@@ -141,8 +141,9 @@ impl Round<'_> {
         let name = self.backup.name_any();
         let Some(owner_uid) = observed.cluster.as_ref().and_then(|cluster| cluster.uid()) else { return Ok(None) };
         let label = (keys::BACKUP, name.as_str());
+        let cluster = (self.namespace.as_str(), self.backup.spec.cluster_ref.name.as_str());
         let run: Option<Run<PruneJobConfig, _>> =
-            observe_last_run(self.context, DELETION, &owner_uid, label, None).await?;
+            observe_last_run(self.context, DELETION, cluster, &owner_uid, label, None).await?;
         // An earlier Backup may have had the same name.
         let Some(mut run) = run.filter(|run| run.config.ran_for == self.uid) else { return Ok(None) };
         // A pod whose Secret is missing waits without a word.

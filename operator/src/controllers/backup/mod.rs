@@ -39,7 +39,7 @@ use pgherd_crds::{
 use super::{control_loop::ControlLoop, job::BACKUP};
 use crate::{
     context::Context,
-    kubernetes::{cache::list_backups, client::watch_config, watched::Watched},
+    kubernetes::{client::watch_config, watched::Watched},
 };
 
 const LOOP: ControlLoop =
@@ -52,7 +52,7 @@ pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
         .owns(context.api::<Job>(), watch_config().labels(&jobs))
         .watches(context.api::<Watched<PostgresCluster>>(), watch_config(), move |cluster| {
             let of_cluster =
-                list_backups(&backups, cluster.namespace().as_deref().unwrap_or_default(), &cluster.name_any());
+                backups.of_cluster(cluster.namespace().as_deref().unwrap_or_default(), &cluster.name_any());
             let unfinished = of_cluster.into_iter().filter(|backup| observe::is_unfinished(backup));
             unfinished.map(|backup| ObjectRef::from_obj(&Watched::Whole(backup))).collect::<Vec<_>>()
         });

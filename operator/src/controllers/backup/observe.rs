@@ -32,7 +32,7 @@ use crate::{
         },
         postgres_cluster::validate::{ValidatedStore, store::find_store},
     },
-    kubernetes::{cache, owner::is_controlled_by, watched::Watched},
+    kubernetes::{owner::is_controlled_by, watched::Watched},
 };
 
 /// What a round sees.
@@ -49,7 +49,7 @@ pub async fn observe(context: &Context, backup: &Backup, namespace: &str, uid: &
     let phase = status.phase.unwrap_or_default();
     let unfinished = matches!(phase, BackupPhase::Pending | BackupPhase::Running);
     let cluster_name = backup.spec.cluster_ref.name.clone();
-    let cluster = cache::get(&context.stores.clusters, namespace, &cluster_name);
+    let cluster = context.stores.clusters.get(namespace, &cluster_name);
     let (mut facts, mut in_use) = (None, None);
     if let Some(cluster) = &cluster {
         let mut seen = ClusterFacts {
@@ -97,7 +97,10 @@ pub(in crate::controllers) fn find_completed_at(status: &BackupStatus) -> Option
 }
 
 fn observe_pods(context: &Context, namespace: &str, cluster: &str) -> Vec<PodFacts> {
-    cache::of_cluster(&context.stores.pods, namespace, cluster)
+    context
+        .stores
+        .pods
+        .of_cluster(namespace, cluster)
         .iter()
         .filter(|pod| names::ordinal(cluster, &pod.name_any()).is_some())
         .map(|pod| PodFacts {

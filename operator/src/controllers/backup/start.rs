@@ -22,7 +22,7 @@ use super::{
 use crate::{
     commands::backup::config::{CompressionConfig, IncrementalConfig},
     controllers::job::create::create_job,
-    kubernetes::{apply::ApplyError, cache::list_backups, owner::controller_reference},
+    kubernetes::{apply::ApplyError, owner::controller_reference},
     telemetry::error_chain,
 };
 
@@ -33,7 +33,7 @@ impl Round<'_> {
     /// What the Job is told of an incremental backup, if one is wanted: nothing is to be built on a backup that turned out bad.
     fn find_incremental(&self) -> Option<IncrementalConfig> {
         let wanted = self.backup.spec.incremental.as_ref()?;
-        let backups = list_backups(&self.context.stores.backups, &self.namespace, &self.backup.spec.cluster_ref.name);
+        let backups = self.context.stores.backups.of_cluster(&self.namespace, &self.backup.spec.cluster_ref.name);
         let bad = backups.iter().filter_map(|other| {
             let status = other.status.as_ref().filter(|status| status.restorable == Some(false) && !is_good(status))?;
             status.id.clone()

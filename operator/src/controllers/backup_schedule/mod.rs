@@ -16,10 +16,7 @@ use std::{sync::Arc, time::Duration};
 use k8s_openapi::api::batch::v1::Job;
 use kube::{
     ResourceExt,
-    runtime::{
-        Controller,
-        reflector::{ObjectRef, Store},
-    },
+    runtime::{Controller, reflector::ObjectRef},
 };
 use pgherd_crds::{
     Backup, BackupSchedule, PostgresCluster,
@@ -32,7 +29,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    kubernetes::{client::watch_config, watched::Watched},
+    kubernetes::{client::watch_config, kept::Kept, watched::Watched},
 };
 
 const LOOP: ControlLoop =
@@ -58,14 +55,12 @@ pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
 
 /// The schedules of a cluster.
 fn list_schedules(
-    store: &Store<BackupSchedule>,
+    store: &Kept<BackupSchedule>,
     namespace: Option<&str>,
     cluster: &str,
 ) -> Vec<ObjectRef<Watched<BackupSchedule>>> {
     store
-        .state_filter(|schedule| {
-            schedule.spec.cluster_ref.name == cluster && schedule.metadata.namespace.as_deref() == namespace
-        })
+        .of_cluster(namespace.unwrap_or_default(), cluster)
         .into_iter()
         .map(|schedule| ObjectRef::from_obj(&Watched::Whole(schedule)))
         .collect()

@@ -1,4 +1,4 @@
-//! What a round of a BackupSchedule sees, from the reflector stores alone. They may lag: a run is named after its time, so
+//! What a round of a BackupSchedule sees, from the stores alone. They may lag: a run is named after its time, so
 //! that it can't be made twice, and Backups of one cluster wait for each other in any case.
 
 use jiff::{SignedDuration, Timestamp};
@@ -7,7 +7,7 @@ use pgherd_core::backup::schedule::Schedule;
 use pgherd_crds::{Backup, BackupSchedule, Reason, names::keys, v1alpha1::backup::BackupPhase};
 
 use super::decide::{KnownBackup, KnownState, ScheduleFacts};
-use crate::{context::Context, controllers::backup::observe::find_completed_at, kubernetes::cache};
+use crate::{context::Context, controllers::backup::observe::find_completed_at};
 
 /// Completed Backups that are kept where the spec says nothing.
 const KEEP_COMPLETED: u32 = 10;
@@ -19,13 +19,12 @@ pub fn observe(context: &Context, schedule: &BackupSchedule, namespace: &str) ->
     let (name, spec) = (schedule.name_any(), &schedule.spec);
     let cluster = &spec.cluster_ref.name;
     let limit = |limit: Option<u32>, otherwise: u32| usize::try_from(limit.unwrap_or(otherwise)).unwrap_or(usize::MAX);
-    let backups = cache::list_backups(&context.stores.backups, namespace, cluster);
+    let backups = context.stores.backups.of_cluster(namespace, cluster);
     ScheduleFacts {
         name: name.clone(),
         schedule: Schedule::parse(&spec.schedule, spec.time_zone.as_deref()),
         suspended: spec.suspend.unwrap_or(false),
-        hibernates: cache::get(&context.stores.clusters, namespace, cluster)
-            .is_some_and(|cluster| cluster.spec.instances == 0),
+        hibernates: context.stores.clusters.get(namespace, cluster).is_some_and(|cluster| cluster.spec.instances == 0),
         starting_deadline: spec.starting_deadline_seconds.map(SignedDuration::from_secs),
         since: find_since(schedule),
         blocked: observe_block(context, namespace, cluster),
@@ -49,7 +48,7 @@ fn find_since(schedule: &BackupSchedule) -> Timestamp {
 }
 
 fn observe_block(context: &Context, namespace: &str, cluster: &str) -> Option<(Reason, String)> {
-    let Some(found) = cache::get(&context.stores.clusters, namespace, cluster) else {
+    let Some(found) = context.stores.clusters.get(namespace, cluster) else {
         let message = format!("there is no PostgresCluster {cluster} (spec.clusterRef.name) in this namespace");
         return Some((Reason::ClusterNotFound, message));
     };
@@ -79,9 +78,10 @@ pub(super) fn describe_backup(backup: &Backup, schedule: &str) -> Option<KnownBa
 
 /// Backups that clusters are to be restored from which have no data yet.
 fn observe_pinned(context: &Context, namespace: &str) -> std::collections::BTreeSet<String> {
-    let clusters = context.stores.clusters.state_filter(|cluster| cluster.namespace().as_deref() == Some(namespace));
+    let clusters = context.stores.clusters.all();
     clusters
         .iter()
+        .filter(|cluster| cluster.metadata.namespace.as_deref() == Some(namespace))
         .filter(|cluster| cluster.status.as_ref().is_none_or(|status| status.system_id.is_none()))
         .filter_map(|cluster| {
             let recovery = cluster.spec.bootstrap.as_ref()?.recovery.as_ref()?;

@@ -20,7 +20,7 @@ use super::{
 use crate::{
     context::Context,
     controllers::maintenance::{Maintenance, ScheduleRound, StoreTarget, delete_backup, maintain},
-    kubernetes::{cache, owner::controller_reference, watched::Watched},
+    kubernetes::{owner::controller_reference, watched::Watched},
 };
 
 /// A timer may be this far ahead of the wall clock, which can be set; then it is looked again.
@@ -155,7 +155,7 @@ async fn delete_backups(
     plan: &Plan,
 ) -> Result<(), ScheduleControllerError> {
     for name in &plan.delete {
-        let Some(backup) = cache::get(&context.stores.backups, namespace, name) else { continue };
+        let Some(backup) = context.stores.backups.get(namespace, name) else { continue };
         if backup.labels().get(keys::SCHEDULE) == Some(&schedule.name_any()) {
             delete_backup(context, namespace, &backup).await?;
         }

@@ -101,10 +101,10 @@ pub async fn observe_end(context: &Context, job: &Job) -> Result<Option<WorkEnd>
 
 /// The pods of a Job, as the watch has seen them.
 pub(super) fn list_pods(context: &Context, namespace: &str, job: &str) -> Vec<std::sync::Arc<Pod>> {
-    context.stores.pods.state_filter(|pod| {
-        pod.metadata.namespace.as_deref() == Some(namespace)
-            && pod.labels().get(JOB_NAME).is_some_and(|name| name == job)
-    })
+    // They have no label of a cluster.
+    let mut pods = context.stores.pods.of_cluster(namespace, "");
+    pods.retain(|pod| pod.labels().get(JOB_NAME).is_some_and(|name| name == job));
+    pods
 }
 
 /// Of a pod: none while the container that does the work has not ended in it. Without one: what the Job itself says.

@@ -1,4 +1,4 @@
-//! The last run of the Jobs that work on the store for one object: whether it is under way, or how it ended. From the reflector stores, but for
+//! The last run of the Jobs that work on the store for one object: whether it is under way, or how it ended. From the stores, but for
 //! the pod of a Job that has ended: it carries the outcome.
 
 use jiff::{SignedDuration, Timestamp};
@@ -39,11 +39,13 @@ pub enum RunState<Outcome> {
 pub async fn observe_last_run<Config: DeserializeOwned, Outcome: DeserializeOwned>(
     context: &Context,
     kind: JobKind,
+    (namespace, cluster): (&str, &str),
     owner_uid: &str,
     (label, value): (&str, &str),
     concluded: Option<&str>,
 ) -> Result<Option<Run<Config, Outcome>>, JobError> {
-    let jobs = context.stores.jobs.state_filter(|job| {
+    let mut jobs = context.stores.jobs.of_cluster(namespace, cluster);
+    jobs.retain(|job| {
         let has = |key: &str, value: &str| job.labels().get(key).is_some_and(|found| found == value);
         has(keys::NAME, kind.app) && has(label, value) && is_controlled_by(&job.metadata, owner_uid)
     });

@@ -16,7 +16,6 @@ use crate::{
     },
     context::Context,
     controllers::backup::status::{Report, apply_status, build_status},
-    kubernetes::cache,
 };
 
 /// What a run found out about backups.
@@ -78,7 +77,7 @@ async fn remove_backup(round: &ScheduleRound<'_>, backup: &Backup) -> Result<(),
         return delete_backup(round.context, round.namespace, backup).await;
     }
     // The stores may lag: what is written is built on what there is.
-    let Some(fresh) = cache::get(&round.context.stores.backups, round.namespace, &name) else { return Ok(()) };
+    let Some(fresh) = round.context.stores.backups.get(round.namespace, &name) else { return Ok(()) };
     if mark_backup(round, &fresh, &Report::Pruned).await? {
         let note = "its data is not in the store any more";
         round.context.recorder.publish(&fresh.object_ref(&()), EventType::Warning, "Pruned", "Retention", note).await;
@@ -91,7 +90,7 @@ async fn mark_verified(
     config: &VerifyJobConfig,
     report: &Report<'_>,
 ) -> Result<(), MaintenanceError> {
-    let backup = cache::get(&round.context.stores.backups, round.namespace, &config.backup);
+    let backup = round.context.stores.backups.get(round.namespace, &config.backup);
     // Another one may have its name by now.
     if let Some(backup) = backup.filter(|backup| backup.uid().as_ref() == Some(&config.backup_uid)) {
         mark_backup(round, &backup, report).await?;

@@ -163,7 +163,8 @@ async fn run_task<T: Task>(
         Err(problem) => return Ok((status, Progress::refused::<T>(T::INVALID, problem))),
     };
     let label = (keys::SCHEDULE, round.owner.name.as_str());
-    let run = observe_last_run(round.context, T::KIND, &round.owner.uid, label, task.last_run().job).await?;
+    let cluster = (round.namespace, round.schedule.spec.cluster_ref.name.as_str());
+    let run = observe_last_run(round.context, T::KIND, cluster, &round.owner.uid, label, task.last_run().job).await?;
     let published = Progress::published::<T>(conditions);
     let look_after = |pause| Some(later(round.now, pause));
     Ok(match decide(&task, round.is_paused, run.as_ref(), round.now) {

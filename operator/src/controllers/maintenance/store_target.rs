@@ -1,5 +1,5 @@
 //! The part of an object store that a schedule's Jobs work on: the cluster that it belongs to, and the Backup objects that speak of it. From the
-//! reflector stores alone.
+//! stores alone.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -17,7 +17,6 @@ use crate::{
         backup::status::is_good,
         postgres_cluster::validate::{ValidatedStore, store::find_store},
     },
-    kubernetes::cache,
 };
 
 /// A cluster's part of its store.
@@ -33,11 +32,11 @@ impl StoreTarget {
     /// None while the cluster, its store or its system identifier is not known.
     #[must_use]
     pub fn observe(context: &Context, namespace: &str, cluster: &str) -> Option<Self> {
-        let found = cache::get(&context.stores.clusters, namespace, cluster)?;
+        let found = context.stores.clusters.get(namespace, cluster)?;
         let store = find_store(&found, namespace).ok().flatten()?;
         let system_id = found.status.as_ref()?.system_id.clone()?;
         let location = ClusterLocation { store: store.config.clone(), cluster: cluster.to_owned(), system_id };
-        let backups = cache::list_backups(&context.stores.backups, namespace, cluster);
+        let backups = context.stores.backups.of_cluster(namespace, cluster);
         Some(Self { cluster: found, store, location, backups })
     }
 
@@ -146,7 +145,7 @@ impl StoreTarget {
     /// there, and those that a new cluster is to be restored from (`held`, by name).
     pub(super) fn list_pinned(&self, context: &Context, schedule: &str, held: &BTreeSet<String>) -> Vec<String> {
         let namespace = self.cluster.namespace().unwrap_or_default();
-        let exists = |name: &str| cache::get(&context.stores.schedules, &namespace, name).is_some();
+        let exists = |name: &str| context.stores.schedules.get(&namespace, name).is_some();
         self.list_ids(|backup| {
             let foreign = match backup.labels().get(keys::SCHEDULE) {
                 None => true,

@@ -29,7 +29,6 @@ use crate::{
         backup::conditions::NewCondition,
         job::{JobKind, VERIFICATION, build::NewJob, create::JobError, last_run::Run},
     },
-    kubernetes::cache,
 };
 
 /// The parameter that replaying may depend on.
@@ -180,8 +179,7 @@ impl Task for VerificationTask {
 
 /// Bytes of the cluster's largest volume, which may have grown beyond the spec.
 fn find_largest_claim(round: &ScheduleRound<'_>) -> u64 {
-    let claims =
-        cache::of_cluster(&round.context.stores.claims, round.namespace, &round.schedule.spec.cluster_ref.name);
+    let claims = round.context.stores.claims.of_cluster(round.namespace, &round.schedule.spec.cluster_ref.name);
     let sizes = claims.iter().filter_map(|claim| claim.status.as_ref()?.capacity.as_ref()?.get("storage"));
     sizes.filter_map(|size| parse_bytes(&size.0).ok()).max().unwrap_or_default()
 }

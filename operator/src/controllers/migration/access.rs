@@ -11,7 +11,7 @@ use pgherd_core::{
 use pgherd_crds::{PostgresCluster, names, v1alpha1::postgres_cluster::MigrationStatus};
 
 use super::{MigrationRoundError, login::make_login};
-use crate::{context::Context, controllers::declared_roles::ConnectionSecret, kubernetes::cache::get};
+use crate::{context::Context, controllers::declared_roles::ConnectionSecret};
 
 /// Both ways.
 pub(super) struct Accesses {
@@ -36,7 +36,7 @@ pub(super) async fn find_access(
         return Ok(Err(format!("the Secret {secret} has no password")));
     };
     let source = match (&from.cluster, &from.connection_secret) {
-        (Some(name), _) => match get(&context.stores.clusters, &namespace, name) {
+        (Some(name), _) => match context.stores.clusters.get(&namespace, name) {
             Some(source) => make_login(context, &source, Some(secret), Vec::new())
                 .await?
                 .and_then(|()| describe(context, &source, &password)),

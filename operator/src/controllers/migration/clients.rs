@@ -14,7 +14,7 @@ use pgherd_crds::{
 use serde_json::json;
 
 use super::{COMPLETED, LEADING, MigrationRoundError};
-use crate::{context::Context, kubernetes::cache::get};
+use crate::context::Context;
 
 /// Leads them to where writes go.
 pub(super) async fn lead(
@@ -29,7 +29,7 @@ pub(super) async fn lead(
     let api: Api<Service> = Api::namespaced(context.client.clone(), &namespace);
     // That of the primary first: its clients wait.
     for name in [names::rw_service(source), names::ro_service(source), names::r_service(source)] {
-        let Some(live) = get(&context.stores.services, &namespace, &name) else { continue };
+        let Some(live) = context.stores.services.get(&namespace, &name) else { continue };
         let leads_to = live.spec.as_ref().and_then(|spec| spec.selector.as_ref()?.get(keys::CLUSTER));
         if leads_to == Some(target) {
             continue;

@@ -15,8 +15,11 @@ use crate::{
         declared_roles::{ConnectionSecret, Declared},
         roles::keep::keep_roles,
     },
-    kubernetes::{cache::get, events::EventType},
+    kubernetes::events::EventType,
 };
+
+/// Most clusters never have a part in a migration.
+const SELDOM: Duration = Duration::from_secs(60);
 
 /// Without an operator the password expires within this time.
 const VALID_FOR: SignedDuration = SignedDuration::from_hours(8 * 24);
@@ -51,8 +54,8 @@ pub(super) async fn make_login(
 pub(super) async fn take_back(context: &Context, cluster: &PostgresCluster) -> Result<Action, MigrationRoundError> {
     let again = Ok(Action::requeue(LOOK_AGAIN));
     let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
-    let targets = context.migrations.targets(&namespace, || context.stores.clusters.state());
-    let others = targets.iter().filter_map(|target| get(&context.stores.clusters, &namespace, target));
+    let targets = context.migrations.targets(&namespace, || context.stores.clusters.all());
+    let others = targets.iter().filter_map(|target| context.stores.clusters.get(&namespace, target));
     let parts = others.map(|other| find_part(&name, &other, &context.migrations.status(&other).unwrap_or_default()));
     let part = parts.max().unwrap_or(Part::None);
     let is_declared = cluster.spec.roles.iter().flatten().any(|role| role.name == MIGRATION_ROLE);
@@ -66,6 +69,9 @@ pub(super) async fn take_back(context: &Context, cluster: &PostgresCluster) -> R
         Err(error) if error.is_too_early() => return again,
         verdict => verdict?,
     };
+    if part == Part::None && verdict == Verdict::Done(Vec::new()) {
+        return Ok(Action::requeue(SELDOM));
+    }
     if let Verdict::Done(problems) = verdict
         && let Some(problem) = problems.first()
     {

@@ -8,10 +8,7 @@ mod login;
 
 use std::{sync::Arc, time::Duration};
 
-use kube::{
-    Resource, ResourceExt,
-    runtime::{Controller, controller::Action},
-};
+use kube::{Resource, ResourceExt, runtime::controller::Action};
 use pgherd_core::{
     agent_api::{MigrationGoal, MigrationPhase, MigrationRequest},
     cluster::changes::Change,
@@ -36,7 +33,7 @@ use super::{
 use crate::{
     context::Context,
     controllers::declared_roles::{declare_cluster_role, declare_role},
-    kubernetes::{agent_client::AgentCallError, cache::get, client::watch_config, events::EventType, watched::Watched},
+    kubernetes::{agent_client::AgentCallError, events::EventType, watched::Watched},
     telemetry::error_chain,
 };
 
@@ -53,7 +50,7 @@ const LOOP: ControlLoop =
     ControlLoop { name: "migration", object: "cluster", concurrency: 4, retry_after: Duration::from_secs(3) };
 
 pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
-    let clusters = Controller::new(context.api::<Watched<PostgresCluster>>(), watch_config());
+    let clusters = context.stores.copies.control(context.api());
     LOOP.run(clusters, reconcile, context, shutdown).await;
 }
 
@@ -133,7 +130,7 @@ async fn reconcile(
     if is_over(&status.phase) {
         // What fails here is tried again in each cluster's own rounds.
         let namespace = cluster.namespace().unwrap_or_default();
-        let source = status.cluster.as_ref().and_then(|name| get(&context.stores.clusters, &namespace, name));
+        let source = status.cluster.as_ref().and_then(|name| context.stores.clusters.get(&namespace, name));
         if let Some(source) = source {
             take_back(&context, &source).await?;
         }
@@ -240,11 +237,7 @@ fn build_request(
 }
 
 fn find_roles(context: &Context, cluster: &PostgresCluster) -> Vec<Arc<PostgresRole>> {
-    let (name, namespace) = (cluster.name_any(), cluster.namespace());
-    context
-        .stores
-        .postgres_roles
-        .state_filter(|role| role.namespace() == namespace && role.spec.cluster_ref.name == name)
+    context.stores.postgres_roles.of_cluster(&cluster.namespace().unwrap_or_default(), &cluster.name_any())
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
 //! Makes a full backup of a cluster whose store holds no good one: the first of a cluster with a schedule, and a new one after the store
-//! has changed or lost something. It reads the reflector stores alone, so at rest it sends no request.
+//! has changed or lost something. It reads the stores alone, so at rest it sends no request.
 
 mod decide;
 #[cfg(test)]
@@ -12,7 +12,7 @@ use pgherd_crds::{Backup, PostgresCluster};
 
 use self::decide::{Tries, decide, has_no_backup, is_failed_try};
 use super::maintenance::delete_backup;
-use crate::{context::Context, kubernetes::cache::list_backups, telemetry::error_chain};
+use crate::{context::Context, telemetry::error_chain};
 
 const ROUND: Duration = Duration::from_secs(2);
 
@@ -21,7 +21,7 @@ pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
     let mut tries: BTreeMap<Option<String>, Tries> = BTreeMap::new();
     let rounds = async {
         loop {
-            let clusters = context.stores.clusters.state();
+            let clusters = context.stores.clusters.all();
             tries.retain(|uid, _| clusters.iter().any(|cluster| cluster.metadata.uid == *uid));
             for cluster in &clusters {
                 if has_no_backup(cluster) && context.leadership.holds() {
@@ -39,10 +39,8 @@ pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
 
 async fn back_up(context: &Context, cluster: &PostgresCluster, tries: &mut Tries) {
     let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
-    let schedules = context.stores.schedules.state_filter(|schedule| {
-        schedule.metadata.namespace == cluster.metadata.namespace && schedule.spec.cluster_ref.name == name
-    });
-    let backups = list_backups(&context.stores.backups, &namespace, &name);
+    let schedules = context.stores.schedules.of_cluster(&namespace, &name);
+    let backups = context.stores.backups.of_cluster(&namespace, &name);
     let Some(backup) = decide(cluster, &schedules, &backups, tries, context.clock.now().wall) else { return };
     let api: Api<Backup> = Api::namespaced(context.client.clone(), &namespace);
     context.metrics.api_writes.inc();

@@ -19,7 +19,6 @@ use crate::{
     context::Context,
     kubernetes::{
         apply::{AppliedObjects, Applier, ApplyError},
-        cache::{get, of_cluster},
         owner::is_controlled_by,
     },
     telemetry::error_chain,
@@ -76,7 +75,7 @@ pub async fn apply_resources(
     round.note(applier.apply(&stores.roles, role, objects).await);
     round.note(applier.apply(&stores.role_bindings, role_binding, objects).await);
     round.note(applier.apply(&stores.config_maps, config_map, objects).await);
-    let claims = of_cluster(&stores.claims, &cluster.namespace, &cluster.name);
+    let claims = stores.claims.of_cluster(&cluster.namespace, &cluster.name);
     round.applied.problems.extend(await_former(claims.iter().map(|claim| &**claim), &cluster.name, &cluster.uid));
     let pods_can_run = round.applied.problems.is_empty();
     for service in services {
@@ -107,7 +106,7 @@ struct Round<'a> {
 impl Round<'_> {
     async fn keep_service(&mut self, applier: &Applier<'_>, mut service: Service, objects: &mut AppliedObjects) {
         let store = &self.context.stores.services;
-        let live = get(store, &service.namespace().unwrap_or_default(), &service.name_any());
+        let live = store.get(&service.namespace().unwrap_or_default(), &service.name_any());
         let kept = keep_balancer_class(&mut service, live.as_deref());
         self.applied.warnings.extend(kept.map(|why| ApplyProblem::new(Reason::LoadBalancerKept, why)));
         self.note(applier.apply(store, &service, objects).await);
@@ -122,7 +121,7 @@ impl Round<'_> {
         objects: &mut AppliedObjects,
     ) {
         let (stores, name) = (&self.context.stores, names::pooler(&cluster.name));
-        let live = get(&stores.deployments, &cluster.namespace, &name);
+        let live = stores.deployments.get(&cluster.namespace, &name);
         let live = live.filter(|live| is_controlled_by(&live.metadata, &cluster.uid));
         let Some(wanted) = wanted else {
             if live.is_some_and(|live| live.metadata.deletion_timestamp.is_none()) {
@@ -139,8 +138,8 @@ impl Round<'_> {
         let Some(owner) = live.and_then(|live| live.controller_owner_ref(&())) else { return };
         let PoolerResources { deployment: _, account, role, role_binding, config_map, service, budget } =
             &wanted.clone().owned_by(&owner);
-        let pods = of_cluster(&stores.pods, &cluster.namespace, &cluster.name);
-        let config_map = &with_peers(config_map, get(&stores.config_maps, &cluster.namespace, &name).as_deref(), &pods);
+        let pods = stores.pods.of_cluster(&cluster.namespace, &cluster.name);
+        let config_map = &with_peers(config_map, stores.config_maps.get(&cluster.namespace, &name).as_deref(), &pods);
         let applier = Applier { owner_uid: &owner.uid, ..*applier };
         self.note(applier.apply(&stores.accounts, account, objects).await);
         self.note(applier.apply(&stores.roles, role, objects).await);

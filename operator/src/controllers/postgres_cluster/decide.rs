@@ -156,7 +156,9 @@ fn plan_wait(observed: &Observed, why: String, recheck_after_ms: Option<u64>, pl
     plan.note = Some(why);
     // Times count from when the register was read; asking who does not answer takes a while.
     let recheck = recheck_after_ms.map_or(POLL_MS, |after| after.saturating_sub(observed.asked_ms));
-    plan.requeue_after_ms = recheck.clamp(SOONEST_MS, POLL_MS);
+    // A round in between must have ended when the one that matters is due.
+    let between = recheck.saturating_sub(observed.asked_ms + SOONEST_MS);
+    plan.requeue_after_ms = if recheck > POLL_MS { between } else { recheck }.clamp(SOONEST_MS, POLL_MS);
 }
 
 fn unroute_first(observed: &Observed, unroute: &str, plan: &mut Plan) {

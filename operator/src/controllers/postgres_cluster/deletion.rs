@@ -21,10 +21,7 @@ use super::{observe::claim_ordinal, problem::ApplyProblem};
 use crate::{
     clock::Now,
     context::Context,
-    kubernetes::{
-        cache::of_cluster,
-        owner::{controller_reference, is_controlled_by, is_orphan_of},
-    },
+    kubernetes::owner::{controller_reference, is_controlled_by, is_orphan_of},
     telemetry::error_chain,
 };
 
@@ -99,7 +96,7 @@ pub(super) async fn keep_claims(
     // It controls no claim: the StatefulSet's controller may want to.
     let owner = OwnerReference { controller: None, ..owner };
     let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
-    let claims = of_cluster(&context.stores.claims, &namespace, &name);
+    let claims = context.stores.claims.of_cluster(&namespace, &name);
     let changes: Vec<(String, Value)> = claims
         .iter()
         .filter(|claim| claim_ordinal(&name, claim).is_some() && find_former(claim, &owner.uid).is_none())

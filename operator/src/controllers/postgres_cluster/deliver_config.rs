@@ -11,18 +11,18 @@ use pgherd_crds::names::{self, keys};
 use serde_json::json;
 
 use super::{build::config_map::INSTANCE_JSON, observe::Observed, validate::ValidatedCluster};
-use crate::{context::Context, kubernetes::cache::get, telemetry::error_chain};
+use crate::{context::Context, telemetry::error_chain};
 
 /// Annotates pods whose agent has read another configuration than the ConfigMap has. Returns how many.
 pub(super) async fn deliver_config(context: &Context, cluster: &ValidatedCluster, observed: &Observed) -> u32 {
-    let live = get(&context.stores.config_maps, &cluster.namespace, &names::config_map(&cluster.name));
+    let live = context.stores.config_maps.get(&cluster.namespace, &names::config_map(&cluster.name));
     let text = live.as_ref().and_then(|map| map.data.as_ref()?.get(INSTANCE_JSON));
     let Some(config) = text.and_then(|text| serde_json::from_str::<InstanceConfig>(text).ok()) else { return 0 };
     let api: Api<Pod> = Api::namespaced(context.client.clone(), &cluster.namespace);
     let mut writes = 0;
     for seen in &observed.pods {
         let is_behind = seen.status().is_some_and(|status| status.config.as_ref() != Some(&config.revision));
-        let pod = get(&context.stores.pods, &cluster.namespace, &seen.name);
+        let pod = context.stores.pods.get(&cluster.namespace, &seen.name);
         let told = pod.as_ref().and_then(|pod| pod.metadata.annotations.as_ref()?.get(keys::CONFIG));
         if !is_behind || told == Some(&config.revision) {
             continue;

@@ -12,11 +12,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::{apply::Applied, problem::ApplyProblem, validate::ValidatedCluster};
-use crate::{
-    context::Context,
-    kubernetes::{cache::get, owner::is_controlled_by},
-    telemetry::error_chain,
-};
+use crate::{context::Context, kubernetes::owner::is_controlled_by, telemetry::error_chain};
 
 /// Scales the StatefulSet and the poolers to nothing. A cluster that never ran has neither.
 pub(super) async fn end_pods(context: &Context, cluster: &ValidatedCluster, live: Option<&StatefulSet>) -> Applied {
@@ -24,7 +20,7 @@ pub(super) async fn end_pods(context: &Context, cluster: &ValidatedCluster, live
     if let Some(set) = live.filter(|set| set.spec.as_ref().is_some_and(|spec| spec.replicas > Some(0))) {
         scale_to_zero(context, set, &mut applied).await;
     }
-    if let Some(poolers) = get(&context.stores.deployments, &cluster.namespace, &names::pooler(&cluster.name))
+    if let Some(poolers) = context.stores.deployments.get(&cluster.namespace, &names::pooler(&cluster.name))
         && is_controlled_by(&poolers.metadata, &cluster.uid)
         && poolers.spec.as_ref().is_some_and(|spec| spec.replicas > Some(0))
     {

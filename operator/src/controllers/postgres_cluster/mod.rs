@@ -41,7 +41,7 @@ use k8s_openapi::api::coordination::v1::Lease;
 use kube::{
     ResourceExt,
     runtime::{
-        Controller, WatchStreamExt, controller,
+        WatchStreamExt, controller,
         controller::Action,
         reflector::{ObjectRef, Store},
         watcher,
@@ -98,7 +98,7 @@ pub async fn run(context: Arc<Context>, shutdown: BoxFuture<'static, ()>) {
         shutdown.await;
         drop(signal);
     });
-    let controller = Controller::new(context.api::<Watched<PostgresCluster>>(), watch_config());
+    let controller = context.stores.copies.control(context.api());
     let clusters = controller.store();
     let rounds = controller
         .reconcile_on(woken)

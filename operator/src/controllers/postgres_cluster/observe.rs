@@ -30,7 +30,7 @@ use pgherd_crds::{
     Backup,
     names::{self, keys},
 };
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 pub use self::pod::{ObservedPod, PodProblem, observe_pod};
 use self::{
@@ -45,13 +45,18 @@ use crate::{
     context::Context,
     kubernetes::{
         agent_client::{AgentAddress, AgentClient, AgentClientError, OperatorIdentity},
-        cache,
         register::{RegisterClient, RegisterError, StoredRegister},
     },
 };
 
 /// An answer of the API server that took longer says nothing about now: the Lease's age is judged by it.
 pub(super) const REGISTER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// An agent's answer is worth asking for again after this time, and that is waited for no longer.
+const STALE_AFTER: Duration = Duration::from_millis(200);
+
+/// What an agent says, or why it says nothing.
+type Answer = Result<Box<InstanceStatus>, String>;
 
 /// What a round sees.
 #[derive(Clone, Debug, Default)]
@@ -185,12 +190,12 @@ pub async fn observe(
     watched: Option<StoredRegister>,
 ) -> Result<Observed, ObserveError> {
     let client = context.agents.of(&cluster.uid, identity).map_err(ObserveError::AgentClient)?;
-    let claims = cache::of_cluster(&context.stores.claims, &cluster.namespace, &cluster.name);
+    let claims = context.stores.claims.of_cluster(&cluster.namespace, &cluster.name);
     let mut pods = observe_pods(context, cluster, &claims);
     let (register, refusal, statuses) = tokio::join!(
         read_register(context, cluster, watched),
         find_refusal(context, cluster, pods.len()),
-        join_all(pods.iter().map(|pod| ask(&client, pod.address(cluster), &pod.uid))),
+        ask_all(&client, cluster, &pods),
     );
     let (register, register_problem, read_at_ms) = register?;
     for (pod, outcome) in pods.iter_mut().zip(statuses) {
@@ -204,9 +209,9 @@ pub async fn observe(
     let held = register.as_ref().is_some_and(|stored| stored.view.register.holder.is_some());
     let volumes = list_volumes(claims.iter().map(|claim| &**claim));
     let growing = list_growing(claims.iter().map(|claim| &**claim));
-    let pooler = cache::get(&context.stores.deployments, &cluster.namespace, &names::pooler(&cluster.name));
+    let pooler = context.stores.deployments.get(&cluster.namespace, &names::pooler(&cluster.name));
     let claims = if held { BTreeMap::new() } else { list_claims(context, cluster).await? };
-    let backups = cache::list_backups(&context.stores.backups, &cluster.namespace, &cluster.name);
+    let backups = context.stores.backups.of_cluster(&cluster.namespace, &cluster.name);
     let draining = context.stores.nodes.draining();
     let asked_ms = context.clock.now().monotonic_ms.saturating_sub(read_at_ms);
     let template = observe_template(context, cluster).unwrap_or_default();
@@ -233,9 +238,12 @@ fn observe_pods(
     cluster: &ValidatedCluster,
     claims: &[Arc<PersistentVolumeClaim>],
 ) -> Vec<ObservedPod> {
-    let set = cache::get(&context.stores.stateful_sets, &cluster.namespace, &cluster.name);
+    let set = context.stores.stateful_sets.get(&cluster.namespace, &cluster.name);
     let template = set.as_ref().and_then(|set| set.spec.as_ref()?.template.metadata.as_ref());
-    let mut pods: Vec<ObservedPod> = cache::of_cluster(&context.stores.pods, &cluster.namespace, &cluster.name)
+    let mut pods: Vec<ObservedPod> = context
+        .stores
+        .pods
+        .of_cluster(&cluster.namespace, &cluster.name)
         .iter()
         .filter_map(|pod| {
             let observed = observe_pod(&cluster.name, pod)?;
@@ -249,7 +257,7 @@ fn observe_pods(
 }
 
 fn observe_template(context: &Context, cluster: &ValidatedCluster) -> Option<ObservedTemplate> {
-    let set = cache::get(&context.stores.stateful_sets, &cluster.namespace, &cluster.name)?;
+    let set = context.stores.stateful_sets.get(&cluster.namespace, &cluster.name)?;
     let seen = set.status.as_ref().filter(|status| status.observed_generation == set.metadata.generation);
     let of_pods = set.spec.as_ref().and_then(|spec| spec.template.metadata.as_ref());
     let of_containers = set.spec.as_ref().and_then(|spec| spec.template.spec.as_ref());
@@ -267,7 +275,7 @@ fn observe_template(context: &Context, cluster: &ValidatedCluster) -> Option<Obs
 }
 
 async fn find_refusal(context: &Context, cluster: &ValidatedCluster, pods: usize) -> Option<String> {
-    let set = cache::get(&context.stores.stateful_sets, &cluster.namespace, &cluster.name)?;
+    let set = context.stores.stateful_sets.get(&cluster.namespace, &cluster.name)?;
     let (uid, wanted) = (set.metadata.uid.as_ref()?, set.spec.as_ref()?.replicas?);
     if usize::try_from(wanted).is_ok_and(|wanted| pods >= wanted) {
         context.refusals.forget(uid);
@@ -297,12 +305,23 @@ async fn read_register(
     }
 }
 
+/// Those that answered are asked again after a wait for one that is silent: how long they have not heard of it decides a failover.
+async fn ask_all(client: &AgentClient, cluster: &ValidatedCluster, pods: &[ObservedPod]) -> Vec<Answer> {
+    let began = Instant::now();
+    let ask = async |pod: &ObservedPod| ask(client, pod.address(cluster), &pod.uid).await;
+    let answers = join_all(pods.iter().map(&ask)).await;
+    if began.elapsed() < STALE_AFTER || answers.iter().all(Result::is_ok) {
+        return answers;
+    }
+    let renew = async |(pod, answer): (&ObservedPod, Answer)| match answer {
+        Ok(before) => Ok(timeout(STALE_AFTER, ask(pod)).await.ok().and_then(Result::ok).unwrap_or(before)),
+        silent => silent,
+    };
+    join_all(pods.iter().zip(answers).map(renew)).await
+}
+
 /// Asks one agent. An answer of another pod than the one that is meant counts as none.
-pub(super) async fn ask(
-    client: &AgentClient,
-    address: Option<AgentAddress>,
-    uid: &str,
-) -> Result<Box<InstanceStatus>, String> {
+pub(super) async fn ask(client: &AgentClient, address: Option<AgentAddress>, uid: &str) -> Answer {
     let address = address.ok_or("its container does not run")?;
     match client.status(&address).await {
         Ok(status) if status.pod_uid == uid => Ok(Box::new(status)),

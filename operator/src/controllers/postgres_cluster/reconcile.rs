@@ -85,6 +85,9 @@ pub async fn reconcile(
     let outcome = run_round(context, cluster, unread, &mut memory).await;
     memory.failures = if outcome.is_ok() { 0 } else { memory.failures.saturating_add(1) };
     let (again_after, rest) = outcome?;
+    if memory.rest.note_round(rest.as_ref()) {
+        memory.secrets.doubt();
+    }
     let until_ms = memory.secrets.due_at_ms();
     let rests = memory.rest.rest(context, cluster, rest, until_ms, wake);
     Ok(if rests { Action::await_change() } else { Action::requeue(again_after) })

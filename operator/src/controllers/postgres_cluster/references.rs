@@ -1,4 +1,4 @@
-//! What a spec refers to, looked up in the reflector stores: no requests. The only reads before validation.
+//! What a spec refers to, looked up in the stores: no requests. The only reads before validation.
 
 use std::sync::Arc;
 
@@ -7,10 +7,7 @@ use kube::ResourceExt;
 use pgherd_crds::{PostgresCluster, names};
 
 use super::{build::config_map::INSTANCE_JSON, observe::holds_data, validate::References};
-use crate::{
-    context::Context,
-    kubernetes::cache::{get, of_cluster},
-};
+use crate::context::Context;
 
 /// Looks everything up.
 #[must_use]
@@ -19,12 +16,12 @@ pub fn observe_references(context: &Context, cluster: &PostgresCluster) -> Refer
     let name = cluster.metadata.name.as_deref().unwrap_or_default();
     let recovery = cluster.spec.bootstrap.as_ref().and_then(|bootstrap| bootstrap.recovery.as_ref());
     let reference = recovery.and_then(|recovery| recovery.from.backup_ref.as_ref());
-    let backup = reference.and_then(|reference| get(&context.stores.backups, namespace, &reference.name));
+    let backup = reference.and_then(|reference| context.stores.backups.get(namespace, &reference.name));
     let backup_cluster =
-        backup.as_ref().and_then(|backup| get(&context.stores.clusters, namespace, &backup.spec.cluster_ref.name));
-    let config = get(&context.stores.config_maps, namespace, &names::config_map(name));
+        backup.as_ref().and_then(|backup| context.stores.clusters.get(namespace, &backup.spec.cluster_ref.name));
+    let config = context.stores.config_maps.get(namespace, &names::config_map(name));
     let live_config = config.and_then(|map| serde_json::from_str(map.data.as_ref()?.get(INSTANCE_JSON)?).ok());
-    let claims = of_cluster(&context.stores.claims, namespace, name);
+    let claims = context.stores.claims.of_cluster(namespace, name);
     let made = cluster.metadata.creation_timestamp.as_ref();
     let is_kept = |claim: &&Arc<PersistentVolumeClaim>| {
         made.is_some_and(|made| claim.metadata.creation_timestamp.as_ref().is_some_and(|claimed| claimed.0 < made.0))

@@ -13,12 +13,7 @@ use super::{
     observe::{Observed, observe_pod},
     validate::ValidatedCluster,
 };
-use crate::{
-    clock::Now,
-    context::Context,
-    kubernetes::{cache::of_cluster, events::EventType},
-    telemetry::error_chain,
-};
+use crate::{clock::Now, context::Context, kubernetes::events::EventType, telemetry::error_chain};
 
 /// Before the same pod is asked to go again, in milliseconds.
 const RETRY_MS: u64 = 60_000;
@@ -41,7 +36,7 @@ pub(super) async fn replace_stillborn(
     let holder = observed.register().and_then(|register| register.holder.as_ref());
     memory.asked.retain(|_, at_ms| now.monotonic_ms.saturating_sub(*at_ms) < RETRY_MS);
     let mut writes = 0;
-    for pod in of_cluster(&context.stores.pods, &cluster.namespace, &cluster.name) {
+    for pod in context.stores.pods.of_cluster(&cluster.namespace, &cluster.name) {
         let uid = pod.uid().unwrap_or_default();
         let holds = holder.is_some_and(|holder| holder.pod_uid == uid);
         let Some(why) = find_stillborn(&cluster.name, &pod, revision).filter(|_| !holds) else { continue };

@@ -1,7 +1,7 @@
 //! A cluster in which all is well rests: its next round comes when something changes, not a second later. Watches show changes of its objects,
 //! and its agents say when they change. Silence shows as a renewal of the Lease, or an agent's heartbeat, that does not come.
 //!
-//! Resting decides nothing. A change that it misses waits for the round that looks at the Secrets, twice a minute.
+//! Resting decides nothing. A change that it misses waits for the round that comes twice a minute anyway, and costs no request.
 
 mod settled;
 
@@ -36,6 +36,8 @@ use crate::{
 
 /// A cluster has rounds for so many milliseconds after the last one that had something to do or to wait for.
 const AWAKE_MS: u64 = 5_000;
+/// The figures in metrics are renewed this often, in milliseconds.
+const LONGEST_MS: u64 = 30_000;
 const POLL: Duration = Duration::from_millis(POLL_MS);
 /// An agent that is polled answers within this time. If it was only slow, that costs a round.
 const POLLED_WITHIN: Duration = Duration::from_millis(250);
@@ -115,12 +117,17 @@ impl Rest {
     }
 }
 
+/// The count of changes, and the cluster's own version.
+type Versions = (u64, Option<String>);
+
 /// Of one cluster.
 #[derive(Debug, Default)]
 pub struct RestMemory {
     awake_until_ms: u64,
-    /// What the last round began with: the count of changes, and the cluster's own version.
-    began_with: (u64, Option<String>),
+    /// What the last round began with.
+    began_with: Versions,
+    /// The same, and the agents' digests, if that round found the cluster settled.
+    settled_with: Option<(Versions, Vec<u64>)>,
     resting: Option<Resting>,
 }
 
@@ -154,7 +161,13 @@ impl RestMemory {
         (is_renewed && before == self.began_with && now_ms >= resting.until_ms).then(|| renewal.stored.clone())
     }
 
-    /// Ends a round. True if the cluster rests: `wake` is called at a change, or soon after `until_ms`.
+    /// True unless this round and the one before it found the cluster settled, and the same.
+    pub fn note_round(&mut self, rest: Option<&Rest>) -> bool {
+        let found = rest.map(|rest| (self.began_with.clone(), rest.agents.iter().map(|(_, digest)| *digest).collect()));
+        std::mem::replace(&mut self.settled_with, found) != self.settled_with || rest.is_none()
+    }
+
+    /// Ends a round. True if the cluster rests: `wake` is called at a change, or soon after `until_ms` at the latest.
     pub fn rest(
         &mut self,
         context: &Arc<Context>,
@@ -172,6 +185,7 @@ impl RestMemory {
         if now_ms < self.awake_until_ms {
             return false;
         }
+        let until_ms = until_ms.min(now_ms + LONGEST_MS);
         let (shown, changes) = (subscribe(context, cluster), self.began_with.0);
         let (context, kept) = (Arc::clone(context), Arc::clone(&rest));
         let task = tokio::spawn(async move {

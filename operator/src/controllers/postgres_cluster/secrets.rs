@@ -23,6 +23,8 @@ use crate::{clock::Now, context::Context, kubernetes::agent_client::OperatorIden
 
 /// Between two looks at the Secrets, in milliseconds: no watch tells that one was deleted.
 const RECHECK_MS: u64 = 30_000;
+/// The same while nothing happens to the cluster. Its agents tell when a Secret that they mount has changed.
+const RECHECK_AT_REST_MS: u64 = 600_000;
 /// Characters of a password, each of 62.
 const PASSWORD_LENGTH: usize = 32;
 
@@ -62,13 +64,20 @@ pub struct SecretsMemory {
     checked_at_ms: u64,
     /// Of the spec that they were checked for.
     generation: i64,
+    /// They were checked, and nothing has happened since.
+    is_quiet: bool,
     pub report: SecretsReport,
 }
 
 impl SecretsMemory {
     /// When they are looked at again, in milliseconds of the monotonic clock.
     pub(super) fn due_at_ms(&self) -> u64 {
-        self.checked_at_ms + RECHECK_MS
+        self.checked_at_ms + if self.is_quiet { RECHECK_AT_REST_MS } else { RECHECK_MS }
+    }
+
+    /// Something has happened that may bear on them.
+    pub(super) fn doubt(&mut self) {
+        self.is_quiet = false;
     }
 }
 
@@ -90,7 +99,7 @@ pub struct Secured {
     pub problem: Option<ApplyProblem>,
 }
 
-/// Makes sure that the cluster's Secrets are there. Looks at them every 30 s and when the spec changes, and goes on with what it knows when one has become
+/// Makes sure that the cluster's Secrets are there. Looks at them now and then and when the spec changes, and goes on with what it knows when one has become
 /// unusable: a running cluster must not lose its failover.
 ///
 /// # Errors
@@ -101,12 +110,13 @@ pub async fn apply_secrets(
     memory: &mut SecretsMemory,
     now: Now,
 ) -> Result<Secured, SecretsError> {
-    let is_recent =
-        memory.generation == cluster.generation && now.monotonic_ms.saturating_sub(memory.checked_at_ms) < RECHECK_MS;
+    let is_recent = memory.generation == cluster.generation && now.monotonic_ms < memory.due_at_ms();
     if let Some(known) = memory.known.as_ref().filter(|_| is_recent || cluster.suspended) {
         return Ok(known.clone());
     }
-    let secured = match (ensure_secrets(context, cluster, now.wall).await, memory.known.take()) {
+    let ensured = ensure_secrets(context, cluster, now.wall).await;
+    memory.is_quiet = ensured.is_ok() && !has_unmounted(cluster);
+    let secured = match (ensured, memory.known.take()) {
         (Ok((secured, report)), _) => {
             memory.report = report;
             secured
@@ -124,6 +134,12 @@ pub async fn apply_secrets(
     memory.known = Some(secured.clone());
     (memory.checked_at_ms, memory.generation) = (now.monotonic_ms, cluster.generation);
     Ok(secured)
+}
+
+/// Its certificates depend on Secrets that no agent sees.
+fn has_unmounted(cluster: &ValidatedCluster) -> bool {
+    let of_pooler = cluster.pooler.as_ref().is_some_and(|pooler| pooler.tls_secret.is_some());
+    of_pooler || cluster.tls_secret.is_some() || cluster.client_ca_secret.is_some() || cluster.migrates_from.is_some()
 }
 
 async fn ensure_secrets(

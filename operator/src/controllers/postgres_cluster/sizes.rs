@@ -17,7 +17,7 @@ use super::{
     problem::ApplyProblem,
     validate::{ValidatedCluster, ValidatedStorage},
 };
-use crate::{clock::Now, context::Context, kubernetes::cache::of_cluster, telemetry::error_chain};
+use crate::{clock::Now, context::Context, telemetry::error_chain};
 
 /// Before a size that was refused is asked for again, in milliseconds.
 const RETRY_MS: u64 = 300_000;
@@ -175,7 +175,7 @@ impl Volumes<'_> {
         now: Now,
     ) -> (u32, Option<ApplyProblem>) {
         let Self { cluster, template, storage } = self;
-        let claims = of_cluster(&context.stores.claims, &cluster.namespace, &cluster.name);
+        let claims = context.stores.claims.of_cluster(&cluster.namespace, &cluster.name);
         let claims = claims.iter().map(|claim| &**claim).filter(|claim| is_of_template(claim, template));
         let claims: Vec<&PersistentVolumeClaim> = claims.collect();
         let rooms = observed.pods.iter().filter_map(|pod| pod.status());

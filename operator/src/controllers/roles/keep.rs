@@ -16,7 +16,6 @@ use crate::{
     controllers::{control_loop::RoundError, declared_roles::Declared, postgres_cluster::validate::PodExtras},
     kubernetes::{
         agent_client::{AgentAddress, AgentCallError},
-        cache::of_cluster,
         events::EventType,
     },
 };
@@ -151,7 +150,7 @@ pub(super) fn find_served_term(cluster: &PostgresCluster) -> Option<u64> {
 /// The pod that clients are led to: its UID, and where its agent is.
 pub fn find_primary(context: &Context, cluster: &PostgresCluster) -> Option<(String, AgentAddress)> {
     let (name, namespace) = (cluster.name_any(), cluster.namespace()?);
-    let pods = of_cluster(&context.stores.pods, &namespace, &name);
+    let pods = context.stores.pods.of_cluster(&namespace, &name);
     // The watch of pods may be behind the status, or ahead of it.
     let holder = cluster.status.as_ref()?.primary.as_ref()?;
     let pod = pods.iter().find(|pod| pod.name_any() == *holder)?;

@@ -11,7 +11,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures::FutureExt;
 use kube::runtime::Controller;
-use pgherd_crds::{PostgresCluster, PostgresRole};
+use pgherd_crds::PostgresRole;
 
 use super::control_loop::ControlLoop;
 use crate::{
@@ -27,7 +27,7 @@ const OF_ROLES: ControlLoop =
 
 pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
     let shutdown = shutdown.shared();
-    let clusters = Controller::new(context.api::<Watched<PostgresCluster>>(), watch_config());
+    let clusters = context.stores.copies.control(context.api());
     let roles = Controller::new(context.api::<Watched<PostgresRole>>(), watch_config());
     tokio::join!(
         OF_CLUSTERS.run(clusters, of_cluster::reconcile, Arc::clone(&context), shutdown.clone()),

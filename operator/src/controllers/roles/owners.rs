@@ -69,9 +69,8 @@ fn find_cluster(cluster: &PostgresCluster) -> Option<OwnerReference> {
 
 /// Gives and takes the references. What fails is tried again with the next look.
 pub(super) async fn keep_owners(context: &Context, cluster: &PostgresCluster) {
-    let (name, namespace) = (cluster.name_any(), cluster.namespace());
-    let is_its_own = |role: &PostgresRole| role.namespace() == namespace && role.spec.cluster_ref.name == name;
-    let roles = context.stores.postgres_roles.state_filter(is_its_own);
+    let name = cluster.name_any();
+    let roles = context.stores.postgres_roles.of_cluster(&cluster.namespace().unwrap_or_default(), &name);
     let (book, now) = (&context.roles.owners, context.clock.now());
     let mut kept = Vec::new();
     for (secret, owner) in plan_all(cluster, roles.iter().map(|role| &**role)) {

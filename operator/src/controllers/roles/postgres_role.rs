@@ -26,7 +26,7 @@ use crate::{
         declared_roles::{Declared, declare_role, has_owner},
         finalizer::{has_finalizer, set_finalizer},
     },
-    kubernetes::{cache::get, events::EventType, watched::Watched},
+    kubernetes::{events::EventType, watched::Watched},
 };
 
 /// Owner of the fields that this controller sets.
@@ -46,7 +46,7 @@ pub(super) async fn reconcile(role: Arc<Watched<PostgresRole>>, context: Arc<Con
         return Ok(Action::requeue(SELDOM));
     }
     let namespace = role.namespace().unwrap_or_default();
-    let cluster = get(&context.stores.clusters, &namespace, &role.spec.cluster_ref.name);
+    let cluster = context.stores.clusters.get(&namespace, &role.spec.cluster_ref.name);
     let declared = declare_role(&role.name_any(), &role.spec);
     if role.metadata.deletion_timestamp.is_some() {
         return finalize(&context, &role, cluster, &declared).await;
@@ -115,12 +115,10 @@ fn find_rival(context: &Context, cluster: &PostgresCluster, role: &PostgresRole,
     }
     let age = |role: &PostgresRole| (role.metadata.creation_timestamp.as_ref().map(|time| time.0), role.name_any());
     let is_rival = |other: &PostgresRole| {
-        other.namespace() == role.namespace()
-            && other.spec.cluster_ref == role.spec.cluster_ref
-            && other.spec.name.clone().unwrap_or_else(|| other.name_any()) == name
-            && age(other) < age(role)
+        other.spec.name.clone().unwrap_or_else(|| other.name_any()) == name && age(other) < age(role)
     };
-    let rival = context.stores.postgres_roles.state_filter(is_rival).into_iter().next()?;
+    let others = context.stores.postgres_roles.of_cluster(&role.namespace()?, &role.spec.cluster_ref.name);
+    let rival = others.into_iter().find(|other| is_rival(other))?;
     Some(format!("the PostgresRole {}", rival.name_any()))
 }
 

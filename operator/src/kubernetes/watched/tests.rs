@@ -7,7 +7,11 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use super::*;
-use crate::kubernetes::{cache::Stores, scope::Scope};
+use crate::kubernetes::{
+    cache::Stores,
+    kept::{Form, Keeper},
+    scope::Scope,
+};
 
 /// A cluster with this timeline to restore on.
 fn cluster(name: &str, timeline: i64) -> Value {
@@ -53,7 +57,7 @@ fn client() -> Client {
 async fn one_object_that_cannot_be_read_keeps_no_other_from_being_served() {
     let (stores, _watches) = Stores::start(&client(), &Scope::Namespace("web".to_owned()));
     timeout(Duration::from_secs(60), stores.wait_until_ready()).await.expect("the stores are filled");
-    let mut names: Vec<String> = stores.clusters.state().iter().map(|cluster| cluster.name_any()).collect();
+    let mut names: Vec<String> = stores.clusters.all().iter().map(|cluster| cluster.name_any()).collect();
     names.sort_unstable();
     assert_eq!(names, ["shop", "typo"]);
 }
@@ -90,9 +94,9 @@ fn an_object_without_what_it_must_have_is_none() {
 
 #[test]
 fn an_object_that_has_become_unreadable_does_not_look_as_if_it_were_gone() {
-    let (known, mut writer) = kube::runtime::reflector::store::<PostgresCluster>();
+    let (mut keeper, known) = Keeper::<PostgresCluster>::new(Form::Whole, |_| None);
     let read: PostgresCluster = serde_json::from_value(cluster("shop", 2)).unwrap();
-    writer.apply_watcher_event(&Event::Apply(read.clone()));
+    keeper.note(Event::Apply(read.clone()));
     let kept = |event: Event<Watched<PostgresCluster>>| match keep_readable(event, &known) {
         Some(Event::Apply(kept) | Event::InitApply(kept) | Event::Delete(kept)) => Some(kept),
         _ => None,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use pgherd_core::{
-    agent_api::InstanceStatus,
+    agent_api::{InstanceStatus, UpstreamSilence},
     cluster::register::{Holder, MemberId, Register, Term},
     postgres::lsn::Lsn,
 };
@@ -52,6 +52,27 @@ fn primary_lost(ms: u64, acks: u32, receivers_silent_ms: u64) -> Observed {
         pod.answer = Some(Box::new(status));
     }
     seen
+}
+
+#[test]
+fn a_silent_primary_is_given_up_after_four_seconds_whenever_its_silence_is_first_seen() {
+    const ASKED_MS: u64 = 500;
+    for first_ms in (0..=2_900).step_by(100) {
+        let (mut memory, mut ms) = (Memory::default(), first_ms);
+        let silent_ms = loop {
+            let silent_ms = ms + ASKED_MS;
+            let mut seen = Observed { asked_ms: ASKED_MS, ..primary_lost(ms, 1, silent_ms) };
+            for status in seen.pods.iter_mut().filter_map(|pod| pod.answer.as_mut()) {
+                status.silence = Some(UpstreamSilence { upstream: "shop-0".into(), ms: silent_ms });
+            }
+            let plan = plan(REQUIRED, &seen, &mut memory);
+            if matches!(plan.action, Action::Failover(_)) {
+                break silent_ms;
+            }
+            ms = silent_ms + plan.requeue_after_ms;
+        };
+        assert!((4_000..4_100).contains(&silent_ms), "first seen after {first_ms} ms, given up after {silent_ms}");
+    }
 }
 
 #[test]

@@ -17,11 +17,7 @@ use super::{
     problem::ApplyProblem,
     validate::{ValidatedCluster, ValidatedMonitoring},
 };
-use crate::{
-    clock::Now,
-    context::Context,
-    kubernetes::{cache::get, events::EventType},
-};
+use crate::{clock::Now, context::Context, kubernetes::events::EventType};
 
 /// Between two looks, in milliseconds.
 const RECHECK_MS: u64 = 30_000;
@@ -111,7 +107,7 @@ pub async fn keep_monitoring(
 
 /// What the instances have now: after a restart of the operator there is nothing else to go by while a ConfigMap can't be read.
 fn observe_live(context: &Context, cluster: &ValidatedCluster) -> Vec<QueriesText> {
-    let map = get(&context.stores.config_maps, &cluster.namespace, &names::config_map(&cluster.name));
+    let map = context.stores.config_maps.get(&cluster.namespace, &names::config_map(&cluster.name));
     let config =
         map.and_then(|map| serde_json::from_str::<InstanceConfig>(map.data.as_ref()?.get(INSTANCE_JSON)?).ok());
     config.and_then(|config| config.monitoring).map(|monitoring| monitoring.queries).unwrap_or_default()

@@ -95,6 +95,7 @@ pub(crate) fn empty_agent(ordinal: u32) -> InstanceStatus {
         wal_volume: None,
         logical_slots: Vec::new(),
         plain_refusals: Default::default(),
+        secrets_changed_at_ms: None,
         silence: None,
         divergent: None,
         digest: None,

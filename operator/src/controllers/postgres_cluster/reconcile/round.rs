@@ -38,7 +38,6 @@ use crate::{
     },
     kubernetes::{
         agent_client::OperatorIdentity,
-        cache::get,
         ids::{are_assigned, leave_ids_out},
         register::StoredRegister,
     },
@@ -181,7 +180,7 @@ impl Round<'_> {
         if cluster.suspended || !self.may_apply {
             return Ok(Applied::default());
         }
-        let live = get(&context.stores.stateful_sets, &cluster.namespace, &cluster.name);
+        let live = context.stores.stateful_sets.get(&cluster.namespace, &cluster.name);
         // Pods whose StatefulSet was just deleted for other volumes need a new one to end them.
         if cluster.instances == 0 && (live.is_some() || observed.pods.is_empty()) {
             return Ok(end_pods(context, cluster, live.as_deref()).await);
@@ -209,7 +208,7 @@ impl Round<'_> {
         let mut resources = build_resources(&input).map_err(ReconcileError::Build)?;
         keep_claim_templates(&mut resources.stateful_set, live.as_deref());
         for service in &mut resources.services {
-            let live = get(&context.stores.services, &cluster.namespace, &service.name_any());
+            let live = context.stores.services.get(&cluster.namespace, &service.name_any());
             keep_leading(service, live.as_deref());
         }
         if are_assigned(context.settings.assigned_ids, live.as_deref(), cluster.status.system_id.is_some()) {

@@ -17,7 +17,6 @@ use crate::{
         },
         validate::ValidatedCluster,
     },
-    kubernetes::cache::get,
 };
 
 /// A Secret of the user's that can't be used.
@@ -129,7 +128,7 @@ impl Secrets<'_> {
 fn find_balanced_hosts(context: &Context, cluster: &ValidatedCluster) -> Vec<String> {
     let services =
         [names::rw_service(&cluster.name), names::ro_service(&cluster.name), names::r_service(&cluster.name)];
-    let live = services.iter().filter_map(|name| get(&context.stores.services, &cluster.namespace, name));
+    let live = services.iter().filter_map(|name| context.stores.services.get(&cluster.namespace, name));
     let points = live.filter_map(|service| service.status.clone()?.load_balancer?.ingress);
     points.flatten().flat_map(|point| [point.hostname, point.ip]).flatten().collect()
 }
