@@ -331,8 +331,8 @@ faults-short: ## Injects a selection of faults: seconds without writes are noted
 
 .PHONY: bench-failover
 bench-failover: PROFILE := release
-bench-failover: image release former $(if $(FROM),earlier) ## Measures failovers, rollouts and an upgrade on the cluster that is up: RUNS=n (20) of each; T=name some.
-	@$(MAKE) load LOADED="$(IMAGES)/postgres-1[57].tar $(TARGET)/images/pgherd-e2e.tar $(TARGET)/images/release/pgherd.tar"
+bench-failover: image release former minio $(if $(FROM),earlier) ## Measures failovers, rollouts and an upgrade on the cluster that is up: RUNS=n (20) of each; T=name some.
+	@$(MAKE) load LOADED="$(IMAGES)/postgres-1[57].tar $(IMAGES)/toolbox-17.tar $(TARGET)/images/pgherd-e2e.tar $(TARGET)/images/release/pgherd.tar"
 	@$(STEP) "failover benchmark" $(LOCAL) env PGHERD_E2E_PROFILE=release $(WITH_EARLIER) $(BUILT)/bench-failover $(if $(RUNS),--runs $(RUNS)) $(T)
 
 .PHONY: bench-defaults

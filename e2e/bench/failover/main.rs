@@ -3,8 +3,10 @@
 //! wants a machine with nothing else to do.
 #![forbid(unsafe_code)]
 
+mod busy;
 mod figures;
 mod migration;
+mod psql;
 mod upgrade;
 mod ways;
 
@@ -17,6 +19,7 @@ use pgherd_e2e::{
     kubectl::{apply, kubectl},
     namespace, nodes, operators,
     postgres::psql,
+    toolbox::Toolbox,
     writer::{self, WriterPod},
 };
 use serde_json::json;
@@ -88,6 +91,9 @@ async fn main() -> Result<()> {
     if is_chosen(migration::NAME) {
         wrong.extend(migration::measure(&client).await.err().map(|error| error.to_string()));
     }
+    if is_chosen(busy::NAME) {
+        wrong.extend(busy::measure(&client).await.err().map(|error| error.to_string()));
+    }
     if lost > 0 {
         wrong.push(format!("{lost} acknowledged rows are missing"));
     }
@@ -110,9 +116,14 @@ async fn run_once(cluster: &Cluster, way: Way) -> Result<Run> {
     } else {
         WriterPod::start_with(&cluster.client, NAMESPACE, &cluster.name, &node, LOAD).await?
     };
+    let toolbox = if way.has_psql() { Some(Toolbox::start(NAMESPACE, &cluster.name).await?) } else { None };
     let begun = writer.wait_progress(200).await?;
     writer.reset_gap().await?;
-    let failover = way.happen(cluster, &before, &primary, &node, &writer).await?;
+    let happen = way.happen(cluster, &before, &primary, &node, &writer);
+    let (failover, psql_gap_ms) = match &toolbox {
+        Some(toolbox) => psql::write_beside(toolbox, happen).await.map(|(failover, gap)| (failover, Some(gap)))?,
+        None => (happen.await?, None),
+    };
     cluster.wait_ready(3).await?;
     let ledger = writer.wait_progress(100).await?;
     let errors = (ledger.failed + ledger.unknown) - (begun.failed + begun.unknown);
@@ -125,5 +136,6 @@ async fn run_once(cluster: &Cluster, way: Way) -> Result<Run> {
     let verified = writer.verify().await?;
     kubectl(NAMESPACE, &["delete", "pod", "writer", "--force", "--grace-period=0"]).await?;
     let lost = verified.lost + verified.lists.lost;
-    Ok(Run::new(ledger.longest_gap_ms, verified.acknowledged + verified.lists.acknowledged, lost, failover.as_ref()))
+    let gap_ms = psql_gap_ms.unwrap_or(ledger.longest_gap_ms);
+    Ok(Run::new(gap_ms, verified.acknowledged + verified.lists.acknowledged, lost, failover.as_ref()))
 }

@@ -7,9 +7,10 @@ use pgherd_e2e::{
     containers::{self, Kind},
     kubectl::kubectl,
     nodes, operators,
+    postgres::psql,
     writer::WriterPod,
 };
-use serde_json::json;
+use serde_json::{Value, json};
 use std::time::Duration;
 
 /// How long a version that knows nothing of switchovers is given to show that it does.
@@ -28,6 +29,10 @@ pub(crate) enum Way {
     PooledSwitchover,
     /// Three instances restart for a change of the spec.
     Rollout,
+    /// A rollout for a higher `max_connections`, seen by a psql that connects anew for each write.
+    Raised,
+    /// The same for a lower one, for which the new primary restarts.
+    Lowered,
     /// The primary's node loses its network; the operator leads elsewhere.
     NodeCut,
     /// The same with the leading operator on that node.
@@ -35,12 +40,14 @@ pub(crate) enum Way {
 }
 
 impl Way {
-    pub(crate) const ALL: [Self; 7] = [
+    pub(crate) const ALL: [Self; 9] = [
         Self::PostmasterKilled,
         Self::PodDeleted,
         Self::Switchover,
         Self::PooledSwitchover,
         Self::Rollout,
+        Self::Raised,
+        Self::Lowered,
         Self::NodeCut,
         Self::NodeCutWithLeader,
     ];
@@ -52,6 +59,8 @@ impl Way {
             Self::Switchover => "switchover",
             Self::PooledSwitchover => "pooled-switchover",
             Self::Rollout => "rollout",
+            Self::Raised => "psql-raised",
+            Self::Lowered => "psql-lowered",
             Self::NodeCut => "node-cut",
             Self::NodeCutWithLeader => "node-cut-with-leader",
         }
@@ -61,7 +70,7 @@ impl Way {
     pub(crate) fn goal_p95_ms(self) -> u64 {
         match self {
             Self::PostmasterKilled | Self::PodDeleted => 3_000,
-            Self::Switchover | Self::Rollout => 1_000,
+            Self::Switchover | Self::Rollout | Self::Raised | Self::Lowered => 1_000,
             // Clients wait; what counts is that none fails.
             Self::PooledSwitchover => 2_000,
             Self::NodeCut | Self::NodeCutWithLeader => 10_000,
@@ -75,7 +84,7 @@ impl Way {
             Self::PostmasterKilled => "1.1-11.2 s, median 4",
             Self::PodDeleted => "3.0 s; 185 s with a session left open",
             Self::Switchover => "7.3 s",
-            Self::PooledSwitchover => "",
+            Self::PooledSwitchover | Self::Raised | Self::Lowered => "",
             Self::Rollout => "7.3 s, by its switchover",
             Self::NodeCut | Self::NodeCutWithLeader => "102-107 s, and 19,400 rows lost",
         }
@@ -84,6 +93,11 @@ impl Way {
     /// The writer connects to the poolers.
     pub(crate) fn is_pooled(self) -> bool {
         self == Self::PooledSwitchover
+    }
+
+    /// The gap is that of psql.
+    pub(crate) fn has_psql(self) -> bool {
+        matches!(self, Self::Raised | Self::Lowered)
     }
 
     pub(crate) async fn prepare(self, node: &str) -> Result<()> {
@@ -124,10 +138,13 @@ impl Way {
             Self::Rollout => {
                 // Pods get another variable only with a restart.
                 let term = before.term.unwrap_or_default().to_string();
-                cluster.patch(json!({"spec": {"env": [{"name": "AFTER_TERM", "value": term}]}})).await?;
-                let moved = cluster.wait_term_after(before.term, PATIENCE).await?;
-                cluster.wait_ready(3).await?;
-                Ok(Some(moved))
+                roll_out(cluster, before, json!({"env": [{"name": "AFTER_TERM", "value": term}]})).await
+            }
+            Self::Raised | Self::Lowered => {
+                let now: u32 = psql(namespace, primary, "app", "SHOW max_connections").await?.trim().parse()?;
+                let wanted = if self == Self::Raised { now + 1 } else { now - 1 };
+                let parameters = json!({"max_connections": wanted.to_string()});
+                roll_out(cluster, before, json!({"postgresql": {"parameters": parameters}})).await
             }
             Self::NodeCut | Self::NodeCutWithLeader => {
                 nodes::while_cut(node, async || {
@@ -139,4 +156,13 @@ impl Way {
             }
         }
     }
+}
+
+/// Returns when the old primary has restarted too.
+async fn roll_out(cluster: &Cluster, before: &PostgresClusterStatus, spec: Value) -> Result<Option<LastFailover>> {
+    cluster.patch(json!({"spec": spec})).await?;
+    let moved = cluster.wait_term_after(before.term, PATIENCE).await?;
+    let wait = ["wait", "postgrescluster", &cluster.name, "--for=condition=InstancesCurrent", "--timeout=180s"];
+    kubectl(&cluster.namespace, &wait).await?;
+    Ok(Some(moved))
 }
