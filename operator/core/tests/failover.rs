@@ -289,6 +289,8 @@ fn voters_that_have_heard_nothing_for_long_speak_for_an_observer_that_has_only_j
     assert!(matches!(scene.suspicion(), Suspicion::Watching { recheck_after_ms: Some(1), .. }));
     scene.unreachable_ms = 1_000;
     assert_eq!(scene.suspicion(), Suspicion::Suspect { reason: SuspicionReason::Silent, detect_ms: 1_000 });
+    scene.deafen(3_999);
+    assert!(matches!(scene.suspicion(), Suspicion::Watching { recheck_after_ms: Some(1), .. }));
     scene.deafen(3_700);
     assert!(matches!(scene.suspicion(), Suspicion::Watching { recheck_after_ms: Some(300), .. }));
     scene.deafen(4_000);
