@@ -211,7 +211,8 @@ mod tests {
 
     /// Everything that is written, read after `between`.
     fn pass(limit: usize, files: Vec<SourceFile>, between: impl FnOnce()) -> Result<Passed, LocalError> {
-        let (steps, mut queue) = mpsc::channel(1000);
+        // Nothing reads until all is written, so the queue must never be full.
+        let (steps, mut queue) = mpsc::channel(tokio::sync::Semaphore::MAX_PERMITS);
         let mut writer = ChunkWriter::new(steps, limit, PAGE);
         for file in files {
             writer.push_bytes(&[b'h'; TAR_BLOCK])?;
