@@ -52,7 +52,7 @@ impl Boottime {
 /// The pause between two looks at something that writes wait for. It grows with the wait, so that a quick end is seen at once and a slow
 /// one costs few looks.
 #[must_use]
-pub fn pause_after(waited: Duration, longest: Duration) -> Duration {
+pub fn poll_pause(waited: Duration, longest: Duration) -> Duration {
     (waited / 16).max(Duration::from_millis(4)).min(longest)
 }
 

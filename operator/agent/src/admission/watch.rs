@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use super::state::{Entry, Stage};
 use crate::{
     agent::Agent,
-    clock::{Boottime, pause_after},
+    clock::{Boottime, poll_pause},
     postgres::{
         interface::{LocalSession, PATIENCE},
         probe::Replication,
@@ -17,8 +17,12 @@ use crate::{
     },
 };
 
+/// While clients are refused, the standbys are looked at at least this often: it is a part of the write gap of a failover.
+const LOOK_EVERY: Duration = Duration::from_millis(25);
 /// Nobody can be that quick when the server does not answer, or the voters have been missing for long.
 const LOOK_LATER: Duration = Duration::from_millis(200);
+/// Refused for longer than this is long.
+const LONG: Duration = Duration::from_secs(10);
 
 /// Never ends.
 pub async fn keep_admission(agent: Arc<Agent>) {
@@ -60,10 +64,10 @@ async fn watch_voters(agent: &Agent, entry: &Entry) {
                 }
                 Err(why) => {
                     admission.note_waiting(generation, why);
-                    pause_after(waited, LOOK_LATER)
+                    if waited > LONG { LOOK_LATER } else { poll_pause(waited, LOOK_EVERY) }
                 }
             },
-            Ok(None) => pause_after(waited, LOOK_LATER),
+            Ok(None) => poll_pause(waited, LOOK_EVERY),
             Err(_) => LOOK_LATER,
         };
         sleep(pause).await;

@@ -17,9 +17,9 @@ use super::{
     roles::{WantedRoles, ensure_app, ensure_pooler, ensure_replication_role},
     sql::{Session, SqlError},
 };
-use crate::layout::Layout;
+use crate::{clock::poll_pause, layout::Layout};
 
-/// How often a promotion is looked at: pg_promote itself looks only every 100 ms.
+/// A promotion is looked at at least this often: pg_promote itself looks only every 100 ms.
 const PROMOTION_POLL: Duration = Duration::from_millis(10);
 
 /// Whoever is in a transaction while the startup process waits for somebody: for a lock, a snapshot, or a pinned page.
@@ -87,12 +87,12 @@ impl LocalSession for OwnSession {
         if !self.is("SELECT NOT pg_is_in_recovery() OR pg_promote(false)").await? {
             return Err(SqlError::Timeout);
         }
-        let end = Instant::now() + self.patience;
-        while Instant::now() < end {
+        let began = Instant::now();
+        while began.elapsed() < self.patience {
             if self.is("SELECT NOT pg_is_in_recovery()").await? {
                 return Ok(());
             }
-            sleep(PROMOTION_POLL).await;
+            sleep(poll_pause(began.elapsed(), PROMOTION_POLL)).await;
         }
         Err(SqlError::Timeout)
     }

@@ -18,7 +18,7 @@ use super::{
     interface::{PATIENCE, UpstreamSession},
     upstream::{Upstream, UpstreamError, UpstreamState},
 };
-use crate::clock::pause_after;
+use crate::clock::poll_pause;
 
 /// An instance that is being promoted is asked at least this often.
 const PROMOTION_POLL: Duration = Duration::from_millis(25);
@@ -79,7 +79,7 @@ impl UpstreamSession for TlsUpstream {
     async fn await_writes(&self, bound: Duration) -> Result<(), UpstreamError> {
         let began = Instant::now();
         while self.query_value("SELECT pg_is_in_recovery()").await?.as_deref() != Some("f") && began.elapsed() < bound {
-            sleep(pause_after(began.elapsed(), PROMOTION_POLL)).await;
+            sleep(poll_pause(began.elapsed(), PROMOTION_POLL)).await;
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use pgherd_core::{
     agent_api::Phase,
     cluster::{quorum::synchronous_standby_names, register::Register},
 };
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     data_dir::read_local,
@@ -16,10 +16,15 @@ use super::{
 use crate::{
     agent::Agent,
     archive::timeline_numbers::hold_taken_numbers,
-    clock::{Boottime, pause_after},
+    clock::{Boottime, poll_pause},
     error::StepError,
     lease::keep::renew,
-    postgres::{config::Role, interface::LocalSession},
+    postgres::{
+        config::Role,
+        interface::{LocalSession, PATIENCE},
+        probe::Sample,
+        sql::SqlError,
+    },
     status,
 };
 
@@ -57,9 +62,10 @@ pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError
     local.write(&agent.layout.pgdata)?;
     // It is a primary now, whatever fails below: the next turn must keep it, not stop it as a standby.
     agent.server.set_role(Some(primary_role(register, false)));
-    let sample = session.sample().await?;
-    agent.server.publish_sample(sample.clone());
-    if lower::stop_if_raised(agent, register, &sample).await {
+    let sample = sample_promoted(agent, &*session).await;
+    if let Some(sample) = &sample
+        && lower::stop_if_raised(agent, register, sample).await
+    {
         return Ok(());
     }
     let admits = admission.admits(generation);
@@ -68,7 +74,9 @@ pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError
     agent.server.set_role(Some(role));
     note_quorum(&agent.server, register);
     start_checkpoint(agent);
-    status::show_sample(agent, &sample);
+    if let Some(sample) = &sample {
+        status::show_sample(agent, sample);
+    }
     if admits {
         admission.note_open(generation);
         agent.board.set_phase(Phase::Primary, "");
@@ -96,9 +104,17 @@ async fn make_strict(agent: &Agent, register: &Register) -> Result<Box<dyn Local
         {
             return Ok(session);
         }
-        sleep(pause_after(began.elapsed(), Duration::from_millis(20))).await;
+        sleep(poll_pause(began.elapsed(), Duration::from_millis(20))).await;
     }
     Err(StepError::NotYet("the synchronous settings did not take effect within three seconds".to_owned()))
+}
+
+/// The promotion is done, so it goes on without a sample that fails or is late.
+async fn sample_promoted(agent: &Agent, session: &dyn LocalSession) -> Option<Sample> {
+    let sample = timeout(PATIENCE, session.sample()).await.unwrap_or(Err(SqlError::Timeout));
+    let sample = sample.inspect_err(|error| tracing::warn!(error = %error, "the new primary gives no sample")).ok()?;
+    agent.server.publish_sample(sample.clone());
+    Some(sample)
 }
 
 /// Writes the new timeline into pg_control, which pg_rewind of the former primary reads. Nobody waits for it.

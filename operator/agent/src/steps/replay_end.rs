@@ -7,7 +7,7 @@ use pgherd_core::postgres::lsn::Lsn;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    clock::pause_after,
+    clock::poll_pause,
     postgres::{
         interface::{LocalSession, PATIENCE},
         probe::Sample,
@@ -93,7 +93,7 @@ pub async fn await_replay_end(server: &Server, deadline: Instant) -> Result<Samp
     let (mut waiting, mut standstill) = (Waiting::default(), Standstill::default());
     let mut waiting_for = "PostgreSQL does not answer";
     while Instant::now() < deadline {
-        let mut pause = pause_after(started.elapsed(), POLL);
+        let mut pause = poll_pause(started.elapsed(), POLL);
         if session.as_ref().is_none_or(|open| open.generation() != server.postgres.generation()) {
             session = server.postgres.connect(PATIENCE).await.ok();
         }

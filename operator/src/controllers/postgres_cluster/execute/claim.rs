@@ -2,7 +2,7 @@
 
 use std::{net::IpAddr, time::Duration};
 
-use pgherd_agent::clock::pause_after;
+use pgherd_agent::clock::poll_pause;
 use pgherd_core::{
     agent_api::Phase,
     cluster::{
@@ -145,7 +145,7 @@ impl Round<'_> {
                 }
                 _ => {}
             }
-            sleep(pause_after(started.elapsed(), POLL)).await;
+            sleep(poll_pause(started.elapsed(), POLL)).await;
         }
         Ok(false)
     }
