@@ -5,7 +5,11 @@ mod decide;
 #[cfg(test)]
 mod tests;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use kube::{Api, Resource, ResourceExt, api::PostParams, runtime::events::EventType};
 use pgherd_crds::{Backup, PostgresCluster};
@@ -22,7 +26,8 @@ pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
     let rounds = async {
         loop {
             let clusters = context.stores.clusters.all();
-            tries.retain(|uid, _| clusters.iter().any(|cluster| cluster.metadata.uid == *uid));
+            let uids: BTreeSet<_> = clusters.iter().map(|cluster| &cluster.metadata.uid).collect();
+            tries.retain(|uid, _| uids.contains(uid));
             for cluster in &clusters {
                 if has_no_backup(cluster) && context.leadership.holds() {
                     back_up(&context, cluster, tries.entry(cluster.uid()).or_default()).await;

@@ -6,6 +6,8 @@ pub mod pod;
 pub mod pooler;
 #[cfg(test)]
 pub(crate) mod testing;
+#[cfg(test)]
+mod tests;
 pub mod volumes;
 
 use std::{

@@ -207,3 +207,25 @@ impl RestMemory {
 fn subscribe(context: &Context, cluster: &PostgresCluster) -> watch::Receiver<Shown> {
     context.stores.changes.subscribe(cluster.namespace().unwrap_or_default(), cluster.name_any())
 }
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::*;
+
+    fn rest(digest: u64) -> Rest {
+        let agents = vec![(AgentAddress::new("shop", "web", "shop-0", Ipv4Addr::LOCALHOST.into()), digest)];
+        Rest { register: None, renewed_within_ms: 0, agents, primary_node: None, polls: false }
+    }
+
+    #[test]
+    fn only_a_round_that_finds_all_as_the_last_one_left_it_casts_no_doubt_on_the_secrets() {
+        let mut memory = RestMemory::default();
+        let digests = [Some(1), Some(1), Some(2), Some(2), None, None, Some(2), Some(2)];
+        let doubts = digests.map(|digest| memory.note_round(digest.map(rest).as_ref()));
+        assert_eq!(doubts, [true, false, true, false, true, true, true, false]);
+        memory.began_with.0 += 1;
+        assert!(memory.note_round(Some(&rest(2))), "a watch has shown a change");
+    }
+}
