@@ -63,7 +63,8 @@ resources:
     cpu: 20m
     memory: 64Mi
   limits:
-    memory: 256Mi
+    # Enough for a thousand clusters: each takes 0.3 MiB.
+    memory: 512Mi
 
 # tracing's filter, such as info or info,pgherd=debug.
 logLevel: info
