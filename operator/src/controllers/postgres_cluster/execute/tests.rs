@@ -189,7 +189,7 @@ pub(super) fn client(api: &Arc<Mutex<Api>>) -> Client {
     Client::new(service, "web")
 }
 
-pub(super) fn context(client: &Client) -> Context {
+pub(crate) fn context(client: &Client) -> Context {
     let scope = Scope::Namespace("web".to_owned());
     // Nobody answers these watches: what is observed is made by hand.
     let (stores, _watches) = Stores::start(client, &scope);

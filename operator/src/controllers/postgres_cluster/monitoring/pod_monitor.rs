@@ -80,13 +80,12 @@ impl PodMonitorMemory {
         }
         let api: Api<DynamicObject> = Api::namespaced_with(context.client.clone(), &cluster.namespace, &resource());
         let name = cluster.name.as_str();
-        // Also none where Kubernetes has no such kind.
         let live = match api.get_metadata_opt(name).await {
             Ok(live) => live,
             Err(error) if wanted => return Some(explain(&error)),
-            // Without the right to look it made none either.
+            // Without the right to look, or without the kind, it made none either.
             Err(error) => {
-                if is_refusal(&error, 403) {
+                if is_refusal(&error, 403) || is_refusal(&error, 404) {
                     *self = Self::Absent;
                 }
                 return None;
@@ -135,10 +134,16 @@ fn explain(error: &kube::Error) -> ApplyProblem {
 
 #[cfg(test)]
 mod tests {
-    use kube::core::Status;
+    use std::convert::Infallible;
+
+    use http::{Request, Response};
+    use kube::{Client, client::Body, core::Status};
 
     use super::*;
-    use crate::controllers::postgres_cluster::test_support::{MINIMAL, validated};
+    use crate::controllers::postgres_cluster::{
+        execute::tests::context,
+        test_support::{MINIMAL, validated},
+    };
 
     #[test]
     fn it_selects_the_instances_and_names_their_cluster() {
@@ -164,5 +169,19 @@ mod tests {
         let refused = |code| kube::Error::Api(Box::new(Status::failure("no", "No").with_code(code)));
         assert_eq!(explain(&refused(404)).reason, Reason::NoPodMonitors);
         assert!(explain(&refused(403)).message.ends_with("podMonitor: no"));
+    }
+
+    #[tokio::test]
+    async fn a_kubernetes_without_the_kind_is_not_asked_again_unless_one_is_wanted() {
+        // For an unknown kind the API server answers with plain text, not with a Status.
+        let service = tower::service_fn(async |_: Request<Body>| {
+            let body = Body::from(b"404 page not found".to_vec());
+            Ok::<_, Infallible>(Response::builder().status(404).body(body).unwrap())
+        });
+        let (context, cluster) = (context(&Client::new(service, "web")), validated(MINIMAL));
+        let (mut memory, now) = (PodMonitorMemory::default(), context.clock.now());
+        assert_eq!(memory.keep(&context, &cluster, false, now).await, None);
+        assert_eq!(memory, PodMonitorMemory::Absent);
+        assert_eq!(memory.keep(&context, &cluster, true, now).await.unwrap().reason, Reason::NoPodMonitors);
     }
 }
