@@ -91,7 +91,7 @@ fn after_a_clean_stop_writes_go_on_although_a_voter_is_gone_too() {
 #[test]
 fn a_primary_that_is_slow_to_answer_after_its_promotion_is_not_stopped() {
     let report = play(1, 3, &[(Fault::Overload, 0, 20), (Fault::Switchover(None), 1, 1)]);
-    assert!(find_line(&report, "did not answer in time").is_some());
+    assert!(find_line(&report, "the new primary gives no sample").is_some());
     assert_eq!((report.terms, find_line(&report, "stopping PostgreSQL at once")), (2, None));
 }
 

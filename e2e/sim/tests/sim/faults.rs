@@ -77,7 +77,7 @@ pub(crate) enum Fault {
     DamagedRegister,
     /// A user asks for a replica to be built anew.
     Rebuild,
-    /// A server that was just promoted does not answer a new session in time.
+    /// A server that was just promoted does not answer in time.
     Overload,
     /// At its next start a replica is not consistent without the primary's WAL, as after pg_rewind.
     NeedsWal,

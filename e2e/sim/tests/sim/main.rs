@@ -163,7 +163,8 @@ fn restarted_alone(seed: u64, mutant: Mutant) -> Scenario {
     };
     let faults = vec![
         planned(cut, 2, 40),
-        planned(Fault::KillContainer(Whom::Primary), 8, 1),
+        // It must be back before the replicas' silence is long enough for a failover.
+        planned(Fault::KillContainer(Whom::Primary), 3, 1),
         planned(Fault::Freeze(Whom::Primary), 20, 60),
     ];
     Scenario::new(seed, mutant, faults)

@@ -222,10 +222,7 @@ impl interface::Postgres for Server {
     async fn connect(&self, patience: Duration) -> Result<Box<dyn LocalSession>, SqlError> {
         let generation = interface::Postgres::generation(self);
         let process = self.process().ok_or(SqlError::Timeout)?;
-        if process.is_primary() && Instant::now() < *self.world.busy_until.lock().unwrap() {
-            sleep(patience).await;
-            return Err(SqlError::Timeout);
-        }
+        refuse_if_busy(&self.world, &process, patience).await?;
         let (config, started_with) = (self.config.clone(), self.started_with());
         let session = Session { process, generation, patience, config, started_with, world: Arc::clone(&self.world) };
         // The postmaster lets somebody in only after it has passed on what it was told before.
@@ -339,6 +336,7 @@ impl LocalSession for Session {
 
     async fn sample(&self) -> Result<Sample, SqlError> {
         let at = Boottime::now();
+        refuse_if_busy(&self.world, &self.process, self.patience).await?;
         self.ask(0).await?;
         let process = &self.process;
         let in_recovery = !process.is_primary();
@@ -496,4 +494,13 @@ impl UpstreamSession for Peer {
     async fn checkpoint(&self) -> Result<(), UpstreamError> {
         self.ask().await
     }
+}
+
+/// `Fault::Overload`.
+async fn refuse_if_busy(world: &World, process: &Postgres, patience: Duration) -> Result<(), SqlError> {
+    if process.is_primary() && Instant::now() < *world.busy_until.lock().unwrap() {
+        sleep(patience).await;
+        return Err(SqlError::Timeout);
+    }
+    Ok(())
 }
