@@ -48,7 +48,7 @@ help: ## Lists the verbs.
 
 .PHONY: demo
 demo: ## Shows the whole job on a local Kubernetes, step by step (builds what it needs).
-	@echo "On two cores this takes 2 minutes. The first time it compiles for about 7 more (20 without micromamba, mamba or conda)."
+	@echo "On two cores this takes 2 minutes. The first time it compiles for about 8 more (18 without micromamba, mamba or conda)."
 	@e2e/deps.sh
 	@$(CLUSTER) ask
 	@e2e/quietly.sh "building pgherd and starting Kubernetes ($(TARGET)/demo.log)" $(TARGET)/demo.log $(MAKE) demo-ready
