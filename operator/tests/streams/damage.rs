@@ -144,10 +144,26 @@ fn choose_positions(length: usize, seed: &mut u64) -> Vec<usize> {
     vec![0, length / 2, length - 1, next(), next()]
 }
 
-/// The size of the window, in the head of an object's first zstd frame (RFC 8878, 3.1.1.1.2): with another one the same bytes are
-/// decoded.
-fn only_says_how_much_memory(key: &str, at: usize) -> bool {
-    key.contains(".zst") && !key.ends_with(".age") && at == 5
+/// zstd has several ways to say the same, such as a larger window or another place to copy zeros from. Its checksum is of what is
+/// decoded, so such a change is no damage.
+fn decodes_alike(good: &[u8], changed: &[u8]) -> bool {
+    let Ok(content) = zstd::decode_all(good) else { return false };
+    zstd::bulk::decompress(changed, content.len()).is_ok_and(|decoded| decoded == content)
+}
+
+#[test]
+fn only_a_flip_that_keeps_the_content_is_no_damage() {
+    // The head of a frame, and one raw block.
+    let good = [0x28, 0xB5, 0x2F, 0xFD, 0, 0, 0x09, 0, 0, b'x'];
+    let flip = |at: usize| {
+        let mut flipped = good;
+        flipped[at] ^= 1;
+        flipped
+    };
+    let harmless: Vec<_> = (0..good.len()).filter(|at| decodes_alike(&good, &flip(*at))).collect();
+    // The size of the window (RFC 8878, 3.1.1.1.2).
+    assert_eq!(harmless, [5]);
+    assert!(!decodes_alike(b"no zstd", b"no zstd"));
 }
 
 async fn damage_each(encrypted: bool) {
@@ -161,12 +177,12 @@ async fn damage_each(encrypted: bool) {
         let (key, reader) = object;
         let good = fixture.store.get(key).await.unwrap().unwrap();
         let note = fixture.store.head_note(key, NOTE).await.unwrap();
-        let positions = choose_positions(good.len(), &mut seed);
-        for at in positions.into_iter().filter(|at| !only_says_how_much_memory(key, *at)) {
+        for at in choose_positions(good.len(), &mut seed) {
             let mut flipped = good.to_vec();
-            // In the head of a zstd frame there is a bit that means nothing; this one is not it.
             flipped[at] ^= 1;
-            fixture.assert_found(&format!("byte {at} flipped"), object, flipped.into(), note.as_deref()).await;
+            if !decodes_alike(&good, &flipped) {
+                fixture.assert_found(&format!("byte {at} flipped"), object, flipped.into(), note.as_deref()).await;
+            }
         }
         for length in [0, good.len() / 2, good.len() - 1] {
             fixture.assert_found(&format!("cut to {length}"), object, good.slice(..length), note.as_deref()).await;
