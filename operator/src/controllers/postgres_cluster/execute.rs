@@ -307,4 +307,4 @@ impl Round<'_> {
 #[cfg(test)]
 mod switchover_tests;
 #[cfg(test)]
-pub(super) mod tests;
+mod tests;

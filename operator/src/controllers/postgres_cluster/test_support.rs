@@ -1,10 +1,17 @@
-//! Clusters for tests: made from YAML by the real validation.
+//! Clusters for tests, made from YAML by the real validation, and the context that they are reconciled in.
 
-use kube::api::ObjectMeta;
+use kube::{Client, api::ObjectMeta};
 use pgherd_crds::{PostgresCluster, PostgresClusterSpec};
 
 use super::validate::{InvalidSpec, References, ValidatedCluster, validate_cluster};
-use crate::settings::ImageMap;
+use crate::{
+    clock::Clock,
+    context::{ArchiveLooks, Context},
+    kubernetes::{agent_client::AgentClients, cache::Stores, events::Recorder, scope::Scope},
+    leader::Leadership,
+    settings::{ImageMap, Settings},
+    telemetry::metrics::Metrics,
+};
 
 /// A PostgresCluster `shop` in the namespace `web` with this spec.
 pub(crate) fn cluster(spec: &str) -> PostgresCluster {
@@ -76,3 +83,36 @@ topologySpreadConstraints:
 priorityClassName: high
 imagePullSecrets: [{name: pull}]
 "#;
+
+/// An operator of the namespace `web` that talks to this API server.
+pub(crate) fn context(client: &Client) -> Context {
+    let scope = Scope::Namespace("web".to_owned());
+    // Nobody answers these watches: what is observed is made by hand.
+    let (stores, _watches) = Stores::start(client, &scope);
+    Context {
+        client: client.clone(),
+        scope,
+        settings: Settings {
+            namespaces: Vec::new(),
+            image: "pgherd".into(),
+            postgres_images: [].into(),
+            pooler_image: String::new(),
+            listen: None,
+            assigned_ids: false,
+            cluster_domain: "cluster.local".into(),
+            leader_lease: "pgherd".into(),
+            pod_name: "pgherd-0".into(),
+            pod_namespace: "pgherd".into(),
+        },
+        recorder: Recorder::new(client.clone(), "test", Clock::start(), Metrics::default()),
+        stores,
+        agents: AgentClients::default(),
+        leadership: Leadership::default(),
+        metrics: Metrics::default(),
+        clock: Clock::start(),
+        archive_looks: ArchiveLooks::default(),
+        refusals: Default::default(),
+        roles: Default::default(),
+        migrations: Default::default(),
+    }
+}

@@ -17,7 +17,7 @@ use pgherd_core::{
 use pgherd_crds::names::keys;
 
 use super::{
-    tests::{Api, REQUIRED, at_address, client, context, see},
+    tests::{Api, REQUIRED, at_address, client, see},
     *,
 };
 use crate::{
@@ -27,7 +27,7 @@ use crate::{
             ObservedPod,
             testing::{at, held_by_0, pod, primary, replica, sealed, voters},
         },
-        test_support::validated,
+        test_support::{context, validated},
     },
     kubernetes::agent_client::tests::Pki,
 };

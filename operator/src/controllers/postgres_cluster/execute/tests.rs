@@ -17,26 +17,18 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::{
-    clock::Clock,
-    context::ArchiveLooks,
     controllers::postgres_cluster::{
         decide::decide,
         observe::{
             ObservedPod,
             testing::{at, held_by_0, pod, replica, sealed, voters},
         },
-        test_support::validated,
+        test_support::{context, validated},
     },
     kubernetes::{
-        agent_client::{AgentClients, tests::Pki},
-        cache::Stores,
-        events::Recorder,
+        agent_client::tests::Pki,
         register::{RegisterClient, parse_lease},
-        scope::Scope,
     },
-    leader::Leadership,
-    settings::Settings,
-    telemetry::metrics::Metrics,
 };
 
 pub(super) const REQUIRED: &str = "{instances: 3, storage: {size: 10Gi}, synchronous: {mode: Required, replicas: 1}}";
@@ -187,38 +179,6 @@ pub(super) fn client(api: &Arc<Mutex<Api>>) -> Client {
         }
     });
     Client::new(service, "web")
-}
-
-pub(crate) fn context(client: &Client) -> Context {
-    let scope = Scope::Namespace("web".to_owned());
-    // Nobody answers these watches: what is observed is made by hand.
-    let (stores, _watches) = Stores::start(client, &scope);
-    Context {
-        client: client.clone(),
-        scope,
-        settings: Settings {
-            namespaces: Vec::new(),
-            image: "pgherd".into(),
-            postgres_images: [].into(),
-            pooler_image: String::new(),
-            listen: None,
-            assigned_ids: false,
-            cluster_domain: "cluster.local".into(),
-            leader_lease: "pgherd".into(),
-            pod_name: "pgherd-0".into(),
-            pod_namespace: "pgherd".into(),
-        },
-        recorder: Recorder::new(client.clone(), "test", Clock::start(), Metrics::default()),
-        stores,
-        agents: AgentClients::default(),
-        leadership: Leadership::default(),
-        metrics: Metrics::default(),
-        clock: Clock::start(),
-        archive_looks: ArchiveLooks::default(),
-        refusals: Default::default(),
-        roles: Default::default(),
-        migrations: Default::default(),
-    }
 }
 
 /// The agent of an ordinal at 127.77.`net`.`ordinal`: seals with this LSN, and is promoted as soon as the register says so.

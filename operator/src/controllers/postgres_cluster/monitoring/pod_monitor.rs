@@ -140,10 +140,7 @@ mod tests {
     use kube::{Client, client::Body, core::Status};
 
     use super::*;
-    use crate::controllers::postgres_cluster::{
-        execute::tests::context,
-        test_support::{MINIMAL, validated},
-    };
+    use crate::controllers::postgres_cluster::test_support::{MINIMAL, context, validated};
 
     #[test]
     fn it_selects_the_instances_and_names_their_cluster() {
