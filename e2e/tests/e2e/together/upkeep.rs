@@ -1,5 +1,7 @@
 //! What people do by hand, also where pgherd would do it by itself: it works in the way that conditions and docs tell.
 
+use std::time::Duration;
+
 use pgherd_e2e::{
     Result,
     cluster::{Cluster, PATIENCE},
@@ -39,8 +41,9 @@ async fn pods_are_restarted_by_hand_and_the_cluster_sleeps_over_night() -> Resul
 /// The operator reads the Secrets of a cluster at rest less often than this test waits, so the agents must tell it.
 async fn change_password(cluster: &Cluster) -> Result<()> {
     let namespace = &cluster.namespace;
-    // The second time it has been at rest for a while.
-    for password in ["first-one", "second-one"] {
+    // Rest begins 5 s after the last thing to do, and nothing shows it.
+    for (password, quiet) in [("first-one", Duration::ZERO), ("second-one", Duration::from_secs(10))] {
+        tokio::time::sleep(quiet).await;
         let patch = json!({"stringData": {"password": password}}).to_string();
         kubectl(namespace, &["patch", "secret", "c-app", "--patch", &patch]).await?;
         until("the Secret's uri to follow its password", PATIENCE, async || {
