@@ -229,6 +229,7 @@ async fn back_up_and_restore(
     let variables = [format!("STORED={stored}"), "RESTORED=/work/restored".to_owned()];
     sync(place, "/work").await?;
     if peer.backs_up {
+        warm(place).await?;
         run.backup = Some(peer.measure(place, "backup", &variables).await?);
         run.stored_bytes = peer.stored_bytes(place).await?;
         sync(place, "/work").await?;
@@ -241,6 +242,11 @@ async fn back_up_and_restore(
         }
     }
     Ok(())
+}
+
+/// Reads the tables, so that no tool pays for what the filling, or another's restore, pushed out of the cache.
+async fn warm(place: &Place) -> Result<()> {
+    place.run(Side::Other, &["sh", "-c", "find /work/data/base -type f -exec cat {} + >/dev/null"]).await.map(drop)
 }
 
 /// Has the file system write all it holds back; how long that took, in seconds.
