@@ -180,7 +180,8 @@ async fn damage_each(encrypted: bool) {
         for at in choose_positions(good.len(), &mut seed) {
             let mut flipped = good.to_vec();
             flipped[at] ^= 1;
-            if !decodes_alike(&good, &flipped) {
+            // The record has a digest of the index as it is stored.
+            if key.ends_with("index.json.zst") || !decodes_alike(&good, &flipped) {
                 fixture.assert_found(&format!("byte {at} flipped"), object, flipped.into(), note.as_deref()).await;
             }
         }
