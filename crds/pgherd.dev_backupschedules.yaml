@@ -60,7 +60,7 @@ spec:
                 - message: 'clusterRef cannot be changed: make another schedule'
                   rule: self == oldSelf
               failedBackupsHistoryLimit:
-                description: 'How many failed Backup objects of this schedule are kept. Without it: 3.'
+                description: 'How many failed Backup objects of this schedule are kept. Default: 3.'
                 format: int64
                 maximum: 1000.0
                 minimum: 0.0
@@ -73,7 +73,7 @@ spec:
                 nullable: true
                 properties:
                   maxChain:
-                    description: 'A full backup is made once the chain has this many, the full one counted. Without it: 7. A restore needs all of them.'
+                    description: 'A full backup is made once the chain has this many, the full one counted. Default: 7. A restore needs all of them.'
                     format: int64
                     maximum: 100.0
                     minimum: 2.0
@@ -125,14 +125,14 @@ spec:
                 - messageExpression: '''schedule has 6 fields, but there is no field for seconds: write "'' + self.substring(self.indexOf('' '') + 1) + ''"'''
                   rule: '!self.matches(''^[^ ]+( [^ ]+){5}$'')'
               startingDeadlineSeconds:
-                description: 'A run that could not start within this many seconds is left out. Without it: no bound.'
+                description: 'A run that could not start within this many seconds is left out. Default: no bound.'
                 format: int64
                 maximum: 31536000.0
                 minimum: 10.0
                 nullable: true
                 type: integer
               successfulBackupsHistoryLimit:
-                description: 'How many finished Backup objects of this schedule are kept. Their data in the store stays. Without it: 10, and with `retention` as many as have data.'
+                description: 'How many finished Backup objects of this schedule are kept. Their data in the store stays. Default: 10, and with `retention` as many as have data.'
                 format: int64
                 maximum: 1000.0
                 minimum: 1.0
@@ -145,24 +145,24 @@ spec:
               target:
                 description: |-
                   Which instance a backup is read from. `PreferReplica`: a streaming replica if there is one, else the primary. `Primary`: always the
-                  primary. Without it: `PreferReplica`.
+                  primary. Default: `PreferReplica`.
                 enum:
                 - PreferReplica
                 - Primary
                 nullable: true
                 type: string
               timeZone:
-                description: 'IANA time zone, such as Europe/Berlin. Without it: UTC.'
+                description: 'IANA time zone, such as Europe/Berlin. Default: UTC.'
                 maxLength: 64
                 minLength: 1
                 nullable: true
                 type: string
               verify:
-                description: 'Restores the newest backup from time to time and looks whether it is good. Without it: never.'
+                description: 'Restores the newest backup from time to time and looks whether it is good. Default: never.'
                 nullable: true
                 properties:
                   database:
-                    description: 'The database in which they run. Without it: `app` if there is one, else `postgres`.'
+                    description: 'The database in which they run. Default: `app` if there is one, else `postgres`.'
                     maxLength: 63
                     minLength: 1
                     nullable: true
@@ -177,7 +177,7 @@ spec:
                   scratch:
                     description: |-
                       Where a backup is restored to for its verification. `Volume`: a volume of the size and class of the cluster's own, or larger if the backup needs it, which goes with the
-                      Job's pod. `EmptyDir`: the node's own disk. Without it: `Volume`.
+                      Job's pod. `EmptyDir`: the node's own disk. Default: `Volume`.
                     enum:
                     - Volume
                     - EmptyDir

@@ -567,7 +567,7 @@ spec:
                 nullable: true
                 properties:
                   compression:
-                    description: 'How hard backups are compressed. Without it: with level 1 of zstd.'
+                    description: 'How hard backups are compressed. Default: with level 1 of zstd.'
                     nullable: true
                     properties:
                       maxLevel:
@@ -593,7 +593,7 @@ spec:
                   encryption:
                     description: |-
                       Encrypts what is stored before it leaves the pods, by age: backups and WAL. Holds for what is written from now on; what is
-                      there stays as it is. Without it: nothing is encrypted.
+                      there stays as it is. Default: nothing is encrypted.
                     nullable: true
                     properties:
                       identitySecretRef:
@@ -680,7 +680,7 @@ spec:
                         nullable: true
                         properties:
                           accessKeyIdKey:
-                            description: 'Its key with the access key''s id. Without it: `accessKeyId`, `AWS_ACCESS_KEY_ID` or `ACCESS_KEY_ID`, whichever is there.'
+                            description: 'Its key with the access key''s id. Default: `accessKeyId`, `AWS_ACCESS_KEY_ID` or `ACCESS_KEY_ID`, whichever is there.'
                             maxLength: 253
                             minLength: 1
                             nullable: true
@@ -695,7 +695,7 @@ spec:
                             type: string
                           secretAccessKeyKey:
                             description: |-
-                              Its key with the secret access key. Without it: `secretAccessKey`, `AWS_SECRET_ACCESS_KEY`, `SECRET_ACCESS_KEY` or
+                              Its key with the secret access key. Default: `secretAccessKey`, `AWS_SECRET_ACCESS_KEY`, `SECRET_ACCESS_KEY` or
                               `ACCESS_SECRET_KEY`, whichever is there.
                             maxLength: 253
                             minLength: 1
@@ -706,7 +706,7 @@ spec:
                               rule: self.matches('^[-._a-zA-Z0-9]+$') && self != '.' && !self.startsWith('..')
                           sessionTokenKey:
                             description: |-
-                              Its key with the session token of temporary credentials. Without it: `sessionToken`, `AWS_SESSION_TOKEN` or `ACCESS_SESSION_TOKEN`,
+                              Its key with the session token of temporary credentials. Default: `sessionToken`, `AWS_SESSION_TOKEN` or `ACCESS_SESSION_TOKEN`,
                               if one of them is there.
                             maxLength: 253
                             minLength: 1
@@ -729,7 +729,7 @@ spec:
                           rule: self.matches(r'^https?://([A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?/?$')
                       pathStyle:
                         description: |-
-                          Address objects as `https://host/bucket/key`, not as `https://bucket.host/key`. Without it: true, which most stores understand;
+                          Address objects as `https://host/bucket/key`, not as `https://bucket.host/key`. Default: true, which most stores understand;
                           Alibaba Cloud OSS wants false.
                         nullable: true
                         type: boolean
@@ -742,7 +742,7 @@ spec:
                         - message: prefix must be path parts of A-Z a-z 0-9 _ . = - separated by single slashes, without '.' or '..'
                           rule: self.matches('^[A-Za-z0-9_.=-]+(/[A-Za-z0-9_.=-]+)*$') && !self.split('/').exists(p, p == '.' || p == '..')
                       region:
-                        description: 'Region that requests are signed for. Without it: us-east-1.'
+                        description: 'Region that requests are signed for. Default: us-east-1.'
                         maxLength: 63
                         minLength: 1
                         nullable: true
@@ -810,23 +810,23 @@ spec:
                 type: object
               bootstrap:
                 description: |-
-                  Where the data of a new cluster comes from. Without it: an empty database. It can be corrected until the cluster has its
+                  Where the data of a new cluster comes from. Default: an empty database. It can be corrected until the cluster has its
                   database; from then on it does nothing, and can be removed. Where PersistentVolumeClaims of the cluster's name hold a database
                   already, the cluster goes on with that, and the condition RecoverySkipped says so.
                 nullable: true
                 properties:
                   initdb:
-                    description: 'How an empty database is made. Without it: UTF8, with the locale C.UTF-8.'
+                    description: 'How an empty database is made. Default: UTF8, with the locale C.UTF-8.'
                     nullable: true
                     properties:
                       encoding:
-                        description: 'Encoding, such as UTF8 or LATIN1. Without it: UTF8.'
+                        description: 'Encoding, such as UTF8 or LATIN1. Default: UTF8.'
                         maxLength: 63
                         minLength: 1
                         nullable: true
                         type: string
                       locale:
-                        description: 'How text is sorted and read, such as de_DE.UTF-8 (libc), de-DE (icu) or C.UTF-8 (builtin). The image must know it. Without it: C.UTF-8.'
+                        description: 'How text is sorted and read, such as de_DE.UTF-8 (libc), de-DE (icu) or C.UTF-8 (builtin). The image must know it. Default: C.UTF-8.'
                         maxLength: 63
                         minLength: 1
                         nullable: true
@@ -840,7 +840,7 @@ spec:
                         nullable: true
                         type: string
                       walSegmentSize:
-                        description: 'Size of a WAL file in MiB: a power of two from 1 to 1024. Without it: 16.'
+                        description: 'Size of a WAL file in MiB: a power of two from 1 to 1024. Default: 16.'
                         format: int64
                         maximum: 1024.0
                         minimum: 1.0
@@ -875,7 +875,7 @@ spec:
                               rule: '!self.startsWith(''/'')'
                           backupId:
                             description: |-
-                              The backup's id. Without it: the newest from before the target. With target.name it has to be one from before that restore
+                              The backup's id. Default: the newest from before the target. With target.name it has to be one from before that restore
                               point.
                             nullable: true
                             type: string
@@ -953,7 +953,7 @@ spec:
                                 nullable: true
                                 properties:
                                   accessKeyIdKey:
-                                    description: 'Its key with the access key''s id. Without it: `accessKeyId`, `AWS_ACCESS_KEY_ID` or `ACCESS_KEY_ID`, whichever is there.'
+                                    description: 'Its key with the access key''s id. Default: `accessKeyId`, `AWS_ACCESS_KEY_ID` or `ACCESS_KEY_ID`, whichever is there.'
                                     maxLength: 253
                                     minLength: 1
                                     nullable: true
@@ -968,7 +968,7 @@ spec:
                                     type: string
                                   secretAccessKeyKey:
                                     description: |-
-                                      Its key with the secret access key. Without it: `secretAccessKey`, `AWS_SECRET_ACCESS_KEY`, `SECRET_ACCESS_KEY` or
+                                      Its key with the secret access key. Default: `secretAccessKey`, `AWS_SECRET_ACCESS_KEY`, `SECRET_ACCESS_KEY` or
                                       `ACCESS_SECRET_KEY`, whichever is there.
                                     maxLength: 253
                                     minLength: 1
@@ -979,7 +979,7 @@ spec:
                                       rule: self.matches('^[-._a-zA-Z0-9]+$') && self != '.' && !self.startsWith('..')
                                   sessionTokenKey:
                                     description: |-
-                                      Its key with the session token of temporary credentials. Without it: `sessionToken`, `AWS_SESSION_TOKEN` or `ACCESS_SESSION_TOKEN`,
+                                      Its key with the session token of temporary credentials. Default: `sessionToken`, `AWS_SESSION_TOKEN` or `ACCESS_SESSION_TOKEN`,
                                       if one of them is there.
                                     maxLength: 253
                                     minLength: 1
@@ -1002,7 +1002,7 @@ spec:
                                   rule: self.matches(r'^https?://([A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?/?$')
                               pathStyle:
                                 description: |-
-                                  Address objects as `https://host/bucket/key`, not as `https://bucket.host/key`. Without it: true, which most stores understand;
+                                  Address objects as `https://host/bucket/key`, not as `https://bucket.host/key`. Default: true, which most stores understand;
                                   Alibaba Cloud OSS wants false.
                                 nullable: true
                                 type: boolean
@@ -1015,7 +1015,7 @@ spec:
                                 - message: prefix must be path parts of A-Z a-z 0-9 _ . = - separated by single slashes, without '.' or '..'
                                   rule: self.matches('^[A-Za-z0-9_.=-]+(/[A-Za-z0-9_.=-]+)*$') && !self.split('/').exists(p, p == '.' || p == '..')
                               region:
-                                description: 'Region that requests are signed for. Without it: us-east-1.'
+                                description: 'Region that requests are signed for. Default: us-east-1.'
                                 maxLength: 63
                                 minLength: 1
                                 nullable: true
@@ -1045,7 +1045,7 @@ spec:
                         - message: 'encryption goes with objectStore: with backupRef the identity of the Backup''s cluster is used'
                           rule: '!has(self.encryption) || has(self.objectStore)'
                       target:
-                        description: 'Where to stop. Without it: at the end of the archive.'
+                        description: 'Where to stop. Default: at the end of the archive.'
                         nullable: true
                         properties:
                           immediate:
@@ -1125,14 +1125,14 @@ spec:
                 nullable: true
                 properties:
                   delay:
-                    description: 'Wait this long, after the primary is known to be gone, before another is promoted. Without it: 0s.'
+                    description: 'Wait this long, after the primary is known to be gone, before another is promoted. Default: 0s.'
                     nullable: true
                     type: string
                     x-kubernetes-validations:
                     - message: delay must be a duration such as 30s
                       rule: self.matches('^[0-9]{1,6}(ms|s|m|h)$')
                   maxLag:
-                    description: 'In mode `Off`: promote no replica that is further behind than this many bytes of WAL, such as 16Mi. Without it: no bound.'
+                    description: 'In mode `Off`: promote no replica that is further behind than this many bytes of WAL, such as 16Mi. Default: no bound.'
                     maxLength: 32
                     minLength: 1
                     nullable: true
@@ -1195,7 +1195,7 @@ spec:
                 nullable: true
                 properties:
                   databases:
-                    description: 'The databases. Without it: all but `postgres`.'
+                    description: 'The databases. Default: all but `postgres`.'
                     items:
                       maxLength: 63
                       minLength: 1
@@ -1246,11 +1246,11 @@ spec:
                 - from
                 type: object
               monitoring:
-                description: 'Metrics of PostgreSQL itself. Without it: none; the operator''s own are served in any case.'
+                description: 'Metrics of PostgreSQL itself. Default: none; the operator''s own are served in any case.'
                 nullable: true
                 properties:
                   podMonitor:
-                    description: 'True: pgherd makes a PodMonitor, by which a Prometheus Operator finds the instances. Without it: false.'
+                    description: 'True: pgherd makes a PodMonitor, by which a Prometheus Operator finds the instances. Default: false.'
                     nullable: true
                     type: boolean
                   queries:
@@ -1291,11 +1291,11 @@ spec:
                 nullable: true
                 type: object
               pooler:
-                description: 'PgBouncer between clients and the primary. Without it: none.'
+                description: 'PgBouncer between clients and the primary. Default: none.'
                 nullable: true
                 properties:
                   image:
-                    description: 'An image with PgBouncer 1.19 or later. Without it: the one of the operator''s chart.'
+                    description: 'An image with PgBouncer 1.19 or later. Default: the one of the operator''s chart.'
                     maxLength: 500
                     minLength: 1
                     nullable: true
@@ -1304,7 +1304,7 @@ spec:
                     - message: image must be an image reference without spaces
                       rule: self.matches('^[A-Za-z0-9][A-Za-z0-9._/:@-]*$')
                   instances:
-                    description: 'How many pods run. Without it: 2.'
+                    description: 'How many pods run. Default: 2.'
                     format: int64
                     maximum: 50.0
                     minimum: 1.0
@@ -1381,7 +1381,7 @@ spec:
                           rule: '!(''memory'' in self) || self[''memory''] != string(self[''memory'']) || isQuantity(self[''memory''])'
                     type: object
                   tlsSecretRef:
-                    description: 'Secret with `tls.crt` and `tls.key` that clients of the pooler are shown, such as one of a public CA. Without it: the servers'' certificate.'
+                    description: 'Secret with `tls.crt` and `tls.key` that clients of the pooler are shown, such as one of a public CA. Default: the servers'' certificate.'
                     nullable: true
                     properties:
                       name:
@@ -1666,7 +1666,7 @@ spec:
               replicaSource:
                 description: |-
                   Which copy a new replica is built from. `Auto`: the newest backup where it is usable and cheaper, else an instance. `Backup`: the
-                  newest backup where it is usable. `Instance`: always an instance. Without it: `Auto`.
+                  newest backup where it is usable. `Instance`: always an instance. Default: `Auto`.
                 enum:
                 - Auto
                 - Backup
@@ -1730,7 +1730,7 @@ spec:
                 properties:
                   backupId:
                     description: |-
-                      The backup's id, as status.id of a Backup shows it. Without it: the newest from before the target. With target.name it has to
+                      The backup's id, as status.id of a Backup shows it. Default: the newest from before the target. With target.name it has to
                       be one from before that restore point.
                     nullable: true
                     type: string
@@ -1746,7 +1746,7 @@ spec:
                     - message: id must have letters, digits, '.', '_' and '-', and begin and end with a letter or digit
                       rule: self.matches('^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$')
                   target:
-                    description: 'Where to stop. Without it: at the end of the archive.'
+                    description: 'Where to stop. Default: at the end of the archive.'
                     nullable: true
                     properties:
                       immediate:
@@ -1779,7 +1779,7 @@ spec:
                       rule: '[has(self.time), has(self.lsn), has(self.name), has(self.immediate)].filter(x, x).size() == 1'
                   timeline:
                     description: |-
-                      The timeline whose history is followed. Without it: the present one. An earlier one undoes a restore: what came after its
+                      The timeline whose history is followed. Default: the present one. An earlier one undoes a restore: what came after its
                       target is in the archive still.
                     format: int64
                     maximum: 4294967295.0
@@ -1827,7 +1827,7 @@ spec:
                             description: |-
                               What a role may do in a database. `Owner`: the database belongs to it. `ReadOnly`: it reads all tables of another role's database, and
                               those that its owner makes later. `ReadWrite`: it also changes their rows. On tables of extensions and of roles with special rights it
-                              gets no more than the database's owner has. Without it: `Owner`.
+                              gets no more than the database's owner has. Default: `Owner`.
                             enum:
                             - Owner
                             - ReadOnly
@@ -1842,7 +1842,7 @@ spec:
                             nullable: true
                             type: integer
                           encoding:
-                            description: 'Encoding of a new database. Without it: the cluster''s.'
+                            description: 'Encoding of a new database. Default: the cluster''s.'
                             maxLength: 63
                             minLength: 1
                             nullable: true
@@ -1858,13 +1858,13 @@ spec:
                                   minLength: 1
                                   type: string
                                 schema:
-                                  description: 'The schema that its objects are made in. Without it: its own choice, mostly public.'
+                                  description: 'The schema that its objects are made in. Default: its own choice, mostly public.'
                                   maxLength: 63
                                   minLength: 1
                                   nullable: true
                                   type: string
                                 version:
-                                  description: 'It is brought to this version. Without it: a new one gets the image''s, one that is there stays.'
+                                  description: 'It is brought to this version. Default: a new one gets the image''s, one that is there stays.'
                                   maxLength: 63
                                   minLength: 1
                                   nullable: true
@@ -1879,7 +1879,7 @@ spec:
                             - name
                             x-kubernetes-list-type: map
                           locale:
-                            description: 'Locale of a new database. Without it: the cluster''s.'
+                            description: 'Locale of a new database. Default: the cluster''s.'
                             maxLength: 63
                             minLength: 1
                             nullable: true
@@ -1934,7 +1934,7 @@ spec:
                       - message: inRoles must be names without line breaks
                         rule: self.all(r, !r.contains('\n') && !r.contains('\r'))
                     login:
-                      description: 'Whether it may log in. Without it: true for a new role.'
+                      description: 'Whether it may log in. Default: true for a new role.'
                       nullable: true
                       type: boolean
                     name:
@@ -1949,7 +1949,7 @@ spec:
                       description: |-
                         Who keeps a role's password. `Managed`: pgherd replaces any password that is not the Secret's, within ten minutes and on each new primary.
                         `External`: something else rotates it in PostgreSQL, such as Vault. pgherd sets the Secret's password only while the role has none, and the
-                        Secret does not follow a rotation. Without it: `Managed`.
+                        Secret does not follow a rotation. Default: `Managed`.
                       enum:
                       - Managed
                       - External
@@ -2010,7 +2010,7 @@ spec:
                     type: object
                 type: object
               services:
-                description: 'From where clients reach the cluster. Without it: from within the Kubernetes cluster.'
+                description: 'From where clients reach the cluster. Default: from within the Kubernetes cluster.'
                 nullable: true
                 properties:
                   r:
@@ -2027,7 +2027,7 @@ spec:
                       externalTrafficPolicy:
                         description: |-
                           How traffic from outside reaches PostgreSQL. `Cluster`: over any node, and PostgreSQL sees the node's address. `Local`: over the node of the instance
-                          alone, and clients keep their address, so that entries of `pgHba` can tell them apart. Without it: `Cluster`.
+                          alone, and clients keep their address, so that entries of `pgHba` can tell them apart. Default: `Cluster`.
                         enum:
                         - Cluster
                         - Local
@@ -2053,7 +2053,7 @@ spec:
                       type:
                         description: |-
                           From where a Service is reached. `ClusterIP`: from within the Kubernetes cluster. `NodePort`: besides, by a port of each node. `LoadBalancer`: besides, by an
-                          address of its own. Without it: `ClusterIP`.
+                          address of its own. Default: `ClusterIP`.
                         enum:
                         - ClusterIP
                         - NodePort
@@ -2080,7 +2080,7 @@ spec:
                       externalTrafficPolicy:
                         description: |-
                           How traffic from outside reaches PostgreSQL. `Cluster`: over any node, and PostgreSQL sees the node's address. `Local`: over the node of the instance
-                          alone, and clients keep their address, so that entries of `pgHba` can tell them apart. Without it: `Cluster`.
+                          alone, and clients keep their address, so that entries of `pgHba` can tell them apart. Default: `Cluster`.
                         enum:
                         - Cluster
                         - Local
@@ -2106,7 +2106,7 @@ spec:
                       type:
                         description: |-
                           From where a Service is reached. `ClusterIP`: from within the Kubernetes cluster. `NodePort`: besides, by a port of each node. `LoadBalancer`: besides, by an
-                          address of its own. Without it: `ClusterIP`.
+                          address of its own. Default: `ClusterIP`.
                         enum:
                         - ClusterIP
                         - NodePort
@@ -2133,7 +2133,7 @@ spec:
                       externalTrafficPolicy:
                         description: |-
                           How traffic from outside reaches PostgreSQL. `Cluster`: over any node, and PostgreSQL sees the node's address. `Local`: over the node of the instance
-                          alone, and clients keep their address, so that entries of `pgHba` can tell them apart. Without it: `Cluster`.
+                          alone, and clients keep their address, so that entries of `pgHba` can tell them apart. Default: `Cluster`.
                         enum:
                         - Cluster
                         - Local
@@ -2159,7 +2159,7 @@ spec:
                       type:
                         description: |-
                           From where a Service is reached. `ClusterIP`: from within the Kubernetes cluster. `NodePort`: besides, by a port of each node. `LoadBalancer`: besides, by an
-                          address of its own. Without it: `ClusterIP`.
+                          address of its own. Default: `ClusterIP`.
                         enum:
                         - ClusterIP
                         - NodePort
@@ -2204,7 +2204,7 @@ spec:
                     - message: size must be a positive quantity such as 10Gi
                       rule: isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))
                   storageClassName:
-                    description: 'Storage class. Without it: the default class of the Kubernetes cluster, and volumes that are there keep theirs.'
+                    description: 'Storage class. Default: the default class of the Kubernetes cluster, and volumes that are there keep theirs.'
                     maxLength: 253
                     minLength: 1
                     nullable: true
@@ -2219,7 +2219,7 @@ spec:
                 nullable: true
                 type: boolean
               synchronous:
-                description: 'Whether a commit waits for replicas. Without it: `Off`.'
+                description: 'Whether a commit waits for replicas. Default: `Off`.'
                 nullable: true
                 properties:
                   mode:
@@ -2233,7 +2233,7 @@ spec:
                     - Required
                     type: string
                   replicas:
-                    description: 'How many replicas must have a commit on disk. Without it: 1.'
+                    description: 'How many replicas must have a commit on disk. Default: 1.'
                     format: int64
                     maximum: 99.0
                     minimum: 1.0
@@ -2275,7 +2275,7 @@ spec:
                   mode:
                     description: |-
                       Whether clients need TLS. `Required`: a client without it is refused. `Optional`: it is let in by its password like any other, and what it
-                      sends and reads can be seen on the network. Replication uses TLS in either mode. Without it: `Required`.
+                      sends and reads can be seen on the network. Replication uses TLS in either mode. Default: `Required`.
                     enum:
                     - Required
                     - Optional
@@ -2284,7 +2284,7 @@ spec:
                   secretRef:
                     description: |-
                       Secret with a server certificate of your own, in the keys that cert-manager writes: `tls.crt`, `tls.key` and `ca.crt`. It must be good for `*.<cluster>-pods`,
-                      `<cluster>-rw` and `<cluster>-ro`, each followed by `.<namespace>.svc`. Without it: one of the cluster's own CA.
+                      `<cluster>-rw` and `<cluster>-ro`, each followed by `.<namespace>.svc`. Default: one of the cluster's own CA.
                     nullable: true
                     properties:
                       name:
@@ -2404,7 +2404,7 @@ spec:
                 nullable: true
                 type: array
               updates:
-                description: 'When instances restart for a change that needs it. Without it: at once, the replicas one by one and the primary last.'
+                description: 'When instances restart for a change that needs it. Default: at once, the replicas one by one and the primary last.'
                 nullable: true
                 properties:
                   majorVersion:
@@ -2429,7 +2429,7 @@ spec:
                   windows:
                     description: |-
                       A change begins to restart instances only at these times, and is then brought to its end. Failovers, drains and `pgherd.dev/restart: now` don't wait for
-                      them. Without it: at any time.
+                      them. Default: at any time.
                     items:
                       description: A time that comes again and again.
                       properties:
@@ -2446,7 +2446,7 @@ spec:
                           minLength: 6
                           type: string
                         timeZone:
-                          description: 'IANA time zone, such as Europe/Berlin. Without it: UTC.'
+                          description: 'IANA time zone, such as Europe/Berlin. Default: UTC.'
                           maxLength: 64
                           minLength: 1
                           nullable: true
@@ -2500,7 +2500,7 @@ spec:
                     - message: size must be a positive quantity such as 10Gi
                       rule: isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))
                   storageClassName:
-                    description: 'Storage class. Without it: the default class of the Kubernetes cluster, and volumes that are there keep theirs.'
+                    description: 'Storage class. Default: the default class of the Kubernetes cluster, and volumes that are there keep theirs.'
                     maxLength: 253
                     minLength: 1
                     nullable: true

@@ -41,17 +41,17 @@ use super::{
 pub struct BackupSpec {
     /// The cluster, in this namespace.
     pub cluster_ref: LocalReference,
-    /// Which instance is read. Without it: `PreferReplica`.
+    /// Which instance is read. Default: `PreferReplica`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<BackupTarget>,
     /// Only what changed since the newest backup of the cluster, where that is possible (PostgreSQL 17.12, 18.7 and later, with its parameter summarize_wal on); else a full
-    /// backup, and `status.fullReason` says why. Without it: a full backup.
+    /// backup, and `status.fullReason` says why. Default: a full backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incremental: Option<Incremental>,
-    /// How the data directory is read. Without it: as `spec.backup.method` of the cluster says.
+    /// How the data directory is read. Default: as `spec.backup.method` of the cluster says.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<BackupMethod>,
-    /// What becomes of the data in the store when this object is deleted. Without it: `Retain`.
+    /// What becomes of the data in the store when this object is deleted. Default: `Retain`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion_policy: Option<DeletionPolicy>,
 }
@@ -73,7 +73,7 @@ pub enum BackupMethod {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Incremental {
-    /// A full backup is made once the chain has this many, the full one counted. Without it: 7. A restore needs all of them.
+    /// A full backup is made once the chain has this many, the full one counted. Default: 7. A restore needs all of them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 2, max = 100))]
     pub max_chain: Option<u32>,
@@ -89,7 +89,7 @@ pub enum BackupKind {
 }
 
 /// What becomes of a backup's data when its object is deleted. `Retain`: it stays. `Delete`: it goes first, and the object after it; both
-/// wait while the backup is being read, is the newest restorable one, or is needed by an incremental one. Without it: `Retain`.
+/// wait while the backup is being read, is the newest restorable one, or is needed by an incremental one. Default: `Retain`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum DeletionPolicy {
     /// It stays.

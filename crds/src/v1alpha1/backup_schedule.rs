@@ -42,38 +42,38 @@ pub struct BackupScheduleSpec {
     #[x_kube(validation = Rule::new("!self.matches('^[^ ]+( [^ ]+){5}$')").message(kube::core::Message::Expression("'schedule has 6 fields, but there is no field for seconds: write \"' + self.substring(self.indexOf(' ') + 1) + '\"'".to_owned())))]
     #[schemars(length(min = 6, max = 200))]
     pub schedule: String,
-    /// IANA time zone, such as Europe/Berlin. Without it: UTC.
+    /// IANA time zone, such as Europe/Berlin. Default: UTC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 64))]
     pub time_zone: Option<String>,
     /// True: no new backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub suspend: Option<bool>,
-    /// Which instance is read. Without it: `PreferReplica`.
+    /// Which instance is read. Default: `PreferReplica`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<BackupTarget>,
     /// Only what changed since the newest backup of the cluster, where that is possible (PostgreSQL 17.12, 18.7 and later, with its parameter summarize_wal on). Without it:
     /// full backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incremental: Option<Incremental>,
-    /// How the data directory is read. Without it: as `spec.backup.method` of the cluster says.
+    /// How the data directory is read. Default: as `spec.backup.method` of the cluster says.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<BackupMethod>,
-    /// A run that could not start within this many seconds is left out. Without it: no bound.
+    /// A run that could not start within this many seconds is left out. Default: no bound.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 10, max = 31_536_000))]
     pub starting_deadline_seconds: Option<i64>,
     /// How much is kept in the store. Without it nothing is ever deleted there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
-    /// Restores the newest backup from time to time and looks whether it is good. Without it: never.
+    /// Restores the newest backup from time to time and looks whether it is good. Default: never.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verify: Option<Verify>,
-    /// How many finished Backup objects of this schedule are kept. Their data in the store stays. Without it: 10, and with `retention` as many as have data.
+    /// How many finished Backup objects of this schedule are kept. Their data in the store stays. Default: 10, and with `retention` as many as have data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1000))]
     pub successful_backups_history_limit: Option<u32>,
-    /// How many failed Backup objects of this schedule are kept. Without it: 3.
+    /// How many failed Backup objects of this schedule are kept. Default: 3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 1000))]
     pub failed_backups_history_limit: Option<u32>,
@@ -143,7 +143,7 @@ pub struct RetentionStatus {
 }
 
 /// Which instance a backup is read from. `PreferReplica`: a streaming replica if there is one, else the primary. `Primary`: always the
-/// primary. Without it: `PreferReplica`.
+/// primary. Default: `PreferReplica`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum BackupTarget {
     /// A streaming replica if there is one, else the primary.

@@ -116,31 +116,31 @@ pub struct PostgresClusterSpec {
     /// How clients connect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<Tls>,
-    /// From where clients reach the cluster. Without it: from within the Kubernetes cluster.
+    /// From where clients reach the cluster. Default: from within the Kubernetes cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub services: Option<Services>,
-    /// PgBouncer between clients and the primary. Without it: none.
+    /// PgBouncer between clients and the primary. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pooler: Option<Pooler>,
-    /// Metrics of PostgreSQL itself. Without it: none; the operator's own are served in any case.
+    /// Metrics of PostgreSQL itself. Default: none; the operator's own are served in any case.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub monitoring: Option<Monitoring>,
-    /// Whether a commit waits for replicas. Without it: `Off`.
+    /// Whether a commit waits for replicas. Default: `Off`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub synchronous: Option<Synchronous>,
     /// When a failover happens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover: Option<Failover>,
-    /// When instances restart for a change that needs it. Without it: at once, the replicas one by one and the primary last.
+    /// When instances restart for a change that needs it. Default: at once, the replicas one by one and the primary last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub updates: Option<Updates>,
     /// Where backups and WAL go. Without it nothing is archived.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupConfig>,
-    /// Which copy a new replica is built from. Without it: `Auto`.
+    /// Which copy a new replica is built from. Default: `Auto`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replica_source: Option<ReplicaSource>,
-    /// Where the data of a new cluster comes from. Without it: an empty database. It can be corrected until the cluster has its
+    /// Where the data of a new cluster comes from. Default: an empty database. It can be corrected until the cluster has its
     /// database; from then on it does nothing, and can be removed. Where PersistentVolumeClaims of the cluster's name hold a database
     /// already, the cluster goes on with that, and the condition RecoverySkipped says so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -152,7 +152,7 @@ pub struct PostgresClusterSpec {
     /// for each new id; one that stands here when the cluster is made is ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreSpec>,
-    /// What becomes of volumes and Secrets when this object is deleted. Without it: `Retain`.
+    /// What becomes of volumes and Secrets when this object is deleted. Default: `Retain`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion_policy: Option<ClusterDeletionPolicy>,
     /// Labels and annotations for the pods and what belongs to them.
@@ -202,7 +202,7 @@ pub struct Storage {
     /// within a day. Without it they have `size`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_grow: Option<AutoGrow>,
-    /// Storage class. Without it: the default class of the Kubernetes cluster, and volumes that are there keep theirs.
+    /// Storage class. Default: the default class of the Kubernetes cluster, and volumes that are there keep theirs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub storage_class_name: Option<String>,
@@ -226,7 +226,7 @@ pub struct Synchronous {
     /// as `Required` while that many replicas stream; when one has been missing for three seconds, commits wait for as many
     /// as there are, down to none.
     pub mode: SynchronousMode,
-    /// How many replicas must have a commit on disk. Without it: 1.
+    /// How many replicas must have a commit on disk. Default: 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 99))]
     pub replicas: Option<u32>,
@@ -249,11 +249,11 @@ pub enum SynchronousMode {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Failover {
-    /// Wait this long, after the primary is known to be gone, before another is promoted. Without it: 0s.
+    /// Wait this long, after the primary is known to be gone, before another is promoted. Default: 0s.
     #[x_kube(validation = Rule::new("self.matches('^[0-9]{1,6}(ms|s|m|h)$')").message("delay must be a duration such as 30s"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delay: Option<String>,
-    /// In mode `Off`: promote no replica that is further behind than this many bytes of WAL, such as 16Mi. Without it: no bound.
+    /// In mode `Off`: promote no replica that is further behind than this many bytes of WAL, such as 16Mi. Default: no bound.
     #[x_kube(validation = Rule::new("isQuantity(self) && quantity(self).compareTo(quantity('0')) >= 0").message("maxLag must be a quantity that is not negative, such as 16Mi"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 32))]
@@ -261,7 +261,7 @@ pub struct Failover {
 }
 
 /// Which copy a new replica is built from. `Auto`: the newest backup where it is usable and cheaper, else an instance. `Backup`: the
-/// newest backup where it is usable. `Instance`: always an instance. Without it: `Auto`.
+/// newest backup where it is usable. `Instance`: always an instance. Default: `Auto`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ReplicaSource {
     /// The newest backup where it is usable and cheaper, else an instance.

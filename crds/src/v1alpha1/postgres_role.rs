@@ -35,7 +35,7 @@ use super::{
 pub struct PostgresRoleSpec {
     /// The cluster, in this namespace.
     pub cluster_ref: LocalReference,
-    /// The role's name in PostgreSQL. Without it: the name of this object.
+    /// The role's name in PostgreSQL. Default: the name of this object.
     #[x_kube(validation = Rule::new("!self.startsWith('pg_') && !(self in ['postgres','pgherd_replication','public','none']) && !self.contains('\\n') && !self.contains('\\r') && !self.contains('\\t')").message("name must be an ordinary role, without line breaks or tabs: not postgres, pgherd_replication, public, none, or one that begins with pg_"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
@@ -43,13 +43,13 @@ pub struct PostgresRoleSpec {
     /// The role.
     #[serde(flatten)]
     pub definition: RoleDefinition,
-    /// What becomes of the role and its databases when this object is deleted. Without it: `Retain`.
+    /// What becomes of the role and its databases when this object is deleted. Default: `Retain`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion_policy: Option<RoleDeletionPolicy>,
 }
 
 /// What becomes of a role when its object is deleted. `Retain`: it stays, with its databases and its Secret. `Delete`: it is dropped, and the
-/// databases that it owns with all that is in them. Without it: `Retain`.
+/// databases that it owns with all that is in them. Default: `Retain`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum RoleDeletionPolicy {
     /// It stays.

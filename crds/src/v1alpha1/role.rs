@@ -13,14 +13,14 @@ pub struct RoleDefinition {
     /// Secret with the key `password` (not a hash), made before or after this; a change of it holds within a minute. Without it pgherd makes a password.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_secret_ref: Option<LocalReference>,
-    /// Who keeps the password in PostgreSQL. Without it: `Managed`.
+    /// Who keeps the password in PostgreSQL. Default: `Managed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_policy: Option<PasswordPolicy>,
     /// Databases that the role works in. Those that are missing are created and belong to it. Removing one here drops nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 50), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub databases: Option<Vec<RoleDatabase>>,
-    /// Whether it may log in. Without it: true for a new role.
+    /// Whether it may log in. Default: true for a new role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login: Option<bool>,
     /// Roles that it is a member of. Others that it is a member of already stay.
@@ -41,7 +41,7 @@ pub struct RoleDefinition {
 
 /// Who keeps a role's password. `Managed`: pgherd replaces any password that is not the Secret's, within ten minutes and on each new primary.
 /// `External`: something else rotates it in PostgreSQL, such as Vault. pgherd sets the Secret's password only while the role has none, and the
-/// Secret does not follow a rotation. Without it: `Managed`.
+/// Secret does not follow a rotation. Default: `Managed`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum PasswordPolicy {
     /// The Secret's password holds.
@@ -90,7 +90,7 @@ pub struct RoleDatabase {
     #[x_kube(validation = Rule::new("!(self in ['postgres','template0','template1']) && !self.contains('\\n') && !self.contains('\\r') && !self.contains('\\t')").message("name must be a database of your own, without line breaks or tabs: not postgres, template0 or template1"))]
     #[schemars(length(min = 1, max = 63))]
     pub name: String,
-    /// Without it: `Owner`.
+    /// Default: `Owner`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<DatabaseAccess>,
     /// Extensions that are created in it, with those that they need.
@@ -105,14 +105,14 @@ pub struct RoleDatabase {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = -1, max = 262_143))]
     pub connection_limit: Option<i32>,
-    /// Encoding of a new database. Without it: the cluster's.
+    /// Encoding of a new database. Default: the cluster's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub encoding: Option<String>,
-    /// Who knows the rules of `locale`. Without it: the cluster's.
+    /// Who knows the rules of `locale`. Default: the cluster's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub locale_provider: Option<LocaleProvider>,
-    /// Locale of a new database. Without it: the cluster's.
+    /// Locale of a new database. Default: the cluster's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub locale: Option<String>,
@@ -120,7 +120,7 @@ pub struct RoleDatabase {
 
 /// What a role may do in a database. `Owner`: the database belongs to it. `ReadOnly`: it reads all tables of another role's database, and
 /// those that its owner makes later. `ReadWrite`: it also changes their rows. On tables of extensions and of roles with special rights it
-/// gets no more than the database's owner has. Without it: `Owner`.
+/// gets no more than the database's owner has. Default: `Owner`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum DatabaseAccess {
     /// The database belongs to it.
@@ -139,11 +139,11 @@ pub struct Extension {
     /// Its name, as in `CREATE EXTENSION`. The image must have it.
     #[schemars(length(min = 1, max = 63))]
     pub name: String,
-    /// The schema that its objects are made in. Without it: its own choice, mostly public.
+    /// The schema that its objects are made in. Default: its own choice, mostly public.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub schema: Option<String>,
-    /// It is brought to this version. Without it: a new one gets the image's, one that is there stays.
+    /// It is brought to this version. Default: a new one gets the image's, one that is there stays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub version: Option<String>,

@@ -32,18 +32,18 @@ pub struct CredentialsReference {
     /// The Secret's name.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
-    /// Its key with the access key's id. Without it: `accessKeyId`, `AWS_ACCESS_KEY_ID` or `ACCESS_KEY_ID`, whichever is there.
+    /// Its key with the access key's id. Default: `accessKeyId`, `AWS_ACCESS_KEY_ID` or `ACCESS_KEY_ID`, whichever is there.
     #[x_kube(validation = Rule::new("self.matches('^[-._a-zA-Z0-9]+$') && self != '.' && !self.startsWith('..')").message("accessKeyIdKey must be a key of the Secret: letters, digits, '-', '_' and '.'"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub access_key_id_key: Option<String>,
-    /// Its key with the secret access key. Without it: `secretAccessKey`, `AWS_SECRET_ACCESS_KEY`, `SECRET_ACCESS_KEY` or
+    /// Its key with the secret access key. Default: `secretAccessKey`, `AWS_SECRET_ACCESS_KEY`, `SECRET_ACCESS_KEY` or
     /// `ACCESS_SECRET_KEY`, whichever is there.
     #[x_kube(validation = Rule::new("self.matches('^[-._a-zA-Z0-9]+$') && self != '.' && !self.startsWith('..')").message("secretAccessKeyKey must be a key of the Secret: letters, digits, '-', '_' and '.'"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub secret_access_key_key: Option<String>,
-    /// Its key with the session token of temporary credentials. Without it: `sessionToken`, `AWS_SESSION_TOKEN` or `ACCESS_SESSION_TOKEN`,
+    /// Its key with the session token of temporary credentials. Default: `sessionToken`, `AWS_SESSION_TOKEN` or `ACCESS_SESSION_TOKEN`,
     /// if one of them is there.
     #[x_kube(validation = Rule::new("self.matches('^[-._a-zA-Z0-9]+$') && self != '.' && !self.startsWith('..')").message("sessionTokenKey must be a key of the Secret: letters, digits, '-', '_' and '.'"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -70,7 +70,7 @@ pub struct ObjectStore {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 300))]
     pub prefix: Option<String>,
-    /// Region that requests are signed for. Without it: us-east-1.
+    /// Region that requests are signed for. Default: us-east-1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub region: Option<String>,
@@ -85,7 +85,7 @@ pub struct ObjectStore {
     /// Secret with the key `ca.crt`: PEM certificates to trust instead of the public ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_secret_ref: Option<LocalReference>,
-    /// Address objects as `https://host/bucket/key`, not as `https://bucket.host/key`. Without it: true, which most stores understand;
+    /// Address objects as `https://host/bucket/key`, not as `https://bucket.host/key`. Default: true, which most stores understand;
     /// Alibaba Cloud OSS wants false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path_style: Option<bool>,

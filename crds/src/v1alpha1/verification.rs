@@ -18,17 +18,17 @@ pub struct Verify {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 50), inner(length(min = 1, max = 2000)))]
     pub sql: Option<Vec<String>>,
-    /// The database in which they run. Without it: `app` if there is one, else `postgres`.
+    /// The database in which they run. Default: `app` if there is one, else `postgres`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub database: Option<String>,
-    /// Where the backup is restored to. Without it: `Volume`.
+    /// Where the backup is restored to. Default: `Volume`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scratch: Option<Scratch>,
 }
 
 /// Where a backup is restored to for its verification. `Volume`: a volume of the size and class of the cluster's own, or larger if the backup needs it, which goes with the
-/// Job's pod. `EmptyDir`: the node's own disk. Without it: `Volume`.
+/// Job's pod. `EmptyDir`: the node's own disk. Default: `Volume`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Scratch {
     /// A volume of the size and class of the cluster's own, or larger if the backup needs it, which goes with the Job's pod.

@@ -74,7 +74,7 @@ spec:
               deletionPolicy:
                 description: |-
                   What becomes of a backup's data when its object is deleted. `Retain`: it stays. `Delete`: it goes first, and the object after it; both
-                  wait while the backup is being read, is the newest restorable one, or is needed by an incremental one. Without it: `Retain`.
+                  wait while the backup is being read, is the newest restorable one, or is needed by an incremental one. Default: `Retain`.
                 enum:
                 - Retain
                 - Delete
@@ -83,11 +83,11 @@ spec:
               incremental:
                 description: |-
                   Only what changed since the newest backup of the cluster, where that is possible (PostgreSQL 17.12, 18.7 and later, with its parameter summarize_wal on); else a full
-                  backup, and `status.fullReason` says why. Without it: a full backup.
+                  backup, and `status.fullReason` says why. Default: a full backup.
                 nullable: true
                 properties:
                   maxChain:
-                    description: 'A full backup is made once the chain has this many, the full one counted. Without it: 7. A restore needs all of them.'
+                    description: 'A full backup is made once the chain has this many, the full one counted. Default: 7. A restore needs all of them.'
                     format: int64
                     maximum: 100.0
                     minimum: 2.0
@@ -106,7 +106,7 @@ spec:
               target:
                 description: |-
                   Which instance a backup is read from. `PreferReplica`: a streaming replica if there is one, else the primary. `Primary`: always the
-                  primary. Without it: `PreferReplica`.
+                  primary. Default: `PreferReplica`.
                 enum:
                 - PreferReplica
                 - Primary

@@ -73,7 +73,7 @@ spec:
                       description: |-
                         What a role may do in a database. `Owner`: the database belongs to it. `ReadOnly`: it reads all tables of another role's database, and
                         those that its owner makes later. `ReadWrite`: it also changes their rows. On tables of extensions and of roles with special rights it
-                        gets no more than the database's owner has. Without it: `Owner`.
+                        gets no more than the database's owner has. Default: `Owner`.
                       enum:
                       - Owner
                       - ReadOnly
@@ -88,7 +88,7 @@ spec:
                       nullable: true
                       type: integer
                     encoding:
-                      description: 'Encoding of a new database. Without it: the cluster''s.'
+                      description: 'Encoding of a new database. Default: the cluster''s.'
                       maxLength: 63
                       minLength: 1
                       nullable: true
@@ -104,13 +104,13 @@ spec:
                             minLength: 1
                             type: string
                           schema:
-                            description: 'The schema that its objects are made in. Without it: its own choice, mostly public.'
+                            description: 'The schema that its objects are made in. Default: its own choice, mostly public.'
                             maxLength: 63
                             minLength: 1
                             nullable: true
                             type: string
                           version:
-                            description: 'It is brought to this version. Without it: a new one gets the image''s, one that is there stays.'
+                            description: 'It is brought to this version. Default: a new one gets the image''s, one that is there stays.'
                             maxLength: 63
                             minLength: 1
                             nullable: true
@@ -125,7 +125,7 @@ spec:
                       - name
                       x-kubernetes-list-type: map
                     locale:
-                      description: 'Locale of a new database. Without it: the cluster''s.'
+                      description: 'Locale of a new database. Default: the cluster''s.'
                       maxLength: 63
                       minLength: 1
                       nullable: true
@@ -170,7 +170,7 @@ spec:
               deletionPolicy:
                 description: |-
                   What becomes of a role when its object is deleted. `Retain`: it stays, with its databases and its Secret. `Delete`: it is dropped, and the
-                  databases that it owns with all that is in them. Without it: `Retain`.
+                  databases that it owns with all that is in them. Default: `Retain`.
                 enum:
                 - Retain
                 - Delete
@@ -189,11 +189,11 @@ spec:
                 - message: inRoles must be names without line breaks
                   rule: self.all(r, !r.contains('\n') && !r.contains('\r'))
               login:
-                description: 'Whether it may log in. Without it: true for a new role.'
+                description: 'Whether it may log in. Default: true for a new role.'
                 nullable: true
                 type: boolean
               name:
-                description: 'The role''s name in PostgreSQL. Without it: the name of this object.'
+                description: 'The role''s name in PostgreSQL. Default: the name of this object.'
                 maxLength: 63
                 minLength: 1
                 nullable: true
@@ -205,7 +205,7 @@ spec:
                 description: |-
                   Who keeps a role's password. `Managed`: pgherd replaces any password that is not the Secret's, within ten minutes and on each new primary.
                   `External`: something else rotates it in PostgreSQL, such as Vault. pgherd sets the Secret's password only while the role has none, and the
-                  Secret does not follow a rotation. Without it: `Managed`.
+                  Secret does not follow a rotation. Default: `Managed`.
                 enum:
                 - Managed
                 - External

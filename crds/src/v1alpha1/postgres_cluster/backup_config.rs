@@ -16,10 +16,10 @@ pub struct BackupConfig {
     /// The object store.
     pub object_store: ObjectStore,
     /// Encrypts what is stored before it leaves the pods, by age: backups and WAL. Holds for what is written from now on; what is
-    /// there stays as it is. Without it: nothing is encrypted.
+    /// there stays as it is. Default: nothing is encrypted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<BackupEncryption>,
-    /// How hard backups are compressed. Without it: with level 1 of zstd.
+    /// How hard backups are compressed. Default: with level 1 of zstd.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compression: Option<BackupCompression>,
     /// A backup reads at most so many bytes a second from its instance, such as 100Mi; from 32Ki to 1Gi, as PostgreSQL has it. Without
@@ -32,7 +32,7 @@ pub struct BackupConfig {
     /// limit of processor time, the Jobs have one too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourceRequirements>,
-    /// How data directories are read for backups; a Backup can say otherwise. Without it: `Stream`.
+    /// How data directories are read for backups; a Backup can say otherwise. Default: `Stream`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<BackupMethod>,
 }

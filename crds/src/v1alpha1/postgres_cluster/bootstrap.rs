@@ -11,7 +11,7 @@ use crate::v1alpha1::shared::{LocalReference, ObjectStore};
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!(has(self.initdb) && has(self.recovery))").message("give only one of initdb and recovery: restored data keeps the encoding, locale and size of WAL files that it has"))]
 pub struct BootstrapSpec {
-    /// How an empty database is made. Without it: UTF8, with the locale C.UTF-8.
+    /// How an empty database is made. Default: UTF8, with the locale C.UTF-8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub initdb: Option<Initdb>,
     /// Restore a backup and recover to a target.
@@ -25,18 +25,18 @@ pub struct BootstrapSpec {
 #[x_kube(validation = Rule::new("!has(self.localeProvider) || self.localeProvider != 'icu' || has(self.locale)").message("localeProvider icu needs a locale, such as de-DE, or und for no particular language"))]
 #[x_kube(validation = Rule::new("!has(self.localeProvider) || self.localeProvider != 'builtin' || !has(self.locale) || self.locale in ['C', 'C.UTF-8', 'PG_UNICODE_FAST']").message("localeProvider builtin knows the locales C, C.UTF-8 and (from PostgreSQL 18 on) PG_UNICODE_FAST; others need libc or icu"))]
 pub struct Initdb {
-    /// Encoding, such as UTF8 or LATIN1. Without it: UTF8.
+    /// Encoding, such as UTF8 or LATIN1. Default: UTF8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub encoding: Option<String>,
-    /// Who knows the rules of `locale`. Without it: `libc`.
+    /// Who knows the rules of `locale`. Default: `libc`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub locale_provider: Option<LocaleProvider>,
-    /// How text is sorted and read, such as de_DE.UTF-8 (libc), de-DE (icu) or C.UTF-8 (builtin). The image must know it. Without it: C.UTF-8.
+    /// How text is sorted and read, such as de_DE.UTF-8 (libc), de-DE (icu) or C.UTF-8 (builtin). The image must know it. Default: C.UTF-8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub locale: Option<String>,
-    /// Size of a WAL file in MiB: a power of two from 1 to 1024. Without it: 16.
+    /// Size of a WAL file in MiB: a power of two from 1 to 1024. Default: 16.
     #[x_kube(validation = Rule::new("self in [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024]").message("walSegmentSize must be a power of two from 1 to 1024 (MiB)"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1024))]
@@ -64,7 +64,7 @@ pub enum LocaleProvider {
 pub struct Recovery {
     /// The backup.
     pub from: RecoverySource,
-    /// Where to stop. Without it: at the end of the archive.
+    /// Where to stop. Default: at the end of the archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<Target>,
 }
@@ -79,15 +79,15 @@ pub struct RestoreSpec {
     #[x_kube(validation = Rule::new("self.matches('^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$')").message("id must have letters, digits, '.', '_' and '-', and begin and end with a letter or digit"))]
     #[schemars(length(min = 1, max = 63))]
     pub id: String,
-    /// The backup's id, as status.id of a Backup shows it. Without it: the newest from before the target. With target.name it has to
+    /// The backup's id, as status.id of a Backup shows it. Default: the newest from before the target. With target.name it has to
     /// be one from before that restore point.
     #[x_kube(validation = Rule::new("self.matches('^[0-9A-Za-z-]{1,80}$')").message("backupId must be an id as status.id of a Backup shows it"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_id: Option<String>,
-    /// Where to stop. Without it: at the end of the archive.
+    /// Where to stop. Default: at the end of the archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<Target>,
-    /// The timeline whose history is followed. Without it: the present one. An earlier one undoes a restore: what came after its
+    /// The timeline whose history is followed. Default: the present one. An earlier one undoes a restore: what came after its
     /// target is in the archive still.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
@@ -125,7 +125,7 @@ pub struct RecoverySource {
     #[x_kube(validation = Rule::new("self.matches('^[0-9]{1,20}$')").message("systemId must be a decimal number"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system_id: Option<String>,
-    /// The backup's id. Without it: the newest from before the target. With target.name it has to be one from before that restore
+    /// The backup's id. Default: the newest from before the target. With target.name it has to be one from before that restore
     /// point.
     #[x_kube(validation = Rule::new("self.matches('^[0-9A-Za-z-]{1,80}$')").message("backupId must be an id as status.id of a Backup shows it"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -12,11 +12,11 @@ use crate::v1alpha1::shared::LocalReference;
 pub struct Migration {
     /// The other server.
     pub from: MigrationSource,
-    /// The databases. Without it: all but `postgres`.
+    /// The databases. Default: all but `postgres`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 50), inner(length(min = 1, max = 63)))]
     pub databases: Option<Vec<String>>,
-    /// Which server takes writes; the other one follows. Without it: `Source`.
+    /// Which server takes writes; the other one follows. Default: `Source`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub writes: Option<WritesGo>,
 }

@@ -13,7 +13,7 @@ use crate::v1alpha1::shared::LocalReference;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Pooler {
-    /// How many pods run. Without it: 2.
+    /// How many pods run. Default: 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 50))]
     pub instances: Option<u32>,
@@ -29,12 +29,12 @@ pub struct Pooler {
     /// CPU and memory of each pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourceRequirements>,
-    /// An image with PgBouncer 1.19 or later. Without it: the one of the operator's chart.
+    /// An image with PgBouncer 1.19 or later. Default: the one of the operator's chart.
     #[x_kube(validation = Rule::new("self.matches('^[A-Za-z0-9][A-Za-z0-9._/:@-]*$')").message("image must be an image reference without spaces"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 500))]
     pub image: Option<String>,
-    /// Secret with `tls.crt` and `tls.key` that clients of the pooler are shown, such as one of a public CA. Without it: the servers' certificate.
+    /// Secret with `tls.crt` and `tls.key` that clients of the pooler are shown, such as one of a public CA. Default: the servers' certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls_secret_ref: Option<LocalReference>,
 }

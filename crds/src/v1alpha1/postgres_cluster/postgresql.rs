@@ -38,7 +38,7 @@ pub struct Tls {
     #[schemars(length(max = 50), inner(length(min = 1, max = 253)))]
     pub alt_names: Option<Vec<String>>,
     /// Secret with a server certificate of your own, in the keys that cert-manager writes: `tls.crt`, `tls.key` and `ca.crt`. It must be good for `*.<cluster>-pods`,
-    /// `<cluster>-rw` and `<cluster>-ro`, each followed by `.<namespace>.svc`. Without it: one of the cluster's own CA.
+    /// `<cluster>-rw` and `<cluster>-ro`, each followed by `.<namespace>.svc`. Default: one of the cluster's own CA.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_ref: Option<LocalReference>,
     /// Secret whose `ca.crt` has further CAs for clients that `pgHba` admits by `cert`. Their certificates open none of pgherd's own roles.
@@ -47,7 +47,7 @@ pub struct Tls {
 }
 
 /// Whether clients need TLS. `Required`: a client without it is refused. `Optional`: it is let in by its password like any other, and what it
-/// sends and reads can be seen on the network. Replication uses TLS in either mode. Without it: `Required`.
+/// sends and reads can be seen on the network. Replication uses TLS in either mode. Default: `Required`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum TlsMode {
     /// A client without TLS is refused.

@@ -51,7 +51,7 @@ pub struct ServiceTemplate {
 }
 
 /// From where a Service is reached. `ClusterIP`: from within the Kubernetes cluster. `NodePort`: besides, by a port of each node. `LoadBalancer`: besides, by an
-/// address of its own. Without it: `ClusterIP`.
+/// address of its own. Default: `ClusterIP`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ServiceType {
     /// From within the Kubernetes cluster.
@@ -65,7 +65,7 @@ pub enum ServiceType {
 }
 
 /// How traffic from outside reaches PostgreSQL. `Cluster`: over any node, and PostgreSQL sees the node's address. `Local`: over the node of the instance
-/// alone, and clients keep their address, so that entries of `pgHba` can tell them apart. Without it: `Cluster`.
+/// alone, and clients keep their address, so that entries of `pgHba` can tell them apart. Default: `Cluster`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum TrafficPolicy {
     /// It may.

@@ -9,15 +9,15 @@ use serde_json::{Map, Value};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Updates {
-    /// Who restarts them. Without it: `Automatic`.
+    /// Who restarts them. Default: `Automatic`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub strategy: Option<UpdateStrategy>,
     /// A change begins to restart instances only at these times, and is then brought to its end. Failovers, drains and `pgherd.dev/restart: now` don't wait for
-    /// them. Without it: at any time.
+    /// them. Default: at any time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 20))]
     pub windows: Option<Vec<UpdateWindow>>,
-    /// Lets `version` be raised to another major version. Without it: that is refused, so that no tool that raises versions can stop the cluster.
+    /// Lets `version` be raised to another major version. Default: that is refused, so that no tool that raises versions can stop the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub major_version: Option<MajorVersion>,
 }
@@ -92,7 +92,7 @@ pub struct UpdateWindow {
     #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]{0,3}[mh]$')").message("duration must be a whole number with m or h, such as 90m or 4h"))]
     #[schemars(length(max = 5))]
     pub duration: String,
-    /// IANA time zone, such as Europe/Berlin. Without it: UTC.
+    /// IANA time zone, such as Europe/Berlin. Default: UTC.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 64))]
     pub time_zone: Option<String>,
