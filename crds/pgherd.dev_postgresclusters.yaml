@@ -1140,6 +1140,17 @@ spec:
                     x-kubernetes-validations:
                     - message: maxLag must be a quantity that is not negative, such as 16Mi
                       rule: isQuantity(self) && quantity(self).compareTo(quantity('0')) >= 0
+                  stallTimeout:
+                    description: |-
+                      How long the primary may be stalled before a healthy replica takes over. It is stalled while it writes no WAL and its disk or its
+                      PostgreSQL does not respond. Raise this for storage that is known to pause. At least 5s. Default: 10s.
+                    maxLength: 8
+                    minLength: 1
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: stallTimeout must be a duration of 5s or longer, such as 60s
+                      rule: self.matches('^[0-9]{1,6}(ms|s|m|h)$') && duration(self) >= duration('5s')
                 type: object
               image:
                 description: 'PostgreSQL image, instead of the one chosen by `version`: any image with the PostgreSQL server programs.'
@@ -1313,7 +1324,7 @@ spec:
                   mode:
                     description: |-
                       When a client's connection to PostgreSQL is free for the next one. `Session`: once the client has gone; all that PostgreSQL offers works.
-                      `Transaction`: at each transaction's end; what a session keeps, such as LISTEN or SET, is lost, and a planned switchover is a pause and no error. Without it:
+                      `Transaction`: at each transaction's end; what a session keeps, such as LISTEN or SET, is lost, and a planned switchover is a pause and no error. Default:
                       `Session`.
                     enum:
                     - Session
@@ -2666,6 +2677,15 @@ spec:
                       description: What happened to the old primary's pod.
                       nullable: true
                       type: string
+                    divergentBytes:
+                      description: How much WAL the old primary had that never became part of the cluster's history.
+                      format: int64
+                      nullable: true
+                      type: integer
+                    forced:
+                      description: True if a user forced the promotion.
+                      nullable: true
+                      type: boolean
                     from:
                       description: The old primary's pod.
                       type: string
@@ -2673,6 +2693,11 @@ spec:
                       description: True for a switchover.
                       nullable: true
                       type: boolean
+                    possibleLossBytes:
+                      description: How much WAL may have been lost, as in `lastFailover`.
+                      format: int64
+                      nullable: true
+                      type: integer
                     reason:
                       description: Why the old one was given up.
                       type: string
@@ -2951,9 +2976,7 @@ spec:
                     description: The new primary's pod.
                     type: string
                   withoutWritesMs:
-                    description: |-
-                      From when the operator last saw commits work until they worked again, in milliseconds. Absent until then, and if the operator
-                      restarted in between.
+                    description: From the last sign that commits worked until they worked again, in milliseconds. Absent until then.
                     format: int64
                     nullable: true
                     type: integer

@@ -45,6 +45,10 @@ reasons! {
     FailingOver | SwitchingOver | Sealed | Promoting | HandingOver => Passing, "another instance takes over",
         "wait: `kubectl pgherd status CLUSTER -w`";
     PrimaryUnavailable => Passing, "the primary is down", "`kubectl logs POD -c postgres`";
+    PrimaryStalled => Passing, "the primary runs, but its disk or its PostgreSQL does not respond",
+        "check its storage and its load: `kubectl describe pod POD`", "failures.md#a-slow-primary";
+    SlowDisk | SlowPostgres => Passing, "an instance's disk or its PostgreSQL responds slowly, or not at all",
+        "check its storage, its node and `spec.resources`: `kubectl describe pod POD`", "failures.md#a-slow-primary";
     FailoverBlocked | QuorumMissing => NeedsYou, "too few instances answer for a safe failover",
         "bring back the missing ones. If they are lost for ever: `kubectl pgherd move CLUSTER POD --force`",
         "troubleshoot.md#no-primary";

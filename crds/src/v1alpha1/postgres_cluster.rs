@@ -258,6 +258,12 @@ pub struct Failover {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 32))]
     pub max_lag: Option<String>,
+    /// How long the primary may be stalled before a healthy replica takes over. It is stalled while it writes no WAL and its disk or its
+    /// PostgreSQL does not respond. Raise this for storage that is known to pause. At least 5s. Default: 10s.
+    #[x_kube(validation = Rule::new("self.matches('^[0-9]{1,6}(ms|s|m|h)$') && duration(self) >= duration('5s')").message("stallTimeout must be a duration of 5s or longer, such as 60s"))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 8))]
+    pub stall_timeout: Option<String>,
 }
 
 /// Which copy a new replica is built from. `Auto`: the newest backup where it is usable and cheaper, else an instance. `Backup`: the

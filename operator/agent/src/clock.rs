@@ -42,10 +42,22 @@ impl Boottime {
         Self(self.0.saturating_add(millis.saturating_mul(1_000_000)))
     }
 
+    /// This point in time, `millis` milliseconds earlier.
+    #[must_use]
+    pub fn minus_millis(self, millis: u64) -> Self {
+        Self(self.0.saturating_sub(millis.saturating_mul(1_000_000)))
+    }
+
     /// Time from `earlier` to `self`; zero when `earlier` is not earlier.
     #[must_use]
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
+    }
+
+    /// The same as [`Self::since`], in milliseconds.
+    #[must_use]
+    pub fn millis_since(self, earlier: Self) -> u64 {
+        self.0.saturating_sub(earlier.0) / 1_000_000
     }
 }
 

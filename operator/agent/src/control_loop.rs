@@ -15,6 +15,7 @@ use crate::{
     lease::holding::LeaseError,
     postgres::{config::Role, process::ProcessState},
     retries::Retries,
+    slowness,
     steps::{self, data_dir::observe_data, follow, stop},
     volume,
 };
@@ -117,6 +118,9 @@ async fn decide_and_act(agent: &Agent, retries: &mut Retries) -> Result<(), Step
         LocalStep::KeepPrimary | LocalStep::KeepReplica { .. } | LocalStep::Wait(_) | LocalStep::Fail(_)
     );
     if !is_for_primaries(&next) && follow::stop_if_outgrown(agent).await? {
+        return Ok(());
+    }
+    if matches!(next, LocalStep::KeepPrimary | LocalStep::KeepReplica { .. }) && slowness::stop_if_hung(agent).await {
         return Ok(());
     }
     // What is tried again within moments is not said each time.

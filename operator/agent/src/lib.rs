@@ -33,11 +33,13 @@ pub mod run;
 pub mod sampling;
 pub mod server;
 pub mod settings;
+pub mod slowness;
 pub mod status;
 pub mod status_board;
 pub mod steps;
 pub mod supervisor;
 pub mod upgrade;
+pub mod vitals;
 pub mod volume;
 
 pub use archive::client::{archive_wal, restore_wal};

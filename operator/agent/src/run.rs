@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use nix::sys::signal::SigSet;
 use pgherd_core::agent_api::{InstanceConfig, METRICS_PORT, Phase, paths};
 use tokio::{
-    runtime::Runtime,
+    runtime::{Handle, Runtime},
     signal::unix::{SignalKind, signal},
     sync::watch,
     task::JoinHandle,
@@ -26,8 +26,8 @@ use crate::{
     layout::Layout,
     lease::{
         holding::Lease,
+        isolated::{self, IsolatedRegister},
         keep::{keep_renewing, watch_register},
-        kubernetes::KubernetesRegister,
         store::RegisterStore,
     },
     metrics,
@@ -35,6 +35,7 @@ use crate::{
     sampling::{keep_certificates, keep_proving_the_disk, keep_sampling},
     server::Server,
     settings::{read_config, watch_config},
+    slowness,
     status_board::Board,
     steps::stop,
 };
@@ -45,8 +46,8 @@ pub fn run_main() -> ExitCode {
     // The supervisor blocks every signal for itself, and a child inherits that.
     let _ = SigSet::all().thread_unblock();
     start_log();
-    match build_runtime() {
-        Ok(runtime) => runtime.block_on(serve()),
+    match build_runtime().and_then(|runtime| Ok((runtime, isolated::build_runtime()?))) {
+        Ok((runtime, isolated)) => runtime.block_on(serve(isolated.handle())),
         Err(error) => {
             tracing::error!(error = %error, "failed to start the runtime");
             ExitCode::FAILURE
@@ -67,7 +68,7 @@ pub(crate) fn build_runtime() -> std::io::Result<Runtime> {
     tokio::runtime::Builder::new_multi_thread().worker_threads(2).thread_stack_size(8 << 20).enable_all().build()
 }
 
-async fn serve() -> ExitCode {
+async fn serve(isolated: &Handle) -> ExitCode {
     let wal_volume = Path::new(paths::WAL_VOLUME);
     let layout = Layout { wal_volume: wal_volume.is_dir().then(|| wal_volume.to_owned()), ..Layout::pod() };
     let identity = match observe_identity() {
@@ -80,7 +81,7 @@ async fn serve() -> ExitCode {
     let Ok(mut terminate) = signal(SignalKind::terminate()) else { return ExitCode::FAILURE };
     let board = Board::new(&identity);
     tokio::select! {
-        agent = prepare(layout, identity, board) => match agent {
+        agent = prepare(layout, identity, board, isolated) => match agent {
             Some((agent, certificates)) => {
                 let on_term = Arc::clone(&agent);
                 drop(tokio::spawn(async move {
@@ -88,7 +89,7 @@ async fn serve() -> ExitCode {
                     tracing::info!("SIGTERM");
                     on_term.shutdown.cancel();
                 }));
-                run_agent(agent, certificates).await;
+                Box::pin(run_tasks(agent, certificates, isolated.clone())).await;
                 ExitCode::SUCCESS
             }
             None => ExitCode::FAILURE,
@@ -98,7 +99,12 @@ async fn serve() -> ExitCode {
 }
 
 /// Waits for what the agent can't do without: certificates, a configuration, a client for the API server.
-async fn prepare(layout: Layout, identity: Identity, board: Board) -> Option<(Arc<Agent>, watch::Receiver<u64>)> {
+async fn prepare(
+    layout: Layout,
+    identity: Identity,
+    board: Board,
+    isolated: &Handle,
+) -> Option<(Arc<Agent>, watch::Receiver<u64>)> {
     while let Err(error) = apply_certificates(&layout.tls_source, &layout.tls()) {
         tracing::warn!(error = %describe_chain(&error), "waiting for the certificates");
         sleep(Duration::from_secs(1)).await;
@@ -113,13 +119,10 @@ async fn prepare(layout: Layout, identity: Identity, board: Board) -> Option<(Ar
         }
     };
     board.set_phase(Phase::Waiting, "");
-    let client = kube::Client::try_default()
+    let store = IsolatedRegister::open(isolated, &identity.namespace, &config.cluster)
         .await
         .inspect_err(|error| tracing::error!(error = %error, "no client for the API server"))
         .ok()?;
-    let store = Arc::new(KubernetesRegister::new(client, &identity.namespace, &config.cluster));
-    let watched = Arc::clone(&store);
-    drop(tokio::spawn(async move { watched.watch().await }));
     let accepted = accept_parameters(&layout, &board, config.clone()).await;
     let (sender, receiver) = watch::channel(Arc::new(accepted));
     drop(tokio::spawn(watch_config(layout.clone(), board.clone(), config, sender)));
@@ -149,18 +152,20 @@ pub fn assemble(
 
 /// Starts the agent's tasks and runs the control loop until the agent is told to end.
 pub fn run_agent(agent: Arc<Agent>, certificates: watch::Receiver<u64>) -> BoxFuture<'static, ()> {
-    Box::pin(run_tasks(agent, certificates))
+    Box::pin(run_tasks(agent, certificates, Handle::current()))
 }
 
-async fn run_tasks(agent: Arc<Agent>, certificates: watch::Receiver<u64>) {
+/// The tasks that keep a primary alive run on `isolated`; see [`isolated`].
+async fn run_tasks(agent: Arc<Agent>, certificates: watch::Receiver<u64>, isolated: Handle) {
     let _tasks = Tasks(vec![
-        tokio::spawn(watch_register(Arc::clone(&agent))),
-        tokio::spawn(keep_renewing(Arc::clone(&agent))),
+        isolated.spawn(watch_register(Arc::clone(&agent))),
+        isolated.spawn(keep_renewing(Arc::clone(&agent))),
+        isolated.spawn(slowness::keep_watching(Arc::clone(&agent))),
+        isolated.spawn(probes::serve(Arc::clone(&agent))),
         tokio::spawn(keep_sampling(Arc::clone(&agent))),
         tokio::spawn(keep_admission(Arc::clone(&agent))),
         tokio::spawn(keep_proving_the_disk(Arc::clone(&agent))),
         tokio::spawn(server::serve(Arc::clone(&agent), certificates)),
-        tokio::spawn(probes::serve(Arc::clone(&agent))),
         tokio::spawn(socket::serve(Arc::clone(&agent))),
         tokio::spawn(wake_on_ended_child(Arc::clone(&agent))),
         tokio::spawn(window::keep_window(Arc::clone(&agent))),

@@ -3,7 +3,7 @@
 use std::{
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
@@ -29,6 +29,7 @@ use crate::{
         sql::SqlError,
         streaming::StreamingWatch,
     },
+    vitals::Vitals,
 };
 
 /// A sample older than this says nothing about now.
@@ -65,6 +66,8 @@ pub struct Server {
     pub admission: Admission,
     /// Whether a standby gets its WAL.
     pub streaming: StreamingWatch,
+    /// When the disk and PostgreSQL last showed that they work.
+    pub vitals: Vitals,
     samples: watch::Sender<Option<Sample>>,
     wal_rate: Mutex<WalRate>,
     role: watch::Sender<Option<Role>>,
@@ -74,7 +77,6 @@ pub struct Server {
     applied_roles: Mutex<Option<(u64, WantedRoles)>>,
     upstream_met_at: Mutex<Option<Boottime>>,
     diverged: AtomicBool,
-    disk_proved_at: AtomicU64,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -88,6 +90,7 @@ impl Server {
             postgres,
             admission: Admission::default(),
             streaming: StreamingWatch::default(),
+            vitals: Vitals::default(),
             samples: watch::Sender::new(None),
             wal_rate: Mutex::default(),
             role: watch::Sender::new(None),
@@ -97,17 +100,19 @@ impl Server {
             applied_roles: Mutex::default(),
             upstream_met_at: Mutex::default(),
             diverged: AtomicBool::new(false),
-            disk_proved_at: AtomicU64::new(0),
         }
     }
 
     /// The last sample, if it is about the process that runs now and recent.
     #[must_use]
     pub fn sample(&self) -> Option<Sample> {
-        let sample = self.samples.borrow().clone()?;
-        let is_current =
-            sample.generation == self.postgres.generation() && Boottime::now().since(sample.at) <= SAMPLE_MAX_AGE;
-        is_current.then_some(sample)
+        self.last_sample().filter(|sample| Boottime::now().since(sample.at) <= SAMPLE_MAX_AGE)
+    }
+
+    /// The last sample of the process that runs now, however old it is.
+    #[must_use]
+    pub fn last_sample(&self) -> Option<Sample> {
+        self.samples.borrow().clone().filter(|sample| sample.generation == self.postgres.generation())
     }
 
     /// The process that runs now has answered at least once.
@@ -134,15 +139,21 @@ impl Server {
         } else {
             lock(&self.wal_rate).note(sample.at.0 / 1_000_000, sample.received, sample.segment_bytes);
         }
-        self.samples.send_replace(Some(sample));
+        self.vitals.answer.note();
+        let received = sample.received;
+        if self.samples.send_replace(Some(sample)).is_some_and(|before| before.received < received) {
+            self.vitals.wal.note();
+        }
     }
 
     /// A primary's position, to be written beside the register; `fence_ms` is how long it may go on after that.
     #[must_use]
     pub fn position(&self, fence_ms: u64) -> Option<Position> {
-        let sample = self.sample().filter(|sample| !sample.in_recovery)?;
-        let max_age_ms = u64::try_from(SAMPLE_MAX_AGE.as_millis()).unwrap_or(u64::MAX);
-        Some(lock(&self.wal_rate).position(sample.received, fence_ms + max_age_ms))
+        let sample = self.last_sample().filter(|sample| !sample.in_recovery)?;
+        // A server that is too busy to answer may have gone on writing since its last sample.
+        let age = self.vitals.wal.at().since(sample.at).max(SAMPLE_MAX_AGE);
+        let age_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
+        Some(lock(&self.wal_rate).position(sample.received, fence_ms.saturating_add(age_ms)))
     }
 
     /// What the server was last configured to be.
@@ -227,16 +238,5 @@ impl Server {
 
     pub fn note_roles(&self, generation: u64, applied: WantedRoles) {
         *lock(&self.applied_roles) = Some((generation, applied));
-    }
-
-    /// When the disk last took a write.
-    #[must_use]
-    pub fn disk_proved_at(&self) -> Boottime {
-        Boottime(self.disk_proved_at.load(Ordering::SeqCst))
-    }
-
-    /// The disk took a write that began at `started`.
-    pub fn note_disk_proof(&self, started: Boottime) {
-        self.disk_proved_at.store(started.0, Ordering::SeqCst);
     }
 }

@@ -48,8 +48,12 @@ pub fn show_sample(agent: &Agent, sample: &Sample) {
         barrier_passed: quorum.passed,
     });
     let scarce = observe_scarcity(&agent.layout, sample.segment_bytes, agent.board.status().volume_nearly_full);
+    // Files are read before the board is locked: a disk that hangs must not block the tasks that report it.
+    let logical_slots = if sample.in_recovery { Vec::new() } else { observe_logical_slots(&agent.layout.pgdata) };
+    let refuses_clients = agent.server.role().is_some_and(|role| role.is_closed_standby());
     agent.board.update(|status| {
         status.volume_nearly_full = scarce;
+        status.refuses_clients = refuses_clients;
         status.postgres_up = true;
         status.is_primary = !sample.in_recovery;
         status.admits_clients = !sample.in_recovery && agent.server.admission.is_open(sample.generation);
@@ -63,8 +67,7 @@ pub fn show_sample(agent: &Agent, sample: &Sample) {
         status.standbys.clone_from(&sample.standbys);
         status.applied_quorum = applied;
         status.altered_parameters = altered;
-        status.logical_slots =
-            if sample.in_recovery { Vec::new() } else { observe_logical_slots(&agent.layout.pgdata) };
+        status.logical_slots = logical_slots;
         status.plain_refusals = agent.server.postgres.log().plain_refusals();
         (status.pending_restart, status.raised_parameters) = (outdated.restart, outdated.raised);
         status.cancelled_waits = if sample.in_recovery { 0 } else { agent.server.postgres.log().cancelled_waits() };

@@ -33,6 +33,8 @@ impl Board {
             system_id: None,
             server_version: None,
             postgres_up: false,
+            slowness: None,
+            refuses_clients: false,
             is_primary: false,
             term: Term(0),
             sealed_term: Term(0),

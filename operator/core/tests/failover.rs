@@ -4,14 +4,16 @@
 mod pods;
 
 use pgherd_core::{
-    agent_api::{InstanceStatus, Phase, Promise, Receiver, SealReport, Standby, Timings, UpstreamSilence},
+    agent_api::{
+        InstanceStatus, Phase, Promise, Receiver, SealReport, SlowPart, Slowness, Standby, Timings, UpstreamSilence,
+    },
     cluster::{
         election::ElectionRules,
         failover::{FailoverInput, Step, decide_step},
         observation::Observation,
         promotions::register_promoted,
         rebuild::{RebuildError, decide_rebuild},
-        register::{Holder, MemberId, Promotion, Register, Term, Voter, VoterSet},
+        register::{Holder, MemberId, PrimaryStall, Promotion, Register, Term, Voter, VoterSet},
         suspicion::{Suspicion, SuspicionReason, decide_suspicion},
         transitions::{
             register_bootstrapped, register_claimed, register_observed, register_regranted, register_sealed,
@@ -281,6 +283,27 @@ fn a_silent_primary_is_suspected_early_only_with_a_quorum() {
 }
 
 #[test]
+fn silence_is_not_enough_while_the_primary_reports_a_stall_or_a_voter_is_slow_too() {
+    let silent = || {
+        let mut scene = Scene::new(1);
+        scene.lose(0);
+        scene.silence(4_000);
+        scene.unreachable_ms = 4_000;
+        scene
+    };
+    let mut stalled = silent();
+    stalled.register.stall = Some(PrimaryStall { part: SlowPart::Disk, ms: 4_000, is_confirmed: false });
+    let mut starved = silent();
+    let voter = starved.pods.get_mut("c-1").and_then(|pod| pod.status.as_mut()).expect("a status");
+    voter.slowness = Some(Slowness::recovered(SlowPart::Postgres));
+    for mut scene in [stalled, starved] {
+        assert!(matches!(scene.suspicion(), Suspicion::Watching { .. }));
+        scene.lease_ms = 12_000;
+        assert!(matches!(scene.suspicion(), Suspicion::Suspect { reason: SuspicionReason::LeaseExpired, .. }));
+    }
+}
+
+#[test]
 fn voters_that_have_heard_nothing_for_long_speak_for_an_observer_that_has_only_just_begun() {
     let mut scene = Scene::new(1);
     scene.lose(0);
@@ -288,7 +311,7 @@ fn voters_that_have_heard_nothing_for_long_speak_for_an_observer_that_has_only_j
     scene.unreachable_ms = 999;
     assert!(matches!(scene.suspicion(), Suspicion::Watching { recheck_after_ms: Some(1), .. }));
     scene.unreachable_ms = 1_000;
-    assert_eq!(scene.suspicion(), Suspicion::Suspect { reason: SuspicionReason::Silent, detect_ms: 1_000 });
+    assert_eq!(scene.suspicion(), Suspicion::Suspect { reason: SuspicionReason::Silent, detect_ms: 4_000 });
     scene.deafen(3_999);
     assert!(matches!(scene.suspicion(), Suspicion::Watching { recheck_after_ms: Some(1), .. }));
     scene.deafen(3_700);

@@ -68,7 +68,7 @@ spec:
                 type: integer
               incremental:
                 description: |-
-                  Only what changed since the newest backup of the cluster, where that is possible (PostgreSQL 17.12, 18.7 and later, with its parameter summarize_wal on). Without it:
+                  Only what changed since the newest backup of the cluster, where that is possible (PostgreSQL 17.12, 18.7 and later, with its parameter summarize_wal on). Default:
                   full backups.
                 nullable: true
                 properties:

@@ -40,7 +40,7 @@ pub struct Pooler {
 }
 
 /// When a client's connection to PostgreSQL is free for the next one. `Session`: once the client has gone; all that PostgreSQL offers works.
-/// `Transaction`: at each transaction's end; what a session keeps, such as LISTEN or SET, is lost, and a planned switchover is a pause and no error. Without it:
+/// `Transaction`: at each transaction's end; what a session keeps, such as LISTEN or SET, is lost, and a planned switchover is a pause and no error. Default:
 /// `Session`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum PoolMode {

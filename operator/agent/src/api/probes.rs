@@ -14,7 +14,7 @@ use axum::{
     http::StatusCode,
     routing::get,
 };
-use pgherd_core::agent_api::{InstanceStatus, Phase};
+use pgherd_core::agent_api::{InstanceStatus, Phase, SlowPart};
 use serde::Deserialize;
 
 use crate::{
@@ -62,14 +62,17 @@ pub fn build_router(agent: Arc<Agent>) -> Router {
 }
 
 async fn live(State(probes): State<Arc<Probes>>) -> (StatusCode, &'static str) {
-    answer(probes.agent.inactivity() < MAX_SILENCE)
+    // A disk that stands still can block the control loop. A new container would wait for the same disk.
+    let waits_for_disk = probes.agent.board.status().slowness.is_some_and(|slowness| slowness.part == SlowPart::Disk);
+    answer(waits_for_disk || probes.agent.inactivity() < MAX_SILENCE)
 }
 
 async fn ready(State(probes): State<Arc<Probes>>, Query(asked): Query<Asked>) -> (StatusCode, &'static str) {
     let Probes { agent, was_read_from } = &*probes;
     let (status, lease) = (agent.board.status(), &agent.lease);
     let ready = match status.phase {
-        Phase::Primary => status.postgres_up && status.is_primary && lease.led_term().is_some(),
+        // A slow primary stays in its Service: clients have no other one.
+        Phase::Primary => lease.led_term().is_some(),
         Phase::HandingOver => true,
         _ => is_read_from(&status, lease.is_renewed(), was_read_from.load(Ordering::Relaxed)),
     };
@@ -85,6 +88,7 @@ fn is_read_from(status: &InstanceStatus, somebody_leads: bool, was_read_from: bo
     let is_streaming = status.receiver.as_ref().is_some_and(|receiver| receiver.streaming);
     let is_deaf = status.silence.as_ref().is_some_and(|silence| silence.ms >= DEAF_MS);
     match status.phase {
+        _ if status.refuses_clients => false,
         Phase::Replica if is_streaming => status.postgres_up,
         Phase::Replica | Phase::Sealed => status.postgres_up && was_read_from && !(is_deaf && somebody_leads),
         Phase::Promoting => was_read_from,

@@ -13,7 +13,7 @@ use pgherd_core::{
 use tokio::{sync::mpsc, time::timeout};
 
 use super::peers::PeerError;
-use crate::{agent::Agent, clock::Boottime, layout::slot_name};
+use crate::{agent::Agent, clock::Boottime, layout::slot_name, slowness::observe_stall};
 
 /// One peer, from looking its name up to its answer. A busy machine needs seconds, and two tries still fit into the fencing time.
 const PEER_TIMEOUT: Duration = Duration::from_millis(2_500);
@@ -79,9 +79,11 @@ fn observe_others(agent: &Agent, register: &Register) -> Option<BTreeSet<String>
     let config = agent.config();
     let prefix = format!("{}_", slot_name(&config.cluster));
     let pod = |slot: &String| Some(format!("{}-{}", config.cluster, slot.strip_prefix(&prefix)?.parse::<u32>().ok()?));
-    let known: Vec<String> = match agent.server.sample() {
+    let known: Vec<String> = match agent.server.last_sample() {
         Some(sample) => sample.slots.iter().filter_map(|(slot, _)| pod(slot)).collect(),
-        None if register.quorum.acks > 0 && register.quorum_to_apply().acks > 0 => Vec::new(),
+        None if register.every_commit_waits() => Vec::new(),
+        // A single instance that is in crash recovery has admitted no replica since it was started.
+        None if config.instances == 1 && register.sets().all(|set| set.voters.is_empty()) => Vec::new(),
         None => return None,
     };
     Some(build_others(register, &config.cluster, config.instances, &known, &agent.identity.pod))
@@ -93,7 +95,8 @@ type Answer = (String, Result<PeerPromise, PeerError>);
 fn send_requests(agent: &Agent, others: &BTreeSet<String>, term: Term, for_ms: u64) -> mpsc::UnboundedReceiver<Answer> {
     let (sender, answers) = mpsc::unbounded_channel();
     let (pod, pod_uid) = (agent.identity.pod.clone(), agent.identity.pod_uid.clone());
-    let request = PromiseRequest { term, pod, pod_uid, for_ms };
+    let is_stalled = observe_stall(agent).is_some_and(|stall| stall.ms >= agent.config().timings.stall_ms);
+    let request = PromiseRequest { term, pod, pod_uid, for_ms, is_stalled };
     for peer in others {
         let (sender, peers, request, peer) =
             (sender.clone(), Arc::clone(&agent.lease.peers), request.clone(), peer.clone());

@@ -1,6 +1,8 @@
 //! Answers a primary that can't reach the API server: whether this instance promises not to seal against its term. Decides nothing about
 //! roles.
 
+use std::time::Duration;
+
 use pgherd_core::{
     agent_api::{Promise, PromiseRequest},
     cluster::{
@@ -8,6 +10,7 @@ use pgherd_core::{
         register::{Register, Term},
     },
 };
+use tokio::time::timeout;
 
 use super::book::{MAX_PROMISE_MS, PromiseError};
 use crate::{
@@ -17,6 +20,9 @@ use crate::{
     local_state::{LocalState, LocalStateError},
     postgres::config::Role,
 };
+
+/// An API server that takes longer counts as unreachable. The asker must get the answer before its own timeout.
+const API_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Answers `POST /v1/vouch`.
 ///
@@ -38,6 +44,9 @@ pub async fn give_promise(agent: &Agent, request: &PromiseRequest) -> Result<Pee
     {
         return Err(PromiseError::Refused(why));
     }
+    if request.is_stalled && could_take_over(agent).await {
+        return Err(PromiseError::Refused("the primary is stalled, and this instance can take over".to_owned()));
+    }
     let layout = agent.layout.clone();
     let local = file_work::run(move || read_own(&layout)).await;
     let local = local.ok().and_then(Result::ok).ok_or(PromiseError::Unreadable)?;
@@ -50,6 +59,13 @@ pub async fn give_promise(agent: &Agent, request: &PromiseRequest) -> Result<Pee
     let member = local.map(|local| local.member);
     let promise = Promise { term: given.term, member, remaining_ms: given.remaining_ms };
     Ok(PeerPromise { pod: agent.identity.pod.clone(), promise })
+}
+
+/// This instance is healthy and reaches the API server. The stalled primary does not reach it, so it can't offer its role in the register.
+async fn could_take_over(agent: &Agent) -> bool {
+    let status = agent.board.status();
+    let is_healthy = status.postgres_up && status.slowness.is_none();
+    is_healthy && timeout(API_TIMEOUT, agent.lease.refresh()).await.is_ok_and(|read| read.is_ok())
 }
 
 /// From disk: right after a start the status does not know yet what was promised. While PGDATA is being filled, its file
@@ -91,7 +107,8 @@ mod tests {
 
     #[test]
     fn whoever_knows_of_another_holder_or_of_a_failover_refuses() {
-        let request = PromiseRequest { term: Term(4), pod: "c-0".into(), pod_uid: "u".into(), for_ms: 1 };
+        let request =
+            PromiseRequest { term: Term(4), pod: "c-0".into(), pod_uid: "u".into(), for_ms: 1, is_stalled: false };
         let holder =
             Holder { pod: "c-0".into(), pod_uid: "u".into(), boot_nonce: String::new(), address: None, member: None };
         let register =

@@ -8,7 +8,7 @@ use std::{
 
 use pgherd_core::{
     agent_api::InstanceConfig,
-    cluster::register::{LeaseView, Position, Register, Term},
+    cluster::register::{LeaseView, Position, PrimaryStall, Register, Term},
     postgres::lsn::Lsn,
 };
 use tokio::sync::watch;
@@ -38,8 +38,24 @@ pub struct Seen {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tenure {
     pub term: Term,
-    /// Until then PostgreSQL need not answer: it starts or stops. The disk must work all the same.
-    pub excused_until: Boottime,
+    pub duty: Duty,
+}
+
+/// What the holder does in its term.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Duty {
+    /// It makes or upgrades its data directory. No client is admitted, so there is no primary to fence, and the work goes on while the API
+    /// server is unreachable.
+    Prepare,
+    /// It runs PostgreSQL as the primary, under the fence. Until `excused_until` PostgreSQL starts or stops, and need not answer.
+    Serve { excused_until: Boottime },
+}
+
+/// When this agent last renewed the Lease, and when it first saw after that how another instance serves.
+#[derive(Clone, Copy, Debug)]
+pub struct Succession {
+    pub renewed_at: Boottime,
+    pub successor_seen_at: Option<Boottime>,
 }
 
 /// Why a renewal or a release did not happen.
@@ -77,6 +93,7 @@ pub struct Lease {
     arming: Mutex<()>,
     read_error: Mutex<Option<String>>,
     going_on: Mutex<Option<String>>,
+    succession: Mutex<Succession>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -93,6 +110,8 @@ impl Lease {
         peers: Arc<dyn PeerTransport>,
         fencer: Fencer,
     ) -> Self {
+        // If an earlier agent of this pod was the primary, the fence may have ended it just now.
+        let renewed_at = Boottime::now().minus_millis(config.borrow().timings.fence_ms);
         Self {
             store,
             register: watch::Sender::new(None),
@@ -105,6 +124,7 @@ impl Lease {
             arming: Mutex::default(),
             read_error: Mutex::default(),
             going_on: Mutex::default(),
+            succession: Mutex::new(Succession { renewed_at, successor_seen_at: None }),
         }
     }
 
@@ -129,7 +149,19 @@ impl Lease {
             }
             changed
         });
+        // The operator writes the timeline down after it has routed clients to the holder.
+        let register = &seen.lease.register;
+        let is_another = register.holder.as_ref().is_some_and(|holder| holder.pod != self.identity.pod);
+        let mut succession = lock(&self.succession);
+        if is_another && register.timeline.is_some() && asked_at > succession.renewed_at {
+            succession.successor_seen_at.get_or_insert_with(Boottime::now);
+        }
         seen
+    }
+
+    #[must_use]
+    pub fn succession(&self) -> Succession {
+        *lock(&self.succession)
     }
 
     /// Somebody leads, as far as can be seen from here: the Lease is renewed.
@@ -166,7 +198,30 @@ impl Lease {
 
     /// From now on this agent leads `term`, and renews.
     pub fn lead(&self, term: Term, excused_until: Boottime) {
-        self.tenure.send_replace(Some(Tenure { term, excused_until }));
+        self.tenure.send_replace(Some(Tenure { term, duty: Duty::Serve { excused_until } }));
+    }
+
+    /// From now on this agent renews `term` without the fence, while it makes the data directory. PostgreSQL must not run as a primary.
+    pub fn prepare(&self, term: Term) -> Result<(), LeaseError> {
+        let _order = lock(&self.arming);
+        self.tenure.send_replace(Some(Tenure { term, duty: Duty::Prepare }));
+        self.fencer.send(Heartbeat::Disarm).map_err(LeaseError::Fencer)
+    }
+
+    /// Moves the time until which a primary's PostgreSQL need not answer.
+    pub fn excuse_until(&self, until: Boottime) {
+        self.tenure.send_if_modified(|tenure| {
+            if let Some(Tenure { duty: Duty::Serve { excused_until }, .. }) = tenure {
+                *excused_until = until;
+            }
+            // It is no reason to renew at once.
+            false
+        });
+    }
+
+    /// Has the next renewal be sent now.
+    pub fn renew_now(&self) {
+        self.tenure.send_modify(|_| ());
     }
 
     #[must_use]
@@ -174,8 +229,13 @@ impl Lease {
         self.tenure.borrow().map(|tenure| tenure.term)
     }
 
-    /// A compare-and-swap that also writes this agent's boot nonce and address; returns the time before it was sent.
-    async fn write_renewal(&self, term: Term, position: impl Fn() -> Option<Position>) -> Result<Boottime, LeaseError> {
+    /// A compare-and-swap that also writes this agent's boot nonce, address and stall; returns the time before it was sent.
+    async fn write_renewal(
+        &self,
+        term: Term,
+        position: impl Fn() -> Option<Position>,
+        stall: Option<PrimaryStall>,
+    ) -> Result<Boottime, LeaseError> {
         let known = self.register.borrow().clone();
         let mut seen = match known {
             Some(seen) => seen,
@@ -190,9 +250,12 @@ impl Lease {
                 holder.boot_nonce.clone_from(&self.identity.boot_nonce);
                 holder.address = self.identity.address.or(holder.address);
             }
+            let is_confirmed = register.confirmed_stall().is_some();
+            register.stall = stall.map(|stall| PrimaryStall { is_confirmed, ..stall });
             let asked_at = Boottime::now();
             match self.store.replace(seen.lease.version.clone(), register, position()).await {
                 Ok(lease) => {
+                    *lock(&self.succession) = Succession { renewed_at: Boottime::now(), successor_seen_at: None };
                     self.publish(lease, asked_at);
                     return Ok(asked_at);
                 }
@@ -213,7 +276,7 @@ impl Lease {
         term: Term,
         position: impl Fn() -> Option<Position>,
     ) -> Result<(), LeaseError> {
-        let from = self.write_renewal(term, position).await?;
+        let from = self.write_renewal(term, position, None).await?;
         self.fencer.send(Heartbeat::Arm(self.deadline(from))).map_err(LeaseError::Fencer)
     }
 
@@ -222,8 +285,9 @@ impl Lease {
         &self,
         term: Term,
         position: impl Fn() -> Option<Position>,
+        stall: Option<PrimaryStall>,
     ) -> Result<(), LeaseError> {
-        let from = self.write_renewal(term, position).await?;
+        let from = self.write_renewal(term, position, stall).await?;
         self.arm_while_led(term, from)
     }
 
@@ -232,10 +296,17 @@ impl Lease {
     pub(super) fn arm_while_led(&self, term: Term, from: Boottime) -> Result<(), LeaseError> {
         let deadline = self.deadline(from);
         let _order = lock(&self.arming);
-        match self.led_term() {
-            Some(led) if led == term => self.fencer.send(Heartbeat::Arm(deadline)).map_err(LeaseError::Fencer),
-            _ => Ok(()),
-        }
+        let serves = self.tenure.borrow().is_some_and(|tenure| tenure.term == term && tenure.duty != Duty::Prepare);
+        if serves { self.fencer.send(Heartbeat::Arm(deadline)).map_err(LeaseError::Fencer) } else { Ok(()) }
+    }
+
+    /// The register has taken the role from a holder that prepares its data. That work may last for hours and can't be interrupted from
+    /// inside, so the fencer ends it, unless the control loop gives up the tenure before.
+    pub(super) fn fence_preparation(&self, term: Term) -> Result<(), LeaseError> {
+        let deadline = self.deadline(self.succession().renewed_at);
+        let _order = lock(&self.arming);
+        let prepares = *self.tenure.borrow() == Some(Tenure { term, duty: Duty::Prepare });
+        if prepares { self.fencer.send(Heartbeat::Arm(deadline)).map_err(LeaseError::Fencer) } else { Ok(()) }
     }
 
     /// Ends the tenure: there is nothing left to fence.
@@ -248,6 +319,16 @@ impl Lease {
     /// Writes `released`, with the position of the shutdown checkpoint after a clean stop, if the register still names this pod in this term.
     /// PostgreSQL must be down. After an error the Lease runs out by itself.
     pub async fn release(&self, term: Term, end: Option<Lsn>) -> Result<(), LeaseError> {
+        self.release_if(term, end, |_| true).await
+    }
+
+    /// The same after PostgreSQL was killed for a confirmed stall. A renewal that precedes another start removes the stall, so this can't
+    /// release the Lease of a server that the control loop has started meanwhile.
+    pub async fn release_stalled(&self, term: Term) -> Result<(), LeaseError> {
+        self.release_if(term, None, |register| register.confirmed_stall().is_some()).await
+    }
+
+    async fn release_if(&self, term: Term, end: Option<Lsn>, is_due: fn(&Register) -> bool) -> Result<(), LeaseError> {
         // What the last renewal left is current as a rule: the first try needs no read.
         let mut known = self.register.borrow().clone().filter(|seen| self.still_holds(&seen.lease.register, term));
         for _ in 0..=ATTEMPTS {
@@ -255,7 +336,7 @@ impl Lease {
                 Some(seen) => seen,
                 None => self.refresh().await?,
             };
-            if !self.still_holds(&seen.lease.register, term) {
+            if !self.still_holds(&seen.lease.register, term) || !is_due(&seen.lease.register) {
                 return Ok(());
             }
             let register = Register { released: true, shutdown_lsn: end, ..seen.lease.register };

@@ -1,23 +1,26 @@
-//! Keeps what is known of the register current, and renews the Lease while PostgreSQL provably works. A renewal that succeeds moves the fencer's
-//! deadline, and so do the promises of enough peers while the API server is away; nothing else does.
+//! Keeps what is known of the register current, and renews the Lease. A renewal that succeeds moves the fencer's deadline, and so do the
+//! promises of enough peers while the API server is away; nothing else does.
+//!
+//! A renewal says that this agent is alive and holds the role. It does not say that PostgreSQL is well: see [`crate::slowness`].
 
 use std::{sync::Arc, time::Duration};
 
-use pgherd_core::cluster::register::Term;
+use pgherd_core::cluster::{register::Term, slowness::LASTING_MS};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    holding::{LeaseError, Tenure},
+    holding::{Duty, LeaseError, Tenure},
     store::{POLL_EVERY, RegisterError},
 };
 use crate::{
     agent::Agent,
     clock::Boottime,
     failsafe::ask::{ask_peers, note_addresses},
+    slowness::observe_stall,
 };
 
-/// PostgreSQL and the disk must have proved themselves within this time for a renewal.
+/// A server is started or promoted only if the disk has taken a write within this time.
 const PROOF_MAX_AGE: Duration = Duration::from_secs(5);
 /// A renewal that failed is tried again after this long.
 const RETRY: Duration = Duration::from_millis(500);
@@ -46,7 +49,7 @@ pub async fn watch_register(agent: Arc<Agent>) {
 
 /// One renewal before a server is started or promoted: the compare-and-swap proves that nobody else was chosen meanwhile.
 pub async fn renew(agent: &Agent, term: Term) -> Result<(), LeaseError> {
-    if !takes_writes(agent) {
+    if Boottime::now().since(agent.server.vitals.disk.at()) > PROOF_MAX_AGE {
         return Err(LeaseError::Disk);
     }
     agent.lease.renew_to_begin(term, || agent.position()).await
@@ -66,7 +69,7 @@ pub async fn keep_renewing(agent: Arc<Agent>) {
             }
             continue;
         };
-        let pause = renew_if_well(&agent, tenure, &mut promised_at).await;
+        let pause = renew_tenure(&agent, tenure, &mut promised_at).await;
         if promised_at.is_none() && Boottime::now().since(looked_up_at) > LOOK_UP_EVERY {
             looked_up_at = Boottime::now();
             drop(tokio::spawn(note_addresses(Arc::clone(&agent))));
@@ -78,13 +81,13 @@ pub async fn keep_renewing(agent: Arc<Agent>) {
     }
 }
 
-/// Renews if PostgreSQL and the disk proved themselves; returns the pause before the next try. `promised_at` is when the
-/// peers were last asked with success since the last renewal.
-async fn renew_if_well(agent: &Agent, tenure: Tenure, promised_at: &mut Option<Boottime>) -> Duration {
+/// Renews once; returns the pause before the next try. `promised_at` is when the peers were last asked with success since the last renewal.
+async fn renew_tenure(agent: &Agent, tenure: Tenure, promised_at: &mut Option<Boottime>) -> Duration {
     let every = Duration::from_millis(agent.config().timings.renew_ms);
-    if let Err(why) = check_health(agent, tenure) {
-        tracing::warn!(why, "the Lease is not renewed");
-        return Duration::from_millis(250);
+    // No failover replaces a holder that prepares its data. The operator gives that work to another instance when the Lease expires.
+    if tenure.duty == Duty::Prepare && Boottime::now().millis_since(agent.server.vitals.disk.at()) > LASTING_MS {
+        tracing::warn!("the Lease is not renewed, because the disk has not taken a write for minutes");
+        return every;
     }
     let started = Boottime::now();
     match renew_or_ask(agent, tenure, promised_at).await {
@@ -98,6 +101,9 @@ async fn renew_if_well(agent: &Agent, tenure: Tenure, promised_at: &mut Option<B
         }
         Err(LeaseError::Lost(_)) => {
             agent.lease.set_going_on(None);
+            if let Err(error) = agent.lease.fence_preparation(tenure.term) {
+                tracing::error!(error = %error, "failed to end the work on a data directory that is no longer needed");
+            }
             agent.wake.notify_one();
             every
         }
@@ -115,7 +121,8 @@ async fn renew_or_ask(agent: &Agent, tenure: Tenure, promised_at: &mut Option<Bo
     let has_failed = CancellationToken::new();
     let renewal = async {
         let late = || LeaseError::Register(RegisterError::Unreachable("no answer in time".into()));
-        let renewed = timeout(bound, agent.lease.renew_while_led(tenure.term, || agent.position())).await;
+        let renewal = agent.lease.renew_while_led(tenure.term, || agent.position(), observe_stall(agent));
+        let renewed = timeout(bound, renewal).await;
         match renewed.unwrap_or_else(|_| Err(late())) {
             Err(outage @ LeaseError::Register(RegisterError::Unreachable(_))) => {
                 has_failed.cancel();
@@ -146,11 +153,11 @@ fn renewal_timeout(fence_ms: u64) -> Duration {
 }
 
 /// Lets the fencer wait for longer if enough peers promise not to seal against this term. What is known of the register
-/// must still name this pod, and PostgreSQL and the disk must have proved themselves, as for a renewal.
+/// must still name this pod.
 async fn go_on_by_promises(agent: &Agent, tenure: Tenure, promised_at: &mut Option<Boottime>) {
     let lease = &agent.lease;
     let every = Duration::from_millis(agent.config().timings.renew_ms);
-    if promised_at.is_some_and(|at| Boottime::now().since(at) < every) {
+    if tenure.duty == Duty::Prepare || promised_at.is_some_and(|at| Boottime::now().since(at) < every) {
         return;
     }
     let Some(register) = lease.known().filter(|register| lease.still_holds(register, tenure.term)) else { return };
@@ -165,7 +172,7 @@ async fn go_on_by_promises(agent: &Agent, tenure: Tenure, promised_at: &mut Opti
         }
     };
     let still = lease.known().is_some_and(|register| lease.still_holds(&register, tenure.term));
-    if !still || lease.led_term() != Some(tenure.term) || check_health(agent, tenure).is_err() {
+    if !still || lease.led_term() != Some(tenure.term) {
         return;
     }
     if let Err(error) = lease.arm_while_led(tenure.term, asked_at) {
@@ -178,17 +185,4 @@ async fn go_on_by_promises(agent: &Agent, tenure: Tenure, promised_at: &mut Opti
     // Not who: whoever answers first does, and the status says of each which primary it confirms.
     let by = if pods.is_empty() { "there is no other instance" } else { "enough other instances confirm it" };
     lease.set_going_on(Some(format!("the API server can't be reached; going on as primary, since {by}")));
-}
-
-fn takes_writes(agent: &Agent) -> bool {
-    Boottime::now().since(agent.server.disk_proved_at()) <= PROOF_MAX_AGE
-}
-
-fn check_health(agent: &Agent, tenure: Tenure) -> Result<(), &'static str> {
-    let now = Boottime::now();
-    if !takes_writes(agent) {
-        return Err("the disk did not take a write");
-    }
-    let answered = agent.server.sample().is_some_and(|sample| now.since(sample.at) <= PROOF_MAX_AGE);
-    if answered || now < tenure.excused_until { Ok(()) } else { Err("PostgreSQL did not answer a query") }
 }

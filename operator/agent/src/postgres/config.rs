@@ -51,9 +51,11 @@ pub enum Role {
         upstream: Option<Upstream>,
         /// `application_name` of its receiver; empty where none is to run.
         receiver_name: String,
-        /// The `synchronous_standby_names` that it is about to be promoted with; then it lets no more clients in. Without
-        /// it: commits would wait for nobody that exists, whoever promotes it.
+        /// The `synchronous_standby_names` that it is about to be promoted with. If there are none,
+        /// commits would wait for nobody that exists, whoever promotes it.
         promotion: Option<String>,
+        /// Clients are let in. They are not on a standby that is being promoted, or that was the primary a moment ago.
+        admits_clients: bool,
     },
     /// It recovers a restored backup to a target and promotes itself.
     Recovery {
@@ -64,6 +66,14 @@ pub enum Role {
         /// Whose history it follows; None for the newest one there is.
         timeline: Option<TimelineId>,
     },
+}
+
+impl Role {
+    /// A standby that refuses clients because it was the primary a moment ago.
+    #[must_use]
+    pub fn is_closed_standby(&self) -> bool {
+        matches!(self, Self::Standby { admits_clients: false, promotion: None, .. })
+    }
 }
 
 /// A file could not be written.
@@ -104,7 +114,7 @@ fn build_conf_input(
             let conf = StandbyConf { is_about_to_end: promotion.is_some(), ..StandbyConf::default() };
             (Some(conf), render_names(promotion.as_ref()))
         }
-        Role::Standby { upstream: Some(upstream), receiver_name, promotion } => {
+        Role::Standby { upstream: Some(upstream), receiver_name, promotion, .. } => {
             let conf = StandbyConf {
                 primary_conninfo: render_receiver_conninfo(
                     upstream,
@@ -191,11 +201,9 @@ pub fn apply_config(layout: &Layout, config: &InstanceConfig, role: &Role, pod: 
     Ok(changed)
 }
 
-/// A standby that is promoted must not let anybody in between the end of its recovery and the next look at it.
 fn admits_clients(role: &Role) -> bool {
     match role {
-        Role::Primary { admits_clients, .. } => *admits_clients,
-        Role::Standby { promotion, .. } => promotion.is_none(),
+        Role::Primary { admits_clients, .. } | Role::Standby { admits_clients, .. } => *admits_clients,
         Role::Recovery { .. } => true,
     }
 }

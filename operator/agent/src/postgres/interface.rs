@@ -48,6 +48,10 @@ pub trait Postgres: Send + Sync {
     async fn resume_recovery(&self, role: &Role) -> Result<(), PostgresError>;
     /// When this returns, no process of the server is left. A fast stop that takes longer than `patience` becomes an immediate one.
     async fn stop(&self, mode: StopMode, patience: Duration);
+    /// Sends SIGKILL to every process of the server, without waiting for them or for the disk. None of them can answer a client afterwards.
+    fn kill(&self);
+    /// Lowers the priority of the clients' sessions that are using a processor now.
+    async fn slow_down_busy_clients(&self);
     /// Writes the configuration for this role, and has the server read it if it changed; true then.
     async fn configure(&self, role: &Role) -> Result<bool, PostgresError>;
     /// The same for a role that is new to the running server. What somebody set by ALTER SYSTEM goes, and the server is told in any case: whoever

@@ -30,10 +30,12 @@ use super::{
     initdb::initdb,
     interface::{LocalSession, Postgres, UpstreamSession},
     log::LogWatch,
+    priority,
     process::{Process, ProcessState, StopMode},
     reserved::reserve_connection,
     session::OwnSession,
     sql::{Session, SqlError},
+    stray,
     upstream::{Upstream, UpstreamError},
     upstream_session::TlsUpstream,
     wal_dir,
@@ -165,6 +167,17 @@ impl Postgres for LocalPostgres {
         self.process.stop(mode, patience).await;
     }
 
+    fn kill(&self) {
+        stray::kill_all(&self.layout.pgdata);
+    }
+
+    async fn slow_down_busy_clients(&self) {
+        let pgdata = self.layout.pgdata.clone();
+        if let Err(error) = file_work::run(move || priority::lower_busy_clients(&pgdata)).await {
+            tracing::warn!(error = %error, "failed to lower the priority of busy sessions");
+        }
+    }
+
     async fn configure(&self, role: &Role) -> Result<bool, PostgresError> {
         let changed = apply_config(&self.layout, &self.config(), role, &self.pod)?;
         if changed {
@@ -227,7 +240,12 @@ impl Postgres for LocalPostgres {
 
     async fn rewind(&self, upstream: &Upstream, history: &TimelineHistory) -> Result<(), PostgresError> {
         let (layout, config) = (&self.layout, self.config());
-        let role = Role::Standby { upstream: Some(upstream.clone()), receiver_name: String::new(), promotion: None };
+        let role = Role::Standby {
+            upstream: Some(upstream.clone()),
+            receiver_name: String::new(),
+            promotion: None,
+            admits_clients: false,
+        };
         apply_config(layout, &config, &role, &self.pod)?;
         // pg_rewind starts the server in single-user mode when it was not shut down cleanly; that refuses a signal file.
         apply_signal_file(&layout.pgdata, None)?;

@@ -1,9 +1,12 @@
 //! Finds PostgreSQL's processes by their working directory, which is PGDATA for every one of them. Used where no handle
-//! exists: by the supervisor, and to remove what a crashed postmaster left. Reads /proc only.
+//! exists: by the supervisor, and to remove what a crashed postmaster left. Needs only /proc, not the volume.
 
-use std::{fs, path::Path};
+use std::{collections::BTreeSet, fs, path::Path};
 
-use nix::unistd::Pid;
+use nix::{
+    sys::signal::{Signal, kill},
+    unistd::Pid,
+};
 
 /// Every process whose working directory is `pgdata` and whose name is `postgres`.
 #[must_use]
@@ -19,12 +22,32 @@ pub fn processes(pgdata: &Path) -> Vec<Pid> {
 /// Those of these processes that are of a kind, such as `archiver` or `walsender`, by their titles as `ps` shows them.
 #[must_use]
 pub fn of_kind(pgdata: &Path, kind: &str) -> Vec<Pid> {
-    let title = |pid: &Pid| fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    processes(pgdata).into_iter().filter(|pid| is_of_kind(&String::from_utf8_lossy(&title(pid)), kind)).collect()
+    processes(pgdata).into_iter().filter(|pid| is_of_kind(&read_title(*pid), kind)).collect()
+}
+
+/// Sends SIGKILL to all of these processes, also to those that the postmaster starts meanwhile. A process that waits for its disk stays
+/// listed, but it never runs again.
+pub fn kill_all(pgdata: &Path) {
+    let mut killed = BTreeSet::new();
+    loop {
+        let found: Vec<Pid> = processes(pgdata).into_iter().filter(|pid| killed.insert(*pid)).collect();
+        if found.is_empty() {
+            return;
+        }
+        for pid in found {
+            // One that has ended by itself is fine.
+            let _ = kill(pid, Signal::SIGKILL);
+        }
+    }
+}
+
+/// Empty if the process has ended.
+pub(super) fn read_title(pid: Pid) -> String {
+    String::from_utf8_lossy(&fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default()).into_owned()
 }
 
 /// A title is `postgres: <cluster_name>: <kind> ...`, and a cluster may be called like a kind.
-fn is_of_kind(title: &str, kind: &str) -> bool {
+pub(super) fn is_of_kind(title: &str, kind: &str) -> bool {
     let rest = title.strip_prefix("postgres: ").and_then(|rest| rest.split_once(": "));
     rest.is_some_and(|(_, rest)| rest.starts_with(kind))
 }
@@ -39,10 +62,15 @@ pub fn postmaster(pgdata: &Path) -> Option<Pid> {
 
 /// A zombie is no process any more: it holds nothing and only waits to be reaped.
 fn is_postgres(pid: i32) -> bool {
-    let Ok(stat) = fs::read_to_string(format!("/proc/{pid}/stat")) else { return false };
-    let Some((before, after)) = stat.rsplit_once(')') else { return false };
-    let name = before.split_once('(').map_or("", |(_, name)| name);
-    name == "postgres" && !after.trim_start().starts_with(['Z', 'X'])
+    read_state(pid).is_some_and(|state| !['Z', 'X'].contains(&state))
+}
+
+/// The state of a process that is called `postgres`, as `ps` shows it: `R` while it runs or waits for a processor.
+pub(super) fn read_state(pid: i32) -> Option<char> {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    let (before, after) = stat.rsplit_once(')')?;
+    let (_, name) = before.split_once('(')?;
+    after.trim_start().chars().next().filter(|_| name == "postgres")
 }
 
 #[cfg(test)]

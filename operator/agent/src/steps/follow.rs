@@ -21,6 +21,7 @@ use super::{
     upstream::{locate, may_follow, meet},
 };
 use crate::{
+    admission::former,
     agent::Agent,
     archive::{kept, timeline_numbers::release_numbers},
     causes::describe_chain,
@@ -46,8 +47,11 @@ const SETTLE: Duration = Duration::from_secs(3);
 /// A standby whose WAL the primary no longer has, and that got none elsewhere for this long, is built anew.
 const REBUILD_AFTER: Duration = Duration::from_secs(60);
 
-fn standby_role(upstream: Option<Upstream>, local: &LocalState) -> Role {
-    Role::Standby { upstream, receiver_name: receiver_name(&local.member, local.term), promotion: None }
+fn standby_role(agent: &Agent, upstream: Option<Upstream>, local: &LocalState) -> Role {
+    // Until a former primary has compared its WAL with its successor's, it may show rows that were never committed.
+    let may_have_diverged = local.was_primary && upstream.is_none();
+    let admits_clients = !may_have_diverged && !former::may_be_routed_to(agent);
+    Role::Standby { upstream, receiver_name: receiver_name(&local.member, local.term), promotion: None, admits_clients }
 }
 
 /// Starts the server as a standby. While the primary can't be reached it starts all the same, following nobody: it must be
@@ -90,7 +94,7 @@ async fn start_as(agent: &Agent, upstream: Option<Upstream>) -> Result<(), StepE
     let local = read_local(&agent.layout)?;
     kept::keep_of(agent, &local)?;
     release_numbers(&agent.layout.pgdata);
-    let role = standby_role(upstream, &local);
+    let role = standby_role(agent, upstream, &local);
     agent.server.postgres.start(&role).await?;
     agent.server.set_role(Some(role));
     agent.board.set_phase(Phase::Starting, "PostgreSQL starts as a standby");
@@ -120,7 +124,7 @@ pub async fn stop_if_outgrown(agent: &Agent) -> Result<bool, StepError> {
 
 /// Has the running server follow nobody, and fetch nothing from the archive.
 pub async fn detach(agent: &Agent) -> Result<(), StepError> {
-    change_role(agent, standby_role(None, &read_local(&agent.layout)?)).await
+    change_role(agent, standby_role(agent, None, &read_local(&agent.layout)?)).await
 }
 
 async fn change_role(agent: &Agent, role: Role) -> Result<(), StepError> {
@@ -158,7 +162,7 @@ pub async fn set_upstream(agent: &Agent, register: &Register, upstream: Option<&
     session.ensure_slot(&slot_name(&agent.identity.pod)).await?;
     let local = enter_term(agent, register)?;
     agent.server.note_upstream_met();
-    change_role(agent, standby_role(Some(upstream), &local)).await
+    change_role(agent, standby_role(agent, Some(upstream), &local)).await
 }
 
 /// Follows `upstream` as it is: all of this data directory's WAL was found to be on its history, so it stays the member
@@ -178,7 +182,7 @@ pub async fn resume(
     tracing::info!(upstream = %upstream.pod, "its WAL is on the primary's history: it follows as it is");
     if agent.server.postgres.state().await == ProcessState::Running {
         agent.server.note_upstream_met();
-        return change_role(agent, standby_role(Some(upstream), &local)).await;
+        return change_role(agent, standby_role(agent, Some(upstream), &local)).await;
     }
     agent.server.postgres.acknowledge_death().await;
     start_as(agent, Some(upstream)).await
@@ -198,9 +202,14 @@ fn enter_term(agent: &Agent, register: &Register) -> Result<LocalState, StepErro
 /// Looks after a standby that follows the primary.
 pub async fn keep(agent: &Agent, register: &Register, pod: &str) -> Result<(), StepError> {
     let (server, local) = (&agent.server, read_local(&agent.layout)?);
-    let role = standby_role(Some(locate(agent, pod)), &local);
+    let role = standby_role(agent, Some(locate(agent, pod)), &local);
     server.postgres.configure(&role).await?;
+    let is_closed = role.is_closed_standby();
     server.set_role(Some(role));
+    let while_streaming = if is_closed { former::WHY_CLOSED } else { "" };
+    if !is_closed {
+        former::forget_leading(&agent.layout)?;
+    }
     let Some(sample) = server.sample() else {
         server.streaming.note_not_streaming();
         agent.board.set_phase(Phase::Starting, "PostgreSQL starts as a standby");
@@ -213,7 +222,7 @@ pub async fn keep(agent: &Agent, register: &Register, pod: &str) -> Result<(), S
     };
     if !server.streaming.note_receiver(receiver.pid) {
         if server.streaming.not_streaming_for().is_zero() {
-            agent.board.set_phase(Phase::Replica, "");
+            agent.board.set_phase(Phase::Replica, while_streaming);
         }
         return check_when_silent(agent, register, pod, Some(&sample)).await;
     }
@@ -222,7 +231,7 @@ pub async fn keep(agent: &Agent, register: &Register, pod: &str) -> Result<(), S
     agent.archive.hold_backup(None);
     drop_own_slots(agent, &sample).await;
     failing::note_streaming(&agent.layout)?;
-    agent.board.set_phase(Phase::Replica, "");
+    agent.board.set_phase(Phase::Replica, while_streaming);
     remove_aside(agent, pod).await
 }
 

@@ -12,8 +12,8 @@ use pgherd_core::{
     },
 };
 
-use super::stop::release;
 use crate::{
+    admission::former,
     agent::Agent,
     clock::Boottime,
     error::StepError,
@@ -31,17 +31,12 @@ use crate::{
     upgrade::rest::ARCHIVE,
 };
 
-/// How long crash recovery may take before somebody else is let in, when there is somebody else.
-const RECOVERY_PATIENCE_MS: u64 = 60_000;
+/// Crash recovery counts as a stall after this many milliseconds. With the default timeout of stalls, a healthy replica takes over after a minute.
+const RECOVERY_PATIENCE_MS: u64 = 50_000;
 /// How long a change of the synchronous standbys is given to reach every process, before the barrier is taken.
 const SETTLE: Duration = Duration::from_secs(1);
 /// Making roles and a database may take longer than a probe.
 const ROLES_PATIENCE: Duration = Duration::from_secs(20);
-
-/// The renewals' excuse while the server starts: without other instances recovery may take as long as it does.
-fn recovery_excuse(agent: &Agent) -> Boottime {
-    if agent.config().instances > 1 { Boottime::now().plus_millis(RECOVERY_PATIENCE_MS) } else { Boottime(u64::MAX) }
-}
 
 /// What the server is to be as primary under this register; `admits_clients` is what its admission says.
 #[must_use]
@@ -54,7 +49,8 @@ pub fn primary_role(register: &Register, admits_clients: bool) -> Role {
 /// compare-and-swap is what proves that nobody else was chosen meanwhile.
 pub async fn start(agent: &Agent, register: &Register) -> Result<(), StepError> {
     renew(agent, register.term).await?;
-    agent.lease.lead(register.term, recovery_excuse(agent));
+    agent.lease.lead(register.term, Boottime::now().plus_millis(RECOVERY_PATIENCE_MS));
+    former::note_leading(&agent.layout)?;
     note_quorum(&agent.server, register);
     let role = primary_role(register, admits_at_once(register));
     agent.server.postgres.start(&role).await?;
@@ -91,8 +87,11 @@ pub async fn keep(agent: &Agent, register: &Register) -> Result<(), StepError> {
         show_open(agent);
     }
     let Some(sample) = agent.server.sample().filter(|sample| !sample.in_recovery) else {
-        return give_up_on_recovery(agent, register).await;
+        show_no_answer(agent);
+        return Ok(());
     };
+    // Its recovery is over: from now on silence means that it hangs.
+    agent.lease.excuse_until(Boottime(0));
     pass_barrier(&agent.server, agent.lease.led_term(), &sample);
     drop_slots_of_removed_pods(agent, &sample).await;
     remove_rest(agent, register, &sample)?;
@@ -102,23 +101,7 @@ pub async fn keep(agent: &Agent, register: &Register) -> Result<(), StepError> {
     }
     ensure_roles(agent).await?;
     show_open(agent);
-    end_excuse(agent);
     Ok(())
-}
-
-/// It serves: from now on silence means that it hangs, however short ago it was started. Where nobody could take over, it
-/// stays excused: to kill it would help nobody.
-fn end_excuse(agent: &Agent) {
-    if agent.config().instances < 2 {
-        return;
-    }
-    agent.lease.tenure.send_if_modified(|tenure| {
-        if let Some(tenure) = tenure {
-            tenure.excused_until = Boottime(0);
-        }
-        // Whoever renews reads it each time; it is no reason to renew at once.
-        false
-    });
 }
 
 /// It takes writes from clients.
@@ -136,20 +119,14 @@ pub fn show_closed(agent: &Agent) {
     agent.board.set_phase(phase, agent.server.admission.waits_for());
 }
 
-/// No answer yet. When recovery takes too long and others could serve, the role is offered while recovery goes on: the
-/// renewals go on as well until a failover begins.
-async fn give_up_on_recovery(agent: &Agent, register: &Register) -> Result<(), StepError> {
-    let excused = agent.lease.tenure.borrow().map(|tenure| tenure.excused_until);
-    if agent.board.status().phase == Phase::Starting && excused.is_some_and(|until| until < Boottime::now()) {
-        return release(agent, register.term, "crash recovery takes too long").await;
-    }
+/// PostgreSQL has not answered lately. [`crate::slowness`] decides whether that needs a remedy.
+fn show_no_answer(agent: &Agent) {
     let (phase, message) = match agent.board.status().phase {
-        // Neither is in crash recovery. If it stays silent, its Lease runs out.
+        // Neither is in crash recovery.
         phase @ (Phase::Primary | Phase::Promoting) => (phase, "PostgreSQL does not answer"),
         _ => (Phase::Starting, "PostgreSQL starts as primary"),
     };
     agent.board.set_phase(phase, message);
-    Ok(())
 }
 
 /// Renders the configuration and lets the server read it if it changed.

@@ -14,6 +14,7 @@ use super::{
     lower,
 };
 use crate::{
+    admission::former,
     agent::Agent,
     archive::timeline_numbers::hold_taken_numbers,
     clock::{Boottime, poll_pause},
@@ -37,6 +38,7 @@ const CHECKPOINT_PATIENCE: Duration = Duration::from_secs(600);
 pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError> {
     renew(agent, register.term).await?;
     agent.lease.lead(register.term, Boottime(0));
+    former::note_leading(&agent.layout)?;
     let mut local = read_local(&agent.layout)?;
     local.term = register.term;
     local.was_primary = true;
@@ -90,7 +92,12 @@ pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError
 /// the server was told to let no more clients in.
 async fn make_strict(agent: &Agent, register: &Register) -> Result<Box<dyn LocalSession>, StepError> {
     let names = synchronous_standby_names(register.quorum_to_apply(), register.term);
-    let role = Role::Standby { upstream: None, receiver_name: String::new(), promotion: Some(names.clone()) };
+    let role = Role::Standby {
+        upstream: None,
+        receiver_name: String::new(),
+        promotion: Some(names.clone()),
+        admits_clients: false,
+    };
     agent.server.postgres.change_role(&role).await?;
     agent.server.set_role(Some(role));
     let session = agent.server.postgres.connect(PROMOTE_PATIENCE).await?;

@@ -1,6 +1,6 @@
 //! A data directory that may have a branch of its own comes back. Where all of its WAL is on the primary's history it just
 //! follows. Otherwise what it holds beyond the fork is kept and reported, then discarded by pg_rewind, and if that can't work,
-//! the data directory is moved aside and built anew. The tail is never served and never acknowledged to anybody again.
+//! the data directory is moved aside and built anew. Clients are refused meanwhile, so none of them sees that tail.
 
 use std::time::Duration;
 

@@ -10,7 +10,7 @@ use crate::{
     archive::unarchived,
     clock::Boottime,
     error::StepError,
-    lease::holding::{Seen, Tenure},
+    lease::holding::{LeaseError, Seen},
     postgres::{config::Role, control::ControlData, process::StopMode},
     server::QuorumProgress,
     status, volume,
@@ -23,6 +23,10 @@ const HANDOVER_CHECKPOINT: Duration = Duration::from_secs(20);
 /// How long who is connected is still served once the operator has begun to change what Services lead to (docs/decisions.md, no. 6). A node's
 /// kube-proxy changes its rules once a second by default (`minSyncPeriod`): the successor takes over as that second ends.
 const ROUTES_CHANGE: Duration = Duration::from_millis(700);
+/// The last check begins this long before the stop, so that it does not delay the stop.
+const LAST_CHECK_AHEAD: Duration = Duration::from_millis(30);
+/// The API server must answer the last check within this time.
+const LAST_CHECK: Duration = Duration::from_secs(4);
 /// Nodes know of a change of a Service after so long.
 const NODES_LEARN: Duration = Duration::from_secs(1);
 /// For how long a former primary may stay down for its successor.
@@ -78,13 +82,29 @@ pub fn show_waiting(agent: &Agent, why: &str) {
 /// take over at once, with nothing lost, and this one follows it without a rewind.
 ///
 /// # Errors
-/// [`StepError::Lease`]; the control loop then releases, since PostgreSQL is down.
+/// If the last check fails, the primary keeps serving. After a later [`StepError::Lease`] the control loop releases, since PostgreSQL is down.
 pub async fn hand_over(agent: &Agent, term: Term, why: &str) -> Result<(), StepError> {
     prepare_stop(agent, HANDOVER_CHECKPOINT).await;
     agent.board.set_phase(Phase::HandingOver, why);
-    sleep(ROUTES_CHANGE).await;
+    sleep(ROUTES_CHANGE - LAST_CHECK_AHEAD).await;
+    let (checked, ()) = tokio::join!(check_handover(agent, term), sleep(LAST_CHECK_AHEAD));
+    if let Err(error) = checked {
+        agent.board.set_phase(Phase::Primary, "");
+        return Err(error);
+    }
     let control = stop_cleanly(agent, why).await;
     give_up(agent, term, control.as_ref().and_then(find_shutdown), why).await
+}
+
+/// The last check before the stop. Without the API server the role could not move, and the operator may have withdrawn the request.
+async fn check_handover(agent: &Agent, term: Term) -> Result<(), StepError> {
+    let kept = |why: &str| StepError::NotYet(format!("the primary keeps serving, because {why}"));
+    timeout(LAST_CHECK, agent.lease.refresh())
+        .await
+        .map_err(|_| kept("the API server does not answer"))?
+        .map_err(LeaseError::from)?;
+    let is_asked = agent.lease.known().is_some_and(|register| register.term == term && register.handover.is_some());
+    if is_asked { Ok(()) } else { Err(kept("the switchover was withdrawn")) }
 }
 
 /// Tells the register that PostgreSQL is down, and keeps it down for the successor.
@@ -177,16 +197,11 @@ async fn prepare_stop(agent: &Agent, bound: Duration) {
 }
 
 /// Stops the server so that whoever is connected has everything, and gives up the tenure; a primary's control data where it is
-/// known. The renewals go on until PostgreSQL is down: a checkpoint must not end in a fencing.
+/// known. The renewals go on until PostgreSQL is down, and its last checkpoint does not count as a stall.
 async fn stop_cleanly(agent: &Agent, why: &str) -> Option<ControlData> {
     let tenure = *agent.lease.tenure.borrow();
-    if let Some(tenure) = tenure {
-        let patience = u64::try_from(CLEAN_STOP.as_millis()).unwrap_or(u64::MAX) + 5_000;
-        agent
-            .lease
-            .tenure
-            .send_replace(Some(Tenure { excused_until: Boottime::now().plus_millis(patience), ..tenure }));
-    }
+    let patience = u64::try_from(CLEAN_STOP.as_millis()).unwrap_or(u64::MAX) + 5_000;
+    agent.lease.excuse_until(Boottime::now().plus_millis(patience));
     agent.board.set_phase(Phase::Stopped, why);
     agent.server.postgres.stop(StopMode::Fast, CLEAN_STOP).await;
     end_tenure(agent);

@@ -10,7 +10,6 @@ use pgherd_core::{
 use crate::{
     agent::Agent,
     causes::describe_chain,
-    clock::Boottime,
     error::StepError,
     layout::slot_name,
     lease::keep::renew,
@@ -31,7 +30,7 @@ const STOP_PATIENCE: Duration = Duration::from_secs(10);
 /// What is in the way; [`recover`] then leaves data of the old version or of the new one.
 pub async fn upgrade(agent: &Agent, register: &Register, version: u32) -> Result<(), StepError> {
     renew(agent, register.term).await?;
-    agent.lease.lead(register.term, Boottime(u64::MAX));
+    agent.lease.prepare(register.term)?;
     // One attempt in a term: a second one would hide the failure from the operator, or run after it has given up.
     let mut failure = agent.upgrade_failure.lock().await;
     if let Some((_, why)) = failure.as_ref().filter(|(term, _)| *term == register.term) {

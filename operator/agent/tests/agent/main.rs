@@ -27,6 +27,7 @@ mod restores;
 mod rewind_wal;
 mod sessions;
 mod settings;
+mod slowness;
 mod store_outage;
 mod support;
 mod switchover;

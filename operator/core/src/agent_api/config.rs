@@ -22,11 +22,22 @@ pub struct Timings {
     pub take_over_ms: u64,
     /// In `Required` mode: the agent unreachable and every reachable voter's receiver silent for this long.
     pub silence_ms: u64,
+    /// A stalled primary is kept for this long although a healthy replica could take over.
+    #[serde(default = "default_stall_ms", skip_serializing_if = "is_default_stall_ms")]
+    pub stall_ms: u64,
+}
+
+fn default_stall_ms() -> u64 {
+    10_000
+}
+
+fn is_default_stall_ms(stall_ms: &u64) -> bool {
+    *stall_ms == default_stall_ms()
 }
 
 impl Default for Timings {
     fn default() -> Self {
-        Self { renew_ms: 2_000, fence_ms: 8_000, take_over_ms: 12_000, silence_ms: 4_000 }
+        Self { renew_ms: 2_000, fence_ms: 8_000, take_over_ms: 12_000, silence_ms: 4_000, stall_ms: default_stall_ms() }
     }
 }
 

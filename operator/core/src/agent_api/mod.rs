@@ -10,6 +10,7 @@ pub mod paths;
 mod pooler;
 mod promise;
 mod restore;
+mod slowness;
 mod status;
 mod upgrade;
 
@@ -27,6 +28,7 @@ pub use monitoring::{METRICS_ROLE, MonitoringConfig, QueriesText};
 pub use pooler::{POOLER_ROLE, PoolerConfig, PoolerPeers};
 pub use promise::{Promise, PromiseRequest, SealReport, SealRequest};
 pub use restore::{RestoreAnswer, RestoreQuestion};
+pub use slowness::{SlowPart, Slowness};
 pub use status::{
     AppliedQuorum, CopyProgress, DivergentTail, InstanceStatus, Phase, PlainRefusals, Receiver, SourceReport, Standby,
     UpstreamSilence, VolumeRoom,

@@ -20,6 +20,10 @@ pub struct PromiseRequest {
     pub pod_uid: String,
     /// How long the promise is to last, in milliseconds from when it is given; never longer than a minute.
     pub for_ms: u64,
+    /// The asker has been stalled for longer than is tolerated. A healthy replica that reaches the API server then refuses, so that it can
+    /// take over.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_stalled: bool,
 }
 
 /// A promise not to take part in a failover against the holder of `term`; the answer to a [`PromiseRequest`].

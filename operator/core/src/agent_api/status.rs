@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{archive::ArchiveStatus, promise::Promise, upgrade::UpgradeReport};
+use super::{archive::ArchiveStatus, promise::Promise, slowness::Slowness, upgrade::UpgradeReport};
 use crate::{
     cluster::register::{MemberId, Term},
     postgres::{
@@ -190,6 +190,12 @@ pub struct InstanceStatus {
     pub server_version: Option<u32>,
     /// PostgreSQL answered the last probe.
     pub postgres_up: bool,
+    /// Its disk or its PostgreSQL is slow, or was slow a moment ago.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slowness: Option<Slowness>,
+    /// On a replica: it was the primary a moment ago, and refuses clients until no node leads to it as the primary.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub refuses_clients: bool,
     /// Not in recovery: it takes writes.
     pub is_primary: bool,
     /// The highest term that this data directory has followed or led.

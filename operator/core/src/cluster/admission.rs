@@ -31,6 +31,16 @@ fn render(missing: &[(String, bool)]) -> String {
     if texts.is_empty() { "there are no such voters".to_owned() } else { texts.join(", ") }
 }
 
+/// For how many milliseconds a former primary refuses clients after it has learned that its successor serves. Until every node knows of the
+/// successor, `-rw` can still lead to it, and a session that reaches a standby stays there.
+///
+/// `out_of_touch_ms` is the time from its last renewal until it learned of the successor. If it could not reach the API server for that
+/// long, its node probably could not either, and Kubernetes' clients pause for about as long again before they retry, up to a minute.
+#[must_use]
+pub fn decide_refusal_ms(out_of_touch_ms: u64) -> u64 {
+    out_of_touch_ms.clamp(2_000, 60_000)
+}
+
 /// True where nothing has to be waited for: a commit waits for nobody (W = 0), nobody has ever seen this cluster, or no
 /// voter was ever registered, so that nobody else can be elected.
 #[must_use]

@@ -57,7 +57,7 @@ pub enum Election {
 
 /// Decides who is promoted in `register.seal_term`.
 ///
-/// With a promise in force (the committed W is above 0) only registered voters and the former holder stand, and R + W >
+/// With a promise in force (the committed W is above 0) only registered voters, the former holder and its predecessor stand, and R + W >
 /// N must hold for the committed and for the pending set, unless the former holder answered: it has everything, and it
 /// wins where the voters alone can't prove that they have. A pending set with W = 0 promises nothing and needs no proof.
 /// Without a promise everyone who answered may stand, as long as the furthest is within `rules.max_lag`; a holder whose claim
@@ -196,7 +196,8 @@ impl<'a> Ballot<'a> {
     }
 
     fn stands(&self, report: &SealReport) -> bool {
-        self.register.quorum.acks == 0 || self.is_registered(report) || self.is_holder(report)
+        let is_predecessor = self.register.predecessor.as_ref().is_some_and(|former| former.member == report.member);
+        self.register.quorum.acks == 0 || self.is_registered(report) || self.is_holder(report) || is_predecessor
     }
 
     fn voters(&self) -> impl Iterator<Item = &'a Voter> {

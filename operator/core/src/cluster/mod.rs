@@ -18,6 +18,7 @@ pub mod register;
 pub mod removal;
 pub mod restore;
 pub mod rollout;
+pub mod slowness;
 pub mod suspicion;
 pub mod switchover;
 pub mod transitions;

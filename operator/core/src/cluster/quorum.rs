@@ -50,10 +50,13 @@ pub struct Unproven<'a> {
 }
 
 /// The first such set if these voters have sealed, or could. The holder is not counted, though it is a voter of the set that it
-/// was itself elected by: whether the others can do without it is the question.
+/// was itself elected by: whether the others can do without it is the question. If the predecessor counts, the committed
+/// set needs no other proof.
 #[must_use]
 pub fn find_unproven(register: &Register, counts: impl Fn(&Voter) -> bool) -> Option<Unproven<'_>> {
-    register.sets_to_prove().find_map(|set| {
+    let proven_by_predecessor =
+        usize::from(register.pending.is_some() && register.predecessor.as_ref().is_some_and(&counts));
+    register.sets().skip(proven_by_predecessor).filter(|set| set.acks > 0).find_map(|set| {
         let counting = set.voters.iter().filter(|voter| !register.is_holder(&voter.member) && counts(voter));
         let counted = counting.map(|voter| &voter.member).collect::<BTreeSet<_>>().len();
         (!proves(set.voters.len(), set.acks, counted)).then_some(Unproven { set, counted })

@@ -8,7 +8,7 @@ use std::{fmt, net::IpAddr};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    agent_api::RecoveryTarget,
+    agent_api::{RecoveryTarget, SlowPart},
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
 
@@ -141,6 +141,13 @@ pub struct Register {
     /// the new voters an election must satisfy both.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pending: Option<VoterSet>,
+    /// The primary before the holder. It has every commit that `quorum` acknowledged, so its seal proves that set as well as the
+    /// voters' seals do. It is set by a claim, and removed with the first change of the voters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub predecessor: Option<Voter>,
+    /// The holder says that nothing advances on it. Each renewal updates this, or removes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stall: Option<PrimaryStall>,
     /// How the last terms began, oldest first: tells timelines of the same number apart.
     #[serde(default, rename = "forks", skip_serializing_if = "Vec::is_empty")]
     pub promotions: Vec<Promotion>,
@@ -156,6 +163,19 @@ pub struct Register {
     /// The last major upgrade in place that was begun.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upgrade: Option<UpgradeMark>,
+}
+
+/// A primary on which nothing advances; see [`crate::cluster::slowness`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PrimaryStall {
+    /// What does not respond.
+    pub part: SlowPart,
+    /// For how many milliseconds nothing had advanced at the last renewal.
+    pub ms: u64,
+    /// The operator has found a healthy successor: the holder is to kill PostgreSQL and release the Lease.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_confirmed: bool,
 }
 
 /// A major upgrade in place.
@@ -365,6 +385,12 @@ impl Register {
     #[must_use]
     pub fn awaits_restore(&self) -> bool {
         self.restore.as_ref().and_then(|mark| mark.order.as_ref()).is_some_and(|order| order.term.is_none())
+    }
+
+    /// The stall for which the holder is given up.
+    #[must_use]
+    pub fn confirmed_stall(&self) -> Option<PrimaryStall> {
+        self.stall.filter(|stall| stall.is_confirmed)
     }
 
     /// True while a failover has sealed the voters but nobody has claimed the next term.

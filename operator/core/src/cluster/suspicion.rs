@@ -130,7 +130,7 @@ impl HolderWatch<'_> {
             return Some((SuspicionReason::Released, 0));
         }
         if lease_ms >= self.take_over_ms() {
-            return Some((SuspicionReason::LeaseExpired, lease_ms));
+            return Some((SuspicionReason::LeaseExpired, lease_ms.max(self.replicas_silence_ms().unwrap_or(0))));
         }
         if !self.view.can_prove(|_| true) {
             return None;
@@ -139,8 +139,16 @@ impl HolderWatch<'_> {
         if self.view.holder_pod().is_none() && lease_ms >= self.delay_ms {
             return Some((SuspicionReason::HolderPodGone, lease_ms));
         }
-        let silent = silent_ms >= self.silence_needed_ms() && self.nobody_receives();
-        silent.then_some((SuspicionReason::Silent, silent_ms))
+        // A holder that reports a stall is alive, and replicas that are slow themselves would do no better. The Lease decides then.
+        let would_help = self.view.register.stall.is_none() && self.view.can_prove(|status| status.slowness.is_none());
+        let silent = would_help && silent_ms >= self.silence_needed_ms() && self.nobody_receives();
+        silent.then(|| (SuspicionReason::Silent, silent_ms.max(self.replicas_silence_ms().unwrap_or(0))))
+    }
+
+    /// For how many milliseconds no replica has heard from the holder. They may have watched it for longer than this observer.
+    fn replicas_silence_ms(&self) -> Option<u64> {
+        let heard = self.view.others().filter_map(|status| status.silence.as_ref());
+        heard.filter(|heard| heard.upstream == self.holder.pod).map(|heard| heard.ms).min()
     }
 
     /// The promises in force keep anybody else from being elected. The holder's own word counts for more, and so does a
@@ -185,9 +193,10 @@ impl HolderWatch<'_> {
     /// In how many milliseconds the holder will have been silent for long enough, on this observer's clock or on those of its replicas.
     fn silence_left_ms(&self, unreachable_ms: u64) -> u64 {
         let own_ms = self.silence_needed_ms().saturating_sub(unreachable_ms);
-        let heard = self.view.others().filter_map(|status| status.silence.as_ref());
-        let shortest_ms = heard.filter(|heard| heard.upstream == self.holder.pod).map(|heard| heard.ms).min();
-        match shortest_ms.map(|ms| self.timings.silence_ms.saturating_add(self.delay_ms).saturating_sub(ms)) {
+        match self
+            .replicas_silence_ms()
+            .map(|ms| self.timings.silence_ms.saturating_add(self.delay_ms).saturating_sub(ms))
+        {
             Some(theirs_ms @ 1..) => own_ms.min(theirs_ms.max(CONFIRM_MS.saturating_sub(unreachable_ms))),
             _ => own_ms,
         }

@@ -5,8 +5,8 @@ use crate::{
     agent_api::InstanceStatus,
     cluster::{
         promotions::{present_promotion, register_promoted, remembered},
-        quorum::{after_promotion, initial_quorum},
-        register::{Handover, Holder, MemberId, Promotion, Register, RestoreMark, RestoreOrder, Term, VoterSet},
+        quorum::{Quorums, after_promotion, initial_quorum},
+        register::{Handover, Holder, MemberId, Promotion, Register, RestoreMark, RestoreOrder, Term, Voter, VoterSet},
     },
 };
 
@@ -63,14 +63,22 @@ pub fn register_sealed(register: &Register) -> Register {
 #[must_use]
 pub fn register_claimed(register: &Register, pod: &str, pod_uid: &str, member: &MemberId) -> Register {
     let former = register.holder.as_ref().and_then(|holder| holder.member.as_ref());
-    let (quorum, pending) = if former == Some(member) {
-        (register.quorum.clone(), register.pending.clone())
-    } else {
-        let next = after_promotion(register, member);
-        (next.quorum, next.pending)
-    };
     let holder = holder(pod, pod_uid, Some(member.clone()));
-    held(register, register.seal_term, holder, quorum, pending)
+    if former == Some(member) {
+        return held(register, register.seal_term, holder, register.quorum.clone(), register.pending.clone());
+    }
+    let Quorums { quorum, pending } = after_promotion(register, member);
+    // Without a pending set the winner's own commits count under `quorum`, and the former holder lacks those.
+    let predecessor = register.holder.as_ref().filter(|_| pending.is_some() && register.every_commit_waits());
+    let predecessor =
+        predecessor.and_then(|former| Some(Voter { member: former.member.clone()?, pod: former.pod.clone() }));
+    Register { predecessor, ..held(register, register.seal_term, holder, quorum, pending) }
+}
+
+/// The register with other voters. Commits of the present holder may count under the new `quorum`, so the predecessor no longer proves it.
+#[must_use]
+pub fn register_with_voters(register: &Register, Quorums { quorum, pending }: Quorums) -> Register {
+    Register { quorum, pending, predecessor: None, ..register.clone() }
 }
 
 /// The register in which the holder's member holds the next term.
@@ -165,6 +173,8 @@ fn held(register: &Register, term: Term, holder: Holder, quorum: VoterSet, pendi
         system_id: register.system_id.clone(),
         quorum,
         pending,
+        predecessor: None,
+        stall: None,
         promotions: remembered(register),
         handover: None,
         failover: register.failover.clone(),

@@ -69,14 +69,16 @@ impl<'a> ClusterView<'a> {
         in_term && follows && receives(replica) && sends_to(primary, replica.member.as_ref())
     }
 
-    /// For people: the replica receives on the primary's timeline, and the holder does not say otherwise.
+    /// For people: the replica admits clients and receives on the primary's timeline, and the holder does not say otherwise.
     #[must_use]
     pub fn seems_to_stream(&self, replica: &InstanceStatus) -> bool {
         let timeline = replica.history.as_ref().map(|history| history.timeline);
         let on_timeline = timeline.is_some() && timeline == self.register.timeline;
-        let holder = self.holder_pod().and_then(|pod| pod.status);
+        // A holder that is too slow to answer can't say to whom it sends.
+        let holder = self.holder_pod().and_then(|pod| pod.status).filter(|it| it.postgres_up || it.slowness.is_none());
         let is_sent = holder.is_none_or(|holder| sends_to(holder, replica.member.as_ref()));
-        replica.phase == Phase::Replica && replica.postgres_up && receives(replica) && on_timeline && is_sent
+        let is_open = replica.postgres_up && !replica.refuses_clients;
+        replica.phase == Phase::Replica && is_open && receives(replica) && on_timeline && is_sent
     }
 
     /// The answers of all pods but the one of the holder's name.

@@ -2,7 +2,7 @@
 //! without harm, or a model that is too weak to show the harm, would be found by the missing counterexample.
 
 use super::{
-    protocol::{BLOCKED, FAILOVER, I1, I2, I4_FAILED, I4_SEEN, REJOIN, VOTERS},
+    protocol::{BLOCKED, FAILOVER, I1, I2, I4_FAILED, I4_SEEN, PREDECESSOR, REJOIN, VOTERS},
     rules::{Bounds, Rule},
     runs::{describe, explore},
     scripts,
@@ -56,8 +56,9 @@ fn a_failover_needs_the_seal_the_wait_for_the_receiver_and_a_quorum() {
 #[test]
 fn a_second_failover_needs_the_voters_of_the_first() {
     let (name, bounds) = ("two failovers", Bounds { terms: 3, writes: 2, ..Bounds::SMALL });
-    holds(name, bounds);
+    assert_reached(&holds(name, bounds), &[PREDECESSOR]);
     needs(name, bounds, Rule::OldVoters, &[I1]);
+    needs(name, bounds, Rule::PredecessorForgotten, &[I1, I2]);
 }
 
 #[test]

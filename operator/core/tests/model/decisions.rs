@@ -10,9 +10,9 @@ use pgherd_core::{
         failover::{FailoverInput, Step, decide_step},
         observation::Observation,
         promotions::register_promoted,
-        quorum::{Membership, Quorums, commit_pending, plan_voters},
+        quorum::{Membership, commit_pending, plan_voters},
         register::{Holder, MemberId, Promotion, Register, Term, Voter, VoterSet},
-        transitions::{register_claimed, register_observed, register_regranted, register_sealed},
+        transitions::{register_claimed, register_observed, register_regranted, register_sealed, register_with_voters},
     },
     postgres::{
         lsn::Lsn,
@@ -64,20 +64,16 @@ fn ask(question: Question) -> Option<Reg> {
             let voters = voters(applied.voters).map(|voter| voter.member).collect();
             let applied = AppliedQuorum { voters, acks: u32::from(applied.acks), barrier_passed: passed };
             let register = from(register);
-            with_quorums(commit_pending(&register, &applied)?, register)
+            register_with_voters(&register, commit_pending(&register, &applied)?)
         }
         Question::Members { register, streaming, present, desired } => {
             let (streaming, present): (Vec<_>, Vec<_>) = (voters(streaming).collect(), voters(present).collect());
             let members = Membership { streaming: &streaming, present: &present, removed_pods: &[] };
             let register = from(register);
-            with_quorums(plan_voters(&register, &members, u32::from(desired))?, register)
+            register_with_voters(&register, plan_voters(&register, &members, u32::from(desired))?)
         }
     };
     Some(into(&next))
-}
-
-fn with_quorums(quorums: Quorums, register: Register) -> Register {
-    Register { quorum: quorums.quorum, pending: quorums.pending, ..register }
 }
 
 fn suspected(register: &Register, answering: [Option<Id>; PODS]) -> Option<Register> {
@@ -193,6 +189,7 @@ fn from(reg: Reg) -> Register {
         system_id: Some("7".to_owned()),
         quorum: set(reg.quorum),
         pending: reg.pending.map(set),
+        predecessor: reg.predecessor.and_then(|id| voters(1 << id).next()),
         promotions: promotions(reg.promotions),
         ..Register::default()
     }
@@ -229,6 +226,7 @@ fn into(register: &Register) -> Reg {
         timeline: register.timeline.map(|timeline| small(u64::from(timeline.0))),
         quorum: set(&register.quorum),
         pending: register.pending.as_ref().map(set),
+        predecessor: register.predecessor.as_ref().map(|former| id_of(&former.member)),
         promotions,
     }
 }

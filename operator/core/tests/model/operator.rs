@@ -47,6 +47,9 @@ impl Protocol {
                 decide(Question::Suspected { register: state.register, answering })
             }
             Operation::Claim { pods } => self.claimed(state, pods),
+            Operation::Settle if self.is_off(Rule::PredecessorForgotten) => {
+                settled(state).map(|next| Reg { predecessor: state.register.predecessor, ..next })
+            }
             Operation::Settle => settled(state),
         }
     }

@@ -85,6 +85,7 @@ impl Model for Protocol {
             timeline: Some(1),
             quorum,
             pending: None,
+            predecessor: None,
             promotions,
         };
         let mut members = [Member::default(); PODS];
@@ -160,6 +161,7 @@ impl Model for Protocol {
             }),
             Property::sometimes(FAILOVER, |_, state: &State| state.register.term > 1 && serves(state)),
             Property::sometimes(BLOCKED, |_, state: &State| is_blocked(state)),
+            Property::sometimes(PREDECESSOR, |_, state: &State| needs_predecessor(state)),
             Property::sometimes(VOTERS, |_, state: &State| {
                 state.register.pending.is_none() && state.register.quorum.voters >> PODS != 0
             }),
@@ -180,6 +182,7 @@ pub(crate) const I4_SEEN: &str = "I4: what a reader has seen never disappears";
 pub(crate) const I4_FAILED: &str = "I4: what was reported failed stays absent";
 pub(crate) const FAILOVER: &str = "a failover completes";
 pub(crate) const BLOCKED: &str = "with W = 1 of N = 2 a failover is blocked";
+pub(crate) const PREDECESSOR: &str = "a second failover is decided by the seal of the first primary";
 pub(crate) const VOTERS: &str = "a change of voters is committed";
 pub(crate) const REJOIN: &str = "a member rejoins";
 
@@ -208,4 +211,12 @@ fn is_blocked(state: &State) -> bool {
     let single = ids.len() == 1 && ids.iter().all(|id| quorum.has(*id) && pod_of(*id) != pod_of(register.holder));
     let question = Question::Sealed { elected_over: register, register, reports: state.answers };
     counted && single && decide(question).is_none()
+}
+
+/// The answers elect somebody, and would not if the predecessor's did not count.
+fn needs_predecessor(state: &State) -> bool {
+    let register = state.register;
+    let elects = |elected_over| decide(Question::Sealed { elected_over, register, reports: state.answers }).is_some();
+    let may_count = register.is_sealing() && register.predecessor.is_some();
+    may_count && elects(register) && !elects(Reg { predecessor: None, ..register })
 }

@@ -15,6 +15,8 @@ pub(crate) enum Rule {
     PendingProven,
     /// The voters of earlier terms stay what an election has to prove until the new ones have everything.
     OldVoters,
+    /// The predecessor proves the committed set only until the voters change.
+    PredecessorForgotten,
     /// A copy or a rewound data directory is a new member.
     NewMember,
     /// A new set of voters is committed only once W of them have passed the barrier.

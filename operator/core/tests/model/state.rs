@@ -53,6 +53,7 @@ pub(crate) struct Reg {
     pub(crate) timeline: Option<u8>,
     pub(crate) quorum: Set,
     pub(crate) pending: Option<Set>,
+    pub(crate) predecessor: Option<Id>,
     /// Of each term that began by a claim: the winner's term and timeline. Zeros stand for none.
     pub(crate) promotions: [(u8, u8); TERMS],
 }

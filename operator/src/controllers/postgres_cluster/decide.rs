@@ -9,6 +9,7 @@ pub mod memory;
 pub mod plan;
 pub mod routing;
 pub mod settle;
+mod stall;
 
 use pgherd_core::{
     agent_api::{Phase, SealReport},
@@ -83,10 +84,15 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
     }
     let view = observed.view_over(&lease.register);
     let input = PlanInput { cluster, observed, view: &view, now };
-    if changes::plan_instead_of_failover(&input, memory, &mut plan) {
+    let is_changing = changes::plan_instead_of_failover(&input, memory, &mut plan);
+    let Some(observation) = &memory.observation else { return plan };
+    if is_changing {
+        // A primary whose disk is dead can't stop cleanly for a restore.
+        if lease.register.awaits_restore() {
+            stall::plan_stall(&input, lease, observation, &mut plan);
+        }
         return plan;
     }
-    let Some(observation) = &memory.observation else { return plan };
     let step = decide_failover_step(cluster, lease, observed, observation, None);
     let step = match step {
         Step::Nothing | Step::Wait { .. } if promotion_failed(&view, memory, now) => {
@@ -98,6 +104,7 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
         step => step,
     };
     plan_step(&input, step, &mut plan);
+    stall::plan_stall(&input, lease, observation, &mut plan);
     changes::plan_behind_failover(&input, &mut memory.changes, &mut plan);
     plan
 }

@@ -221,6 +221,8 @@ impl Round<'_> {
         self.wake_all();
         self.done.requeue_after_ms = match kind {
             ChangeKind::Bootstrap | ChangeKind::Record => POLL_MS / 2,
+            // The holder releases its Lease within moments.
+            ChangeKind::Stall => POLL_MS / 10,
             ChangeKind::Rebuild | ChangeKind::Regrant | ChangeKind::Voters | ChangeKind::InPlace => AT_ONCE_MS,
         };
         Ok(())

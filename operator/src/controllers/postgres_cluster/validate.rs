@@ -112,7 +112,7 @@ pub fn validate_cluster(
         acks,
         failover_delay_ms,
         failover_max_lag,
-        timings: Timings::default(),
+        timings: validate_timings(spec, failover_delay_ms, &mut problems),
         store,
         recovery_store,
         replica_source: spec.replica_source.unwrap_or_default(),
@@ -221,6 +221,20 @@ fn validate_failover(spec: &PostgresClusterSpec, problems: &mut Problems) -> (u6
     let delay = failover.delay.as_deref().and_then(|text| problems.keep("spec.failover.delay", parse_duration(text)));
     let max_lag = failover.max_lag.as_deref().and_then(|text| problems.keep("spec.failover.maxLag", parse_bytes(text)));
     (delay.and_then(|delay| u64::try_from(delay.as_millis()).ok()).unwrap_or(0), max_lag)
+}
+
+/// `failover.delay` postpones every failover, also that of a stalled primary.
+fn validate_timings(spec: &PostgresClusterSpec, delay_ms: u64, problems: &mut Problems) -> Timings {
+    const FIELD: &str = "spec.failover.stallTimeout";
+    const SHORTEST_MS: u64 = 5_000;
+    let usual = Timings::default();
+    let text = spec.failover.as_ref().and_then(|failover| failover.stall_timeout.as_deref());
+    let timeout = text.and_then(|text| problems.keep(FIELD, parse_duration(text)));
+    let stall_ms = timeout.map_or(usual.stall_ms, |timeout| u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX));
+    if stall_ms < SHORTEST_MS {
+        problems.add(FIELD, "must be 5s or longer, because a shorter stall can't be told from a busy moment");
+    }
+    Timings { stall_ms: stall_ms.saturating_add(delay_ms), ..usual }
 }
 
 fn validated_scheduling(spec: &PostgresClusterSpec) -> Scheduling {

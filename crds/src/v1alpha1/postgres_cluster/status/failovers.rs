@@ -44,8 +44,7 @@ pub struct LastFailover {
     /// What happened to the old primary's pod, where Kubernetes shows it: deleted, evicted, out of memory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
-    /// From when the operator last saw commits work until they worked again, in milliseconds. Absent until then, and if the operator
-    /// restarted in between.
+    /// From the last sign that commits worked until they worked again, in milliseconds. Absent until then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub without_writes_ms: Option<i64>,
 }
@@ -87,6 +86,15 @@ pub struct EarlierFailover {
     /// For how long no commit worked, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub without_writes_ms: Option<i64>,
+    /// How much WAL may have been lost, as in `lastFailover`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub possible_loss_bytes: Option<i64>,
+    /// How much WAL the old primary had that never became part of the cluster's history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub divergent_bytes: Option<i64>,
+    /// True if a user forced the promotion.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub forced: Option<bool>,
 }
 
 /// A failover that is not decided yet.

@@ -21,7 +21,6 @@ use super::{
 use crate::{
     agent::Agent,
     archive::shared::own_location,
-    clock::Boottime,
     error::StepError,
     lease::keep::renew,
     local_state::LocalState,
@@ -31,13 +30,13 @@ use crate::{
 /// A standby that is in the way is stopped cleanly within this time, or killed.
 const STOP_PATIENCE: Duration = Duration::from_secs(10);
 
-/// Makes the data directory. The renewals go on meanwhile, with the disk's proof alone.
+/// Makes the data directory. The renewals go on meanwhile, and the work goes on without them while the API server is unreachable.
 ///
 /// # Errors
 /// [`StepError`]; the next try starts over.
 pub async fn bootstrap(agent: &Agent, register: &Register, source: Bootstrap) -> Result<(), StepError> {
     renew(agent, register.term).await?;
-    agent.lease.lead(register.term, Boottime(u64::MAX));
+    agent.lease.prepare(register.term)?;
     agent.server.postgres.stop(StopMode::Fast, STOP_PATIENCE).await;
     agent.server.set_role(None);
     data_dir::clear(&agent.layout)?;

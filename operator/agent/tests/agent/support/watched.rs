@@ -94,7 +94,7 @@ impl Deadline {
 }
 
 /// Plays the supervisor's end of the fencing, but never kills.
-fn listen(cluster: &Cluster, pod: &str) -> (Fencer, Deadline) {
+pub fn listen(cluster: &Cluster, pod: &str) -> (Fencer, Deadline) {
     let path = cluster.layout(pod).fencer_socket();
     let socket = UnixDatagram::bind(&path).unwrap();
     let deadline = Deadline(Arc::new(AtomicU64::new(u64::MAX)));

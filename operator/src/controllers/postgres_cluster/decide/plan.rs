@@ -3,6 +3,7 @@
 use pgherd_core::cluster::{
     failover::Step,
     register::{CandidateVerdict, Register, Voter},
+    slowness::StallVerdict,
 };
 use pgherd_crds::Reason;
 
@@ -28,6 +29,8 @@ pub struct Plan {
     pub note: Option<String>,
     /// A failover that can't begin, because nobody else answers.
     pub blocked: Option<Blocked>,
+    /// What is done about a primary that reports a stall.
+    pub stall_verdict: Option<StallVerdict>,
     /// What somebody has to put right, for the status.
     pub stalled: Option<Stall>,
     /// Look again after this many milliseconds.
@@ -39,7 +42,7 @@ impl Plan {
     #[must_use]
     pub fn is_idle(&self) -> bool {
         let acts = self.action != Action::Nothing || !self.roles.is_empty() || !self.changes.answers.is_empty();
-        !acts && self.note.is_none() && self.blocked.is_none() && self.stalled.is_none()
+        !acts && self.note.is_none() && self.blocked.is_none() && self.stall_verdict.is_none() && self.stalled.is_none()
     }
 }
 
@@ -78,6 +81,8 @@ pub enum ChangeKind {
     Voters,
     /// A step of a restore in place or of a major upgrade.
     InPlace,
+    /// The holder's stall is confirmed, or that confirmation is taken back.
+    Stall,
 }
 
 /// A failover that cannot be decided, or can't begin.

@@ -5,8 +5,8 @@ use pgherd_core::{
     cluster::{
         preferred::decide_acks,
         quorum::{Membership, Quorums, commit_pending, plan_voters},
-        register::{Register, Voter},
-        transitions::register_observed,
+        register::Voter,
+        transitions::{register_observed, register_with_voters},
         view::{ClusterView, receives},
     },
 };
@@ -28,8 +28,8 @@ pub fn decide_settle(input: &PlanInput<'_>, plan: &mut Plan) {
         return;
     }
     let committed = primary.applied_quorum.as_ref().and_then(|applied| commit_pending(register, applied));
-    if let Some(Quorums { quorum, pending }) = committed.or_else(|| planned(input, plan.acks)) {
-        let register = Box::new(Register { quorum, pending, ..register.clone() });
+    if let Some(quorums) = committed.or_else(|| planned(input, plan.acks)) {
+        let register = Box::new(register_with_voters(register, quorums));
         plan.action = Action::Change { register, kind: ChangeKind::Voters };
     }
 }

@@ -53,9 +53,14 @@ impl Round<'_> {
         let planned = seen.register.handover.as_ref().filter(|_| reason == SuspicionReason::Released);
         // Of a planned change this is the time that the holder took to stop.
         let since = memory.changes.switchover_since_ms.filter(|_| planned.is_some());
+        let (why, detect_ms) = match (planned, seen.register.confirmed_stall()) {
+            (Some(handover), _) => (handover.reason.clone(), detect_ms),
+            (None, Some(stall)) => (format!("the primary was stalled: {}", stall.part), stall.ms.max(detect_ms)),
+            (None, None) => (reason.to_string(), detect_ms),
+        };
         let note = FailoverNote {
             from: seen.register.holder.as_ref().map(|holder| holder.pod.clone()).unwrap_or_default(),
-            reason: planned.map_or_else(|| reason.to_string(), |handover| handover.reason.clone()),
+            reason: why,
             detect_ms: since.map_or(detect_ms, |since| now.monotonic_ms.saturating_sub(since)),
             began_at_ms: now.wall.as_millisecond(),
             kind: if planned.is_some() { FailoverKind::Switchover } else { kind(reason) },

@@ -55,6 +55,8 @@ pub(crate) fn held_by_0(quorum: VoterSet) -> Register {
 /// An agent that has nothing yet.
 pub(crate) fn empty_agent(ordinal: u32) -> InstanceStatus {
     InstanceStatus {
+        slowness: None,
+        refuses_clients: false,
         pod: pod_name(ordinal),
         pod_uid: format!("u{ordinal}"),
         boot_nonce: "n".into(),

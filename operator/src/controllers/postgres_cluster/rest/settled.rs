@@ -29,5 +29,6 @@ pub(super) fn is_settled(input: &StatusInput<'_>, status: &PostgresClusterStatus
 
 fn serves(view: &ClusterView<'_>, pod: &ObservedPod) -> bool {
     let Some((status, primary)) = pod.status().zip(view.admitting_primary()) else { return false };
-    pod.ready && !pod.terminating && status.promise.is_none() && (status.pod == primary.pod || view.streams(status))
+    let is_well = pod.ready && !pod.terminating && status.slowness.is_none();
+    is_well && status.promise.is_none() && (status.pod == primary.pod || view.streams(status))
 }

@@ -5,15 +5,16 @@ use pgherd_crds::{
     v1alpha1::{
         conditions::{
             ACCESSIBLE, ARCHIVING, BACKUP_HEALTHY, CERTIFICATES_CURRENT, CHANGES_PROCEED, COLLATIONS_CURRENT,
-            INSTANCES_CURRENT, MONITORED, POOLER_AVAILABLE, PRIMARY_AVAILABLE, READY, ROLES_CURRENT, SPEC_FOLLOWED,
-            STALLED, SUSPENDED, VOLUMES_HAVE_ROOM,
+            INSTANCES_CURRENT, MONITORED, POOLER_AVAILABLE, PRIMARY_AVAILABLE, READY, RESPONSIVE, ROLES_CURRENT,
+            SPEC_FOLLOWED, STALLED, SUSPENDED, VOLUMES_HAVE_ROOM,
         },
         shared::Condition,
     },
 };
 
 /// Conditions that have no part in `Ready`.
-const BESIDE_READY: [&str; 12] = [
+const BESIDE_READY: [&str; 13] = [
+    RESPONSIVE,
     VOLUMES_HAVE_ROOM,
     ARCHIVING,
     BACKUP_HEALTHY,
@@ -34,7 +35,9 @@ pub(super) fn build_attention(conditions: &[Condition]) -> Option<String> {
     let is_shown = |is: &&Condition| match (is.type_.as_str(), is.status.as_str()) {
         (SUSPENDED, "True") => true,
         (STALLED, "True") => unready != Some(&is.reason),
-        (PRIMARY_AVAILABLE, "False") => is.reason == Reason::CommitsWait || is.reason == Reason::PrimaryUnavailable,
+        (PRIMARY_AVAILABLE, "False") => {
+            [Reason::CommitsWait, Reason::PrimaryUnavailable, Reason::PrimaryStalled].iter().any(|it| is.reason == *it)
+        }
         (type_, "False") => BESIDE_READY.contains(&type_),
         _ => is.reason == Reason::EarlierDatabase,
     };

@@ -1,5 +1,6 @@
 //! When clients could write, over the rounds. It is for the status alone: no decision reads it.
 
+use jiff::Timestamp;
 use pgherd_crds::names::ROLE_PRIMARY;
 
 use crate::{clock::Now, controllers::postgres_cluster::observe::Observed};
@@ -22,6 +23,8 @@ struct Served {
     pod_uid: String,
     term: u64,
     at_ms: u64,
+    /// When commits were first seen to work in this term.
+    first_at: Timestamp,
 }
 
 /// A time without writes that ended in a new term.
@@ -63,7 +66,8 @@ impl Availability {
             let pod_is_gone = observed.pods.iter().all(|pod| pod.uid != before.pod_uid || pod.terminating);
             self.outage = Some(Outage { term, took_ms: at_ms.saturating_sub(before.at_ms), pod_is_gone });
         }
-        self.served = Some(Served { pod_uid: pod.uid.clone(), term, at_ms });
+        let first_at = self.resumed_at(term).unwrap_or(now.wall);
+        self.served = Some(Served { pod_uid: pod.uid.clone(), term, at_ms, first_at });
     }
 
     /// Nothing has changed between the last round and this time.
@@ -76,6 +80,11 @@ impl Availability {
     /// The nodes have had the time to learn that `<cluster>-rw` leads to the primary.
     pub(super) fn is_reachable(&self, now: Now) -> bool {
         self.endpoint.as_ref().is_some_and(|(_, from_ms)| now.monotonic_ms >= *from_ms)
+    }
+
+    /// When commits were first seen to work in this term.
+    pub(super) fn resumed_at(&self, term: u64) -> Option<Timestamp> {
+        self.served.as_ref().filter(|served| served.term == term).map(|served| served.first_at)
     }
 
     /// The outage that the primary of this term ended.

@@ -12,6 +12,7 @@ mod primary;
 mod ready;
 mod replicas;
 mod roles;
+mod slowness;
 mod stalled;
 mod volumes;
 
@@ -40,6 +41,7 @@ use self::{
     ready::{Parts, build_ready, find_unended, find_unready, find_unrouted},
     replicas::replicas_ready,
     roles::{find_pending, roles_current},
+    slowness::responsive,
     stalled::find_stall,
     volumes::volumes_have_room,
 };
@@ -52,7 +54,7 @@ use super::{
 use crate::controllers::postgres_cluster::problem::ApplyProblem;
 
 /// For how long a condition may say True of what is not so, while an operator reaches the API server and the agents (I12). The simulation
-/// holds each to its bound. A primary that hangs is noticed when its Lease runs out.
+/// holds each to its bound.
 pub const BOUNDS: [(&str, Duration); 7] = [
     (READY, Duration::from_secs(30)),
     (PRIMARY_AVAILABLE, Duration::from_secs(30)),
@@ -107,6 +109,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     let mut all =
         vec![ready, reconciling, stalled, primary, replicas, current, archiving(input), backups, suspended, blocked];
     all.extend(changes_proceed(input));
+    all.extend(responsive(input));
     all.extend(volumes_have_room(input));
     all.extend(collations_current(input));
     all.extend(recovery_skipped(input));

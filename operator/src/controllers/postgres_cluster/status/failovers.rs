@@ -23,10 +23,23 @@ pub(super) fn last_failover(input: &StatusInput<'_>) -> Option<LastFailover> {
     let cause = record.cause.clone().or_else(|| find_crash(input, record)).or(deleted);
     Some(LastFailover {
         divergent_bytes: record.divergent_bytes.or_else(|| divergent_bytes(input, record)),
-        without_writes_ms: record.without_writes_ms.or_else(|| i64::try_from(outage?.took_ms).ok()),
+        without_writes_ms: record.without_writes_ms.or_else(|| measure_outage(input, record)),
         cause: cause.filter(|_| record.planned != Some(true)),
         ..record.clone()
     })
+}
+
+/// The longer of two lower bounds. An operator that began to lead during the outage has not seen it begin, and one that watched a stalled
+/// primary has seen it serve for too long. The record knows of the first sign in both cases.
+fn measure_outage(input: &StatusInput<'_>, record: &LastFailover) -> Option<i64> {
+    let watched = input.availability.outage_before(record.term).and_then(|outage| i64::try_from(outage.took_ms).ok());
+    // Of a switchover, `detectMs` includes the time in which the primary still served. An older record ended before this operator led.
+    let is_own = input.memory.last_failover.as_ref().is_some_and(|own| own.term == record.term);
+    let resumed_at = input.availability.resumed_at(record.term).filter(|_| is_own && record.planned != Some(true));
+    let since_first_sign = resumed_at.zip(record.at.parse::<Timestamp>().ok()).map(|(resumed_at, decided_at)| {
+        record.detect_ms + record.seal_ms + (resumed_at.as_millisecond() - decided_at.as_millisecond()).max(0)
+    });
+    watched.max(since_first_sign)
 }
 
 fn find_crash(input: &StatusInput<'_>, record: &LastFailover) -> Option<String> {
@@ -49,10 +62,18 @@ fn divergent_bytes(input: &StatusInput<'_>, record: &LastFailover) -> Option<i64
 pub(super) fn earlier_failovers(input: &StatusInput<'_>, last: Option<&LastFailover>) -> Vec<EarlierFailover> {
     let published = &input.cluster.status;
     let replaced = published.last_failover.iter().filter(|known| last.is_some_and(|last| last.term != known.term));
-    let shortened =
-        replaced.cloned().map(|LastFailover { from, to, reason, at, planned, cause, without_writes_ms, .. }| {
-            EarlierFailover { from, to, reason, at, planned, cause, without_writes_ms }
-        });
+    let shortened = replaced.cloned().map(|last| EarlierFailover {
+        from: last.from,
+        to: last.to,
+        reason: last.reason,
+        at: last.at,
+        planned: last.planned,
+        cause: last.cause,
+        without_writes_ms: last.without_writes_ms,
+        possible_loss_bytes: Some(last.possible_loss_bytes),
+        divergent_bytes: last.divergent_bytes,
+        forced: last.forced,
+    });
     shortened.chain(published.earlier_failovers.iter().cloned()).take(EARLIER_KEPT).collect()
 }
 

@@ -1,7 +1,7 @@
 //! What a status is made from, and what follows from it.
 
 use pgherd_core::{
-    agent_api::InstanceStatus,
+    agent_api::{InstanceStatus, Phase},
     cluster::{
         changes::Change,
         register::{MemberId, Register},
@@ -32,7 +32,7 @@ use crate::{
 };
 
 /// An agent that misses a few questions is not reported as gone: a status that flickers helps nobody.
-const TOLERATED_SILENCE_MS: u64 = 5_000;
+pub(super) const TOLERATED_SILENCE_MS: u64 = 5_000;
 
 /// Everything that a status is made from.
 #[derive(Clone, Copy, Debug)]
@@ -87,6 +87,11 @@ impl StatusInput<'_> {
         let in_force = !register.is_sealing() && !register.released && self.lease_is_fresh();
         if !in_force || pod.role.as_deref() != Some(ROLE_PRIMARY) {
             return false;
+        }
+        let slow_primary = pod.status().filter(|status| status.phase == Phase::Primary && status.term == register.term);
+        if let Some(slowness) = slow_primary.and_then(|status| status.slowness) {
+            // It may be too busy to answer its agent, and still commit.
+            return slowness.stalled_ms < TOLERATED_SILENCE_MS;
         }
         match pod.status() {
             // Until the first primary is on record the cluster has yet to begin.

@@ -6,6 +6,7 @@ mod outages;
 mod own_history;
 mod ready;
 mod roles;
+mod slowness;
 mod volumes;
 
 use pgherd_core::{

@@ -6,7 +6,7 @@ use pgherd_core::{
 };
 use pgherd_crds::{Reason, names::ROLE_PRIMARY, v1alpha1::conditions::PRIMARY_AVAILABLE};
 
-use super::{Draft, StatusInput, said, serving};
+use super::{Draft, StatusInput, said, serving, slowness::explain_stall};
 use crate::controllers::postgres_cluster::{decide::changes::hibernation::was_asleep, observe::ObservedPod};
 
 /// A replica that connects again within so many milliseconds is not reported.
@@ -48,6 +48,9 @@ pub(super) fn primary_available(input: &StatusInput<'_>) -> Draft {
             if is_planned { Reason::SwitchingOver } else { Reason::FailingOver },
             format!("{} is replaced as primary; term {} is being decided", holder.pod, register.seal_term),
         );
+    }
+    if let Some(why) = explain_stall(input, &holder.pod).filter(|_| !register.released) {
+        return unavailable(Reason::PrimaryStalled, why);
     }
     let message = match input.observed.holder_pod() {
         None => format!("{}, the primary's pod, does not exist", holder.pod),

@@ -103,3 +103,22 @@ fn a_second_refusal_can_be_told_from_the_first() {
     };
     assert_eq!([refuse("a"), refuse("b")], [1_001, 3_001].map(|ms| at(ms).wall.to_string()));
 }
+
+#[test]
+fn an_operator_that_began_to_lead_during_the_outage_counts_it_from_the_first_sign() {
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let decided_at = at(round.observed.read_at_ms).wall.to_string();
+    round.memory.last_failover =
+        Some(LastFailover { term: 1, at: decided_at, detect_ms: 7_000, seal_ms: 300, ..LastFailover::default() });
+    assert_eq!(round.next().last_failover.unwrap().without_writes_ms, Some(8_300));
+}
+
+#[test]
+fn what_a_failover_lost_is_kept_after_the_next_change_of_the_primary() {
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let lossy =
+        LastFailover { term: 1, possible_loss_bytes: 4_096, divergent_bytes: Some(120), ..LastFailover::default() };
+    round.cluster.status.last_failover = Some(lossy);
+    let earlier = fail_over(&mut round, "new").earlier_failovers.remove(0);
+    assert_eq!((earlier.possible_loss_bytes, earlier.divergent_bytes), (Some(4_096), Some(120)));
+}
