@@ -65,7 +65,7 @@ pub(crate) async fn agent_stopped(scene: &Scene) -> Result<()> {
 pub(crate) async fn postgres_stopped(scene: &Scene) -> Result<()> {
     let container = scene.primary_container()?;
     container.signal("STOP", &[Kind::Postmaster, Kind::Backend]).await?;
-    scene.wait_failover_or_restart(&scene.primary()?).await?;
+    scene.wait_failover().await?;
     scene.writer.wait_progress(50).await.map(drop)
 }
 

@@ -5,8 +5,9 @@ use futures::future::BoxFuture;
 use pgherd_e2e::Result;
 
 use crate::{
-    archive, backups, clients, control_plane, hibernations, membership, migrations, mode::Mode, network, node_faults,
-    operator, pods, processes, recoveries, register, rollouts, scene::Scene, shortages, succession, upgrades, volumes,
+    archive, backups, clients, control_plane, former_primary, hibernations, membership, migrations, mode::Mode,
+    network, node_faults, operator, pods, processes, recoveries, register, rollouts, scene::Scene, shortages, slowness,
+    succession, upgrades, volumes,
 };
 
 /// Does something to a cluster, undoes it, and claims what the fault alone can claim.
@@ -157,7 +158,7 @@ fn faults_of_decisions() -> Vec<Fault> {
     }
 }
 
-/// Numbers 31 to 46, and 56 to 61: disks, processors, clocks, networks, clients, changes.
+/// Numbers 31 to 46, and 56 to 63: disks, processors, clocks, networks, clients, changes.
 #[rustfmt::skip]
 fn faults_of_surroundings() -> Vec<Fault> {
     faults! {
@@ -217,6 +218,10 @@ fn faults_of_surroundings() -> Vec<Fault> {
         "61" "quota-one-replica-left" "the primary and one replica are deleted, and a quota refuses new pods" required (shortages::one_replica_left);
         "61" "quota-no-replica-left" "both replicas are deleted, and a quota refuses new pods" required (shortages::no_replica_left);
         "61" "woken-without-node" "the cluster wakes with another storage class while no node takes its pods" required (shortages::woken_without_node);
+        "62" "slow-busy-primary" "80 sessions compute on a primary that has a quarter of a processor" required (slowness::busy_primary);
+        "62" "slow-all-starved" "every instance is busy, and has 15 % of a processor" required (slowness::all_starved);
+        "62" "slow-all-disks" "the disks of all instances stand still for 25 s" disk (slowness::all_disks_stall);
+        "63" "former-primary-read" "a client on the primary's node reads through -rw while that node is cut off and healed" short (former_primary::read_on_healed_node);
         "56" "cluster-deleted" "the cluster is deleted during a failover" required (membership::deleted_in_failover);
     }
 }
@@ -263,7 +268,7 @@ mod tests {
     fn every_number_of_the_list_is_there_and_every_name_is_used_once() {
         let all = all();
         let numbers: BTreeSet<u32> = all.iter().filter_map(|fault| fault.number.parse().ok()).collect();
-        assert_eq!(numbers, (1..=53).chain(56..=61).collect());
+        assert_eq!(numbers, (1..=53).chain(56..=63).collect());
         let names: BTreeSet<&str> = all.iter().map(|fault| fault.name).collect();
         assert_eq!(names.len(), all.len());
     }

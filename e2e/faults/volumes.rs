@@ -288,6 +288,18 @@ pub(crate) async fn dead(scene: &Scene) -> Result<()> {
     written.map(drop)
 }
 
+/// Every write to any instance's disk waits until the work is done, whatever comes of it.
+pub(crate) async fn while_all_frozen(work: impl AsyncFnOnce() -> Result<()>) -> Result<()> {
+    for node in NODES {
+        run("fsfreeze", &["-f", &text(&folder(node))], None).await?;
+    }
+    let outcome = work().await;
+    for node in NODES {
+        run("fsfreeze", &["-u", &text(&folder(node))], None).await?;
+    }
+    outcome
+}
+
 /// Every few seconds all writes wait for a while: a slow disk is no dead one.
 async fn slow(scene: &Scene, stall: Duration) -> Result<()> {
     let node = scene.cluster.node_of(&scene.primary()?).await?;

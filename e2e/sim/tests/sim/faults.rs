@@ -16,6 +16,7 @@ use crate::{
     random::Random,
     run::Mode,
     scope::{API, CLIENTS, NODES, Node, OPERATORS, hold_clock_back, node_of},
+    slowness::set_slowness,
     trace::note,
     world::World,
 };
@@ -51,6 +52,12 @@ pub(crate) enum Fault {
     },
     SlowLinks(Whom),
     SlowDisk(Whom, u64),
+    /// The disk completes no write until the fault is over.
+    StalledDisk(Whom),
+    /// The same on every instance, as when a storage system pauses.
+    AllDisksStall,
+    /// The primary commits, but is too busy to answer its agent.
+    BusyPrimary,
     Wipe,
     ApiDown,
     ApiSlow(u64),
@@ -197,6 +204,7 @@ impl Targets {
             | Fault::Cut { whom, .. }
             | Fault::SlowLinks(whom)
             | Fault::Drain(whom)
+            | Fault::StalledDisk(whom)
             | Fault::SlowDisk(whom, _) => self.ordinal(*whom),
             Fault::Wipe | Fault::Rebuild | Fault::NeedsWal => self.ordinal(Whom::Replica),
             _ => self.ordinal(Whom::Primary),
@@ -245,6 +253,9 @@ impl Targets {
                 }
             }
             Fault::SlowDisk(_, millis) => world.volume(ordinal).slow_ms.store(*millis, Ordering::SeqCst),
+            Fault::StalledDisk(_) | Fault::AllDisksStall | Fault::BusyPrimary => {
+                set_slowness(world, fault, ordinal, true)
+            }
             Fault::Wipe => {
                 // Two copies lost at once are lost: only while everything else is well.
                 let register = world.register();
@@ -353,6 +364,9 @@ impl Targets {
             Fault::ApiDown | Fault::ApiSlow(_) | Fault::ApiErrors | Fault::Conflicts | Fault::StaleWatches => {
                 *world.api.trouble.lock().unwrap() = crate::api::Trouble::default();
                 world.api.changed.raise();
+            }
+            fault @ (Fault::StalledDisk(_) | Fault::AllDisksStall | Fault::BusyPrimary) => {
+                set_slowness(world, fault, ordinal, false)
             }
             Fault::TwoLeaders => self.operators[1].lead_with_the_others(),
             Fault::OperatorDies { .. } => self.operators.iter().for_each(|operator| operator.die_at_write(0, true)),

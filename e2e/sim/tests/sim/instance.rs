@@ -28,6 +28,7 @@ use pgherd_agent::{
     },
     sampling::keep_sampling,
     server::Server as KnownServer,
+    slowness::keep_watching,
     status_board::Board,
     steps::stop,
 };
@@ -39,11 +40,12 @@ use tokio::{sync::watch, time::sleep};
 
 use crate::{
     api::{Caller, client},
-    mutants::{Unsealed, forget_promises},
+    mutants::{Mutant, Unsealed, forget_promises},
     peers::Peers,
     postgres::Postgres,
     scope::{Scope, node_of},
     server::Server,
+    slowness::{fence_when_slow, keep_proving_the_disk, note_end},
     trace::note,
     volume::{Volume, has_room},
     world::World,
@@ -138,11 +140,15 @@ impl Instance {
         scope.spawn(keep_renewing(Arc::clone(&agent)));
         scope.spawn(keep_sampling(Arc::clone(&agent)));
         scope.spawn(keep_admission(Arc::clone(&agent)));
+        scope.spawn(keep_watching(Arc::clone(&agent)));
+        if world.mutant == Mutant::FencesWhenSlow {
+            scope.spawn(fence_when_slow(Arc::clone(&instance)));
+        }
         if !world.mutant.keeps_promises() {
             scope.spawn(forget_promises(agent));
         }
         let (disk, main, fencing) = (Arc::clone(&instance), Arc::clone(&instance), Arc::clone(&instance));
-        scope.spawn(async move { disk.keep_proving_the_disk().await });
+        scope.spawn(async move { keep_proving_the_disk(&disk, &disk.volume, ordinal).await });
         scope.spawn(async move { main.run().await });
         scope.spawn(async move { fencing.keep_fencing(&socket).await });
         instance
@@ -204,21 +210,18 @@ impl Instance {
             }
             let due = deadline.is_some_and(|deadline| Boottime::now() >= deadline);
             if due && self.world.mutant.fences() {
-                note(format!("{} fences itself", self.pod));
-                self.end(EXIT_FENCED);
-                return;
+                return self.fence();
             }
             sleep(Duration::from_millis(50)).await;
         }
     }
 
-    async fn keep_proving_the_disk(&self) {
-        loop {
-            let started = Boottime::now();
-            let slow = self.volume.slow_ms.load(Ordering::SeqCst);
-            sleep(Duration::from_millis(self.world.random.between(1, 5) + slow)).await;
-            self.agent.server.note_disk_proof(started);
-            sleep(Duration::from_secs(1)).await;
+    /// The supervisor kills everything in the container.
+    pub(crate) fn fence(&self) {
+        note(format!("{} fences itself", self.pod));
+        if let Some(server) = self.server() {
+            note_end(&self.world, &server);
         }
+        self.end(EXIT_FENCED);
     }
 }

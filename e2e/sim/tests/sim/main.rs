@@ -19,6 +19,8 @@ mod run;
 mod scope;
 mod server;
 mod signal;
+mod slowness;
+mod slowness_tests;
 mod stateful_set;
 mod store;
 mod trace;

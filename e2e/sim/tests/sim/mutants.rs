@@ -52,6 +52,8 @@ pub(crate) enum Mutant {
     NoPromise,
     /// That, and the fencer lets its deadline pass.
     NoFenceNoPromise,
+    /// The fence ends every primary that is slow, whether or not another instance could take over.
+    FencesWhenSlow,
     /// A primary that has started lets clients in at once.
     NoAdmission,
     /// An instance that can't run loses its claims to another storage class whether or not another one serves.

@@ -23,6 +23,7 @@ use crate::{
     random::Random,
     scope::Scope,
     signal::Signal,
+    store::ordinal_of,
     volume::{Content, Volume},
     world::World,
 };
@@ -60,11 +61,11 @@ impl Configuration {
                 let names = synchronous_standby_names.clone();
                 Self { is_standby: false, upstream: None, names, admits: *admits_clients }
             }
-            Role::Standby { upstream, receiver_name, promotion } => {
+            Role::Standby { upstream, receiver_name, promotion, admits_clients } => {
                 let follow = |pod: &String| Follow { pod: pod.clone(), name: receiver_name.clone() };
                 let upstream = upstream.as_ref().map(|upstream| follow(&upstream.pod));
                 let names = promotion.clone().unwrap_or_default();
-                Self { is_standby: true, upstream, names, admits: promotion.is_none() }
+                Self { is_standby: true, upstream, names, admits: *admits_clients }
             }
             Role::Recovery { .. } => Self { is_standby: true, ..Self::default() },
         }
@@ -202,6 +203,7 @@ impl Postgres {
         let starting = Arc::clone(&server);
         scope.spawn(async move {
             sleep(Duration::from_millis(starting.own.between(150, 1_500))).await;
+            starting.world.slowness.await_disk(ordinal_of(&starting.pod)).await;
             starting.await_consistency().await;
             starting.come_up(standby);
         });
@@ -421,6 +423,7 @@ impl Postgres {
         let slow = self.volume.slow_ms.load(Ordering::SeqCst);
         let more = if slow > 0 { random.between(slow / 2, slow) } else { 0 };
         sleep(Duration::from_micros(random.between(500, 4_000) + 1_000 * more)).await;
+        self.world.slowness.await_disk(ordinal_of(&self.pod)).await;
     }
 
     /// One transaction. The caller has a session.
@@ -468,7 +471,8 @@ impl Postgres {
     pub(crate) fn takes_commits(&self) -> bool {
         let (acks, members) = parse_names(&self.names()).unwrap_or_default();
         let connected = self.senders().keys().filter(|name| members.contains(*name)).count();
-        self.answers() && self.is_primary() && self.admits.load(Ordering::SeqCst) && connected >= acks
+        let writes = !self.world.slowness.is_stalled(ordinal_of(&self.pod));
+        writes && self.answers() && self.is_primary() && self.admits.load(Ordering::SeqCst) && connected >= acks
     }
 
     /// What a session sees of the newest records: everything that is committed and no longer waits. Older ones were read before.

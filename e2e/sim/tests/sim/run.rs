@@ -20,6 +20,7 @@ use crate::{
     operators::Operator,
     random::Random,
     scope::{elapsed, start_clocks, stop_clocks},
+    slowness::{check_ends, draw_slowness},
     stateful_set::run_stateful_sets,
     trace::{self, note},
     watchers::{watch_conditions, watch_copies},
@@ -52,8 +53,15 @@ impl Scenario {
         Self { seed, mutant, mode: Mode::Required, acks: 1, instances: 3, faults }
     }
 
-    /// Drawn from the seed: two faults, or up to three changes with a fault and perhaps a shortage.
+    /// Drawn from the seed: what [`Self::draw`] gives, and sometimes slowness on top of it.
     pub(crate) fn of(seed: u64) -> Self {
+        let (mut scenario, random) = (Self::draw(seed), Random::new(seed ^ 0x510E));
+        scenario.faults.extend(random.percent(30).then(|| draw_slowness(&random)));
+        scenario
+    }
+
+    /// Two faults, or up to three changes with a fault and perhaps a shortage.
+    fn draw(seed: u64) -> Self {
         let random = Random::new(seed ^ 0xFA17);
         let mode = match random.between(0, 100) {
             0..70 => Mode::Required,
@@ -160,9 +168,11 @@ async fn play(world: &Arc<World>, scenario: &Scenario) {
         tokio::spawn(replace_unguarded(Arc::clone(world)));
     }
     let targets = Targets { world: Arc::clone(world), operators, instances: scenario.instances };
+    let begun_at = elapsed();
     futures::future::join_all(scenario.faults.iter().map(|planned| targets.inflict(planned))).await;
     note("all faults are healed");
     checks::after_healing(world).await;
+    check_ends(world, &scenario.faults, begun_at);
     world.stopping.store(true, Ordering::SeqCst);
 }
 

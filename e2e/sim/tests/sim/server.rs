@@ -46,6 +46,7 @@ use crate::{
     mutants::Mutant,
     postgres::Postgres,
     scope::Scope,
+    slowness::note_end,
     store::ordinal_of,
     trace::note,
     volume::{Volume, has_room},
@@ -195,6 +196,7 @@ impl interface::Postgres for Server {
     async fn stop(&self, mode: StopMode, patience: Duration) {
         if let Some(running) = self.process() {
             note(format!("{} stops PostgreSQL: {mode:?}", self.pod));
+            note_end(&self.world, &running);
             if mode == StopMode::Fast {
                 running.shut_down(patience).await;
             }
@@ -203,6 +205,16 @@ impl interface::Postgres for Server {
         *self.process.lock().unwrap() = Process::default();
         self.count();
     }
+
+    fn kill(&self) {
+        if let Some(running) = self.process() {
+            note(format!("{} kills PostgreSQL", self.pod));
+            note_end(&self.world, &running);
+            running.kill();
+        }
+    }
+
+    async fn slow_down_busy_clients(&self) {}
 
     async fn configure(&self, role: &Role) -> Result<bool, PostgresError> {
         let changed = self.process.lock().unwrap().role.as_ref() != Some(role);
@@ -321,9 +333,13 @@ impl Session {
         let random = &self.world.random;
         sleep(Duration::from_millis(random.between(1, 8) + if work_ms > 0 { random.between(0, work_ms) } else { 0 }))
             .await;
-        if self.process.is_halted() {
-            sleep(self.patience).await;
-        }
+        let is_silent = || self.process.is_halted() || self.world.slowness.is_busy(ordinal_of(&self.process.pod));
+        let answered = async {
+            while is_silent() && !self.process.is_stopped() {
+                sleep(Duration::from_millis(100)).await;
+            }
+        };
+        timeout(self.patience, answered).await.map_err(|_| SqlError::Timeout)?;
         if self.process.answers() { Ok(()) } else { Err(SqlError::Timeout) }
     }
 }

@@ -25,6 +25,7 @@ use crate::{
     postgres::Postgres,
     random::Random,
     scope::{Node, elapsed},
+    slowness::Slowness,
     store::{is_deleted, name_of},
     trace::note,
     volume::Volume,
@@ -88,6 +89,7 @@ pub(crate) struct World {
     /// Faults under way that keep the operator from seeing, or from writing the status.
     pub(crate) blinding: AtomicU64,
     pub(crate) volumes: Mutex<BTreeMap<u32, Arc<Volume>>>,
+    pub(crate) slowness: Slowness,
     frozen: Mutex<BTreeSet<Node>>,
     thawed_at: Mutex<BTreeMap<Node, Duration>>,
     acknowledged: Mutex<Acknowledged>,
@@ -119,6 +121,7 @@ impl World {
             busy_until: Mutex::new(Instant::now()),
             blinding: AtomicU64::new(0),
             volumes: Mutex::default(),
+            slowness: Slowness::default(),
             frozen: Mutex::default(),
             thawed_at: Mutex::default(),
             acknowledged: Mutex::default(),
