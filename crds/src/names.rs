@@ -29,6 +29,8 @@ pub mod keys {
     pub const RESTART: &str = "pgherd.dev/restart";
     /// Annotation on pods: the configuration that they are to read. A kubelet brings a changed ConfigMap at once to a pod that changes.
     pub const CONFIG: &str = "pgherd.dev/config";
+    /// Annotation on pods: the images that the operator asked for, separated by commas. An admission policy may rewrite those in the spec.
+    pub const IMAGES: &str = "pgherd.dev/images";
     /// The standard label whose value is `pgherd`.
     pub const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
     /// The standard label whose value is `postgresql`, `pgherd-backup` or the like.

@@ -78,6 +78,10 @@ reasons! {
         "troubleshoot.md#a-disk-is-full";
     VolumeExpansionRefused | VolumesLarger => NeedsYou, "volumes can't get that size",
         "set the size back, or another storage class: `kubectl edit pgc CLUSTER`", "operate.md#volumes";
+    ClaimDeleted => NeedsYou, "the primary's volume claim is being deleted, and its data goes when the pod ends",
+        "do not delete the pod. Add an instance, which then takes over: `kubectl scale pgc CLUSTER --replicas=N`", "volumes.md";
+    ReplicaClaimDeleted => NeedsYou, "a replica's volume claim is being deleted, and its volume goes when the pod ends",
+        "let pgherd rebuild the replica on a new volume: `kubectl annotate pgc CLUSTER pgherd.dev/restart=now`", "volumes.md";
     ForeignData | RegisterLost => NeedsYou, "a volume holds another cluster's data", "put the right one back: `kubectl get pvc`";
     RegisterUnreadable => NeedsYou, "the cluster's Lease was edited", "undo that: `kubectl edit lease CLUSTER`";
     ForeignObject => NeedsYou, "a name is taken", "choose another cluster name, or `kubectl delete KIND NAME`";

@@ -26,6 +26,8 @@ pub const ROLES_CURRENT: &str = "RolesCurrent";
 pub const RESPONSIVE: &str = "Responsive";
 /// No instance's volume is nearly full. Only there while it is False.
 pub const VOLUMES_HAVE_ROOM: &str = "VolumesHaveRoom";
+/// No volume claim of a running instance is being deleted. Only there while it is False.
+pub const VOLUMES_STAY: &str = "VolumesStay";
 /// PgBouncer takes connections. Only there with `spec.pooler`.
 pub const POOLER_AVAILABLE: &str = "PoolerAvailable";
 /// No part of the spec is left out or looks mistyped. Only there while it is False.

@@ -101,6 +101,7 @@ pub fn show_silence(board: &Board) {
 pub fn show_local(board: &Board, local: Option<&LocalState>, system_id: Option<&str>) {
     board.update(|status| {
         status.member = local.map(|local| local.member.clone());
+        status.has_no_data = local.is_none() && system_id.is_none();
         status.term = local.map(|local| local.term).unwrap_or_default();
         status.sealed_term = local.map(|local| local.sealed_term).unwrap_or_default();
         status.system_id = system_id.map(str::to_owned);

@@ -27,6 +27,7 @@ impl Board {
             pod_uid: identity.pod_uid.clone(),
             boot_nonce: identity.boot_nonce.clone(),
             member: None,
+            has_no_data: false,
             config: None,
             phase: Phase::Waiting,
             message: String::new(),

@@ -6,6 +6,7 @@ pub mod client;
 pub mod diverged;
 mod fetch;
 pub mod kept;
+pub mod left_over;
 mod look;
 pub mod owner;
 pub mod push;

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{
     agent::Agent,
-    archive::{kept, owner::claim_own, shared::own_location},
+    archive::{kept, left_over::keep_counting, owner::claim_own, shared::own_location},
     causes::describe_chain,
     postgres::wal_dir::{list, parse_segment_name},
 };
@@ -31,10 +31,12 @@ const ROUND: Duration = Duration::from_secs(120);
 
 /// Looks after what is left over; never ends.
 pub async fn keep_bringing(agent: Arc<Agent>) {
+    tokio::join!(keep_counting(&agent), keep_uploading(Arc::clone(&agent)));
+}
+
+async fn keep_uploading(agent: Arc<Agent>) {
     let mut complete: Option<TimelineId> = None;
     loop {
-        let left = kept::observe(&agent.layout).len() as u64;
-        agent.board.update(|status| status.archive.left_over = left);
         sleep(EVERY).await;
         if agent.config().store.is_none() {
             forget_all(&agent);

@@ -86,7 +86,8 @@ async fn expect_everything(mut scene: Scene, source: &str) {
     assert_eq!(back.source.unwrap().source, source);
     fill(&scene.second, 3).await;
     remove_old_wal(&scene.second, &scene.first).await;
-    wait_for(&scene.first, "left with WAL of its own", |status| status.archive.left_over > 0).await;
+    let counted = |status: &InstanceStatus| status.archive.left_over_term == Some(Term(2));
+    assert!(wait_for(&scene.first, "done with counting", counted).await.archive.left_over > 0);
     scene.minio.start_again().await;
     wait_for(&scene.first, "done", |status| status.archive.left_over == 0).await;
     assert!(!scene.first.agent.layout.kept_wal().exists());

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::postgres::{lsn::Lsn, timeline::TimelineId};
+use crate::{
+    cluster::register::Term,
+    postgres::{lsn::Lsn, timeline::TimelineId},
+};
 
 /// The archiver as the agent of the primary sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +37,10 @@ pub struct ArchiveStatus {
     /// On any instance: segments that it wrote as primary, and that the archive has yet to get.
     #[serde(default)]
     pub left_over: u64,
+    /// The last term in which it counted them while another instance held the primary role; zero before the first such count. None from
+    /// agents up to 0.3.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub left_over_term: Option<Term>,
     /// What can be restored from the store, as of the last look at it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window: Option<RestorableWindow>,

@@ -174,6 +174,9 @@ pub struct InstanceStatus {
     /// The data directory; none while there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<MemberId>,
+    /// The agent has looked at its volume and found no complete data directory. A missing `member` alone may mean that it has not looked yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_no_data: bool,
     /// [`super::InstanceConfig::revision`] of what it works with; none from agents of earlier versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config: Option<String>,

@@ -6,22 +6,35 @@ use crate::agent_api::InstanceStatus;
 
 /// Behind the pod's name in a request, it lets the instance's volumes go.
 const DELETE_VOLUMES: &str = ":delete-volumes";
+/// Behind that, it also gives up the WAL on them that is not archived.
+const DISCARD_WAL: &str = ":discard-wal";
 
-/// The value of the annotation: `POD` or `POD:delete-volumes`.
+/// The value of the annotation: `POD`, `POD:delete-volumes` or `POD:delete-volumes:discard-wal`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RebuildRequest<'a> {
     /// The instance.
     pub pod: &'a str,
     /// It gets new volumes, which needs no answer from it.
     pub deletes_volumes: bool,
+    /// The volumes go although they hold WAL that is not archived.
+    pub discards_wal: bool,
 }
 
 impl<'a> RebuildRequest<'a> {
     /// Any other text is taken for the name of a pod, which does not exist.
     #[must_use]
     pub fn parse(value: &'a str) -> Self {
-        let pod = value.strip_suffix(DELETE_VOLUMES);
-        Self { pod: pod.unwrap_or(value), deletes_volumes: pod.is_some() }
+        let without_wal = value.strip_suffix(DISCARD_WAL);
+        match without_wal.unwrap_or(value).strip_suffix(DELETE_VOLUMES) {
+            Some(pod) => Self { pod, deletes_volumes: true, discards_wal: without_wal.is_some() },
+            None => Self { pod: value, deletes_volumes: false, discards_wal: false },
+        }
+    }
+
+    /// The value that gives an instance new volumes, whatever WAL the old ones hold.
+    #[must_use]
+    pub fn render_discarding_wal(pod: &str) -> String {
+        format!("{pod}{DELETE_VOLUMES}{DISCARD_WAL}")
     }
 }
 
@@ -29,7 +42,7 @@ impl<'a> RebuildRequest<'a> {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RebuildError {
     /// There is no such pod.
-    #[error("this cluster has no instance {0}: expected POD or POD{DELETE_VOLUMES}")]
+    #[error("this cluster has no instance {0}: expected POD, POD{DELETE_VOLUMES} or POD{DELETE_VOLUMES}{DISCARD_WAL}")]
     NoInstance(String),
     /// It holds the primary role.
     #[error("{0} is the primary: move the role first, with the annotation pgherd.dev/switchover")]
@@ -60,7 +73,7 @@ pub enum RebuildError {
 /// # Errors
 /// [`RebuildError`] says why not.
 pub fn decide_rebuild(view: &ClusterView<'_>, request: &str) -> Result<(), RebuildError> {
-    let RebuildRequest { pod, deletes_volumes } = RebuildRequest::parse(request);
+    let RebuildRequest { pod, deletes_volumes, .. } = RebuildRequest::parse(request);
     let instance = view.pods.get(pod).ok_or_else(|| RebuildError::NoInstance(pod.to_owned()))?;
     let primary = find_primary(view)?;
     if primary.pod == pod {

@@ -2,7 +2,9 @@
 //! before each deletion. Only what the user asks for by name is exempt: `deletionPolicy: Delete`, and a restore in place.
 //!
 //! The proof is the election's: the holder of a term has every commit that the mode promises to keep. That it takes writes shows that
-//! its volume still has them.
+//! its volume still has them. A whole volume holds more than a data directory, so [`volumes`] adds conditions to this proof.
+
+pub mod volumes;
 
 use super::register::Register;
 
@@ -21,6 +23,15 @@ pub enum RemovalError {
     /// It is the only copy of the data of before a major upgrade.
     #[error("it is the way back from the last upgrade")]
     WayBack,
+    /// The primary has everything, but on a volume that goes with its pod.
+    #[error("a volume claim of {0}, the primary, is being deleted, so the primary is no lasting copy")]
+    PrimaryDeleted(String),
+    /// The archive would have a gap for good.
+    #[error("it holds WAL that is not archived yet")]
+    Unarchived,
+    /// The instance does not answer, or has not looked since the primary changed.
+    #[error("it has not reported yet whether it holds WAL that is not archived")]
+    Uncounted,
 }
 
 /// Whether the data of `pod` may go. `register` was just read, and `serving` is the pod that just answered as a primary of this database.

@@ -36,6 +36,8 @@ pub enum SwitchoverCause {
     },
     /// Every other instance runs with the spec as it is now.
     Update,
+    /// The holder's volume goes with its pod.
+    ClaimDeleted,
     /// The holder's ordinal is above the number of instances.
     ScaleDown {
         /// The number of instances asked for.
@@ -49,6 +51,7 @@ impl fmt::Display for SwitchoverCause {
             Self::Requested => f.write_str("switchover requested"),
             Self::Drain { node } => write!(f, "node {node} is being drained"),
             Self::Update => f.write_str("the spec has changed, and the primary restarts last"),
+            Self::ClaimDeleted => f.write_str("a volume claim of the primary is being deleted"),
             Self::ScaleDown { instances } => write!(f, "the cluster is scaled down to {instances} instance(s)"),
         }
     }

@@ -10,7 +10,7 @@ use pgherd_crds::{
     v1alpha1::{
         conditions::{
             ARCHIVING, BACKUP_HEALTHY, CERTIFICATES_CURRENT, FAILOVER_BLOCKED, INSTANCES_CURRENT, POOLER_AVAILABLE,
-            PRIMARY_AVAILABLE, READY, RECOVERY_SKIPPED, SPEC_FOLLOWED, STALLED, VOLUMES_HAVE_ROOM,
+            PRIMARY_AVAILABLE, READY, RECOVERY_SKIPPED, SPEC_FOLLOWED, STALLED, VOLUMES_HAVE_ROOM, VOLUMES_STAY,
         },
         postgres_cluster::{LastFailover, MemberStatus},
         shared::Condition,
@@ -18,7 +18,7 @@ use pgherd_crds::{
 };
 
 /// Reasons that are a warning under their own name, by condition and with the Event's action.
-const WARNINGS: [(&str, &str, &[Reason]); 6] = [
+const WARNINGS: [(&str, &str, &[Reason]); 7] = [
     (
         INSTANCES_CURRENT,
         "Apply",
@@ -26,6 +26,7 @@ const WARNINGS: [(&str, &str, &[Reason]); 6] = [
     ),
     (SPEC_FOLLOWED, "Apply", &[Reason::SizeTooSmall, Reason::LoadBalancerKept]),
     (CERTIFICATES_CURRENT, "Apply", &[Reason::CertificateUnusable]),
+    (VOLUMES_STAY, "Observe", &[Reason::ClaimDeleted, Reason::ReplicaClaimDeleted]),
     (VOLUMES_HAVE_ROOM, "Observe", &[Reason::VolumeNearlyFull]),
     (BACKUP_HEALTHY, "Observe", &[Reason::BackupGone, Reason::WalMissing, Reason::EarlierDatabase]),
     (POOLER_AVAILABLE, "Observe", &[Reason::PoolerFailing]),

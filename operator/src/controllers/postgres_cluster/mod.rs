@@ -8,6 +8,7 @@ pub mod deliver_config;
 pub mod events;
 pub mod execute;
 pub mod given_certificate;
+pub mod guard;
 pub mod hibernation;
 pub mod lost_slots;
 pub mod memory;

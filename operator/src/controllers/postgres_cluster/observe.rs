@@ -268,7 +268,7 @@ fn observe_template(context: &Context, cluster: &ValidatedCluster) -> Option<Obs
         revision: seen.and_then(|status| status.update_revision.clone()),
         config: find(set.metadata.annotations.as_ref(), keys::CONFIG),
         resources: of_containers.and_then(pod::find_resources),
-        images: of_containers.map(pod::find_images).unwrap_or_default(),
+        images: pod::find_images(of_pods, of_containers),
         gives_wanted_volumes: gives_wanted_volumes(&set, cluster),
         replicas: set.spec.as_ref().and_then(|spec| spec.replicas).map_or(0, i32::unsigned_abs),
         uid: set.metadata.uid.clone().unwrap_or_default(),

@@ -1,16 +1,19 @@
-//! Pods that never ran and can't, for what is wrong with a template that has been corrected since: they are made anew. Nothing else
-//! would do it, since a changed template leaves all pods alone.
+//! Pods that can't run and that only a new pod helps. One kind never ran, because of a template that has been corrected since: a changed
+//! template leaves all pods alone. The other kind runs out of memory at each start: files in /dev/shm count as memory and last as long as
+//! the pod.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use kube::{
     Api, ResourceExt,
     api::{DeleteParams, Preconditions},
 };
+use pgherd_crds::v1alpha1::postgres_cluster::UpdateStrategy;
 
 use super::{
-    observe::{Observed, observe_pod},
+    guard::Guard,
+    observe::{Observed, ObservedPod, observe_pod},
     validate::ValidatedCluster,
 };
 use crate::{clock::Now, context::Context, kubernetes::events::EventType, telemetry::error_chain};
@@ -18,14 +21,17 @@ use crate::{clock::Now, context::Context, kubernetes::events::EventType, telemet
 /// Before the same pod is asked to go again, in milliseconds.
 const RETRY_MS: u64 = 60_000;
 
-/// When each pod was asked to go, by its UID.
+/// Of pods that were asked to go.
 #[derive(Debug, Default)]
 pub struct ReplaceMemory {
+    /// When, by UID.
     asked: BTreeMap<String, u64>,
+    /// The instances that got a new pod for their memory, and whose PostgreSQL has not run since. Another new pod would not help.
+    emptied: BTreeSet<String>,
 }
 
 /// Deletes such pods, as they were seen: one of which the kubelet says anything more in the meantime stays. Returns how many.
-pub(super) async fn replace_stillborn(
+pub(super) async fn replace_pods(
     context: &Context,
     cluster: &ValidatedCluster,
     observed: &Observed,
@@ -35,31 +41,54 @@ pub(super) async fn replace_stillborn(
     let Some(revision) = observed.template.revision.as_deref() else { return 0 };
     let holder = observed.register().and_then(|register| register.holder.as_ref());
     memory.asked.retain(|_, at_ms| now.monotonic_ms.saturating_sub(*at_ms) < RETRY_MS);
+    let runs = |name: &String| observed.pod(name).and_then(ObservedPod::status).is_some_and(|it| it.postgres_up);
+    memory.emptied.retain(|name| !runs(name));
     let mut writes = 0;
     for pod in context.stores.pods.of_cluster(&cluster.namespace, &cluster.name) {
-        let uid = pod.uid().unwrap_or_default();
+        let (name, uid) = (pod.name_any(), pod.uid().unwrap_or_default());
         let holds = holder.is_some_and(|holder| holder.pod_uid == uid);
-        let Some(why) = find_stillborn(&cluster.name, &pod, revision).filter(|_| !holds) else { continue };
-        if memory.asked.insert(uid.clone(), now.monotonic_ms).is_some() {
+        let seen = observed.pod(&name).filter(|seen| seen.uid == uid && !memory.emptied.contains(&name));
+        let is_full = seen.is_some_and(|seen| needs_empty_memory(cluster, observed, seen));
+        let note = match find_stillborn(&cluster.name, &pod, revision).filter(|_| !holds) {
+            Some(why) => {
+                format!("{name} never ran and is created again from the present template; it could not run: {why}")
+            }
+            None if is_full => {
+                format!("{name} runs out of memory at each start and is created again, with an empty /dev/shm")
+            }
+            None => continue,
+        };
+        if memory.asked.contains_key(&uid) {
+            continue;
+        }
+        memory.asked.insert(uid.clone(), now.monotonic_ms);
+        if let Err(why) = (Guard { context, cluster, observed }).validate_end(&name).await {
+            tracing::warn!(pod = name, why = error_chain(&why), "a pod that can't run is not replaced");
             continue;
         }
         let preconditions = Some(Preconditions { uid: Some(uid), resource_version: pod.resource_version() });
         let api: Api<Pod> = Api::namespaced(context.client.clone(), &cluster.namespace);
         context.metrics.api_writes.inc();
         writes += 1;
-        let name = pod.name_any();
         match api.delete(&name, &DeleteParams { preconditions, ..DeleteParams::default() }).await {
             Ok(_) => {
-                let note =
-                    format!("{name} never ran and is created again from the present template; it could not run: {why}");
+                memory.emptied.extend(is_full.then_some(name));
                 context.recorder.publish(&cluster.reference, EventType::Normal, "PodReplaced", "Apply", &note).await;
             }
             Err(error) => {
-                tracing::warn!(pod = name, error = error_chain(&error), "failed to replace a pod that never ran")
+                tracing::warn!(pod = name, error = error_chain(&error), "failed to replace a pod that can't run")
             }
         }
     }
     writes
+}
+
+/// The pod runs out of memory before its agent answers, and a new pod would bring no change that the user holds back.
+fn needs_empty_memory(cluster: &ValidatedCluster, observed: &Observed, pod: &ObservedPod) -> bool {
+    let is_by_hand = cluster.updates.strategy == UpdateStrategy::OnDelete && pod.revision != observed.template.revision;
+    // The way back from an upgrade needs the old image.
+    let is_kept = observed.register().and_then(|register| register.kept()).is_some_and(|kept| kept.pod == pod.name);
+    pod.starts_out_of_memory && pod.answer.is_none() && !pod.terminating && !is_by_hand && !is_kept
 }
 
 /// What keeps the pod from running, if it was made from another template than the present one and none of its containers (but those that

@@ -145,6 +145,7 @@ pub fn validate_cluster(
         image_kept: image::explain_kept_image(cluster, images),
         is_put_back: false,
         hibernation_waits: false,
+        scale_down_held: None,
         migration: spec.migration.as_ref().map(|migration| migration.writes.unwrap_or_default()),
         suspended: spec.suspend.unwrap_or(false),
         requests: Requests::of(cluster),

@@ -44,3 +44,12 @@ fn build_budget(cluster: &ValidatedCluster, name: String, operator: &str, availa
         ..PodDisruptionBudget::default()
     }
 }
+
+/// Lets no pod of `replicas` instances be evicted, healthy or not: each budget asks for more pods than exist. The eviction API can't tell
+/// that ending a pod would delete a volume.
+pub fn close_budgets(budgets: &mut [PodDisruptionBudget], replicas: u32) {
+    for spec in budgets.iter_mut().filter_map(|budget| budget.spec.as_mut()) {
+        spec.min_available = Some(IntOrString::Int(i32::try_from(replicas.saturating_add(1)).unwrap_or(i32::MAX)));
+        spec.unhealthy_pod_eviction_policy = Some("IfHealthyBudget".to_owned());
+    }
+}

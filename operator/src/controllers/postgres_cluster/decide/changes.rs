@@ -1,6 +1,8 @@
 //! Planned changes: hibernation, restore, upgrade, rollout, switchover and rebuild. [`turn`] says which of them runs now; this file says
 //! when each is asked in a round. A round takes one action, so the first change that wants one gets it. Pure.
 
+pub mod claims;
+mod data_lost;
 pub mod hibernation;
 mod in_place;
 mod memory;
@@ -25,6 +27,11 @@ use super::{Action, ChangeKind, Memory, Plan, PlanInput, holder_name};
 pub(super) fn plan_instead_of_failover(input: &PlanInput<'_>, memory: &mut Memory, plan: &mut Plan) -> bool {
     if restore::plan_restore(input, memory, plan) || upgrade::plan_upgrade(input, memory, plan) {
         return true;
+    }
+    if let Some(lost) = data_lost::find_data_lost(input, plan.replicas) {
+        // A cluster that wakes has no data to wait for.
+        plan.stalled = Some(lost);
+        return false;
     }
     let wakes = hibernation::plan_waking(input, &mut memory.changes.waking_since_ms, plan);
     if wakes {

@@ -1,7 +1,10 @@
 //! Has an instance built anew: by its agent, or on new volumes.
 
 use kube::runtime::events::EventType;
-use pgherd_core::cluster::rebuild::RebuildRequest;
+use pgherd_core::cluster::{
+    rebuild::RebuildRequest,
+    removal::volumes::{UnarchivedWal, count_unarchived},
+};
 use pgherd_crds::Reason;
 
 use super::Round;
@@ -18,8 +21,11 @@ impl Round<'_> {
         if self.drop_request(request).await != Some(true) {
             return;
         }
-        let outcome =
-            if asked.deletes_volumes { self.rebuild_on_new_volumes(pod).await } else { self.ask_agent(pod).await };
+        let outcome = if asked.deletes_volumes {
+            self.rebuild_on_new_volumes(pod, asked).await
+        } else {
+            self.ask_agent(pod).await
+        };
         match outcome {
             Ok(note) => {
                 tracing::info!(cluster = self.cluster.name, request = request.value, "an instance is built anew");
@@ -39,10 +45,19 @@ impl Round<'_> {
         ))
     }
 
-    async fn rebuild_on_new_volumes(&self, pod: &ObservedPod) -> Result<String, String> {
-        self.discard_instance(pod).await.map_err(|error| error_chain(&error))?;
+    async fn rebuild_on_new_volumes(&self, pod: &ObservedPod, asked: RebuildRequest<'_>) -> Result<String, String> {
+        let is_archived = self.cluster.store.is_some();
+        let wal =
+            if is_archived && !asked.discards_wal { UnarchivedWal::KeptIfReported } else { UnarchivedWal::Ignored };
+        self.discard_instance(pod, wal).await.map_err(|error| error_chain(&error))?;
+        let warning = match self.observed.view().and_then(|view| count_unarchived(&view, &pod.name)) {
+            _ if !is_archived => "",
+            Some(0) => "",
+            Some(_) => ". Its WAL that was not archived is lost: take a new backup",
+            None => ". If it was a primary and held WAL that was not archived, that WAL is lost: take a new backup",
+        };
         Ok(format!(
-            "{} is being rebuilt on new volumes. If its node is lost, that begins once the Node object is deleted",
+            "{} is being rebuilt on new volumes. If its node is lost, that begins once the Node object is deleted{warning}",
             pod.name
         ))
     }

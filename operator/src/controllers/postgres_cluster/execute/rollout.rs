@@ -13,7 +13,7 @@ use crate::{
     controllers::postgres_cluster::{
         build::stateful_set::containers::CONTAINER,
         decide::changes::{PodResize, PodRestart, rollout::RolloutMemory},
-        observe::{pod::REVISION_LABEL, volumes::Claim},
+        observe::pod::REVISION_LABEL,
     },
     telemetry::error_chain,
 };
@@ -82,8 +82,8 @@ impl Round<'_> {
 
     /// Deletes the pod as it was seen; its StatefulSet makes it anew from the present template. What fails is tried again.
     pub(super) async fn restart_pod(&mut self, restart: &PodRestart) {
-        let PodRestart { pod, uid, claims } = restart;
-        if claims.iter().any(Claim::has_volume) && !self.may_remove(pod).await {
+        let PodRestart { pod, uid, .. } = restart;
+        if !self.may_restart(restart).await {
             return;
         }
         let api: Api<Pod> = Api::namespaced(self.context.client.clone(), &self.cluster.namespace);

@@ -6,40 +6,29 @@ use kube::{
     api::{DeleteParams, Preconditions},
     runtime::events::EventType,
 };
-use pgherd_core::cluster::{
-    removal::{RemovalError, decide_removal},
-    view::{ClusterView, PodView},
-};
+use pgherd_core::cluster::removal::volumes::UnarchivedWal;
 
 use super::Round;
 use crate::{
     controllers::postgres_cluster::{
         build::stateful_set::claims::wanted_volumes,
-        decide::changes::PodRestart,
-        observe::{ObservedPod, ask, volumes::Claim},
+        decide::changes::{PodRestart, claims::wal_rule},
+        guard::{Guard, KeepError},
+        observe::{ObservedPod, volumes::Claim},
     },
-    kubernetes::register::RegisterError,
     telemetry::error_chain,
 };
 
-/// Why a claim stays.
-#[derive(Debug, thiserror::Error)]
-pub(super) enum KeepError {
-    #[error(transparent)]
-    Needed(#[from] RemovalError),
-    #[error("the primary does not answer: {0}")]
-    Silent(String),
-    #[error("the primary's claim {0} is being deleted: move the role with the annotation pgherd.dev/switchover=any")]
-    Ending(String),
-    #[error("failed to read the register")]
-    Register(#[from] RegisterError),
-    #[error("failed to read a volume claim")]
-    Claims(#[from] Box<kube::Error>),
-    #[error("failed to delete {0}")]
-    Delete(String, #[source] Box<kube::Error>),
-}
-
 impl Round<'_> {
+    /// Whether the pod may end now, and these claims go with it; an Event says why not.
+    pub(super) async fn may_restart(&mut self, restart: &PodRestart) -> bool {
+        let allowed = match restart.claims.iter().any(Claim::has_volume) {
+            true => self.guard().validate_removal(&restart.pod, wal_rule(self.cluster)).await,
+            false => self.guard().validate_end(&restart.pod).await,
+        };
+        allowed.inspect_err(|why| self.tell_kept(&restart.pod, why)).is_ok()
+    }
+
     /// Deletes the claims of a pod that ends: each goes once no pod uses it. After the pod, so that an instance that stays keeps its volume.
     pub(super) async fn replace_volumes(&mut self, restart: &PodRestart) {
         if let Err(why) = self.delete_claims(&restart.pod, &restart.claims).await {
@@ -48,13 +37,13 @@ impl Round<'_> {
     }
 
     /// Deletes the pod and all of its claims. The StatefulSet makes both anew.
-    pub(super) async fn discard_instance(&self, pod: &ObservedPod) -> Result<(), KeepError> {
+    pub(super) async fn discard_instance(&self, pod: &ObservedPod, wal: UnarchivedWal) -> Result<(), KeepError> {
         let mut claims = Vec::new();
         for (volume, _) in wanted_volumes(self.cluster) {
             let claim = self.claims().get_opt(&format!("{volume}-{}", pod.name)).await.map_err(Box::new)?;
             claims.extend(claim.as_ref().map(Claim::of));
         }
-        self.validate_removal(&pod.name).await?;
+        self.guard().validate_removal(&pod.name, wal).await?;
         self.delete_pod(&pod.name).await?;
         self.delete_claims(&pod.name, &claims).await?;
         // A pod without a running container is replaced at once, and its successor would hold the old claims for ever.
@@ -74,7 +63,8 @@ impl Round<'_> {
     async fn delete_claims(&self, pod: &str, claims: &[Claim]) -> Result<(), KeepError> {
         for claim @ Claim { name, uid, unbound_at } in claims {
             if claim.has_volume() {
-                self.validate_removal(pod).await?;
+                // The instance was asked about its WAL before its pod was deleted, and can't answer any more.
+                self.guard().validate_removal(pod, UnarchivedWal::Ignored).await?;
             }
             // One that has got a volume since it was seen stays.
             let preconditions = Some(Preconditions { uid: Some(uid.clone()), resource_version: unbound_at.clone() });
@@ -85,33 +75,16 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Whether the claims of this pod may go now; an Event says why not.
-    pub(super) async fn may_remove(&mut self, pod: &str) -> bool {
-        let Err(why) = self.validate_removal(pod).await else { return true };
-        self.tell_kept(pod, &why);
-        false
-    }
-
     fn tell_kept(&mut self, pod: &str, why: &KeepError) {
-        let note = format!("{pod} keeps its volume for now: {}", error_chain(why));
+        let note = match why {
+            KeepError::Needed { .. } => why.to_string(),
+            _ => format!("{pod} keeps its volume for now: {}", error_chain(why)),
+        };
         self.tell(EventType::Warning, "VolumesNotChanged", note);
     }
 
-    async fn validate_removal(&self, pod: &str) -> Result<(), KeepError> {
-        let holder = self.observed.holder_pod().ok_or(RemovalError::NoPrimary)?;
-        // A claim that is being deleted goes with its pod, so it is no copy to rely on.
-        for (volume, _) in wanted_volumes(self.cluster) {
-            let name = format!("{volume}-{}", holder.name);
-            let claim = self.claims().get_opt(&name).await.map_err(Box::new)?;
-            if claim.is_some_and(|claim| claim.metadata.deletion_timestamp.is_some()) {
-                return Err(KeepError::Ending(name));
-            }
-        }
-        let status = ask(&self.agents, holder.address(self.cluster), &holder.uid).await.map_err(KeepError::Silent)?;
-        let stored = self.registers().read(&self.cluster.name).await?.ok_or(RemovalError::NoPrimary)?;
-        let pods = [(holder.name.as_str(), PodView { uid: &holder.uid, status: Some(&status) })].into();
-        let view = ClusterView { register: &stored.view.register, pods };
-        Ok(decide_removal(view.register, view.primary().map(|primary| primary.pod.as_str()), pod)?)
+    fn guard(&self) -> Guard<'_> {
+        Guard { context: self.context, cluster: self.cluster, observed: self.observed }
     }
 
     fn claims(&self) -> Api<PersistentVolumeClaim> {

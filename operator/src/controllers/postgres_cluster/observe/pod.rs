@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
-use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod, PodSpec, ResourceRequirements};
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::core::v1::{ContainerStatus, EphemeralContainer, Pod, PodSpec, ResourceRequirements};
 use kube::api::ObjectMeta;
 use pgherd_core::{agent_api::InstanceStatus, cluster::register::Register};
 use pgherd_crds::{
@@ -11,10 +11,13 @@ use pgherd_crds::{
     names::{self, keys},
 };
 
-use super::{parse_ip, volumes::VolumeChange};
+use super::{
+    parse_ip,
+    volumes::{Claim, DeletedClaim, VolumeChange},
+};
 use crate::{
     controllers::postgres_cluster::{
-        build::stateful_set::containers::{CONTAINER, INSTALL},
+        build::stateful_set::containers::{CONTAINER, HELPER_IMAGE, list_images},
         validate::ValidatedCluster,
     },
     kubernetes::agent_client::AgentAddress,
@@ -24,6 +27,9 @@ use crate::{
 const SET_POD_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 /// Messages of the kubelet and the scheduler are cut here: some repeat whole manifests.
 const MAX_MESSAGE_CHARS: usize = 400;
+
+/// A container that ends sooner after its start has not served.
+const SHORT_LIFE: SignedDuration = SignedDuration::from_secs(30);
 
 /// What the StatefulSet controller labels its pods with.
 pub const REVISION_LABEL: &str = "controller-revision-hash";
@@ -61,6 +67,8 @@ pub struct ObservedPod {
     pub problem: Option<PodProblem>,
     /// The last time that its container with PostgreSQL ended with an error.
     pub last_crash: Option<Crash>,
+    /// That container is killed for its memory right after each start.
+    pub starts_out_of_memory: bool,
     /// It lacks a label or an annotation that the StatefulSet's template has.
     pub lacks_metadata: bool,
     /// Of the StatefulSet's template that it was made from.
@@ -71,7 +79,7 @@ pub struct ObservedPod {
     pub runs_with: Option<ResourceRequirements>,
     /// The kubelet can't give it what it asks for by now.
     pub resize_refused: bool,
-    /// The images of PostgreSQL and of its agent.
+    /// The images of its agent and of PostgreSQL, as the operator asked for them.
     pub images: Vec<Option<String>>,
     /// Images of what was put beside it for an upgrade.
     pub helper_images: Vec<String>,
@@ -120,6 +128,24 @@ impl ObservedPod {
         self.volume_change.as_ref().is_some_and(|change| change.other_mounts)
     }
 
+    /// Its claims that are being deleted.
+    #[must_use]
+    pub fn deleted_claims(&self) -> &[DeletedClaim] {
+        self.volume_change.as_ref().map(|change| change.deleted.as_slice()).unwrap_or_default()
+    }
+
+    /// Ending this pod deletes a volume.
+    #[must_use]
+    pub fn has_deleted_claim(&self) -> bool {
+        !self.deleted_claims().is_empty()
+    }
+
+    /// It is to be built anew on other volumes.
+    #[must_use]
+    pub fn loses_volume(&self) -> bool {
+        self.volume_change.as_ref().is_some_and(|change| change.replaced.iter().any(Claim::has_volume))
+    }
+
     /// It waits for a node.
     #[must_use]
     pub fn is_unschedulable(&self) -> bool {
@@ -163,6 +189,7 @@ pub fn observe_pod(cluster: &str, pod: &Pod) -> Option<ObservedPod> {
         terminating: pod.metadata.deletion_timestamp.is_some(),
         problem: pod_problem(pod),
         last_crash: postgres.and_then(find_crash),
+        starts_out_of_memory: postgres.is_some_and(starts_out_of_memory),
         lacks_metadata: false,
         revision: pod.metadata.labels.as_ref().and_then(|labels| labels.get(REVISION_LABEL)).cloned(),
         resources: pod.spec.as_ref().and_then(find_resources),
@@ -170,7 +197,7 @@ pub fn observe_pod(cluster: &str, pod: &Pod) -> Option<ObservedPod> {
         resize_refused: status.and_then(|status| status.conditions.as_ref()).is_some_and(|conditions| {
             conditions.iter().any(|condition| condition.type_ == "PodResizePending" && condition.status == "True")
         }),
-        images: pod.spec.as_ref().map(find_images).unwrap_or_default(),
+        images: find_images(Some(&pod.metadata), pod.spec.as_ref()),
         helper_images: find_helper_images(pod),
         volume_change: None,
         answer: None,
@@ -190,14 +217,20 @@ fn find_helper_images(pod: &Pod) -> Vec<String> {
     let ended = statuses.filter(|status| status.state.as_ref().is_some_and(|state| state.terminated.is_some()));
     let ended: Vec<&String> = ended.map(|status| &status.name).collect();
     let all = pod.spec.iter().flat_map(|spec| spec.ephemeral_containers.iter().flatten());
-    all.filter(|helper| !ended.contains(&&helper.name)).filter_map(|helper| helper.image.clone()).collect()
+    let asked_for = |helper: &EphemeralContainer| {
+        let noted = helper.env.iter().flatten().find(|variable| variable.name == HELPER_IMAGE);
+        noted.and_then(|variable| variable.value.clone()).or_else(|| helper.image.clone())
+    };
+    all.filter(|helper| !ended.contains(&&helper.name)).filter_map(asked_for).collect()
 }
 
-/// The images of its own containers: others may have been put beside them.
-pub(super) fn find_images(pod: &PodSpec) -> Vec<Option<String>> {
-    let all = pod.init_containers.iter().flatten().chain(&pod.containers);
-    let own = all.filter(|container| [INSTALL, CONTAINER].contains(&container.name.as_str()));
-    own.map(|container| container.image.clone()).collect()
+/// The images that the operator asked for, in a pod or a template. An admission policy may have rewritten those of the containers, for
+/// example to a mirror, so they count only where a release up to 0.3.0 left no annotation.
+pub(super) fn find_images(metadata: Option<&ObjectMeta>, pod: Option<&PodSpec>) -> Vec<Option<String>> {
+    match metadata.and_then(|metadata| metadata.annotations.as_ref()?.get(keys::IMAGES)) {
+        Some(noted) => noted.split(',').map(|image| Some(image.to_owned())).collect(),
+        None => pod.map(list_images).unwrap_or_default(),
+    }
 }
 
 /// Whether a label or an annotation of the template is missing on the pod, or has another value there.
@@ -217,6 +250,17 @@ fn find_crash(container: &ContainerStatus) -> Option<Crash> {
         _ => format!("its container ended with exit code {}", ended.exit_code),
     };
     Some(Crash { at: ended.finished_at.as_ref()?.0, why })
+}
+
+/// The container waits for its next start, and did not live long enough the last time for its clients to have used the memory up.
+fn starts_out_of_memory(container: &ContainerStatus) -> bool {
+    let waits = container.state.as_ref().is_some_and(|state| state.waiting.is_some());
+    let Some(ended) = container.last_state.as_ref().and_then(|state| state.terminated.as_ref()) else { return false };
+    let lived = ended.started_at.as_ref().zip(ended.finished_at.as_ref()).map(|(from, to)| to.0.duration_since(from.0));
+    let was_killed = ended.reason.as_deref() == Some("OOMKilled") && lived.is_none_or(|lived| lived < SHORT_LIFE);
+    // The runtime reports a failed start if the kernel killed its own first process.
+    let never_began = ended.message.as_ref().is_some_and(|message| message.contains("OOM-killed"));
+    waits && container.restart_count > 0 && (was_killed || never_began)
 }
 
 fn pod_problem(pod: &Pod) -> Option<PodProblem> {
@@ -257,7 +301,13 @@ fn container_problem(container: &ContainerStatus) -> Option<PodProblem> {
         }
         _ => shorten(waiting.message.as_deref()),
     };
-    let message = format!("container {} of image {}: {detail}", container.name, container.image);
+    let mut message = format!("container {} of image {}: {detail}", container.name, container.image);
+    if starts_out_of_memory(container) {
+        message.push_str(
+            ". It runs out of memory as it starts. Files in /dev/shm count as memory, so pgherd replaces the pod once; if the new pod \
+             fails too, raise spec.resources.limits.memory",
+        );
+    }
     Some(PodProblem { reason, message })
 }
 

@@ -21,6 +21,25 @@ pub struct VolumeChange {
     pub other_mounts: bool,
     /// One of its claims has no volume, which may be why it finds no node.
     pub is_unbound: bool,
+    /// Claims that are being deleted. Only the pod still holds their volumes.
+    pub deleted: Vec<DeletedClaim>,
+}
+
+/// A claim that is being deleted, and that has a volume.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DeletedClaim {
+    pub name: String,
+    /// The name of its PersistentVolume.
+    pub volume: String,
+}
+
+impl DeletedClaim {
+    /// None for a claim that stays, or that has no volume to lose.
+    #[must_use]
+    pub fn of(claim: &PersistentVolumeClaim) -> Option<Self> {
+        claim.metadata.deletion_timestamp.as_ref()?;
+        Some(Self { name: claim.name_any(), volume: claim.spec.as_ref()?.volume_name.clone()? })
+    }
 }
 
 /// A volume claim as it was seen.
@@ -80,8 +99,13 @@ pub fn find_volume_change<'a>(
     // The data goes before its WAL.
     replaced.sort_by(|a, b| a.name.cmp(&b.name));
     let other_mounts = has.len() != wanted_volumes(cluster).count();
+    // A pod without a node holds no claim.
+    let has_node = pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some());
+    let mut deleted: Vec<DeletedClaim> =
+        own.iter().copied().filter(|_| has_node).filter_map(DeletedClaim::of).collect();
+    deleted.sort_by(|a, b| a.name.cmp(&b.name));
     let is_unbound = !own.into_iter().all(is_bound);
-    (!replaced.is_empty() || other_mounts).then_some(VolumeChange { replaced, other_mounts, is_unbound })
+    (!replaced.is_empty() || other_mounts).then_some(VolumeChange { replaced, other_mounts, is_unbound, deleted })
 }
 
 /// The storage class of each claim that has a volume, by the claim's name.

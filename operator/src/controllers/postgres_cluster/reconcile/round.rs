@@ -12,16 +12,25 @@ use crate::{
     context::Context,
     controllers::postgres_cluster::{
         apply::{Applied, apply_resources},
-        build::{BuildInput, build_resources, services::keep_leading, stateful_set::claims::keep_claim_templates},
+        build::{
+            BuildInput, build_resources, pdb::close_budgets, services::keep_leading,
+            stateful_set::claims::keep_claim_templates,
+        },
         decide::{
             Action, Plan,
             bootstrap::hold_back_first,
-            changes::{PlannedAction, turn::keep_awake, upgrade::hold_back},
+            changes::{
+                PlannedAction,
+                claims::{blocks_evictions, keep_instances},
+                turn::keep_awake,
+                upgrade::hold_back,
+            },
             decide,
         },
         deletion::take_over_register,
         deliver_config::deliver_config,
         execute::{ExecuteError, Executed, execute},
+        guard::Guard,
         hibernation::end_pods,
         lost_slots::tell_lost_slots,
         memory::ClusterMemory,
@@ -29,7 +38,7 @@ use crate::{
         problem::ApplyProblem,
         refused_clients::tell_refused_clients,
         refused_pods::retry_refused_pods,
-        replace::replace_stillborn,
+        replace::replace_pods,
         rest::Rest,
         status::{
             StatusInput, StatusWriter, build_outage_status, build_stalled_status, build_status, sample::build_sample,
@@ -85,6 +94,7 @@ impl Round<'_> {
                 .await
                 .map_err(|error| ReconcileError::Execute(error.into()))?;
             let cluster = &*hold_back(self.cluster, observed.register());
+            let cluster = &*keep_instances(cluster, &observed);
             let cluster = &*keep_awake(cluster, &observed);
             let plan = decide(cluster, &observed, &mut memory.decide, self.now);
             // It reads again before it acts.
@@ -180,6 +190,10 @@ impl Round<'_> {
         if cluster.suspended || !self.may_apply {
             return Ok(Applied::default());
         }
+        if let Err(why) = (Guard { context, cluster, observed }).validate_replicas(plan.replicas).await {
+            let message = format!("the instances are not scaled down yet: {}", error_chain(&why));
+            return Ok(Applied { problems: vec![ApplyProblem::new(why.reason(), message)], ..Applied::default() });
+        }
         let live = context.stores.stateful_sets.get(&cluster.namespace, &cluster.name);
         // Pods whose StatefulSet was just deleted for other volumes need a new one to end them.
         if cluster.instances == 0 && (live.is_some() || observed.pods.is_empty()) {
@@ -207,6 +221,9 @@ impl Round<'_> {
         };
         let mut resources = build_resources(&input).map_err(ReconcileError::Build)?;
         keep_claim_templates(&mut resources.stateful_set, live.as_deref());
+        if blocks_evictions(cluster, observed) {
+            close_budgets(&mut resources.budgets, replicas);
+        }
         for service in &mut resources.services {
             let live = context.stores.services.get(&cluster.namespace, &service.name_any());
             keep_leading(service, live.as_deref());
@@ -218,7 +235,7 @@ impl Round<'_> {
         }
         let mut applied = apply_resources(context, cluster, &resources, observed, &mut memory.apply, now).await;
         applied.writes += deliver_config(context, cluster, observed).await;
-        applied.writes += replace_stillborn(context, cluster, observed, &mut memory.replace, now).await;
+        applied.writes += replace_pods(context, cluster, observed, &mut memory.replace, now).await;
         retry_refused_pods(context, cluster, observed, &mut memory.pod_refused_ms, now).await;
         Ok(applied)
     }

@@ -110,6 +110,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
         vec![ready, reconciling, stalled, primary, replicas, current, archiving(input), backups, suspended, blocked];
     all.extend(changes_proceed(input));
     all.extend(responsive(input));
+    all.extend(volumes::volumes_stay(input));
     all.extend(volumes_have_room(input));
     all.extend(collations_current(input));
     all.extend(recovery_skipped(input));

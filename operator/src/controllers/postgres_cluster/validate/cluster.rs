@@ -119,6 +119,8 @@ pub struct ValidatedCluster {
     pub is_put_back: bool,
     /// The spec asks for no instances, and `instances` says how many stay until another change has ended.
     pub hibernation_waits: bool,
+    /// Why `instances` is more than the spec asks for: ending a pod would cost data.
+    pub scale_down_held: Option<String>,
     /// Where `spec.migration` wants the writes; none without it.
     pub migration: Option<WritesGo>,
     /// `spec.suspend`: nothing is applied and no failover decided.

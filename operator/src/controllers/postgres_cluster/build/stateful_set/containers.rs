@@ -1,7 +1,7 @@
 //! The containers of an instance: one that installs the agent, and PostgreSQL's own image that runs under it.
 
 use k8s_openapi::api::core::v1::{
-    Capabilities, Container, ContainerPort, EnvVar, EnvVarSource, EphemeralContainer, ObjectFieldSelector,
+    Capabilities, Container, ContainerPort, EnvVar, EnvVarSource, EphemeralContainer, ObjectFieldSelector, PodSpec,
     SecurityContext,
 };
 use pgherd_core::agent_api::{AGENT_PORT, METRICS_PORT, PROBE_PORT, paths};
@@ -22,6 +22,16 @@ use crate::{
 pub const CONTAINER: &str = "postgres";
 /// Name of the one that brings the agent.
 pub const INSTALL: &str = "install";
+/// The variable of an upgrade's container that names the image which the operator asked for.
+pub const HELPER_IMAGE: &str = "PGHERD_HELPER_IMAGE";
+
+/// The images of the agent and of PostgreSQL. Other containers may have been put beside these two.
+#[must_use]
+pub fn list_images(pod: &PodSpec) -> Vec<Option<String>> {
+    let all = pod.init_containers.iter().flatten().chain(&pod.containers);
+    let own = all.filter(|container| [INSTALL, CONTAINER].contains(&container.name.as_str()));
+    own.map(|container| container.image.clone()).collect()
+}
 
 /// Copies the static binary into the pod and writes a passwd entry, so that any image with PostgreSQL serves.
 #[must_use]
@@ -74,6 +84,7 @@ pub fn build_upgrade_helper(cluster: &ValidatedCluster, image: &str) -> Ephemera
         image: Some(image.to_owned()),
         image_pull_policy: Some("IfNotPresent".to_owned()),
         command: Some(vec![format!("{}/bin/pgherd", paths::RUN), "upgrade-helper".to_owned()]),
+        env: Some(vec![EnvVar { name: HELPER_IMAGE.to_owned(), value: Some(image.to_owned()), ..EnvVar::default() }]),
         volume_mounts: Some(mounts),
         security_context: Some(restricted()),
         ..EphemeralContainer::default()

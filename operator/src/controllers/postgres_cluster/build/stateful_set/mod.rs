@@ -35,6 +35,8 @@ pub fn build_stateful_set(input: &BuildInput<'_>) -> StatefulSet {
     let cluster = input.cluster;
     let mut of_pods = ObjectMeta { labels: Some(labels(&cluster.name)), ..ObjectMeta::default() };
     inherit(&mut of_pods, &cluster.pods);
+    let images = format!("{},{}", input.pgherd_image, cluster.image);
+    of_pods.annotations.get_or_insert_default().insert(keys::IMAGES.to_owned(), images);
     if let Some(restarted_at) = input.restarted_at {
         of_pods.annotations.get_or_insert_default().insert(keys::RESTART.to_owned(), restarted_at.to_owned());
     }

@@ -152,7 +152,10 @@ impl Round<'_> {
             _ if self.input.observed.template.restarted_at != status.restarted_at => {
                 RolloutStep::Wait { pods: Vec::new() }
             }
-            RolloutStep::MovePrimary => self.await_collations(),
+            RolloutStep::MovePrimary => match self.find_replica_to_prepare() {
+                Some(pod) => RolloutStep::Restart { pod: pod.name.clone(), is_broken: false },
+                None => self.await_collations(),
+            },
             step => step,
         }
     }
@@ -283,11 +286,9 @@ impl Round<'_> {
             RolloutStep::MovePrimary => super::holder_name(self.input.view.register),
             _ => return None,
         };
-        let seen = self
-            .input
-            .observed
-            .pod(&pod)
-            .filter(|_| is_of_resources(&status.worked, &find_wanted(self.input.cluster, status)))?;
+        let only_resources = is_of_resources(&status.worked, &find_wanted(self.input.cluster, status));
+        // Other volumes come only with a new pod.
+        let seen = self.input.observed.pod(&pod).filter(|seen| only_resources && seen.volume_change.is_none())?;
         resizes.decide(self.input.observed, seen, self.input.now.monotonic_ms)
     }
 

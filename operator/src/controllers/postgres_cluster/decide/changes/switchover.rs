@@ -1,5 +1,5 @@
-//! Planned changes of the primary: because somebody asked, because its node is being drained, or because the cluster is
-//! scaled down below it. Pure; whether a change may begin is decided in `pgherd_core`.
+//! Planned changes of the primary: because somebody asked, because its node is being drained or its volume claim deleted, or
+//! because the cluster is scaled down below it. Pure; whether a change may begin is decided in `pgherd_core`.
 //!
 //! A request is an annotation. It is dropped once the register holds the handover, or once it was refused: what follows
 //! comes from the register alone, so that a manifest that is applied again repeats nothing.
@@ -20,6 +20,7 @@ use pgherd_crds::{
 };
 
 use super::{Action, ChangesMemory, Plan, PlanInput, PlannedAction};
+use crate::controllers::postgres_cluster::observe::ObservedPod;
 
 /// A node that is to be drained while no replica can take over is let go after this many milliseconds: managed services
 /// give up on a drain after a quarter of an hour or more.
@@ -148,6 +149,10 @@ fn find_wish(input: &PlanInput<'_>, updates_primary: bool) -> Option<Wish> {
     if draining {
         return by_itself(SwitchoverCause::Drain { node });
     }
+    let lasts = |pod: &ObservedPod| !pod.has_deleted_claim();
+    if !lasts(input.observed.holder_pod()?) && input.observed.pods.iter().any(lasts) {
+        return by_itself(SwitchoverCause::ClaimDeleted);
+    }
     if updates_primary { by_itself(SwitchoverCause::Update) } else { None }
 }
 
@@ -157,6 +162,8 @@ fn barred(input: &PlanInput<'_>) -> BTreeMap<String, String> {
     let pods = input.observed.pods.iter().filter_map(|pod| {
         let why = if pod.terminating {
             "it is being deleted".to_owned()
+        } else if pod.has_deleted_claim() {
+            "its volume claim is being deleted".to_owned()
         } else if pod.ordinal >= input.cluster.instances {
             "it is about to be removed".to_owned()
         } else {

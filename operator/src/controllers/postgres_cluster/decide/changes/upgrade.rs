@@ -14,15 +14,17 @@ use pgherd_core::{
         upgrade::{UpgradeInput, decide_upgrade},
     },
 };
-use pgherd_crds::{names::keys, v1alpha1::postgres_cluster::UpgradeStatus};
+use pgherd_crds::{Reason, names::keys, v1alpha1::postgres_cluster::UpgradeStatus};
 
 use self::status::{PENDING, describe, find_served_version, new_status};
 use super::{
     Action, Answer, ChangeKind, Memory, Plan, PlanInput, PlannedAction, PodRestart, Request,
+    claims::find_indispensable,
     in_place::{FAILED, Question, STOPPING_MS, plan_step},
     rollout::COMPLETED,
 };
 use crate::controllers::postgres_cluster::{
+    decide::Stall,
     observe::ObservedPod,
     validate::{PendingUpgrade, ValidatedCluster},
 };
@@ -108,7 +110,10 @@ fn restart_for_image(input: &PlanInput<'_>, plan: &mut Plan) -> bool {
         return false;
     }
     let template = &input.observed.template;
-    if template.revision.is_some() && template.images.contains(&image) {
+    if pod.has_deleted_claim() {
+        let why = format!("{} needs a new pod for the upgraded data, but its volume claim is being deleted", pod.name);
+        plan.stalled = Some(Stall::new(Reason::ClaimDeleted, why));
+    } else if template.revision.is_some() && template.images.contains(&image) {
         let (pod, uid) = (pod.name.clone(), pod.uid.clone());
         plan.action = Action::Planned(PlannedAction::Restart(PodRestart { pod, uid, claims: Vec::new() }));
     }
@@ -122,7 +127,8 @@ fn restart_former(input: &PlanInput<'_>, plan: &mut Plan) -> bool {
     let kept = register.kept().map(|kept| kept.pod.as_str());
     let is_left = |pod: &&ObservedPod| {
         let is_former = pod.has_former_data(register) && kept != Some(pod.name.as_str());
-        is_former && !pod.terminating && !pod.images.contains(&image)
+        let may_end = find_indispensable(input.cluster, input.observed, pod).is_none();
+        is_former && !pod.terminating && !pod.images.contains(&image) && may_end
     };
     let left = input.observed.pods.iter().find(is_left).filter(|_| input.observed.template.images.contains(&image));
     let Some(pod) = left else { return false };
@@ -184,6 +190,12 @@ fn find_hold(input: &PlanInput<'_>, pending: &PendingUpgrade, waiting: Option<St
     let waits = |why: String| Some(new_status(input, pending.version, PENDING, Some(why)));
     if let Some(why) = waiting {
         return waits(why);
+    }
+    if let Some(pod) = input.observed.pods.iter().find(|pod| pod.has_deleted_claim()) {
+        return waits(format!(
+            "it restarts every pod, and a volume claim of {} is being deleted: see the condition VolumesStay",
+            pod.name
+        ));
     }
     if pending.goes_back {
         return None;

@@ -12,6 +12,7 @@ use pgherd_crds::{
 use super::{
     Draft, StatusInput,
     parameters::{name_altered, name_refused},
+    volumes::name_deletion,
 };
 use crate::controllers::postgres_cluster::{
     decide::changes::rollout::{COMPLETED, PENDING, STOPPED},
@@ -26,7 +27,7 @@ pub(super) fn instances_current(input: &StatusInput<'_>) -> Draft {
     let by_hand = input.cluster.updates.strategy == UpdateStrategy::OnDelete;
     let restart = match rollout.filter(|_| !by_hand) {
         Some(rollout) => Some((name_phase(rollout), rollout.message.clone().unwrap_or_default())),
-        None => name_outdated(input, by_hand).map(|text| (Reason::RestartNeeded, text)),
+        None => name_outdated(input, by_hand),
     };
     let upgrade = input
         .pending_upgrade()
@@ -68,12 +69,13 @@ fn name_phase(rollout: &RolloutStatus) -> Reason {
 }
 
 /// Who runs with something earlier, and what helps.
-fn name_outdated(input: &StatusInput<'_>, by_hand: bool) -> Option<String> {
+fn name_outdated(input: &StatusInput<'_>, by_hand: bool) -> Option<(Reason, String)> {
     let primary = input.holder_status().filter(|status| status.is_primary);
-    let (mut of_template, mut texts) = (Vec::new(), Vec::new());
+    let (mut of_template, mut deleted, mut texts) = (Vec::new(), Vec::new(), Vec::new());
     // One that keeps the data of before an upgrade runs what reads it.
     for pod in input.observed.pods.iter().filter(|pod| input.kept() != Some(pod.name.as_str())) {
         match find_outdated(input.observed, pod, primary) {
+            Some(Outdated::Template | Outdated::Volumes) if pod.has_deleted_claim() => deleted.push(pod.name.as_str()),
             Some(Outdated::Volumes) if by_hand => texts.push(format!(
                 "{} gets the volumes of the spec once spec.updates.strategy is not OnDelete for a while",
                 pod.name
@@ -84,6 +86,11 @@ fn name_outdated(input: &StatusInput<'_>, by_hand: bool) -> Option<String> {
             }
             None => {}
         }
+    }
+    // The usual advice, to restart or to delete the pods, could cost the data.
+    if !deleted.is_empty() {
+        let text = format!("{} must get new volumes: see the condition VolumesStay", deleted.join(", "));
+        return Some((name_deletion(input), text));
     }
     if !of_template.is_empty() {
         let verb = if of_template.len() == 1 { "runs" } else { "run" };
@@ -97,5 +104,5 @@ fn name_outdated(input: &StatusInput<'_>, by_hand: bool) -> Option<String> {
             "the next change that needs a restart brings the new ones; to have them now, annotate pgherd.dev/restart=now"
         }
     };
-    (!texts.is_empty()).then(|| format!("{}: {fix}", texts.join("; ")))
+    (!texts.is_empty()).then(|| (Reason::RestartNeeded, format!("{}: {fix}", texts.join("; "))))
 }

@@ -53,6 +53,9 @@ pub(super) fn primary_available(input: &StatusInput<'_>) -> Draft {
         return unavailable(Reason::PrimaryStalled, why);
     }
     let message = match input.observed.holder_pod() {
+        None if input.observed.pod(&holder.pod).is_some() => {
+            format!("{}, the primary's pod, was replaced, and the new pod does not serve yet", holder.pod)
+        }
         None => format!("{}, the primary's pod, does not exist", holder.pod),
         Some(pod) => explain_holder(pod, register),
     };

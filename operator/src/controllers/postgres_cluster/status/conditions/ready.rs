@@ -3,7 +3,13 @@
 use pgherd_core::{agent_api::InstanceStatus, cluster::changes::Change};
 use pgherd_crds::{Reason, names, v1alpha1::conditions::READY};
 
-use super::{Draft, StatusInput, Why, parameters::name_refused, recovery_skipped, serving, why};
+use super::{
+    Draft, StatusInput, Why,
+    parameters::name_refused,
+    recovery_skipped, serving,
+    volumes::{name_deletion, volumes_stay},
+    why,
+};
 use crate::controllers::postgres_cluster::decide::changes::rollout::{PENDING, RUNNING};
 
 /// The conditions that have a part in it.
@@ -45,13 +51,25 @@ pub(super) fn find_unready(input: &StatusInput<'_>, parts: &Parts<'_>) -> Option
         pod.problem.as_ref().map(|problem| why(problem.reason, format!("{}: {}", pod.name, problem.message)))
     });
     let rollout = input.rollout().filter(|rollout| rollout.phase == RUNNING);
-    find_outage(input, parts, parts.stalled.or(of_pod.as_ref()))
+    let lost = parts.stalled.filter(|_| is_data_lost(input)).cloned();
+    lost.or_else(|| find_outage(input, parts, parts.stalled.or(of_pod.as_ref())))
         .or_else(|| parts.stalled.cloned())
+        .or_else(|| find_held_scale_down(input))
         .or_else(|| Some(why(Reason::Updating, rollout?.message.clone().unwrap_or_default())))
         .or_else(|| (parts.replicas.status != "True").then(|| of_pod.unwrap_or_else(|| parts.replicas.why())))
         .or_else(|| find_unsettled_voters(input))
         .or_else(|| find_extra_instances(input))
         .or_else(|| find_coming_stop(input))
+}
+
+/// No instance has the data, which explains everything else.
+pub(super) fn is_data_lost(input: &StatusInput<'_>) -> bool {
+    input.plan.stalled.as_ref().is_some_and(|stall| stall.reason == Reason::DataLost)
+}
+
+fn find_held_scale_down(input: &StatusInput<'_>) -> Option<Why> {
+    let held = input.cluster.scale_down_held.as_ref()?;
+    Some(why(name_deletion(input), held).and(volumes_stay(input).map(|it| it.message).as_deref()))
 }
 
 /// A script connects as soon as the cluster is Ready, so the Service has to work by then.

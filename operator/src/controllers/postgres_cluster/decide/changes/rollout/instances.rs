@@ -22,6 +22,8 @@ use crate::controllers::postgres_cluster::{
 
 /// An instance that serves is not looked at as settled before this many milliseconds: it may fall over again.
 const SETTLED_MS: u64 = 5_000;
+/// The same before the volumes of an agent up to 0.3.0 go: it counts its unarchived WAL only every ten seconds.
+const COUNTED_MS: u64 = 15_000;
 
 /// Every instance that should be there.
 pub(super) fn observe_instances(
@@ -49,7 +51,11 @@ pub(super) fn observe_instances(
     let instance = |name: String| {
         let pod = input.observed.pod(&name);
         let is_outdated = pod.is_some_and(|pod| find_outdated(input.observed, pod, primary).is_some());
-        let is_settled = progress.good_ms(&name, now_ms).is_some_and(|ms| ms >= SETTLED_MS);
+        let counts_late = |pod: &ObservedPod| {
+            pod.loses_volume() && pod.status().is_some_and(|status| status.archive.left_over_term.is_none())
+        };
+        let settled_ms = if cluster.store.is_some() && pod.is_some_and(counts_late) { COUNTED_MS } else { SETTLED_MS };
+        let is_settled = progress.good_ms(&name, now_ms).is_some_and(|ms| ms >= settled_ms);
         // One that keeps the data of before an upgrade stays as it is.
         if input.view.register.kept().is_some_and(|kept| kept.pod == name) {
             return (name, Instance { state: InstanceState::Settled, is_outdated: false });

@@ -1,7 +1,7 @@
 //! What a rollout must mind where instances get other volumes: which claims have to stay, and what is never put back.
 
 use pgherd_core::cluster::{
-    removal::decide_removal,
+    removal::RemovalError,
     rollout::{InstanceState, RolloutStep},
 };
 use serde_json::{Map, Value};
@@ -9,7 +9,10 @@ use serde_json::{Map, Value};
 use super::Round;
 use crate::controllers::postgres_cluster::{
     build::stateful_set::claims::{DATA, WAL},
-    decide::holder_name,
+    decide::{
+        changes::claims::{find_deleted_primary, find_indispensable, find_kept, name_way_out},
+        holder_name,
+    },
     observe::{
         ObservedPod,
         outdated::{Outdated, find_outdated},
@@ -19,16 +22,36 @@ use crate::controllers::postgres_cluster::{
 impl Round<'_> {
     /// Why the instance of this step can't give its volumes up now.
     pub(super) fn find_needed_volume(&self, step: &RolloutStep) -> Option<String> {
-        let RolloutStep::Restart { pod, .. } = step else { return None };
-        self.input.observed.pod(pod)?.volume_change.as_ref()?.replaced.iter().find(|claim| claim.has_volume())?;
-        let serving = self.input.view.primary().map(|primary| primary.pod.as_str());
-        let why = decide_removal(self.input.view.register, serving, pod).err()?;
-        Some(match self.instances.len() {
-            1 => format!(
-                "{pod} would be built anew on a volume of another class, and nobody else has its data: set spec.instances to 2 until that is done"
+        let (cluster, observed) = (self.input.cluster, self.input.observed);
+        let pod = match step {
+            RolloutStep::Restart { pod, .. } => observed.pod(pod).filter(|pod| pod.loses_volume())?,
+            RolloutStep::MovePrimary => find_deleted_primary(observed)?,
+            RolloutStep::Done | RolloutStep::Wait { .. } => return None,
+        };
+        let (name, why) = (&pod.name, find_kept(cluster, observed, &pod.name)?);
+        Some(match why {
+            RemovalError::Primary if pod.has_deleted_claim() => format!(
+                "{name} does not restart while it is the primary, because its volume claim is being deleted: see the condition VolumesStay"
             ),
-            _ => format!("{pod} keeps its volume for now: {why}"),
+            _ if self.instances.len() == 1 => format!(
+                "{name} would be built anew on a volume of another class, and nobody else has its data: set spec.instances to 2 until that is done"
+            ),
+            why => format!("{name} keeps its volume for now: {why}{}", name_way_out(name, &why)),
         })
+    }
+
+    /// A replica that gets its new volumes before the primary role moves, although its turn comes later. One whose claim is being deleted
+    /// can't take the role. And while the archive fails, the primary keeps its old volumes after the move, which would hold up all others.
+    pub(super) fn find_replica_to_prepare(&self) -> Option<&ObservedPod> {
+        let (cluster, observed) = (self.input.cluster, self.input.observed);
+        let archive_fails = self.input.view.primary().is_some_and(|primary| primary.archive.last_error.is_some());
+        let is_free_order = !observed.pods.iter().any(ObservedPod::has_other_mounts);
+        let holder = holder_name(self.input.view.register);
+        let goes_first = |pod: &&ObservedPod| {
+            let is_urgent = pod.has_deleted_claim() || (archive_fails && is_free_order && pod.loses_volume());
+            is_urgent && pod.name != holder && self.instances.contains_key(&pod.name)
+        };
+        observed.pods.iter().filter(goes_first).min_by_key(|pod| find_kept(cluster, observed, &pod.name).is_some())
     }
 
     /// A pod that restarts out of turn and keeps its claims, because the rollout may be waiting for it: it can't run with its template, or
@@ -46,7 +69,8 @@ impl Round<'_> {
         let is_stuck = self.memory.away_ms(self.input.now.monotonic_ms) >= self.input.cluster.timings.take_over_ms;
         let is_held = is_stuck && self.has_held_instance();
         let in_the_way = || observed.pods.iter().find(|pod| is_held && pod.has_other_mounts());
-        observed.pods.iter().find(is_broken).or_else(in_the_way).filter(|pod| !pod.terminating)
+        let may_end = |pod: &&ObservedPod| find_indispensable(self.input.cluster, observed, pod).is_none();
+        observed.pods.iter().find(is_broken).or_else(in_the_way).filter(|pod| !pod.terminating).filter(may_end)
     }
 
     /// An instance gets no pod before those below it have restarted.

@@ -1,0 +1,82 @@
+//! Counts the WAL on this instance's volumes that the archive has yet to get. The operator lets these volumes go only after a count of
+//! zero, so a count must never be too low. It runs apart from the uploads, which may hang for minutes.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use tokio::time::sleep;
+
+use super::kept;
+use crate::{agent::Agent, file_work, layout::Layout, local_state::LocalState, postgres::config::Role};
+
+const EVERY: Duration = Duration::from_secs(2);
+
+/// Keeps the count in the status; never ends.
+pub async fn keep_counting(agent: &Agent) {
+    agent.board.update(|status| _ = status.archive.left_over_term.get_or_insert_default());
+    loop {
+        show_count(agent).await;
+        sleep(EVERY).await;
+    }
+}
+
+async fn show_count(agent: &Agent) {
+    let leads = agent.lease.led_term().is_some() || matches!(agent.server.role(), Some(Role::Primary { .. }));
+    let term_of_another = agent.lease.register.borrow().as_ref().and_then(|seen| {
+        let register = &seen.lease.register;
+        (register.holder.as_ref()?.pod != agent.identity.pod && !leads).then_some(register.term)
+    });
+    // A primary archives the segments in pg_wal by itself.
+    let with_pg_wal = term_of_another.is_some() && agent.config().store.is_some();
+    let layout = agent.layout.clone();
+    let Ok((segments, is_complete)) = file_work::run(move || count(&layout, with_pg_wal)).await else { return };
+    agent.board.update(|status| {
+        status.archive.left_over = segments;
+        if term_of_another.is_some() && is_complete {
+            status.archive.left_over_term = term_of_another;
+        }
+    });
+}
+
+/// The number of segments, and whether all places could be looked at. A former primary keeps its segments only when it begins to follow,
+/// which a full disk may prevent. Until then they are in pg_wal.
+fn count(layout: &Layout, with_pg_wal: bool) -> (u64, bool) {
+    let local = if with_pg_wal { LocalState::read(&layout.pgdata) } else { Ok(None) };
+    let mut names = BTreeSet::new();
+    if local.as_ref().is_ok_and(|local| local.as_ref().is_some_and(|local| local.was_primary)) {
+        names.extend(kept::observe_ready(&layout.pgdata.join("pg_wal")));
+    }
+    // A segment is kept before its mark goes, so this order misses none.
+    names.extend(kept::observe(layout));
+    (names.len() as u64, local.is_ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use pgherd_core::cluster::register::MemberId;
+
+    use super::*;
+    use crate::local_state::FILE_NAME;
+
+    #[test]
+    fn a_former_primary_counts_its_segments_before_it_has_kept_them_and_each_only_once() {
+        let root = tempfile::tempdir().unwrap();
+        let layout = Layout { volume: root.path().to_owned(), pgdata: root.path().join("pgdata"), ..Layout::pod() };
+        let marks = layout.pgdata.join("pg_wal/archive_status");
+        fs::create_dir_all(&marks).unwrap();
+        for mark in ["1.done", "2.ready", "3.ready"] {
+            fs::write(marks.join(format!("00000001000000000000000{mark}")), "").unwrap();
+        }
+        let replica = LocalState::new(MemberId("m".into()));
+        replica.write(&layout.pgdata).unwrap();
+        assert_eq!(count(&layout, true), (0, true), "a replica has its marks from pg_rewind's source");
+        LocalState { was_primary: true, ..replica }.write(&layout.pgdata).unwrap();
+        assert_eq!(count(&layout, true), (2, true));
+        fs::create_dir_all(layout.kept_wal()).unwrap();
+        fs::write(layout.kept_wal().join("000000010000000000000002"), "").unwrap();
+        assert_eq!((count(&layout, true), count(&layout, false)), ((2, true), (1, true)));
+        fs::write(layout.pgdata.join(FILE_NAME), "damaged").unwrap();
+        assert_eq!(count(&layout, true), (1, false));
+    }
+}

@@ -1,0 +1,34 @@
+//! The register names a primary, but every instance has found its volume empty. Waiting can't end that, so the status has to say it. Pure.
+
+use pgherd_crds::{Reason, names};
+
+use super::PlanInput;
+use crate::controllers::postgres_cluster::{build::stateful_set::claims::DATA, decide::Stall};
+
+/// None while one of `replicas` instances has data or may have some.
+pub(super) fn find_data_lost(input: &PlanInput<'_>, replicas: u32) -> Option<Stall> {
+    let (cluster, observed, register) = (input.cluster, input.observed, input.view.register);
+    let system = register.system_id.as_ref()?;
+    // A holder without a member is about to make its data directory.
+    let holder = register.holder.as_ref().filter(|holder| holder.member.is_some())?;
+    let is_empty = |pod: &str| observed.pod(pod).and_then(|pod| pod.status()).is_some_and(|status| status.has_no_data);
+    let wanted = (0..replicas).map(|ordinal| names::pod(&cluster.name, ordinal));
+    if !wanted.chain(observed.pods.iter().map(|pod| pod.name.clone())).all(|pod| is_empty(&pod)) {
+        return None;
+    }
+    let mut message = format!(
+        "no instance holds the data of this cluster (system identifier {system}): the volume of {}, the last primary, is empty, and \
+         pgherd does not begin with an empty database. If the old volume still exists, hibernate the cluster and bind the claim \
+         {DATA}-{} to it again. Otherwise make a new PostgresCluster with bootstrap.recovery from a backup",
+        holder.pod, holder.pod
+    );
+    let is_unused = |claim: &&String| {
+        let pod = claim.strip_prefix(DATA).and_then(|rest| rest.strip_prefix('-'));
+        pod.and_then(|pod| names::ordinal(&cluster.name, pod)).is_some_and(|ordinal| ordinal >= replicas)
+    };
+    let unused: Vec<&str> = observed.volumes.keys().filter(is_unused).map(String::as_str).collect();
+    if !unused.is_empty() {
+        message.push_str(&format!(". Older data may be on {}, left by a scale-down", unused.join(", ")));
+    }
+    Some(Stall::new(Reason::DataLost, message))
+}
