@@ -1,7 +1,12 @@
 //! The divergent tail: what a former primary wrote beyond the history is kept in the object store before pg_rewind or a new
-//! copy discards it, and is reported. Best effort within a bound: a store that is away does not keep an instance out.
+//! copy discards it, and is reported. Best effort within a bound: a store that is away does not keep an instance out. A tail
+//! that the store did not get is copied to a folder of the volume instead, which holds only the newest such tail.
 
-use std::{fs, time::Duration};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use pgherd_backup::{
     store::ObjectStore,
@@ -19,13 +24,19 @@ use crate::{
     agent::Agent,
     archive::shared::own_location,
     causes::describe_chain,
+    file_work::{self, remove_stale_folder},
     layout::Layout,
-    local_state::{LocalState, write_durably},
+    local_state::{LocalState, sync_folder, write_durably},
     steps::branch::OwnEnd,
+    volume::observe_room,
 };
 
 /// The whole tail must be in the store within this time.
 const BOUND: Duration = Duration::from_secs(60);
+/// The folder on the volume for a tail that the store did not get.
+const LOCAL_FOLDER: &str = "divergent-wal";
+/// Such a tail may take one part in so many of the volume's free room. The instance needs the rest in order to follow.
+const PARTS_OF_ROOM: u64 = 4;
 
 /// What was done about a tail, on the volume: PGDATA itself is about to be replaced.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,7 +70,7 @@ pub async fn keep_tail(agent: &Agent, local: &LocalState, own: &OwnEnd, fork: Ls
     }
     match upload(agent, local.term, &local.member, own, fork).await {
         Ok(prefix) => tail.kept_at = Some(prefix),
-        Err(error) => tail.error = Some(error),
+        Err(error) => tail.error = Some(format!("{error}; {}", keep_on_volume(&agent.layout, own, fork).await)),
     }
     tracing::warn!(
         timeline = %tail.timeline, from = %fork, to = %tail.to_lsn, bytes = tail.to_lsn.bytes_since(fork),
@@ -67,11 +78,39 @@ pub async fn keep_tail(agent: &Agent, local: &LocalState, own: &OwnEnd, fork: Ls
         "this former primary had WAL that the new primary does not have"
     );
     let record = Record { member: local.member.clone(), tail };
-    let written = serde_json::to_vec(&record).map_err(std::io::Error::other);
+    let written = serde_json::to_vec(&record).map_err(io::Error::other);
     if let Err(error) = written.and_then(|text| write_durably(&agent.layout.divergent_record(), &text)) {
         tracing::warn!(error = %error, "failed to write the report of WAL that only this instance had");
     }
     agent.board.update(|status| status.divergent = Some(record.tail));
+}
+
+/// Copies the tail's segments to the volume, and says what came of that.
+async fn keep_on_volume(layout: &Layout, own: &OwnEnd, fork: Lsn) -> String {
+    let (names, layout) = (observe_tail(layout, own, fork), layout.clone());
+    let free = observe_room(&layout.volume).map_or(u64::MAX, |room| room.free);
+    if (names.len() as u64).saturating_mul(own.segment_bytes) > free / PARTS_OF_ROOM {
+        return "the volume has no room for a copy".to_owned();
+    }
+    let copied = file_work::run(move || copy_segments(&layout.pgdata.join("pg_wal"), &names, &layout.volume)).await;
+    match copied.map_err(io::Error::other).and_then(|copied| copied) {
+        Ok(folder) => format!("a copy is on the instance's volume, in {}", folder.display()),
+        Err(error) => format!("a copy on the volume failed too: {error}"),
+    }
+}
+
+/// Copies, and no second names: pg_rewind writes into the files that it finds.
+fn copy_segments(pg_wal: &Path, names: &[String], volume: &Path) -> io::Result<PathBuf> {
+    let folder = volume.join(LOCAL_FOLDER);
+    remove_stale_folder(&folder)?;
+    fs::create_dir(&folder)?;
+    for name in names {
+        fs::copy(pg_wal.join(name), folder.join(name))?;
+        fs::File::open(folder.join(name))?.sync_all()?;
+    }
+    sync_folder(&folder)?;
+    sync_folder(volume)?;
+    Ok(folder)
 }
 
 /// Brings every segment of the tail to the store, one at a time; the key prefix under which they are.

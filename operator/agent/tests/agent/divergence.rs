@@ -100,6 +100,12 @@ async fn a_rewind_that_was_cut_off_leads_to_a_new_copy_and_the_old_data_stays_un
     assert!(source.reason.starts_with("pg_rewind was interrupted"), "{}", source.reason);
     assert_eq!(count(&again).await, 0);
     wait_without_aside(&again).await;
+    // There is no object store, so the volume has the only copy of the rows that were given up.
+    let folder = layout.volume.join("divergent-wal");
+    let error = back.divergent.unwrap().error.unwrap();
+    assert!(error.ends_with(folder.to_str().unwrap()), "{error}");
+    let sizes: Vec<u64> = folder.read_dir().unwrap().map(|file| file.unwrap().metadata().unwrap().len()).collect();
+    assert_eq!(sizes, [16 << 20]);
     again.terminate().await;
     second.terminate().await;
 }
