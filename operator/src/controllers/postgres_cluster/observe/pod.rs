@@ -371,6 +371,35 @@ mod tests {
     }
 
     #[test]
+    fn only_a_container_that_is_killed_right_after_its_start_needs_an_empty_memory() {
+        let starts = |reason: &str, finished_at: &str| {
+            let ended = json!({"exitCode": 137, "reason": reason, "startedAt": "2026-01-01T00:00:00Z", "finishedAt": finished_at});
+            let status = json!({"containerStatuses": [{"name": "postgres", "image": "i", "imageID": "", "ready": false,
+                "restartCount": 2, "state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": {"terminated": ended}}]});
+            let seen = observe_pod("shop", &pod(status)).unwrap();
+            assert_eq!(seen.problem.unwrap().message.contains("/dev/shm"), seen.starts_out_of_memory);
+            seen.starts_out_of_memory
+        };
+        assert!(starts("OOMKilled", "2026-01-01T00:00:01Z"));
+        assert!(!starts("OOMKilled", "2026-01-01T00:10:00Z"));
+        assert!(!starts("Error", "2026-01-01T00:00:01Z"));
+    }
+
+    #[test]
+    fn images_count_as_the_operator_asked_for_them_whatever_admission_made_of_them() {
+        let mut pod = pod(json!({}));
+        let helper = json!({"name": "h", "image": "mirror/pg:18", "env": [{"name": HELPER_IMAGE, "value": "pg:18"}]});
+        let spec = json!({"initContainers": [{"name": "install", "image": "mirror/pgherd"}],
+            "containers": [{"name": CONTAINER, "image": "mirror/pg:17"}], "ephemeralContainers": [helper]});
+        pod.spec = Some(serde_json::from_value(spec).unwrap());
+        let images = |pod: &Pod| observe_pod("shop", pod).unwrap().images.into_iter().flatten().collect::<Vec<_>>();
+        assert_eq!(images(&pod), ["mirror/pgherd", "mirror/pg:17"], "an earlier release made it");
+        pod.metadata.annotations = Some([(keys::IMAGES.to_owned(), "pgherd,pg:17".to_owned())].into());
+        assert_eq!(images(&pod), ["pgherd", "pg:17"]);
+        assert_eq!(find_helper_images(&pod), ["pg:18"]);
+    }
+
+    #[test]
     fn a_crash_loop_says_how_it_ended() {
         let status = json!({"containerStatuses": [
             {"name": "postgres", "image": "i", "imageID": "", "ready": false, "restartCount": 4,

@@ -10,7 +10,10 @@ use pgherd_core::{
     },
 };
 
-use super::{Observed, ObservedClaim, ObservedPod};
+use super::{
+    Observed, ObservedClaim, ObservedPod,
+    volumes::{Claim, DeletedClaim, VolumeChange},
+};
 use crate::{clock::Now, kubernetes::register::stored_for_test};
 
 pub(crate) const SYSTEM: &str = "7300000000000000001";
@@ -207,4 +210,12 @@ pub(crate) fn sealed(ordinal: u32, lsn: u64) -> SealReport {
         received_lsn: Lsn(lsn),
         replayed_lsn: Lsn(lsn),
     }
+}
+
+/// Somebody has deleted the pod's data claim.
+pub(crate) fn delete_claim(pod: &mut ObservedPod) {
+    let name = format!("data-{}", pod.name);
+    let replaced = vec![Claim { name: name.clone(), uid: "c".into(), unbound_at: None }];
+    let deleted = vec![DeletedClaim { name, volume: format!("pv-{}", pod.ordinal) }];
+    pod.volume_change = Some(VolumeChange { replaced, deleted, ..VolumeChange::default() });
 }

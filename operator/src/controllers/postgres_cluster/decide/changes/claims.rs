@@ -99,3 +99,35 @@ pub fn name_way_out(pod: &str, why: &RemovalError) -> String {
         _ => String::new(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::controllers::postgres_cluster::{
+        observe::testing::{at, delete_claim, settled},
+        test_support::validated,
+    };
+
+    /// How many of three instances stay when so many are asked for and the claims of these are being deleted; shop-0 is the primary.
+    fn kept(asked: u32, deleted: &[usize], has_stateful_set: bool) -> (u32, bool) {
+        let mut seen = settled(at(1), "1", 0);
+        if has_stateful_set {
+            (seen.template.replicas, seen.template.uid) = (3, "set".to_owned());
+        }
+        deleted.iter().for_each(|ordinal| delete_claim(&mut seen.pods[*ordinal]));
+        let cluster = validated(&format!("{{instances: {asked}, storage: {{size: 1Gi}}}}"));
+        (keep_instances(&cluster, &seen).instances, blocks_evictions(&cluster, &seen))
+    }
+
+    #[test]
+    fn hibernation_scale_down_and_evictions_wait_until_the_primary_has_a_lasting_volume() {
+        for has_stateful_set in [true, false] {
+            for asked in [0, 1, 2] {
+                assert_eq!(kept(asked, &[], has_stateful_set), (asked, false));
+                assert_eq!(kept(asked, &[1, 2], has_stateful_set), (asked, false));
+                assert_eq!(kept(asked, &[0], has_stateful_set), (3, true));
+            }
+            assert_eq!(kept(4, &[0, 1, 2], has_stateful_set), (4, true), "an instance can be added");
+        }
+    }
+}

@@ -32,3 +32,31 @@ pub(super) fn find_data_lost(input: &PlanInput<'_>, replicas: u32) -> Option<Sta
     }
     Some(Stall::new(Reason::DataLost, message))
 }
+
+#[cfg(test)]
+mod tests {
+    use pgherd_core::agent_api::InstanceStatus;
+
+    use super::*;
+    use crate::controllers::postgres_cluster::{
+        decide::{Memory, decide},
+        observe::testing::{at, empty_agent, replica, settled},
+        test_support::{MINIMAL, validated},
+    };
+
+    #[test]
+    fn the_data_is_lost_only_when_every_instance_has_found_its_volume_empty() {
+        let empty = |ordinal| InstanceStatus { has_no_data: true, ..empty_agent(ordinal) };
+        let stall_with = |last: Option<InstanceStatus>| {
+            let mut seen = settled(at(1), "1", 0);
+            for (pod, answer) in seen.pods.iter_mut().zip([Some(empty(0)), Some(empty(1)), last]) {
+                pod.answer = answer.map(Box::new);
+            }
+            decide(&validated(MINIMAL), &seen, &mut Memory::default(), at(1)).stalled.map(|stall| stall.reason)
+        };
+        assert_eq!(stall_with(Some(empty(2))), Some(Reason::DataLost));
+        assert_eq!(stall_with(Some(replica(2))), None);
+        assert_eq!(stall_with(Some(empty_agent(2))), None, "it has not looked yet");
+        assert_eq!(stall_with(None), None);
+    }
+}

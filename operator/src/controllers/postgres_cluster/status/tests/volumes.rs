@@ -1,6 +1,7 @@
 //! What is said of volumes while the cluster serves.
 
 use super::*;
+use crate::controllers::postgres_cluster::observe::testing::delete_claim;
 
 #[test]
 fn a_volume_that_is_nearly_full_is_named_while_the_cluster_is_ready() {
@@ -25,4 +26,28 @@ fn a_volume_that_is_nearly_full_is_named_while_the_cluster_is_ready() {
     fill(&mut round, false);
     let status = round.next();
     assert!(status.attention.is_none() && status.conditions.iter().all(|found| found.type_ != "VolumesHaveRoom"));
+}
+
+#[test]
+fn a_claim_that_is_being_deleted_is_named_with_the_way_to_save_its_data() {
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let well = round.next();
+    delete_claim(&mut round.observed.pods[1]);
+    let of_replica = round.next();
+    assert_eq!(of_replica.attention.as_deref(), Some("ReplicaClaimDeleted"));
+    assert_eq!(events(&well, &of_replica), ["ReplicaClaimDeleted"]);
+    assert!(condition(&of_replica, "VolumesStay").message.ends_with("pgherd.dev/restart=now"));
+
+    round.observed.pods.iter_mut().for_each(delete_claim);
+    let of_all = round.next();
+    assert_eq!(
+        (of_all.attention.as_deref(), events(&of_replica, &of_all)),
+        (Some("ClaimDeleted"), vec!["ClaimDeleted"])
+    );
+    let message = &condition(&of_all, "VolumesStay").message;
+    for words in ["data-shop-0, data-shop-1, data-shop-2", "set spec.instances to 4", "kubectl patch pv pv-0", "Retain"]
+    {
+        assert!(message.contains(words), "{message}");
+    }
+    assert!(of_all.conditions.iter().all(|said| !said.message.contains("restart=now")), "{:?}", of_all.conditions);
 }
