@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::{
     control::{CRASHING_IMAGE, MISSING_IMAGE},
-    faults::{Fault, Planned},
+    faults::{Fault, Planned, Whom},
     random::Random,
     server::SHARED_BUFFERS,
     stateful_set::{DEFAULT_CLASS, MISSING_CLASS},
@@ -71,4 +71,34 @@ pub(crate) fn draw_shortage(random: &Random) -> Planned {
     let fault = if random.percent(60) { Fault::NoNode } else { Fault::Quota };
     let (at, lasts) = (random.between(0, 25_000), random.between(5_000, 90_000));
     Planned { fault, at: Duration::from_millis(at), lasts: Duration::from_millis(lasts) }
+}
+
+/// Draws something that puts the data on a volume at risk, and then changes that end pods. No fault ends a pod or hides the risk from the
+/// operator: Kubernetes would delete the volume, whatever pgherd does.
+pub(crate) fn draw_volumes_at_risk(random: &Random) -> Vec<Planned> {
+    let planned = |fault, from, to, lasts| Planned {
+        fault,
+        at: Duration::from_millis(random.between(from, to)),
+        lasts: Duration::from_millis(random.between(lasts / 4, lasts)),
+    };
+    let risk = match random.between(0, 6) {
+        0 | 1 => Fault::DeleteClaim(Whom::Primary),
+        2 => Fault::DeleteClaim(Whom::Replica),
+        3 => Fault::DeleteAllClaims,
+        _ => Fault::StoreRefuses,
+    };
+    let ends_pods = [
+        Fault::ChangeAndUndo(Change::Hibernate),
+        Fault::Change(Change::StorageClass("fast")),
+        Fault::Change(Change::WalVolume(DEFAULT_CLASS)),
+        Fault::Change(Change::Parameter),
+        Fault::Drain(Whom::Primary),
+        Fault::Switchover(None),
+        Fault::Rebuild,
+    ];
+    let mut faults = vec![planned(risk, 0, 1_000, 160_000)];
+    faults.extend((0..2).map(|_| planned(random.pick(&ends_pods).clone(), 5_000, 25_000, 40_000)));
+    let trouble = random.pick(&[Fault::OperatorKilled, Fault::ApiErrors, Fault::KillContainer(Whom::Primary)]).clone();
+    faults.push(planned(trouble, 5_000, 40_000, 20_000));
+    faults
 }

@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Runs the seeds in their order until one violates the invariant. To save time, only draws that can meet the mutant are run.
-fn assert_found(mutant: Mutant, invariant: &str, can_meet: impl Fn(&Scenario) -> bool) {
+pub(crate) fn assert_found(mutant: Mutant, invariant: &str, can_meet: impl Fn(&Scenario) -> bool) {
     let violates = |scenario: Scenario| {
         let report = run(Scenario { mutant, ..scenario });
         println!("{mutant:?}: {report}");
@@ -22,7 +22,7 @@ fn assert_found(mutant: Mutant, invariant: &str, can_meet: impl Fn(&Scenario) ->
     assert!((1..=500).map(Scenario::of).filter(can_meet).any(violates), "no draw finds {mutant:?}");
 }
 
-fn has(scenario: &Scenario, fault: &Fault) -> bool {
+pub(crate) fn has(scenario: &Scenario, fault: &Fault) -> bool {
     scenario.faults.iter().any(|planned| planned.fault == *fault)
 }
 
@@ -44,7 +44,7 @@ fn the_draws_find_a_condition_that_stays_wrong() {
 }
 
 /// Runs faults, each from a second on and for so many seconds; none may violate anything.
-fn play(seed: u64, instances: u32, faults: &[(Fault, u64, u64)]) -> Report {
+pub(crate) fn play(seed: u64, instances: u32, faults: &[(Fault, u64, u64)]) -> Report {
     let planned = |(fault, at, lasts): &(Fault, u64, u64)| Planned {
         fault: fault.clone(),
         at: Duration::from_secs(*at),
@@ -60,7 +60,7 @@ fn play(seed: u64, instances: u32, faults: &[(Fault, u64, u64)]) -> Report {
     report
 }
 
-fn find_line(report: &Report, words: &str) -> Option<usize> {
+pub(crate) fn find_line(report: &Report, words: &str) -> Option<usize> {
     report.trace.iter().position(|line| line.contains(words))
 }
 

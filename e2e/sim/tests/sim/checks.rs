@@ -1,4 +1,4 @@
-//! What must hold once everything is healed: I1, I3, I4, I6, I9, I10, I13, and that all copies are the same.
+//! What must hold once everything is healed: I1, I3, I4, I6, I9, I10, I11, I13, and that all copies are the same.
 
 use std::{
     collections::BTreeSet,
@@ -10,6 +10,7 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use crate::{
+    archive::check_archive,
     data::DataDir,
     scope::elapsed,
     store::ordinal_of,
@@ -87,6 +88,7 @@ pub(crate) async fn after_healing(world: &Arc<World>) {
     // What is on its way arrives.
     sleep(Duration::from_secs(8)).await;
     check_data(world);
+    check_archive(world);
     check_routes(world);
     check_spec(world);
 }

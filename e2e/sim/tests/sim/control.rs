@@ -78,8 +78,10 @@ fn is_protected(world: &World, pod: &Value) -> bool {
             conditions.is_some_and(|all| all.iter().any(|one| one["type"] == "Ready" && one["status"] == "True"))
         };
         let pods: Vec<Value> = world.api.list("pods").into_iter().filter(|pod| selects(pod)).collect();
+        let is_ready = healthy(&pod);
         let healthy = pods.iter().filter(healthy).count() as u64;
-        selects(pod) && healthy <= budget["spec"]["minAvailable"].as_u64().unwrap_or(0)
+        let is_exempt = !is_ready && budget["spec"]["unhealthyPodEvictionPolicy"] == "AlwaysAllow";
+        selects(pod) && !is_exempt && healthy <= budget["spec"]["minAvailable"].as_u64().unwrap_or(0)
     })
 }
 

@@ -11,6 +11,7 @@ use tokio::time::sleep;
 
 use crate::{
     changes::Change,
+    claims::delete_claim,
     control::{cordon, delete_pod, evict, force_delete_pod, wipe},
     operators::Operator,
     random::Random,
@@ -92,6 +93,12 @@ pub(crate) enum Fault {
     NoNode,
     /// A quota refuses new pods.
     Quota,
+    /// A user deletes the data claim of an instance.
+    DeleteClaim(Whom),
+    /// A user deletes those of all instances.
+    DeleteAllClaims,
+    /// The object store takes no WAL.
+    StoreRefuses,
     /// No fault: a user changes the spec.
     Change(Change),
     /// The same, taken back when its time is over.
@@ -205,6 +212,7 @@ impl Targets {
             | Fault::SlowLinks(whom)
             | Fault::Drain(whom)
             | Fault::StalledDisk(whom)
+            | Fault::DeleteClaim(whom)
             | Fault::SlowDisk(whom, _) => self.ordinal(*whom),
             Fault::Wipe | Fault::Rebuild | Fault::NeedsWal => self.ordinal(Whom::Replica),
             _ => self.ordinal(Whom::Primary),
@@ -291,6 +299,7 @@ impl Targets {
             Fault::NeedsWal => world.volume(ordinal).needs_wal.store(true, Ordering::SeqCst),
             Fault::NoNode => world.lacks_nodes.store(true, Ordering::SeqCst),
             Fault::Quota => world.quota_refuses.store(true, Ordering::SeqCst),
+            Fault::StoreRefuses => world.archive.refuses.store(true, Ordering::SeqCst),
             _ => self.begin_as_user(fault, ordinal),
         }
     }
@@ -321,6 +330,8 @@ impl Targets {
                 set_spec(world, json!({"metadata": {"annotations": {"pgherd.dev/force-promote": request}}}));
             }
             Fault::DamagedRegister => edit_seal_term(world, 1),
+            Fault::DeleteClaim(_) => delete_claim(world, ordinal),
+            Fault::DeleteAllClaims => (0..self.instances).for_each(|ordinal| delete_claim(world, ordinal)),
             _ => panic!("no user does {fault:?}"),
         }
     }
@@ -381,6 +392,7 @@ impl Targets {
             Fault::Quota => world.quota_refuses.store(false, Ordering::SeqCst),
             Fault::ChangeAndUndo(change) => set_spec(world, json!({"spec": change.undo(self.instances)})),
             Fault::Drain(_) => cordon(world, ordinal, false),
+            Fault::StoreRefuses => world.archive.refuses.store(false, Ordering::SeqCst),
             Fault::DamagedRegister => edit_seal_term(world, 0),
             Fault::Acks(_) => set_spec(world, json!({"spec": {"synchronous": {"replicas": 1}}})),
             _ => {}
@@ -389,7 +401,7 @@ impl Targets {
 }
 
 /// A person edits the cluster.
-fn set_spec(world: &World, patch: Value) {
+pub(crate) fn set_spec(world: &World, patch: Value) {
     let key = ("postgresclusters".to_owned(), "web".to_owned(), "shop".to_owned());
     world.api.edit(|objects| objects.patch(key, patch, false, false, ""));
 }

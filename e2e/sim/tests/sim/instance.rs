@@ -14,6 +14,7 @@ use std::{
 use pgherd_agent::{
     admission::watch::keep_admission,
     agent::Agent,
+    archive::left_over::keep_counting,
     clock::Boottime,
     control_loop,
     failsafe::book::PromiseBook,
@@ -40,6 +41,7 @@ use tokio::{sync::watch, time::sleep};
 
 use crate::{
     api::{Caller, client},
+    archive::keep_archiving,
     mutants::{Mutant, Unsealed, forget_promises},
     peers::Peers,
     postgres::Postgres,
@@ -143,6 +145,11 @@ impl Instance {
         scope.spawn(keep_watching(Arc::clone(&agent)));
         if world.mutant == Mutant::FencesWhenSlow {
             scope.spawn(fence_when_slow(Arc::clone(&instance)));
+        }
+        let counting = Arc::clone(&agent);
+        scope.spawn(async move { keep_counting(&counting).await });
+        if agent.config().store.is_some() {
+            scope.spawn(keep_archiving(Arc::clone(&instance)));
         }
         if !world.mutant.keeps_promises() {
             scope.spawn(forget_promises(agent));

@@ -2,9 +2,11 @@
 #![allow(clippy::unwrap_used, clippy::panic, unreachable_pub, reason = "a test of its own")]
 
 mod api;
+mod archive;
 mod changes;
 mod changes_tests;
 mod checks;
+mod claims;
 mod control;
 mod data;
 mod faults;
@@ -26,6 +28,7 @@ mod store;
 mod trace;
 mod truth;
 mod volume;
+mod volumes_tests;
 mod watchers;
 mod workload;
 mod world;

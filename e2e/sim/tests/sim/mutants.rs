@@ -62,6 +62,10 @@ pub(crate) enum Mutant {
     HidesRestart,
     /// The status calls a primary available whose commits hang.
     HidesWaitingCommits,
+    /// The operator does not notice that a user has deleted a claim.
+    IgnoresDeletedClaims,
+    /// The operator does not learn of WAL that a former primary has yet to archive.
+    IgnoresUnarchivedWal,
 }
 
 impl Mutant {

@@ -17,7 +17,12 @@ use pgherd_core::{
 use tokio::sync::oneshot;
 use tower::ServiceExt;
 
-use crate::{instance::Instance, mutants::report_unsealed, scope::Node, world::World};
+use crate::{
+    instance::Instance,
+    mutants::{Mutant, report_unsealed},
+    scope::Node,
+    world::World,
+};
 
 /// What the agent answers to whoever shows a certificate of this name.
 pub(crate) async fn answer(
@@ -43,6 +48,11 @@ pub(crate) async fn answer(
     if path == "/v1/status" && !mutant.keeps_promises() {
         let shown: InstanceStatus = serde_json::from_slice(&body).unwrap();
         return (status, serde_json::to_vec(&InstanceStatus { promise: None, ..shown }).unwrap().into());
+    }
+    if path == "/v1/status" && mutant == Mutant::IgnoresUnarchivedWal {
+        let mut shown: InstanceStatus = serde_json::from_slice(&body).unwrap();
+        shown.archive.left_over = 0;
+        return (status, serde_json::to_vec(&shown).unwrap().into());
     }
     (status, body)
 }

@@ -11,10 +11,12 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use crate::{
-    changes::{draw_change, draw_shortage},
+    archive::backup_spec,
+    changes::{draw_change, draw_shortage, draw_volumes_at_risk},
     checks,
+    claims::follow_advice,
     control::create_nodes,
-    faults::{Planned, Targets, draw},
+    faults::{Fault, Planned, Targets, draw},
     instance::forget_members,
     mutants::{Mutant, replace_unguarded},
     operators::Operator,
@@ -60,7 +62,7 @@ impl Scenario {
         scenario
     }
 
-    /// Two faults, or up to three changes with a fault and perhaps a shortage.
+    /// Two faults, or up to three changes with a fault and perhaps a shortage. Every eighth seed puts a volume at risk.
     fn draw(seed: u64) -> Self {
         let random = Random::new(seed ^ 0xFA17);
         let mode = match random.between(0, 100) {
@@ -69,12 +71,16 @@ impl Scenario {
             _ => Mode::Off,
         };
         let acks = if random.percent(75) { 1_u32 } else { 2 };
-        if random.percent(30) {
+        let risks_volumes = seed.is_multiple_of(8);
+        if !risks_volumes && random.percent(30) {
             let faults = (0..2).map(|_| draw(&random, mode)).collect();
             return Self { mode, acks, ..Self::new(seed, Mutant::None, faults) };
         }
         let instances = *random.pick(&[1, 2, 2, 3, 3, 3]);
         let (mode, acks) = if instances == 1 { (Mode::Off, 0) } else { (mode, acks.min(instances - 1)) };
+        if risks_volumes {
+            return Self { seed, mutant: Mutant::None, mode, acks, instances, faults: draw_volumes_at_risk(&random) };
+        }
         let mut faults: Vec<Planned> = (0..*random.pick(&[1, 2, 2, 3])).map(|_| draw_change(&random)).collect();
         faults.push(draw(&random, mode));
         faults.extend(random.percent(60).then(|| draw_shortage(&random)));
@@ -170,6 +176,7 @@ async fn play(world: &Arc<World>, scenario: &Scenario) {
     let targets = Targets { world: Arc::clone(world), operators, instances: scenario.instances };
     let begun_at = elapsed();
     futures::future::join_all(scenario.faults.iter().map(|planned| targets.inflict(planned))).await;
+    follow_advice(world).await;
     note("all faults are healed");
     checks::after_healing(world).await;
     check_ends(world, &scenario.faults, begun_at);
@@ -185,8 +192,11 @@ fn create_cluster(world: &World, scenario: &Scenario) {
     };
     // The smaller volume has no room for a second data directory.
     let size = *world.random.pick(&["10Gi", "20Gi"]);
-    let cluster = json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": {},
+    let mut cluster = json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": {},
         "spec": {"instances": scenario.instances, "storage": {"size": size}, "synchronous": synchronous}});
+    if scenario.faults.iter().any(|planned| planned.fault == Fault::StoreRefuses) {
+        cluster["spec"]["backup"] = backup_spec();
+    }
     let key = ("postgresclusters".to_owned(), "web".to_owned(), "shop".to_owned());
     world.api.edit(|objects| objects.create(key, cluster, "2026-11-25T09:00:00Z"));
 }

@@ -10,9 +10,10 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::{
+    claims::is_going,
     control::{delete_pod, key, run_pod, second},
     random::mix,
-    store::{is_deleted, name_of, ordinal_of},
+    store::{name_of, ordinal_of},
     trace::note,
     world::World,
 };
@@ -76,7 +77,7 @@ fn create_claims(world: &World, templates: &[Value], pod: &str) -> bool {
     templates.iter().all(|template| {
         let name = format!("{}-{pod}", name_of(template));
         if let Some(claim) = world.api.get(CLAIMS, "web", &name) {
-            return !is_deleted(&claim);
+            return !is_going(&claim);
         }
         let mut claim = template.clone();
         claim["status"] = json!({"phase": "Pending"});
@@ -116,7 +117,7 @@ fn create_pod(world: &Arc<World>, set: &Value, templates: &[Value], name: &str) 
 
 /// Gives all claims of a pod their volumes; false if one can't have any.
 pub(crate) fn bind_claims(world: &World, pod: &Value) -> bool {
-    let is_usable = |claim: &Value| !is_deleted(claim) && claim["spec"]["storageClassName"] != MISSING_CLASS;
+    let is_usable = |claim: &Value| !is_going(claim) && claim["spec"]["storageClassName"] != MISSING_CLASS;
     let claims = claims_of(pod).into_iter().map(|name| world.api.get(CLAIMS, "web", name).filter(is_usable));
     let Some(claims) = claims.collect::<Option<Vec<Value>>>() else { return false };
     for claim in claims {
@@ -130,7 +131,7 @@ pub(crate) fn bind_claims(world: &World, pod: &Value) -> bool {
 
 /// A deleted claim goes once no pod on a node uses it.
 fn remove_claims(world: &World) {
-    for name in world.api.pick(CLAIMS, |claim| is_deleted(claim).then(|| name_of(claim).to_owned())) {
+    for name in world.api.pick(CLAIMS, |claim| is_going(claim).then(|| name_of(claim).to_owned())) {
         let uses = |pod: &Value| !pod["spec"]["nodeName"].is_null() && claims_of(pod).contains(&name.as_str());
         let is_mounted = world.running().iter().any(|instance| ordinal_of(&instance.pod) == ordinal_of(&name));
         if !is_mounted && !world.api.list("pods").iter().any(uses) {

@@ -19,6 +19,7 @@ use tokio::time::Instant;
 
 use crate::{
     api::Api,
+    archive::Archive,
     instance::Instance,
     mutants::Mutant,
     net::Net,
@@ -66,6 +67,7 @@ pub(crate) struct World {
     pub(crate) random: Random,
     pub(crate) net: Net,
     pub(crate) api: Api,
+    pub(crate) archive: Archive,
     pub(crate) folder: TempDir,
     pub(crate) mutant: Mutant,
     /// What was acknowledged must not be lost.
@@ -105,6 +107,7 @@ impl World {
             random: Random::new(seed),
             net: Net::new(),
             api: Api::new(),
+            archive: Archive::default(),
             folder: make_folder(),
             mutant,
             required,

@@ -1,0 +1,77 @@
+//! The WAL archive, as far as volumes depend on it. A primary completes segments as empty files, and the agent's own code keeps and counts
+//! them. The uploads are restated here: the store takes a segment's name, unless it refuses.
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use pgherd_agent::archive::kept;
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use crate::{instance::Instance, world::World};
+
+/// What was written, and what the store has of it.
+#[derive(Debug, Default)]
+pub(crate) struct Archive {
+    pub(crate) refuses: AtomicBool,
+    completed: Mutex<BTreeSet<String>>,
+    stored: Mutex<BTreeSet<String>>,
+}
+
+/// `spec.backup`. No simulated pod has the file of this CA, so an agent that turns to the store fails before it opens a connection.
+pub(crate) fn backup_spec() -> Value {
+    json!({"objectStore": {"endpoint": "https://store.invalid", "bucket": "backups",
+        "credentialsSecretRef": {"name": "store"}, "caSecretRef": {"name": "store-ca"}}})
+}
+
+/// The archiver of a container's PostgreSQL, and the agent's uploads of what it has kept.
+pub(crate) async fn keep_archiving(instance: Arc<Instance>) {
+    let (agent, archive) = (&instance.agent, &instance.world.archive);
+    let pg_wal = agent.layout.pgdata.join("pg_wal");
+    let marks = pg_wal.join("archive_status");
+    loop {
+        sleep(Duration::from_secs(3)).await;
+        let Some(server) = instance.server().filter(|server| server.answers()) else { continue };
+        let refuses = archive.refuses.load(Ordering::SeqCst);
+        if server.is_primary() {
+            // Its position is before all WAL of the simulation, so it lies on every history.
+            let name = format!("{:08X}{:016X}", instance.world.next_number(), 0);
+            fs::create_dir_all(&marks).unwrap();
+            fs::write(pg_wal.join(&name), "").unwrap();
+            fs::write(marks.join(format!("{name}.ready")), "").unwrap();
+            archive.completed.lock().unwrap().insert(name.clone());
+            agent.board.update(|status| {
+                status.archive.last_error = refuses.then(|| "access denied".to_owned());
+                status.archive.last_archived = Some(name);
+            });
+        }
+        if refuses {
+            continue;
+        }
+        for name in kept::observe_ready(&pg_wal).filter(|_| server.is_primary()) {
+            fs::remove_file(marks.join(format!("{name}.ready"))).unwrap();
+            fs::remove_file(pg_wal.join(&name)).unwrap();
+            archive.stored.lock().unwrap().insert(name);
+        }
+        for name in kept::observe(&agent.layout) {
+            kept::forget(&agent.layout, &name).unwrap();
+            archive.stored.lock().unwrap().insert(name);
+        }
+    }
+}
+
+/// I11: once the store works again, it gets every segment.
+pub(crate) fn check_archive(world: &World) {
+    let (completed, stored) = (world.archive.completed.lock().unwrap(), world.archive.stored.lock().unwrap());
+    let missing = completed.difference(&stored).count();
+    if missing > 0 {
+        world.violate(format!("I11: {missing} of {} segments never reached the archive", completed.len()));
+    }
+}
