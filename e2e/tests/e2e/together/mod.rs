@@ -5,6 +5,7 @@ mod bad_input;
 mod changing_store;
 mod deletion;
 mod encryption;
+mod guard;
 mod import;
 mod incremental;
 mod job_pods;
