@@ -1,5 +1,7 @@
 # pgherd's image, on any machine with docker or podman:  docker build -t REGISTRY/pgherd:TAG .
 FROM docker.io/library/rust:1.95-bookworm AS compiled
+# The context has no .git. For `pgherd --version`, add --build-arg PGHERD_COMMIT=$(git rev-parse --short=8 HEAD).
+ARG PGHERD_COMMIT
 WORKDIR /source
 COPY . .
 RUN cargo build --release --locked --package pgherd --bin pgherd \

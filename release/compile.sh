@@ -34,6 +34,12 @@ plan() {
   BUILDS+=("$1 $cpu-unknown-linux-gnu pgherd pgherd" "$1 $cpu-unknown-linux-musl pgherd-plugin kubectl-pgherd")
 }
 
+# A release names exactly the present commit. Other builds keep an earlier one while their sources stay the same (operator/build.rs).
+if [ -z "${PGHERD_COMMIT:-}" ] && [ -e .git ] && command -v git >/dev/null; then
+  PGHERD_COMMIT=$(git describe --always --abbrev=8 --exclude='*' --dirty=-modified)
+  export PGHERD_COMMIT
+fi
+
 # What is missing is found before the first long build.
 BUILDS=()
 for platform in "${@:2}"; do plan "$platform"; done

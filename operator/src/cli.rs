@@ -11,7 +11,7 @@ use crate::{
 
 /// PostgreSQL on Kubernetes.
 #[derive(Debug, Parser)]
-#[command(name = "pgherd", version, about)]
+#[command(name = "pgherd", version = env!("PGHERD_BUILD"), about)]
 pub struct Cli {
     /// What to do.
     #[command(subcommand)]

@@ -14,3 +14,8 @@ pub mod operator;
 pub mod server;
 pub mod settings;
 pub mod telemetry;
+
+/// The release, such as `0.4.0`.
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// The commit that this program was built from, or `unknown`. `build.rs` finds it.
+pub const COMMIT: &str = env!("PGHERD_BUILD_COMMIT");

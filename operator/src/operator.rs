@@ -60,6 +60,7 @@ enum End {
 /// If it can't start, also anew.
 pub fn run(args: OperatorArgs) -> Result<ExitCode, Box<dyn Error>> {
     logs::start();
+    tracing::info!(version = crate::VERSION, commit = crate::COMMIT, "pgherd is starting");
     let settings = Settings::load(args)?;
     // What is not optimised needs more than two MiB; what is not used costs nothing.
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().thread_stack_size(8 << 20).build()?;

@@ -10,7 +10,7 @@ const EXIT_CODES: &str = "Exit codes: 0 all is well, or done; 1 error; 2 wrong c
 
 /// Inspect and operate PostgreSQL clusters. Without a verb: which cluster needs you?
 #[derive(Debug, Parser)]
-#[command(name = "kubectl-pgherd", bin_name = "kubectl pgherd", version, after_help = EXIT_CODES)]
+#[command(name = "kubectl-pgherd", bin_name = "kubectl pgherd", version = env!("PGHERD_BUILD"), after_help = EXIT_CODES)]
 pub(crate) struct Cli {
     #[command(subcommand)]
     pub verb: Option<Verb>,

@@ -71,6 +71,10 @@ impl Metrics {
         for part in PARTS {
             drop(metrics.parts.get_or_create(&[("part", part)]));
         }
+        // A gauge, because scrapers that read Prometheus' older text format don't know the type `info`.
+        let build = Family::<Labels<2>, Gauge>::default();
+        build.get_or_create(&[("version", crate::VERSION), ("commit", crate::COMMIT)]).set(1);
+        registry.register("pgherd_build_info", "Always 1; the labels name the operator's version and commit", build);
         registry.register(
             "pgherd_failovers",
             "Failovers and switchovers that were decided, by what set them off",

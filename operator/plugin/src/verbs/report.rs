@@ -69,7 +69,7 @@ pub(crate) async fn run(session: &Session, name: &str, file: Option<&Path>) -> R
     notes.extend(report.missing.iter().cloned());
     let style = Style { width: None, has_colours: false, now: now.to_zoned(TimeZone::UTC), flags: Vec::new() };
     let diagnosis = Diagnosis::new(&cluster, is_away, &style.now);
-    let title = vec![format!("kubectl pgherd {}, {now:.0}", env!("CARGO_PKG_VERSION"))];
+    let title = vec![format!("kubectl pgherd {}, {now:.0}", env!("PGHERD_BUILD"))];
     let parts = [title, screens::status(&diagnosis, &style), screens::explain(&diagnosis, &style), notes.clone()];
     report.files.push(("summary.txt".to_owned(), parts.map(|lines| lines.join("\n") + "\n").join("\n")));
 
