@@ -1,5 +1,5 @@
 //! Every word of a status, with what it means and what to type. The operator's conditions take a [`Reason`], so none exists without help.
-//! `kubectl pgherd explain` and the tables of docs/troubleshoot.md show these texts.
+//! `kubectl pgherd explain` and docs/status-words.md show these texts.
 
 mod alerts;
 pub mod page;

@@ -1,5 +1,5 @@
-//! Writes the manifest of every custom resource into a folder, the reference for users into a file, and the tables of troubleshoot.md beside it:
-//! `crdgen crds docs/api.md`. With `--check` it writes nothing and fails if a file differs. It talks to no cluster.
+//! Writes the manifest of every custom resource into a folder, the reference for users into a file, and status-words.md and alerts.md
+//! beside it: `crdgen crds docs/api.md`. With `--check` it writes nothing and fails if a file differs. It talks to no cluster.
 #![forbid(unsafe_code)]
 
 use std::{
@@ -10,7 +10,7 @@ use std::{
 
 use pgherd_crds::{
     manifest::{ManifestError, file_name, render_manifest},
-    reasons::page::render_troubles,
+    reasons::page::{render_alerts, render_status_words},
     reference::render_reference,
 };
 
@@ -21,12 +21,6 @@ enum CrdgenError {
     Usage,
     #[error(transparent)]
     Manifest(#[from] ManifestError),
-    #[error("failed to read {path}")]
-    Read {
-        path: PathBuf,
-        #[source]
-        source: std::io::Error,
-    },
     #[error("failed to write {path}")]
     Write {
         path: PathBuf,
@@ -64,9 +58,8 @@ fn run() -> Result<(), CrdgenError> {
     }
     let Some(reference) = reference.map(Path::new) else { return Ok(()) };
     write(reference, &render_reference()?, check)?;
-    let path = reference.with_file_name("troubleshoot.md");
-    let page = fs::read_to_string(&path).map_err(|source| CrdgenError::Read { path: path.clone(), source })?;
-    write(&path, &render_troubles(&page), check)
+    write(&reference.with_file_name("status-words.md"), &render_status_words(), check)?;
+    write(&reference.with_file_name("alerts.md"), &render_alerts(), check)
 }
 
 /// Leaves a file that is current alone, so that its time says when it changed.
