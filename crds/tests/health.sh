@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# health.sh : what Argo CD makes of objects by the script in e2e/manifests/argocd.yaml. Each file in tests/health is an object as the operator
+# health.sh : what Argo CD makes of objects by the script in examples/argocd/health-checks.yaml. Each file in tests/health is an object as the operator
 # leaves it; its name begins with the health that is to come out.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
@@ -12,8 +12,8 @@ if ! command -v lua5.1 >/dev/null; then
   (cd "$OUT" && apt-get download -q -o APT::Sandbox::User=root lua5.1 >/dev/null && dpkg -x lua5.1_*.deb package)
   export PATH="$PATH:$OUT/package/usr/bin"
 fi
-sed -n '/&health |$/,/^  [^ ]/{/^    /s/^    //p}' ../../e2e/manifests/argocd.yaml >"$OUT/health.lua"
-[ -s "$OUT/health.lua" ] || { echo "error: argocd.yaml has no script" >&2; exit 1; }
+sed -n '/&health |$/,/^  [^ ]/{/^    /s/^    //p}' ../../examples/argocd/health-checks.yaml >"$OUT/health.lua"
+[ -s "$OUT/health.lua" ] || { echo "error: health-checks.yaml has no script" >&2; exit 1; }
 
 # Argo CD lets a script have no libraries beyond these.
 cat >"$OUT/run.lua" <<'LUA'

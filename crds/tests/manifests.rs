@@ -18,8 +18,8 @@ fn read_again<K: Serialize + DeserializeOwned>(object: &Value) -> Value {
 #[test]
 fn manifests_of_the_documentation_are_accepted_whole() {
     let mut checked = 0;
-    for entry in fs::read_dir("../e2e/manifests").unwrap() {
-        let path = entry.unwrap().path();
+    let paths = fs::read_dir("../examples").unwrap().map(|entry| entry.unwrap().path());
+    for path in paths.filter(|path| path.extension().is_some_and(|extension| extension == "yaml")) {
         let text = fs::read_to_string(&path).unwrap();
         for document in yaml_serde::Deserializer::from_str(&text) {
             let object = Value::deserialize(document).unwrap();

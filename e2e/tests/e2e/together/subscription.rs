@@ -10,7 +10,7 @@ use pgherd_e2e::{
 
 use crate::{in_namespace, manifests};
 
-/// As in e2e/manifests/change-capture.yaml.
+/// As in examples/change-capture.yaml.
 const PUBLISHER: &str = "  postgresql: {parameters: {wal_level: logical}}\n  roles:\n  - {name: capture, passwordSecretRef: {name: \
                          capture}, replication: true, inRoles: [pg_read_all_data]}\n";
 /// The second one is the application's in the new cluster, and there before it: its role and database are called as it says.

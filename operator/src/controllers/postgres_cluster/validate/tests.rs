@@ -70,8 +70,8 @@ fn everything_that_a_user_can_say_is_taken_over() {
 #[test]
 fn manifests_of_the_documentation_are_valid() {
     let mut checked = 0;
-    for entry in std::fs::read_dir("../e2e/manifests").unwrap() {
-        let path = entry.unwrap().path();
+    let paths = std::fs::read_dir("../examples").unwrap().map(|entry| entry.unwrap().path());
+    for path in paths.filter(|path| path.extension().is_some_and(|extension| extension == "yaml")) {
         let text = std::fs::read_to_string(&path).unwrap();
         for document in yaml_serde::Deserializer::from_str(&text) {
             let object = Value::deserialize(document).unwrap();

@@ -1,5 +1,6 @@
-# Change data capture: a role that reads the WAL and all tables, and no superuser. A slot that is made with failover = true
-# goes on after a change of the primary, from PostgreSQL 17.10 and 18.4 on.
+# Change data capture, as with Debezium: the role `capture` reads the WAL and all tables, and is not a superuser.
+# From PostgreSQL 17.10 and 18.4, a slot that is created with `failover = true` survives a change of the primary.
+# Create the Secret `capture` with the key `password` first.
 apiVersion: pgherd.dev/v1alpha1
 kind: PostgresCluster
 metadata: {name: orders}

@@ -1,5 +1,6 @@
-# For Argo CD, which takes kinds that it does not know for healthy at once: with this the next sync wave waits until a database serves.
-#   kubectl --namespace argocd patch configmap argocd-cm --patch-file argocd.yaml
+# Argo CD treats a kind that it does not know as healthy at once. With these health checks, the next sync wave waits until the database is ready.
+# Add them to Argo CD's ConfigMap with a patch, because `kubectl apply` would replace your other settings:
+#   kubectl --namespace argocd patch configmap argocd-cm --patch-file health-checks.yaml
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: argocd-cm}

@@ -1,5 +1,6 @@
-# One cluster for many applications. Each declares its role and its databases where it is declared itself, and finds a Secret of its own.
-# A Service of your own leads in from outside, to whoever is the primary.
+# One cluster for many applications. Each application declares its own role and databases in a PostgresRole, and gets its own Secret.
+# A Service of your own leads from outside Kubernetes to the primary.
+# Create the Secrets `wiki-db` and `chat-db` with the key `password` first.
 apiVersion: pgherd.dev/v1alpha1
 kind: PostgresCluster
 metadata: {name: platform}

@@ -1,5 +1,5 @@
-# A forge that connects without TLS unless told otherwise: it is let in by its password all the same. Of three instances no two are ever on one
-# node; the third waits where there are only two.
+# A database for a code forge that connects without TLS: `tls.mode: Optional` lets it log in with its password anyway.
+# The spread constraint puts the three instances on three different nodes, if there are that many.
 apiVersion: pgherd.dev/v1alpha1
 kind: PostgresCluster
 metadata: {name: forge}

@@ -1,5 +1,6 @@
-# A login service whose password a vault writes, before the cluster is there and anew each day. Names are sorted as in German, whatever locales
-# the image has. Backups go to a store at home without TLS, which is said on purpose.
+# A login service whose password comes from a vault. The vault writes the Secret `login-db` and changes it every day, and pgherd follows.
+# Text is sorted by German rules through ICU, which needs no locale in the image. Backups go to a store without TLS, which `allowHttp` permits.
+# Create the Secret `nas` with that store's keys first.
 apiVersion: v1
 kind: Secret
 metadata: {name: login-db}
@@ -31,7 +32,7 @@ spec:
   schedule: "0 3 * * *"
   retention: {keepFor: 14d}
 ---
-# The first one, without waiting for the night.
+# A manual backup. Retention never deletes it.
 apiVersion: pgherd.dev/v1alpha1
 kind: Backup
 metadata: {name: login-first}

@@ -1,5 +1,5 @@
-# A namespace of a company: its quota wants limits of every pod, Jobs included, a label says who pays, and the store knows the pods by a role
-# instead of keys.
+# A company's namespace. Its quota demands limits on every pod, including backup Jobs. Labels say which team pays.
+# The pods reach Amazon S3 through an IAM role instead of keys. The priority class `database` must exist.
 apiVersion: v1
 kind: ResourceQuota
 metadata: {name: team}

@@ -1,5 +1,6 @@
-# A photo application at home. Its role owns a database that has both extensions before the application starts; somebody with pgAdmin logs in
-# as superuser; a Prometheus Operator finds the instances.
+# A photo application on a home server, with an image of your own. The database and its extensions exist before the application starts.
+# The superuser can log in over the network, for example from pgAdmin. A Prometheus Operator finds the instances.
+# Create the Secrets `photos-db` and `photos-admin` with the key `password` first.
 apiVersion: pgherd.dev/v1alpha1
 kind: PostgresCluster
 metadata: {name: photos}

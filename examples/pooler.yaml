@@ -1,0 +1,20 @@
+# PgBouncer in front of the primary, for many short connections. Applications connect to the Service `shop-pooler`.
+# In mode Transaction, a switchover is only a pause for clients. Read what this mode can't do in docs/pooler.md, and the known problem of
+# the default image in SECURITY.md.
+apiVersion: pgherd.dev/v1alpha1
+kind: PostgresCluster
+metadata:
+  name: shop
+spec:
+  version: 17
+  instances: 3
+  synchronous:
+    mode: Required
+  storage:
+    size: 10Gi
+  pooler:
+    mode: Transaction
+    instances: 2
+    parameters:
+      default_pool_size: 25     # server connections for each role and database, in each pooler pod
+      max_client_conn: 1000
