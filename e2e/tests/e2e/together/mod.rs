@@ -6,6 +6,7 @@ mod changing_store;
 mod deletion;
 mod encryption;
 mod guard;
+mod examples;
 mod import;
 mod incremental;
 mod job_pods;

@@ -1,72 +1,128 @@
-//! Takes the manifests and commands out of README.md and docs/.
+//! Takes the manifests and commands out of the pages for users, and out of examples/. CONTRIBUTING.md describes the conventions.
 
 use std::fs;
 
 use pgherd_e2e::{Result, kubectl::root};
+use pulldown_cmark::{CodeBlockKind, Event, Options, Parser, Tag, TagEnd};
+use serde::Deserialize;
 use serde_json::Value;
+use walkdir::WalkDir;
 
+const PLACES: [&str; 5] = ["README.md", "CHANGELOG.md", "SECURITY.md", "docs", "examples"];
 /// Pages without instructions for users.
 const LEFT_OUT: [&str; 5] = ["api.md", "architecture.md", "backup-format.md", "benchmarks.md", "decisions.md"];
-/// An indented line that begins with another word is output, or part of a script.
-const PROGRAMS: [&str; 12] =
-    ["age-keygen", "cargo", "docker", "helm", "kubectl", "make", "mc", "pg_", "pgherd ", "psql", "velero", "while"];
+/// Keeps the next block from being tried.
+const NOT_RUN: &str = "<!-- not run";
+/// Code in a sentence, or an indented line, is a command only if it begins with one of these.
+const PROGRAMS: [&str; 2] = ["kubectl ", "pgherd "];
 
-/// Each entry has the name of its page.
+pub(super) struct Command {
+    pub(super) page: String,
+    pub(super) text: String,
+    /// What the page shows below it.
+    pub(super) output: String,
+}
+
 #[derive(Default)]
 pub(super) struct Manual {
+    /// Each with the path of its page.
     pub(super) manifests: Vec<(String, Value)>,
-    pub(super) commands: Vec<(String, String)>,
+    /// In the order of their pages.
+    pub(super) commands: Vec<Command>,
 }
 
 impl Manual {
     pub(super) fn read() -> Result<Self> {
-        let mut paths = vec![root().join("README.md")];
-        for entry in fs::read_dir(root().join("docs"))? {
-            paths.push(entry?.path());
-        }
-        paths.sort();
         let mut manual = Self::default();
-        for path in paths {
-            let page = path.file_name().unwrap_or_default().to_string_lossy();
-            if page.ends_with(".md") && !LEFT_OUT.contains(&&*page) {
-                manual.add(&page, &fs::read_to_string(&path)?).map_err(|error| format!("{page}: {error}"))?;
-            }
+        for entry in PLACES.iter().flat_map(|place| WalkDir::new(root().join(place)).sort_by_file_name()) {
+            let path = entry?.into_path();
+            let page = path.strip_prefix(root())?.to_string_lossy();
+            let added = match path.extension().and_then(|extension| extension.to_str()) {
+                Some("md") if LEFT_OUT.iter().any(|name| path.ends_with(name)) => Ok(()),
+                Some("md") => manual.add_page(&page, &fs::read_to_string(&path)?),
+                Some("yaml") => manual.add_manifests(&page, &fs::read_to_string(&path)?),
+                _ => Ok(()),
+            };
+            added.map_err(|error| format!("{page}: {error}"))?;
         }
         Ok(manual)
     }
 
-    fn add(&mut self, page: &str, text: &str) -> Result<()> {
-        for yaml in text.split("```").skip(1).step_by(2).filter_map(|block| block.strip_prefix("yaml")) {
-            self.manifests.push((page.to_owned(), yaml_serde::from_str(yaml)?));
-        }
-        let prose = text.split("```").step_by(2).collect::<String>().replace("\\\n", "");
-        for command in prose.lines().flat_map(find_commands) {
-            let command = command.split(" # ").next().unwrap_or(command).trim();
-            if !self.commands.iter().any(|(_, known)| known == command) {
-                self.commands.push((page.to_owned(), command.to_owned()));
+    fn add_page(&mut self, page: &str, text: &str) -> Result<()> {
+        let (mut events, mut is_left_out) = (Parser::new_ext(text, Options::ENABLE_TABLES), false);
+        while let Some(event) = events.next() {
+            match event {
+                Event::Html(html) if html.starts_with(NOT_RUN) => is_left_out = true,
+                // In a sentence, `kubectl scale` and `kubectl pgherd explain` only name a command.
+                Event::Code(code) if is_command(&code) && code.replace(" pgherd ", " ").split(' ').count() > 2 => {
+                    self.add_commands(page, &code, "")?;
+                }
+                Event::Start(Tag::CodeBlock(kind)) => {
+                    let inside = events.by_ref().take_while(|event| *event != Event::End(TagEnd::CodeBlock));
+                    let code: String = inside.filter_map(into_text).collect();
+                    if !std::mem::take(&mut is_left_out) {
+                        self.add_block(page, &kind, &code)?;
+                    }
+                }
+                _ => {}
             }
         }
         Ok(())
     }
 
-    /// The first manifest of a page that has the field at this JSON pointer.
-    pub(super) fn manifest(&self, page: &str, field: &str) -> Result<Value> {
-        let found = self.manifests.iter().find(|(of, manifest)| of == page && manifest.pointer(field).is_some());
-        Ok(found.ok_or_else(|| format!("{page} has no manifest with {field}"))?.1.clone())
+    fn add_block(&mut self, page: &str, kind: &CodeBlockKind<'_>, code: &str) -> Result<()> {
+        match kind {
+            CodeBlockKind::Indented if is_command(code) => self.add_commands(page, code, ""),
+            CodeBlockKind::Indented => Ok(()),
+            CodeBlockKind::Fenced(language) => match language.as_ref() {
+                "yaml" => self.add_manifests(page, code),
+                "console" => self.add_commands(page, code, "$ "),
+                "sh" => self.add_commands(page, code, ""),
+                _ => Ok(()),
+            },
+        }
     }
 
-    /// Removes the first command that has these words.
-    pub(super) fn take_command(&mut self, words: &str) -> Result<String> {
-        let index = self.commands.iter().position(|(_, command)| command.contains(words));
-        Ok(self.commands.remove(index.ok_or_else(|| format!("the manual has no command with {words}"))?).1)
+    fn add_manifests(&mut self, page: &str, yaml: &str) -> Result<()> {
+        self.manifests.extend(parse_documents(yaml)?.into_iter().map(|manifest| (page.to_owned(), manifest)));
+        Ok(())
+    }
+
+    /// Lines that don't begin with the prompt are the output of the command before them.
+    fn add_commands(&mut self, page: &str, code: &str, prompt: &str) -> Result<()> {
+        let (mut lines, first) = (code.lines().filter(|line| !line.is_empty()), self.commands.len());
+        while let Some(line) = lines.next() {
+            let Some(start) = line.strip_prefix(prompt) else {
+                if let Some(command) = self.commands[first..].last_mut() {
+                    command.output += &format!("{line}\n");
+                }
+                continue;
+            };
+            let mut text = start.split("  # ").next().unwrap_or(start).trim_end().to_owned();
+            while ["\\", "|", "&&"].iter().any(|end| text.ends_with(end)) {
+                text += &format!("\n{}", lines.next().ok_or("a command has no end")?);
+            }
+            if text.contains("<<'EOF'") || text.contains("<<EOF") {
+                let document = lines.by_ref().take_while(|line| *line != "EOF").collect::<Vec<_>>().join("\n");
+                if document.starts_with("apiVersion:") {
+                    self.add_manifests(page, &document)?;
+                }
+                text += &format!("\n{document}\nEOF");
+            }
+            self.commands.push(Command { page: page.to_owned(), text, output: String::new() });
+        }
+        Ok(())
     }
 }
 
-/// In a sentence, two words such as `kubectl scale` only name a command.
-fn find_commands(line: &str) -> Vec<&str> {
-    let code: Vec<&str> = match line.strip_prefix("    ") {
-        Some(code) => vec![code],
-        None => line.split('`').skip(1).step_by(2).filter(|code| code.split(' ').count() > 2).collect(),
-    };
-    code.into_iter().filter(|code| PROGRAMS.iter().any(|program| code.starts_with(program))).collect()
+pub(crate) fn parse_documents(yaml: &str) -> Result<Vec<Value>> {
+    yaml_serde::Deserializer::from_str(yaml).map(|document| Ok(Value::deserialize(document)?)).collect()
+}
+
+fn is_command(code: &str) -> bool {
+    PROGRAMS.iter().any(|program| code.starts_with(program))
+}
+
+fn into_text(event: Event<'_>) -> Option<String> {
+    if let Event::Text(text) = event { Some(text.into_string()) } else { None }
 }
