@@ -71,7 +71,14 @@ impl Api {
     }
 
     pub(crate) async fn get(&self, kind: Kind, name: &str) -> Result<Value> {
-        self.send("get", kind, self.path(kind).get(name, &GetParams::default())?).await
+        match self.send("get", kind, self.path(kind).get(name, &GetParams::default())?).await {
+            Err(Error::NotFound(why)) if kind == CLUSTERS => match self.list(CLUSTERS, &ListParams::default()).await {
+                Ok(clusters) => Err(Error::NotFound(format!("{why}. {}", name_clusters(name, &clusters)))),
+                // The user may lack the right to list. The first error is the one that counts.
+                Err(_) => Err(Error::NotFound(why)),
+            },
+            outcome => outcome,
+        }
     }
 
     pub(crate) async fn list(&self, kind: Kind, selection: &ListParams) -> Result<Vec<Value>> {
@@ -159,4 +166,29 @@ impl Api {
 
 fn find_cause(error: &dyn std::error::Error) -> String {
     error.source().map_or_else(|| error.to_string(), find_cause)
+}
+
+/// What the user may have meant by a cluster that does not exist.
+fn name_clusters(asked: &str, clusters: &[Value]) -> String {
+    let known: Vec<&str> = clusters.iter().map(Fields::name).collect();
+    match known.iter().find(|cluster| pgherd_crds::names::ordinal(cluster, asked).is_some()) {
+        Some(cluster) => format!("{asked} is the name of an instance; its cluster is {cluster}."),
+        None if known.is_empty() => {
+            "There is no cluster in that namespace; kubectl pgherd -A lists all of them.".to_owned()
+        }
+        None => format!("The clusters there are: {}.", known.join(", ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cluster_that_is_not_found_is_answered_with_those_that_exist() {
+        let clusters = ["blog", "shop"].map(|name| json!({"metadata": {"name": name}}));
+        assert_eq!(name_clusters("shp", &clusters), "The clusters there are: blog, shop.");
+        assert_eq!(name_clusters("shop-0", &clusters), "shop-0 is the name of an instance; its cluster is shop.");
+        assert!(name_clusters("shop", &[]).contains("-A"));
+    }
 }

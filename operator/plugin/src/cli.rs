@@ -92,7 +92,7 @@ pub(crate) enum Verb {
         #[command(flatten)]
         cluster: Named,
         /// The instance [default: the primary]
-        #[arg(value_parser = parse_name)]
+        #[arg(value_parser = parse_pod)]
         pod: Option<String>,
         /// Arguments for psql
         #[arg(last = true)]
@@ -101,11 +101,12 @@ pub(crate) enum Verb {
     /// Make a backup, and wait until it is restorable
     Backup(Change),
     /// Let another instance take over as primary
+    #[command(aliases = ["switchover", "promote"])]
     Move {
         #[command(flatten)]
         change: Change,
         /// The new primary [default: the best replica]
-        #[arg(value_parser = parse_name)]
+        #[arg(value_parser = parse_pod)]
         pod: Option<String>,
         /// Promote POD although the failover is blocked. Commits can be lost
         #[arg(long, requires = "pod")]
@@ -116,7 +117,7 @@ pub(crate) enum Verb {
         #[command(flatten)]
         change: Change,
         /// The replica
-        #[arg(value_parser = parse_name)]
+        #[arg(value_parser = parse_pod)]
         pod: String,
         /// Also replace its volumes, as for a replica that does not answer
         #[arg(long)]
@@ -126,6 +127,18 @@ pub(crate) enum Verb {
     Restore(Restore),
     /// Install tab completion beside this program
     Completion,
+    // People try the following verbs, which other plugins have.
+    #[command(hide = true, aliases = ["get", "ls"])]
+    List {
+        #[arg(short = 'A', long)]
+        all_namespaces: bool,
+    },
+    #[command(hide = true)]
+    Version,
+    #[command(hide = true)]
+    Restart(Unread),
+    #[command(hide = true, alias = "log")]
+    Logs(Unread),
     #[command(hide = true)]
     Complete {
         #[arg(last = true)]
@@ -133,17 +146,40 @@ pub(crate) enum Verb {
     },
 }
 
+/// The arguments of a verb that only names the command to use instead.
+#[derive(Debug, Args)]
+pub(crate) struct Unread {
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+    words: Vec<String>,
+}
+
+impl Unread {
+    fn cluster(&self) -> String {
+        self.words.first().and_then(|word| parse_cluster(word).ok()).unwrap_or_else(|| "CLUSTER".to_owned())
+    }
+
+    pub(crate) fn hint_at_restart(&self) -> String {
+        let command = format!("kubectl annotate pgc {} pgherd.dev/restart=now", self.cluster());
+        format!("There is no verb restart. This restarts the instances one by one: {command}")
+    }
+
+    pub(crate) fn hint_at_logs(&self) -> String {
+        let command = format!("kubectl logs -l pgherd.dev/cluster={} -c postgres --prefix", self.cluster());
+        format!("There is no verb logs. This shows the logs of all instances: {command}")
+    }
+}
+
 #[derive(Debug, Args)]
 pub(crate) struct Named {
     /// The cluster
-    #[arg(value_parser = parse_name)]
+    #[arg(value_parser = parse_cluster)]
     pub name: String,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct Change {
     /// The cluster
-    #[arg(value_parser = parse_name)]
+    #[arg(value_parser = parse_cluster)]
     pub name: String,
     /// Don't ask, unless data can be lost
     #[arg(short, long)]
@@ -160,9 +196,12 @@ pub(crate) struct Change {
 pub(crate) struct Restore {
     #[command(flatten)]
     pub change: Change,
-    /// 10:21 (the last one), "2026-11-22 10:21:30", or RFC 3339
+    /// latest, 10:21 (the last one), "5 minutes ago", "2026-11-22 10:21:30 UTC", or RFC 3339
     #[arg(long, value_name = "TIME")]
     pub to: String,
+    /// Follow this timeline [default: the one that was being written at TIME]
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
+    pub timeline: Option<u32>,
     /// Set the cluster itself back. Later writes are lost
     #[arg(long)]
     pub in_place: bool,
@@ -178,6 +217,20 @@ fn parse_name(text: &str) -> Result<String, &'static str> {
         true => Ok(text.to_owned()),
         false => Err("a name has only a-z, 0-9 and '-', such as shop"),
     }
+}
+
+/// Also with its kind before it, as kubectl takes and prints it.
+fn parse_cluster(text: &str) -> Result<String, &'static str> {
+    parse_with_kind(text, &["pgc", "postgrescluster", "postgresclusters"])
+}
+
+fn parse_pod(text: &str) -> Result<String, &'static str> {
+    parse_with_kind(text, &["po", "pod", "pods"])
+}
+
+fn parse_with_kind(text: &str, kinds: &[&str]) -> Result<String, &'static str> {
+    let is_known = |kind: &str| kinds.contains(&kind.to_lowercase().trim_end_matches(".pgherd.dev"));
+    parse_name(text.split_once('/').filter(|(kind, _)| is_known(kind)).map_or(text, |(_, name)| name))
 }
 
 /// A bare number is seconds, as for kubectl.
@@ -200,6 +253,24 @@ mod tests {
         assert_eq!(cli.connection.to_arguments(), ["-n", "prod", "--as", "ann"]);
         assert_eq!(cli.timeout, Some(Duration::from_secs(90)));
         assert_eq!(cli.connection.request_timeout, Some(Duration::from_secs(5)));
+    }
+
+    #[test]
+    fn names_may_have_their_kind_and_the_verbs_of_other_plugins_are_understood() {
+        for line in
+            ["move pgc/shop pod/shop-1", "promote postgrescluster.pgherd.dev/shop shop-1", "switchover shop po/shop-1"]
+        {
+            let Some(Verb::Move { change, pod, .. }) = parse(&format!("pgherd {line}")).unwrap().verb else {
+                panic!("{line}")
+            };
+            assert_eq!((change.name.as_str(), pod.as_deref()), ("shop", Some("shop-1")));
+        }
+        assert!(parse("pgherd status pod/shop-1").is_err() && parse("pgherd status pgc/../x").is_err());
+        assert!(matches!(parse("pgherd list -A").unwrap().verb, Some(Verb::List { all_namespaces: true })));
+        let Some(Verb::Restart(words)) = parse("pgherd restart pgc/shop --now").unwrap().verb else {
+            panic!("no hint")
+        };
+        assert!(words.hint_at_restart().ends_with("kubectl annotate pgc shop pgherd.dev/restart=now"));
     }
 
     #[test]

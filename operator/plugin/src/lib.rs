@@ -15,7 +15,7 @@ mod time;
 mod verbs;
 mod wait;
 
-use clap::Parser;
+use clap::{CommandFactory, Parser};
 #[cfg(not(unix))]
 use tokio::signal::ctrl_c as await_signal;
 
@@ -62,7 +62,7 @@ async fn await_signal() -> std::io::Result<()> {
 
 /// The session outlives the verb, so that a request can be taken back after Ctrl-C.
 async fn dispatch(cli: &Cli, slot: &mut Option<Session>) -> Result<i32> {
-    if cli.all_namespaces && cli.verb.is_some() {
+    if cli.all_namespaces && !matches!(cli.verb, None | Some(Verb::List { .. })) {
         return Err(Error::WrongCall("-A only lists clusters. With a verb, write -n NAMESPACE.".to_owned()));
     }
     let session = async move { Session::open(cli).await.map(move |session| &*Option::insert(slot, session)) };
@@ -84,6 +84,10 @@ async fn dispatch(cli: &Cli, slot: &mut Option<Session>) -> Result<i32> {
             rebuild::run(session.await?, change, pod, *delete_volumes).await
         }
         Some(Verb::Restore(call)) => restore::run(session.await?, call).await,
+        Some(Verb::List { all_namespaces }) => show::list(session.await?, cli.all_namespaces || *all_namespaces).await,
+        Some(Verb::Version) => terminal::print(Cli::command().render_version().trim_end()).map(|()| error::DONE),
+        Some(Verb::Restart(words)) => Err(Error::WrongCall(words.hint_at_restart())),
+        Some(Verb::Logs(words)) => Err(Error::WrongCall(words.hint_at_logs())),
         Some(Verb::Completion) => completion::install(),
         Some(Verb::Complete { words }) => completion::complete(words).await,
     }

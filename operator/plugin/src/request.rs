@@ -11,7 +11,27 @@ use crate::{
 #[derive(Clone, Debug)]
 pub(crate) enum Request {
     Annotation { key: &'static str, value: String },
-    Restore { id: String, target: Timestamp },
+    Restore { id: String, goal: Goal },
+}
+
+/// What a restore is to reach.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Goal {
+    /// None for the end of the archive.
+    pub time: Option<Timestamp>,
+    pub timeline: Option<u32>,
+}
+
+impl Goal {
+    /// Adds `target` and `timeline` to `spec.restore` or `spec.bootstrap.recovery`.
+    pub(crate) fn write_into(self, request: &mut Value) {
+        if let Some(time) = self.time {
+            request["target"]["time"] = json!(time.to_string());
+        }
+        if let Some(timeline) = self.timeline {
+            request["timeline"] = json!(timeline);
+        }
+    }
 }
 
 impl Request {
@@ -34,7 +54,7 @@ impl Request {
     pub(crate) fn build_patch(&self, cluster: &Value) -> Value {
         match self {
             Self::Annotation { key, value } => json!({"metadata": {"annotations": {*key: value}}}),
-            Self::Restore { id, target } => {
+            Self::Restore { id, goal } => {
                 // A merge would keep the backup, timeline and target of an earlier restore.
                 let cleared = |path: &str| -> Value {
                     let fields = cluster.at(path).as_object().into_iter().flatten();
@@ -42,8 +62,10 @@ impl Request {
                 };
                 let mut restore = cleared("spec.restore");
                 restore["id"] = json!(id);
-                restore["target"] = cleared("spec.restore.target");
-                restore["target"]["time"] = json!(target.to_string());
+                if goal.time.is_some() {
+                    restore["target"] = cleared("spec.restore.target");
+                }
+                goal.write_into(&mut restore);
                 json!({"spec": {"restore": restore}})
             }
         }
@@ -77,7 +99,7 @@ mod tests {
     use super::*;
 
     fn restore() -> Request {
-        Request::Restore { id: "new".into(), target: Timestamp::UNIX_EPOCH }
+        Request::Restore { id: "new".into(), goal: Goal { time: Some(Timestamp::UNIX_EPOCH), timeline: None } }
     }
 
     #[test]
@@ -85,6 +107,11 @@ mod tests {
         let cluster = json!({"spec": {"restore": {"id": "old", "timeline": 1, "target": {"lsn": "0/1"}}}});
         let expected = json!({"id": "new", "timeline": null, "target": {"lsn": null, "time": "1970-01-01T00:00:00Z"}});
         assert_eq!(restore().build_patch(&cluster).at("spec.restore"), &expected);
+        let latest = Request::Restore { id: "new".into(), goal: Goal { time: None, timeline: Some(2) } };
+        assert_eq!(
+            latest.build_patch(&cluster).at("spec.restore"),
+            &json!({"id": "new", "timeline": 2, "target": null})
+        );
     }
 
     #[test]

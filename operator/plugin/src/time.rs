@@ -1,9 +1,10 @@
 //! Shows and reads times in the user's zone. Pure: the present is passed in.
 
 use jiff::{
-    RoundMode, Timestamp, TimestampRound, Unit, Zoned,
+    RoundMode, Span, Timestamp, TimestampRound, Unit, Zoned,
     civil::{DateTime, Time},
-    tz::AmbiguousOffset,
+    fmt::strtime,
+    tz::{AmbiguousOffset, TimeZone},
 };
 
 use crate::error::{Error, Result};
@@ -19,10 +20,15 @@ pub(crate) fn second(time: Timestamp, now: &Zoned) -> String {
     format!("{}:{}", minute(time, now), time.strftime("%S"))
 }
 
-/// `10:22 to 10:40`, rounded inwards, because people type what they see. It has seconds where no whole minute lies within.
+/// `2026-11-22 10:21:30 CET`: nothing is left to be guessed.
+pub(crate) fn in_full(time: Timestamp, now: &Zoned) -> String {
+    time.to_zoned(now.time_zone().clone()).strftime("%F %T%.f %Z").to_string()
+}
+
+/// `10:22 to 10:40`, rounded inwards, because people type what they see. It has seconds where its ends would look equal without.
 pub(crate) fn window(from: Timestamp, to: Timestamp, now: &Zoned) -> String {
     let up = |unit| from.round(TimestampRound::new().smallest(unit).mode(RoundMode::Ceil)).ok().filter(|up| *up <= to);
-    match up(Unit::Minute) {
+    match up(Unit::Minute).filter(|from| minute(*from, now) != minute(to, now)) {
         Some(from) => format!("{} to {}", minute(from, now), minute(to, now)),
         None => format!("{} to {}", second(up(Unit::Second).unwrap_or(from), now), second(to, now)),
     }
@@ -51,26 +57,60 @@ pub(crate) fn span(seconds: i64) -> String {
 /// Reads the value of `--to`. It never guesses between two moments.
 pub(crate) fn parse_target(text: &str, now: &Zoned) -> Result<Timestamp> {
     let wrong = |why: &str| Error::WrongCall(format!("--to {text:?} {why}"));
-    let target = match text.parse::<Timestamp>() {
-        Ok(target) => target,
-        Err(_) => {
-            let local = parse_local(text, now)
-                .ok_or_else(|| wrong("is not a time. Write 10:21, \"2026-11-22 10:21:30\" or 2026-11-22T09:21:30Z."))?;
-            let moment = now.time_zone().to_ambiguous_timestamp(local);
-            if let AmbiguousOffset::Fold { before, after } = moment.offset() {
-                return Err(wrong(&format!("is repeated by a clock change. Write {local}{before} or {local}{after}.")));
-            }
-            moment.unambiguous().map_err(|_| wrong("does not exist in your time zone: a clock change skips it."))?
-        }
+    let text = text.trim();
+    let ago = || now.checked_add(text.parse::<Span>().ok().filter(|_| text.ends_with(" ago"))?).ok();
+    let target = match text.parse::<Timestamp>().ok().or_else(|| Some(ago()?.timestamp())) {
+        Some(target) => target,
+        None => parse_clock(text, now).map_err(|why| wrong(&why))?,
     };
-    if target > now.timestamp() { Err(wrong("is in the future.")) } else { Ok(target) }
+    if target > now.timestamp() {
+        Err(wrong(&format!("is in the future: {}.", in_full(target, now))))
+    } else {
+        Ok(target)
+    }
+}
+
+/// A time of day with or without a date and a zone. The error completes a sentence about the text.
+fn parse_clock(text: &str, now: &Zoned) -> std::result::Result<Timestamp, String> {
+    let unread = || "is not a time. Write latest, 10:21, \"2026-11-22 10:21:30\" or 2026-11-22T09:21:30Z.".to_owned();
+    // A zone begins with the first sign or letter behind the first colon.
+    let colon = text.find(':').ok_or_else(unread)?;
+    let start = text[colon..].find(|c: char| c.is_alphabetic() || "+-".contains(c)).map_or(text.len(), |at| colon + at);
+    let (clock, zone) = (text[..start].trim_end(), &text[start..]);
+    let offset = || ["%:::z", "%:z", "%z"].into_iter().find_map(|format| strtime::parse(format, zone).ok()?.offset());
+    let fixed = match zone.to_uppercase().as_str() {
+        "UTC" | "GMT" | "Z" => Some(TimeZone::UTC),
+        _ => offset().map(TimeZone::fixed),
+    };
+    let name = Some(zone).filter(|zone| fixed.is_none() && !zone.is_empty());
+    let now = fixed.map_or_else(|| now.clone(), |zone| now.with_time_zone(zone));
+    let local = parse_local(clock, &now).ok_or_else(unread)?;
+    let moment = now.time_zone().to_ambiguous_timestamp(local);
+    if let Some(name) = name {
+        // Names such as IST stand for several zones, so only that of the user's own zone is understood.
+        let has_name =
+            |time: &Timestamp| now.time_zone().to_offset_info(*time).abbreviation().eq_ignore_ascii_case(name);
+        let mut readings = [moment.earlier(), moment.later()].into_iter().flatten();
+        let unknown =
+            format!("has the zone {name}, which was not yours then. Write UTC or an offset such as +01 instead.");
+        return readings.find(has_name).ok_or(unknown);
+    }
+    if let AmbiguousOffset::Fold { before, after } = moment.offset() {
+        return Err(format!("is repeated by a clock change. Write {local}{before} or {local}{after}."));
+    }
+    moment.unambiguous().map_err(|_| "does not exist in your time zone: a clock change skips it.".to_owned())
 }
 
 fn parse_local(text: &str, now: &Zoned) -> Option<DateTime> {
+    let of_day = |text: &str| ["%H:%M", "%T%.f"].into_iter().find_map(|format| Time::strptime(format, text).ok());
+    match text.split_once(' ') {
+        Some(("today", time)) => return Some(now.date().to_datetime(of_day(time)?)),
+        Some(("yesterday", time)) => return Some(now.date().yesterday().ok()?.to_datetime(of_day(time)?)),
+        _ => {}
+    }
     let mut dated = ["%F %H:%M", "%F %T%.f", "%FT%H:%M", "%FT%T%.f"].into_iter();
     dated.find_map(|format| DateTime::strptime(format, text).ok()).or_else(|| {
-        let time = ["%H:%M", "%T%.f"].into_iter().find_map(|format| Time::strptime(format, text).ok())?;
-        let today = now.date().to_datetime(time);
+        let today = now.date().to_datetime(of_day(text)?);
         let has_passed = now.time_zone().to_ambiguous_timestamp(today).earlier().ok()? <= now.timestamp();
         if has_passed { Some(today) } else { today.yesterday().ok() }
     })
@@ -94,17 +134,34 @@ mod tests {
             ("2026-07-01 10:21", "2026-07-01T08:21:00Z"),
             ("2026-12-23 09:21:30.25+00", "2026-12-23T09:21:30.25Z"),
             ("2026-10-25T02:30:00+02", "2026-10-25T00:30:00Z"),
+            ("2026-12-23 09:30:15.387 UTC", "2026-12-23T09:30:15.387Z"),
+            ("2026-12-23 10:30:15 +0100", "2026-12-23T09:30:15Z"),
+            ("2026-12-23 06:30:15 -03", "2026-12-23T09:30:15Z"),
+            ("09:30 GMT", "2026-12-23T09:30:00Z"),
+            ("10:21+05:30", "2026-12-23T04:51:00Z"),
+            ("10:30 CET", "2026-12-23T09:30:00Z"),
+            ("2026-10-25 02:30 CEST", "2026-10-25T00:30:00Z"),
+            ("5 minutes ago", "2026-12-23T09:35:00Z"),
+            ("yesterday 09:30", "2026-12-22T08:30:00Z"),
         ] {
             assert_eq!(parse(text, "2026-12-23T10:40"), expected);
         }
     }
 
     #[test]
+    fn a_window_has_seconds_where_its_ends_would_look_equal() {
+        let [from, to] = ["09:29:51", "09:30:20"].map(|time| format!("2026-12-23T{time}Z").parse().unwrap());
+        assert_eq!(window(from, to, &"2026-12-23T09:40[UTC]".parse().unwrap()), "09:29:51 to 09:30:20");
+    }
+
+    #[test]
     fn an_unclear_target_is_refused() {
         for (text, expected) in [
             ("2026-12-22", "is not a time"),
-            ("10:21+05:00", "is not a time"),
-            ("2026-12-24 10:00", "in the future"),
+            ("5 minutes", "is not a time"),
+            ("10:21 IST", "has the zone IST"),
+            ("10:21 pm", "has the zone pm"),
+            ("2026-12-24 10:00", "in the future: 2026-12-24 10:00:00 CET"),
             ("2026-03-29 02:30", "skips it"),
             ("2026-10-25 02:30", "2026-10-25T02:30:00+02 or 2026-10-25T02:30:00+01"),
         ] {

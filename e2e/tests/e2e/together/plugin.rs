@@ -4,7 +4,12 @@ mod away;
 mod call;
 mod report;
 
-use pgherd_e2e::{Result, cluster::Cluster, kubectl::apply, postgres::psql};
+use pgherd_e2e::{
+    Result,
+    cluster::Cluster,
+    kubectl::{apply, kubectl},
+    postgres::psql,
+};
 use serde_json::json;
 
 use self::call::Plugin;
@@ -31,7 +36,8 @@ async fn every_verb_of_the_plugin_does_its_job() -> Result<()> {
         cluster.patch(json!({"spec": {"suspend": true}})).await?;
         edit.expect("move c --yes", 5, "is suspended").await?;
         cluster.wait_condition("Suspended", "True").await?;
-        view.expect("explain c", 3, "! Suspended").await
+        view.expect("explain c", 3, "! Suspended").await?;
+        names_what_is_left(&cluster, &edit).await
     })
     .await
 }
@@ -80,5 +86,16 @@ async fn restores(cluster: &Cluster, edit: &Plugin) -> Result<()> {
         edit.expect(&format!("restore c --to {target} {how}"), 0, &format!("{name} has what was committed by")).await?;
         edit.expect(&format!("psql {name} -- -c TABLE\torders"), 0, "precious").await?;
     }
-    Ok(())
+    // A copy of the same name gets no old data, and a timeline leads to what the restore in place has left behind.
+    kubectl(namespace, &["delete", "pgc/copy"]).await?;
+    edit.expect("restore pgc/c --to latest --timeline 1 --into copy --yes", 0, "kubectl delete pgc copy").await?;
+    edit.expect("psql copy pod/copy-0 -- -c TABLE\torders", 0, "(0 rows)").await?;
+    edit.expect("status cpy", 1, "The clusters there are: c, copy.").await
+}
+
+async fn names_what_is_left(cluster: &Cluster, edit: &Plugin) -> Result<()> {
+    cluster.patch(json!({"spec": {"suspend": false}})).await?;
+    kubectl(&cluster.namespace, &["delete", "pgc/c"]).await?;
+    edit.expect("restore c --to latest", 1, "These Backups of c are left").await?;
+    edit.expect("restore c --to latest", 1, "The volumes of c are still there").await
 }

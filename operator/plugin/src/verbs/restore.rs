@@ -1,6 +1,7 @@
 //! `restore`: checks the time, and lets the user choose between a new cluster and the same one.
 
 mod beside;
+mod deleted;
 mod in_place;
 
 use jiff::{Timestamp, Zoned, tz::TimeZone};
@@ -12,43 +13,50 @@ use crate::{
     cli::Restore,
     error::{Error, Result},
     json::Fields,
+    request::Goal,
     session::Session,
     terminal, time,
 };
 
 pub(crate) async fn run(session: &Session, call: &Restore) -> Result<i32> {
     let (change, now) = (&call.change, session.now());
-    let target = time::parse_target(&call.to, &now)?;
-    let cluster = session.api.get(CLUSTERS, &change.name).await?;
+    let is_latest = ["latest", "now"].contains(&call.to.trim().to_lowercase().as_str());
+    let time = if is_latest { None } else { Some(time::parse_target(&call.to, &now)?) };
+    let goal = Goal { time, timeline: call.timeline };
+    let cluster = match session.api.get(CLUSTERS, &change.name).await {
+        Err(Error::NotFound(why)) => return Err(deleted::explain(session, call, goal, why).await),
+        outcome => outcome?,
+    };
     require_store(&cluster)?;
-    let introduction = introduce(&cluster, target, &now)?;
+    let introduction = introduce(&cluster, goal, &now)?;
     if !change.dry_run {
         introduction.iter().try_for_each(|line| session.say(line))?;
     }
     if call.in_place {
-        return in_place::run(session, change, &cluster, target).await;
+        return in_place::run(session, change, &cluster, goal).await;
     }
-    let name = call.into.clone().unwrap_or_else(|| beside::name_copy(&change.name, target, &now));
-    let copy = beside::prepare(session, &cluster, &name, target).await?;
+    let name =
+        call.into.clone().unwrap_or_else(|| beside::name_copy(&change.name, time.unwrap_or(now.timestamp()), &now));
+    let copy = beside::prepare(session, &cluster, &name, goal).await?;
     if change.dry_run {
         return session.print_object(&copy);
     }
     session.api.require("create", CLUSTERS, "").await?;
     if !terminal::can_ask() || change.yes || change.confirm.is_some() || call.into.is_some() {
         terminal::confirm(change, &format!("The new cluster {name} gets the data.")).await?;
-        return beside::run(session, &copy).await;
+        return beside::run(session, &change.name, &copy).await;
     }
     terminal::warn(&format!("  1  beside it, as {name}: clients notice nothing"));
     terminal::warn("  2  in place: an outage, and later writes are lost");
     match terminal::ask("Which? [1]").await?.as_str() {
-        "" | "1" => beside::run(session, &copy).await,
-        "2" => in_place::run(session, change, &cluster, target).await,
+        "" | "1" => beside::run(session, &change.name, &copy).await,
+        "2" => in_place::run(session, change, &cluster, goal).await,
         _ => Err(terminal::declined()),
     }
 }
 
 /// Says what can be restored, and how the time was understood. The operator judges the window's end, which moves.
-fn introduce(cluster: &Value, target: Timestamp, now: &Zoned) -> Result<Vec<String>> {
+fn introduce(cluster: &Value, goal: Goal, now: &Zoned) -> Result<Vec<String>> {
     let (name, window) = (cluster.name(), cluster.at("status.backup"));
     // The window learns of a new backup a moment later.
     if window["backups"] == 0 && cluster.at("status.lastBackup").is_null() {
@@ -56,15 +64,24 @@ fn introduce(cluster: &Value, target: Timestamp, now: &Zoned) -> Result<Vec<Stri
     }
     let mut lines = Vec::new();
     if let Some(earliest) = window.time("earliestTime") {
-        // An older backup can reach a time before a gap.
-        if target < earliest && window.items("gaps").is_empty() {
+        // An older backup can reach a time before a gap, or on an abandoned timeline.
+        if let Some(target) =
+            goal.time.filter(|target| *target < earliest && goal.timeline.is_none() && window.items("gaps").is_empty())
+        {
             let first = Timestamp::from_second(earliest.as_second() + 1).unwrap_or(earliest);
-            return Err(Error::Refused(format!("{name} can go back only as far as {}.", time::second(first, now))));
+            let (target, first) = (time::in_full(target, now), time::in_full(first, now));
+            return Err(Error::Refused(format!(
+                "the target is {target}, but {name} can go back only as far as {first}."
+            )));
         }
         let latest = window.time("latestTime").unwrap_or(earliest).max(earliest);
         let window = time::window(earliest, latest, now);
         lines.push(format!("{name} can go back to any moment from {window}, perhaps later."));
     }
+    let Some(target) = goal.time else {
+        lines.push("The target is the end of the archive.".to_owned());
+        return Ok(lines);
+    };
     let (local, utc) = (time::second(target, now), time::second(target, &now.with_time_zone(TimeZone::UTC)));
     lines.push(match local == utc {
         true => format!("The target is {utc} UTC."),
@@ -73,12 +90,21 @@ fn introduce(cluster: &Value, target: Timestamp, now: &Zoned) -> Result<Vec<Stri
     Ok(lines)
 }
 
-/// The last line of a restore. `request` is the path of the part of the spec that asked for it.
-fn describe_result(cluster: &Value, request: &str, now: &Zoned) -> String {
-    match cluster.at(request).time("target.time") {
-        Some(target) => format!("{} has what was committed by {}", cluster.name(), time::second(target, now)),
-        None => format!("{} is restored", cluster.name()),
-    }
+/// The line that ends a restore. `request` is the path of the part of the spec that asked for it, and `result` that of its status.
+fn describe_result(cluster: &Value, request: &str, result: &str, now: &Zoned) -> String {
+    let (name, result) = (cluster.name(), cluster.at(result));
+    let mut text = match cluster.at(request).time("target.time") {
+        Some(target) => format!("{name} has what was committed by {}", time::second(target, now)),
+        None => format!("{name} has all that was archived"),
+    };
+    text.extend(result.number("sourceTimeline").map(|timeline| format!(" on timeline {timeline}")));
+    text.extend(
+        result.time("lastTransaction").map(|last| format!("; its last commit is from {}", time::in_full(last, now))),
+    );
+    text.extend(
+        result.items("differences").iter().filter_map(Value::as_str).map(|difference| format!(". Note: {difference}")),
+    );
+    text
 }
 
 #[cfg(test)]
@@ -88,16 +114,31 @@ mod tests {
 
     #[test]
     fn the_target_is_shown_in_both_zones_and_refused_before_the_first_backup() {
-        let introduce = |target: &str| introduce(&cluster(), target.parse().unwrap(), &now());
+        let introduce =
+            |target: &str| introduce(&cluster(), Goal { time: target.parse().ok(), timeline: None }, &now());
         assert_eq!(introduce("2026-12-18T01:50:00Z").unwrap()[1], "02:50:00 in Europe/Berlin is 01:50:00 UTC.");
-        let refusal = introduce("2026-12-18T01:44:15Z").unwrap_err();
-        assert_eq!(refusal.to_string(), "Refused: old can go back only as far as 02:44:16.");
+        assert_eq!(introduce("latest").unwrap()[1], "The target is the end of the archive.");
+        let refusal = introduce("2026-12-17T09:21:00Z").unwrap_err().to_string();
+        assert_eq!(
+            refusal,
+            "Refused: the target is 2026-12-17 10:21:00 CET, but old can go back only as far as 2026-12-18 02:44:16 CET."
+        );
+    }
+
+    #[test]
+    fn the_result_names_the_timeline_the_last_commit_and_what_is_wrong_with_the_data() {
+        let mut cluster = cluster();
+        cluster["status"]["restore"] = serde_json::json!({"sourceTimeline": 1, "lastTransaction": "2026-12-18 01:50:52.5+00", "differences": ["d is invalid"]});
+        assert_eq!(
+            describe_result(&cluster, "spec.restore", "status.restore", &now()),
+            "old has all that was archived on timeline 1; its last commit is from 2026-12-18 02:50:52.5 CET. Note: d is invalid"
+        );
     }
 
     #[test]
     fn a_cluster_without_a_backup_gets_no_copy() {
         let cluster = serde_json::json!({"metadata": {"name": "one"}, "status": {"backup": {"backups": 0}}});
-        let refusal = introduce(&cluster, now().timestamp(), &now()).unwrap_err();
+        let refusal = introduce(&cluster, Goal { time: None, timeline: None }, &now()).unwrap_err();
         assert_eq!(refusal.to_string(), "Refused: one has no backup, so there is nothing to restore.");
     }
 }

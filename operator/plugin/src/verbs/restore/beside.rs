@@ -1,6 +1,9 @@
 //! A restore into a new cluster: one instance, which writes nothing to the store and draws none of the source's clients.
 
+use std::time::{Duration, Instant};
+
 use jiff::{Timestamp, Zoned};
+use kube::api::ListParams;
 use pgherd_crds::{
     names,
     v1alpha1::conditions::{READY, RECOVERY_SKIPPED, STALLED},
@@ -12,6 +15,7 @@ use crate::{
     api::{CLAIMS, CLUSTERS, PGHERD},
     error::{Error, Result},
     json::Fields,
+    request::Goal,
     screens::members::describe_work,
     session::Session,
     terminal,
@@ -37,14 +41,17 @@ const COPIED: [&str; 15] = [
     "priorityClassName",
 ];
 
+/// The claims of a copy that was just deleted are waited for this long.
+const DELETION_PATIENCE: Duration = Duration::from_secs(120);
+
 /// A cluster's name has at most 40 characters.
 pub(super) fn name_copy(source: &str, target: Timestamp, now: &Zoned) -> String {
     format!("{source:.35}-{}", target.to_zoned(now.time_zone().clone()).strftime("%H%M"))
 }
 
 /// The new object, with volumes as large as those of the source have grown.
-pub(super) async fn prepare(session: &Session, source: &Value, name: &str, target: Timestamp) -> Result<Value> {
-    let mut copy = build_copy(source, name, target)?;
+pub(super) async fn prepare(session: &Session, source: &Value, name: &str, goal: Goal) -> Result<Value> {
+    let mut copy = build_copy(source, name, goal)?;
     if source.at("spec.backup.objectStore.credentialsSecretRef").is_null() {
         terminal::warn(&format!(
             "The store's cloud role must trust the ServiceAccount {}.",
@@ -64,7 +71,7 @@ pub(super) async fn prepare(session: &Session, source: &Value, name: &str, targe
     Ok(copy)
 }
 
-fn build_copy(source: &Value, name: &str, target: Timestamp) -> Result<Value> {
+fn build_copy(source: &Value, name: &str, goal: Goal) -> Result<Value> {
     let no_database = || Error::Refused(format!("{} has no database yet.", source.name()));
     let system_id = source.given("status.systemId").ok_or_else(no_database)?;
     let mut from =
@@ -83,25 +90,77 @@ fn build_copy(source: &Value, name: &str, target: Timestamp) -> Result<Value> {
         spec["version"] = json!(major);
     }
     spec["instances"] = json!(1);
-    spec["bootstrap"] = json!({"recovery": {"from": from, "target": {"time": target.to_string()}}});
+    spec["deletionPolicy"] = json!("Delete");
+    spec["bootstrap"] = json!({"recovery": {"from": from}});
+    goal.write_into(&mut spec["bootstrap"]["recovery"]);
     let metadata = json!({"name": name, "namespace": source.at("metadata.namespace")});
     Ok(json!({"apiVersion": PGHERD, "kind": "PostgresCluster", "metadata": metadata, "spec": spec}))
 }
 
-pub(super) async fn run(session: &Session, copy: &Value) -> Result<i32> {
-    let name = copy.name();
-    match session.api.create(CLUSTERS, copy).await {
-        Err(Error::Conflict(_)) => {
-            return Err(Error::Refused(format!("{name} exists. Choose another name with --into.")));
-        }
+pub(super) async fn run(session: &Session, source: &str, copy: &Value) -> Result<i32> {
+    let (name, style) = (copy.name(), session.style());
+    let exists = || Error::Refused(format!("{name} exists. Choose another name with --into."));
+    match session.api.get(CLUSTERS, name).await {
+        Ok(other) if other.at("metadata.deletionTimestamp").is_null() => return Err(exists()),
+        Ok(_) | Err(Error::NotFound(_)) => {}
+        Err(error) => return Err(error),
+    }
+    let mut copy = copy.clone();
+    let is_fresh = wait::limit(session, refuse_old_claims(session, name)).await?;
+    if let Some(spec) = copy["spec"].as_object_mut().filter(|_| !is_fresh) {
+        // Volumes that might be somebody else's must not go with the copy.
+        spec.remove("deletionPolicy");
+    }
+    match session.api.create(CLUSTERS, &copy).await {
+        Err(Error::Conflict(_)) => return Err(exists()),
         outcome => outcome?,
     };
     session.note_begun(name, &format!("kubectl pgherd status {name}"));
-    let explain = session.style().command(&format!("kubectl pgherd explain {name}"));
+    let remove = style.command(&format!("kubectl delete pgc {name}"));
+    let retry = style.command(&format!("kubectl pgherd restore {source} --into {name} --to latest"));
     let look = async |copy: &Value| {
-        judge(copy, &session.now()).map_err(|why| Error::Refused(format!("{why}. {name} stays: {explain}")))
+        judge(copy, &session.now()).map_err(|why| {
+            Error::Refused(format!("{why}.\n{name} stays, and keeps trying. To begin again, with a time or with latest:\n  {remove}\n  {retry}"))
+        })
     };
-    session.finish(&wait::follow(session, CLUSTERS, name, look).await?)
+    let copy = wait::follow(session, CLUSTERS, name, look).await?;
+    session.say(&format!("Connect: {}", style.command(&format!("kubectl pgherd psql {name}"))))?;
+    session.say(&format!("Remove it{}: {remove}", if is_fresh { " with its volume" } else { "" }))?;
+    session.finish(&copy)
+}
+
+/// A cluster that finds claims of its name serves their data instead of recovering. False if the user may not look for them.
+async fn refuse_old_claims(session: &Session, name: &str) -> Result<bool> {
+    let began = Instant::now();
+    loop {
+        let claims = match session.api.list(CLAIMS, &ListParams::default()).await {
+            Err(Error::Forbidden(_)) => return Ok(false),
+            outcome => outcome?,
+        };
+        let old = find_old_claims(&claims, name);
+        if old.is_empty() {
+            return Ok(true);
+        }
+        let is_going = |claim: &&Value| {
+            !claim.at("metadata.deletionTimestamp").is_null() || !claim.items("metadata.ownerReferences").is_empty()
+        };
+        if !old.iter().all(is_going) || began.elapsed() > DELETION_PATIENCE {
+            let old = old.iter().map(|claim| claim.name()).collect::<Vec<_>>().join(" ");
+            return Err(Error::Refused(format!(
+                "an earlier cluster {name} has left volumes, whose data the copy would get. Choose another name with --into, or delete that data: {}",
+                session.style().command(&format!("kubectl delete pvc {old}"))
+            )));
+        }
+        tokio::time::sleep(wait::PAUSE).await;
+    }
+}
+
+pub(super) fn find_old_claims<'a>(claims: &'a [Value], cluster: &str) -> Vec<&'a Value> {
+    let is_old = |claim: &&Value| {
+        let pod = ["data-", "wal-"].into_iter().find_map(|volume| claim.name().strip_prefix(volume));
+        pod.is_some_and(|pod| names::ordinal(cluster, pod).is_some())
+    };
+    claims.iter().filter(is_old).collect()
 }
 
 fn judge(copy: &Value, now: &Zoned) -> std::result::Result<Step, String> {
@@ -111,7 +170,7 @@ fn judge(copy: &Value, now: &Zoned) -> std::result::Result<Step, String> {
     }
     Ok(match copy.condition(READY, "True") {
         _ if copy.items("status.conditions").is_empty() => Step::Unanswered,
-        Some(_) => Step::Done(describe_result(copy, "spec.bootstrap.recovery", now)),
+        Some(_) => Step::Done(describe_result(copy, "spec.bootstrap.recovery", "status.recovery", now)),
         None => Step::Going(describe_work(&copy.at("status.members")[0]).unwrap_or_default()),
     })
 }
@@ -133,11 +192,21 @@ mod tests {
             "objectStore": {"bucket": "b", "prefix": "released"}, "encryption": {"identitySecretRef": {"name": "age"}},
         });
         let expected = json!({
-            "version": 17, "instances": 1, "storage": {"size": "1Gi"},
-            "bootstrap": {"recovery": {"from": from, "target": {"time": "1970-01-01T00:00:00Z"}}},
+            "version": 17, "instances": 1, "deletionPolicy": "Delete", "storage": {"size": "1Gi"},
+            "bootstrap": {"recovery": {"from": from, "target": {"time": "1970-01-01T00:00:00Z"}, "timeline": 2}},
         });
-        assert_eq!(build_copy(&source, "copy", Timestamp::UNIX_EPOCH).unwrap()["spec"], expected);
+        assert_eq!(
+            build_copy(&source, "copy", Goal { time: Some(Timestamp::UNIX_EPOCH), timeline: Some(2) }).unwrap()["spec"],
+            expected
+        );
         assert_eq!(name_copy(&"a".repeat(40), now().timestamp(), &now()), "a".repeat(35) + "-0300");
+    }
+
+    #[test]
+    fn only_claims_that_the_copy_would_take_up_are_in_its_way() {
+        let claims = ["data-copy-0", "wal-copy-1", "data-copy-2-0", "data-shop-0", "copy-0"]
+            .map(|name| json!({"metadata": {"name": name}}));
+        assert_eq!(find_old_claims(&claims, "copy"), [&claims[0], &claims[1]]);
     }
 
     #[test]

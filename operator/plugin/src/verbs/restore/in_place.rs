@@ -1,6 +1,6 @@
 //! A restore of the cluster itself, by `spec.restore`.
 
-use jiff::{Timestamp, Zoned};
+use jiff::Zoned;
 use pgherd_crds::v1alpha1::conditions::{FAILOVER_BLOCKED, STALLED};
 use serde_json::Value;
 
@@ -11,17 +11,17 @@ use crate::{
     diagnosis::{State, find_state},
     error::{Error, Result},
     json::Fields,
-    request::Request,
+    request::{Goal, Request},
     screens::members::describe_work,
     session::Session,
     terminal, time,
     wait::{self, Step},
 };
 
-pub(super) async fn run(session: &Session, change: &Change, cluster: &Value, target: Timestamp) -> Result<i32> {
+pub(super) async fn run(session: &Session, change: &Change, cluster: &Value, goal: Goal) -> Result<i32> {
     let (name, now) = (cluster.name(), session.now());
     let id = now.timestamp().strftime("%Y%m%dT%H%M%S%.3fZ").to_string();
-    let request = Request::Restore { id: id.clone(), target };
+    let request = Request::Restore { id: id.clone(), goal };
     request.check(cluster)?;
     if cluster.condition(FAILOVER_BLOCKED, "True").is_some() {
         return Err(Error::Refused(
@@ -38,7 +38,11 @@ pub(super) async fn run(session: &Session, change: &Change, cluster: &Value, tar
         )));
     }
     session.api.require("patch", CLUSTERS, name).await?;
-    let effect = format!("{name} stops, and LOSES what was written after {}.", time::second(target, &now));
+    let effect = match (goal.time, goal.timeline) {
+        (Some(target), _) => format!("{name} stops, and LOSES what was written after {}.", time::second(target, &now)),
+        (None, Some(timeline)) => format!("{name} stops, and LOSES what is not on the history of timeline {timeline}."),
+        (None, None) => format!("{name} stops, and LOSES what is not in the archive."),
+    };
     terminal::confirm_loss(change, &effect).await?;
     session.submit(cluster, &request).await?;
     let look = async |cluster: &Value| judge(cluster, &id, &session.now());
@@ -69,8 +73,9 @@ fn judge(cluster: &Value, id: &str, now: &Zoned) -> Result<Step> {
     }
     match restore.text("phase") {
         "Refused" | "Ignored" => Err(Error::Refused(restore.text("message").to_owned())),
+        "Failed" => Err(Error::Failed(format!("The restore has failed: {}", restore.text("message")))),
         "Completed" if find_state(cluster) == State::Writes => {
-            Ok(Step::Done(describe_result(cluster, "spec.restore", now)))
+            Ok(Step::Done(describe_result(cluster, "spec.restore", "status.restore", now)))
         }
         "Completed" => Ok(Step::Going("waiting until commits work".to_owned())),
         phase => {
@@ -94,6 +99,8 @@ mod tests {
         assert_eq!(judge(&cluster, "a", &now()).unwrap(), Step::Done("old has what was committed by 02:50:53".into()));
         cluster["spec"]["restore"]["id"] = json!("b");
         assert_eq!(judge(&cluster, "b", &now()).unwrap(), Step::Unanswered);
+        cluster["status"]["restore"] = json!({"id": "b", "phase": "Failed", "message": "no such key"});
+        assert_eq!(judge(&cluster, "b", &now()).unwrap_err().to_string(), "The restore has failed: no such key");
     }
 
     #[test]
