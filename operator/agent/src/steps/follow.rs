@@ -73,6 +73,10 @@ pub async fn start(agent: &Agent, register: &Register, upstream: Option<&str>) -
             // A fresh copy lacks WAL that only the archive has, as a rule.
             if read_local(&agent.layout)?.term != Term(0) {
                 agent.server.note_upstream_met();
+            } else if agent.server.postgres.control().await?.lsn > theirs.lsn {
+                // Right after a segment switch, pg_rewind names a position that an idle primary has not written. The standby would not
+                // open before the next WAL record.
+                session.checkpoint().await?;
             }
             enter_term(agent, register)?;
             start_as(agent, Some(upstream)).await

@@ -11,7 +11,7 @@ use crate::support::{
     archive::CLIENT,
     minio::Minio,
     programs::ran_with_rewind,
-    takeover::{bring_up, claim, first_register, session, streams, wait_for, wait_write, wake},
+    takeover::{bring_up, claim, first_register, session, streams, wait_for, wait_write, wake, written},
 };
 
 /// pg_rewind, but before it runs its target has removed all of its WAL but the newest segment.
@@ -105,4 +105,50 @@ async fn a_rewound_instance_whose_source_is_lost_too_early_is_rebuilt() {
     assert!(source.reason.contains("needs WAL that is not on the history of c-2"), "{source:?}");
     first.terminate().await;
     third.terminate().await;
+}
+
+/// pg_rewind, but its source has just begun a new segment.
+fn write_rewind_after_a_switch() -> String {
+    let program = |name| Binaries::observe().unwrap().program(name).display().to_string();
+    format!(
+        "#!/bin/sh\nfor a in \"$@\"; do case $a in --target-pgdata=*) d=${{a#*=}};; esac; done\n\
+         for s in \"$d\"/../../../c-1/socket/.s.PGSQL.*[0-9]; do\n\
+         {} -h \"$(dirname \"$s\")\" -p \"${{s##*.}}\" -U postgres -Atc 'SELECT pg_switch_wal()' || exit 1\ndone\nexec {} \"$@\"\n",
+        program("psql"),
+        program("pg_rewind")
+    )
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_was_rewound_right_after_a_segment_switch_opens_although_its_primary_is_idle() {
+    const NAME: &str =
+        "rewind_wal::a_replica_that_was_rewound_right_after_a_segment_switch_opens_although_its_primary_is_idle";
+    if ran_with_rewind(NAME, &write_rewind_after_a_switch()) {
+        return;
+    }
+    let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
+    cluster.config.parameters.insert("autovacuum".into(), "off".into());
+    let mut all = bring_up(&cluster, 2).await;
+    let (second, first) = (all.pop().unwrap(), all.pop().unwrap());
+    seal(&second.agent, Term(2)).await.unwrap();
+    session(&first, "app")
+        .await
+        .execute("SET synchronous_commit = local; CREATE TABLE public.lost (id int)")
+        .await
+        .unwrap();
+    cluster.register.edit(|register| register.seal_term = Term(2));
+    wake(&[&first, &second]).await;
+    wait_for(&first, "stopped as primary", |status| !status.is_primary).await;
+    claim(&cluster, &second, &[], 2, 0).await;
+
+    // The primary's background writer may write a record within 15 s, so the test does not wait for the replica first.
+    wait_for(&first, "started", |status| {
+        status.source.as_ref().is_some_and(|it| it.source == "rewind") && status.term == Term(2)
+    })
+    .await;
+    let needed = first.agent.server.postgres.control().await.unwrap().lsn;
+    assert!(written(&second).await >= needed, "the primary has not written up to {needed}");
+    wait_for(&first, "a replica", streams).await;
+    first.terminate().await;
+    second.terminate().await;
 }
