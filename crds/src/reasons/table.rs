@@ -104,6 +104,8 @@ reasons! {
         "another change goes first", "`kubectl get pgc CLUSTER -o jsonpath='{.status.changes}'`", "operate.md#several-changes-at-once";
     RestoreRefused | UpgradeRefused | MigrationRefused => NeedsYou, "the change does not begin",
         "remove the named obstacle, or take the change back: `kubectl edit pgc CLUSTER`";
+    RestoreRolledBack => NeedsYou, "a restore in place was given up, and the data from before serves again",
+        "remove the cause and set a new `spec.restore.id`, or remove `spec.restore`: `kubectl edit pgc CLUSTER`";
     UpgradeFailed => NeedsYou, "the old version serves again", "remove the cause, then `kubectl annotate pgc CLUSTER pgherd.dev/upgrade=retry`";
     UpgradeOpen => Notice, "an instance keeps the old version's data",
         "give up the way back: `kubectl annotate pgc CLUSTER pgherd.dev/upgrade=accept`";

@@ -335,7 +335,10 @@ fn restoring(term: Option<u64>) -> Register {
         timeline: TimelineId(1),
         term: term.map(Term),
     };
-    Register { restore: Some(RestoreMark { id: "r".to_owned(), order: Some(order) }), ..register(3, "c-1") }
+    Register {
+        restore: Some(RestoreMark { id: "r".to_owned(), order: Some(order), rollback: None }),
+        ..register(3, "c-1")
+    }
 }
 
 #[test]

@@ -11,9 +11,10 @@ use pgherd_core::{
         observation::Observation,
         register::{MemberId, Register, RestoreMark, Term},
         restore::{RestoreInput, RestoreRequest, decide_restore},
+        rollback::{FAILING_MS, register_committed, register_set_back},
         transitions::register_observed,
     },
-    postgres::timeline::TimelineId,
+    postgres::{lsn::Lsn, timeline::TimelineId},
 };
 
 use self::pods::{Pods, view};
@@ -27,13 +28,14 @@ struct Scene {
     request: Option<RestoreRequest>,
     answer: Option<RestoreAnswer>,
     unchanged_ms: u64,
+    is_forced: bool,
 }
 
 impl Scene {
     /// A restore is asked for.
     fn new() -> Self {
         let (register, pods) = example::cluster();
-        Self { register, pods, request: Some(request("one")), answer: None, unchanged_ms: 0 }
+        Self { register, pods, request: Some(request("one")), answer: None, unchanged_ms: 0, is_forced: false }
     }
 
     fn decide(&self) -> InPlaceStep {
@@ -46,6 +48,7 @@ impl Scene {
             observation: &observation,
             answer: self.answer.as_ref(),
             take_over_ms: TAKE_OVER_MS,
+            is_forced: self.is_forced,
         })
     }
 
@@ -70,15 +73,39 @@ impl Scene {
         scene.write();
         scene
     }
+
+    /// The same without a way back: the restored data may serve, or the agent is of an earlier release.
+    fn committed() -> Self {
+        let scene = Self::begun();
+        Self { register: register_committed(&scene.register).expect("a way back"), ..scene }
+    }
+
+    fn fail(&mut self, at_ms: u64) {
+        self.register = register_set_back(&self.register, |it| it.note_failure("no key", at_ms)).expect("a way back");
+    }
+
+    /// Commits wait for no replica, and the restore is rolled back while the former primary does not answer.
+    fn rolled_back_without_its_primary(shutdown_lsn: Lsn) -> Self {
+        let mut scene = Self::new();
+        (scene.register.quorum.acks, scene.answer) = (0, Some(possible()));
+        scene.write();
+        (scene.register.released, scene.register.shutdown_lsn) = (true, Some(shutdown_lsn));
+        scene.write();
+        scene.lose("c-0");
+        scene.request = None;
+        assert!(scene.write().released);
+        scene
+    }
 }
 
 fn request(id: &str) -> RestoreRequest {
-    let question = RestoreQuestion { backup_id: None, target: RecoveryTarget::Latest, timeline: None };
+    let question =
+        RestoreQuestion { backup_id: None, target: RecoveryTarget::Latest, timeline: None, wants_progress: true };
     RestoreRequest { id: id.into(), question }
 }
 
 fn possible() -> RestoreAnswer {
-    RestoreAnswer::Possible { backup_id: "b".into(), timeline: TimelineId(3) }
+    RestoreAnswer::Possible { backup_id: "b".into(), timeline: TimelineId(3), stop: None }
 }
 
 #[test]
@@ -101,8 +128,8 @@ fn the_holder_stops_first_and_the_next_term_has_no_voter_of_before() {
     let ordered = scene.write().clone();
     assert!(ordered.awaits_restore() && ordered.handover.is_some() && ordered.term == Term(2));
     assert_eq!(scene.decide(), InPlaceStep::STOPPING);
-    // What was ordered is carried out, whatever stands in the spec meanwhile.
-    for request in [None, Some(request("two"))] {
+    // The holder is left to stop, whatever stands in the spec meanwhile.
+    for request in [None, Some(request("two")), Some(request("one"))] {
         scene.request = request;
         assert_eq!(scene.decide(), InPlaceStep::STOPPING);
     }
@@ -134,7 +161,7 @@ fn a_holder_that_is_gone_before_or_while_it_restores_is_replaced_once_it_must_be
 
 #[test]
 fn what_was_carried_out_is_never_carried_out_again() {
-    let mut scene = Scene::begun();
+    let mut scene = Scene::committed();
     let mut primary = example::status(0);
     (primary.term, primary.member) = (Term(3), Some(MemberId("new".into())));
     scene.register = register_observed(&scene.register, &primary).expect("a record");
@@ -149,13 +176,13 @@ fn what_was_carried_out_is_never_carried_out_again() {
 fn an_id_from_before_the_register_is_ignored() {
     let mut scene = Scene::new();
     scene.answer = Some(possible());
-    scene.register.restore = Some(RestoreMark { id: "one".into(), order: None });
+    scene.register.restore = Some(RestoreMark { id: "one".into(), order: None, rollback: None });
     assert_eq!(scene.decide(), InPlaceStep::Nothing);
 }
 
 #[test]
-fn a_restore_that_cannot_succeed_gives_way_to_another() {
-    let mut scene = Scene::begun();
+fn a_restore_without_a_way_back_gives_way_to_another() {
+    let mut scene = Scene::committed();
     (scene.request, scene.answer) = (Some(request("two")), None);
     assert_eq!(scene.decide(), InPlaceStep::Await { phase: InPlacePhase::Running, ask: Some("c-0".into()) });
     scene.answer = Some(RestoreAnswer::Refused("no".into()));
@@ -172,4 +199,98 @@ fn a_role_that_is_moving_comes_first() {
     scene.answer = Some(possible());
     scene.register.seal_term = Term(3);
     assert!(matches!(scene.decide(), InPlaceStep::Wait { .. }));
+}
+
+#[test]
+fn the_position_that_the_check_found_is_ordered_instead_of_the_time() {
+    let mut scene = Scene::new();
+    let stop = RecoveryTarget::Lsn(Lsn(7));
+    scene.answer =
+        Some(RestoreAnswer::Possible { backup_id: "b".into(), timeline: TimelineId(3), stop: Some(stop.clone()) });
+    assert_eq!(scene.write().restore.clone().and_then(|mark| mark.order).map(|order| order.target), Some(stop));
+}
+
+#[test]
+fn a_restore_that_is_removed_or_replaced_gives_the_former_primary_and_its_voters_the_next_term() {
+    let before = Scene::new().register;
+    for request in [None, Some(request("two"))] {
+        let mut scene = Scene::begun();
+        scene.request = request;
+        let after = scene.write().clone();
+        assert_eq!((after.term, after.seal_term, after.released), (Term(4), Term(4), false));
+        assert_eq!((&after.quorum, &after.pending), (&before.quorum, &before.pending));
+        assert_eq!(
+            after.holder.as_ref().map(|it| (&it.pod, &it.member)),
+            before.holder.as_ref().map(|it| (&it.pod, &it.member))
+        );
+        assert_eq!(after.promotions.last().map(|promotion| promotion.parent_term), Some(before.term));
+        assert!(after.restore_of_term().is_none() && !after.awaits_restore() && !scene.decide().takes_over());
+        scene.register.timeline = Some(TimelineId(4));
+        let is_ordered = matches!(scene.decide(), InPlaceStep::Write { phase: InPlacePhase::Stopping, .. });
+        assert_eq!(is_ordered, scene.request.is_some(), "the new request follows once the former data serves");
+    }
+}
+
+#[test]
+fn a_restore_that_is_removed_while_the_primary_stops_never_begins() {
+    let mut scene = Scene::new();
+    scene.answer = Some(possible());
+    scene.write();
+    (scene.request, scene.register.released) = (None, true);
+    let after = scene.write();
+    assert!(after.is_rolling_back() && after.handover.is_none() && after.term == Term(3));
+}
+
+#[test]
+fn a_restore_is_given_up_after_three_failures_that_span_a_minute_and_is_not_begun_again() {
+    let mut scene = Scene::begun();
+    for at_ms in [5_000, 6_000, 8_000, 4_999 + FAILING_MS] {
+        scene.fail(at_ms);
+        assert_eq!(scene.decide(), RUNNING, "at {at_ms} ms");
+    }
+    scene.fail(5_000 + FAILING_MS);
+    assert!(scene.write().is_rolling_back());
+    assert_eq!(scene.decide(), InPlaceStep::Nothing);
+}
+
+#[test]
+fn a_restore_is_given_up_when_its_pod_has_ended_three_times() {
+    let mut scene = Scene::begun();
+    for is_given_up in [false, false, true] {
+        scene.register.released = true;
+        assert_eq!(scene.write().is_rolling_back(), is_given_up);
+    }
+    assert_eq!(scene.register.quorum, Scene::new().register.quorum);
+}
+
+#[test]
+fn restored_data_that_may_serve_is_never_rolled_back() {
+    let mut scene = Scene::committed();
+    scene.request = None;
+    assert_eq!(scene.decide(), RUNNING);
+    scene.register.released = true;
+    assert!(scene.write().rollback().is_none());
+}
+
+#[test]
+fn a_rollback_waits_for_the_former_primary_rather_than_electing_a_replica_that_lacks_commits() {
+    let mut scene = Scene::rolled_back_without_its_primary(Lsn(u64::MAX));
+    let waits = scene.decide();
+    assert!(
+        matches!(waits.phase(), Some(InPlacePhase::GivenUp(why)) if why.ends_with("force-promote=POD@4")),
+        "{waits:?}"
+    );
+    scene.is_forced = true;
+    assert_eq!(scene.decide(), InPlaceStep::Nothing);
+    (scene.is_forced, scene.pods) = (false, Scene::new().pods);
+    let regranted = scene.write();
+    assert!(regranted.is_rolling_back() && !regranted.released && regranted.term == Term(5));
+    assert_eq!(regranted.promotions.last().map(|promotion| promotion.parent_term), Some(Term(2)));
+}
+
+#[test]
+fn a_rollback_leaves_it_to_the_failover_where_a_replica_has_everything() {
+    let mut scene = Scene::rolled_back_without_its_primary(Lsn(40));
+    scene.pods.get_mut("c-2").and_then(|pod| pod.status.as_mut()).expect("a replica").received_lsn = Lsn(41);
+    assert_eq!(scene.decide(), InPlaceStep::Nothing);
 }

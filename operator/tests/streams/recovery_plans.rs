@@ -4,7 +4,7 @@ use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 
 use jiff::Timestamp;
 use pgherd_backup::{
-    recovery_plan::{ProofError, plan_recovery, read_history},
+    recovery_plan::{ProofError, RecoveryQuestion, plan_recovery, read_history},
     restore::{RestoreProgress, restore_backup},
     store::ObjectStore,
     wal::{FetchOutcome, fetch_along, push},
@@ -76,7 +76,7 @@ impl Archived {
     async fn plan(&self, id: &str, target: RecoveryTarget) -> Result<(String, Option<TimelineId>), ProofError> {
         let unnamed = ClusterLocation { system_id: String::new(), ..self.location.clone() };
         let from = BackupLocation { cluster: unnamed, backup_id: id.to_owned() };
-        let plan = plan_recovery(&self.store, &from, &target, false, Timestamp::now()).await?;
+        let plan = plan_recovery(&self.store, &from, RecoveryQuestion::new(target, Timestamp::now())).await?;
         assert_eq!((&plan.location.backup_id, &plan.location.cluster), (&plan.backup.id, &self.location));
         Ok((plan.backup.id, (!plan.ends_with_backup).then_some(plan.timeline)))
     }

@@ -61,16 +61,23 @@ pub enum LocaleProvider {
 /// Restore a backup and recover to a target.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("!(has(self.timeline) && has(self.from.archive))").message("timeline cannot be combined with from.archive: an archive of pg_basebackup holds one history"))]
 pub struct Recovery {
     /// The backup.
     pub from: RecoverySource,
     /// Where to stop. Default: at the end of the archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<Target>,
+    /// The timeline whose history is followed. Default: the one that was being written at target.time. For other targets it is the newest
+    /// one that the backup lies on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub timeline: Option<u32>,
 }
 
 /// Restore a running cluster in place. The primary serves until it is clear that the restore can be done; then it stops, its data
-/// directory is moved aside, and the replicas follow what was restored.
+/// directory is moved aside, and the replicas follow what was restored. If the restore keeps failing, or is removed or replaced before it
+/// is complete, the data from before serves again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("self.id != oldSelf.id || self == oldSelf").message("each restore needs its own id: set a new restore.id together with the other changes"))]
@@ -87,8 +94,8 @@ pub struct RestoreSpec {
     /// Where to stop. Default: at the end of the archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<Target>,
-    /// The timeline whose history is followed. Default: the present one. An earlier one undoes a restore: what came after its
-    /// target is in the archive still.
+    /// The timeline whose history is followed. Default: the one that was being written at target.time, and for other targets the
+    /// present one. An earlier one undoes a restore: what came after its target is in the archive still.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub timeline: Option<u32>,
@@ -145,8 +152,9 @@ pub struct RecoveryEncryption {
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("[has(self.time), has(self.lsn), has(self.name), has(self.immediate)].filter(x, x).size() == 1").message("give exactly one of time, lsn, name and immediate"))]
 pub struct Target {
-    /// The last commit at or before this time, RFC 3339 with a zone.
-    #[x_kube(validation = Rule::new("self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]+)?(Z|[+-][0-9]{2}:[0-9]{2})$')").message("time must be RFC 3339 with a zone, such as 2026-11-22T02:00:00Z"))]
+    /// The last commit at or before this time. It needs a zone: RFC 3339, or as PostgreSQL prints and logs it, such as
+    /// `2026-11-22 02:00:00.5+00` or `2026-11-22 02:00:00.5 UTC`.
+    #[x_kube(validation = Rule::new("self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]+)? ?(Z|UTC|GMT|[+-][0-9]{2}(:?[0-9]{2})?)$')").message("time must be RFC 3339 with a zone, such as 2026-11-22T02:00:00Z, or as PostgreSQL prints it, such as 2026-11-22 02:00:00+00 or 2026-11-22 02:00:00 UTC"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<String>,
     /// A WAL position such as 0/3000060.

@@ -186,6 +186,12 @@ pub struct RecoveryStatus {
     /// The commit time of the last transaction that was replayed, as PostgreSQL says it; absent where it replayed none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_transaction: Option<String>,
+    /// The timeline on which the recovery ended, and from which `timeline` branches off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_timeline: Option<u32>,
+    /// What may be wrong with the restored data, or differs from its source; one sentence each.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub differences: Vec<String>,
     /// When the cluster served, RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
@@ -198,12 +204,18 @@ pub struct RecoveryStatus {
 pub struct RestoreStatus {
     /// `spec.restore.id`.
     pub id: String,
-    /// `Checking` (the cluster serves), `Refused` (it can't be done; the cluster serves), `Stopping`, `Restoring`, `Completed`, or
-    /// `Ignored` (the id is from before the cluster was made).
+    /// `Checking` (the cluster serves), `Refused` (it can't be done; the cluster serves), `Stopping`, `Restoring`, `Completed`,
+    /// `Failed` (it was given up, and the cluster returns to the data from before), or `Ignored` (the id is from before the cluster was made).
     pub phase: String,
-    /// What is waited for, or why it is refused.
+    /// What is waited for, or why it is refused or has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// How many attempts have failed or were interrupted so far.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_attempts: Option<u32>,
+    /// The error of the last attempt that failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_error: Option<String>,
     /// The backup that is restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_id: Option<String>,
@@ -227,6 +239,12 @@ pub struct RestoreStatus {
     /// The commit time of the last transaction that was replayed, as PostgreSQL says it; absent where it replayed none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_transaction: Option<String>,
+    /// The timeline on which the recovery ended, and from which `timeline` branches off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_timeline: Option<u32>,
+    /// What may be wrong with the restored data, or differs from its source; one sentence each.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub differences: Vec<String>,
     /// The Backup that was made of the restored cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<String>,

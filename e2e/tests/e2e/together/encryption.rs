@@ -52,7 +52,10 @@ async fn an_encrypted_cluster_backs_up_grows_and_is_recovered_and_a_wrong_identi
         let bucket = manifests::recovery_from_bucket("c");
         let with = |secret: &str| format!("{bucket}        encryption: {{identitySecretRef: {{name: {secret}}}}}\n");
         check_recovered(&Cluster::new(client, namespace, "from-bucket"), &with("shop-age"), &expected).await?;
-        check_wrong_identity(&Cluster::new(client, namespace, "wrong"), &with("other-age"), &recipient, &stranger).await
+        let wrong = Cluster::new(client, namespace, "wrong");
+        check_wrong_identity(&wrong, &with("other-age"), &recipient, &stranger).await?;
+        // The pod mounts the wrong Secret, and is replaced without anybody's help.
+        check_recovered(&wrong, &with("shop-age"), &expected).await
     })
     .await
 }

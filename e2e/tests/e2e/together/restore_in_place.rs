@@ -1,4 +1,4 @@
-//! A running cluster is restored in place: refused while it can't be, to a time, and back again.
+//! A running cluster is restored in place: refused while it can't be, to a time, and back again. One that fails is rolled back.
 
 use pgherd_crds::v1alpha1::postgres_cluster::RestoreStatus;
 use pgherd_e2e::{
@@ -6,6 +6,7 @@ use pgherd_e2e::{
     cluster::{Cluster, PATIENCE, wait_backup},
     kubectl::{apply, kubectl},
     postgres::psql,
+    store,
     wait::{Look, until},
 };
 
@@ -74,6 +75,45 @@ async fn a_running_cluster_is_restored_in_place_and_back() -> Result<()> {
             last == Some(RestoreStatus { backup: last.as_ref().and_then(|last| last.backup.clone()), ..back }),
             || format!("{last:?}"),
         )
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "needs a Kubernetes: make e2e"]
+async fn a_restore_in_place_that_fails_is_rolled_back() -> Result<()> {
+    in_namespace("e2e-rolled-back", async |client, namespace| {
+        let spec = format!("{}{}", manifests::REQUIRED, manifests::backup_to_store());
+        apply(namespace, &manifests::cluster("c", 2, &spec)).await?;
+        let cluster = Cluster::new(client, namespace, "c");
+        cluster.wait_ready(2).await?;
+        let sql = async |text: &str| psql(namespace, &cluster.primary().await?, "app", text).await;
+        let backup = take_backup(client, namespace, "before", "c").await?.status.unwrap_or_default();
+        sql("CREATE TABLE marks (name text); INSERT INTO marks VALUES ('a')").await?;
+        // No check before the stop reads the backup's index.
+        let folder = backup.destination.unwrap_or_default().replace("s3://", "local/");
+        store::mc(&["cp", &format!("{folder}backup_manifest"), &format!("{folder}index.json.zst")]).await?;
+
+        ask(namespace, r#"{"id":"removed","target":{"immediate":true}}"#).await?;
+        until("an attempt to fail", PATIENCE, async || {
+            let found = cluster.status().await?.restore.unwrap_or_default();
+            Ok(if found.last_error.is_some() { Look::Done(()) } else { Look::NotYet(format!("{found:?}")) })
+        })
+        .await?;
+        ask(namespace, "null").await?;
+        println!("removed: {:?}", wait_phase(&cluster, "removed", "Failed").await?);
+        cluster.wait_ready(2).await?;
+        sql("INSERT INTO marks VALUES ('b')").await?;
+
+        ask(namespace, r#"{"id":"left-alone","target":{"immediate":true}}"#).await?;
+        let failed = wait_phase(&cluster, "left-alone", "Failed").await?;
+        println!("left alone: {failed:?}");
+        claim(failed.message.as_deref().is_some_and(|text| text.contains("index")), || format!("{failed:?}"))?;
+        let (reason, _) = cluster.wait_condition("ChangesProceed", "False").await?;
+        claim(reason == "RestoreRolledBack", || reason.clone())?;
+        cluster.wait_ready(2).await?;
+        let marks = sql(MARKS).await?;
+        claim(marks == "a b", || format!("the marks are {marks:?}"))
     })
     .await
 }

@@ -5,13 +5,10 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use pgherd_backup::{
-    recovery_plan::{RecoveryQuestion, prove_recovery},
+    recovery_plan::{Present, RecoveryQuestion, prove_recovery},
     store::ObjectStore,
 };
-use pgherd_core::{
-    agent_api::{RestoreAnswer, RestoreQuestion},
-    postgres::{lsn::Lsn, timeline::TimelineId},
-};
+use pgherd_core::agent_api::{RestoreAnswer, RestoreQuestion};
 
 use crate::{
     agent::Agent,
@@ -24,7 +21,9 @@ use crate::{
 pub async fn answer(agent: &Arc<Agent>, question: RestoreQuestion) -> RestoreAnswer {
     let (looking, asked) = (Arc::clone(agent), question.clone());
     let look = Box::pin(async move { check(&looking, &asked).await.unwrap_or_else(RestoreAnswer::Refused) });
-    agent.archive.restore_check.ask(question, look).await.unwrap_or(RestoreAnswer::Checking)
+    let progress = agent.archive.search.progress().filter(|_| question.wants_progress);
+    let meanwhile = progress.map_or(RestoreAnswer::Checking, |(done, total)| RestoreAnswer::Searching { done, total });
+    agent.archive.restore_check.ask(question, look).await.unwrap_or(meanwhile)
 }
 
 async fn check(agent: &Agent, question: &RestoreQuestion) -> Result<RestoreAnswer, String> {
@@ -35,33 +34,32 @@ async fn check(agent: &Agent, question: &RestoreQuestion) -> Result<RestoreAnswe
         put_back(agent, &store, &location).await.map_err(|refusal| refusal.text)?;
     }
     validate_own(agent, &store, &location).await.map_err(|refusal| refusal.text)?;
-    let (present, written) = observe_end(agent).await?;
-    let timeline = question.timeline.unwrap_or(present);
     let asked = RecoveryQuestion {
         backup_id: question.backup_id.clone(),
-        target: question.target.clone(),
-        timeline: Some(timeline),
-        written: (timeline == present).then_some(written),
-        tablespaces: false,
+        timeline: question.timeline,
+        present: observe_present(agent).await?,
         room: observe_room(&agent.layout.volume).map(|room| room.free),
-        now: Timestamp::now(),
+        search: agent.archive.search.clone(),
+        ..RecoveryQuestion::new(question.target.clone(), Timestamp::now())
     };
     let proven = prove_recovery(&store, &location, &asked).await.map_err(|error| describe_chain(&error))?;
-    Ok(RestoreAnswer::Possible { backup_id: proven.backup.id, timeline })
+    Ok(RestoreAnswer::Possible { stop: Some(proven.stop()), backup_id: proven.backup.id, timeline: proven.followed })
 }
 
 /// The present timeline, and up to where its WAL goes. A primary brings all of it into the archive first, and with it a restore
-/// point, whose time proves that the archive reaches any target up to now.
-async fn observe_end(agent: &Agent) -> Result<(TimelineId, Lsn), String> {
+/// point, whose time proves that the archive reaches any target up to now. None for an instance without data: the archive alone counts.
+async fn observe_present(agent: &Agent) -> Result<Option<Present>, String> {
     let status = agent.board.status();
-    let history = status.history.as_ref().ok_or_else(|| "this instance does not know its timeline yet".to_owned())?;
+    if status.member.is_none() {
+        return Ok(None);
+    }
     if !status.is_primary {
-        return Ok((history.timeline, status.received_lsn));
+        return Ok(status.history.map(|history| Present { timeline: history.timeline, written: status.received_lsn }));
     }
     let barrier = pass_archive_barrier(agent).await.map_err(|error| describe_chain(&error))?;
     if !barrier.archived {
         let why = agent.board.status().archive.last_error.unwrap_or_else(|| "it takes too long".to_owned());
         return Err(format!("the newest WAL can't be archived: {why}"));
     }
-    Ok((barrier.timeline, barrier.lsn))
+    Ok(Some(Present { timeline: barrier.timeline, written: barrier.lsn }))
 }

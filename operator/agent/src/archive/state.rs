@@ -76,6 +76,8 @@ pub struct Archive {
     pub(super) looks: tokio::sync::Mutex<Looks>,
     /// Whether the cluster can be restored in place.
     pub(crate) restore_check: Arc<Inquiry<RestoreQuestion, RestoreAnswer>>,
+    /// How far the last search for a recovery's target has come.
+    pub(crate) search: pgherd_backup::recovery_plan::SearchLog,
     /// One backup from local files at a time.
     pub local_backups: Arc<Semaphore>,
     recovery_source: Mutex<Option<RecoverySource>>,
@@ -88,6 +90,7 @@ impl Default for Archive {
             owner: tokio::sync::Mutex::default(),
             looks: tokio::sync::Mutex::default(),
             restore_check: Arc::default(),
+            search: pgherd_backup::recovery_plan::SearchLog::default(),
             local_backups: Arc::new(Semaphore::new(1)),
             recovery_source: Mutex::default(),
             held_backup: Mutex::default(),

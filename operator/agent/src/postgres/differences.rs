@@ -81,11 +81,18 @@ pub async fn find_differences(agent: &Agent, source: &SourceFiles) -> Result<Vec
     let Closed { databases, roles } = observe_closed(&session, &config.hba).await?;
     tell(&mut found, "databases that can't be opened, since the image lacks their locale", &databases);
     tell(&mut found, "roles that can't log in, since their password is stored as MD5", &roles);
-    let dropped: Vec<String> = session.query(HALF_DROPPED, &[]).await?.iter().map(|row| row.get(0)).collect();
-    tell(&mut found, "databases that were being dropped (for their data, restore to an earlier target)", &dropped);
     for difference in &found {
         tracing::warn!(difference, "this differs from the server that the data came from");
     }
+    Ok(found)
+}
+
+/// One sentence if the recovery has ended in the middle of a `DROP DATABASE`.
+pub async fn find_half_dropped(agent: &Agent) -> Result<Vec<String>, SqlError> {
+    let session = Session::connect_own(&agent.layout, "postgres", PATIENCE).await?;
+    let dropped: Vec<String> = session.query(HALF_DROPPED, &[]).await?.iter().map(|row| row.get(0)).collect();
+    let mut found = Vec::new();
+    tell(&mut found, "databases that were being dropped (for their data, restore to an earlier target)", &dropped);
     Ok(found)
 }
 

@@ -8,6 +8,8 @@ pub mod build_replica;
 pub mod data_dir;
 pub mod failing;
 pub mod follow;
+pub mod former_data;
+pub mod in_place;
 pub mod lead;
 pub mod lower;
 pub mod origin;
@@ -29,6 +31,10 @@ use crate::{agent::Agent, decide::LocalStep, error::StepError};
 
 /// Carries out one step. After an error the same step will be decided again.
 pub async fn execute(agent: &Agent, register: &Register, step: LocalStep) -> Result<(), StepError> {
+    if former_data::settle(agent, register).await? {
+        agent.wake.notify_one();
+        return Ok(());
+    }
     match step {
         LocalStep::Wait(why) => {
             stop::show_waiting(agent, &why);
@@ -48,7 +54,7 @@ pub async fn execute(agent: &Agent, register: &Register, step: LocalStep) -> Res
             let source = agent.config().bootstrap.clone();
             Box::pin(bootstrap::bootstrap(agent, register, source)).await
         }
-        LocalStep::Restore(order) => Box::pin(bootstrap::restore(agent, register, &order)).await,
+        LocalStep::Restore(order) => Box::pin(in_place::restore(agent, register, &order)).await,
         LocalStep::Upgrade(version) => Box::pin(upgrade::upgrade(agent, register, version)).await,
         LocalStep::StartPrimary => lead::start(agent, register).await,
         LocalStep::KeepPrimary => lead::keep(agent, register).await,

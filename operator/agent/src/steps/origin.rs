@@ -4,21 +4,33 @@
 use std::{fs, io, path::Path};
 
 use pgherd_backup::{
+    catalog::list_readable,
     store::ObjectStore,
-    wal::{refuse_used, render_origin},
+    wal::{OwnerError, refuse_used, render_origin},
 };
-use pgherd_core::{backup::record::ClusterLocation, postgres::timeline::TimelineId};
+use pgherd_core::{
+    backup::record::{BackupRecord, ClusterLocation},
+    postgres::timeline::TimelineId,
+};
 
 use crate::{
-    agent::Agent, archive::owner::refuse, causes::describe_chain, error::StepError, local_state::write_durably,
+    agent::Agent,
+    archive::owner::{REMEDY, refuse},
+    causes::describe_chain,
+    error::StepError,
+    local_state::write_durably,
 };
 
 /// Refuses a copy that would archive where another cluster with its data does, or did. Where that can't be found out now, it is before the
-/// first segment is written.
+/// first segment is written. `source` is the backup that the copy would begin with.
 ///
 /// # Errors
 /// [`StepError::Bootstrap`], with what helps.
-pub async fn refuse_used_archive(agent: &Agent, system_id: &str) -> Result<(), StepError> {
+pub async fn refuse_used_archive(
+    agent: &Agent,
+    system_id: &str,
+    source: Option<&BackupRecord>,
+) -> Result<(), StepError> {
     let config = agent.config();
     let Some(store) = config.store.clone() else { return Ok(()) };
     let location = ClusterLocation { store, cluster: config.cluster.clone(), system_id: system_id.to_owned() };
@@ -26,7 +38,8 @@ pub async fn refuse_used_archive(agent: &Agent, system_id: &str) -> Result<(), S
         async { refuse_used(&ObjectStore::connect(&location.store).await?.with_short_patience(), &location).await };
     match found.await {
         Err(error) if error.is_refusal() => {
-            Err(StepError::Bootstrap { what: "this cluster cannot archive its WAL there", why: refuse(&error).text })
+            let why = advise(&error, &location, source).await;
+            Err(StepError::Bootstrap { what: "this cluster cannot archive its WAL there", why })
         }
         Err(error) => {
             tracing::warn!(error = %describe_chain(&error), "failed to find out whether another cluster uses the archive");
@@ -34,6 +47,28 @@ pub async fn refuse_used_archive(agent: &Agent, system_id: &str) -> Result<(), S
         }
         Ok(()) => Ok(()),
     }
+}
+
+/// After a second disaster, the manifest still names the source of the first recovery, and the newest data lies where the cluster archived.
+/// Whoever only changed the prefix would silently lose that data.
+async fn advise(error: &OwnerError, location: &ClusterLocation, source: Option<&BackupRecord>) -> String {
+    let listed =
+        async { list_readable(&ObjectStore::connect(&location.store).await?.with_short_patience(), location).await };
+    let holds = match listed.await.map(|mut found| found.backups.pop()) {
+        Ok(Some(newest)) if source.is_some_and(|source| source.order() >= newest.order()) => return refuse(error).text,
+        Ok(Some(newest)) => {
+            format!("It holds later data of this cluster: its newest backup ended at {}", newest.stopped_at)
+        }
+        Ok(None) => return format!("{error}. It holds no backup that could be recovered instead: {REMEDY}"),
+        Err(unread) => {
+            format!("It may hold later data of this cluster: its backups can't be listed ({})", describe_chain(&unread))
+        }
+    };
+    format!(
+        "{error}. {holds}. To get that data back, point spec.bootstrap.recovery.from there (cluster: {}, and an objectStore with bucket: {} \
+         and prefix: {:?}). Only then, or to do without that data, {REMEDY}",
+        location.cluster, location.store.bucket, location.store.prefix
+    )
 }
 
 /// Gives the timeline that a recovery began an origin of its own. To be called while no server runs, and before anybody can have the file.

@@ -11,6 +11,7 @@ mod divergence;
 mod failsafe;
 mod fencing;
 mod imports;
+mod in_place;
 mod initdb;
 mod lives;
 mod local_backup;

@@ -33,7 +33,7 @@ fn cluster(minio: &Minio, prefix: &str, source: Option<&ClusterLocation>) -> Clu
     cluster.config = archiving_to(&cluster.config, minio, prefix);
     if let Some(source) = source {
         let from = BackupLocation { cluster: source.clone(), backup_id: String::new() };
-        cluster.config.bootstrap = Bootstrap::Recovery { from, target: RecoveryTarget::Immediate };
+        cluster.config.bootstrap = Bootstrap::Recovery { from, target: RecoveryTarget::Immediate, timeline: None };
     }
     cluster
 }

@@ -3,7 +3,7 @@
 use pgherd_core::{
     backup::{
         chain::{ChainError, resolve_chain},
-        record::BackupRecord,
+        record::{BackupRecord, ClusterLocation},
     },
     postgres::timeline::TimelineId,
 };
@@ -11,7 +11,9 @@ use pgherd_core::{
 use super::{ProofError, target::Target};
 use crate::{
     catalog::ReadableBackups,
+    format::names::render_object_name,
     restore::{list_tablespaces, render_tablespace},
+    store::ObjectStore,
 };
 
 /// Room that a restored server needs beside its files: WAL to replay, and to go on.
@@ -61,6 +63,22 @@ pub(super) fn refuse_tablespaces(backup: &BackupRecord) -> Result<(), ProofError
     if names.is_empty() { Ok(()) } else { Err(ProofError::Tablespaces { id: backup.id.clone(), names }) }
 }
 
+/// Reads one byte of each backup's data. A listing also shows objects that a lifecycle rule has moved to cold storage, or that these keys
+/// may not read.
+pub(super) async fn validate_readable(
+    store: &ObjectStore,
+    location: &ClusterLocation,
+    chain: &[&BackupRecord],
+) -> Result<(), ProofError> {
+    for BackupRecord { id, archives, encryption, .. } in chain {
+        let Some(archive) = archives.iter().find(|archive| !archive.segments.is_empty()) else { continue };
+        let key =
+            format!("{}{}", location.backup_prefix(id), render_object_name(&archive.name, 0, encryption.is_some()));
+        store.get_range(&key, 0, 1).await.map_err(|source| ProofError::Unreadable { id: id.clone(), source })?;
+    }
+    Ok(())
+}
+
 /// A restore writes all that the backup needs, and puts a chain together beside its members.
 pub(super) fn validate_room(chain: &[&BackupRecord], room: Option<u64>) -> Result<(), ProofError> {
     let bytes = chain.iter().fold(0u64, |sum, member| sum.saturating_add(member.tar_bytes));
@@ -92,15 +110,8 @@ pub(super) mod tests {
     }
 
     fn question(target: RecoveryTarget, backup_id: Option<&str>) -> RecoveryQuestion {
-        RecoveryQuestion {
-            backup_id: backup_id.map(str::to_owned),
-            target,
-            timeline: Some(TimelineId(1)),
-            written: None,
-            tablespaces: false,
-            room: None,
-            now: "2026-11-22T12:00:00Z".parse().unwrap(),
-        }
+        let now = "2026-11-22T12:00:00Z".parse().unwrap();
+        RecoveryQuestion { backup_id: backup_id.map(str::to_owned), ..RecoveryQuestion::new(target, now) }
     }
 
     fn chosen(target: RecoveryTarget, backup_id: Option<&str>) -> Result<String, String> {

@@ -9,7 +9,7 @@ use pgherd_core::{
     },
 };
 
-use crate::{catalog::CatalogError, wal::WalError};
+use crate::{catalog::CatalogError, store::StoreError, wal::WalError};
 
 /// So many missing files are named.
 const NAMED: usize = 5;
@@ -106,6 +106,29 @@ pub enum ProofError {
     Chain(#[from] ChainError),
     #[error("the backup {id} lacks its object {name}")]
     Incomplete { id: String, name: String },
+    #[error("the backup {0} is being deleted")]
+    BeingDeleted(String),
+    #[error("the data of the backup {id} can't be read")]
+    Unreadable {
+        id: String,
+        #[source]
+        source: StoreError,
+    },
+    #[error("timeline: the archive has no timeline {}; its newest is {}", .timeline.0, .newest.0)]
+    NoSuchTimeline { timeline: TimelineId, newest: TimelineId },
+    /// Two servers wrote into one archive.
+    #[error(
+        "target.time: the timelines {} and {} were both being written at {target}, and their data differs; set timeline to one of them",
+        .one.0, .other.0
+    )]
+    TwoHistories { target: Timestamp, one: TimelineId, other: TimelineId },
+    /// The cluster was down then, or the end of the timeline is not in the archive.
+    #[error(
+        "target.time: the archive does not show what the database held at {target}: timeline {} is archived up to {last}, and timeline {} \
+         began at {began}. Choose one of these two times, or set timeline",
+        .left.0, .next.0
+    )]
+    BetweenTimelines { target: Timestamp, left: TimelineId, last: Timestamp, next: TimelineId, began: Timestamp },
     #[error(
         "the present data is kept beside the restored data, which needs {0} free bytes on the volume: set a larger \
          spec.storage.size first"

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashSet};
 
 use pgherd_core::{
-    backup::record::{AGE_SUFFIX, BackupRecord, ClusterLocation},
+    backup::record::{AGE_SUFFIX, BackupLocation, BackupRecord, ClusterLocation},
     postgres::{
         lsn::Lsn,
         timeline::{Relation, TimelineHistory, TimelineId},
@@ -19,7 +19,8 @@ use super::{
 };
 use crate::{
     catalog::{CatalogError, ReadableBackups, list_readable},
-    format::names::{INDEX_NAME, MANIFEST_NAME, render_object_name, render_stored_name},
+    format::names::{INDEX_NAME, MANIFEST_NAME, MARKER_NAME, render_object_name, render_stored_name},
+    restore::observe_deletion,
     store::ObjectStore,
     wal::{WalError, WalName},
 };
@@ -31,7 +32,9 @@ pub struct Inventory {
     pub(super) histories: Histories,
     /// `<id>/<name>`.
     objects: HashSet<String>,
-    segments: Segments,
+    /// The ids of backups that are marked for deletion. A restore refuses them.
+    deleting: HashSet<String>,
+    pub(super) segments: Segments,
 }
 
 impl Inventory {
@@ -53,8 +56,14 @@ impl Inventory {
         let found = list_readable(store, location).await?;
         let base = format!("{}/base/", location.root());
         let keys = store.list(&base).await?;
-        let objects = keys.iter().filter_map(|(key, _)| key.strip_prefix(&base).map(str::to_owned)).collect();
-        Ok(Self { found, objects, ..Self::default() })
+        let objects: HashSet<String> =
+            keys.iter().filter_map(|(key, _)| key.strip_prefix(&base).map(str::to_owned)).collect();
+        let mut deleting = HashSet::new();
+        for backup in found.backups.iter().filter(|backup| objects.contains(&format!("{}/{MARKER_NAME}", backup.id))) {
+            let marked = BackupLocation { cluster: location.clone(), backup_id: backup.id.clone() };
+            deleting.extend(observe_deletion(store, &marked).await?.then_some(marked.backup_id));
+        }
+        Ok(Self { found, objects, deleting, ..Self::default() })
     }
 
     async fn list_wal(&mut self, store: &ObjectStore, location: &ClusterLocation) -> Result<(), WalError> {
@@ -87,6 +96,9 @@ impl Inventory {
     pub fn prove_backup(&self, backup: &BackupRecord) -> Result<Vec<&BackupRecord>, ProofError> {
         let chain = find_chain(backup, &self.found)?;
         for BackupRecord { id, archives, encryption, .. } in &chain {
+            if self.deleting.contains(id) {
+                return Err(ProofError::BeingDeleted(id.clone()));
+            }
             let sealed = encryption.is_some();
             let parts = archives.iter().flat_map(|archive| {
                 (0..archive.segments.len()).map(move |number| render_object_name(&archive.name, number, sealed))

@@ -1,6 +1,7 @@
 //! Whether a cluster can be recovered to a target from what its store holds, before anything is given up for it: by which
 //! backup, along which history, and with every WAL file in between. Writes nothing to the store.
 
+mod branches;
 mod choice;
 mod error;
 mod history;
@@ -8,6 +9,7 @@ mod inventory;
 mod prepare;
 mod reach;
 mod search;
+mod search_log;
 mod stop;
 mod target;
 #[cfg(test)]
@@ -27,7 +29,7 @@ use pgherd_core::{
 };
 
 use self::{
-    choice::{choose, refuse_tablespaces, validate_room},
+    choice::{choose, refuse_tablespaces, validate_readable, validate_room},
     prepare::Additions,
     stop::{Archive, Stop},
     target::Target,
@@ -38,6 +40,7 @@ pub use self::{
     inventory::Inventory,
     reach::Reach,
     search::{Found, Goal, Search},
+    search_log::SearchLog,
     stop::observe_last_time,
 };
 use crate::{
@@ -52,15 +55,34 @@ pub struct RecoveryQuestion {
     pub backup_id: Option<String>,
     /// Where recovery stops.
     pub target: RecoveryTarget,
-    /// Whose history it follows; None for the newest one in the archive that the backup lies on.
+    /// Whose history it follows. None for the one that was being written at a target's time. For other targets that is the present
+    /// one, or else the newest in the archive that the backup lies on.
     pub timeline: Option<TimelineId>,
-    /// Up to where WAL was written on that timeline; None for whatever the archive has of it.
-    pub written: Option<Lsn>,
+    /// What the cluster is known to have written; None for whatever the archive has.
+    pub present: Option<Present>,
     /// Whoever restores has a place for tablespaces. An instance has none.
     pub tablespaces: bool,
     /// Free bytes for the restored data; None where that is not to be checked.
     pub room: Option<u64>,
     pub now: Timestamp,
+    /// Is told how far the search in the WAL has come.
+    pub search: SearchLog,
+}
+
+impl RecoveryQuestion {
+    /// Asks for a target, and leaves all else to the archive.
+    #[must_use]
+    pub fn new(target: RecoveryTarget, now: Timestamp) -> Self {
+        let search = SearchLog::default();
+        Self { backup_id: None, target, timeline: None, present: None, tablespaces: false, room: None, now, search }
+    }
+}
+
+/// The timeline that a cluster writes, and how far its WAL goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Present {
+    pub timeline: TimelineId,
+    pub written: Lsn,
 }
 
 /// A recovery that lacks nothing. Restore its backup, call [`Self::prepare`], and start PostgreSQL with its target and timeline.
@@ -71,6 +93,8 @@ pub struct ProvenRecovery {
     pub backup: BackupRecord,
     /// WAL is fetched along this history: what lies off it must not reach PostgreSQL.
     pub history: TimelineHistory,
+    /// The timeline on whose history the target was looked for.
+    pub followed: TimelineId,
     /// The timeline on which it ends. Told a later one, PostgreSQL would write a history whose switch points go back.
     pub timeline: TimelineId,
     /// What PostgreSQL is told. Never a time, for which it replays all that precedes the next commit, such as the work of a
@@ -78,11 +102,19 @@ pub struct ProvenRecovery {
     pub target: RecoveryTarget,
     /// It ends with the backup, because `history` does.
     pub ends_with_backup: bool,
-    /// The commit at which a recovery to a time ends. PostgreSQL's log names the one before it.
+    /// The commit at which a recovery to a time or position ends. PostgreSQL's log names the one before it.
     pub last_commit: Option<Timestamp>,
     /// Why the restored data may be wrong.
     pub warning: Option<String>,
     additions: Additions,
+}
+
+impl ProvenRecovery {
+    /// A target that leads to the same data with this backup and [`Self::followed`], and that needs no search.
+    #[must_use]
+    pub fn stop(&self) -> RecoveryTarget {
+        if self.ends_with_backup { RecoveryTarget::Immediate } else { self.target.clone() }
+    }
 }
 
 /// Proves a recovery, or names what is in its way. For a time or a name it reads the WAL from the backup to there.
@@ -93,14 +125,22 @@ pub async fn prove_recovery(
 ) -> Result<ProvenRecovery, ProofError> {
     let target = Target::parse(question)?;
     let inventory = Inventory::observe(store, location).await?;
-    let (backup, history) = decide_start(&inventory, question, &target)?;
+    let mut history = decide_history(&inventory, question, &target)?;
+    if let (Target::Time(time), None) = (&target, question.timeline) {
+        history = branches::find_live(store, location, &inventory, history, *time).await?;
+    }
+    let backup = decide_backup(&inventory, question, &target, &history)?;
     let chain = inventory.prove_backup(&backup)?;
     if !question.tablespaces {
         chain.iter().try_for_each(|member| refuse_tablespaces(member))?;
     }
     validate_room(&chain, question.room)?;
-    let reach = inventory.reach_along(&backup, &history, question.written);
-    let stop = Archive { store, location, backup: &backup, reach: &reach }.find_stop(&target).await?;
+    validate_readable(store, location, &chain).await?;
+    let followed = history.timeline;
+    let written = question.present.filter(|present| present.timeline == followed).map(|present| present.written);
+    let reach = inventory.reach_along(&backup, &history, written);
+    let archive = Archive { store, location, backup: &backup, reach: &reach, log: &question.search };
+    let stop = archive.find_stop(&target).await?;
     let ends_with_backup = matches!(stop, Stop::EndOfBackup);
     let history = if ends_with_backup { end_history_at(backup.timeline, backup.stop_lsn) } else { history };
     let (target, last, last_commit) = match stop {
@@ -119,6 +159,7 @@ pub async fn prove_recovery(
         },
         backup,
         history,
+        followed,
         timeline,
         target,
         ends_with_backup,
@@ -126,25 +167,39 @@ pub async fn prove_recovery(
     })
 }
 
-/// The backup to begin with, and the history on which the target is looked for.
-fn decide_start(
+/// The history that is named, or else the present or the newest one.
+fn decide_history(
     inventory: &Inventory,
     question: &RecoveryQuestion,
     target: &Target,
-) -> Result<(BackupRecord, TimelineHistory), ProofError> {
+) -> Result<TimelineHistory, ProofError> {
     let (found, named) = (&inventory.found, question.backup_id.as_deref());
     named.map_or(Ok(()), |id| found.validate_readable(id))?;
     found.skip_unreadable()?;
-    let mut backups = inventory.select(named);
+    let backups = inventory.select(named);
     if let Some(id) = named.filter(|_| backups.is_empty()) {
         return Err(ProofError::NoSuchBackup(id.to_owned()));
     }
-    let history = match question.timeline {
+    match question.timeline.or(question.present.map(|present| present.timeline)) {
         // Without a backup no history was read.
-        Some(timeline) if backups.is_empty() => return Err(ProofError::NoBackup(timeline)),
-        Some(timeline) => inventory.history(timeline)?,
-        None => inventory.choose_history(&backups, target)?,
-    };
+        Some(timeline) if backups.is_empty() => Err(ProofError::NoBackup(timeline)),
+        Some(timeline) => match inventory.timelines().last() {
+            Some(&newest) if question.timeline > Some(newest) => Err(ProofError::NoSuchTimeline { timeline, newest }),
+            _ => inventory.history(timeline),
+        },
+        None => inventory.choose_history(&backups, target),
+    }
+}
+
+/// The backup to begin with.
+fn decide_backup(
+    inventory: &Inventory,
+    question: &RecoveryQuestion,
+    target: &Target,
+    history: &TimelineHistory,
+) -> Result<BackupRecord, ProofError> {
+    let named = question.backup_id.as_deref();
+    let mut backups = inventory.select(named);
     backups.retain(|backup| history.contains(backup.timeline, backup.stop_lsn));
     let newest = choose(&backups, named, history.timeline, target)?;
     // An older backup stands in for an unusable one where it leads to the same data.
@@ -154,16 +209,14 @@ fn decide_start(
         has_place && target.is_after(backup) && reach().is_ok_and(|reach| reach.end >= newest.stop_lsn)
     };
     let whole = backups.iter().rfind(leads_past).filter(|_| *target != Target::EndOfBackup);
-    Ok((whole.unwrap_or(newest).clone(), history))
+    Ok(whole.unwrap_or(newest).clone())
 }
 
-/// Proves a recovery of another cluster's data, whose system id and backup may be left open.
+/// Proves a recovery of another cluster's data, whose system id and backup may be left open. `from` names the backup.
 pub async fn plan_recovery(
     store: &ObjectStore,
     from: &BackupLocation,
-    target: &RecoveryTarget,
-    tablespaces: bool,
-    now: Timestamp,
+    question: RecoveryQuestion,
 ) -> Result<ProvenRecovery, ProofError> {
     let (cluster, backup_id) = if from.backup_id.is_empty() {
         (resolve_system(store, &from.cluster).await?, None)
@@ -171,7 +224,5 @@ pub async fn plan_recovery(
         let (location, record) = resolve(store, from).await?;
         (location.cluster, Some(record.id))
     };
-    let target = target.clone();
-    let question = RecoveryQuestion { backup_id, target, timeline: None, written: None, tablespaces, room: None, now };
-    prove_recovery(store, &cluster, &question).await
+    prove_recovery(store, &cluster, &RecoveryQuestion { backup_id, ..question }).await
 }

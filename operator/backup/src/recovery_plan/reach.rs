@@ -34,7 +34,7 @@ impl Segments {
         self.0.keys().copied()
     }
 
-    fn of(&self, timeline: TimelineId) -> &[Range<u64>] {
+    pub(super) fn of(&self, timeline: TimelineId) -> &[Range<u64>] {
         self.0.get(&timeline).map_or(&[], Vec::as_slice)
     }
 

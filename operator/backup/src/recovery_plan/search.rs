@@ -20,7 +20,7 @@ pub enum Goal {
 pub enum Found {
     /// Where the record begins.
     Record(Lsn),
-    /// Where the last commit up to a time begins, and its own time.
+    /// Where the last commit up to a time begins, or the commit at a position, and its own time.
     Commit(Lsn, Timestamp),
     /// Nothing was committed between the start and the time.
     Start,
@@ -76,7 +76,9 @@ impl Search {
             (_, None) => false,
         };
         if is_goal && at >= self.start {
-            (self.found, self.is_over) = (Some(Found::Record(at)), true);
+            let commit = event.filter(|event| event.kind == EventKind::Commit);
+            let found = commit.map_or(Found::Record(at), |commit| Found::Commit(at, commit.time));
+            (self.found, self.is_over) = (Some(found), true);
         }
     }
 

@@ -1,23 +1,31 @@
 //! Reads the archived WAL to prove that a recovery gets to its target. PostgreSQL finds out only after the whole restore ("recovery ended
-//! before configured recovery target was reached"). At most two segments are in memory at a time.
+//! before configured recovery target was reached"). Only a few segments are in memory at a time.
 
+use futures::{StreamExt, stream};
 use jiff::Timestamp;
 use pgherd_core::{
     backup::record::{BackupRecord, ClusterLocation},
     postgres::lsn::Lsn,
 };
 use tokio::task::spawn_blocking;
+use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use super::{
     ProofError,
     reach::{Piece, Reach},
     search::{Found, Goal, Search},
+    search_log::{NameSearch, SearchLog},
     target::Target,
 };
 use crate::{
-    store::ObjectStore,
+    store::{LONG_PATIENCE, ObjectStore},
     wal::{self, Event, EventKind, RecordReader, WalError, last_record},
 };
+
+/// The search reads this many bytes of WAL ahead, in parallel. It shares the pod's memory with a PostgreSQL that serves.
+const AHEAD_BYTES: u64 = 64 << 20;
+/// It has at least this many requests under way, and at most that many.
+const REQUESTS: (usize, usize) = (2, 16);
 
 /// Where a recovery ends.
 pub(super) enum Stop {
@@ -33,6 +41,7 @@ pub(super) struct Archive<'a> {
     pub(super) location: &'a ClusterLocation,
     pub(super) backup: &'a BackupRecord,
     pub(super) reach: &'a Reach,
+    pub(super) log: &'a SearchLog,
 }
 
 impl Archive<'_> {
@@ -44,11 +53,26 @@ impl Archive<'_> {
             Target::EndOfArchive => Ok(Stop::EndOfArchive),
             Target::Time(time) => self.find_time(*time).await,
             Target::Lsn(lsn) => self.find_lsn(*lsn).await,
-            Target::Name(name) => match self.search(Goal::Name(name.clone()), self.backup.stop_lsn).await? {
-                Some(Found::Record(at)) => Ok(Stop::Behind(at, None)),
-                _ if has_gaps => Err(self.explain_gaps().await),
-                _ => Err(ProofError::NoRestorePoint { name: name.clone(), id: self.backup.id.clone() }),
-            },
+            Target::Name(name) => self.find_name(name).await,
+        }
+    }
+
+    /// A name that is mistyped is asked for again and again, so only new WAL is read after a refusal.
+    async fn find_name(&self, name: &str) -> Result<Stop, ProofError> {
+        let (id, timeline) = (self.backup.id.clone(), self.reach.history.timeline);
+        let asked = NameSearch { place: self.location.place(), backup_id: id.clone(), timeline, name: name.to_owned() };
+        // The last segment is read again, because a record may begin in it and end in the next one.
+        let again = self.log.absent_until(&asked).map(|end| Lsn(end.0.saturating_sub(self.backup.wal_segment_bytes)));
+        let from = again.unwrap_or_default().max(self.backup.stop_lsn);
+        match self.search(Goal::Name(asked.name.clone()), from).await? {
+            Some(Found::Record(at)) => Ok(Stop::Behind(at, None)),
+            _ => {
+                self.log.note_absent(asked, self.reach.end);
+                match self.reach.gap_count {
+                    0 => Err(ProofError::NoRestorePoint { name: name.to_owned(), id }),
+                    _ => Err(self.explain_gaps().await),
+                }
+            }
         }
     }
 
@@ -78,6 +102,7 @@ impl Archive<'_> {
         let (timeline, written) = (self.reach.history.timeline, self.reach.archived);
         match self.search(Goal::Lsn(target), target).await? {
             Some(Found::Record(at)) => Ok(Stop::Behind(at, None)),
+            Some(Found::Commit(at, time)) => Ok(Stop::Behind(at, Some(time))),
             _ if target == self.backup.stop_lsn => Ok(Stop::EndOfBackup),
             _ if target > written => Err(ProofError::Ahead { target, timeline, written }),
             _ if self.reach.gap_count > 0 => Err(self.explain_gaps().await),
@@ -87,14 +112,31 @@ impl Archive<'_> {
 
     /// Reads every segment in turn: times in the WAL can go back, so a bisection could pass a commit that is later than the target.
     async fn search(&self, goal: Goal, from: Lsn) -> Result<Option<Found>, ProofError> {
-        let (mut search, mut numbers) = (Search::new(goal, from), self.reach.numbers(from));
-        let mut next = self.read(numbers.next()).await;
+        let (numbers, bytes) = (self.reach.numbers(from), self.backup.wal_segment_bytes.max(1));
+        // A position is found in the first segment as a rule. Any other search is long, and outlasts an outage of the store.
+        let (store, requests) = match goal {
+            Goal::Lsn(_) => (self.store.clone(), 1),
+            _ => {
+                let requests = usize::try_from(AHEAD_BYTES / bytes).unwrap_or(usize::MAX).clamp(REQUESTS.0, REQUESTS.1);
+                (self.store.with_long_patience(LONG_PATIENCE, &CancellationToken::new()), requests)
+            }
+        };
+        let progress = self.log.begin((numbers.end - numbers.start).saturating_mul(bytes));
+        // Each read is a task, so that it goes on while a segment is searched.
+        let reads = stream::iter(numbers).map(|number| {
+            let (store, location, piece) = (store.clone(), self.location.clone(), self.reach.piece(number));
+            AbortOnDropHandle::new(tokio::spawn(async move {
+                (read_piece(&store, &location, &piece).await, piece.span.start)
+            }))
+        });
+        let (mut search, mut reads) = (Search::new(goal, from), reads.buffered(requests));
         while !search.is_over()
-            && let Some((segment, begin)) = next?
+            && let Some(read) = reads.next().await
         {
-            let reading = spawn_blocking(move || search.read(&segment, begin));
-            next = self.read(numbers.next()).await;
-            search = reading.await.map_err(WalError::from)?;
+            let (segment, begin) = read.map_err(WalError::from)?;
+            let segment = segment?;
+            search = spawn_blocking(move || search.read(&segment, begin)).await.map_err(WalError::from)?;
+            progress.advance(bytes);
         }
         Ok(search.found())
     }

@@ -1,7 +1,11 @@
 //! Where a recovery stops, compared with backups.
 
 use jiff::Timestamp;
-use pgherd_core::{agent_api::RecoveryTarget, backup::record::BackupRecord, postgres::lsn::Lsn};
+use pgherd_core::{
+    agent_api::RecoveryTarget,
+    backup::record::BackupRecord,
+    postgres::{lsn::Lsn, time::parse_time},
+};
 
 use super::{ProofError, RecoveryQuestion};
 
@@ -20,7 +24,7 @@ impl Target {
     pub(super) fn parse(question: &RecoveryQuestion) -> Result<Self, ProofError> {
         Ok(match &question.target {
             RecoveryTarget::Time(text) => {
-                let time: Timestamp = text.parse().map_err(|_| ProofError::Time(text.clone()))?;
+                let time = parse_time(text).ok_or_else(|| ProofError::Time(text.clone()))?;
                 if time > question.now {
                     return Err(ProofError::Future(time));
                 }

@@ -45,7 +45,7 @@ impl Place {
 
     async fn plan(&self, id: &str, target: RecoveryTarget) -> Result<String, String> {
         let from = BackupLocation { cluster: self.location.clone(), backup_id: id.to_owned() };
-        let plan = plan_recovery(&self.store, &from, &target, false, Timestamp::MAX).await;
+        let plan = plan_recovery(&self.store, &from, RecoveryQuestion::new(target, Timestamp::MAX)).await;
         plan.map(|plan| plan.backup.id).map_err(|error| describe(&error))
     }
 }
@@ -103,9 +103,8 @@ async fn refusals_say_what_helps() {
     let mut place = Place::new().await;
     assert!(place.plan("", RecoveryTarget::Latest).await.unwrap_err().contains("make a Backup"));
     let (target, timeline, now) = (RecoveryTarget::Latest, Some(TimelineId(2)), Timestamp::now());
-    let in_place =
-        RecoveryQuestion { backup_id: None, target, timeline, written: None, tablespaces: false, room: None, now };
-    let refused = decide_start(&Inventory::default(), &in_place, &Target::parse(&in_place).unwrap()).unwrap_err();
+    let in_place = RecoveryQuestion { timeline, ..RecoveryQuestion::new(target, now) };
+    let refused = decide_history(&Inventory::default(), &in_place, &Target::parse(&in_place).unwrap()).unwrap_err();
     assert!(matches!(refused, ProofError::NoBackup(TimelineId(2))), "{refused}");
     place.back_up(1, 1).await;
     place.location.system_id = "8".to_owned();
@@ -113,4 +112,18 @@ async fn refusals_say_what_helps() {
     place.location.system_id.clear();
     let refused = place.plan("", RecoveryTarget::Latest).await.unwrap_err();
     assert!(refused.contains("7 (newest backup 2026-11-22T01:10:00Z), 8 (no backup)"), "{refused}");
+}
+
+#[tokio::test]
+async fn a_backup_that_is_marked_for_deletion_is_refused_and_an_older_one_stands_in() {
+    let place = Place::new().await;
+    let (older, marked) = (place.back_up(1, 1).await.id, place.back_up(1, 3).await.id);
+    place.archive(1, 1..4);
+    let marker = format!(r#"{{"id":"{marked}","startedAt":"2026-11-22T02:00:00Z","archives":[],"deleting":true}}"#);
+    place.store.put(&place.key(&marked, "inprogress.json"), marker.into()).await.unwrap();
+    assert!(place.plan(&marked, RecoveryTarget::Latest).await.unwrap_err().contains("is being deleted"));
+    assert_eq!(place.plan("", RecoveryTarget::Latest).await.unwrap(), older);
+    let inventory = Inventory::observe(&place.store, &place.location).await.unwrap();
+    let judged = crate::judge::judge(&inventory, &TimelineHistory::root(TimelineId(1)), Lsn(4 * SEGMENT));
+    assert_eq!(judged.window.unwrap().backups, 1, "{:?}", judged.verdicts);
 }

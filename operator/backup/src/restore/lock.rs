@@ -82,7 +82,7 @@ impl RestoreLock {
 }
 
 /// Whether somebody is about to delete the backup.
-async fn observe_deletion(store: &ObjectStore, location: &BackupLocation) -> Result<bool, StoreError> {
+pub(crate) async fn observe_deletion(store: &ObjectStore, location: &BackupLocation) -> Result<bool, StoreError> {
     let key = format!("{}{MARKER_NAME}", location.cluster.backup_prefix(&location.backup_id));
     let found = store.list_objects(&key).await?.into_iter().find(|object| object.key == key);
     let Some(found) = found else { return Ok(false) };

@@ -62,6 +62,9 @@ pub enum Bootstrap {
         from: BackupLocation,
         /// Where recovery stops.
         target: RecoveryTarget,
+        /// Whose history recovery follows; None for the one that was being written at a target's time, or else the newest.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        timeline: Option<crate::postgres::timeline::TimelineId>,
     },
 }
 

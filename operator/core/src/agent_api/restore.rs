@@ -14,9 +14,12 @@ pub struct RestoreQuestion {
     pub backup_id: Option<String>,
     /// Where recovery stops.
     pub target: RecoveryTarget,
-    /// Whose history recovery follows; None for the present one.
+    /// Whose history recovery follows; None for the one that was being written at a target's time, or else the present one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeline: Option<TimelineId>,
+    /// The asker understands [`RestoreAnswer::Searching`]. Operators of earlier releases do not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub wants_progress: bool,
 }
 
 /// The answer.
@@ -25,12 +28,22 @@ pub struct RestoreQuestion {
 pub enum RestoreAnswer {
     /// It is being looked at.
     Checking,
+    /// The WAL is being read to find the target.
+    Searching {
+        /// The bytes of WAL that were read.
+        done: u64,
+        /// The bytes of WAL between the backup and the end of the archive. The search ends earlier if it finds the target.
+        total: u64,
+    },
     /// By this backup along this history: nothing is missing in the store, and there is room.
     Possible {
         /// The backup.
         backup_id: String,
         /// The history.
         timeline: TimelineId,
+        /// Where the search found the target. With it, the restore need not search again while the cluster is down.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        stop: Option<RecoveryTarget>,
     },
     /// Why it can't be done, and what would help.
     Refused(String),

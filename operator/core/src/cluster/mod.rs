@@ -17,6 +17,7 @@ pub mod rebuild;
 pub mod register;
 pub mod removal;
 pub mod restore;
+pub mod rollback;
 pub mod rollout;
 pub mod slowness;
 pub mod suspicion;

@@ -1,7 +1,7 @@
 //! The register: what the whole cluster must agree on, kept in one Lease and changed only by compare-and-swap.
 //!
-//! The operator is the only one to change who is primary; the holder only renews and releases. Both read it with a
-//! quorum GET before they decide.
+//! The operator is the only one to change who is primary; the holder only renews, releases, and reports on a restore
+//! in place. Both read it with a quorum GET before they decide.
 
 use std::{fmt, net::IpAddr};
 
@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     agent_api::{RecoveryTarget, SlowPart},
+    cluster::rollback::Rollback,
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
 
@@ -205,9 +206,12 @@ pub struct RestoreMark {
     /// `spec.restore.id`.
     pub id: String,
     /// What is to be done. None where the id stood in the spec before there was a register: nothing is done for it, since it
-    /// may be from a manifest of long ago.
+    /// may be from a manifest of long ago. Also None once the restore was given up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub order: Option<RestoreOrder>,
+    /// The way back to the data from before the restore. None before the primary has stopped, and once the restored data may serve.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollback: Option<Box<Rollback>>,
 }
 
 /// A restore in place that can be carried out, as an instance has found.

@@ -2,11 +2,13 @@
 //! has found that the restore can be done; then the holder stops, and the next term begins with the restored data instead of a
 //! promotion. Everything follows from the register, so any replica of the operator can go on.
 //!
-//! Until the restored data is there nobody is promoted: an election would bring the old data back.
+//! Until the restored data is there nobody is promoted: an election would bring the old data back. A restore that keeps
+//! failing, or that the spec no longer asks for, is rolled back: see [`super::rollback`].
 
 use super::{
     in_place::{InPlacePhase, InPlaceStep},
     observation::Observation,
+    rollback::{Former, Reinstatement, Rollback, Setbacks, decide_reinstatement, register_rolled_back},
     transitions::{register_restore_ordered, register_restoring},
     view::ClusterView,
 };
@@ -37,30 +39,63 @@ pub struct RestoreInput<'a> {
     pub answer: Option<&'a RestoreAnswer>,
     /// A Lease unchanged for so long may be taken over, in milliseconds.
     pub take_over_ms: u64,
+    /// Somebody asks for a promotion in the present term, and accepts the loss of commits.
+    pub is_forced: bool,
 }
 
 /// Decides.
 #[must_use]
 pub fn decide_restore(input: &RestoreInput<'_>) -> InPlaceStep {
-    let mark = input.view.register.restore.as_ref();
+    let register = input.view.register;
+    let mark = register.restore.as_ref();
     let wanted = input.request.filter(|request| mark.is_none_or(|mark| mark.id != request.id));
-    let open = mark.and_then(|mark| Some((mark, open_order(input.view.register, mark)?)));
-    match (open, wanted) {
-        (Some((mark, order)), None) => carry_out(input, &mark.id, order),
-        // What can't succeed is given up for another try; what was only ordered is carried out first.
-        (Some((mark, order)), Some(_)) if order.term.is_none() => carry_out(input, &mark.id, order),
-        (Some((mark, order)), Some(request)) => match take_up(input, request, true) {
-            begin @ InPlaceStep::Write { .. } => begin,
-            step => match (carry_out(input, &mark.id, order), step) {
-                (InPlaceStep::Await { phase, .. }, InPlaceStep::Check { pod }) => {
-                    InPlaceStep::Await { phase, ask: Some(pod) }
-                }
-                (carried_out, _) => carried_out,
-            },
+    let under_way = match mark.and_then(|mark| Some((mark, open_order(register, mark)?))) {
+        Some((mark, order)) => match carry_out(input, &mark.id, order) {
+            step @ InPlaceStep::Write { phase: InPlacePhase::GivenUp(_), .. } => return step,
+            step if order.term.is_none() => return step,
+            step => Some(step),
         },
+        None => decide_rolling_back(input),
+    };
+    match (under_way, wanted) {
+        // No data serves or can be brought back, so the new request is checked as things are.
+        (Some(under_way), Some(request)) => match (under_way, take_up(input, request, true)) {
+            (_, begin @ InPlaceStep::Write { .. }) => begin,
+            (InPlaceStep::Await { phase, .. }, InPlaceStep::Check { pod }) => {
+                InPlaceStep::Await { phase, ask: Some(pod) }
+            }
+            (under_way, _) => under_way,
+        },
+        (Some(under_way), None) => under_way,
+        // A primary can prove more than an instance that is still starting.
+        (None, Some(_)) if register.is_rolling_back() && !nobody_serves(input) => {
+            InPlaceStep::Wait { why: "it waits until the data from before the last restore serves again".to_owned() }
+        }
         (None, Some(request)) => take_up(input, request, false),
         (None, None) => InPlaceStep::Nothing,
     }
+}
+
+/// The step of a rollback that must not be left to the failover. It does not wait for other planned changes.
+#[must_use]
+pub fn decide_rolling_back(input: &RestoreInput<'_>) -> Option<InPlaceStep> {
+    let register = input.view.register;
+    let Some(Rollback::Taken { why, .. }) = register.rollback() else { return None };
+    Some(match decide_reinstatement(input.view).filter(|_| nobody_serves(input) && !input.is_forced)? {
+        Reinstatement::Regrant(register) => InPlaceStep::Write { register, phase: InPlacePhase::GivenUp(why.clone()) },
+        Reinstatement::Await(pod) => {
+            let why = format!(
+                "{why}. The cluster waits for {pod}, because no other instance is known to have every commit. To go on without it and \
+                 lose such commits, annotate the PostgresCluster with pgherd.dev/force-promote=POD@{}",
+                register.term
+            );
+            InPlaceStep::Await { phase: InPlacePhase::GivenUp(why), ask: None }
+        }
+    })
+}
+
+fn nobody_serves(input: &RestoreInput<'_>) -> bool {
+    input.observation.nobody_serves(input.view.register, input.take_over_ms)
 }
 
 /// A restore was ordered, and the restored data does not serve yet.
@@ -86,22 +121,23 @@ fn take_up(input: &RestoreInput<'_>, request: &RestoreRequest, restoring: bool) 
         return InPlaceStep::Wait { why: format!("the primary role is moving away from {}", holder.pod) };
     }
     let order = match input.answer {
-        Some(RestoreAnswer::Possible { backup_id, timeline }) => RestoreOrder {
+        Some(RestoreAnswer::Possible { backup_id, timeline, stop }) => RestoreOrder {
             backup_id: backup_id.clone(),
-            target: request.question.target.clone(),
+            target: stop.as_ref().unwrap_or(&request.question.target).clone(),
             timeline: *timeline,
             term: None,
         },
         Some(RestoreAnswer::Refused(why)) => return InPlaceStep::Refused { why: why.clone() },
-        Some(RestoreAnswer::Checking) | None => {
+        Some(RestoreAnswer::Checking | RestoreAnswer::Searching { .. }) | None => {
             return match choose_pod(input) {
                 Some((pod, _)) => InPlaceStep::Check { pod },
                 None => InPlaceStep::Wait { why: "no instance answers".to_owned() },
             };
         }
     };
-    if restoring || input.observation.nobody_serves(register, input.take_over_ms) {
-        return begin(input, &request.id, &order);
+    if restoring || nobody_serves(input) {
+        let way_back = Former::observe(input.view).map(|former| (former, Setbacks::default()));
+        return begin(input, &request.id, &order, way_back);
     }
     match register_restore_ordered(register, &request.id, &order) {
         Some(register) => InPlaceStep::write(register, InPlacePhase::Stopping),
@@ -110,20 +146,47 @@ fn take_up(input: &RestoreInput<'_>, request: &RestoreRequest, restoring: bool) 
 }
 
 fn carry_out(input: &RestoreInput<'_>, id: &str, order: &RestoreOrder) -> InPlaceStep {
-    match order.term {
-        _ if input.observation.nobody_serves(input.view.register, input.take_over_ms) => begin(input, id, order),
-        None => InPlaceStep::STOPPING,
-        Some(_) => InPlaceStep::RUNNING,
+    let is_free = nobody_serves(input);
+    let way_back = match input.view.register.rollback() {
+        _ if order.term.is_none() && !is_free => return InPlaceStep::STOPPING,
+        _ if order.term.is_none() => Former::observe(input.view).map(|former| (former, Setbacks::default())),
+        Some(Rollback::Possible { former, setbacks }) => {
+            let mut setbacks = setbacks.clone();
+            if is_free {
+                setbacks.note_interruption();
+            }
+            Some((former.clone(), setbacks))
+        }
+        _ => None,
+    };
+    if let Some((former, setbacks)) = &way_back
+        && let Some(why) = find_withdrawal(input, id).or_else(|| setbacks.find_reason_to_give_up())
+    {
+        return InPlaceStep::write(register_rolled_back(input.view, id, former, &why), InPlacePhase::GivenUp(why));
+    }
+    if is_free { begin(input, id, order, way_back) } else { InPlaceStep::RUNNING }
+}
+
+/// Says so if the spec no longer asks for the restore `id`.
+fn find_withdrawal(input: &RestoreInput<'_>, id: &str) -> Option<String> {
+    match input.request {
+        None => Some("it was removed from the spec".to_owned()),
+        Some(request) => (request.id != id).then(|| format!("the spec asks for the restore {} instead", request.id)),
     }
 }
 
-fn begin(input: &RestoreInput<'_>, id: &str, order: &RestoreOrder) -> InPlaceStep {
-    match choose_pod(input) {
-        Some((pod, uid)) => {
-            InPlaceStep::write(register_restoring(input.view.register, id, order, &pod, &uid), InPlacePhase::Running)
-        }
-        None => InPlaceStep::RUNNING,
+fn begin(
+    input: &RestoreInput<'_>,
+    id: &str,
+    order: &RestoreOrder,
+    way_back: Option<(Former, Setbacks)>,
+) -> InPlaceStep {
+    let Some((pod, uid)) = choose_pod(input) else { return InPlaceStep::RUNNING };
+    let mut next = register_restoring(input.view.register, id, order, &pod, &uid);
+    if let Some(mark) = &mut next.restore {
+        mark.rollback = way_back.map(|(former, setbacks)| Box::new(Rollback::Possible { former, setbacks }));
     }
+    InPlaceStep::write(next, InPlacePhase::Running)
 }
 
 /// The holder where it answers, else the first that does: name and UID.

@@ -140,7 +140,7 @@ pub fn register_restoring(register: &Register, id: &str, order: &RestoreOrder, p
 }
 
 fn mark(id: &str, order: &RestoreOrder, term: Option<Term>) -> RestoreMark {
-    RestoreMark { id: id.to_owned(), order: Some(RestoreOrder { term, ..order.clone() }) }
+    RestoreMark { id: id.to_owned(), order: Some(RestoreOrder { term, ..order.clone() }), rollback: None }
 }
 
 /// The register in which the holder is asked to stop and release. None when it can't be asked now.

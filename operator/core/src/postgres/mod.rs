@@ -18,5 +18,6 @@ pub mod quote;
 pub mod roles;
 pub mod source;
 pub mod standby_minimums;
+pub mod time;
 pub mod timeline;
 pub mod wal_size;

@@ -94,13 +94,13 @@ pub fn restore(args: &RestoreArgs) -> Outcome {
     crate::telemetry::logs::start_on_stderr();
     let location = args.location.read()?;
     let places = args.places()?;
-    let target = args.recovery_target()?;
+    let question = args.recovery_target()?.map(|target| recovery::ask(target, args.target_timeline));
     let (outcome, plan) = build_runtime()?.block_on(async {
         let cancel = CancellationToken::new();
         cancel_on_signal(&cancel);
         let store = ObjectStore::connect(&location.cluster.store).await?;
-        let plan = match &target {
-            Some(target) => Some(plan_recovery(&store, &location, target, true, Timestamp::now()).await?),
+        let plan = match question {
+            Some(question) => Some(plan_recovery(&store, &location, question).await?),
             None => None,
         };
         let (location, record) = match &plan {
@@ -119,6 +119,8 @@ pub fn restore(args: &RestoreArgs) -> Outcome {
     recovery::write_recovery(&args.target, plan.as_ref())?;
     print(&json!({
         "id": outcome.record.id,
+        "timeline": plan.as_ref().map_or(outcome.record.timeline, |plan| plan.timeline),
+        "lastCommit": plan.and_then(|plan| plan.last_commit),
         "files": outcome.files,
         "bytes": outcome.bytes,
         "seconds": outcome.seconds,

@@ -8,11 +8,20 @@ use std::{
     path::Path,
 };
 
-use pgherd_backup::recovery_plan::ProvenRecovery;
-use pgherd_core::postgres::{conf::render_recovery, quote::quote_conf_value};
+use pgherd_backup::recovery_plan::{ProvenRecovery, RecoveryQuestion};
+use pgherd_core::{
+    agent_api::RecoveryTarget,
+    postgres::{conf::render_recovery, quote::quote_conf_value, timeline::TimelineId},
+};
 
 /// Name of the file in the data directory that `pgherd fetch-wal` reads.
 const LOCATION_FILE: &str = "pgherd-location.json";
+
+/// What the planner is asked. A restore by hand has a place for tablespaces.
+pub(super) fn ask(target: RecoveryTarget, timeline: Option<u32>) -> RecoveryQuestion {
+    let question = RecoveryQuestion::new(target, jiff::Timestamp::now());
+    RecoveryQuestion { timeline: timeline.map(TimelineId), tablespaces: true, ..question }
+}
 
 /// Takes the source's own role away from the directory; with a target, has PostgreSQL recover to it and then promote.
 ///

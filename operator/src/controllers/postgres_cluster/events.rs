@@ -205,6 +205,7 @@ fn restore_changed(
     let pod = now.pod.as_deref().unwrap_or("the primary");
     match now.phase.as_str() {
         "Refused" => Some((EventType::Warning, "RestoreRefused", format!("restore {id}: {said}"))),
+        "Failed" => Some((EventType::Warning, "RestoreRolledBack", format!("restore {id}: {said}"))),
         "Ignored" => Some((EventType::Warning, "RestoreIgnored", format!("restore {id}: {said}"))),
         "Stopping" => Some((EventType::Normal, "RestoreStarted", format!("restore {id}: the primary stops"))),
         "Restoring" => Some((EventType::Normal, "Restoring", format!("restore {id}: {pod} restores backup {backup}"))),

@@ -38,7 +38,7 @@ pub(super) async fn import(
     let outcome = outcome.map_err(|error| failed(describe_chain(&error)))?;
     validate_version(agent).await?;
     let system_id = agent.server.postgres.control().await?.system_id;
-    Box::pin(origin::refuse_used_archive(agent, &system_id)).await?;
+    Box::pin(origin::refuse_used_archive(agent, &system_id, None)).await?;
     let role = Role::Recovery { target, archived: false, timeline: None };
     let Recovered { disabled, differences } = run_recovery(agent, role, true).await?;
     let checked = if outcome.verified { "checked against its manifest" } else { "without a manifest to check against" };

@@ -42,8 +42,7 @@ pub async fn bootstrap(agent: &Agent, register: &Register, source: Bootstrap) ->
     data_dir::clear(&agent.layout)?;
     data_dir::mark(&agent.layout, Purpose::Bootstrap)?;
     let started = Instant::now();
-    let timeline = register.restore_of_term().map(|order| order.timeline);
-    let is_copy = timeline.is_none() && source != Bootstrap::Initdb;
+    let is_copy = register.restore_of_term().is_none() && source != Bootstrap::Initdb;
     let mut report = match source {
         Bootstrap::Initdb => begin_empty(agent).await?,
         Bootstrap::Import { store, key, target } => {
@@ -51,8 +50,8 @@ pub async fn bootstrap(agent: &Agent, register: &Register, source: Bootstrap) ->
             agent.server.set_role(None);
             outcome?
         }
-        Bootstrap::Recovery { from, target } => {
-            let outcome = recover::recover(agent, &from, target, timeline).await;
+        Bootstrap::Recovery { from, target, timeline } => {
+            let outcome = recover::recover(agent, register, &from, target, timeline).await;
             agent.archive.set_recovery_source(None);
             agent.server.set_role(None);
             outcome?
@@ -82,7 +81,12 @@ pub async fn restore(agent: &Agent, register: &Register, order: &RestoreOrder) -
         why: "no object store is configured any more: set spec.backup.objectStore".to_owned(),
     })?;
     let from = BackupLocation { cluster, backup_id: order.backup_id.clone() };
-    bootstrap(agent, register, Bootstrap::Recovery { from, target: order.target.clone() }).await
+    bootstrap(
+        agent,
+        register,
+        Bootstrap::Recovery { from, target: order.target.clone(), timeline: Some(order.timeline) },
+    )
+    .await
 }
 
 /// An empty cluster.

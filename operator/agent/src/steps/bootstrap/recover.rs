@@ -1,6 +1,6 @@
 //! Recovers a backup, and the WAL behind it, to a target.
 
-use std::{fs, path::Path};
+use std::{fs, path::Path, time::Duration};
 
 use jiff::Timestamp;
 use pgherd_backup::{
@@ -10,7 +10,8 @@ use pgherd_backup::{
 };
 use pgherd_core::{
     agent_api::{Phase, RecoveryTarget, SourceReport},
-    backup::record::BackupLocation,
+    backup::record::{BackupLocation, BackupRecord},
+    cluster::register::Register,
     postgres::timeline::TimelineId,
 };
 use tokio_util::sync::CancellationToken;
@@ -21,80 +22,146 @@ use crate::{
     archive::state::RecoverySource,
     causes::describe_chain,
     error::StepError,
-    postgres::{config::Role, error::PostgresError, wal_dir::list},
+    lease::holding::LeaseError,
+    postgres::{binaries::Binaries, config::Role, error::PostgresError, process::StopMode, wal_dir::list},
     steps::{
         build_replica::{build_restore_settings, watch_progress},
-        origin,
+        in_place, origin,
         subscriptions::render_disabled,
     },
+    volume::validate_room,
 };
 
+/// While the former data of the cluster could serve instead, an attempt waits only this long for an unreachable object store.
+const IN_PLACE_PATIENCE: Duration = Duration::from_secs(180);
+
+/// Makes a copy of another cluster's data or, if the register orders that, restores this cluster in place.
 pub(super) async fn recover(
     agent: &Agent,
+    register: &Register,
     from: &BackupLocation,
     target: RecoveryTarget,
     timeline: Option<TimelineId>,
 ) -> Result<SourceReport, StepError> {
-    agent.board.set_phase(Phase::Restoring, "looking for the backup and the target");
-    let unplanned = |what| move |why: String| StepError::Plan { what, why };
-    let failed = |what| move |why: String| StepError::Bootstrap { what, why };
-    let store = ObjectStore::connect(&from.cluster.store)
-        .await
-        .map_err(|error| unplanned("failed to reach the object store")(describe_chain(&error)))?;
-    let plan = Box::pin(plan(&store, from, &target, timeline)).await.map_err(refuse)?;
-    let (location, record) = (&plan.location, &plan.backup);
-    if timeline.is_none() {
-        Box::pin(origin::refuse_used_archive(agent, &location.cluster.system_id)).await?;
-    }
-    agent.board.set_phase(Phase::Restoring, format!("restoring backup {}", record.id));
     let cancel = CancellationToken::new();
     let _cancelled_when_dropped = cancel.clone().drop_guard();
-    let store = store.with_long_patience(LONG_PATIENCE, &cancel);
-    let (settings, progress) = (build_restore_settings().map_err(PostgresError::from)?, watch_progress(&agent.board));
-    // The WAL behind the backup is read after the backup: retention leaves both for as long as this is held.
-    let hold = BackupHold::take(&store, location).await;
-    let hold = hold.map_err(|error| failed("failed to restore the backup")(describe_chain(&error)))?;
-    let outcome = restore_backup_with(&store, location, &agent.layout.pgdata, &settings, progress, cancel).await;
-    let outcome = outcome.map_err(|error| failed("failed to restore the backup")(describe_chain(&error)))?;
-    let prepared = Box::pin(plan.prepare(&store, &agent.layout.pgdata)).await;
-    prepared.map_err(|error| failed("failed to prepare the recovery")(describe_chain(&error)))?;
-    let history = Some(plan.history.clone());
-    agent.archive.set_recovery_source(Some(RecoverySource { location: location.cluster.clone(), history }));
-    let reason =
-        format!("recovery of {} from backup {} to {}", location.cluster.cluster, record.id, name_target(&target));
-    let role = Role::Recovery { target: plan.target.clone(), archived: true, timeline: Some(plan.timeline) };
-    let Recovered { disabled, mut differences } = run_recovery(agent, role, timeline.is_none()).await?;
-    differences.extend(plan.warning.clone());
-    hold.release().await;
-    if timeline.is_some() {
-        forget_partial(&agent.layout.pgdata.join("pg_wal"));
+    let recovery = Recovery { agent, register, from, target, timeline, cancel };
+    if recovery.is_copy() {
+        return Box::pin(recovery.run()).await;
     }
-    let last_commit = plan.last_commit.map(|time| time.strftime("%F %T%.f+00").to_string());
-    Ok(SourceReport {
-        source: "recovery".to_owned(),
-        from: record.id.clone(),
-        reason: reason + &render_disabled(&disabled),
-        differences,
-        copy_bytes: Some(outcome.bytes),
-        last_transaction: last_commit.or_else(|| agent.server.postgres.log().last_transaction()),
-        ..SourceReport::default()
-    })
+    let mut running = Box::pin(recovery.run());
+    tokio::select! {
+        biased;
+        () = in_place::await_withdrawal(agent, register.term) => {}
+        report = &mut running => {
+            let report = report?;
+            validate_room(&agent.layout)?;
+            in_place::commit(agent, register.term).await?;
+            return Ok(report);
+        }
+    }
+    // The former data comes back to this very path, so nothing of the restore may write any more.
+    recovery.cancel.cancel();
+    let ended = running.await.err().map(|error| describe_chain(&error));
+    tracing::warn!(ended, "the restore was given up");
+    agent.server.postgres.stop(StopMode::Immediate, Duration::ZERO).await;
+    Err(LeaseError::Lost(register.term).into())
 }
 
-/// A restore in place is told its backup and its timeline.
-async fn plan(
-    store: &ObjectStore,
-    from: &BackupLocation,
-    target: &RecoveryTarget,
+struct Recovery<'a> {
+    agent: &'a Agent,
+    register: &'a Register,
+    from: &'a BackupLocation,
+    target: RecoveryTarget,
     timeline: Option<TimelineId>,
-) -> Result<ProvenRecovery, ProofError> {
-    let now = Timestamp::now();
-    if timeline.is_none() {
-        return plan_recovery(store, from, target, false, now).await;
+    cancel: CancellationToken,
+}
+
+impl Recovery<'_> {
+    fn is_copy(&self) -> bool {
+        self.register.restore_of_term().is_none()
     }
-    let (backup_id, target) = (Some(from.backup_id.clone()), target.clone());
-    let question = RecoveryQuestion { backup_id, target, timeline, written: None, tablespaces: false, room: None, now };
-    prove_recovery(store, &from.cluster, &question).await
+
+    async fn run(&self) -> Result<SourceReport, StepError> {
+        let (agent, pgdata) = (self.agent, &self.agent.layout.pgdata);
+        agent.board.set_phase(Phase::Restoring, "looking for the backup and the target");
+        let failed = |what| move |why: String| StepError::Bootstrap { what, why };
+        let (store, plan) = self.unless_cancelled(Box::pin(self.plan())).await?;
+        let (location, record) = (&plan.location, &plan.backup);
+        agent.board.set_phase(Phase::Restoring, format!("restoring backup {}", record.id));
+        let patience = if self.register.rollback().is_some() { IN_PLACE_PATIENCE } else { LONG_PATIENCE };
+        let store = store.with_long_patience(patience, &self.cancel);
+        let (settings, progress) =
+            (build_restore_settings().map_err(PostgresError::from)?, watch_progress(&agent.board));
+        // The WAL behind the backup is read after the backup: retention leaves both for as long as this is held.
+        let hold = self.unless_cancelled(async { Ok(BackupHold::take(&store, location).await) }).await?;
+        let hold = hold.map_err(|error| failed("failed to restore the backup")(describe_chain(&error)))?;
+        let outcome = restore_backup_with(&store, location, pgdata, &settings, progress, self.cancel.clone()).await;
+        let outcome = outcome.map_err(|error| failed("failed to restore the backup")(describe_chain(&error)))?;
+        let prepared = Box::pin(plan.prepare(&store, pgdata)).await;
+        prepared.map_err(|error| failed("failed to prepare the recovery")(describe_chain(&error)))?;
+        let history = Some(plan.history.clone());
+        agent.archive.set_recovery_source(Some(RecoverySource { location: location.cluster.clone(), history }));
+        let role = Role::Recovery { target: plan.target.clone(), archived: true, timeline: Some(plan.timeline) };
+        let Recovered { disabled, mut differences } =
+            self.unless_cancelled(run_recovery(agent, role, self.is_copy())).await?;
+        differences.extend(plan.warning.clone());
+        hold.release().await;
+        if !self.is_copy() {
+            forget_partial(&pgdata.join("pg_wal"));
+        }
+        let (cluster, target, timeline) = (&location.cluster.cluster, name_target(&self.target), plan.timeline.0);
+        let reason = format!("recovery of {cluster} from backup {} to {target} on timeline {timeline}", record.id);
+        let last_commit = plan.last_commit.map(|time| time.strftime("%F %T%.f+00").to_string());
+        Ok(SourceReport {
+            source: "recovery".to_owned(),
+            from: record.id.clone(),
+            reason: reason + &render_disabled(&disabled),
+            differences,
+            copy_bytes: Some(outcome.bytes),
+            last_transaction: last_commit.or_else(|| agent.server.postgres.log().last_transaction()),
+            ..SourceReport::default()
+        })
+    }
+
+    /// For work that leaves no thread behind which writes into the data directory.
+    async fn unless_cancelled<T>(&self, work: impl Future<Output = Result<T, StepError>>) -> Result<T, StepError> {
+        self.cancel.run_until_cancelled(work).await.unwrap_or(Err(LeaseError::Lost(self.register.term).into()))
+    }
+
+    /// Finds out all that can be known before the download.
+    async fn plan(&self) -> Result<(ObjectStore, ProvenRecovery), StepError> {
+        let Self { agent, from, timeline, .. } = *self;
+        let store = ObjectStore::connect(&from.cluster.store).await.map_err(|error| StepError::Plan {
+            what: "failed to reach the object store",
+            why: describe_chain(&error),
+        })?;
+        let question = RecoveryQuestion { timeline, ..RecoveryQuestion::new(self.target.clone(), Timestamp::now()) };
+        if !self.is_copy() {
+            let question = RecoveryQuestion { backup_id: Some(from.backup_id.clone()), ..question };
+            let plan = prove_recovery(&store, &from.cluster, &question).await.map_err(refuse)?;
+            return Ok((store, plan));
+        }
+        let question = RecoveryQuestion { search: agent.archive.search.clone(), ..question };
+        let plan = plan_recovery(&store, from, question).await.map_err(refuse)?;
+        let image = async { Binaries::observe()?.observe_major().await }.await.map_err(PostgresError::from)?;
+        image.map_or(Ok(()), |image| validate_major(&plan.backup, image))?;
+        Box::pin(origin::refuse_used_archive(agent, &plan.location.cluster.system_id, Some(&plan.backup))).await?;
+        Ok((store, plan))
+    }
+}
+
+/// PostgreSQL opens only data of its own major version.
+fn validate_major(backup: &BackupRecord, image: u32) -> Result<(), StepError> {
+    let major = backup.server_version / 10_000;
+    if major == image {
+        return Ok(());
+    }
+    let why = format!(
+        "the backup {} is of PostgreSQL {major}, but the image runs {image}; set spec.version: {major}, or spec.image to such an image",
+        backup.id
+    );
+    Err(StepError::Plan { what: "this recovery is not possible", why })
 }
 
 fn refuse(error: ProofError) -> StepError {

@@ -12,7 +12,7 @@ use crate::{
     postgres::{
         access::explain_refusal,
         config::Role,
-        differences::{SourceFiles, find_differences},
+        differences::{SourceFiles, find_differences, find_half_dropped},
         process::{ProcessState, StopMode},
         sql::{SUPERUSER, SqlError},
     },
@@ -51,7 +51,7 @@ pub(super) async fn run_recovery(agent: &Agent, role: Role, is_copy: bool) -> Re
 }
 
 async fn look_after(agent: &Agent, source: &SourceFiles, is_copy: bool) -> Result<Recovered, SqlError> {
-    let followed = clear_restored(agent).await?;
+    let followed = [clear_restored(agent).await?, find_half_dropped(agent).await?].concat();
     if !is_copy {
         return Ok(Recovered { differences: followed, ..Recovered::default() });
     }

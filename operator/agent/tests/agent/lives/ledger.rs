@@ -1,4 +1,4 @@
-//! What the database held at which time, kept apart from it.
+//! What the database held at which wall-clock time, kept apart from it. A restore is an entry like a transaction, and erases none.
 
 use std::time::Duration;
 
@@ -17,10 +17,29 @@ pub(super) struct Content {
 
 #[derive(Default)]
 pub(super) struct Ledger {
-    /// When each transaction was about to begin, and what it left.
-    entries: Vec<(Timestamp, Content)>,
+    entries: Vec<Entry>,
     /// No row has the number of one that a restore has undone.
     last_row: i32,
+}
+
+/// A transaction or a restore.
+struct Entry {
+    /// When it was about to begin.
+    began: Timestamp,
+    /// What it left.
+    content: Content,
+    moment: Moment,
+}
+
+/// Whether the moment right before an entry may be drawn as a target.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Moment {
+    /// It is on the present history.
+    Present,
+    /// A restore has left it behind.
+    Abandoned,
+    /// The database was down then, or its abandoned WAL may be gone.
+    Unknown,
 }
 
 pub(super) async fn connect(instance: &Instance, database: &str) -> Session {
@@ -56,24 +75,51 @@ impl Ledger {
             ),
         };
         // Before the connection, so that a moment just before it is well apart from the commit.
-        self.entries.push((Timestamp::now(), content));
+        self.entries.push(Entry { began: Timestamp::now(), content, moment: Moment::Present });
         connect(primary, "postgres").await.execute(&statement).await.unwrap();
     }
 
     /// For a time between transactions, or that of a commit.
     pub(super) fn at(&self, time: Timestamp) -> Content {
-        self.entries.iter().rfind(|(began, _)| *began <= time).map(|(_, content)| content.clone()).unwrap_or_default()
+        self.entries.iter().rfind(|entry| entry.began <= time).map(|entry| entry.content.clone()).unwrap_or_default()
     }
 
-    /// A moment right before one of the transactions between these times; without one, the middle.
+    /// A moment right before one of the transactions between these times; without one, a time when it served. Where some were abandoned, every
+    /// other pick is one of those.
     pub(super) fn pick_moment(&self, from: Timestamp, to: Timestamp, pick: usize) -> Timestamp {
-        let moments = self.entries.iter().map(|(began, _)| *began - Duration::from_micros(1));
-        let moments: Vec<_> = moments.filter(|moment| (from..=to).contains(moment)).collect();
-        pick.checked_rem(moments.len()).map_or(from + to.duration_since(from) / 2, |index| moments[index])
+        let list = |kind: Moment| -> Vec<Timestamp> {
+            let entries = self.entries.iter().filter(|entry| entry.moment == kind);
+            entries
+                .map(|entry| entry.began - Duration::from_micros(1))
+                .filter(|moment| (from..=to).contains(moment))
+                .collect()
+        };
+        let (abandoned, present) = (list(Moment::Abandoned), list(Moment::Present));
+        if !abandoned.is_empty() && (pick.is_multiple_of(2) || present.is_empty()) {
+            return abandoned[pick / 2 % abandoned.len()];
+        }
+        let otherwise = if list(Moment::Unknown).is_empty() { from + to.duration_since(from) / 2 } else { from };
+        pick.checked_rem(present.len()).map_or(otherwise, |index| present[index])
     }
 
+    /// Notes a restore to `time` that has just ended.
     pub(super) fn go_back(&mut self, time: Timestamp) {
-        self.entries.retain(|(began, _)| *began <= time);
+        // A restore to an abandoned moment takes that branch up again, and abandons the present one.
+        let is_abandoned = |entry: &Entry| entry.moment != Moment::Present && entry.began > time;
+        let rejoins = self.entries.iter().find(|entry| entry.began > time).is_some_and(is_abandoned);
+        for entry in
+            self.entries.iter_mut().filter(|entry| entry.moment == Moment::Present && (rejoins || entry.began > time))
+        {
+            entry.moment = Moment::Abandoned;
+        }
+        self.entries.push(Entry { began: Timestamp::now(), content: self.at(time), moment: Moment::Unknown });
+    }
+
+    /// Objects were deleted from the store. The status promises nothing for abandoned branches then.
+    pub(super) fn forget_abandoned(&mut self) {
+        for entry in self.entries.iter_mut().filter(|entry| entry.moment == Moment::Abandoned) {
+            entry.moment = Moment::Unknown;
+        }
     }
 }
 

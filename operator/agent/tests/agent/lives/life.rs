@@ -18,6 +18,7 @@ use pgherd_core::{
         record::{BackupLocation, StoreConfig},
         retention::RetentionPolicy,
     },
+    postgres::timeline::TimelineId,
 };
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -78,7 +79,9 @@ impl<'a> Life<'a> {
             Step::Restart => self.site.restart().await,
             Step::RestoreInPlace(pick) => {
                 let moment = self.pick_moment(pick).await;
-                self.site.restore(RecoveryTarget::Time(moment.to_string()), &self.mutate(moment)).await;
+                self.site
+                    .restore(RecoveryTarget::Time(moment.to_string()), self.name_timeline(), &self.mutate(moment))
+                    .await;
                 assert_eq!(Content::read(&self.site.primary).await, self.ledger.at(moment), "in place to {moment}");
                 self.ledger.go_back(moment);
             }
@@ -149,6 +152,7 @@ impl<'a> Life<'a> {
 
     /// After the store was harmed or changed: one full backup must be enough.
     async fn heal(&mut self) {
+        self.ledger.forget_abandoned();
         self.look().await;
         if self.window.is_none() {
             self.back_up(false, false).await;
@@ -192,6 +196,7 @@ impl<'a> Life<'a> {
         let location = self.site.location();
         let plan = plan_prune(&self.store, &location, &options).await.unwrap();
         apply_prune(&self.store, &location, &options, &plan).await.unwrap();
+        self.ledger.forget_abandoned();
         let after = self.observe_window().await.backups;
         assert!(after >= before.min(keep_last), "retention left {after} of {before} backups");
     }
@@ -231,9 +236,20 @@ impl<'a> Life<'a> {
     ) -> Site {
         println!("life {}: recovers to {target:?}", self.seed);
         let from = BackupLocation { cluster: self.site.location(), backup_id: String::new() };
-        let copy = Site::start(self.stage, place, Bootstrap::Recovery { from, target: target.clone() }, mutation).await;
+        let copy = Site::start(
+            self.stage,
+            place,
+            Bootstrap::Recovery { from, target: target.clone(), timeline: self.name_timeline() },
+            mutation,
+        )
+        .await;
         assert_eq!(Content::read(&copy.primary).await, self.ledger.at(time), "recovered to {target:?}");
         copy
+    }
+
+    /// Only a mutant names a timeline.
+    fn name_timeline(&self) -> Option<TimelineId> {
+        (self.mutant == Some(Mutant::PresentTimeline)).then(|| self.site.timeline())
     }
 
     /// What the mutant tells PostgreSQL for a recovery to this moment.

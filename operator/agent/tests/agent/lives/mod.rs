@@ -21,11 +21,12 @@ use self::{
 const AT_ONCE: usize = 4;
 
 /// Each mutant, a seed that catches it, and words of the failure.
-const MUTANTS: [(Mutant, u64, &str); 4] = [
+const MUTANTS: [(Mutant, u64, &str); 5] = [
     (Mutant::NewestTimeline, 4, "goes back"),
     (Mutant::HistoriesOnce, 13, ".history"),
     (Mutant::WindowKept, 5, "not possible"),
     (Mutant::TimeToPostgres, 5, "invalid database"),
+    (Mutant::PresentTimeline, 4, "left == right"),
 ];
 
 /// Runs the lives, each on a runtime that takes its agents along when it fails. Gives the failures.

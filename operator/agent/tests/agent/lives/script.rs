@@ -51,6 +51,8 @@ pub(super) enum Mutant {
     WindowKept,
     /// PostgreSQL is told the time, and replays up to the next commit.
     TimeToPostgres,
+    /// A time is looked for on the present history, also if another timeline was being written then.
+    PresentTimeline,
 }
 
 pub(super) fn draw(rng: &mut Rng) -> Vec<Step> {

@@ -1,22 +1,21 @@
 //! One cluster of a life, and the operator's part in what it does. Its replica is started when a step needs one.
 
-use std::{fs, sync::Arc, time::Duration};
+use std::{fs, sync::Arc};
 
 use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
-use pgherd_agent::{api::restore_check, archive::shared::own_location, lease::store::MemoryRegister};
+use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister};
 use pgherd_core::{
-    agent_api::{Bootstrap, InstanceStatus, Phase, RecoveryTarget, RestoreAnswer, RestoreQuestion},
+    agent_api::{Bootstrap, InstanceStatus, Phase, RecoveryTarget},
     backup::record::{ClusterLocation, StoreConfig},
     cluster::{
-        register::{Register, RestoreOrder, VoterSet},
-        transitions::{register_handed_over, register_regranted, register_restore_ordered, register_restoring},
+        register::{Register, VoterSet},
+        transitions::{register_handed_over, register_regranted},
     },
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
-use tokio::time::{sleep, timeout};
 
 use super::{
     ledger::connect,
@@ -24,7 +23,8 @@ use super::{
 };
 use crate::support::{
     Cluster, Instance,
-    takeover::{PATIENCE, claim, first_register, seal_all, streams, wait_for, wait_released, wake, written},
+    restoring::{operate, request},
+    takeover::{claim, first_register, seal_all, streams, wait_for, wait_released, wake, written},
 };
 
 pub(super) struct Site {
@@ -140,29 +140,15 @@ impl Site {
         self.await_primary().await;
     }
 
-    pub(super) async fn restore(&mut self, target: RecoveryTarget, mutation: &str) {
+    /// Restores in place. Without a timeline, the product chooses one.
+    pub(super) async fn restore(&mut self, target: RecoveryTarget, timeline: Option<TimelineId>, mutation: &str) {
         self.remove_replica().await;
         fs::write(self.cluster.root.path().join(MUTANT_FILE), mutation).unwrap();
-        let question = RestoreQuestion { backup_id: None, target: target.clone(), timeline: Some(self.timeline()) };
-        let ask = async {
-            loop {
-                match restore_check::answer(&self.primary.agent, question.clone()).await {
-                    RestoreAnswer::Checking => sleep(Duration::from_millis(20)).await,
-                    RestoreAnswer::Possible { backup_id, timeline } => break (backup_id, timeline),
-                    RestoreAnswer::Refused(why) => panic!("the restore in place is not possible: {why}"),
-                }
-            }
-        };
-        let (backup_id, timeline) = timeout(PATIENCE, ask).await.unwrap();
-        let (order, identity) =
-            (RestoreOrder { backup_id, target, timeline, term: None }, &self.primary.agent.identity);
-        self.cluster.register.edit(|it| *it = register_restore_ordered(it, "drawn", &order).unwrap());
-        wake(&[&self.primary]).await;
-        wait_released(&self.cluster).await;
-        self.cluster
-            .register
-            .edit(|it| *it = register_restoring(it, "drawn", &order, &identity.pod, &identity.pod_uid));
-        wake(&[&self.primary]).await;
+        let mut request = request(&format!("in-term-{}", self.cluster.register.view().register.term), target);
+        request.question.timeline = timeline;
+        let has_begun = |it: &Register| it.restore_of_term().is_some() && it.restore.as_ref().unwrap().id == request.id;
+        let begun = operate(&self.cluster, &[&self.primary], Some(&request), has_begun).await;
+        begun.unwrap_or_else(|why| panic!("the restore in place is not possible: {why}"));
         self.await_primary().await;
     }
 

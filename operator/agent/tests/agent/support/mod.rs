@@ -6,6 +6,7 @@ pub mod archive;
 pub mod copies;
 pub mod minio;
 pub mod programs;
+pub mod restoring;
 pub mod takeover;
 pub mod watched;
 

@@ -47,6 +47,9 @@ pub struct RestoreArgs {
     /// End recovery as soon as the backup is consistent.
     #[arg(long, group = "until")]
     pub target_immediate: bool,
+    /// Follow the history of this timeline. By default that is the timeline that was being written at --target-time, or else the newest.
+    #[arg(long, value_name = "NUMBER", requires = "until", value_parser = clap::value_parser!(u32).range(1..))]
+    pub target_timeline: Option<u32>,
 }
 
 impl RestoreArgs {

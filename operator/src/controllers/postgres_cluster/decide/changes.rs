@@ -3,6 +3,7 @@
 
 pub mod claims;
 mod data_lost;
+mod first_pod;
 pub mod hibernation;
 mod in_place;
 mod memory;
@@ -46,6 +47,7 @@ pub(super) fn plan_behind_failover(input: &PlanInput<'_>, memory: &mut ChangesMe
     rollout::plan_rollout(input, &mut memory.rollout, plan);
     switchover::plan_switchover(input, memory, plan);
     rebuild::plan_rebuild(input, plan);
+    first_pod::plan_replacement(input, plan);
     if plan.action != Action::Nothing || upgrade::plan_aftermath(input, plan) {
         return;
     }

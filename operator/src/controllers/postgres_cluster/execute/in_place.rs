@@ -37,8 +37,15 @@ impl Round<'_> {
             Question::Restore(request) => {
                 let reply = self.agents.check_restore(&address, &request.question).await;
                 let answer = read_reply(pod, reply, RestoreAnswer::Refused);
-                memory.restore =
-                    self.remember(request.clone(), answer.filter(|answer| *answer != RestoreAnswer::Checking));
+                memory.restore = match answer.filter(|answer| *answer != RestoreAnswer::Checking) {
+                    // It is shown, and asked for again in the next regular round.
+                    Some(answer @ RestoreAnswer::Searching { .. }) => Some(Answered {
+                        question: request.clone(),
+                        answer,
+                        at_ms: self.context.clock.now().monotonic_ms,
+                    }),
+                    answer => self.remember(request.clone(), answer),
+                };
             }
             Question::Upgrade { version, image } => {
                 let answer = if pod.helper_images.contains(image) {

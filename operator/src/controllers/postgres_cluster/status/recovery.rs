@@ -20,7 +20,23 @@ pub(super) fn build_recovery(input: &StatusInput<'_>, now: Now) -> Option<Recove
     let source = find_source(input)?;
     let (timeline, lsn, last_transaction) = input.reached();
     let completed_at = Some(now.wall.to_string());
-    timeline.map(|_| RecoveryStatus { from: source.from.clone(), timeline, lsn, last_transaction, completed_at })
+    let (from, (source_timeline, differences)) = (source.from.clone(), describe_source(input));
+    timeline.map(|_| RecoveryStatus {
+        from,
+        timeline,
+        source_timeline,
+        lsn,
+        last_transaction,
+        differences,
+        completed_at,
+    })
+}
+
+/// The timeline on which the holder's recovery ended, and what its agent found wrong with the recovered data.
+pub(super) fn describe_source(input: &StatusInput<'_>) -> (Option<u32>, Vec<String>) {
+    let history = input.holder_status().and_then(|status| status.history.as_ref());
+    let parent = history.and_then(|history| history.ancestors.last()).map(|entry| entry.timeline.0);
+    (parent, find_source(input).map(|source| source.differences.clone()).unwrap_or_default())
 }
 
 fn is_asked_for(input: &StatusInput<'_>) -> bool {

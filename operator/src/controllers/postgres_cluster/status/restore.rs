@@ -5,7 +5,7 @@ use pgherd_crds::{
     v1alpha1::postgres_cluster::{RestoreStatus, UpgradeStatus},
 };
 
-use super::input::StatusInput;
+use super::{input::StatusInput, recovery::describe_source};
 use crate::clock::Now;
 
 /// `status.restore`, and the last completed one while that shows another.
@@ -24,7 +24,7 @@ fn build_restore(input: &StatusInput<'_>, now: Now) -> Option<RestoreStatus> {
     let published = input.cluster.status.restore.as_ref();
     let Some(draft) = input.plan.changes.restore.clone() else {
         // Nothing stands in the spec any more: what came to an end is remembered.
-        return published.filter(|known| ["Completed", "Ignored"].contains(&known.phase.as_str())).cloned();
+        return published.filter(|known| ["Completed", "Ignored", "Failed"].contains(&known.phase.as_str())).cloned();
     };
     let known = published.into_iter().chain(&input.cluster.status.earlier_restore).find(|known| known.id == draft.id);
     let started_at = known.and_then(|known| known.started_at.clone());
@@ -35,6 +35,10 @@ fn build_restore(input: &StatusInput<'_>, now: Now) -> Option<RestoreStatus> {
         }),
         "Stopping" | "Restoring" => {
             Some(RestoreStatus { started_at: started_at.or_else(|| Some(now.wall.to_string())), ..draft })
+        }
+        "Failed" => {
+            let backup_id = known.and_then(|known| known.backup_id.clone());
+            Some(RestoreStatus { started_at, backup_id, ..draft })
         }
         _ => Some(draft),
     }
@@ -47,7 +51,8 @@ fn completed(input: &StatusInput<'_>, draft: RestoreStatus, now: Now) -> Restore
         return RestoreStatus { phase: "Restoring".to_owned(), pod: holder, ..draft };
     }
     let (timeline, lsn, last_transaction) = input.reached();
-    RestoreStatus { pod: holder, completed_at: Some(now.wall.to_string()), timeline, lsn, last_transaction, ..draft }
+    let ((source_timeline, differences), completed_at) = (describe_source(input), Some(now.wall.to_string()));
+    RestoreStatus { pod: holder, completed_at, timeline, source_timeline, lsn, last_transaction, differences, ..draft }
 }
 
 fn backed_up(input: &StatusInput<'_>, known: RestoreStatus) -> RestoreStatus {

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use pgherd_core::{
     agent_api::{Bootstrap, RecoveryTarget, paths},
     backup::record::{BackupLocation, ClusterLocation, StoreConfig},
-    postgres::lsn::Lsn,
+    postgres::{lsn::Lsn, time::parse_time, timeline::TimelineId},
 };
 use pgherd_crds::{
     PostgresCluster,
@@ -42,10 +42,17 @@ pub(super) fn validate_bootstrap(
         return (live.unwrap_or(Bootstrap::Initdb), None);
     }
     let target = validate_target(recovery.target.as_ref(), &format!("{FIELD}.target"), problems);
+    let timeline = recovery.timeline.map(TimelineId);
+    if timeline.is_some() && recovery.from.archive.is_some() {
+        problems.add(
+            format!("{FIELD}.timeline"),
+            "cannot be combined with from.archive: an archive of pg_basebackup holds one history",
+        );
+    }
     let resolved = match (&recovery.from.archive, &recovery.from.object_store) {
         (Some(key), Some(store)) => Some(resolve_archive(key, store, target, namespace, problems)),
         _ => resolve_source(recovery, namespace, references, problems)
-            .map(|(from, store)| (Bootstrap::Recovery { from, target }, store)),
+            .map(|(from, store)| (Bootstrap::Recovery { from, target, timeline }, store)),
     };
     match resolved {
         Some((bootstrap, store)) => (bootstrap, Some(store)),
@@ -203,8 +210,11 @@ pub(super) fn validate_target(target: Option<&Target>, field: &str, problems: &m
     let immediate = target.immediate.unwrap_or(false);
     match (&target.time, &target.lsn, &target.name, immediate) {
         (Some(time), None, None, false) => {
+            // Agents of earlier releases read only what jiff reads.
+            let rewritten = parse_time(time).filter(|_| time.parse::<Timestamp>().is_err());
+            let time = rewritten.map_or_else(|| time.clone(), |time| time.to_string());
             problems.keep(&format!("{field}.time"), time.parse::<Timestamp>());
-            RecoveryTarget::Time(time.clone())
+            RecoveryTarget::Time(time)
         }
         (None, Some(lsn), None, false) => {
             let lsn = problems.keep(&format!("{field}.lsn"), lsn.parse::<Lsn>());

@@ -25,6 +25,7 @@ pub(super) fn validate_restore(spec: &PostgresClusterSpec, problems: &mut Proble
         problems.add(format!("{FIELD}.backupId"), "must be an id as status.id of a Backup shows it");
     }
     let target = validate_target(restore.target.as_ref(), &format!("{FIELD}.target"), problems);
-    let question = RestoreQuestion { backup_id, target, timeline: restore.timeline.map(TimelineId) };
+    let question =
+        RestoreQuestion { backup_id, target, timeline: restore.timeline.map(TimelineId), wants_progress: true };
     Some(RestoreRequest { id: id.clone(), question })
 }

@@ -56,7 +56,7 @@ fn everything_that_a_user_can_say_is_taken_over() {
     let encryption = store.config.encryption.unwrap();
     assert_eq!((encryption.recipients.len(), store.identity_secret.as_deref()), (1, Some("shop-age")));
     assert_eq!(encryption.identity_file.as_deref(), Some("/etc/pgherd/encryption/identity"));
-    let Bootstrap::Recovery { from, target } = valid.bootstrap else { panic!("no recovery") };
+    let Bootstrap::Recovery { from, target, .. } = valid.bootstrap else { panic!("no recovery") };
     assert_eq!((from.cluster.cluster.as_str(), from.cluster.store.prefix.as_str()), ("shop-old", "a/b"));
     assert_eq!(from.cluster.store.credentials_dir, "/etc/pgherd/recovery-store");
     let encryption = from.cluster.store.encryption.unwrap();
@@ -236,7 +236,7 @@ fn references(restorable: bool) -> References {
 #[test]
 fn a_backup_is_resolved_to_its_place_and_its_version_chooses_the_image() {
     let valid = validate_cluster(&cluster(RECOVERY), &references(true), &images()).unwrap();
-    let Bootstrap::Recovery { from, target } = &valid.bootstrap else { panic!("no recovery") };
+    let Bootstrap::Recovery { from, target, .. } = &valid.bootstrap else { panic!("no recovery") };
     assert_eq!(
         (from.backup_id.as_str(), from.cluster.system_id.as_str(), from.cluster.cluster.as_str()),
         ("id-1", "77", "shop-old")

@@ -1,46 +1,59 @@
 //! A restore in place, because `spec.restore` asks for it. Pure; which step comes next is decided in `pgherd_core`. Each id is
 //! carried out once: the register remembers it, and so does the status.
 
-use pgherd_core::cluster::{
-    changes::Change,
-    in_place::{InPlacePhase, InPlaceStep},
-    register::{Register, RestoreMark},
-    restore::{RestoreInput, RestoreRequest, decide_restore},
+use pgherd_core::{
+    agent_api::RestoreAnswer,
+    cluster::{
+        changes::Change,
+        force::parse_force,
+        in_place::{InPlacePhase, InPlaceStep},
+        register::{Register, RestoreMark},
+        restore::{RestoreInput, RestoreRequest, decide_restore, decide_rolling_back},
+        rollback::Rollback,
+    },
+    quantity::render_bytes,
 };
 use pgherd_crds::v1alpha1::postgres_cluster::RestoreStatus;
 
 use super::{
     Action, Memory, Plan, PlanInput, PlannedAction,
-    in_place::{CHECKING, Question, REFUSED, describe_step, plan_step},
+    in_place::{CHECKING, FAILED, Question, REFUSED, describe_step, plan_step},
 };
 use crate::controllers::postgres_cluster::{decide::settle::decide_settle, validate::ValidatedCluster};
 
 /// The mark of a register that is made while a restore stands in the spec: that one is not carried out.
 #[must_use]
 pub fn ignored(cluster: &ValidatedCluster) -> Option<RestoreMark> {
-    cluster.restore.as_ref().map(|request| RestoreMark { id: request.id.clone(), order: None })
+    cluster.restore.as_ref().map(|request| RestoreMark { id: request.id.clone(), order: None, rollback: None })
 }
 
 /// Adds the step; true if nothing else is to be decided in this round.
 pub fn plan_restore(input: &PlanInput<'_>, memory: &Memory, plan: &mut Plan) -> bool {
     let Some(observation) = memory.observation.as_ref() else { return false };
-    let request = input.cluster.restore.as_ref().filter(|request| !is_ended(input.cluster, request));
+    let is_marked = |id: &str| input.view.register.restore.as_ref().is_some_and(|mark| mark.id == id);
+    let is_open =
+        |request: &&RestoreRequest| is_marked(&request.id) || find_ended(input.cluster, &request.id).is_none();
+    let request = input.cluster.restore.as_ref().filter(is_open);
     let answer = request.and_then(|request| memory.changes.restore.as_ref()?.to(request, input.now));
-    let take_over_ms = input.cluster.timings.take_over_ms;
+    let (view, take_over_ms) = (input.view, input.cluster.timings.take_over_ms);
+    let force = input.cluster.requests.force_promote.as_deref().map(|value| parse_force(value, view.register.term));
+    let is_forced = force.is_some_and(|force| force.is_ok_and(|force| force.term == view.register.term));
+    let asked = RestoreInput { request, view, observation, answer, take_over_ms, is_forced };
     let step = match plan.changes.turn.why_waiting(Change::Restore) {
-        Some(why) => InPlaceStep::Wait { why },
-        None => decide_restore(&RestoreInput { request, view: input.view, observation, answer, take_over_ms }),
+        Some(why) => decide_rolling_back(&asked).unwrap_or(InPlaceStep::Wait { why }),
+        None => decide_restore(&asked),
     };
-    plan.changes.restore = describe(input, &step);
+    plan.changes.restore = describe(input, &step, answer);
     let note = plan.changes.restore.as_ref().map(|restore| format!("restore {}: {}", restore.id, restore.phase));
     let is_running = matches!(step, InPlaceStep::Await { phase: InPlacePhase::Running, .. });
+    let asks = matches!(step, InPlaceStep::Await { ask: Some(_), .. });
     let takes_over = plan_step(input, step, request.cloned().map(Question::Restore), note, plan);
     if is_running {
         // The restore ends when the register has the member that serves the restored data.
         decide_settle(input, plan);
-        if let (Some(check), Action::Nothing) = (plan.changes.check.take(), &plan.action) {
-            plan.action = Action::Planned(PlannedAction::Check(check));
-        }
+    }
+    if asks && let (Some(check), Action::Nothing) = (plan.changes.check.take(), &plan.action) {
+        plan.action = Action::Planned(PlannedAction::Check(check));
     }
     takes_over
 }
@@ -54,45 +67,83 @@ pub(super) fn name_backup(input: &PlanInput<'_>) -> Option<String> {
     due.then(|| format!("{}-restored-{term}", input.cluster.name))
 }
 
-fn is_ended(cluster: &ValidatedCluster, request: &RestoreRequest) -> bool {
-    let published = cluster.status.restore.as_ref().filter(|known| known.id == request.id);
-    published.is_some_and(|known| known.phase == "Completed" || known.phase == "Ignored")
+/// A restore that has failed is often taken back by reverting the manifest, which may then name the last completed one again.
+fn find_ended<'a>(cluster: &'a ValidatedCluster, id: &str) -> Option<&'a RestoreStatus> {
+    let mut published = cluster.status.restore.iter().chain(&cluster.status.earlier_restore);
+    published.find(|known| known.id == id && ["Completed", "Ignored", FAILED].contains(&known.phase.as_str()))
 }
 
 /// For the status; times and what was reached are added there.
-fn describe(input: &PlanInput<'_>, step: &InPlaceStep) -> Option<RestoreStatus> {
+fn describe(input: &PlanInput<'_>, step: &InPlaceStep, answer: Option<&RestoreAnswer>) -> Option<RestoreStatus> {
     let wanted = input.cluster.restore.as_ref().map(|request| request.id.as_str());
     let published = input.cluster.status.restore.as_ref().filter(|known| Some(known.id.as_str()) == wanted);
     let refusal = published.filter(|known| known.phase == REFUSED).and_then(|known| known.message.as_ref());
     let Some((phase, message)) = describe_step(input, step, [CHECKING, "Restoring"], refusal) else {
-        return describe_ended(input.view.register, wanted?);
+        return describe_ended(input, wanted?);
     };
     let next = step.register_after(input.view.register);
     let mark = next.and_then(|register| register.restore.as_ref());
-    let order = mark.and_then(|mark| mark.order.as_ref());
     let id = mark.map(|mark| mark.id.as_str()).or(wanted)?.to_owned();
+    // A newer request is checked beside a restore that has no way back. Its refusal is what the user waits to hear.
+    if let Some(wanted) = wanted.filter(|wanted| *wanted != id && matches!(step, InPlaceStep::Await { .. })) {
+        let message = match answer {
+            Some(RestoreAnswer::Refused(why)) => Some(format!("{why}. The restore {id} has not ended either")),
+            _ => refusal.cloned(),
+        };
+        if message.is_some() {
+            return Some(RestoreStatus {
+                id: wanted.to_owned(),
+                phase: REFUSED.to_owned(),
+                message,
+                ..Default::default()
+            });
+        }
+    }
+    let message = match (phase, answer) {
+        (CHECKING, Some(RestoreAnswer::Searching { done, total })) => Some(format!(
+            "looking for the target in the WAL: {} of at most {}",
+            render_bytes(*done),
+            render_bytes(*total)
+        )),
+        (FAILED, _) => message.as_deref().map(explain_rollback),
+        _ => message,
+    };
+    let setbacks = match next.and_then(Register::rollback) {
+        Some(Rollback::Possible { setbacks, .. }) => Some(setbacks),
+        _ => None,
+    };
     let pod =
         next.and_then(|register| register.holder.as_ref()).filter(|_| step.phase() == Some(&InPlacePhase::Running));
     Some(RestoreStatus {
         id,
         phase: phase.to_owned(),
         message,
-        backup_id: order.map(|order| order.backup_id.clone()),
+        failed_attempts: setbacks.map(|it| it.failures.saturating_add(it.interruptions)).filter(|count| *count > 0),
+        last_error: setbacks.and_then(|it| it.last_failure.clone()),
+        backup_id: mark.and_then(|mark| mark.order.as_ref()).map(|order| order.backup_id.clone()),
         pod: pod.map(|holder| holder.pod.clone()),
         ..RestoreStatus::default()
     })
 }
 
-fn describe_ended(register: &Register, wanted: &str) -> Option<RestoreStatus> {
-    let mark = register.restore.as_ref().filter(|mark| mark.id == wanted)?;
-    let (phase, message) = match &mark.order {
-        Some(_) => ("Completed", None),
-        None => (
-            "Ignored",
-            Some(
-                "this id was in the spec before the cluster had a database, so it is ignored; set a new one".to_owned(),
-            ),
-        ),
+fn explain_rollback(why: &str) -> String {
+    format!("the cluster returns to the data from before this restore, because {why}")
+}
+
+fn describe_ended(input: &PlanInput<'_>, wanted: &str) -> Option<RestoreStatus> {
+    let published = find_ended(input.cluster, wanted);
+    let Some(mark) = input.view.register.restore.as_ref().filter(|mark| mark.id == wanted) else {
+        return published.cloned();
+    };
+    let (phase, message) = match (&mark.order, mark.rollback.as_deref()) {
+        (Some(_), _) => ("Completed", None),
+        (None, Some(Rollback::Taken { why, .. })) => (FAILED, Some(explain_rollback(why))),
+        // An agent of an earlier release drops the record of a rollback from the register.
+        (None, _) if published.is_some() => return published.cloned(),
+        (None, _) => {
+            let why = "this id was in the spec before the cluster had a database, so it is ignored; set a new one";
+            ("Ignored", Some(why.to_owned()))
+        }
     };
     Some(RestoreStatus {
         id: mark.id.clone(),

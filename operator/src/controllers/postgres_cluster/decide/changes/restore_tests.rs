@@ -1,8 +1,11 @@
 //! A restore in place beside everything else that a round decides.
 
 use pgherd_core::{
-    agent_api::{RecoveryTarget, RestoreAnswer, RestoreQuestion},
-    cluster::register::{RestoreOrder, Term},
+    agent_api::{Phase, RecoveryTarget, RestoreAnswer, RestoreQuestion},
+    cluster::{
+        register::{RestoreOrder, Term},
+        rollback::register_set_back,
+    },
     postgres::timeline::TimelineId,
 };
 use pgherd_crds::{PostgresClusterStatus, v1alpha1::postgres_cluster::MigrationStatus};
@@ -30,7 +33,8 @@ restore: {id: one}
 "#;
 
 fn request() -> RestoreRequest {
-    let question = RestoreQuestion { backup_id: None, target: RecoveryTarget::Latest, timeline: None };
+    let question =
+        RestoreQuestion { backup_id: None, target: RecoveryTarget::Latest, timeline: None, wants_progress: true };
     RestoreRequest { id: "one".into(), question }
 }
 
@@ -41,7 +45,7 @@ fn answered(answer: RestoreAnswer) -> Memory {
 }
 
 fn possible() -> Memory {
-    answered(RestoreAnswer::Possible { backup_id: "b".into(), timeline: TimelineId(1) })
+    answered(RestoreAnswer::Possible { backup_id: "b".into(), timeline: TimelineId(1), stop: None })
 }
 
 fn plan(seen: &Observed, memory: &mut Memory) -> Plan {
@@ -61,7 +65,7 @@ fn restoring() -> Register {
     if let Some(holder) = register.holder.as_mut() {
         holder.member = None;
     }
-    Register { restore: Some(RestoreMark { id: "one".into(), order: Some(order) }), ..register }
+    Register { restore: Some(RestoreMark { id: "one".into(), order: Some(order), rollback: None }), ..register }
 }
 
 fn phase(plan: &Plan) -> Option<&str> {
@@ -140,7 +144,7 @@ fn what_stands_in_the_spec_of_a_new_cluster_is_ignored() {
     let fresh = observed(at(1), &Register::default(), "1", vec![pod(0, None, Some(empty_agent(0)))]);
     let first = plan(&fresh, &mut Memory::default());
     let Action::Change { register, kind: ChangeKind::Bootstrap } = first.action else { panic!("{:?}", first.action) };
-    assert_eq!(register.restore, Some(RestoreMark { id: "one".into(), order: None }));
+    assert_eq!(register.restore, Some(RestoreMark { id: "one".into(), order: None, rollback: None }));
     let settled = settled(at(1), "1", 1);
     let register = Register { restore: register.restore, ..held_by_0(voters(&[1, 2], 1)) };
     let seen = observed(at(1), &register, "1", settled.pods);
@@ -168,4 +172,82 @@ fn a_restore_waits_for_the_end_of_a_migration_and_says_so() {
     let plan = decide(&cluster, &settled(at(1), "1", 1), &mut possible(), at(1));
     assert_eq!(plan.action, Action::Nothing);
     assert!(plan.changes.restore.unwrap().message.unwrap().ends_with("remove spec.migration to end it"));
+}
+
+fn written(plan: &Plan) -> Register {
+    let Action::Change { register, .. } = &plan.action else { panic!("{:?}", plan.action) };
+    (**register).clone()
+}
+
+/// The register in which shop-0 restores, with a way back.
+fn begun() -> Register {
+    let stopped = Register { released: true, ..written(&plan(&settled(at(1), "1", 1), &mut possible())) };
+    written(&plan(&observed(at(1), &stopped, "2", settled(at(1), "1", 1).pods), &mut Memory::default()))
+}
+
+fn seen_restoring(register: &Register) -> Observed {
+    observed(at(1), register, "3", vec![pod(0, None, Some(empty_agent(0))), pod(1, None, Some(replica(1)))])
+}
+
+#[test]
+fn failed_attempts_and_the_rollback_stand_in_the_status() {
+    let fail =
+        |register: &Register, at_ms| register_set_back(register, |it| it.note_failure("no such key", at_ms)).unwrap();
+    let failed_once = fail(&begun(), 0);
+    let status = plan(&seen_restoring(&failed_once), &mut Memory::default()).changes.restore.unwrap();
+    assert_eq!((status.failed_attempts, status.last_error.as_deref()), (Some(1), Some("no such key")));
+    let given_up = plan(&seen_restoring(&fail(&fail(&failed_once, 1_000), 60_000)), &mut Memory::default());
+    let afterwards = plan(&seen_restoring(&written(&given_up)), &mut possible());
+    for status in [given_up, afterwards].map(|plan| plan.changes.restore.unwrap()) {
+        assert_eq!(status.phase, "Failed");
+        assert!(status.message.unwrap().ends_with("it failed 3 times. The last error was: no such key"));
+    }
+}
+
+#[test]
+fn a_manifest_that_is_reverted_to_an_earlier_restore_rolls_back_and_does_not_repeat_that_one() {
+    let mut cluster = validated(&SPEC.replace("id: one", "id: earlier"));
+    cluster.status.earlier_restore =
+        Some(RestoreStatus { id: "earlier".into(), phase: "Completed".into(), ..Default::default() });
+    let rolled_back = written(&decide(&cluster, &seen_restoring(&begun()), &mut Memory::default(), at(1)));
+    assert!(rolled_back.is_rolling_back());
+    let afterwards = decide(&cluster, &seen_restoring(&rolled_back), &mut Memory::default(), at(1));
+    assert_eq!((phase(&afterwards), &afterwards.action), (Some("Completed"), &Action::Nothing));
+}
+
+#[test]
+fn the_refusal_of_a_newer_request_stands_in_the_status_while_an_older_one_runs() {
+    let mut older = restoring();
+    older.restore.as_mut().unwrap().id = "older".into();
+    let status = plan(&seen_restoring(&older), &mut answered(RestoreAnswer::Refused("no backup".into())))
+        .changes
+        .restore
+        .unwrap();
+    assert_eq!((status.id.as_str(), status.phase.as_str()), ("one", "Refused"));
+    assert_eq!(status.message.unwrap(), "no backup. The restore older has not ended either");
+}
+
+#[test]
+fn the_search_shows_its_progress_and_is_asked_again() {
+    let searching =
+        plan(&settled(at(1), "1", 1), &mut answered(RestoreAnswer::Searching { done: 1 << 30, total: 5 << 30 }));
+    assert!(matches!(searching.action, Action::Planned(PlannedAction::Check(_))));
+    let message = searching.changes.restore.unwrap().message.unwrap();
+    assert!(message.ends_with(&format!("{} of at most {}", render_bytes(1 << 30), render_bytes(5 << 30))), "{message}");
+}
+
+#[test]
+fn a_pod_that_fails_to_make_the_first_database_is_replaced_once_its_template_has_changed() {
+    let restarts = |system_id: Option<&str>, revision: &str| {
+        let mut register = Register { system_id: system_id.map(String::from), ..held_by_0(voters(&[], 1)) };
+        register.holder.as_mut().unwrap().member = None;
+        let mut failing = empty_agent(0);
+        failing.phase = Phase::Failed;
+        let mut seen = observed(at(1), &register, "1", vec![pod(0, None, Some(failing))]);
+        (seen.pods[0].revision, seen.template.revision) = (Some("first".into()), Some(revision.into()));
+        let plan = decide(&validated("instances: 1\nstorage: {size: 10Gi}"), &seen, &mut Memory::default(), at(1));
+        matches!(plan.action, Action::Planned(PlannedAction::Restart(restart)) if restart.claims.is_empty())
+    };
+    assert!(restarts(None, "with the Secret"));
+    assert!(!restarts(None, "first") && !restarts(Some("7"), "with the Secret"));
 }

@@ -14,6 +14,7 @@ pub(super) fn changes_proceed(input: &StatusInput<'_>) -> Option<Draft> {
     let restore = plan.changes.restore.as_ref();
     let ended = [
         restore.filter(|it| it.phase == Reason::Refused).map(|it| (Reason::RestoreRefused, &it.message)),
+        restore.filter(|it| it.phase == Reason::Failed).map(|it| (Reason::RestoreRolledBack, &it.message)),
         upgrade.filter(|it| it.phase == Reason::Refused).map(|it| (Reason::UpgradeRefused, &it.message)),
         upgrade.filter(|it| it.phase == Reason::Failed).map(|it| (Reason::UpgradeFailed, &it.message)),
         migration.filter(|it| it.phase == Reason::Refused).map(|it| (Reason::MigrationRefused, &it.message)),

@@ -1,0 +1,91 @@
+//! One attempt at a restore in place, and what it writes into the register: its setbacks, and the end of the way back. See
+//! [`pgherd_core::cluster::rollback`] for why that is safe.
+
+use std::time::Duration;
+
+use pgherd_core::cluster::{
+    register::{Register, RestoreOrder, Term},
+    rollback::{Setbacks, register_committed, register_set_back},
+};
+use tokio::time::sleep;
+
+use super::{bootstrap, former_data};
+use crate::{
+    agent::Agent,
+    causes::describe_chain,
+    clock::Boottime,
+    error::StepError,
+    lease::{holding::LeaseError, keep::renew, store::RegisterError},
+    postgres::process::StopMode,
+};
+
+/// A standby that is in the way is stopped cleanly within this time, or killed.
+const STOP_PATIENCE: Duration = Duration::from_secs(10);
+/// The pause before an unreachable API server is asked again.
+const RETRY: Duration = Duration::from_millis(500);
+
+/// Sets the present data aside and restores the backup of the order.
+///
+/// # Errors
+/// [`StepError`]; the next attempt starts over, unless the operator has given the restore up.
+pub async fn restore(agent: &Agent, register: &Register, order: &RestoreOrder) -> Result<(), StepError> {
+    let nonce = register.holder.as_ref().map_or("", |holder| holder.boot_nonce.as_str());
+    // An earlier agent in this pod had taken up the term. It may have been killed for lack of memory, and so may this one.
+    if !nonce.is_empty() && nonce != agent.identity.boot_nonce {
+        amend(agent, register.term, |it| register_set_back(it, Setbacks::note_interruption)).await?;
+    }
+    renew(agent, register.term).await?;
+    let outcome = attempt(agent, register, order).await;
+    if let Some(error) = outcome.as_ref().err().filter(|error| !matches!(error, StepError::Lease(_))) {
+        let (why, now) = (describe_chain(error), Boottime::now());
+        tracing::warn!(error = why, "an attempt at the restore failed");
+        let note = |it: &Register| register_set_back(it, |setbacks| setbacks.note_failure(&why, now.0));
+        amend(agent, register.term, note).await?;
+    }
+    outcome
+}
+
+async fn attempt(agent: &Agent, register: &Register, order: &RestoreOrder) -> Result<(), StepError> {
+    agent.server.postgres.stop(StopMode::Fast, STOP_PATIENCE).await;
+    agent.server.set_role(None);
+    former_data::set_aside(&agent.layout)?;
+    Box::pin(bootstrap::restore(agent, register, order)).await
+}
+
+/// Closes the way back. It must succeed before the restored data is marked as complete.
+///
+/// # Errors
+/// [`LeaseError::Lost`] if the restore was given up first.
+pub(super) async fn commit(agent: &Agent, term: Term) -> Result<(), LeaseError> {
+    amend(agent, term, register_committed).await
+}
+
+/// Returns once the register has left `term`, in which this pod restores.
+pub(super) async fn await_withdrawal(agent: &Agent, term: Term) {
+    let mut register = agent.lease.register.subscribe();
+    // The sender is the agent's own, so it outlives this wait.
+    let _seen =
+        register.wait_for(|seen| seen.as_ref().is_some_and(|seen| seen.lease.register.term > term)).await.is_ok();
+}
+
+/// Changes the register by a compare-and-swap while this pod holds `term`. It outlasts an outage of the API server.
+async fn amend(agent: &Agent, term: Term, change: impl Fn(&Register) -> Option<Register>) -> Result<(), LeaseError> {
+    let lease = &agent.lease;
+    loop {
+        let write = async {
+            let seen = lease.refresh().await?.lease;
+            if !lease.still_holds(&seen.register, term) {
+                return Err(LeaseError::Lost(term));
+            }
+            if let Some(next) = change(&seen.register) {
+                lease.store.replace(seen.version, next, None).await?;
+            }
+            Ok(())
+        };
+        match write.await {
+            Err(LeaseError::Register(RegisterError::Conflict)) => {}
+            Err(LeaseError::Register(RegisterError::Unreachable(_))) => sleep(RETRY).await,
+            outcome => return outcome,
+        }
+    }
+}

@@ -1,0 +1,239 @@
+//! A restore in place with real agents: the way back when it fails, and the data that a time stands for.
+
+use std::{fs, sync::Arc};
+
+use jiff::Timestamp;
+use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister};
+use pgherd_core::{
+    agent_api::{Bootstrap, InstanceConfig, Phase, RecoveryTarget},
+    backup::record::BackupLocation,
+    cluster::{
+        register::{Register, VoterSet},
+        restore::RestoreRequest,
+        rollback::{Rollback, Setbacks, register_committed},
+    },
+    postgres::timeline::TimelineId,
+};
+
+use crate::{
+    restores::back_up,
+    support::{
+        Cluster, Instance,
+        archive::CLIENT,
+        minio::{self, Minio},
+        restoring::{has_ended, operate, request},
+        takeover::{bring_up, first_register, has_aside, session, streams, wait_for, wait_write},
+    },
+};
+
+/// While a file of this name lies beside the client, a recovery to a target waits for its WAL.
+const HOLD: &str = "executable.hold";
+
+fn prepare(instances: u32) -> Cluster {
+    let quorum = VoterSet { voters: Vec::new(), acks: instances - 1 };
+    let mut cluster = Cluster::new(MemoryRegister::new(Register { quorum, ..first_register() }), instances);
+    let hold = "\nselect(undef, undef, undef, 0.05) while -e \"$0.hold\" && -e 'recovery.signal';\n";
+    cluster.stand_in(&CLIENT.replacen('\n', hold, 1));
+    cluster.config.initdb.wal_segment_size = Some(1);
+    cluster
+}
+
+/// A cluster with a backup of the empty table `marks`.
+async fn start(instances: u32) -> (Cluster, Minio, Vec<Instance>) {
+    let mut cluster = prepare(instances);
+    let minio = Minio::start(cluster.root.path()).await;
+    cluster.config.store = Some(minio.config.clone());
+    let all = bring_up(&cluster, instances as usize).await;
+    operate(&cluster, &[&all[0]], None, |register| register.timeline.is_some()).await.unwrap();
+    wait_write(&all[0], "CREATE TABLE public.marks (name text)").await;
+    back_up(&all[0]).await;
+    (cluster, minio, all)
+}
+
+/// Commits a row, and gives a time right after that.
+async fn mark(primary: &Instance, name: &str) -> RecoveryTarget {
+    wait_write(primary, &format!("INSERT INTO public.marks VALUES ('{name}')")).await;
+    RecoveryTarget::Time(Timestamp::now().to_string())
+}
+
+async fn read_marks(instance: &Instance) -> String {
+    let query = "SELECT coalesce(string_agg(name, ' ' ORDER BY name), '') FROM public.marks";
+    session(instance, "app").await.query(query, &[]).await.unwrap()[0].get(0)
+}
+
+fn setbacks(register: &Register) -> Setbacks {
+    match register.rollback() {
+        Some(Rollback::Possible { setbacks, .. }) => setbacks.clone(),
+        _ => Setbacks::default(),
+    }
+}
+
+async fn restore(cluster: &Cluster, primary: &Instance, request: &RestoreRequest) {
+    operate(cluster, &[primary], Some(request), |register| has_ended(register, &request.id)).await.unwrap();
+    wait_for(primary, "open", |status| status.phase == Phase::Primary).await;
+}
+
+/// Flips a bit in the middle of the backup's data, which no check before the stop reads. A second call mends it.
+async fn flip_a_bit(minio: &Minio, instance: &Instance) {
+    let (store, root) = (minio.store().await, own_location(&instance.agent).unwrap().root());
+    let objects = store.list(&format!("{root}/base/")).await.unwrap();
+    let (key, _) = objects.into_iter().find(|(key, _)| key.ends_with("/base.tar.zst.0000")).unwrap();
+    let mut bytes = store.get(&key).await.unwrap().unwrap().to_vec();
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
+    store.put(&key, bytes.into()).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_that_fails_is_rolled_back_with_every_commit_although_its_pod_was_replaced() {
+    if minio::ran_as_postgres(
+        "in_place::a_restore_that_fails_is_rolled_back_with_every_commit_although_its_pod_was_replaced",
+    ) {
+        return;
+    }
+    let (cluster, minio, mut all) = start(2).await;
+    let (replica, primary) = (all.pop().unwrap(), all.pop().unwrap());
+    let members = [&primary, &replica].map(|instance| instance.agent.board.status().member);
+    let failing = request("failing", mark(&primary, "early").await);
+    mark(&primary, "late").await;
+    flip_a_bit(&minio, &primary).await;
+    operate(&cluster, &[&primary, &replica], Some(&failing), |it| setbacks(it).failures > 0).await.unwrap();
+    let last = setbacks(&cluster.register.view().register).last_failure.unwrap();
+    assert!(last.starts_with("failed to restore the backup") && has_aside(&primary), "{last}");
+
+    // The replica goes on with the restore, so both have set their data aside.
+    primary.terminate().await;
+    let failures = setbacks(&cluster.register.view().register).failures;
+    let has_failed_again = |it: &Register| setbacks(it).interruptions == 1 && setbacks(it).failures > failures;
+    operate(&cluster, &[&replica], Some(&failing), has_failed_again).await.unwrap();
+    assert!(has_aside(&replica));
+    let primary = cluster.start("c-0", "uid-again");
+
+    operate(&cluster, &[&primary, &replica], None, |it| has_ended(it, "failing")).await.unwrap();
+    wait_for(&primary, "open", |status| status.phase == Phase::Primary).await;
+    wait_for(&replica, "streaming", streams).await;
+    assert_eq!(
+        [&primary, &replica].map(|instance| instance.agent.board.status().member),
+        members,
+        "nothing was rewound or copied"
+    );
+    mark(&primary, "new").await;
+    assert_eq!(read_marks(&primary).await, "early late new");
+    assert!(!has_aside(&primary) && !has_aside(&replica));
+    replica.terminate().await;
+    primary.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_that_hangs_gives_way_to_a_new_request_with_or_without_a_way_back() {
+    if minio::ran_as_postgres("in_place::a_restore_that_hangs_gives_way_to_a_new_request_with_or_without_a_way_back") {
+        return;
+    }
+    let (cluster, _minio, mut all) = start(1).await;
+    let primary = all.pop().unwrap();
+    let (first, second) = (mark(&primary, "a").await, mark(&primary, "b").await);
+    mark(&primary, "c").await;
+    let hold = cluster.root.path().join(HOLD);
+    let hang = async |id: &str| {
+        let replays =
+            |it: &Register| it.restore_of_term().is_some() && primary.agent.board.status().message == "replaying WAL";
+        operate(&cluster, &[&primary], Some(&request(id, first.clone())), replays).await.unwrap();
+    };
+    fs::write(&hold, "").unwrap();
+    hang("hanging").await;
+    let future = request("future", RecoveryTarget::Time("2100-01-01T00:00:00Z".to_owned()));
+    let refusal = operate(&cluster, &[&primary], Some(&future), |_| false).await.unwrap_err();
+    assert!(refusal.contains("is in the future"), "{refusal}");
+    assert_eq!(read_marks(&primary).await, "a b c");
+
+    // An agent of an earlier release leaves no way back, so an instance without data checks the next request.
+    hang("without-a-way-back").await;
+    cluster.register.edit(|it| *it = register_committed(it).unwrap());
+    let next = request("next", second);
+    operate(&cluster, &[&primary], Some(&next), |it| it.restore.as_ref().unwrap().id == "next").await.unwrap();
+    fs::remove_file(hold).unwrap();
+    restore(&cluster, &primary, &next).await;
+    assert_eq!(read_marks(&primary).await, "a b");
+    assert!(has_aside(&primary) && cluster.register.view().register.rollback().is_none());
+    primary.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_time_that_an_earlier_restore_left_behind_gives_the_data_of_that_time() {
+    if minio::ran_as_postgres("in_place::a_time_that_an_earlier_restore_left_behind_gives_the_data_of_that_time") {
+        return;
+    }
+    let (cluster, _minio, mut all) = start(1).await;
+    let primary = all.pop().unwrap();
+    let too_early = mark(&primary, "a").await;
+    // This is what DROP DATABASE does before it waits for a checkpoint.
+    wait_write(&primary, "CREATE DATABASE doomed").await;
+    wait_write(&primary, "UPDATE pg_database SET datconnlimit = -2 WHERE datname = 'doomed'").await;
+    let right = mark(&primary, "b").await;
+    mark(&primary, "mistake").await;
+    restore(&cluster, &primary, &request("too-early", too_early)).await;
+    let on_the_second = mark(&primary, "x").await;
+    assert_eq!(read_marks(&primary).await, "a x");
+
+    restore(&cluster, &primary, &request("right", right)).await;
+    assert_eq!(read_marks(&primary).await, "a b");
+    let order = cluster.register.view().register.restore.unwrap().order.unwrap();
+    assert!(matches!(order.target, RecoveryTarget::Lsn(_)), "the WAL is not searched again after the stop: {order:?}");
+    let source = primary.agent.board.status().source.unwrap();
+    assert!(source.reason.ends_with("on timeline 1") && source.last_transaction.is_some(), "{source:?}");
+    assert!(source.differences.concat().ends_with("restore to an earlier target): doomed"), "{source:?}");
+
+    let from = BackupLocation { cluster: own_location(&primary.agent).unwrap(), backup_id: String::new() };
+    primary.terminate().await;
+    for (target, timeline, marks) in [(on_the_second, None, "a x"), (RecoveryTarget::Latest, Some(1), "a b mistake")] {
+        let mut copy = prepare(1);
+        copy.config.store = None;
+        copy.config.bootstrap = Bootstrap::Recovery { from: from.clone(), target, timeline: timeline.map(TimelineId) };
+        let instance = bring_up(&copy, 1).await.pop().unwrap();
+        assert_eq!(read_marks(&instance).await, marks);
+        instance.terminate().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recovery_is_refused_before_the_download_for_later_data_of_its_own_or_another_major_version() {
+    const NAME: &str =
+        "in_place::a_recovery_is_refused_before_the_download_for_later_data_of_its_own_or_another_major_version";
+    if minio::ran_as_postgres(NAME) {
+        return;
+    }
+    let (_first, minio, mut all) = start(1).await;
+    let original = all.pop().unwrap();
+    let from = BackupLocation { cluster: own_location(&original.agent).unwrap(), backup_id: String::new() };
+    original.terminate().await;
+    let manifest = || {
+        let mut cluster = prepare(1);
+        cluster.config.store = Some(minio.config.clone());
+        cluster.config.store.as_mut().unwrap().prefix = "two".to_owned();
+        cluster.config.bootstrap =
+            Bootstrap::Recovery { from: from.clone(), target: RecoveryTarget::Immediate, timeline: None };
+        cluster
+    };
+    let second = manifest();
+    let recovered = bring_up(&second, 1).await.pop().unwrap();
+    back_up(&recovered).await;
+    recovered.terminate().await;
+
+    let third = manifest();
+    let again = third.start("c-0", "uid-0");
+    let said = wait_for(&again, "refused", |status| status.phase == Phase::Failed).await.message;
+    assert!(said.contains("It holds later data of this cluster: its newest backup ended at 2"), "{said}");
+    assert!(said.contains("point spec.bootstrap.recovery.from there") && said.contains("prefix: \"two\""), "{said}");
+
+    let store = minio.store().await;
+    let objects = store.list(&format!("{}/base/", from.cluster.root())).await.unwrap();
+    let (key, _) = objects.into_iter().find(|(key, _)| key.ends_with("/backup.json")).unwrap();
+    let mut record: serde_json::Value = serde_json::from_slice(&store.get(&key).await.unwrap().unwrap()).unwrap();
+    record["serverVersion"] = 140_001.into();
+    record.as_object_mut().unwrap().retain(|name, _| name != "checksum" && name != "indexSha256");
+    store.put(&key, record.to_string().into()).await.unwrap();
+    again.config.send_replace(Arc::new(InstanceConfig { store: None, ..third.config.clone() }));
+    let said = wait_for(&again, "refused", |status| status.message.contains("is of PostgreSQL 14")).await.message;
+    assert!(said.contains("set spec.version: 14") && !again.agent.layout.pgdata.exists(), "{said}");
+    again.terminate().await;
+}
