@@ -34,9 +34,10 @@ pub async fn restore(agent: &Agent, register: &Register, order: &RestoreOrder) -
     if !nonce.is_empty() && nonce != agent.identity.boot_nonce {
         amend(agent, register.term, |it| register_set_back(it, Setbacks::note_interruption)).await?;
     }
-    renew(agent, register.term).await?;
     let outcome = attempt(agent, register, order).await;
-    if let Some(error) = outcome.as_ref().err().filter(|error| !matches!(error, StepError::Lease(_))) {
+    // An unreachable API server says nothing against the restore. A volume that takes no writes may be full of the last attempt.
+    let counts = |error: &&StepError| !matches!(error, StepError::Lease(error) if !matches!(error, LeaseError::Disk));
+    if let Some(error) = outcome.as_ref().err().filter(counts) {
         let (why, now) = (describe_chain(error), Boottime::now());
         tracing::warn!(error = why, "an attempt at the restore failed");
         let note = |it: &Register| register_set_back(it, |setbacks| setbacks.note_failure(&why, now.0));
@@ -46,6 +47,8 @@ pub async fn restore(agent: &Agent, register: &Register, order: &RestoreOrder) -
 }
 
 async fn attempt(agent: &Agent, register: &Register, order: &RestoreOrder) -> Result<(), StepError> {
+    renew(agent, register.term).await?;
+    agent.lease.prepare(register.term)?;
     agent.server.postgres.stop(StopMode::Fast, STOP_PATIENCE).await;
     agent.server.set_role(None);
     former_data::set_aside(&agent.layout)?;
