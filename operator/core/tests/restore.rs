@@ -5,7 +5,7 @@ mod example;
 mod pods;
 
 use pgherd_core::{
-    agent_api::{RecoveryTarget, RestoreAnswer, RestoreQuestion},
+    agent_api::{Phase, RecoveryTarget, RestoreAnswer, RestoreQuestion},
     cluster::{
         in_place::{InPlacePhase, InPlaceStep},
         observation::Observation,
@@ -40,7 +40,7 @@ impl Scene {
 
     fn decide(&self) -> InPlaceStep {
         let view = view(&self.register, &self.pods);
-        let mut observation = Observation::update(None, 100_000, 0, "1", &view);
+        let mut observation = Observation::update(None, 1_000_000, 0, "1", &view);
         observation.lease_since_ms -= self.unchanged_ms;
         decide_restore(&RestoreInput {
             request: self.request.as_ref(),
@@ -293,4 +293,14 @@ fn a_rollback_leaves_it_to_the_failover_where_a_replica_has_everything() {
     let mut scene = Scene::rolled_back_without_its_primary(Lsn(40));
     scene.pods.get_mut("c-2").and_then(|pod| pod.status.as_mut()).expect("a replica").received_lsn = Lsn(41);
     assert_eq!(scene.decide(), InPlaceStep::Nothing);
+}
+
+#[test]
+fn a_holder_that_restores_goes_on_for_five_minutes_without_its_lease() {
+    let mut scene = Scene::begun();
+    scene.pods.get_mut("c-0").and_then(|pod| pod.status.as_mut()).expect("a status").phase = Phase::Restoring;
+    scene.unchanged_ms = 299_999;
+    assert_eq!(scene.decide(), RUNNING);
+    scene.unchanged_ms = 300_000;
+    assert_eq!(scene.write().term, Term(4));
 }

@@ -9,11 +9,12 @@ use super::{
     in_place::{InPlacePhase, InPlaceStep},
     observation::Observation,
     rollback::{Former, Reinstatement, Rollback, Setbacks, decide_reinstatement, register_rolled_back},
+    slowness::LASTING_MS,
     transitions::{register_restore_ordered, register_restoring},
     view::ClusterView,
 };
 use crate::{
-    agent_api::{RestoreAnswer, RestoreQuestion},
+    agent_api::{Phase, RestoreAnswer, RestoreQuestion},
     cluster::register::{Register, RestoreMark, RestoreOrder},
 };
 
@@ -146,7 +147,7 @@ fn take_up(input: &RestoreInput<'_>, request: &RestoreRequest, restoring: bool) 
 }
 
 fn carry_out(input: &RestoreInput<'_>, id: &str, order: &RestoreOrder) -> InPlaceStep {
-    let is_free = nobody_serves(input);
+    let is_free = nobody_serves(input) && !(order.term.is_some() && restores_without_lease(input));
     let way_back = match input.view.register.rollback() {
         _ if order.term.is_none() && !is_free => return InPlaceStep::STOPPING,
         _ if order.term.is_none() => Former::observe(input.view).map(|former| (former, Setbacks::default())),
@@ -165,6 +166,14 @@ fn carry_out(input: &RestoreInput<'_>, id: &str, order: &RestoreOrder) -> InPlac
         return InPlaceStep::write(register_rolled_back(input.view, id, former, &why), InPlacePhase::GivenUp(why));
     }
     if is_free { begin(input, id, order, way_back) } else { InPlaceStep::RUNNING }
+}
+
+/// The holder can't renew its Lease, but says that it is still restoring. It admits no client, so hours of work need not begin again
+/// because it has lost the API server for some minutes.
+fn restores_without_lease(input: &RestoreInput<'_>) -> bool {
+    let is_restoring =
+        input.view.holder_pod().and_then(|pod| pod.status).is_some_and(|it| it.phase == Phase::Restoring);
+    is_restoring && !input.view.register.released && input.observation.lease_unchanged_ms() < LASTING_MS
 }
 
 /// Says so if the spec no longer asks for the restore `id`.
