@@ -29,7 +29,8 @@ VERSION := 17
 OF_EACH_VERSION := create:: failover_required:: backup_restore:: replica_from_backup:: restore_in_place:: incremental:: verification::
 # Tests without a cluster that `test` leaves to `test-long`.
 SLOW := on_versity:: memory::a_hundred_thousand memory::a_gigabyte memory::an_encrypted_gigabyte memory::files_are_read lost_wal:: \
-  unarchived::a_former_primary_that_follows unarchived::a_former_primary_that_is_built store_outage::a_seal what_was_acknowledged_is_in
+  unarchived::a_former_primary_that_follows unarchived::a_former_primary_that_is_built store_outage::a_seal what_was_acknowledged_is_in \
+  slowness::a_hung_primary
 # Those that need PostgreSQL 17.
 OF_17 := incremental:: lives::
 # What `test` runs on Kubernetes. `test-long` runs the others.

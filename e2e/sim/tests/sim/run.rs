@@ -55,10 +55,14 @@ impl Scenario {
         Self { seed, mutant, mode: Mode::Required, acks: 1, instances: 3, faults }
     }
 
-    /// Drawn from the seed: what [`Self::draw`] gives, and sometimes slowness on top of it.
+    /// Drawn from the seed: what [`Self::draw`] gives, sometimes with slowness on top of it, and sometimes slowness alone.
     pub(crate) fn of(seed: u64) -> Self {
         let (mut scenario, random) = (Self::draw(seed), Random::new(seed ^ 0x510E));
-        scenario.faults.extend(random.percent(30).then(|| draw_slowness(&random)));
+        let is_alone = random.percent(8);
+        if is_alone {
+            scenario.faults.clear();
+        }
+        scenario.faults.extend((is_alone || random.percent(25)).then(|| draw_slowness(&random)));
         scenario
     }
 

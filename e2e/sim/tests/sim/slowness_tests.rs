@@ -79,7 +79,7 @@ fn a_single_server_that_hangs_is_restarted_after_five_minutes() {
 fn fencing_every_slow_primary_is_found_by_drawn_seeds() {
     let is_slow = |scenario: &Scenario| {
         let makes_slow = |planned: &Planned| matches!(planned.fault, Fault::AllDisksStall | Fault::BusyPrimary);
-        scenario.faults.iter().any(makes_slow)
+        scenario.faults.iter().all(makes_slow)
     };
     let mut scenarios = (1..=300).map(Scenario::of).filter(is_slow);
     assert!(scenarios.any(|scenario| {
