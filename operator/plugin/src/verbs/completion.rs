@@ -1,6 +1,12 @@
 //! Tab completion. kubectl runs `kubectl_complete-pgherd` for it; krew installs only one file, so the plugin writes that.
 
-use std::{env, fs::OpenOptions, io::Write, time::Duration};
+use std::{
+    env,
+    fs::OpenOptions,
+    io::Write,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use clap::{ArgMatches, Command, CommandFactory, FromArgMatches};
 use kube::api::ListParams;
@@ -22,12 +28,12 @@ const SCRIPT: (&str, &str) = match cfg!(windows) {
 const NO_FILES: &str = ":4";
 
 pub(crate) fn install() -> Result<i32> {
-    // The program itself may be behind a link, in a folder that kubectl does not search.
-    let program = format!("kubectl-pgherd{}", env::consts::EXE_SUFFIX);
-    let folders = env::var_os("PATH").unwrap_or_default();
-    let folder = env::split_paths(&folders).find(|folder| folder.join(&program).is_file());
-    let path =
-        folder.ok_or_else(|| Error::Failed(format!("Put {program} into a folder of PATH first.")))?.join(SCRIPT.0);
+    let program = env::current_exe().map_err(|error| Error::Io("find this program".to_owned(), error))?;
+    let Some(folder) = find_own_folder(&program, env::split_paths(&env::var_os("PATH").unwrap_or_default())) else {
+        let advice = "Put it there as kubectl-pgherd, and run this command again.";
+        return Err(Error::Failed(format!("{} is not on PATH, where kubectl looks. {advice}", program.display())));
+    };
+    let path = folder.join(SCRIPT.0);
     let mut options = OpenOptions::new();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o755);
@@ -36,6 +42,12 @@ pub(crate) fn install() -> Result<i32> {
     written.map_err(|error| Error::Io(format!("write {}", path.display()), error))?;
     terminal::print(&format!("Wrote {}. It works wherever kubectl's own completion does.", path.display()))?;
     Ok(DONE)
+}
+
+/// The folder through which kubectl finds this very program, perhaps by a link. Another copy does not count.
+fn find_own_folder(program: &Path, mut folders: impl Iterator<Item = PathBuf>) -> Option<PathBuf> {
+    let (program, name) = (program.canonicalize().ok()?, format!("kubectl-pgherd{}", env::consts::EXE_SUFFIX));
+    folders.find(|folder| folder.join(&name).canonicalize().is_ok_and(|found| found == program))
 }
 
 /// Prints the choices for the last word.
@@ -93,4 +105,25 @@ async fn connect(typed: &ArgMatches) -> Option<Api> {
 
 async fn list_names(api: &Api, kind: Kind) -> Option<Vec<String>> {
     Some(api.list(kind, &ListParams::default()).await.ok()?.iter().map(|object| object.name().to_owned()).collect())
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_script_goes_beside_a_link_to_this_program_and_not_beside_another_copy() {
+        let root = env::temp_dir().join(format!("pgherd-completion-{}", std::process::id()));
+        let [own, copy, link] = ["own", "copy", "link"].map(|name| root.join(name));
+        for folder in [&own, &copy, &link] {
+            std::fs::create_dir_all(folder).unwrap();
+        }
+        let program = own.join("kubectl-pgherd");
+        std::fs::write(&program, "").unwrap();
+        std::fs::copy(&program, copy.join("kubectl-pgherd")).unwrap();
+        std::os::unix::fs::symlink(&program, link.join("kubectl-pgherd")).unwrap();
+        assert_eq!(find_own_folder(&program, [copy.clone()].into_iter()), None);
+        assert_eq!(find_own_folder(&program, [copy, link.clone()].into_iter()), Some(link));
+        std::fs::remove_dir_all(root).unwrap();
+    }
 }
