@@ -19,12 +19,12 @@ pub(super) fn read_fields(text: &str) -> Result<&str, String> {
 
 /// What is wrong with their form.
 fn find_fault(text: &str) -> Option<String> {
+    if text.contains("TZ=") {
+        return Some("the time zone goes into the field timeZone".to_owned());
+    }
     if text.contains('@') {
         let names = NAMES.map(|(name, _)| name).join(", ");
         return Some(format!("the known names are {names}"));
-    }
-    if text.contains("TZ=") {
-        return Some("the time zone goes into the field timeZone".to_owned());
     }
     let fields: Vec<&str> = text.split_whitespace().collect();
     match fields.as_slice() {

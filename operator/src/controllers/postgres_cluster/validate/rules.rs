@@ -41,7 +41,10 @@ pub(super) fn check_store(store: &ObjectStore, field: &str, problems: &mut Probl
     let bucket = &store.bucket;
     let edge = |c: Option<char>| c.is_some_and(|c| LOWER.contains(c) || DIGITS.contains(c));
     let inner = |c: char| LOWER.contains(c) || DIGITS.contains(c) || c == '.' || c == '-';
-    if !(3..=63).contains(&bucket.len())
+    if bucket.contains('/') {
+        let message = "is a name alone: for s3://backups/team/db, write bucket: backups and prefix: team/db";
+        problems.add(format!("{field}.bucket"), message);
+    } else if !(3..=63).contains(&bucket.len())
         || !bucket.chars().all(inner)
         || !edge(bucket.chars().next())
         || !edge(bucket.chars().last())
@@ -51,7 +54,7 @@ pub(super) fn check_store(store: &ObjectStore, field: &str, problems: &mut Probl
     if let Some(prefix) = &store.prefix {
         let allowed = |c: char| c.is_ascii_alphanumeric() || "_.=-".contains(c);
         let part = |part: &str| !part.is_empty() && part != "." && part != ".." && part.chars().all(allowed);
-        if prefix.len() > 300 || !prefix.split('/').all(part) {
+        if prefix.len() > 300 || !prefix.split_terminator('/').all(part) || prefix.is_empty() {
             let message = "must be path parts of A-Z a-z 0-9 _ . = - separated by single slashes, without '.' or '..'";
             problems.add(format!("{field}.prefix"), message);
         }

@@ -99,7 +99,7 @@ pub(super) fn validate_store(
         config: StoreConfig {
             endpoint: store.endpoint.trim_end_matches('/').to_owned(),
             bucket: store.bucket.clone(),
-            prefix: store.prefix.clone().unwrap_or_else(|| namespace.to_owned()),
+            prefix: store.prefix.as_deref().unwrap_or(namespace).trim_end_matches('/').to_owned(),
             region: store.region.clone(),
             path_style: store.path_style.unwrap_or(true),
             credentials_dir: credentials.map_or("", |_| folders.credentials).to_owned(),
