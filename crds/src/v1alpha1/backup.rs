@@ -37,7 +37,7 @@ use super::{
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("self.clusterRef == oldSelf.clusterRef && has(self.target) == has(oldSelf.target) && (!has(self.target) || self.target == oldSelf.target) && has(self.incremental) == has(oldSelf.incremental) && (!has(self.incremental) || self.incremental == oldSelf.incremental) && has(self.method) == has(oldSelf.method) && (!has(self.method) || self.method == oldSelf.method)")
-    .message("the spec of a Backup cannot be changed, except for deletionPolicy: make another Backup"))]
+    .message("the spec of a Backup cannot be changed, except for deletionPolicy and walRetention: make another Backup"))]
 pub struct BackupSpec {
     /// The cluster, in this namespace.
     pub cluster_ref: LocalReference,
@@ -54,6 +54,20 @@ pub struct BackupSpec {
     /// What becomes of the data in the store when this object is deleted. Default: `Retain`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion_policy: Option<DeletionPolicy>,
+    /// Which WAL stays in the store once this backup is older than all that a schedule's retention keeps. Without it: `All`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wal_retention: Option<WalRetention>,
+}
+
+/// Which WAL a backup keeps in the store. `All`: all WAL since its start, so it can be recovered to any later time, and the archive grows
+/// as long as the backup exists. `Own`: only the WAL from its start to its end, so it can be restored only to its end.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum WalRetention {
+    /// All WAL since its start.
+    #[default]
+    All,
+    /// The WAL from its start to its end.
+    Own,
 }
 
 /// How a data directory is read for a backup: sent by the server (`Stream`), or read from its files by the agent beside it (`Local`), in the

@@ -38,8 +38,9 @@ pub struct BackupScheduleSpec {
     pub cluster_ref: LocalReference,
     /// Five fields: minute, hour, day of month, month, day of week. Or one of `@hourly`, `@daily`, `@midnight`, `@weekly`, `@monthly`,
     /// `@yearly` and `@annually`.
-    #[x_kube(validation = Rule::new("self.matches('^(@(hourly|daily|midnight|weekly|monthly|yearly|annually)|[^ ]+( [^ ]+){4,5})$')").message("schedule must have exactly 5 fields separated by single spaces: minute hour day month weekday; or be one of @hourly, @daily, @midnight, @weekly, @monthly, @yearly, @annually"))]
-    #[x_kube(validation = Rule::new("!self.matches('^[^ ]+( [^ ]+){5}$')").message(kube::core::Message::Expression("'schedule has 6 fields, but there is no field for seconds: write \"' + self.substring(self.indexOf(' ') + 1) + '\"'".to_owned())))]
+    #[x_kube(validation = Rule::new("!self.contains('TZ=')").message("schedule takes no CRON_TZ or TZ: write the zone into timeZone, such as timeZone: Europe/Berlin"))]
+    #[x_kube(validation = Rule::new("self.contains('TZ=') || self.matches('^(@(hourly|daily|midnight|weekly|monthly|yearly|annually)|[^ ]+( [^ ]+){4,5})$')").message("schedule must have exactly 5 fields separated by single spaces: minute hour day month weekday; or be one of @hourly, @daily, @midnight, @weekly, @monthly, @yearly, @annually"))]
+    #[x_kube(validation = Rule::new("self.contains('TZ=') || !self.matches('^[^ ]+( [^ ]+){5}$')").message(kube::core::Message::Expression("'schedule has 6 fields, but there is no field for seconds: write \"' + self.substring(self.indexOf(' ') + 1) + '\"'".to_owned())))]
     #[schemars(length(min = 6, max = 200))]
     pub schedule: String,
     /// IANA time zone, such as Europe/Berlin. Default: UTC.
@@ -81,7 +82,7 @@ pub struct BackupScheduleSpec {
 
 /// How much is kept in the store. A backup stays if one of the two keeps it. The newest restorable backup always stays,
 /// and so do those that were made by hand or by another schedule, those that are being read, and what an incremental one that
-/// stays is restored from.
+/// stays is restored from. Backups that pgherd made by itself, after a restore or an upgrade, expire too, but do not count for `keepLast`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("has(self.keepLast) || has(self.keepFor)").message("retention needs keepLast or keepFor; to keep everything, leave retention out"))]
@@ -113,6 +114,9 @@ pub struct RetentionStatus {
     /// Bytes in the store that the last run freed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes_freed: Option<i64>,
+    /// WAL that is older than the retention, and stays for the sake of a backup that is not this schedule's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub held_wal: Option<HeldWalStatus>,
     /// When the last run ended, RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
@@ -140,6 +144,19 @@ pub struct RetentionStatus {
     /// Runs that failed in a row.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failures: Option<u32>,
+}
+
+/// WAL that retention can't delete, and the oldest backup that holds it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct HeldWalStatus {
+    /// The name of its Backup; absent if it has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<String>,
+    /// Its id in the store.
+    pub backup_id: String,
+    /// The size of that WAL in the store, as of the last run.
+    pub bytes: i64,
 }
 
 /// Which instance a backup is read from. `PreferReplica`: a streaming replica if there is one, else the primary. `Primary`: always the

@@ -1,6 +1,8 @@
 //! What the planner of recoveries says of every backup in a place, and the window that follows from it. Pure. It has no rule of its own
 //! about what a recovery needs.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use pgherd_core::{
     agent_api::{BackupVerdict, EarlyBackup, RestorableWindow},
     backup::record::BackupRecord,
@@ -27,34 +29,69 @@ pub struct Judgement {
     pub window: Option<RestorableWindow>,
     /// The end of the oldest backup that waits for the archive.
     pub awaited: Option<Lsn>,
+    /// Ids of the backups whose later WAL retention deletes on request.
+    pub own_wal_only: BTreeSet<String>,
+}
+
+/// What is known of backups besides the inventory.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Exceptions {
+    /// By id, the key of an object that can't be read because it is in an archive class.
+    pub(crate) frozen: BTreeMap<String, String>,
+    /// Ids of the backups whose later WAL retention deletes on request. What they lack is no gap of the archive.
+    pub(crate) own_wal_only: BTreeSet<String>,
 }
 
 /// Judges a place for the cluster that writes `history`. All WAL before `archived` was archived before the inventory was made, so what
 /// is absent of it is lost. Later WAL may still be on its way, in any order.
 #[must_use]
 pub fn judge(inventory: &Inventory, history: &TimelineHistory, archived: Lsn) -> Judgement {
-    let judge_one = |backup| (backup, judge_backup(inventory, backup, history, archived));
+    judge_with(inventory, &Exceptions::default(), history, archived)
+}
+
+/// As [`judge`], with what else is known of the backups.
+pub(crate) fn judge_with(
+    inventory: &Inventory,
+    exceptions: &Exceptions,
+    history: &TimelineHistory,
+    archived: Lsn,
+) -> Judgement {
+    let judge_one = |backup| (backup, judge_backup(inventory, exceptions, backup, history, archived));
     let judged: Vec<_> = inventory.found.backups.iter().map(judge_one).collect();
-    let window = build_window(&judged, archived);
+    let window = build_window(&judged, exceptions, archived);
     let awaited =
         judged.iter().find(|(_, verdict)| *verdict == BackupVerdict::WalPending).map(|(backup, _)| backup.stop_lsn);
     let unreadable = inventory.found.unreadable.iter();
     let unreadable = unreadable.map(|backup| (backup.id.clone(), BackupVerdict::Gone(backup.to_error().to_string())));
     let readable = judged.into_iter().map(|(backup, verdict)| (backup.id.clone(), verdict));
-    Judgement { verdicts: unreadable.chain(readable).collect(), window, awaited }
+    Judgement {
+        verdicts: unreadable.chain(readable).collect(),
+        window,
+        awaited,
+        own_wal_only: exceptions.own_wal_only.clone(),
+    }
 }
 
 fn judge_backup(
     inventory: &Inventory,
+    exceptions: &Exceptions,
     backup: &BackupRecord,
     history: &TimelineHistory,
     archived: Lsn,
 ) -> BackupVerdict {
-    match inventory.prove_backup(backup) {
+    let chain = match inventory.prove_backup(backup) {
         Err(ProofError::Catalog(error)) => return BackupVerdict::Gone(error.to_string()),
         Err(error) => return BackupVerdict::Gone(error.to_string()),
-        Ok(_) if !history.contains(backup.timeline, backup.stop_lsn) => return BackupVerdict::OffHistory,
-        Ok(_) => {}
+        Ok(chain) => chain,
+    };
+    if let Some(key) = chain.iter().find_map(|member| exceptions.frozen.get(&member.id)) {
+        return BackupVerdict::Gone(format!(
+            "the object {key} was moved to an archive class such as Glacier: restore the backup's objects there, and take pgherd's \
+             objects out of that lifecycle rule"
+        ));
+    }
+    if !history.contains(backup.timeline, backup.stop_lsn) {
+        return BackupVerdict::OffHistory;
     }
     // The backup is whole and on the history, so only the archive's copy of that history can be at fault.
     let Ok(reach) = inventory.reach(backup, history.timeline) else {
@@ -71,7 +108,11 @@ fn judge_backup(
     BackupVerdict::WalMissing { files: files.take(NAMED).collect(), count }
 }
 
-fn build_window(judged: &[(&BackupRecord, BackupVerdict)], archived: Lsn) -> Option<RestorableWindow> {
+fn build_window(
+    judged: &[(&BackupRecord, BackupVerdict)],
+    exceptions: &Exceptions,
+    archived: Lsn,
+) -> Option<RestorableWindow> {
     let recovering =
         judged.iter().filter(|(_, verdict)| *verdict == BackupVerdict::Recovers).map(|(backup, _)| *backup);
     let good: Vec<_> = recovering.filter(|backup| list_tablespaces(backup).next().is_none()).collect();
@@ -81,7 +122,8 @@ fn build_window(judged: &[(&BackupRecord, BackupVerdict)], archived: Lsn) -> Opt
         time: backup.stopped_at.clone(),
         lsn: backup.stop_lsn,
     };
-    let (gaps, gap_count) = judged.iter().find_map(|(_, verdict)| verdict.gaps()).unwrap_or_default();
+    let mut wanting = judged.iter().filter(|(backup, _)| !exceptions.own_wal_only.contains(&backup.id));
+    let (gaps, gap_count) = wanting.find_map(|(_, verdict)| verdict.gaps()).unwrap_or_default();
     Some(RestorableWindow {
         earliest_backup: oldest.id.clone(),
         earliest_time: oldest.stopped_at.clone(),

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | how is a backup made, and what proves that it is whole? | [`create`], and in it `prove.rs` |
 //! | how does it come back? | [`restore`]; whether the archive has the WAL for it: [`recovery_plan`] |
-//! | what does the status call restorable? | [`judge`], which asks [`recovery_plan`] |
+//! | what does the status call restorable? | [`judge`], which asks [`recovery_plan`]; [`survey`] keeps that cheap |
 //! | what is in the store? | [`catalog`]; the form of each object: [`format`](mod@format) |
 //! | how does WAL get there, and whose is it? | [`wal`] |
 //! | what is deleted? | [`prune`] |
@@ -25,4 +25,5 @@ pub mod recovery_plan;
 pub mod replication;
 pub mod restore;
 pub mod store;
+pub mod survey;
 pub mod wal;

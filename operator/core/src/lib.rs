@@ -10,3 +10,4 @@ pub mod cluster;
 pub mod conditions;
 pub mod postgres;
 pub mod quantity;
+pub mod text_file;

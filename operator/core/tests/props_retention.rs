@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use jiff::{SignedDuration, Timestamp};
 use pgherd_core::{
     backup::retention::{
-        BackupFact, RetentionPlan, RetentionPolicy, foresee_retention, plan_retention, wal_floor, wal_is_needed,
+        BackupFact, RetentionPlan, RetentionPolicy, foresee_retention, plan_retention, plan_wal, wal_is_needed,
     },
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
@@ -44,6 +44,8 @@ fn dated_backups() -> impl Strategy<Value = Vec<BackupFact>> {
                     }),
                     good,
                     pinned,
+                    own_wal_only: hour % 3 == 0,
+                    extra: hour % 7 == 0,
                     in_use,
                     doomed,
                 }
@@ -251,8 +253,13 @@ proptest! {
     #[test]
     fn wal_after_the_start_of_a_kept_backup_is_needed(backups in backups(), policy in policy()) {
         let plan = plan_retention(&backups, &policy, now());
-        let floor = wal_floor(&backups, &plan);
-        for backup in backups.iter().filter(|backup| kept(&plan).contains(backup.id.as_str())) {
+        let wal = plan_wal(&backups, &plan);
+        let (floor, released) = (wal.floor, wal.released);
+        // Only the user releases a backup, or one that exists only for the sake of a released one.
+        prop_assert!(released.iter().all(|backup| !backup.in_use && (backup.own_wal_only || !backup.pinned)));
+        prop_assert!(released.iter().all(|backup| released.iter().any(|asked| asked.own_wal_only && members(&backups, asked).contains(&backup))));
+        prop_assert!(newest_good(&backups).is_none_or(|newest| !released.contains(newest)));
+        for backup in backups.iter().filter(|backup| kept(&plan).contains(backup.id.as_str()) && !released.contains(backup)) {
             prop_assert!(wal_is_needed(&floor, backup.timeline, Lsn(backup.start_lsn.0 + 1)));
             prop_assert!(wal_is_needed(&floor, TimelineId(backup.timeline.0 + 1), Lsn(backup.start_lsn.0 + 1)));
         }
@@ -270,13 +277,16 @@ fn wal_before_every_kept_backup_is_not_needed() {
         parent: None,
         good: true,
         pinned: false,
+        own_wal_only: false,
+        extra: false,
         in_use: false,
         doomed: false,
     };
-    let floor = wal_floor(
+    let floor = plan_wal(
         std::slice::from_ref(&fact),
         &plan_retention(std::slice::from_ref(&fact), &RetentionPolicy::default(), now()),
-    );
+    )
+    .floor;
     assert!(!wal_is_needed(&floor, TimelineId(2), Lsn(100)));
     assert!(!wal_is_needed(&floor, TimelineId(1), Lsn(900)));
     assert!(wal_is_needed(&floor, TimelineId(3), Lsn(101)));
@@ -293,6 +303,8 @@ fn a_damaged_backup_does_not_count_and_goes_as_a_good_one_of_its_age_would() {
         parent: None,
         good,
         pinned: false,
+        own_wal_only: false,
+        extra: false,
         in_use: false,
         doomed: false,
     };
@@ -322,6 +334,8 @@ fn a_backup_dated_a_year_ahead_is_neither_the_newest_nor_kept_for_a_year() {
         parent: None,
         good: true,
         pinned: false,
+        own_wal_only: false,
+        extra: false,
         in_use: false,
         doomed: false,
     };
@@ -348,6 +362,8 @@ fn what_goes_next_is_foreseen_by_count_and_by_time() {
         parent: None,
         good: true,
         pinned: false,
+        own_wal_only: false,
+        extra: false,
         in_use: false,
         doomed: false,
     };
@@ -372,6 +388,8 @@ fn a_chain_stays_as_long_as_its_last_backup() {
         parent: parent.map(str::to_owned),
         good: true,
         pinned: false,
+        own_wal_only: false,
+        extra: false,
         in_use: false,
         doomed: false,
     };

@@ -108,6 +108,7 @@ impl Fixture {
             doomed: doomed.iter().map(|id| (*id).to_owned()).collect(),
             damaged: BTreeSet::new(),
             now: Timestamp::now() + SignedDuration::from_secs(1),
+            ..PruneOptions::default()
         };
         let plan = plan_prune(&self.store, &self.location, &options).await.unwrap();
         (options, plan)

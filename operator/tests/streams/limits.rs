@@ -59,7 +59,14 @@ async fn use_all(dir: &std::path::Path, config: StoreConfig) -> ObjectStore {
     back_up(&server, location.clone()).await;
     let policy = RetentionPolicy { keep_last: Some(1), keep_for: None };
     let none = BTreeSet::new;
-    let options = PruneOptions { policy, pinned: none(), doomed: none(), damaged: none(), now: Timestamp::now() };
+    let options = PruneOptions {
+        policy,
+        pinned: none(),
+        doomed: none(),
+        damaged: none(),
+        now: Timestamp::now(),
+        ..PruneOptions::default()
+    };
     let plan = plan_prune(&store, &location, &options).await.unwrap();
     let done = apply_prune(&store, &location, &options, &plan).await.unwrap();
     assert_eq!((done.backups.len(), done.keeps_versions), (1, store.keeps_versions()));

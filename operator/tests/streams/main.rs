@@ -23,7 +23,9 @@ macro_rules! on_each_server {
 }
 
 mod backups;
+mod bounded;
 mod by_hand;
+mod commands;
 mod connections;
 mod damage;
 mod encrypted_wal;
@@ -38,6 +40,7 @@ mod killed;
 mod limits;
 mod local;
 mod local_failures;
+mod long_archive;
 mod meanwhile;
 mod measure;
 mod memory;

@@ -1,7 +1,5 @@
 //! Retention in the store: what goes becomes invisible first, and what somebody needs stays.
 
-use std::collections::BTreeSet;
-
 use jiff::Timestamp;
 use pgherd_backup::{
     catalog::list_backups,
@@ -28,23 +26,22 @@ on_each_server!(what_is_beyond_the_retention_goes_and_what_is_in_use_stays);
 
 fn keep_last(count: u32) -> PruneOptions {
     let policy = RetentionPolicy { keep_last: Some(count), keep_for: None };
-    let none = BTreeSet::new;
-    PruneOptions { policy, pinned: none(), doomed: none(), damaged: none(), now: Timestamp::now() }
+    PruneOptions { policy, now: Timestamp::now(), ..PruneOptions::default() }
 }
 
-async fn ids(store: &ObjectStore, location: &ClusterLocation) -> Vec<String> {
+pub(crate) async fn ids(store: &ObjectStore, location: &ClusterLocation) -> Vec<String> {
     list_backups(store, location).await.unwrap().into_iter().map(|record| record.id).collect()
 }
 
 /// Archives the segments that are complete now, and begins the next one.
-async fn archive(server: &Postgres, store: &ObjectStore, location: &ClusterLocation) -> String {
+pub(crate) async fn archive(server: &Postgres, store: &ObjectStore, location: &ClusterLocation) -> String {
     server.sql("SELECT pg_logical_emit_message(false, 'x', 'y')");
     let name = server.sql("SELECT pg_walfile_name(pg_switch_wal() - 1)");
     push(store, location, &server.data.join("pg_wal").join(&name), &name).await.unwrap();
     name
 }
 
-async fn take(server: &Postgres, store: &ObjectStore, location: &mut ClusterLocation) -> (String, String) {
+pub(crate) async fn take(server: &Postgres, store: &ObjectStore, location: &mut ClusterLocation) -> (String, String) {
     let (outcome, _) = back_up(server, location.clone()).await;
     *location = outcome.location;
     let wal = archive(server, store, location).await;

@@ -102,6 +102,7 @@ async fn in_a_namespace_made_anew_retention_deletes_only_what_was_the_schedules(
             name: name.to_owned(),
             cluster_created_at: created.as_second(),
             own: vec![own.to_owned()],
+            ..ScheduleConfig::default()
         };
         let pinned = pinned.into_iter().cloned().collect();
         let asked = PruneJobConfig { schedule: Some(schedule), pinned, ..config(&manual.cluster, Some(1)) };

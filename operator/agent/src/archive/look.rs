@@ -5,9 +5,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 use pgherd_backup::{
     catalog::find_earlier,
-    judge::{Judgement, judge},
-    recovery_plan::Inventory,
+    judge::Judgement,
     store::ObjectStore,
+    survey::{Archiver, Survey},
     wal::{self, WalError},
 };
 use pgherd_core::{
@@ -63,7 +63,7 @@ impl Writer {
         })
     }
 
-    pub(super) async fn look(&self, agent: &Agent) -> Result<Found, String> {
+    pub(super) async fn look(&self, agent: &Agent, survey: &mut Survey) -> Result<Found, String> {
         let location = &self.location;
         let store = ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?;
         let mut found = Found::default();
@@ -77,10 +77,10 @@ impl Writer {
                 proven => proven.map_err(|refusal| refusal.text)?,
             }
         }
-        found.judgement = self.judge(&store).await?;
+        found.judgement = self.judge(&store, survey).await?;
         if let Some(first) = find_mendable(agent, &found.judgement).filter(|_| !found.is_unfinished) {
             bring_again(agent, &self.history, &first, self.archived, self.segment_bytes).await;
-            found.judgement = self.judge(&store).await?;
+            found.judgement = self.judge(&store, survey).await?;
         }
         let mut verdicts = found.judgement.verdicts.iter().map(|(_, verdict)| verdict);
         found.summary.newest = verdicts.rfind(|verdict| **verdict != BackupVerdict::OffHistory).cloned();
@@ -88,9 +88,9 @@ impl Writer {
         Ok(found)
     }
 
-    async fn judge(&self, store: &ObjectStore) -> Result<Judgement, String> {
-        let inventory = Inventory::observe(store, &self.location).await.map_err(|error| describe_chain(&error))?;
-        Ok(judge(&inventory, &self.history, self.archived))
+    async fn judge(&self, store: &ObjectStore, survey: &mut Survey) -> Result<Judgement, String> {
+        let archiver = Archiver { history: &self.history, archived: self.archived, segment_bytes: self.segment_bytes };
+        survey.judge(store, &self.location, archiver).await.map_err(|error| describe_chain(&error))
     }
 
     async fn find_earlier(&self, store: &ObjectStore) -> Option<EarlierDatabase> {
@@ -130,6 +130,7 @@ impl Writer {
 
 /// The first missing segment of the oldest backup for which pg_wal still has it.
 fn find_mendable(agent: &Agent, judgement: &Judgement) -> Option<String> {
-    let mut first = judgement.verdicts.iter().filter_map(|(_, verdict)| verdict.gaps()?.0.first());
+    let wanting = judgement.verdicts.iter().filter(|(id, _)| !judgement.own_wal_only.contains(id));
+    let mut first = wanting.filter_map(|(_, verdict)| verdict.gaps()?.0.first());
     first.find(|name| !name.ends_with(".history") && agent.layout.pgdata.join("pg_wal").join(name).exists()).cloned()
 }

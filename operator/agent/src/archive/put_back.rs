@@ -2,6 +2,7 @@
 
 use pgherd_backup::{
     store::ObjectStore,
+    survey::list_histories,
     wal::{self, WalError},
 };
 use pgherd_core::backup::record::ClusterLocation;
@@ -24,6 +25,8 @@ async fn put_histories(agent: &Agent, store: &ObjectStore, location: &ClusterLoc
     let Some(history) = agent.board.status().history else { return Ok(()) };
     let mut timelines = vec![history.timeline];
     timelines.extend(history.ancestors.iter().map(|entry| entry.timeline));
+    let listed = list_histories(store, location).await?;
+    timelines.retain(|timeline| listed.iter().all(|(archived, _)| archived != timeline));
     for timeline in timelines {
         let name = format!("{timeline}.history");
         let file = agent.layout.pgdata.join("pg_wal").join(&name);

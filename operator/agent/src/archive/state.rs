@@ -6,7 +6,7 @@ use std::{
 };
 
 use jiff::Timestamp;
-use pgherd_backup::restore::BackupHold;
+use pgherd_backup::{restore::BackupHold, survey::Survey};
 use pgherd_core::{
     agent_api::{BackupCheck, RestoreAnswer, RestoreQuestion},
     backup::record::ClusterLocation,
@@ -52,11 +52,13 @@ pub(super) struct OwnerFinding {
 #[derive(Debug, Default)]
 pub(super) struct Looks {
     pub(super) of: Option<(ClusterLocation, TimelineId)>,
+    /// What earlier looks have listed and read.
+    pub(super) survey: Survey,
     /// Ids of the backups that the operator asked about last.
     pub(super) asked: BTreeSet<String>,
     /// When the next look is due; None for now.
     pub(super) due: Option<Instant>,
-    /// Looks in a row that found something amiss.
+    /// Looks in a row that failed or found something amiss.
     pub(super) misses: u32,
     /// What the last one found.
     pub(super) answer: Option<Result<BackupCheck, String>>,

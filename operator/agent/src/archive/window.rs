@@ -15,13 +15,15 @@ use crate::{agent::Agent, causes::describe_chain};
 
 /// The pause between looks at rest.
 const LOOK_EVERY: Duration = Duration::from_secs(600);
-/// The pause after a look that failed, and the first one after a look that found something amiss.
+/// The first pause after a look that failed or found something amiss.
 const LOOK_SOON: Duration = Duration::from_secs(20);
+/// The longest pause after a look that failed. The status should soon show that a store was repaired.
+const RETRY_AFTER: Duration = Duration::from_secs(60);
 /// Whether it is time for a look is asked this often.
 const TICK: Duration = Duration::from_secs(10);
 /// The end of the window moves this often at most: each move is a write of the cluster's status.
 const END_EVERY: Duration = Duration::from_secs(30);
-/// A look takes no longer.
+/// A look takes no longer. The next one continues a listing that needs more time.
 const PATIENCE: Duration = Duration::from_secs(240);
 /// What was seen so long ago, and could not be seen since, is not shown any more.
 const SHOWN_FOR: Duration = Duration::from_secs(1800);
@@ -92,9 +94,15 @@ async fn look_if_due(agent: &Agent, looks: &mut Looks, writer: &Writer) {
         return;
     }
     let age = looks.seen.get_or_insert_with(Instant::now).elapsed();
-    let mut found = timeout(PATIENCE, Box::pin(writer.look(agent)))
-        .await
-        .unwrap_or_else(|_| Err(format!("the object store did not answer within {} s", PATIENCE.as_secs())));
+    let listed = looks.survey.progress().unwrap_or(0);
+    let mut found = match timeout(PATIENCE, Box::pin(writer.look(agent, &mut looks.survey))).await {
+        Ok(found) => found,
+        Err(_) if looks.survey.progress() > Some(listed) => {
+            looks.answer = Some(Err("the archive is large, and is still being listed".to_owned()));
+            return;
+        }
+        Err(_) => Err(format!("the object store did not answer within {} s", PATIENCE.as_secs())),
+    };
     match &mut found {
         Ok(found) => {
             (looks.seen, looks.has_worked) = (Some(Instant::now()), true);
@@ -115,13 +123,13 @@ async fn look_if_due(agent: &Agent, looks: &mut Looks, writer: &Writer) {
 
 /// A gap may close by itself, as a former primary brings its WAL. One that stays must not cost listings for ever.
 fn decide_pause(found: Option<&Found>, misses: &mut u32) -> Duration {
-    let Some(found) = found else { return LOOK_SOON };
-    if !found.is_unfinished && found.judgement.window.as_ref().is_some_and(|window| window.gap_count == 0) {
+    let has_no_gap = |found: &Found| found.judgement.window.as_ref().is_some_and(|window| window.gap_count == 0);
+    if found.is_some_and(|found| !found.is_unfinished && has_no_gap(found)) {
         *misses = 0;
         return LOOK_EVERY;
     }
     *misses = misses.saturating_add(1);
-    LOOK_SOON.saturating_mul(*misses).min(LOOK_EVERY)
+    LOOK_SOON.saturating_mul(*misses).min(if found.is_some() { LOOK_EVERY } else { RETRY_AFTER })
 }
 
 async fn move_end(agent: &Agent, looks: &mut Looks, writer: &Writer) {
@@ -168,6 +176,12 @@ mod tests {
         let pauses: Vec<u64> = (0..40).map(|_| decide_pause(Some(&gap), &mut misses).as_secs()).collect();
         assert_eq!((pauses[0], pauses[1], pauses[39]), (20, 40, 600));
         assert_eq!((decide_pause(Some(&found(RestorableWindow::default())), &mut misses), misses), (LOOK_EVERY, 0));
+    }
+
+    #[test]
+    fn the_pause_after_failures_grows_to_a_minute() {
+        let mut misses = 0;
+        assert_eq!([(); 4].map(|()| decide_pause(None, &mut misses).as_secs()), [20, 40, 60, 60]);
     }
 
     #[test]

@@ -9,7 +9,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use pgherd_core::backup::record::{AGE_METHOD, BackupRecord, EncryptionRecord, StoreConfig};
+use pgherd_core::{
+    backup::record::{AGE_METHOD, BackupRecord, EncryptionRecord, StoreConfig},
+    text_file::{self, NotUtf8},
+};
 use zeroize::Zeroizing;
 
 use crate::format::age::{AgeError, Identity, KeyTextError, Recipient};
@@ -172,6 +175,7 @@ impl Identities {
     /// Reads the lines of a file. `path` is where they came from, for errors.
     pub fn parse(text: &str, path: &Path) -> Result<Self, KeyError> {
         let unusable = |problem: String| KeyError::IdentityText { path: path.to_owned(), problem };
+        let text = text.trim_start_matches('\u{feff}');
         if text.starts_with("age-encryption.org/") || text.starts_with("-----BEGIN AGE") {
             return Err(unusable("it is protected by a passphrase, which pgherd can't ask for".to_owned()));
         }
@@ -192,10 +196,11 @@ impl Identities {
     }
 
     fn read(path: &Path) -> Result<Self, KeyError> {
-        let mut text = Zeroizing::new(String::new());
-        let read = File::open(path).and_then(|file| file.take(MAX_IDENTITY_FILE).read_to_string(&mut text));
+        let mut bytes = Zeroizing::new(Vec::new());
+        let read = File::open(path).and_then(|file| file.take(MAX_IDENTITY_FILE).read_to_end(&mut bytes));
         read.map_err(|source| KeyError::IdentityFile { path: path.to_owned(), source })?;
-        Self::parse(&text, path)
+        let unusable = |error: NotUtf8| KeyError::IdentityText { path: path.to_owned(), problem: error.to_string() };
+        Self::parse(text_file::decode(&bytes).map_err(unusable)?, path)
     }
 
     /// The identities.

@@ -6,6 +6,8 @@ use pgherd_core::backup::record::AGE_SUFFIX;
 pub(crate) const RECORD_NAME: &str = "backup.json";
 /// The marker of a backup that is being made or deleted.
 pub(crate) const MARKER_NAME: &str = "inprogress.json";
+/// Says that retention deletes the WAL behind this backup, as its user asked.
+pub(crate) const OWN_WAL_NAME: &str = "own-wal-only.json";
 /// The index.
 pub(crate) const INDEX_NAME: &str = "index.json.zst";
 /// PostgreSQL's manifest; its file in a data directory has the same name.

@@ -3,6 +3,7 @@
 //! It never deletes the newest good backup, one that somebody reads, or anything of a running backup; when in doubt it
 //! deletes nothing. What it plans is a list; what it deletes becomes invisible before the first of its data goes.
 
+mod backup;
 mod wal;
 
 use std::{
@@ -15,31 +16,35 @@ use pgherd_core::{
     backup::{
         record::{BackupRecord, ClusterLocation},
         retention::{
-            BackupFact, Foresight, RetentionPlan, RetentionPolicy, foresee_retention, plan_retention, wal_floor,
+            BackupFact, Foresight, RetentionPlan, RetentionPolicy, WalPlan, foresee_retention, plan_retention, plan_wal,
         },
     },
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
-use uuid::Uuid;
 
 use crate::{
-    catalog::{CatalogError, read_record},
-    create::{Marker, remove_rest},
-    format::names::{MARKER_NAME, RECORD_NAME},
+    catalog::CatalogError,
+    create::{SILENT_AGE, SweepScope, sweep_abandoned},
+    format::names::RECORD_NAME,
     recovery_plan::{Inventory, ProofError},
     restore::observe_locks,
     store::{ObjectStore, StoreError},
 };
-pub use wal::{WalTally, measure_wal};
+use backup::delete_backup;
+pub use wal::{HeldWal, WalTally, measure_held_wal, measure_wal};
 use wal::{lower_floor, prune_wal};
 
 /// What is kept, and by which clock.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct PruneOptions {
     /// How much.
     pub policy: RetentionPolicy,
     /// Backups that stay whatever the policy says.
     pub pinned: BTreeSet<String>,
+    /// Pinned backups that need no WAL behind their end, once the policy does not keep that WAL.
+    pub own_wal_only: BTreeSet<String>,
+    /// Backups that pgherd made by itself. They expire, but do not count for `keep_last`.
+    pub extra: BTreeSet<String>,
     /// Backups that go whatever the policy says, unless they are in use or the newest good one.
     pub doomed: BTreeSet<String>,
     /// Backups that were found unusable: they do not count as good.
@@ -57,8 +62,7 @@ pub struct PrunePlan {
     pub held: Vec<String>,
     facts: Vec<BackupFact>,
     records: BTreeMap<String, BackupRecord>,
-    /// From where on WAL is needed.
-    floor: BTreeMap<TimelineId, Lsn>,
+    wal: WalPlan,
 }
 
 /// What went.
@@ -68,6 +72,8 @@ pub struct PruneOutcome {
     pub backups: Vec<String>,
     /// Ids that stayed because somebody began to read them meanwhile.
     pub spared: Vec<String>,
+    /// Ids of the backups that had failed or were half deleted, and whose remains were removed.
+    pub abandoned: Vec<String>,
     /// WAL objects that were deleted.
     pub wal: usize,
     /// Bytes of all that was deleted.
@@ -134,6 +140,8 @@ pub async fn plan_prune(
     for record in &records {
         let mut fact = build_fact(record)?;
         fact.pinned = options.pinned.contains(&record.id);
+        fact.own_wal_only = options.own_wal_only.contains(&record.id);
+        fact.extra = options.extra.contains(&record.id);
         fact.in_use = locks.contains(&record.id);
         fact.good = usable.contains(&record.id) && !options.damaged.contains(&record.id);
         fact.doomed = options.doomed.contains(&record.id);
@@ -141,10 +149,10 @@ pub async fn plan_prune(
     }
     let backups = plan_retention(&facts, &options.policy, now);
     let held = find_held(&facts, &options.policy, now);
-    let mut floor = wal_floor(&facts, &backups);
+    let mut wal = plan_wal(&facts, &backups);
     let records = records.into_iter().map(|record| (record.id.clone(), record)).collect();
-    lower_floor(&mut floor, observe_unfinished(store, location, &records).await?);
-    Ok(PrunePlan { backups, held, facts, records, floor })
+    lower_floor(&mut wal, &observe_unfinished(store, location, &records).await?);
+    Ok(PrunePlan { backups, held, facts, records, wal })
 }
 
 /// Ids of the backups that a recovery along the present history could begin with. No other backup may take their place. Where the
@@ -177,6 +185,8 @@ fn build_fact(record: &BackupRecord) -> Result<BackupFact, PruneError> {
         parent: record.parent.as_ref().map(|parent| parent.id.clone()),
         good: true,
         pinned: false,
+        own_wal_only: false,
+        extra: false,
         in_use: false,
         doomed: false,
     })
@@ -202,7 +212,7 @@ fn parse_id(id: &str) -> Option<(TimelineId, Lsn)> {
     Some((TimelineId(timeline), lsn.replacen('-', "/", 1).parse().ok()?))
 }
 
-/// Deletes what was planned, in its order: backups, then WAL. What a backup that was spared is restored from is spared too.
+/// Deletes what was planned, in its order: backups, the remains of abandoned ones, then WAL. What a backup that was spared is restored from is spared too.
 ///
 /// # Errors
 /// [`PruneError`]; what was begun is finished by the next backup or the next call.
@@ -226,6 +236,9 @@ pub async fn apply_prune(
             outcome.spared.push(verdict.id.clone());
         }
     }
+    // Such remains hold all later WAL. The next backup would remove them too, but none can begin in a full bucket.
+    let scope = SweepScope { own_id: "", owner: None, silent_age: SILENT_AGE };
+    outcome.abandoned = sweep_abandoned(store, location, &scope).await?;
     // A spared backup needs its WAL, and one that was made meanwhile too: this plan is made anew.
     let mut again = options.clone();
     again.pinned.extend(outcome.spared.iter().cloned());
@@ -247,57 +260,6 @@ async fn validate_kept(store: &ObjectStore, location: &ClusterLocation, plan: &P
         Some(_) => Ok(()),
         None => Err(PruneError::KeptIsGone(newest.id.clone())),
     }
-}
-
-/// Marks the backup, looks for readers, then deletes its record before all else. False when somebody reads it, or has made an
-/// incremental backup of it meanwhile.
-async fn delete_backup(
-    store: &ObjectStore,
-    location: &ClusterLocation,
-    plan: &PrunePlan,
-    record: &BackupRecord,
-) -> Result<bool, PruneError> {
-    let prefix = location.backup_prefix(&record.id);
-    let archives: Vec<String> = record.archives.iter().map(|archive| archive.name.clone()).collect();
-    let marker = Marker {
-        id: record.id.clone(),
-        started_at: Timestamp::now(),
-        archives: archives.clone(),
-        run: Uuid::new_v4().simple().to_string(),
-        owner: None,
-        deleting: true,
-    };
-    let marker_key = format!("{prefix}{MARKER_NAME}");
-    store.put(&marker_key, marker.encode().map_err(PruneError::Mark)?).await?;
-    // In this order: a child holds a lock on its parent until its own record is there.
-    let now = store.observe_time().await?;
-    let is_read = observe_locks(store, location, now).await?.contains(&record.id);
-    if is_read || has_new_child(store, location, plan, record).await? {
-        store.delete(&marker_key).await?;
-        return Ok(false);
-    }
-    store.delete(&format!("{prefix}{RECORD_NAME}")).await?;
-    remove_rest(store, &prefix, &archives).await?;
-    Ok(true)
-}
-
-/// Whether a backup that was not there when the plan was made is restored from this one.
-async fn has_new_child(
-    store: &ObjectStore,
-    location: &ClusterLocation,
-    plan: &PrunePlan,
-    record: &BackupRecord,
-) -> Result<bool, PruneError> {
-    for id in store.list_dirs(&format!("{}/base/", location.root())).await? {
-        if plan.records.contains_key(&id) {
-            continue;
-        }
-        let newer = read_record(store, location, &id).await?;
-        if newer.and_then(|newer| newer.parent).is_some_and(|parent| parent.id == record.id) {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }
 
 /// How long a lock keeps a backup after its reader died.

@@ -6,10 +6,7 @@ use pgherd_core::backup::{record::BackupLocation, retention::RetentionPolicy};
 
 use super::*;
 use crate::{
-    catalog::resolve,
-    create::{SILENT_AGE, SweepScope, sweep_abandoned},
-    judge::tests::hold_backup,
-    store::fake::FakeStore,
+    catalog::resolve, create::Marker, format::names::MARKER_NAME, judge::tests::hold_backup, store::fake::FakeStore,
 };
 
 /// A store with these backups, oldest first.
@@ -25,10 +22,8 @@ async fn store_with(ids: &[&str]) -> (FakeStore, ObjectStore) {
 fn keep_one() -> PruneOptions {
     PruneOptions {
         policy: RetentionPolicy { keep_last: Some(1), keep_for: None },
-        pinned: BTreeSet::new(),
-        doomed: BTreeSet::new(),
-        damaged: BTreeSet::new(),
         now: Timestamp::now(),
+        ..PruneOptions::default()
     }
 }
 

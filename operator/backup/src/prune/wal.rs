@@ -1,17 +1,19 @@
 //! The WAL of an archive that no kept backup needs. It is listed page by page, and no more than a page of its names is in memory.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use bytes::Bytes;
 use pgherd_core::{
     backup::{
         record::{AGE_SUFFIX, BackupRecord, ClusterLocation},
-        retention::wal_is_needed,
+        retention::{BackupFact, WalPlan, wal_is_needed},
     },
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
 
-use super::{PruneError, PrunePlan, observe_unfinished};
+use super::{PruneError, PrunePlan, backup::put_unless_full, observe_unfinished};
 use crate::{
+    format::names::OWN_WAL_NAME,
     store::{ObjectStore, StoreError},
     wal::WalName,
 };
@@ -31,11 +33,19 @@ impl WalTally {
     }
 }
 
+/// WAL that stays only for the sake of pinned backups.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HeldWal {
+    /// Ids of those backups, oldest first. There is at least one.
+    pub by: Vec<String>,
+    pub wal: WalTally,
+}
+
 /// Tells WAL objects that end at or before what the kept backups need. Histories stay: they are small, and each may be asked for.
 struct Sieve {
     root: String,
     segment_bytes: u64,
-    floor: BTreeMap<TimelineId, Lsn>,
+    wal: WalPlan,
 }
 
 impl Sieve {
@@ -43,12 +53,17 @@ impl Sieve {
     fn of(plan: &PrunePlan, location: &ClusterLocation) -> Option<Self> {
         let segment_bytes = find_segment_bytes(plan.records.values())?;
         let root = location.root();
-        (!plan.backups.keep.is_empty()).then(|| Self { root, segment_bytes, floor: plan.floor.clone() })
+        (!plan.backups.keep.is_empty()).then(|| Self { root, segment_bytes, wal: plan.wal.clone() })
     }
 
     fn goes(&self, key: &str) -> bool {
         let end = parse_segment_end(&self.root, key, self.segment_bytes);
-        end.is_some_and(|(timeline, end)| !wal_is_needed(&self.floor, timeline, end))
+        end.is_some_and(|(timeline, end)| {
+            let is_own = |backup: &BackupFact| {
+                backup.timeline == timeline && end > backup.start_lsn && end.0 - self.segment_bytes <= backup.stop_lsn.0
+            };
+            !wal_is_needed(&self.wal.floor, timeline, end) && !self.wal.released.iter().any(is_own)
+        })
     }
 }
 
@@ -58,11 +73,13 @@ fn find_segment_bytes<'a>(records: impl Iterator<Item = &'a BackupRecord>) -> Op
     sizes.first().copied().filter(|_| sizes.len() == 1)
 }
 
-/// Lowers the floor to these starts.
-pub(super) fn lower_floor(floor: &mut BTreeMap<TimelineId, Lsn>, starts: Vec<(TimelineId, Lsn)>) {
-    for (timeline, lsn) in starts {
-        let lowest = floor.entry(timeline).or_insert(lsn);
-        *lowest = lsn.min(*lowest);
+/// Lowers both floors to these starts.
+pub(super) fn lower_floor(wal: &mut WalPlan, starts: &[(TimelineId, Lsn)]) {
+    for floor in [&mut wal.floor, &mut wal.policy_floor] {
+        for &(timeline, lsn) in starts {
+            let lowest = floor.entry(timeline).or_insert(lsn);
+            *lowest = lsn.min(*lowest);
+        }
     }
 }
 
@@ -107,7 +124,35 @@ pub async fn measure_wal(
     Ok(tally)
 }
 
-/// Deletes it.
+/// How much more would go without the pinned backups that are beyond the policy; none if they hold nothing. Writes nothing.
+pub async fn measure_held_wal(
+    store: &ObjectStore,
+    location: &ClusterLocation,
+    plan: &PrunePlan,
+) -> Result<Option<HeldWal>, PruneError> {
+    let Some(sieve) = Sieve::of(plan, location).filter(|_| !plan.wal.holders.is_empty()) else { return Ok(None) };
+    let Some(mut pages) = WalPages::begin(store, location, plan) else { return Ok(None) };
+    pages.sieve.wal.floor.clone_from(&plan.wal.policy_floor);
+    let mut wal = WalTally::default();
+    while let Some(mut page) = pages.next().await? {
+        page.retain(|(key, _)| !sieve.goes(key));
+        wal.add(&page);
+    }
+    Ok((wal.files > 0).then(|| HeldWal { by: plan.wal.holders.clone(), wal }))
+}
+
+/// Tells the primary that the WAL behind these backups is deleted on purpose, so that it reports no gap. False where the store is full.
+async fn mark_released(store: &ObjectStore, location: &ClusterLocation, plan: &PrunePlan) -> Result<bool, StoreError> {
+    for backup in &plan.wal.released {
+        let key = format!("{}{OWN_WAL_NAME}", location.backup_prefix(&backup.id));
+        if store.head(&key).await?.is_none() && !put_unless_full(store, &key, Bytes::from_static(b"{}")).await? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Deletes the WAL that a plan gives up.
 pub(super) async fn prune_wal(
     store: &ObjectStore,
     location: &ClusterLocation,
@@ -115,16 +160,20 @@ pub(super) async fn prune_wal(
 ) -> Result<WalTally, PruneError> {
     let mut tally = WalTally::default();
     let Some(mut pages) = WalPages::begin(store, location, plan) else { return Ok(tally) };
+    let is_marked = mark_released(store, location, plan).await?;
     while let Some(mut page) = pages.next().await? {
         if page.is_empty() {
             continue;
         }
         // After the listing: what a backup needs that begins later still is not in it.
-        lower_floor(&mut pages.sieve.floor, observe_unfinished(store, location, &plan.records).await?);
+        lower_floor(&mut pages.sieve.wal, &observe_unfinished(store, location, &plan.records).await?);
         page.retain(|(key, _)| pages.sieve.goes(key));
         let keys: Vec<String> = page.iter().map(|(key, _)| key.clone()).collect();
         store.delete_all(&keys).await?;
         tally.add(&page);
+    }
+    if !is_marked {
+        mark_released(store, location, plan).await?;
     }
     Ok(tally)
 }
@@ -191,10 +240,8 @@ mod tests {
         fake.hold([format!("{}inprogress.json", location.backup_prefix(&running))]);
         let options = PruneOptions {
             policy: RetentionPolicy { keep_last: Some(1), keep_for: None },
-            pinned: BTreeSet::new(),
-            doomed: BTreeSet::new(),
-            damaged: BTreeSet::new(),
             now: Timestamp::now(),
+            ..PruneOptions::default()
         };
         let plan = plan_prune(&store, &location, &options).await.unwrap();
         let expected = WalTally { files: 2_990, bytes: 2_990 };

@@ -42,11 +42,7 @@ impl Inventory {
     pub async fn observe(store: &ObjectStore, location: &ClusterLocation) -> Result<Self, ProofError> {
         let mut inventory = Self::observe_backups(store, location).await?;
         inventory.list_wal(store, location).await?;
-        if let Some(oldest) = inventory.found.backups.first() {
-            for timeline in inventory.histories.listed.clone().split_off(&oldest.timeline) {
-                inventory.histories.read(store, location, timeline).await?;
-            }
-        }
+        inventory.replace_histories(store, location, inventory.histories.listed.clone()).await?;
         Ok(inventory)
     }
 
@@ -56,14 +52,27 @@ impl Inventory {
         let found = list_readable(store, location).await?;
         let base = format!("{}/base/", location.root());
         let keys = store.list(&base).await?;
-        let objects: HashSet<String> =
-            keys.iter().filter_map(|(key, _)| key.strip_prefix(&base).map(str::to_owned)).collect();
+        let objects = keys.iter().filter_map(|(key, _)| key.strip_prefix(&base).map(str::to_owned)).collect();
+        let mut inventory = Self::default();
+        inventory.replace_backups(store, location, found, objects).await?;
+        Ok(inventory)
+    }
+
+    /// Takes these backups and their objects (`<id>/<name>`), and reads the marks of deletions among them.
+    pub(crate) async fn replace_backups(
+        &mut self,
+        store: &ObjectStore,
+        location: &ClusterLocation,
+        found: ReadableBackups,
+        objects: HashSet<String>,
+    ) -> Result<(), CatalogError> {
         let mut deleting = HashSet::new();
         for backup in found.backups.iter().filter(|backup| objects.contains(&format!("{}/{MARKER_NAME}", backup.id))) {
             let marked = BackupLocation { cluster: location.clone(), backup_id: backup.id.clone() };
             deleting.extend(observe_deletion(store, &marked).await?.then_some(marked.backup_id));
         }
-        Ok(Self { found, objects, deleting, ..Self::default() })
+        (self.found, self.objects, self.deleting) = (found, objects, deleting);
+        Ok(())
     }
 
     async fn list_wal(&mut self, store: &ObjectStore, location: &ClusterLocation) -> Result<(), WalError> {
@@ -90,6 +99,29 @@ impl Inventory {
             }
             token = next;
         }
+    }
+
+    /// Takes these segments, by their numbers. A [`Survey`](crate::survey::Survey) keeps an inventory up to date in this way.
+    pub(crate) fn replace_segments(&mut self, segments: impl Iterator<Item = (TimelineId, u64)>) {
+        self.segments = Segments::default();
+        segments.for_each(|(timeline, number)| self.segments.add(timeline, number));
+    }
+
+    /// Takes these histories, and reads those from the oldest backup's on.
+    pub(crate) async fn replace_histories(
+        &mut self,
+        store: &ObjectStore,
+        location: &ClusterLocation,
+        listed: BTreeSet<TimelineId>,
+    ) -> Result<(), WalError> {
+        self.histories = Histories::default();
+        self.histories.listed = listed;
+        if let Some(oldest) = self.found.backups.first() {
+            for timeline in self.histories.listed.clone().split_off(&oldest.timeline) {
+                self.histories.read(store, location, timeline).await?;
+            }
+        }
+        Ok(())
     }
 
     /// The backup's chain, the full backup first, if it fits and every object of it is there.

@@ -4,6 +4,7 @@
 
 use std::{io, path::PathBuf, sync::Arc};
 
+use pgherd_core::text_file;
 use rustls::{
     ClientConfig, RootCertStore,
     pki_types::{CertificateDer, PrivateKeyDer, pem, pem::PemObject},
@@ -71,7 +72,7 @@ impl PostgresTls {
         let config = match (&self.cert_file, &self.key_file) {
             (Some(certificate), Some(key)) => {
                 let chain = read_certificates(certificate)?;
-                let text = std::fs::read(key).map_err(|source| TlsError::Read { path: key.clone(), source })?;
+                let text = read_pem(key)?;
                 let key = PrivateKeyDer::from_pem_slice(&text)
                     .map_err(|source| TlsError::Pem { path: key.clone(), source })?;
                 builder.with_client_auth_cert(chain, key)?
@@ -83,8 +84,13 @@ impl PostgresTls {
     }
 }
 
+fn read_pem(path: &PathBuf) -> Result<Vec<u8>, TlsError> {
+    let decode = |bytes: Vec<u8>| Ok(text_file::decode_pem(&bytes).map_err(io::Error::other)?.to_vec());
+    std::fs::read(path).and_then(decode).map_err(|source| TlsError::Read { path: path.clone(), source })
+}
+
 fn read_certificates(path: &PathBuf) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let text = std::fs::read(path).map_err(|source| TlsError::Read { path: path.clone(), source })?;
+    let text = read_pem(path)?;
     CertificateDer::pem_slice_iter(&text)
         .collect::<Result<_, _>>()
         .map_err(|source| TlsError::Pem { path: path.clone(), source })

@@ -5,7 +5,11 @@ use std::{error::Error, io};
 use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
 
-use super::{credentials::CredentialsFileError, error::StoreError, identity::IdentityError};
+use super::{
+    credentials::CredentialsFileError,
+    error::{FROZEN, FULL, StoreError},
+    identity::IdentityError,
+};
 
 /// A store that speaks TLS closes a plain connection, or answers 400 without a code.
 const USE_TLS: &str = "if the store speaks TLS, write https:// in endpoint";
@@ -98,7 +102,7 @@ fn advise(code: &str) -> Option<&'static str> {
         "RequestTimeTooSkewed" => {
             "this machine's clock and the store's differ by more than 15 minutes: set the clock (NTP)"
         }
-        "InvalidObjectState" => {
+        FROZEN => {
             "the object was moved to an archive class: restore it there first, and take pgherd's objects out of that lifecycle rule"
         }
         "SecondLevelDomainForbidden" | "PathStyleDomainForbidden" => {
@@ -107,7 +111,7 @@ fn advise(code: &str) -> Option<&'static str> {
         "AuthorizationHeaderMalformed" | "PermanentRedirect" | "IllegalLocationConstraintException" => {
             "the bucket is in another region: set region, and the endpoint of that region"
         }
-        "QuotaExceeded" | "XMinioAdminBucketQuotaExceeded" | "XMinioStorageFull" => {
+        _ if FULL.contains(&code) => {
             "the store has no room left for this bucket: raise its quota, or delete what is not needed"
         }
         "RetentionPolicyNotMet" | "ObjectUnderActiveHold" => {

@@ -33,7 +33,8 @@ const ATTEMPTS: u32 = 6;
 pub(super) fn build_client(config: &StoreConfig) -> Result<Client, StoreError> {
     validate_endpoint(&config.endpoint)?;
     if config.bucket.is_empty() || config.bucket.contains('/') {
-        return Err(StoreError::Config(format!("\"{}\" is not a bucket name", config.bucket)));
+        let advice = "give the name alone, without s3://, and what follows the name as the prefix";
+        return Err(StoreError::Config(format!("\"{}\" is not a bucket name: {advice}", config.bucket)));
     }
     let connector = build_connector(config.ca_file.as_deref(), find_proxy(&config.endpoint))?;
     let retries = RetryConfig::standard()

@@ -16,7 +16,7 @@ use aws_smithy_runtime_api::client::{
     interceptors::context::InterceptorContext,
     retries::classifiers::{ClassifyRetry, RetryAction},
 };
-use pgherd_core::backup::record::CredentialKeys;
+use pgherd_core::{backup::record::CredentialKeys, text_file};
 
 use super::{
     client::ATTEMPT_TIMEOUT,
@@ -116,9 +116,10 @@ impl FileCredentials {
     fn find_file(&self, names: &[&str]) -> Result<Option<String>, CredentialsFileError> {
         for name in names {
             let path = self.folder.join(name);
-            match fs::read_to_string(&path) {
-                // A line end is easily added by hand; it is never part of a key.
-                Ok(text) => return Ok(Some(text.trim().to_owned())),
+            // A line end is easily added by hand; it is never part of a key.
+            let decode = |bytes: Vec<u8>| Ok(text_file::decode(&bytes).map_err(io::Error::other)?.trim().to_owned());
+            match fs::read(&path).and_then(decode) {
+                Ok(text) => return Ok(Some(text)),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 Err(source) => return Err(CredentialsFileError { path, source }),
             }

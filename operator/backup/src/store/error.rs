@@ -9,6 +9,12 @@ use std::{
 /// What the SDK reported.
 pub type StoreSource = Box<dyn Error + Send + Sync>;
 
+/// The code with which S3 refuses to read an object in an archive class.
+pub(super) const FROZEN: &str = "InvalidObjectState";
+/// The codes with which stores refuse a write because a quota or their disks are full.
+pub(super) const FULL: [&str; 5] =
+    ["QuotaExceeded", "XMinioAdminBucketQuotaExceeded", "XMinioStorageFull", "InsufficientStorage", "507"];
+
 /// Why the object store did not do what was asked.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
@@ -88,6 +94,18 @@ impl StoreError {
             self,
             Self::Unreachable { .. } | Self::Other { passing: true, .. } | Self::NoCredentials { passing: true, .. }
         )
+    }
+
+    /// The store has no room for what was to be written.
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        matches!(self, Self::Other { code, .. } if FULL.contains(&code.as_str()))
+    }
+
+    /// The object can't be read until somebody restores it from an archive class.
+    #[must_use]
+    pub fn is_frozen(&self) -> bool {
+        matches!(self, Self::Other { code, .. } if code == FROZEN)
     }
 }
 

@@ -5,7 +5,9 @@ use std::{
     collections::BTreeMap,
     io::{BufRead, BufReader, Read, Write},
     net::{TcpListener, TcpStream},
+    ops::Bound,
     sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
 };
 
 use jiff::{SignedDuration, Timestamp};
@@ -15,6 +17,9 @@ use super::{CreateOnly, ObjectStore, put::sum_up_now};
 
 /// So many objects are listed at once.
 const PAGE: usize = 1000;
+/// What S3 lists of an object that was restored from Glacier.
+const RESTORED: &str = "<StorageClass>GLACIER</StorageClass><RestoreStatus><IsRestoreInProgress>false</IsRestoreInProgress>\
+    <RestoreExpiryDate>2099-01-01T00:00:00.000Z</RestoreExpiryDate></RestoreStatus>";
 
 /// Its threads end with the process.
 pub(crate) struct FakeStore {
@@ -35,9 +40,24 @@ pub(crate) enum SumSupport {
     Compared,
 }
 
+/// How an object is kept that is listed as `GLACIER`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cold {
+    /// Reads are refused.
+    Frozen,
+    /// It can be read, and a listing says so if it is asked.
+    Restored,
+    /// It can be read, and no listing says so.
+    Served,
+}
+
 #[derive(Default)]
 struct State {
+    requests: usize,
+    /// Each answer comes so late.
+    delay: Duration,
     listings: usize,
+    cold: BTreeMap<String, Cold>,
     /// What was put, and when by the store's clock.
     objects: BTreeMap<String, (Vec<u8>, Timestamp)>,
     /// How far that clock is ahead of this machine's.
@@ -114,6 +134,28 @@ impl FakeStore {
         self.lock().listings
     }
 
+    /// All requests that came.
+    pub(crate) fn requests(&self) -> usize {
+        self.lock().requests
+    }
+
+    pub(crate) fn set_delay(&self, delay: Duration) {
+        self.lock().delay = delay;
+    }
+
+    /// Moves objects to Glacier.
+    pub(crate) fn cool(&self, keys: impl IntoIterator<Item = String>, cold: Cold) {
+        self.lock().cold.extend(keys.into_iter().map(|key| (key, cold)));
+    }
+
+    /// Removes objects, without a request for each.
+    pub(crate) fn lose(&self, keys: impl IntoIterator<Item = String>) {
+        let mut state = self.lock();
+        for key in keys {
+            state.objects.remove(&key);
+        }
+    }
+
     /// Keys of all objects.
     pub(crate) fn keys(&self) -> Vec<String> {
         self.lock().objects.keys().cloned().collect()
@@ -187,6 +229,7 @@ impl State {
 
     /// The status and body of the answer.
     fn answer(&mut self, request: &Request) -> (u16, Vec<u8>) {
+        self.requests += 1;
         let (key, asks) = (request.key.as_str(), |name: &str| request.query.contains_key(name));
         let upload = request.query.get("uploadId").and_then(|id| id.parse::<u64>().ok());
         let gone = |code: &str| (404, format!("<Error><Code>{code}</Code></Error>").into_bytes());
@@ -250,6 +293,9 @@ impl State {
             ("GET" | "HEAD", None) if self.hides_absence && !self.objects.contains_key(key) => {
                 (403, b"<Error><Code>AccessDenied</Code></Error>".to_vec())
             }
+            ("GET", None) if self.cold.get(key) == Some(&Cold::Frozen) => {
+                (403, b"<Error><Code>InvalidObjectState</Code></Error>".to_vec())
+            }
             ("GET" | "HEAD", None) => {
                 self.objects.get(key).map_or_else(|| gone("NoSuchKey"), |(bytes, _)| (200, bytes.clone()))
             }
@@ -272,12 +318,13 @@ impl State {
 
     fn render_objects(&self, request: &Request) -> String {
         let prefix = request.query.get("prefix").cloned().unwrap_or_default();
-        let after = request.query.get("continuation-token").cloned().unwrap_or_default();
+        let after = request.query.get("continuation-token").or(request.query.get("start-after"));
+        let first = after.filter(|after| **after >= prefix).map_or(Bound::Included(&prefix), Bound::Excluded);
+        let is_shallow = request.query.contains_key("delimiter");
         let (mut listed, mut folders, mut count, mut last) = (String::new(), Vec::new(), 0, "");
-        for (key, (bytes, written)) in &self.objects {
-            let Some(rest) = key.strip_prefix(&prefix).filter(|_| *key > after) else { continue };
-            let folder = rest.split_once('/').map(|(folder, _)| format!("{prefix}{folder}/"));
-            if let Some(folder) = folder.filter(|_| request.query.contains_key("delimiter")) {
+        for (key, (bytes, written)) in self.objects.range::<String, _>((first, Bound::Unbounded)) {
+            let Some(rest) = key.strip_prefix(&prefix) else { break };
+            if let Some((folder, _)) = rest.split_once('/').filter(|_| is_shallow) {
                 folders.push(folder);
                 continue;
             }
@@ -286,14 +333,19 @@ impl State {
                 break;
             }
             (count, last) = (count + 1, key);
+            let class = match self.cold.get(key) {
+                None => "",
+                Some(Cold::Restored) if request.asks_restores => RESTORED,
+                Some(_) => "<StorageClass>GLACIER</StorageClass>",
+            };
             listed.push_str(&format!(
-                "<Contents><Key>{key}</Key><Size>{}</Size><LastModified>{written}</LastModified></Contents>",
+                "<Contents><Key>{key}</Key><Size>{}</Size><LastModified>{written}</LastModified>{class}</Contents>",
                 bytes.len()
             ));
         }
         folders.dedup();
         let folders =
-            folders.iter().map(|folder| format!("<CommonPrefixes><Prefix>{folder}</Prefix></CommonPrefixes>"));
+            folders.iter().map(|folder| format!("<CommonPrefixes><Prefix>{prefix}{folder}/</Prefix></CommonPrefixes>"));
         format!("<IsTruncated>false</IsTruncated>{listed}{}", folders.collect::<String>())
     }
 }
@@ -307,6 +359,8 @@ struct Request {
     is_summed: bool,
     /// An upload that begins shall have checksums of parts.
     asks_sums: bool,
+    /// A listing shall say which objects were restored from Glacier.
+    asks_restores: bool,
     /// The body's CRC32C, and the hash in the signature.
     proof: (Option<String>, String),
     body: Vec<u8>,
@@ -325,7 +379,9 @@ fn serve(client: &TcpStream, state: &Mutex<State>) -> Option<()> {
         locked.objects.insert(request.key.clone(), (rival, now));
     }
     let promises = request.asks_sums && locked.sum_support == SumSupport::Compared;
+    let delay = locked.delay;
     drop(locked);
+    std::thread::sleep(delay);
     let sums = if promises { "x-amz-checksum-algorithm: CRC32C\r\n" } else { "" };
     let head = format!(
         "HTTP/1.1 {status} x\r\n{date}{sums}Content-Length: {}\r\nETag: \"{etag}\"\r\nConnection: close\r\n\r\n",
@@ -371,9 +427,10 @@ fn read_request(reader: &mut BufReader<&TcpStream>) -> Option<Request> {
         header("x-amz-content-sha256").unwrap_or_default().to_owned(),
     );
     let asks_sums = header("x-amz-checksum-algorithm").is_some();
+    let asks_restores = header("x-amz-optional-object-attributes").is_some();
     let create_only = header("if-none-match").is_some();
     let is_summed = header("content-md5").is_some_and(|sum| sum == sum_up_now(&body));
-    Some(Request { method, key: decode(key), query, create_only, is_summed, asks_sums, proof, body })
+    Some(Request { method, key: decode(key), query, create_only, is_summed, asks_sums, asks_restores, proof, body })
 }
 
 /// Percent signs away.

@@ -27,6 +27,8 @@ pub(super) struct Habits {
     pub(super) create_only: OnceCell<CreateOnly>,
     /// A deletion only hid an object.
     pub(super) keeps_versions: AtomicBool,
+    /// A listing has named an object in an archive class.
+    pub(super) has_cold_objects: AtomicBool,
 }
 
 impl Habits {

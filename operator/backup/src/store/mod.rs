@@ -14,6 +14,7 @@ mod error;
 pub(crate) mod fake;
 mod habits;
 mod identity;
+mod list;
 mod multipart;
 mod part_buffers;
 mod pod;
@@ -38,6 +39,7 @@ pub use create_only::CreateOnly;
 pub use error::{StoreError, StoreSource, name_secret};
 use habits::Habits;
 pub use habits::OLD_VERSIONS;
+pub use list::Listing;
 pub use multipart::MultipartUpload;
 pub use part_buffers::{PartBuffer, PartBuffers};
 pub use read::MAX_WHOLE_BYTES;
@@ -61,6 +63,10 @@ pub struct StoredObject {
     pub size: u64,
     /// When it was written, by the store's clock.
     pub modified: Option<Timestamp>,
+    /// Changes with the content.
+    pub etag: Option<String>,
+    /// It is in Glacier or Deep Archive, and not known to be restored. [`ObjectStore::is_frozen`] tells for sure.
+    pub is_cold: bool,
 }
 
 /// A connection to one bucket. Cheap to clone; keys are whole keys, with the configured prefix.
@@ -203,17 +209,7 @@ impl ObjectStore {
         prefix: &str,
         token: Option<String>,
     ) -> Result<(Vec<StoredObject>, Option<String>), StoreError> {
-        let request = self.client.list_objects_v2().bucket(&self.bucket).prefix(prefix);
-        let page = request.set_continuation_token(token.clone()).send().await;
-        let page = page.map_err(|error| classify(self.request("LIST", prefix), error))?;
-        let describe = |object: &aws_sdk_s3::types::Object| {
-            let size = u64::try_from(object.size().unwrap_or(0)).unwrap_or(0);
-            let modified = object.last_modified().and_then(|time| Timestamp::from_second(time.secs()).ok());
-            object.key().map(|key| StoredObject { key: key.to_owned(), size, modified })
-        };
-        let objects = page.contents().iter().filter_map(describe).collect();
-        // A page that leads nowhere new is the last one.
-        Ok((objects, page.next_continuation_token.filter(|next| !next.is_empty() && Some(next) != token.as_ref())))
+        self.list_objects_page(Listing { prefix, ..Listing::default() }, token).await
     }
 
     /// Names of the "folders" directly below a prefix that ends with a slash (or is empty), without slashes, sorted.

@@ -5,6 +5,7 @@ use std::{fs, io, path::Path};
 
 use aws_smithy_http_client::tls::TrustStore;
 use base64::{Engine, prelude::BASE64_STANDARD};
+use pgherd_core::text_file;
 use rustls::{
     RootCertStore,
     pki_types::{CertificateDer, pem::PemObject},
@@ -36,7 +37,9 @@ pub(super) fn build_trust_store(ca_file: Option<&str>) -> Result<TrustStore, Sto
 
 fn read_private_bundle(path: &str) -> Result<Vec<CertificateDer<'static>>, StoreError> {
     let text = fs::read(path).map_err(|error| StoreError::Config(explain_unread(path, &error)))?;
-    let certificates = CertificateDer::pem_slice_iter(&text)
+    let text =
+        text_file::decode_pem(&text).map_err(|error| StoreError::Config(format!("the CA file {path}: {error}")))?;
+    let certificates = CertificateDer::pem_slice_iter(text)
         .collect::<Result<Vec<_>, _>>()
         .map_err(|error| StoreError::Config(format!("the CA file {path} is not PEM: {error}")))?;
     if certificates.is_empty() {

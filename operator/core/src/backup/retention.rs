@@ -1,5 +1,7 @@
 //! Which backups are kept and from where on WAL is needed. Plans only; nothing is deleted here.
 
+mod wal;
+
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
@@ -7,6 +9,7 @@ use std::{
 
 use jiff::{SignedDuration, Timestamp};
 
+pub use self::wal::{WalPlan, plan_wal, wal_is_needed};
 use crate::postgres::{lsn::Lsn, timeline::TimelineId};
 
 /// How much is kept. Both given: a backup stays if either keeps it. None given: everything stays.
@@ -38,6 +41,10 @@ pub struct BackupFact {
     pub good: bool,
     /// It is held by the user: stays, and does not count for `keep_last`.
     pub pinned: bool,
+    /// The user needs only the backup's own WAL: once it stays only because it is pinned, the later WAL may go.
+    pub own_wal_only: bool,
+    /// pgherd made it by itself, as after a restore. It goes when a scheduled one of its age would, and does not count for `keep_last`.
+    pub extra: bool,
     /// Somebody reads it: stays until then.
     pub in_use: bool,
     /// The user asked for its deletion: goes whatever the policy says, unless it is the newest good one, in use, or needed by
@@ -62,6 +69,8 @@ pub struct RetentionPlan {
     /// These may be deleted, in this order: the oldest chain first, of a chain the youngest first. Whatever of it was
     /// deleted, what is left can be restored.
     pub delete: Vec<RetentionVerdict>,
+    /// Ids of those that stay only because they are pinned, or because a pinned one is restored from them.
+    pub beyond_policy: BTreeSet<String>,
 }
 
 /// Plans retention. The newest good backup always stays, and without a good one everything does. A chain of incremental
@@ -85,12 +94,11 @@ pub fn plan_retention(backups: &[BackupFact], policy: &RetentionPolicy, now: Tim
         newest_first.iter().copied().filter(|backup| is_good(backup) && !goes(backup)).collect();
     let times = believe_times(newest_first.iter().copied().filter(|backup| !goes(backup)), now);
     let window = policy.keep_for.map(|keep_for| Window::new(keep_for, now, &times, &good));
-    let mut plan = RetentionPlan::default();
+    let (mut plan, mut wanted) = (RetentionPlan::default(), BTreeSet::new());
     for backup in &newest_first {
-        let kept = match good.first() {
+        let by_policy = match good.first() {
             _ if goes(backup) => None,
             _ if backup.in_use => Some("it is in use".to_owned()),
-            _ if backup.pinned => Some("it is pinned".to_owned()),
             None => Some("there is no restorable backup yet: nothing is deleted".to_owned()),
             Some(newest) if std::ptr::eq(*newest, *backup) => Some("it is the newest restorable backup".to_owned()),
             Some(newest) if order(backup) > order(newest) => {
@@ -101,6 +109,11 @@ pub fn plan_retention(backups: &[BackupFact], policy: &RetentionPolicy, now: Tim
                 why.map(|why| if is_good(backup) { why } else { format!("{why}, though it was found not restorable") })
             }
         };
+        if by_policy.is_some() {
+            wanted.extend(lineage.members(&backup.id).map(|member| &member.id));
+        }
+        let is_pinned = backup.pinned && !backup.in_use && !goes(backup);
+        let kept = if is_pinned { Some("it is pinned".to_owned()) } else { by_policy };
         let why_deleted = if backup.doomed {
             "its deletion was asked for"
         } else if is_good(backup) {
@@ -114,6 +127,8 @@ pub fn plan_retention(backups: &[BackupFact], policy: &RetentionPolicy, now: Tim
         }
     }
     lineage.keep_parents(&mut plan);
+    plan.beyond_policy =
+        plan.keep.iter().map(|verdict| &verdict.id).filter(|id| !wanted.contains(id)).cloned().collect();
     plan.delete.sort_by_cached_key(|verdict| lineage.deletion_order(&verdict.id));
     plan
 }
@@ -201,7 +216,7 @@ fn believe_times<'a>(
 struct Window<'a> {
     from: Timestamp,
     times: &'a BTreeMap<&'a str, Timestamp>,
-    /// The good backup that its start is restored from.
+    /// The good backup that its start is restored from. It is never a pinned one, which its owner may delete at any time.
     base: Option<&'a BackupFact>,
 }
 
@@ -214,7 +229,7 @@ impl<'a> Window<'a> {
     ) -> Self {
         // A window too long for the calendar keeps everything.
         let mut window = Self { from: now.checked_sub(keep_for).unwrap_or(Timestamp::MIN), times, base: None };
-        window.base = good.iter().copied().find(|backup| !window.contains(backup));
+        window.base = good.iter().copied().find(|backup| !backup.pinned && !window.contains(backup));
         window
     }
 
@@ -225,7 +240,7 @@ impl<'a> Window<'a> {
 
 /// Good backups that are newer than this one and count for `keep_last`.
 fn count_newer(good: &[&BackupFact], backup: &BackupFact) -> usize {
-    good.iter().filter(|other| !other.pinned && order(other) > order(backup)).count()
+    good.iter().filter(|other| !other.pinned && !other.extra && order(other) > order(backup)).count()
 }
 
 /// Why a backup stays; `newer` good ones count.
@@ -275,6 +290,8 @@ pub fn foresee_retention(backups: &[BackupFact], policy: &RetentionPolicy, now: 
         parent: None,
         good: true,
         pinned: false,
+        own_wal_only: false,
+        extra: false,
         in_use: false,
         doomed: false,
     };
@@ -303,31 +320,4 @@ fn find_first_deletion(
             plan_retention(backups, policy, at).delete.into_iter().map(|verdict| verdict.id).collect();
         (!ids.is_empty()).then_some((at, ids))
     })
-}
-
-/// The LSN from which WAL is needed, per timeline of a kept backup. See [`wal_is_needed`].
-#[must_use]
-pub fn wal_floor(backups: &[BackupFact], plan: &RetentionPlan) -> BTreeMap<TimelineId, Lsn> {
-    let kept: BTreeSet<&str> = plan.keep.iter().map(|verdict| verdict.id.as_str()).collect();
-    let mut floor: BTreeMap<TimelineId, Lsn> = BTreeMap::new();
-    for backup in backups.iter().filter(|backup| kept.contains(backup.id.as_str())) {
-        let lowest = floor.entry(backup.timeline).or_insert(backup.start_lsn);
-        *lowest = backup.start_lsn.min(*lowest);
-    }
-    floor
-}
-
-/// True when a WAL segment of `timeline` that ends at `segment_end` must stay. On timelines younger than the oldest
-/// floor everything that a backup on an older one could be rolled forward through stays.
-#[must_use]
-pub fn wal_is_needed(floor: &BTreeMap<TimelineId, Lsn>, timeline: TimelineId, segment_end: Lsn) -> bool {
-    let Some((oldest, _)) = floor.first_key_value() else {
-        return true;
-    };
-    if timeline < *oldest {
-        return false;
-    }
-    // A backup of an older timeline reaches this one through its switch point, above that backup's own start.
-    let lowest = floor.range(..=timeline).map(|(_, lsn)| *lsn).min();
-    lowest.is_none_or(|lowest| segment_end > lowest)
 }

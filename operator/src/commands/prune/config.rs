@@ -34,7 +34,7 @@ pub struct PruneJobConfig {
 }
 
 /// What tells a schedule's backups from others whose Backup objects were lost.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ScheduleConfig {
     pub name: String,
@@ -42,6 +42,12 @@ pub struct ScheduleConfig {
     pub cluster_created_at: i64,
     /// Ids of the Backups with this schedule's label.
     pub own: Vec<String>,
+    /// Ids of the Backups that pgherd made by itself, and that fall under this schedule's retention.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub extra: Vec<String>,
+    /// Ids of the Backups with `walRetention: Own`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub own_wal_only: Vec<String>,
 }
 
 /// [`RetentionPolicy`] as JSON.

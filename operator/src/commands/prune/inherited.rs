@@ -36,7 +36,11 @@ pub(super) async fn set_inherited_apart(
     for backup in backups.into_iter().filter(|backup| !config.pinned.contains(&backup.id)) {
         let is_newer =
             backup.started_at.parse::<Timestamp>().is_ok_and(|at| at.as_second() > schedule.cluster_created_at);
-        if is_newer || noted.contains(&backup.id) || schedule.own.contains(&backup.id) {
+        if is_newer
+            || noted.contains(&backup.id)
+            || schedule.own.contains(&backup.id)
+            || schedule.extra.contains(&backup.id)
+        {
             own.insert(backup.id);
         } else {
             inherited.push(backup.id);

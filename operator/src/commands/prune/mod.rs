@@ -9,19 +9,20 @@ use std::{collections::BTreeSet, error::Error, path::Path, process::ExitCode};
 
 use jiff::Timestamp;
 use pgherd_backup::{
-    catalog::CatalogError,
-    prune::{PruneError, PruneOptions, PruneOutcome, PrunePlan, apply_prune, plan_prune},
+    catalog::{CatalogError, find_systems},
+    prune::{HeldWal, PruneError, PruneOptions, PruneOutcome, PrunePlan, apply_prune, measure_held_wal, plan_prune},
     recovery_plan::ProofError,
     store::{ObjectStore, StoreError},
     wal::WalError,
 };
+use pgherd_core::backup::record::ClusterLocation;
 use pgherd_crds::Reason;
 use tokio_util::sync::CancellationToken;
 
 use self::{
     config::PruneJobConfig,
     inherited::set_inherited_apart,
-    outcome::{PruneJobOutcome, PruneSummary, render_outcome},
+    outcome::{HeldWalSummary, PruneJobOutcome, PruneSummary, render_outcome},
 };
 use super::{
     backup::{config::read_config, failure::describe_store_failure, render_time},
@@ -105,6 +106,8 @@ pub async fn prune(config: &PruneJobConfig, now: Timestamp) -> Result<PruneSumma
     let options = PruneOptions {
         policy: config.policy.map(Into::into).unwrap_or_default(),
         pinned: config.pinned.iter().chain(&inherited).cloned().collect(),
+        own_wal_only: config.schedule.iter().flat_map(|schedule| &schedule.own_wal_only).cloned().collect(),
+        extra: config.schedule.iter().flat_map(|schedule| &schedule.extra).cloned().collect(),
         doomed: config.doomed.iter().cloned().collect(),
         damaged: config.damaged.iter().cloned().collect(),
         now,
@@ -116,7 +119,24 @@ pub async fn prune(config: &PruneJobConfig, now: Timestamp) -> Result<PruneSumma
     }
     let done = apply_prune(&store, &config.location, &options, &plan).await?;
     let after = plan_prune(&store, &config.location, &options).await?;
-    Ok(summarize(config, &options, &after, done))
+    let held_wal = measure_held_wal(&store, &config.location, &after).await?.and_then(summarize_held_wal);
+    let other_systems = list_other_systems(&store, &config.location).await.map_err(PruneError::Catalog)?;
+    Ok(PruneSummary { held_wal, other_systems, ..summarize(config, &options, &after, done) })
+}
+
+fn summarize_held_wal(HeldWal { by, wal }: HeldWal) -> Option<HeldWalSummary> {
+    Some(HeldWalSummary { oldest: by.first()?.clone(), backups: by.len(), bytes: wal.bytes })
+}
+
+/// A major upgrade leaves one behind. Retention never deletes there, so the user must hear of it.
+async fn list_other_systems(store: &ObjectStore, own: &ClusterLocation) -> Result<Vec<String>, CatalogError> {
+    match find_systems(store, &ClusterLocation { system_id: String::new(), ..own.clone() }).await {
+        Ok(systems) => {
+            Ok(systems.into_iter().map(|system| system.system_id).filter(|id| *id != own.system_id).collect())
+        }
+        Err(CatalogError::UnknownCluster { .. }) => Ok(Vec::new()),
+        Err(error) => Err(error),
+    }
 }
 
 /// A store that lacks the newest backup that Kubernetes knows is another store, or somebody else deletes from it. Either
@@ -148,6 +168,8 @@ fn summarize(config: &PruneJobConfig, options: &PruneOptions, after: &PrunePlan,
         bytes_freed,
         bytes_hidden,
         held: after.held.clone(),
+        held_wal: None,
+        other_systems: Vec::new(),
         gone: config.known.iter().filter(|id| !present.contains(id.as_str())).cloned().collect(),
         inherited: options.pinned.iter().filter(|id| !config.pinned.contains(id)).count(),
         more_gone: false,

@@ -9,6 +9,7 @@ const DELETED: usize = 20;
 const GONE: usize = 30;
 const NEXT: usize = 8;
 const HELD: usize = 4;
+const SYSTEMS: usize = 3;
 
 /// How a run ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +49,12 @@ pub struct PruneSummary {
     /// Backups that stay because they are older than the PostgresCluster, and not known as the schedule's.
     #[serde(default)]
     pub inherited: usize,
+    /// The WAL that stays only for the sake of pinned backups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub held_wal: Option<HeldWalSummary>,
+    /// System identifiers of other databases that lie under the cluster's name; of many, the first ones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub other_systems: Vec<String>,
     /// Known ids that the store does not have any more; of many, the first ones.
     pub gone: Vec<String>,
     /// There are more of them.
@@ -66,6 +73,18 @@ pub struct PruneSummary {
     pub expires_at: Option<String>,
 }
 
+/// WAL that is older than the retention, and the pinned backups that hold it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct HeldWalSummary {
+    /// Id of the oldest of those backups.
+    pub oldest: String,
+    /// How many of them there are.
+    pub backups: usize,
+    /// The size of that WAL in the store.
+    pub bytes: u64,
+}
+
 /// The termination message; always shorter than Kubernetes' limit.
 #[must_use]
 pub fn render_outcome(outcome: &PruneJobOutcome) -> String {
@@ -78,6 +97,7 @@ pub fn render_outcome(outcome: &PruneJobOutcome) -> String {
             summary.gone.truncate(GONE);
             summary.next.truncate(NEXT);
             summary.held.truncate(HELD);
+            summary.other_systems.truncate(SYSTEMS);
         }
     }
     render_message(&outcome)
@@ -101,6 +121,8 @@ mod tests {
             bytes_freed: u64::MAX,
             bytes_hidden: u64::MAX,
             held: ids.clone(),
+            held_wal: Some(HeldWalSummary { oldest: ids[0].clone(), backups: 1000, bytes: u64::MAX }),
+            other_systems: vec![u64::MAX.to_string(); 1000],
             gone: ids.clone(),
             refused: Some("it is the newest restorable backup".to_owned()),
             next: ids,

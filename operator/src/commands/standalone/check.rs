@@ -4,7 +4,7 @@ use std::{io::Write, process::ExitCode};
 
 use pgherd_backup::store::{Finding, ObjectStore, Tried, check_store as try_store};
 
-use super::{LocationArgs, Outcome};
+use super::{LocationArgs, Outcome, Unused};
 use crate::commands::process::build_runtime;
 
 /// `pgherd check-store`: ends with 1 where pgherd can't work with the store.
@@ -12,6 +12,7 @@ use crate::commands::process::build_runtime;
 /// # Errors
 /// What kept it from trying, for standard error.
 pub fn check_store(args: &LocationArgs) -> Outcome {
+    args.warn_of("check-store", &[Unused::SystemId, Unused::BackupId, Unused::Recipients, Unused::Identity]);
     let location = args.read_open()?.cluster;
     let parts = [location.store.prefix.trim_matches('/'), location.cluster.as_str()];
     let prefix: String = parts.iter().filter(|part| !part.is_empty()).map(|part| format!("{part}/")).collect();

@@ -4,37 +4,34 @@
 mod args;
 mod check;
 mod list;
+mod prune;
 mod recovery;
 mod trial;
 
 use std::{
-    collections::BTreeSet,
     error::Error,
     panic::{AssertUnwindSafe, catch_unwind},
     process::ExitCode,
 };
 
-use jiff::{SignedDuration, Timestamp};
 use pgherd_backup::{
     catalog::resolve,
     create::{BackupKind, BackupOptions, BackupProgress, observe_peak_rss, run_backup},
-    prune::{PruneOptions, apply_prune, measure_wal, plan_prune},
     recovery_plan::{end_history_at, plan_recovery, read_history},
     restore::{RestoreProgress, RestoreSettings, restore_backup_with, verify_backup},
-    store::{LONG_PATIENCE, OLD_VERSIONS, ObjectStore},
+    store::{LONG_PATIENCE, ObjectStore},
     wal::{FetchOutcome, fetch, fetch_along},
 };
-use pgherd_core::{
-    backup::{record::BackupLocation, retention::RetentionPolicy},
-    postgres::timeline::TimelineId,
-};
+use pgherd_core::postgres::timeline::TimelineId;
 use serde_json::json;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use args::Unused;
 pub use args::{BackupArgs, FetchWalArgs, LocationArgs, PruneArgs, RestoreArgs, VerifyArgs};
 pub use check::check_store;
 pub use list::{Listed, list, list_into};
+pub use prune::prune;
 
 use super::process::{build_runtime, cancel_on_signal};
 
@@ -52,6 +49,7 @@ pub(crate) const UNKNOWN: u8 = 255;
 /// What failed, for standard error.
 pub fn backup(args: &BackupArgs) -> Outcome {
     crate::telemetry::logs::start_on_stderr();
+    args.location.warn_of("backup", &[Unused::BackupId]);
     let mut options = BackupOptions::new(args.connect_options()?, args.location.read()?.cluster);
     (options.level, options.workers, options.concurrency) = (args.level()?, args.workers, args.concurrency);
     options.part_bytes = args.part_mebibytes << 20;
@@ -92,6 +90,7 @@ pub fn backup(args: &BackupArgs) -> Outcome {
 /// What failed, for standard error.
 pub fn restore(args: &RestoreArgs) -> Outcome {
     crate::telemetry::logs::start_on_stderr();
+    args.location.warn_of("restore", &[Unused::Recipients]);
     let location = args.location.read()?;
     let places = args.places()?;
     let question = args.recovery_target()?.map(|target| recovery::ask(target, args.target_timeline));
@@ -107,6 +106,7 @@ pub fn restore(args: &RestoreArgs) -> Outcome {
             Some(plan) => (plan.location.clone(), plan.backup.clone()),
             None => resolve(&store, &location).await?,
         };
+        args.warn_of_tablespaces(&record);
         let settings = RestoreSettings { places, combine: args.find_combine(record.server_version / 10_000) };
         let (sender, _receiver) = watch::channel(RestoreProgress::default());
         let store = store.with_long_patience(LONG_PATIENCE, &cancel);
@@ -134,6 +134,7 @@ pub fn restore(args: &RestoreArgs) -> Outcome {
 /// What failed, for standard error: the first object or file that is damaged or missing.
 pub fn verify(args: &VerifyArgs) -> Outcome {
     crate::telemetry::logs::start_on_stderr();
+    args.location.warn_of("verify", &[Unused::Recipients]);
     let location = args.location.read()?;
     if let Some(data) = &args.start {
         return trial::verify_by_start(args, &location, data);
@@ -156,48 +157,10 @@ pub fn verify(args: &VerifyArgs) -> Outcome {
     }))
 }
 
-/// `pgherd prune`.
-///
-/// # Errors
-/// What failed, for standard error.
-pub fn prune(args: &PruneArgs) -> Outcome {
-    crate::telemetry::logs::start_on_stderr();
-    let location = args.location.read()?;
-    let keep_for = args.keep_for_hours.map(|hours| SignedDuration::from_hours(i64::from(hours)));
-    let options = PruneOptions {
-        policy: RetentionPolicy { keep_last: args.keep_last, keep_for },
-        pinned: args.pin.iter().cloned().collect(),
-        doomed: BTreeSet::new(),
-        damaged: BTreeSet::new(),
-        now: Timestamp::now(),
-    };
-    build_runtime()?.block_on(async {
-        let store = ObjectStore::connect(&location.cluster.store).await?;
-        let newest = BackupLocation { backup_id: String::new(), ..location };
-        let (location, _) = resolve(&store, &newest).await?;
-        let plan = plan_prune(&store, &location.cluster, &options).await?;
-        for verdict in &plan.backups.keep {
-            print(&json!({"keep": verdict.id, "why": verdict.why}))?;
-        }
-        for verdict in &plan.backups.delete {
-            print(&json!({"delete": verdict.id, "why": verdict.why}))?;
-        }
-        let wal = measure_wal(&store, &location.cluster, &plan).await?;
-        print(&json!({"deleteWal": wal.files, "bytes": wal.bytes}))?;
-        if args.apply {
-            let done = apply_prune(&store, &location.cluster, &options, &plan).await?;
-            print(&json!({"deleted": done.backups, "spared": done.spared, "deletedWal": done.wal}))?;
-            if done.keeps_versions {
-                eprintln!("pgherd: {OLD_VERSIONS}");
-            }
-        }
-        Ok(ExitCode::SUCCESS)
-    })
-}
-
 /// `pgherd fetch-wal`: PostgreSQL's restore_command without an agent. Ends with 1 only when the store surely has no such file.
 #[must_use]
 pub fn fetch_wal(args: &FetchWalArgs) -> ExitCode {
+    args.location.warn_of("fetch-wal", &[Unused::BackupId, Unused::Recipients]);
     let work = || -> Result<FetchOutcome, Box<dyn Error>> {
         let location = args.location.read()?;
         build_runtime()?.block_on(async {

@@ -15,7 +15,7 @@ use pgherd_core::{
 use pgherd_crds::{
     Backup, BackupStatus, Reason, names,
     v1alpha1::{
-        backup::BackupPhase,
+        backup::{BackupPhase, WalRetention},
         conditions::{COMPLETED, READY},
     },
 };
@@ -124,6 +124,9 @@ impl Round<'_> {
         let reason = match verdict {
             Ok(BackupVerdict::Gone(_)) => Reason::BackupGone,
             Ok(BackupVerdict::OffHistory) => return Ok(()),
+            Ok(BackupVerdict::WalMissing { .. }) if backup.spec.wal_retention == Some(WalRetention::Own) => {
+                return Ok(());
+            }
             _ if new.pitr_ready == Some(false) && old.pitr_ready != Some(false) => Reason::WalNotArchived,
             _ => return Ok(()),
         };

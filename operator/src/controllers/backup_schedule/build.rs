@@ -28,6 +28,7 @@ pub fn build_backup(schedule: &BackupSchedule, namespace: &str, scheduled: Times
         incremental: schedule.spec.incremental.clone(),
         method: schedule.spec.method,
         deletion_policy: None,
+        wal_retention: None,
     };
     let mut backup = Backup::new(&render_backup_name(&name, scheduled), spec);
     backup.metadata.namespace = Some(namespace.to_owned());

@@ -8,7 +8,7 @@ use kube::{
 };
 use pgherd_crds::{Backup, names::keys};
 
-use super::{MaintenanceError, ScheduleRound, StoreTarget};
+use super::{MaintenanceError, ScheduleRound, StoreTarget, extra::is_extra};
 use crate::{
     commands::verification::{
         config::VerifyJobConfig,
@@ -70,10 +70,10 @@ async fn mark_descendants(
     Ok(())
 }
 
-/// A Backup without data goes if a schedule made it; otherwise its status says that it cannot be restored any more.
+/// A Backup without data goes if a schedule or pgherd itself made it; otherwise its status says that it cannot be restored any more.
 async fn remove_backup(round: &ScheduleRound<'_>, backup: &Backup) -> Result<(), MaintenanceError> {
     let name = backup.name_any();
-    if backup.labels().contains_key(keys::SCHEDULE) && !round.pinned.contains(&name) {
+    if (backup.labels().contains_key(keys::SCHEDULE) || is_extra(backup)) && !round.pinned.contains(&name) {
         return delete_backup(round.context, round.namespace, backup).await;
     }
     // The stores may lag: what is written is built on what there is.

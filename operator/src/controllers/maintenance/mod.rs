@@ -4,6 +4,7 @@
 
 mod backups;
 pub mod decide;
+mod extra;
 pub mod retention;
 #[cfg(test)]
 mod retention_tests;

@@ -3,6 +3,8 @@
 //! It runs when a backup of the schedule became restorable, when the setting changed, and when something passed the window
 //! by its age alone; the last at most once an hour. A run that failed is repeated with growing pauses.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::batch::v1::Job;
 use kube::ResourceExt;
@@ -15,7 +17,7 @@ use pgherd_crds::{
     BackupSchedule, Reason,
     names::keys,
     v1alpha1::{
-        backup_schedule::{Retention, RetentionStatus},
+        backup_schedule::{HeldWalStatus, Retention, RetentionStatus},
         conditions::RETENTION_HEALTHY,
     },
 };
@@ -29,7 +31,7 @@ use crate::{
     clock::render_seconds,
     commands::prune::{
         config::{PruneJobConfig, ScheduleConfig},
-        outcome::{PruneJobOutcome, PruneSummary},
+        outcome::{HeldWalSummary, PruneJobOutcome, PruneSummary},
     },
     controllers::{
         backup::conditions::NewCondition,
@@ -48,6 +50,10 @@ pub struct RetentionTask {
     pub policy: RetentionPolicy,
     /// Id of the schedule's newest restorable backup.
     pub newest: Option<String>,
+    /// How many Backups have `walRetention: Own`.
+    pub released: usize,
+    /// The name of each Backup by its id.
+    pub names: BTreeMap<String, String>,
     pub published: RetentionStatus,
 }
 
@@ -57,7 +63,9 @@ impl RetentionTask {
         let Some(policy) = parse_policy(schedule.spec.retention.as_ref())? else { return Ok(None) };
         let newest = target.and_then(|target| target.newest_of(&schedule.name_any()));
         let published = schedule.status.as_ref().and_then(|status| status.retention.clone()).unwrap_or_default();
-        Ok(Some(Self { policy, newest, published }))
+        let released = target.map_or(0, |target| target.list_own_wal_only(&BTreeSet::new()).len());
+        let names = target.map(StoreTarget::list_names).unwrap_or_default();
+        Ok(Some(Self { policy, newest, released, names, published }))
     }
 
     /// What the last good run said stays.
@@ -92,9 +100,11 @@ impl Task for RetentionTask {
         LastRun { job: job.as_deref(), time: last_run_time.as_deref(), failures: failures.unwrap_or(0) }
     }
 
-    /// The setting and the newest backup: another one of either is worth a run.
+    /// The settings and the newest backup: a change of any is worth a run.
     fn find_subject(&self) -> Option<String> {
-        Some(format!("{}; {}", render_policy(&self.policy), self.newest.as_ref()?))
+        let released =
+            if self.released > 0 { format!("; {} with walRetention Own", self.released) } else { String::new() };
+        Some(format!("{}; {}{released}", render_policy(&self.policy), self.newest.as_ref()?))
     }
 
     fn find_due(&self, subject: &str, _: Timestamp, now: Timestamp) -> Option<Timestamp> {
@@ -112,10 +122,11 @@ impl Task for RetentionTask {
         subject: &str,
     ) -> Result<Option<Job>, JobError> {
         let schedule = round.owner.name.as_str();
+        let exists = |name: &str| round.context.stores.schedules.get(round.namespace, name).is_some();
         let config = PruneJobConfig {
             location: target.location.clone(),
             policy: Some(self.policy.into()),
-            pinned: target.list_pinned(round.context, schedule, round.pinned),
+            pinned: target.list_pinned(schedule, exists, round.pinned),
             doomed: Vec::new(),
             damaged: target.list_damaged(),
             known: target.list_known(),
@@ -123,6 +134,8 @@ impl Task for RetentionTask {
                 name: schedule.to_owned(),
                 cluster_created_at: target.cluster.creation_timestamp().map_or(round.now, |time| time.0).as_second(),
                 own: target.list_own(schedule),
+                extra: target.list_extra(schedule),
+                own_wal_only: target.list_own_wal_only(round.pinned),
             }),
             ran_for: subject.to_owned(),
         };
@@ -145,7 +158,9 @@ impl Task for RetentionTask {
         outcome: &Result<PruneJobOutcome, String>,
     ) -> Conclusion<RetentionStatus> {
         match outcome {
-            Ok(PruneJobOutcome::Completed(summary)) => conclude_success(&run.job, &run.config.ran_for, at, summary),
+            Ok(PruneJobOutcome::Completed(summary)) => {
+                conclude_success(&run.job, &run.config.ran_for, at, summary, &self.names)
+            }
             Ok(PruneJobOutcome::Failed { reason, error }) => {
                 self.conclude_failure(&run.job, at, parse_reason(reason), error)
             }
@@ -175,16 +190,27 @@ fn render_policy(policy: &RetentionPolicy) -> String {
     last.into_iter().chain(window).collect::<Vec<_>>().join(", ")
 }
 
-fn conclude_success(job: &str, ran_for: &str, at: Timestamp, summary: &PruneSummary) -> Conclusion<RetentionStatus> {
+fn conclude_success(
+    job: &str,
+    ran_for: &str,
+    at: Timestamp,
+    summary: &PruneSummary,
+    names: &BTreeMap<String, String>,
+) -> Conclusion<RetentionStatus> {
     let expires = summary.expires_at.as_deref().and_then(parse_time).map(|expires| expires.max(later(at, SELDOM)));
     let held = (!summary.held.is_empty()).then(|| later(at, SELDOM));
     let more = summary.more_gone.then(|| later(at, SOON));
-    let message = render_message(summary);
+    let message = render_message(summary, names);
     let status = RetentionStatus {
         kept: Some(summary.kept),
         deleted: summary.deleted.clone(),
         deleted_wal: i64::try_from(summary.deleted_wal).ok(),
         bytes_freed: i64::try_from(summary.bytes_freed).ok(),
+        held_wal: summary.held_wal.as_ref().map(|held| HeldWalStatus {
+            backup: names.get(&held.oldest).cloned(),
+            backup_id: held.oldest.clone(),
+            bytes: i64::try_from(held.bytes).unwrap_or(i64::MAX),
+        }),
         last_run_time: Some(render_seconds(at)),
         next: summary.next.clone(),
         next_time: summary.next_at.clone(),
@@ -202,7 +228,7 @@ fn conclude_success(job: &str, ran_for: &str, at: Timestamp, summary: &PruneSumm
     }
 }
 
-fn render_message(summary: &PruneSummary) -> String {
+fn render_message(summary: &PruneSummary, names: &BTreeMap<String, String>) -> String {
     let mut message = match (summary.deleted_count, summary.deleted_wal) {
         (0, 0) => format!("there was nothing to delete; backups in the store: {}", summary.kept),
         (backups, wal) => format!(
@@ -214,6 +240,15 @@ fn render_message(summary: &PruneSummary) -> String {
     if summary.bytes_hidden > 0 {
         message.push_str(&format!("; {OLD_VERSIONS}"));
     }
+    if let Some(held) = &summary.held_wal {
+        message.push_str(&format!("; {}", render_held_wal(held, names.get(&held.oldest))));
+    }
+    if !summary.other_systems.is_empty() {
+        message.push_str(&format!(
+            "; retention never deletes the folders of other databases of this name, such as the one before a major upgrade: {}",
+            summary.other_systems.join(", ")
+        ));
+    }
     if summary.inherited > 0 {
         message.push_str(&format!(
             "; {} are older than the PostgresCluster and may not be this schedule's: they stay, with all WAL since, until you delete them with pgherd prune",
@@ -224,4 +259,11 @@ fn render_message(summary: &PruneSummary) -> String {
         message.push_str(&format!("; still being read, so deleted later: {}", summary.held.join(", ")));
     }
     message
+}
+
+fn render_held_wal(HeldWalSummary { oldest, backups, bytes }: &HeldWalSummary, name: Option<&String>) -> String {
+    let holder = name.map_or(format!("the backup {oldest}"), |name| format!("the Backup {name}"));
+    let others = if *backups > 1 { format!(" and {} later ones", backups - 1) } else { String::new() };
+    let remedy = if name.is_some() { " (spec.walRetention: Own on a Backup lets its later WAL go)" } else { "" };
+    format!("{} of WAL beyond the retention stay for {holder}{others}{remedy}", render_bytes(*bytes))
 }

@@ -14,7 +14,7 @@ use super::{
 use crate::{
     commands::prune::{
         config::PruneJobConfig,
-        outcome::{PruneJobOutcome, PruneSummary},
+        outcome::{HeldWalSummary, PruneJobOutcome, PruneSummary},
     },
     controllers::{
         backup::tests::location,
@@ -32,6 +32,8 @@ fn task() -> RetentionTask {
     RetentionTask {
         policy: RetentionPolicy { keep_last: Some(2), keep_for: None },
         newest: Some("b2".to_owned()),
+        released: 0,
+        names: [("b0".to_owned(), "audit".to_owned())].into(),
         published: RetentionStatus::default(),
     }
 }
@@ -158,4 +160,18 @@ fn a_setting_is_read_as_written_or_refused_with_its_field() {
         let error = parse(keep_last, keep_for).unwrap_err();
         assert!(error.contains(field), "{error}");
     }
+}
+
+#[test]
+fn the_status_names_the_backup_that_holds_the_archive_and_releasing_it_starts_a_run() {
+    let held_wal = Some(HeldWalSummary { oldest: "b0".to_owned(), backups: 1, bytes: 3 << 30 });
+    let summary = PruneSummary { held_wal, other_systems: vec!["7441".to_owned()], ..PruneSummary::default() };
+    let done = after(&PruneJobOutcome::Completed(summary));
+    let (held, message) = (done.published.held_wal.clone().unwrap(), done.published.message.clone().unwrap());
+    assert_eq!((held.backup.as_deref(), held.backup_id.as_str(), held.bytes), (Some("audit"), "b0", 3 << 30));
+    for words in ["GiB of WAL beyond the retention stay for the Backup audit", "walRetention: Own", "upgrade: 7441"] {
+        assert!(message.contains(words), "{message}");
+    }
+    assert_eq!(decide_at(&done, now()), Step::Rest(None));
+    assert!(matches!(decide_at(&RetentionTask { released: 1, ..done }, now()), Step::Start { .. }));
 }

@@ -1,16 +1,24 @@
 //! The part of an object store that a schedule's Jobs work on: the cluster that it belongs to, and the Backup objects that speak of it. From the
 //! stores alone.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use kube::ResourceExt;
 use pgherd_core::{backup::record::ClusterLocation, postgres::lsn::Lsn};
 use pgherd_crds::{
     Backup, PostgresCluster, Reason,
     names::keys,
-    v1alpha1::{backup::BackupPhase, conditions::READY, shared::Condition},
+    v1alpha1::{
+        backup::{BackupPhase, WalRetention},
+        conditions::READY,
+        shared::Condition,
+    },
 };
 
+use super::extra::{choose_heir, is_extra};
 use crate::{
     context::Context,
     controllers::{
@@ -26,6 +34,8 @@ pub struct StoreTarget {
     pub(super) location: ClusterLocation,
     /// All Backups of the cluster.
     pub(super) backups: Vec<Arc<Backup>>,
+    /// The schedule under whose retention the Backups fall that pgherd made by itself.
+    pub(super) heir: Option<String>,
 }
 
 impl StoreTarget {
@@ -37,7 +47,8 @@ impl StoreTarget {
         let system_id = found.status.as_ref()?.system_id.clone()?;
         let location = ClusterLocation { store: store.config.clone(), cluster: cluster.to_owned(), system_id };
         let backups = context.stores.backups.of_cluster(namespace, cluster);
-        Some(Self { cluster: found, store, location, backups })
+        let heir = choose_heir(&context.stores.schedules.of_cluster(namespace, cluster));
+        Some(Self { cluster: found, store, location, backups, heir })
     }
 
     pub(super) fn find(&self, name: &str) -> Option<&Backup> {
@@ -101,6 +112,27 @@ impl StoreTarget {
         self.list_ids(|backup| is_of_schedule(backup, schedule))
     }
 
+    /// Ids of those that pgherd made by itself, if they fall under this schedule's retention.
+    pub(super) fn list_extra(&self, schedule: &str) -> Vec<String> {
+        self.list_ids(|backup| self.is_left_to(backup, schedule))
+    }
+
+    fn is_left_to(&self, backup: &Backup, schedule: &str) -> bool {
+        self.heir.as_deref() == Some(schedule) && is_extra(backup)
+    }
+
+    /// Ids of those that need only their own WAL. One that a new cluster is to be restored from (`held`, by name) needs all.
+    pub(super) fn list_own_wal_only(&self, held: &BTreeSet<String>) -> Vec<String> {
+        self.list_ids(|backup| {
+            backup.spec.wal_retention == Some(WalRetention::Own) && !held.contains(&backup.name_any())
+        })
+    }
+
+    /// The name of each Backup by its id.
+    pub(super) fn list_names(&self) -> BTreeMap<String, String> {
+        self.backups.iter().filter_map(|backup| Some((self.id_of(backup)?.to_owned(), backup.name_any()))).collect()
+    }
+
     /// Bytes that a restore of this backup writes at most. A member of its chain that has no Backup counts as `unknown` bytes.
     pub(super) fn estimate_restore(&self, backup: &Backup, unknown: u64) -> u64 {
         let find = |id: &str| self.backups.iter().find(|other| self.id_of(other) == Some(id))?.status.as_ref();
@@ -142,13 +174,16 @@ impl StoreTarget {
     }
 
     /// Ids that this schedule's retention leaves alone: those of Backups made by hand or by another schedule that is
-    /// there, and those that a new cluster is to be restored from (`held`, by name).
-    pub(super) fn list_pinned(&self, context: &Context, schedule: &str, held: &BTreeSet<String>) -> Vec<String> {
-        let namespace = self.cluster.namespace().unwrap_or_default();
-        let exists = |name: &str| context.stores.schedules.get(&namespace, name).is_some();
+    /// there (`exists`), and those that a new cluster is to be restored from (`held`, by name).
+    pub(super) fn list_pinned(
+        &self,
+        schedule: &str,
+        exists: impl Fn(&str) -> bool,
+        held: &BTreeSet<String>,
+    ) -> Vec<String> {
         self.list_ids(|backup| {
             let foreign = match backup.labels().get(keys::SCHEDULE) {
-                None => true,
+                None => !self.is_left_to(backup, schedule),
                 Some(other) => other != schedule && exists(other),
             };
             foreign || held.contains(&backup.name_any())

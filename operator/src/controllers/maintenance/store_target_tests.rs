@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use pgherd_crds::Backup;
+use pgherd_crds::{Backup, v1alpha1::backup::WalRetention};
 use serde_json::{Value, json};
 
 use super::StoreTarget;
@@ -40,6 +40,7 @@ fn target(backups: Vec<Backup>) -> StoreTarget {
         store,
         location: location(),
         backups: backups.into_iter().map(Arc::new).collect(),
+        heir: Some("s".to_owned()),
     }
 }
 
@@ -100,4 +101,24 @@ fn a_restore_needs_room_for_the_chain_and_for_what_is_combined_of_it() {
     let child = |number, id, parent: &str| backup(number, id, json!({"parent": parent, "bytesDone": 5}));
     let target = target(vec![backup(1, "a", json!({"bytesDone": 30})), child(2, "b", "a"), child(3, "c", "no-object")]);
     assert_eq!(["b1", "b2", "b3"].map(|name| target.estimate_restore(target.find(name).unwrap(), 100)), [30, 70, 210]);
+}
+
+#[test]
+fn a_backup_that_pgherd_made_is_left_to_one_schedule_and_a_manual_one_to_none() {
+    let unscheduled = |number, id, name: &str, manager: &str| {
+        let mut backup = backup(number, id, json!({}));
+        backup.metadata.name = Some(name.to_owned());
+        backup.metadata.labels = Some([("app.kubernetes.io/managed-by".to_owned(), manager.to_owned())].into());
+        backup
+    };
+    let mut manual = unscheduled(1, "a", "audit", "Helm");
+    manual.spec.wal_retention = Some(WalRetention::Own);
+    let target = target(vec![manual, unscheduled(2, "b", "shop-restored-2", "pgherd"), backup(3, "c", json!({}))]);
+    let (none, both) = ([].into(), ["audit".to_owned(), "shop-restored-2".to_owned()].into());
+    assert_eq!(target.list_pinned("s", |_| true, &none), ["a"]);
+    assert_eq!(target.list_extra("s"), ["b"]);
+    assert_eq!(target.list_pinned("other", |_| true, &none), ["a", "b", "c"]);
+    assert_eq!(target.list_own_wal_only(&none), ["a"]);
+    assert_eq!(target.list_pinned("s", |_| true, &both), ["a", "b"], "new clusters are to be restored from them");
+    assert_eq!(target.list_own_wal_only(&both), [""; 0]);
 }

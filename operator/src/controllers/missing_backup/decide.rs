@@ -26,7 +26,7 @@ use crate::controllers::{
 };
 
 /// Annotation on the Backups that are made here.
-const MADE_BECAUSE: &str = "pgherd.dev/made-because";
+pub(crate) const MADE_BECAUSE: &str = "pgherd.dev/made-because";
 /// Minutes from the end of one try to the next. The last one repeats.
 const PAUSES: [i64; 6] = [0, 2, 10, 60, 240, 720];
 /// After so long without a try the pauses begin again. A backup that is good for a moment does not reset them: it may be lost each time.
@@ -134,6 +134,7 @@ fn build_backup(cluster: &PostgresCluster, schedule: Option<&BackupSchedule>, no
         incremental: None,
         method: schedule.and_then(|schedule| schedule.spec.method),
         deletion_policy: None,
+        wal_retention: None,
     };
     let mut backup = Backup::new(&render_backup_name(schedule_name.as_ref().unwrap_or(&name), now), spec);
     let labels = [(keys::MANAGED_BY, names::MANAGER.to_owned()), (keys::CLUSTER, name)];

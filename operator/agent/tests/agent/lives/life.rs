@@ -192,6 +192,7 @@ impl<'a> Life<'a> {
             doomed: BTreeSet::new(),
             damaged: BTreeSet::new(),
             now: Timestamp::now(),
+            ..PruneOptions::default()
         };
         let location = self.site.location();
         let plan = plan_prune(&self.store, &location, &options).await.unwrap();

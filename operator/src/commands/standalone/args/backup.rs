@@ -131,6 +131,9 @@ impl BackupArgs {
         if tls.is_none() && self.password_file.is_some() && !host.starts_with('/') {
             return Err("--password-file needs --tls-ca, or a unix socket as --host".into());
         }
+        if tls.is_some() && host.starts_with('/') {
+            eprintln!("pgherd: warning: --tls-ca, --tls-cert and --tls-key have no effect on a unix socket");
+        }
         Ok(ConnectOptions {
             host: host.clone(),
             port,

@@ -1,26 +1,33 @@
 //! Where backups lie, and with which keys they are written and read.
 
-use std::{error::Error, path::PathBuf};
+use std::{
+    error::Error,
+    path::{Path, PathBuf},
+};
 
 use clap::Args;
 use pgherd_backup::format::encryption::parse_recipient;
-use pgherd_core::backup::record::{BackupLocation, ClusterLocation, EncryptionConfig, StoreConfig};
+use pgherd_core::{
+    backup::record::{BackupLocation, ClusterLocation, EncryptionConfig, StoreConfig},
+    text_file,
+};
+use serde_json::Value;
 
 /// Where backups lie: a file, or all of it by flags.
 #[derive(Clone, Debug, Args)]
 pub struct LocationArgs {
-    /// JSON file with store (and in it encryption), cluster, systemId and backupId; a flag overrides what it says of the cluster,
-    /// the system, the backup or the keys.
+    /// JSON file with store (and in it encryption), cluster, systemId and backupId; every flag overrides what the file says.
     #[arg(long, value_name = "FILE")]
     pub location: Option<PathBuf>,
     /// https://host:port of the object store.
     #[arg(long, required_unless_present = "location")]
     pub endpoint: Option<String>,
+    /// The bucket's name.
     #[arg(long, required_unless_present = "location")]
     pub bucket: Option<String>,
     /// Prefix of every key.
-    #[arg(long, default_value = "")]
-    pub prefix: String,
+    #[arg(long)]
+    pub prefix: Option<String>,
     /// Region for signing.
     #[arg(long)]
     pub region: Option<String>,
@@ -46,11 +53,11 @@ pub struct LocationArgs {
     #[arg(long)]
     pub cluster: Option<String>,
     /// The database system identifier; not needed where the store has only one of this name.
-    #[arg(long, default_value = "")]
-    pub system_id: String,
+    #[arg(long)]
+    pub system_id: Option<String>,
     /// The backup's id; the newest one when absent.
-    #[arg(long, default_value = "")]
-    pub backup_id: String,
+    #[arg(long)]
+    pub backup_id: Option<String>,
 }
 
 impl LocationArgs {
@@ -72,22 +79,44 @@ impl LocationArgs {
     /// When the file cannot be read or is not a location.
     pub fn read_open(&self) -> Result<BackupLocation, Box<dyn Error>> {
         let mut location = match &self.location {
-            Some(path) => {
-                let text = std::fs::read(path).map_err(|error| format!("reading {}: {error}", path.display()))?;
-                serde_json::from_slice(&text).map_err(|error| format!("reading {}: {error}", path.display()))?
-            }
-            None => BackupLocation { cluster: self.build_cluster(), backup_id: String::new() },
+            Some(path) => read_file(path)?,
+            None => BackupLocation { cluster: build_empty(), backup_id: String::new() },
         };
-        if let Some(cluster) = &self.cluster {
-            location.cluster.cluster.clone_from(cluster);
-        }
-        if !self.system_id.is_empty() {
-            location.cluster.system_id.clone_from(&self.system_id);
-        }
-        if !self.backup_id.is_empty() {
-            location.backup_id.clone_from(&self.backup_id);
-        }
+        // Without `..`, so that a new flag can't be forgotten here.
+        let Self {
+            location: _,
+            endpoint,
+            bucket,
+            prefix,
+            region,
+            virtual_hosted,
+            credentials_dir,
+            store_ca,
+            age_recipient: _,
+            age_recipients_file: _,
+            age_identity_file: _,
+            cluster,
+            system_id,
+            backup_id,
+        } = self.clone();
         let store = &mut location.cluster.store;
+        for (field, flag) in [
+            (&mut store.endpoint, endpoint),
+            (&mut store.bucket, bucket),
+            (&mut store.prefix, prefix),
+            (&mut store.credentials_dir, credentials_dir),
+            (&mut location.cluster.cluster, cluster),
+            // Scripts pass these two empty where they have no value.
+            (&mut location.cluster.system_id, system_id.filter(|id| !id.is_empty())),
+            (&mut location.backup_id, backup_id.filter(|id| !id.is_empty())),
+        ] {
+            if let Some(flag) = flag {
+                *field = flag;
+            }
+        }
+        store.region = region.or(store.region.take());
+        store.ca_file = store_ca.or(store.ca_file.take());
+        store.path_style &= !virtual_hosted;
         store.encryption = self.read_encryption(store.encryption.take())?;
         Ok(location)
     }
@@ -97,7 +126,7 @@ impl LocationArgs {
         let mut encryption = stated.unwrap_or_default();
         let mut recipients = self.age_recipient.clone();
         if let Some(path) = &self.age_recipients_file {
-            let text = std::fs::read_to_string(path).map_err(|error| format!("reading {}: {error}", path.display()))?;
+            let text = read_text(path)?;
             let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
             let before = recipients.len();
             recipients.extend(lines.map(str::to_owned));
@@ -116,24 +145,47 @@ impl LocationArgs {
         }
         Ok(Some(encryption).filter(|encryption| *encryption != EncryptionConfig::default()))
     }
+}
 
-    fn build_cluster(&self) -> ClusterLocation {
-        ClusterLocation {
-            store: StoreConfig {
-                endpoint: self.endpoint.clone().unwrap_or_default(),
-                bucket: self.bucket.clone().unwrap_or_default(),
-                prefix: self.prefix.clone(),
-                region: self.region.clone(),
-                path_style: !self.virtual_hosted,
-                credentials_dir: self.credentials_dir.clone().unwrap_or_default(),
-                credential_keys: None,
-                ca_file: self.store_ca.clone(),
-                encryption: None,
-            },
-            cluster: self.cluster.clone().unwrap_or_default(),
-            system_id: self.system_id.clone(),
-        }
+fn read_text(path: &Path) -> Result<String, String> {
+    let read = || -> Result<String, Box<dyn Error>> { Ok(text_file::decode(&std::fs::read(path)?)?.to_owned()) };
+    read().map_err(|error| format!("reading {}: {error}", path.display()))
+}
+
+fn read_file(path: &Path) -> Result<BackupLocation, Box<dyn Error>> {
+    let text = read_text(path)?;
+    let location = serde_json::from_str(&text).map_err(|error| format!("reading {}: {error}", path.display()))?;
+    for key in find_unknown_keys(&serde_json::from_str(&text)?, &serde_json::to_value(&location)?) {
+        eprintln!("pgherd: warning: {} has the unknown key {key}, which has no effect", path.display());
     }
+    Ok(location)
+}
+
+/// The paths of the keys that are `written` with a value, and were not `understood`.
+fn find_unknown_keys(written: &Value, understood: &Value) -> Vec<String> {
+    let has_value = |value: &Value| !value.is_null() && value.as_array().is_none_or(|list| !list.is_empty());
+    let entries = written.as_object().into_iter().flatten().filter(|(_, value)| has_value(value));
+    let unknown = entries.flat_map(|(key, value)| match understood.get(key) {
+        Some(inner) => find_unknown_keys(value, inner).iter().map(|path| format!("{key}.{path}")).collect(),
+        None => vec![key.clone()],
+    });
+    unknown.collect()
+}
+
+/// What the flags begin with where there is no file.
+fn build_empty() -> ClusterLocation {
+    let store = StoreConfig {
+        endpoint: String::new(),
+        bucket: String::new(),
+        prefix: String::new(),
+        region: None,
+        path_style: true,
+        credentials_dir: String::new(),
+        credential_keys: None,
+        ca_file: None,
+        encryption: None,
+    };
+    ClusterLocation { store, cluster: String::new(), system_id: String::new() }
 }
 
 #[cfg(test)]
@@ -186,5 +238,35 @@ mod tests {
         let other = read(&["--age-recipient", TWO]);
         assert_eq!((other.recipients, other.identity_file.as_deref()), (vec![TWO.into()], Some("/id")));
         std::fs::remove_dir_all(dir).unwrap();
+    }
+
+    #[test]
+    fn every_flag_overrides_the_file() {
+        let stated = |word: &str, path_style: bool| {
+            let store = serde_json::json!({"endpoint": word, "bucket": word, "prefix": word, "region": word, "pathStyle": path_style,
+                "credentialsDir": word, "caFile": word});
+            serde_json::json!({"store": store, "cluster": word, "systemId": word, "backupId": word})
+        };
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, stated("file", true).to_string()).unwrap();
+        let read = |flags: Vec<String>| {
+            let line = ["x".to_owned(), format!("--location={}", file.path().display())].into_iter().chain(flags);
+            serde_json::to_value(Line::try_parse_from(line).unwrap().location.read().unwrap()).unwrap()
+        };
+        let flags = [
+            "endpoint",
+            "bucket",
+            "prefix",
+            "region",
+            "credentials-dir",
+            "store-ca",
+            "cluster",
+            "system-id",
+            "backup-id",
+        ];
+        let flags = flags.iter().map(|flag| format!("--{flag}=flag")).chain(["--virtual-hosted".to_owned()]);
+        assert_eq!(read(flags.collect()), stated("flag", false));
+        assert_eq!(read(Vec::new()), stated("file", true));
+        assert_eq!(read(vec!["--prefix=".to_owned()])["store"]["prefix"], "");
     }
 }

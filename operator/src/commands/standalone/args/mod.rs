@@ -3,6 +3,7 @@
 mod backup;
 mod location;
 mod restore;
+mod unused;
 
 use std::path::PathBuf;
 
@@ -12,6 +13,7 @@ use pgherd_core::postgres::lsn::Lsn;
 pub use backup::BackupArgs;
 pub use location::LocationArgs;
 pub use restore::RestoreArgs;
+pub(super) use unused::Unused;
 
 /// Flags of `pgherd verify`.
 #[derive(Clone, Debug, Args)]
@@ -52,9 +54,12 @@ pub struct PruneArgs {
     /// Keep what is needed to restore to any time of so many hours.
     #[arg(long)]
     pub keep_for_hours: Option<u32>,
-    /// Keep this backup whatever else is said. May be given again.
+    /// Keep this backup whatever else is said, with all WAL since. May be given again.
     #[arg(long, value_name = "ID")]
     pub pin: Vec<String>,
+    /// Keep this backup, but only with its own WAL: it can then be restored only to its end. May be given again.
+    #[arg(long, value_name = "ID")]
+    pub pin_own_wal: Vec<String>,
     /// Delete. Without it, it is only said what would be deleted.
     #[arg(long)]
     pub apply: bool,

@@ -8,8 +8,8 @@ use std::{
 
 use clap::Args;
 use pgherd_agent::postgres::binaries::Binaries;
-use pgherd_backup::restore::TablespacePlaces;
-use pgherd_core::agent_api::RecoveryTarget;
+use pgherd_backup::restore::{TablespacePlaces, list_tablespaces};
+use pgherd_core::{agent_api::RecoveryTarget, backup::record::BackupRecord};
 
 use super::LocationArgs;
 
@@ -77,9 +77,22 @@ impl RestoreArgs {
                 .split_once('=')
                 .filter(|(oid, _)| oid.parse::<u32>().is_ok())
                 .ok_or_else(|| format!("\"{mapping}\" does not have the form OID=DIR"))?;
-            places.insert(oid.to_owned(), PathBuf::from(place));
+            if places.insert(oid.to_owned(), PathBuf::from(place)).is_some() {
+                return Err(format!("--tablespace names the OID {oid} twice").into());
+            }
         }
         Ok(if places.is_empty() { TablespacePlaces::Refuse } else { TablespacePlaces::At(places) })
+    }
+
+    /// Names on standard error each --tablespace that the backup has no use for.
+    pub(crate) fn warn_of_tablespaces(&self, record: &BackupRecord) {
+        let oids = self.tablespace.iter().filter_map(|mapping| Some(mapping.split_once('=')?.0));
+        for oid in oids.filter(|oid| list_tablespaces(record).all(|archive| archive.name != *oid)) {
+            eprintln!(
+                "pgherd: warning: --tablespace {oid} has no effect: the backup {} has no such tablespace",
+                record.id
+            );
+        }
     }
 
     /// Where recovery is to end; `None` leaves the directory as the backup has it.

@@ -134,6 +134,7 @@ fn build_backup(name: &str, cluster: &str, namespace: &str) -> Backup {
         incremental: None,
         method: None,
         deletion_policy: None,
+        wal_retention: None,
     };
     let mut backup = Backup::new(name, spec);
     backup.metadata.namespace = Some(namespace.to_owned());

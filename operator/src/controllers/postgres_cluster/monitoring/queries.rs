@@ -4,7 +4,7 @@
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use pgherd_agent::metrics::queries::{Entry, QuerySet, UserQuery};
-use pgherd_core::agent_api::QueriesText;
+use pgherd_core::{agent_api::QueriesText, text_file};
 use pgherd_crds::{Reason, v1alpha1::shared::KeyReference};
 
 use crate::{context::Context, controllers::postgres_cluster::problem::ApplyProblem, telemetry::error_chain};
@@ -63,6 +63,10 @@ fn broken(why: &str) -> QuerySet {
 
 fn find_text<'a>(map: Option<&'a ConfigMap>, reference: &KeyReference) -> Result<&'a str, String> {
     let map = map.ok_or("there is no such ConfigMap in this namespace: make it, or leave the entry out")?;
+    // kubectl puts a file that is not UTF-8 there.
+    if let Some(bytes) = map.binary_data.as_ref().and_then(|data| data.get(&reference.key)) {
+        return text_file::decode(&bytes.0).map_err(|error| error.to_string());
+    }
     let data = map.data.iter().flatten();
     let keys: Vec<&str> = data.map(|(key, _)| key.as_str()).collect();
     let text = map.data.as_ref().and_then(|data| data.get(&reference.key));
@@ -153,5 +157,12 @@ cnpg:
         let map = ConfigMap { data: Some(data), ..ConfigMap::default() };
         assert!(find_text(Some(&map), &reference).unwrap_err().ends_with("the ConfigMap has queries.yml"));
         assert!(find_text(None, &reference).unwrap_err().contains("make it"));
+    }
+
+    #[test]
+    fn a_file_in_utf_16_is_named_as_such() {
+        let map = serde_json::from_value(serde_json::json!({"binaryData": {"queries.yaml": "//5vAA=="}})).unwrap();
+        let reference = KeyReference { name: "mine".to_owned(), key: "queries.yaml".to_owned() };
+        assert!(find_text(Some(&map), &reference).unwrap_err().contains("is not UTF-8"));
     }
 }

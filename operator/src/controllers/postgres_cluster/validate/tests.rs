@@ -214,6 +214,7 @@ fn backup(restorable: bool) -> Backup {
             incremental: None,
             method: None,
             deletion_policy: None,
+            wal_retention: None,
         },
         status: Some(BackupStatus {
             restorable: Some(restorable),
