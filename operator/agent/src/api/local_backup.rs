@@ -30,8 +30,8 @@ const CLEANUP: Duration = Duration::from_secs(60);
 /// The order is short, and the process reads it at once.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
 const PIECE: usize = 16 << 10;
-/// What the process may take of the processors beside PostgreSQL, as `nice` has it. The disk's scheduler goes by it too.
-const NICENESS: &str = "10";
+/// The lowest priority, as `nice` has it: the process gives way to PostgreSQL, which itself runs with 10. The disk's scheduler goes by it too.
+const NICENESS: &str = "19";
 
 /// Why there is no backup.
 #[derive(Debug, thiserror::Error)]

@@ -16,7 +16,7 @@ pub mod interface;
 pub mod local;
 pub mod log;
 pub mod parameters;
-mod priority;
+pub(crate) mod priority;
 pub mod probe;
 pub mod process;
 pub mod reserved;

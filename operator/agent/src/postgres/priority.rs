@@ -1,15 +1,21 @@
-//! Lowers the priority of busy client sessions. All processes of a container share its CPU limit equally, so with a hundred busy sessions
-//! the agent, its own session and the WAL senders would each get a hundredth. A process can lower priorities without any privilege, but it
-//! can't raise them. A session therefore keeps the lower priority, which matters only while the container is short of processor time.
+//! Priorities inside the container. All of its processes share its CPU limit equally, so beside a hundred busy sessions the agent would get a
+//! hundredth, and could not renew its Lease. PostgreSQL therefore runs with a lower priority than the agent. When it answers late, its busy
+//! sessions get an even lower one, which helps the WAL senders and the agent's own session.
+//!
+//! A process without privileges can lower priorities, but it can't raise them again. That is harmless, because they matter only while the
+//! container is short of processor time.
 
 use std::path::Path;
 
-use rustix::process::{Pid, setpriority_process};
+use rustix::process::{Pid, getppid, setpriority_process};
+use tokio::process::Child;
 
 use super::stray;
 
-/// A process with this niceness gets about a ninth of the processor time of the others.
-const NICENESS: i32 = 10;
+/// A process with this niceness gets about a ninth of the processor time that the agent gets.
+const SERVER_NICENESS: i32 = 10;
+/// A process with this niceness gets about a seventh of what the server's other processes get.
+const BUSY_CLIENT_NICENESS: i32 = 19;
 
 /// The titles of the processes that keep their priority: those that commits and replicas depend on, and the agent's own sessions.
 const SPARED: [&str; 10] = [
@@ -25,16 +31,28 @@ const SPARED: [&str; 10] = [
     "postgres postgres [local]",
 ];
 
+/// Gives the server's priority to a process that the agent has just started. Its children inherit it.
+pub(crate) fn lower_child(child: &Child) {
+    // Outside a container, the process would also give way to everything else on the machine.
+    let is_in_container = getppid().is_some_and(Pid::is_init);
+    if let Some(pid) = child.id().and_then(|pid| i32::try_from(pid).ok()).filter(|_| is_in_container) {
+        lower(pid, SERVER_NICENESS);
+    }
+}
+
 /// Lowers the priority of every other process of the server that runs, or waits for a processor.
 pub(super) fn lower_busy_clients(pgdata: &Path) {
     for pid in stray::processes(pgdata) {
-        if stray::read_state(pid.as_raw()) != Some('R') || !may_be_lowered(&stray::read_title(pid)) {
-            continue;
+        if stray::read_state(pid.as_raw()) == Some('R') && may_be_lowered(&stray::read_title(pid)) {
+            lower(pid.as_raw(), BUSY_CLIENT_NICENESS);
         }
-        // It may have ended, or have an even lower priority already.
-        if let Some(Err(error)) = Pid::from_raw(pid.as_raw()).map(|pid| setpriority_process(Some(pid), NICENESS)) {
-            tracing::debug!(error = %error, pid = pid.as_raw(), "the priority of a session was not lowered");
-        }
+    }
+}
+
+fn lower(pid: i32, niceness: i32) {
+    // It may have ended, or have an even lower priority already.
+    if let Some(Err(error)) = Pid::from_raw(pid).map(|pid| setpriority_process(Some(pid), niceness)) {
+        tracing::debug!(error = %error, pid, "the priority of a process was not lowered");
     }
 }
 

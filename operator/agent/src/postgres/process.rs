@@ -26,7 +26,7 @@ use tokio::{
 use super::{
     binaries::Binaries,
     log::{self, LogWatch},
-    stray,
+    priority, stray,
 };
 use crate::{file_work::remove_stale, layout::Layout};
 
@@ -158,6 +158,7 @@ impl Process {
         command.stdin(Stdio::null()).stderr(Stdio::piped());
         self.log.reset();
         let mut child = command.spawn().map_err(ProcessError::Spawn)?;
+        priority::lower_child(&child);
         if let Some(stderr) = child.stderr.take() {
             log::follow(stderr, Arc::clone(&self.log));
         }
