@@ -88,6 +88,23 @@ tests:
         eval_time: 24h15m
         exp_samples: [{labels: '{alertname="PostgresWithoutBackup", cluster="new"}', value: 1}]
 
+  - name: a stalled replay, a damaged page and a pooler that refuses logins are told, and a short stall is not
+    interval: 1m
+    input_series:
+      - {series: 'pgherd_leader{pod="pgherd-a"}', values: '1x10'}
+      - {series: 'pgherd_instance_replay_stalled{namespace="web",cluster="shop",pod="shop-1"}', values: '1x10'}
+      - {series: 'pgherd_instance_replay_stalled{namespace="web",cluster="shop",pod="shop-2"}', values: '0x3 1x2 0x4'}
+      - {series: 'pgherd_instance_checksum_failures{namespace="web",cluster="shop",pod="shop-0"}', values: '0x10'}
+      - {series: 'pgherd_instance_checksum_failures{namespace="web",cluster="shop",pod="shop-2"}', values: '1x10'}
+      - {series: 'pgherd_cluster_attention{namespace="web",cluster="shop",reason="PoolerLoginFails"}', values: '1x10'}
+    promql_expr_test:
+      - expr: 'count by (alertname, pod) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="PostgresChecksumFailure", pod="shop-2"}', value: 1}
+          - {labels: '{alertname="PostgresPoolerRefusesLogins"}', value: 1}
+          - {labels: '{alertname="PostgresReplayStalled", pod="shop-1"}', value: 1}
+
   - name: what PostgreSQL says of itself is told
     interval: 1m
     input_series:

@@ -75,6 +75,29 @@ groups:
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} is {{ $value | humanize1024 }}B of WAL behind its primary"
           description: "It serves old data and is no good candidate for a failover. Look for long queries on it, and at its disk and network. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
           runbook_url: "docs/troubleshoot.md#postgresreplicabehind"
+      - alert: PostgresReplayStalled
+        expr: max by (namespace, cluster, pod) (pgherd_instance_replay_stalled) == 1
+        for: 4m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.pod }} has replayed no WAL for five minutes"
+          description: "Its data is old. The condition ReplicasReady names what the replay waits for. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
+          runbook_url: "docs/troubleshoot.md#postgresreplaystalled"
+      - alert: PostgresChecksumFailure
+        expr: max by (namespace, cluster, pod) (pgherd_instance_checksum_failures) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A page of {{ $labels.namespace }}/{{ $labels.pod }} has failed its checksum"
+          description: "Queries that read the page fail. The condition DataIntact says which instances are damaged. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
+          runbook_url: "docs/troubleshoot.md#postgreschecksumfailure"
+      - alert: PostgresPoolerRefusesLogins
+        expr: max by (namespace, cluster) (pgherd_cluster_attention{reason="PoolerLoginFails"}) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The poolers of {{ $labels.namespace }}/{{ $labels.cluster }} refuse logins"
+          description: "The condition PoolerAvailable has PostgreSQL's error. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
+          runbook_url: "docs/troubleshoot.md#postgrespoolerrefuseslogins"
       - alert: PgherdWithoutLeader
         expr: sum(pgherd_leader) == 0 or absent(pgherd_leader)
         for: 5m

@@ -5,7 +5,7 @@ const LOG: &str = "`kubectl logs POD -c postgres`";
 const OPERATOR_LOG: &str = "`kubectl logs -n pgherd-system deploy/pgherd --all-pods`";
 
 /// Name, meaning and what to type, in the chart's order.
-pub(super) const ALERTS: [(&str, &str, &str); 19] = [
+pub(super) const ALERTS: [(&str, &str, &str); 22] = [
     ("PostgresWithoutPrimary", "[no writes](#no-primary) for a minute", EXPLAIN),
     ("PostgresFailoverBlocked", "[no instance may take over](#no-primary)", EXPLAIN),
     ("PostgresClusterNotReady", "for 15 minutes", EXPLAIN),
@@ -19,6 +19,9 @@ pub(super) const ALERTS: [(&str, &str, &str); 19] = [
     ("PostgresBackupOld", "over 36 hours", "`kubectl get pgbs,pgb -o wide`"),
     ("PostgresArchiveBehind", "1 GiB of WAL waits", EXPLAIN),
     ("PostgresReplicaBehind", "by 1 GiB", "check its disk, network and queries: `TABLE pg_stat_replication`"),
+    ("PostgresReplayStalled", "a replica has replayed no WAL for five minutes, so its data is old", EXPLAIN),
+    ("PostgresChecksumFailure", "a page of an instance has failed its checksum", EXPLAIN),
+    ("PostgresPoolerRefusesLogins", "the poolers can't look up passwords", EXPLAIN),
     ("PgherdWithoutLeader", "no operator, so no failover", OPERATOR_LOG),
     ("PgherdRoundsFail", "the operator keeps failing", OPERATOR_LOG),
     ("PostgresDown", "an instance takes no connections", LOG),

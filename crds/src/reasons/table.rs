@@ -65,6 +65,21 @@ reasons! {
 
     // Instances.
     NotStreaming => Passing, "a replica does not follow", "`kubectl logs POD -c postgres`";
+    ReplayStalled => NeedsYou, "a replica receives WAL and has replayed none for over a minute, so its data is old",
+        "wait for the blocking query, or end it: `kubectl exec POD -c postgres -- psql -c 'SELECT pg_terminate_backend(PID)'`";
+    ReplicaBehind => Passing, "a replica replays WAL too slowly, so its data is old",
+        "check its CPU, disk and network, and look for long queries: `kubectl exec POD -c postgres -- psql -c 'TABLE pg_stat_activity'`";
+    ReplicaDamaged => NeedsYou, "pages of a replica have failed their checksum", "rebuild the replica: `kubectl pgherd rebuild CLUSTER POD`";
+    PrimaryDamaged => NeedsYou, "pages of the primary have failed their checksum",
+        "make a replica the primary, and rebuild the damaged instance: `kubectl pgherd move CLUSTER; kubectl pgherd rebuild CLUSTER POD`";
+    AllInstancesDamaged => NeedsYou, "pages have failed their checksum on every instance",
+        "restore a backup beside the cluster, and compare the data: `kubectl pgherd restore CLUSTER --to TIME`";
+    ErrorRepeats => NeedsYou, "an instance has met an error at every attempt for over a minute",
+        "remove the cause that its log shows: `kubectl logs POD -c postgres`; if a replica's data is damaged, rebuild it: `kubectl pgherd rebuild CLUSTER POD`";
+    ProcessKilled => Notice, "PostgreSQL restarted because one of its processes was killed, probably for lack of memory",
+        "raise the memory in `spec.resources`, or lower `work_mem`: `kubectl edit pgc CLUSTER`";
+    NoResourceRequests => Notice, "the instances request no CPU or no memory",
+        "set `cpu` and `memory` in `spec.resources.requests`: `kubectl edit pgc CLUSTER`";
     InstanceFailed | CrashLoopBackOff => NeedsYou, "an instance can't start",
         "`kubectl logs POD -c postgres`; for a damaged replica `kubectl pgherd rebuild CLUSTER POD`";
     ImagePullBackOff | ErrImagePull | ErrImageNeverPull | InvalidImageName => NeedsYou, "an image can't be pulled",
@@ -122,12 +137,21 @@ reasons! {
     UnusableCertificateAuthority => NeedsYou, "the CA is damaged",
         "restore its Secret, or get a new CA: `kubectl delete secret CLUSTER-ca CLUSTER-tls`";
     PoolerFailing => NeedsYou, "PgBouncer's pods don't come up", "`kubectl describe pod CLUSTER-pooler`";
+    PoolerLoginFails => NeedsYou, "the poolers can't look up passwords, and restoring their role did not help",
+        "remove the cause of PostgreSQL's error in the database `postgres`: `kubectl exec -it POD -c postgres -- psql`";
     NoPodMonitors => NeedsYou, "the Prometheus Operator is missing", "install it, or remove `spec.monitoring.podMonitor`";
     QueriesBroken => NeedsYou, "a metrics query is malformed", "`kubectl edit configmap NAME`";
 
     // Backups.
     NotConfigured | NoObjectStore => Notice, "nothing is backed up", "set `spec.backup.objectStore`", "backup.md";
     NoBackup => NeedsYou, "nothing can be restored yet", "`kubectl pgherd backup CLUSTER`, and add a BackupSchedule", "backup.md";
+    FirstBackupPending => Notice, "the first backup is under way or scheduled, and nothing can be restored until then",
+        "wait for it, or make a backup now: `kubectl pgherd backup CLUSTER`", "backup.md";
+    ArchivingPending => Passing, "archiving begins when the instances have restarted with the object store's Secrets",
+        "wait: `kubectl pgherd status CLUSTER -w`";
+    ArchivingNeedsRestart => NeedsYou, "WAL is not archived until the instances restart, and that restart is waiting",
+        "restart them now: `kubectl annotate pgc CLUSTER pgherd.dev/restart=now`";
+    ScheduleSuspended => Notice, "every BackupSchedule of the cluster is suspended", "remove its `spec.suspend`: `kubectl edit pgbs NAME`";
     EarlierDatabase => NeedsYou, "the cluster began empty beside backups of an earlier database of its name",
         "to get that data back, recover a cluster from the `systemId` in the message", "restore.md#from-a-bucket-alone";
     Copied => Notice, "a Backup object came back without its result, and is not run again",

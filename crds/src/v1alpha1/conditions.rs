@@ -8,7 +8,7 @@ pub const RECONCILING: &str = "Reconciling";
 pub const STALLED: &str = "Stalled";
 /// The holder of the current term takes writes, and its commits are acknowledged.
 pub const PRIMARY_AVAILABLE: &str = "PrimaryAvailable";
-/// All replicas stream from the primary.
+/// All replicas stream from the primary, and serve recent data.
 pub const REPLICAS_READY: &str = "ReplicasReady";
 /// All instances run with the template and the parameters as they are now.
 pub const INSTANCES_CURRENT: &str = "InstancesCurrent";
@@ -50,3 +50,9 @@ pub const COMPLETED: &str = "Completed";
 pub const RETENTION_HEALTHY: &str = "RetentionHealthy";
 /// The last backup that was restored for a trial is good.
 pub const VERIFIED: &str = "Verified";
+/// No instance has a page that has failed its checksum. Only there while it is False.
+pub const DATA_INTACT: &str = "DataIntact";
+/// The cluster's BackupSchedules run, and their retention and test restores succeed. Only there while it is False.
+pub const SCHEDULES_HEALTHY: &str = "SchedulesHealthy";
+/// The instances request CPU and memory. Only there while it is False, as a hint.
+pub const RESOURCES_REQUESTED: &str = "ResourcesRequested";

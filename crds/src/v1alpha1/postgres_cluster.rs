@@ -33,9 +33,9 @@ pub use self::{
     services::{ServiceTemplate, ServiceType, Services, TrafficPolicy},
     status::{
         ArchiveFailure, ChangesStatus, DivergentStatus, EarlierFailover, EffectiveValues, ElectionStatus,
-        FailoverCandidate, LastBackup, LastFailover, MemberProgress, MemberSource, MemberStatus, OperatorStatus,
-        PostgresClusterStatus, RecoveryStatus, RequestStatus, RestorableStatus, RestoreStatus, SwitchoverStatus,
-        SynchronousStatus, VolumeUsage,
+        FailoverCandidate, LastBackup, LastFailover, MemberIncident, MemberProgress, MemberSource, MemberStatus,
+        OperatorStatus, PostgresClusterStatus, RecoveryStatus, RequestStatus, RestorableStatus, RestoreStatus,
+        SwitchoverStatus, SynchronousStatus, VolumeUsage,
     },
     updates::{MajorVersion, RolloutStatus, UpdateStrategy, UpdateWindow, Updates, UpgradeStatus},
 };

@@ -30,6 +30,8 @@ const SOON: Duration = Duration::from_millis(100);
 const SOON_TRIES: u32 = 20;
 /// The longest pause when something else is waited for.
 const MAX_WAIT: Duration = Duration::from_secs(1);
+/// After so many failed steps in a row, the data directory itself is examined.
+const UNREADABLE_AFTER: u32 = 2;
 
 /// Looks, decides and acts until the shutdown.
 pub async fn run(agent: &Agent) {
@@ -68,16 +70,21 @@ async fn beat_while_busy(agent: &Agent) {
 async fn step(agent: &Agent, retries: &mut Retries) -> Duration {
     let _acting = agent.acting.lock().await;
     let Err(error) = decide_and_act(agent, retries).await else {
-        retries.failures = 0;
+        if retries.failures > 0 {
+            agent.board.update(|status| status.health.repeated_error = None);
+        }
+        retries.note_success();
         return TURN;
     };
-    retries.failures = retries.failures.saturating_add(1);
+    let repeats = retries.note_failure(&error, Instant::now());
     let failures = retries.failures;
     let phase = agent.board.status().phase;
     let text = describe_chain(&error);
     if failures.is_power_of_two() {
         tracing::warn!(error = %text, phase = ?phase, failures, "a step failed; trying again");
     }
+    // The phase stays as it is: `Failed` would take a primary that still serves out of its Service.
+    agent.board.update(|status| status.health.repeated_error = repeats.then(|| text.clone()));
     let failed = error.needs_somebody() || phase == Phase::Initializing;
     agent.board.set_phase(if failed { Phase::Failed } else { phase }, text);
     // Another instance that is about to be promoted is asked again soon; a copy that failed is not begun again at once.
@@ -97,6 +104,9 @@ async fn decide_and_act(agent: &Agent, retries: &mut Retries) -> Result<(), Step
     };
     agent.server.postgres.validate_programs()?;
     steps::upgrade::recover(agent).await?;
+    if retries.failures >= UNREADABLE_AFTER && steps::unreadable::replace_if_unreadable(agent).await? {
+        return Ok(());
+    }
     let data = observe_data(agent).await?;
     let next = decide(agent, &seen.lease.register, &data).await;
     let config = agent.config();

@@ -58,6 +58,9 @@ pub enum StepError {
         "the volume is full: {free} bytes free, PostgreSQL needs {needed} to start. Set a larger spec.storage.size"
     )]
     VolumeFull { free: u64, needed: u64 },
+    /// PostgreSQL can never start on the data directory.
+    #[error("{damage}, and pgherd does not rebuild it because {why}")]
+    Unreadable { damage: &'static str, why: &'static str },
     /// Something that is expected to change by itself.
     #[error("{0}")]
     NotYet(String),
@@ -92,6 +95,7 @@ impl StepError {
                 | Self::Restore { .. }
                 | Self::EndsAtOnce { .. }
                 | Self::VolumeFull { .. }
+                | Self::Unreadable { .. }
                 | Self::Postgres(PostgresError::Program(ProgramError::NotFound))
         )
     }

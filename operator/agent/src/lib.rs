@@ -18,6 +18,7 @@ pub mod error;
 pub mod failsafe;
 pub mod fencer;
 pub mod file_work;
+pub mod health;
 pub mod identity;
 pub mod inquiry;
 pub mod install;

@@ -16,11 +16,16 @@ const MAX_PAUSE: Duration = Duration::from_secs(600);
 /// The longest where nothing was read yet: somebody may just be mending what is missing.
 const MAX_PLANNING_PAUSE: Duration = Duration::from_secs(15);
 
+/// An error counts as repeating once so many attempts in a row have failed, for so long.
+const REPEATS_AFTER: (u32, Duration) = (3, Duration::from_secs(60));
+
 /// What failed, since it last went well.
 #[derive(Debug, Default)]
 pub struct Retries {
     /// Steps that failed in a row, of whatever kind.
     pub failures: u32,
+    /// How many of the last ones were errors and not waits, and when the first of those ended.
+    errors: Option<(u32, Instant)>,
     restore: Option<FailedRestore>,
 }
 
@@ -49,6 +54,23 @@ fn is_restore(action: &LocalStep, config: &InstanceConfig) -> bool {
 }
 
 impl Retries {
+    pub fn note_success(&mut self) {
+        (self.failures, self.errors) = (0, None);
+    }
+
+    /// Notes a step that failed. True if errors have lasted for so long that they will probably not pass by themselves.
+    pub fn note_failure(&mut self, error: &StepError, now: Instant) -> bool {
+        self.failures = self.failures.saturating_add(1);
+        // These wait for a recovery or for the API server, which may rightly take long.
+        if matches!(error, StepError::NotYet(_) | StepError::Lease(_)) {
+            self.errors = None;
+            return false;
+        }
+        let (count, since) = self.errors.get_or_insert((0, now));
+        *count = count.saturating_add(1);
+        *count >= REPEATS_AFTER.0 && now.duration_since(*since) >= REPEATS_AFTER.1
+    }
+
     /// Whether it is too early for this step. A new configuration, or another order, is tried at once.
     #[must_use]
     pub fn holds_off(&self, action: &LocalStep, config: &InstanceConfig, now: Instant) -> bool {
@@ -134,6 +156,17 @@ mod tests {
         assert!(!retries.holds_off(&LocalStep::StartPrimary, &config, now));
         retries.note(LocalStep::Bootstrap, Arc::clone(&config), None, now);
         assert!(!retries.holds_off(&LocalStep::Bootstrap, &config, now), "it went well");
+    }
+
+    #[test]
+    fn an_error_repeats_once_several_attempts_have_failed_for_a_minute() {
+        let (mut retries, began) = (Retries::default(), Instant::now());
+        let (error, wait) = (failed("copy"), StepError::NotYet(String::new()));
+        let attempts = [(0, &error), (70, &error), (71, &error), (72, &wait), (73, &error), (74, &error), (75, &error)];
+        let repeats = attempts.map(|(second, error)| retries.note_failure(error, began + Duration::from_secs(second)));
+        assert_eq!(repeats, [false, false, true, false, false, false, false]);
+        retries.note_success();
+        assert!(!retries.note_failure(&error, began + Duration::from_secs(900)));
     }
 
     #[test]

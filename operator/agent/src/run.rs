@@ -22,6 +22,7 @@ use crate::{
     control_loop,
     failsafe::{book::PromiseBook, peers::TlsPeers},
     fencer::Fencer,
+    health,
     identity::{Identity, observe_identity},
     layout::Layout,
     lease::{
@@ -171,6 +172,7 @@ async fn run_tasks(agent: Arc<Agent>, certificates: watch::Receiver<u64>, isolat
         tokio::spawn(window::keep_window(Arc::clone(&agent))),
         tokio::spawn(unarchived::keep_bringing(Arc::clone(&agent))),
         tokio::spawn(catalog::keep_looking(Arc::clone(&agent))),
+        tokio::spawn(health::keep_checking(Arc::clone(&agent))),
         tokio::spawn(metrics::serve(Arc::clone(&agent), METRICS_PORT)),
     ]);
     diverged::show_recorded(&agent);

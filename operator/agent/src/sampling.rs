@@ -19,6 +19,7 @@ use crate::{
     agent::Agent,
     api::tls::apply_certificates,
     file_work,
+    health::replay::LagWatch,
     layout::Layout,
     postgres::{interface::LocalSession, probe::Sample, sql::SqlError},
     server::Server,
@@ -43,6 +44,7 @@ const LATE: Duration = Duration::from_secs(1);
 pub async fn keep_sampling(agent: Arc<Agent>) {
     let server = &agent.server;
     let mut session: Option<Box<dyn LocalSession>> = None;
+    let mut lag = LagWatch::default();
     let (mut answered, mut tries) = (0, (0, 0_u32));
     let mut bound = FIRST_TIMEOUT;
     loop {
@@ -56,6 +58,7 @@ pub async fn keep_sampling(agent: Arc<Agent>) {
         bound = if matches!(asked, Err(SqlError::Timeout)) { (bound * 2).min(LONGEST_TIMEOUT) } else { FIRST_TIMEOUT };
         match asked.inspect_err(|error| tracing::debug!(error = %error, "no sample")).ok().flatten() {
             Some(sample) => {
+                lag.note(&agent, &sample);
                 status::show_sample(&agent, &sample);
                 if sample.receiver.as_ref().is_some_and(|receiver| receiver.silent_ms > KEEPALIVE_MS) {
                     pause = SAMPLE_SOON;

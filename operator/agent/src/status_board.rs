@@ -48,6 +48,7 @@ impl Board {
             source: None,
             progress: None,
             archive: ArchiveStatus::default(),
+            health: Default::default(),
             promise: None,
             admits_clients: false,
             cancelled_waits: 0,

@@ -125,6 +125,23 @@ fn begins(verdict: &SwitchoverVerdict) -> &str {
 }
 
 #[test]
+fn a_replica_with_checksum_failures_never_takes_over() {
+    let mut scene = Scene::new(3, 1);
+    scene.change(1, |status| status.health.checksum_failures = 1);
+    assert!(scene.refused(Some("c-1")).contains("failed their checksum"));
+    assert_eq!(begins(&scene.ask(None)), "c-2");
+    scene.change(2, |status| status.health.checksum_failures = 1);
+    assert!(scene.refused(None).contains("rebuild it first"));
+}
+
+#[test]
+fn a_replica_whose_replay_stands_still_is_the_last_choice() {
+    let mut scene = Scene::new(3, 1);
+    scene.change(1, |status| status.health.lag.get_or_insert_default().is_stalled = true);
+    assert_eq!((begins(&scene.ask(None)), begins(&scene.ask(Some("c-1")))), ("c-2", "c-1"));
+}
+
+#[test]
 fn a_replica_that_streams_and_votes_may_take_over() {
     for acks in [0, 1, 2] {
         assert_eq!(begins(&Scene::new(3, acks).ask(Some("c-2"))), "c-2");

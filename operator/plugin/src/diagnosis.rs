@@ -1,6 +1,8 @@
 //! Judges a cluster by its status: whether it takes writes, what troubles it, and whether a person is needed. Pure.
 
 mod advice;
+mod hints;
+mod progress;
 
 use jiff::{Timestamp, Zoned};
 use pgherd_crds::{
@@ -14,7 +16,12 @@ use pgherd_crds::{
 };
 use serde_json::Value;
 
-use self::advice::{NO_OPERATOR, advise};
+pub(crate) use self::hints::describe_missing_backups;
+use self::{
+    advice::{NO_OPERATOR, advise},
+    hints::find_hints,
+    progress::escalate,
+};
 use crate::{
     error::{DONE, NEEDS_YOU, NO_WRITES},
     json::Fields,
@@ -87,6 +94,8 @@ pub(crate) struct Diagnosis<'a> {
     pub since: Option<Timestamp>,
     /// The most important first; each reason once.
     pub troubles: Vec<Trouble>,
+    /// What is worth knowing besides.
+    pub hints: Vec<Trouble>,
 }
 
 impl<'a> Diagnosis<'a> {
@@ -96,7 +105,7 @@ impl<'a> Diagnosis<'a> {
         let patience = if state == State::New { PATIENCE } else { SHORT_PATIENCE };
         let outage = find_outage(cluster, state, since).map(|trouble| trouble.escalate_after(patience, now));
         let mut others: Vec<_> =
-            find_others(cluster, state).map(|trouble| trouble.escalate_after(PATIENCE, now)).collect();
+            find_others(cluster, state).map(|trouble| escalate(trouble, cluster, PATIENCE, now)).collect();
         others.sort_by_key(|trouble| !trouble.needs_you());
         let mut troubles: Vec<Trouble> = Vec::new();
         for mut trouble in find_neglect(cluster, operator_is_away, now).into_iter().chain(outage).chain(others) {
@@ -109,7 +118,11 @@ impl<'a> Diagnosis<'a> {
                 _ => {}
             }
         }
-        Self { cluster, state, since, troubles }
+        let mut hints = find_hints(cluster, now);
+        for hint in &mut hints {
+            hint.advice = Some(advise(cluster, &hint.reason, &hint.message));
+        }
+        Self { cluster, state, since, troubles, hints }
     }
 
     pub(crate) fn needs_you(&self) -> bool {
@@ -216,15 +229,26 @@ fn find_others(cluster: &Value, state: State) -> impl Iterator<Item = Trouble> {
         CHANGES_PROCEED if state == State::Stopped && condition.text("reason").ends_with("Waiting") => false,
         // Neither can be otherwise before there is a database.
         _ if state == State::New
-            && matches!(Reason::parse(condition.text("reason")), Some(Reason::NoBackup | Reason::PoolerFailing)) =>
+            && matches!(
+                Reason::parse(condition.text("reason")),
+                Some(Reason::NoBackup | Reason::FirstBackupPending | Reason::PoolerFailing)
+            ) =>
         {
             false
         }
+        ARCHIVING if condition["reason"] == Reason::ArchivingPending.as_str() => true,
         SUSPENDED | RECOVERY_SKIPPED => condition["status"] == "True",
         type_ if BESIDE_READY.contains(&type_) && condition["status"] == "False" => true,
         _ => cluster.text("status.attention").split(',').any(|reason| condition["reason"] == reason),
     });
     let refused = (cluster.text("status.restore.phase") == "Refused")
         .then(|| Trouble::new(Reason::RestoreRefused.as_str(), cluster.text("status.restore.message"), None));
-    stalled.or(unready.map(Trouble::of)).into_iter().chain(beside.map(Trouble::of)).chain(refused)
+    // `Ready` has one reason only, and an update or a stall would hide this one.
+    let replay = cluster.condition(REPLICAS_READY, "False").filter(|is| is["reason"] == Reason::ReplayStalled.as_str());
+    stalled
+        .or(unready.map(Trouble::of))
+        .into_iter()
+        .chain(replay.map(Trouble::of))
+        .chain(beside.map(Trouble::of))
+        .chain(refused)
 }

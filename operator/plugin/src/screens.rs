@@ -71,5 +71,6 @@ pub(crate) fn summary(diagnosis: &Diagnosis<'_>, style: &Style) -> Value {
         "state": state,
         "needsYou": diagnosis.needs_you(),
         "troubles": diagnosis.troubles.iter().map(trouble).collect::<Vec<_>>(),
+        "hints": diagnosis.hints.iter().map(trouble).collect::<Vec<_>>(),
     })
 }

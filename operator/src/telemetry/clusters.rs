@@ -40,6 +40,12 @@ pub struct ClusterSample {
     pub archive_lag_bytes: Option<u64>,
     /// By pod: how far its replay is behind the primary, in bytes. Only of those that could be asked.
     pub lag_bytes: BTreeMap<String, u64>,
+    /// By replica: the age of the oldest change that it has not replayed.
+    pub lag_seconds: BTreeMap<String, u64>,
+    /// By replica: 1 if its replay has stood still for a minute.
+    pub replay_stalled: BTreeMap<String, u64>,
+    /// By pod: how often a page on its volume has failed its checksum.
+    pub checksum_failures: BTreeMap<String, u64>,
 }
 
 /// The samples of all clusters, by UID. Clones share them.
@@ -107,6 +113,22 @@ const FIGURES: [Figure; 9] = [
     }),
 ];
 
+/// The same for a gauge with one line for each pod.
+type PodFigure = (&'static str, &'static str, fn(&ClusterSample) -> &BTreeMap<String, u64>);
+
+const POD_FIGURES: [PodFigure; 4] = [
+    ("pgherd_instance_lag_bytes", "How far the instance's replay is behind the primary", |sample| &sample.lag_bytes),
+    ("pgherd_instance_lag_seconds", "Age of the oldest change that the replica has not replayed", |sample| {
+        &sample.lag_seconds
+    }),
+    ("pgherd_instance_replay_stalled", "1 when the replica has WAL and has replayed none for a minute", |sample| {
+        &sample.replay_stalled
+    }),
+    ("pgherd_instance_checksum_failures", "Checksum failures since the instance's data directory was made", |sample| {
+        &sample.checksum_failures
+    }),
+];
+
 impl Collector for ClusterMetrics {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
         let samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner).clone();
@@ -119,16 +141,14 @@ impl Collector for ClusterMetrics {
                 }
             }
         }
-        let (name, help) = ("pgherd_instance_lag_bytes", "How far the instance's replay is behind the primary");
-        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for sample in samples.values() {
-            for (pod, lag) in &sample.lag_bytes {
-                let labels = [
-                    ("namespace", sample.namespace.as_str()),
-                    ("cluster", sample.cluster.as_str()),
-                    ("pod", pod.as_str()),
-                ];
-                ConstGauge::new(i64::try_from(*lag).unwrap_or(i64::MAX)).encode(family.encode_family(&labels)?)?;
+        for (name, help, values) in POD_FIGURES {
+            let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            for sample in samples.values() {
+                for (pod, value) in values(sample) {
+                    let labels = [("namespace", sample.namespace.as_str()), ("cluster", &sample.cluster), ("pod", pod)];
+                    ConstGauge::new(i64::try_from(*value).unwrap_or(i64::MAX))
+                        .encode(family.encode_family(&labels)?)?;
+                }
             }
         }
         let (name, help) = ("pgherd_cluster_attention", "1 for each word in the cluster's column ATTENTION");

@@ -19,6 +19,12 @@ pub struct Services {
     /// `NAME-r`, which leads to any instance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub r: Option<ServiceTemplate>,
+    /// A replica whose data is older than this, such as 30s, leaves `NAME-ro` and `NAME-r` until its lag has fallen to half of that.
+    /// Sessions that are open stay. If all replicas are that far behind, `NAME-ro` refuses connections. Without it: no limit.
+    #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]{0,5}(s|m|h)$')").message("maxReplicaLag must be a duration of at least one second, such as 30s"))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 2, max = 7))]
+    pub max_replica_lag: Option<String>,
 }
 
 /// What a Service has that pgherd does not decide. Fields mean what they mean in Kubernetes.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     failovers::{EarlierFailover, ElectionStatus, FailoverCandidate, LastFailover},
-    members::{DivergentStatus, MemberProgress, MemberSource, MemberStatus, VolumeUsage},
+    members::{DivergentStatus, MemberIncident, MemberProgress, MemberSource, MemberStatus, VolumeUsage},
 };
 use super::{ClusterDeletionPolicy, MigrationStatus, ReplicaSource, RolloutStatus, SynchronousMode, UpgradeStatus};
 use crate::v1alpha1::shared::Condition;

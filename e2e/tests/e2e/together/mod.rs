@@ -7,6 +7,7 @@ mod deletion;
 mod encryption;
 mod examples;
 mod guard;
+mod health;
 mod import;
 mod incremental;
 mod job_pods;

@@ -1,7 +1,7 @@
 //! `kubectl pgherd` as a script uses it: every verb on one cluster, with Kubernetes' roles `view` and `edit`.
 
 mod away;
-mod call;
+pub(super) mod call;
 mod report;
 
 use pgherd_e2e::{

@@ -87,8 +87,10 @@ async fn ready(State(probes): State<Arc<Probes>>, Query(asked): Query<Asked>) ->
 fn is_read_from(status: &InstanceStatus, somebody_leads: bool, was_read_from: bool) -> bool {
     let is_streaming = status.receiver.as_ref().is_some_and(|receiver| receiver.streaming);
     let is_deaf = status.silence.as_ref().is_some_and(|silence| silence.ms >= DEAF_MS);
+    let is_too_stale = status.health.lag.is_some_and(|lag| lag.is_withdrawn);
     match status.phase {
         _ if status.refuses_clients => false,
+        Phase::Replica | Phase::Sealed if is_too_stale => false,
         Phase::Replica if is_streaming => status.postgres_up,
         Phase::Replica | Phase::Sealed => status.postgres_up && was_read_from && !(is_deaf && somebody_leads),
         Phase::Promoting => was_read_from,

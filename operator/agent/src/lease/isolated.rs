@@ -6,7 +6,10 @@
 use std::{io, sync::Arc};
 
 use futures::future::BoxFuture;
-use pgherd_core::cluster::register::{LeaseView, Position, Register};
+use pgherd_core::{
+    cluster::register::{LeaseView, Position, Register},
+    postgres::lsn::Lsn,
+};
 use tokio::runtime::{Handle, Runtime};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -76,5 +79,9 @@ impl RegisterStore for IsolatedRegister {
 
     fn watched(&self) -> Option<(String, Boottime)> {
         self.register.watched()
+    }
+
+    fn watched_position(&self) -> Option<Lsn> {
+        self.register.watched_position()
     }
 }

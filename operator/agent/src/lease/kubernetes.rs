@@ -156,6 +156,10 @@ impl RegisterStore for std::sync::Arc<KubernetesRegister> {
     fn watched(&self) -> Option<(String, Boottime)> {
         self.watch.last_version()
     }
+
+    fn watched_position(&self) -> Option<Lsn> {
+        self.watch.last_position()
+    }
 }
 
 /// The Lease with this register in it, renewed now.

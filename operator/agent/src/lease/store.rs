@@ -11,7 +11,10 @@ use std::{
 };
 
 use futures::{FutureExt, future::BoxFuture};
-use pgherd_core::cluster::register::{LeaseView, Position, Register};
+use pgherd_core::{
+    cluster::register::{LeaseView, Position, Register},
+    postgres::lsn::Lsn,
+};
 use tokio::{
     sync::{Notify, watch},
     time::timeout,
@@ -82,6 +85,10 @@ pub trait RegisterStore: Send + Sync + 'static {
     fn changed(&self) -> BoxFuture<'_, ()>;
     /// The version that a watch showed last, and when it came.
     fn watched(&self) -> Option<(String, Boottime)> {
+        None
+    }
+    /// What the primary had flushed at the last renewal that a watch showed.
+    fn watched_position(&self) -> Option<Lsn> {
         None
     }
 }

@@ -13,7 +13,10 @@ use kube::{
     Api, ResourceExt,
     runtime::{WatchStreamExt, watcher, watcher::Event},
 };
-use pgherd_core::cluster::register::REGISTER_ANNOTATION;
+use pgherd_core::{
+    cluster::register::{LSN_ANNOTATION, REGISTER_ANNOTATION},
+    postgres::lsn::Lsn,
+};
 use tokio::{
     sync::Notify,
     time::{Instant, timeout, timeout_at},
@@ -37,6 +40,7 @@ pub(super) struct LeaseWatch {
 struct Shown {
     register: Option<String>,
     version: Option<(String, Boottime)>,
+    position: Option<Lsn>,
     /// Each renewal puts the next read off.
     read_at: Option<Instant>,
 }
@@ -67,6 +71,7 @@ impl LeaseWatch {
             shown.version = version.map(|version| (version, Boottime::now()));
             shown.read_at = Some(Instant::now() + RENEWED_WITHIN);
         }
+        shown.position = lease.annotations().get(LSN_ANNOTATION).and_then(|text| text.parse().ok());
         if shown.register.as_ref() != register {
             shown.register = register.cloned();
             self.hint.notify_one();
@@ -86,6 +91,10 @@ impl LeaseWatch {
 
     pub(super) fn last_version(&self) -> Option<(String, Boottime)> {
         self.shown().version.clone()
+    }
+
+    pub(super) fn last_position(&self) -> Option<Lsn> {
+        self.shown().position
     }
 
     fn shown(&self) -> MutexGuard<'_, Shown> {

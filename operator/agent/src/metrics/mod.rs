@@ -4,7 +4,7 @@
 mod custom;
 pub mod queries;
 mod questions;
-mod role;
+pub(crate) mod role;
 mod scrape;
 mod server;
 #[cfg(test)]

@@ -40,7 +40,7 @@ pub(super) async fn keep_role(agent: Arc<Agent>) {
 }
 
 /// Makes the role, or takes back what it should not have. It has no password: it gets in over the unix socket alone.
-pub(super) async fn ensure_role(session: &Session) -> Result<(), SqlError> {
+pub(crate) async fn ensure_role(session: &Session) -> Result<(), SqlError> {
     let present = session.query("SELECT 1 FROM pg_roles WHERE rolname = $1", &[&METRICS_ROLE]).await?;
     let verb = if present.is_empty() { "CREATE" } else { "ALTER" };
     let statements = format!(

@@ -13,13 +13,14 @@ use std::{
 };
 
 use nix::fcntl::{FcntlArg, fcntl};
-use pgherd_core::agent_api::{PlainRefusals, REPLICATION_ROLE};
+use pgherd_core::agent_api::PlainRefusals;
 use tokio::{
     io::{AsyncRead, AsyncReadExt},
     process::ChildStderr,
 };
 
-use super::sql::SUPERUSER;
+use super::{log_clues::Clues, plain_clients::PlainClients};
+use crate::clock::Boottime;
 
 /// Bytes that are read and passed on at once.
 const PIECE: usize = 64 << 10;
@@ -46,7 +47,8 @@ pub struct LogWatch {
     ran_out_of_wal: AtomicBool,
     last_transaction: Mutex<Option<String>>,
     last_fatal: Mutex<Option<String>>,
-    plain_refusals: Mutex<PlainRefusals>,
+    plain_clients: Mutex<PlainClients>,
+    pub clues: Clues,
 }
 
 impl LogWatch {
@@ -99,11 +101,12 @@ impl LogWatch {
     /// Clients that were refused for coming without TLS.
     #[must_use]
     pub fn plain_refusals(&self) -> PlainRefusals {
-        self.plain_refusals.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.plain_clients).refusals.clone()
     }
 
     fn note_line(&self, line: &[u8]) {
         let line = String::from_utf8_lossy(line);
+        self.clues.note_line(&line);
         if is_cancelled_wait(&line) {
             self.cancelled_waits.fetch_add(1, Ordering::SeqCst);
         }
@@ -124,21 +127,9 @@ impl LogWatch {
             && !text.contains("the database system is ")
         {
             *lock(&self.last_fatal) = Some(text.trim_end().to_owned());
-            if let Some(client) = find_plain_client(text) {
-                let mut refusals = self.plain_refusals.lock().unwrap_or_else(PoisonError::into_inner);
-                refusals.count = refusals.count.saturating_add(1);
-                refusals.last = client;
-            }
+            lock(&self.plain_clients).note(text, Boottime::now());
         }
     }
-}
-
-/// `pg_hba.conf rejects connection for host "10.0.0.7", user "app", database "app", no encryption` (`auth.c`). Superuser and replicas need TLS in
-/// any case.
-fn find_plain_client(message: &str) -> Option<String> {
-    let (_, client) = message.trim_end().strip_suffix(", no encryption")?.split_once(" for host ")?;
-    let own = [SUPERUSER, REPLICATION_ROLE].iter().any(|role| client.contains(&format!(", user \"{role}\", ")));
-    (!own && !message.contains("replication connection")).then(|| format!("host {client}"))
 }
 
 /// The severity is PostgreSQL's own word: `lc_messages` is fixed, and a statement that quotes the text has another one.
@@ -152,8 +143,8 @@ fn is_cancelled_wait(line: &str) -> bool {
     CANCELLED.contains(&text.trim_end())
 }
 
-fn lock(text: &Mutex<Option<String>>) -> MutexGuard<'_, Option<String>> {
-    text.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The postmaster's words (`LogChildExit`) for a startup process that failed. By signal 9 somebody killed it, for its memory most likely.
@@ -208,6 +199,7 @@ async fn pass_on(mut stderr: impl AsyncRead + Unpin, watch: Arc<LogWatch>, out: 
     while let Ok(length) = stderr.read(&mut piece).await {
         let bytes = piece.get(..length).unwrap_or_default();
         if bytes.is_empty() {
+            watch.clues.note_end();
             return;
         }
         lines.feed(bytes, |line| watch.note_line(line));
@@ -257,21 +249,6 @@ mod tests {
         for line in [USER, &format!("2026-11-23 12:00:00 UTC [7] app@app/psql {USER}"), &verbose, &end] {
             assert!(is_cancelled_wait(line), "{line}");
         }
-    }
-
-    #[test]
-    fn a_client_without_tls_is_known_and_whoever_needs_it_in_any_case_is_not() {
-        let line = |user: &str, end: &str| {
-            format!(r#"pg_hba.conf rejects connection for host "10.0.0.7", user "{user}", database "app", {end}"#)
-        };
-        let expected = r#"host "10.0.0.7", user "app", database "app""#;
-        assert_eq!(find_plain_client(&line("app", "no encryption\n")).as_deref(), Some(expected));
-        assert_eq!(find_plain_client(&line("app", "SSL encryption")), None);
-        assert_eq!(find_plain_client(&line("postgres", "no encryption")), None);
-        assert_eq!(
-            find_plain_client("pg_hba.conf rejects replication connection for host \"x\", user \"a\", no encryption"),
-            None
-        );
     }
 
     #[test]

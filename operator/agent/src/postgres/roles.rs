@@ -13,7 +13,7 @@ use pgherd_core::{
 };
 
 use super::{
-    sql::{Session, SqlError},
+    sql::{SUPERUSER, Session, SqlError},
     verifier::choose_verifier,
 };
 use crate::{agent::Agent, layout::Layout};
@@ -98,6 +98,25 @@ pub struct WantedRoles {
 /// In the database `postgres`: what a client's password is checked against, for poolers. Superusers come to the server itself.
 pub const FIND_VERIFIER: &str = "pgherd_pooler.find_verifier";
 
+/// What pg_rewind calls on its source, all in `pg_catalog`.
+pub const REWIND_FUNCTIONS: [&str; 4] = [
+    "pg_ls_dir(text, boolean, boolean)",
+    "pg_stat_file(text, boolean)",
+    "pg_read_binary_file(text)",
+    "pg_read_binary_file(text, bigint, bigint, boolean)",
+];
+
+/// Makes the poolers' role and its function anew, whatever somebody has done to their owner, definition or settings.
+pub async fn replace_pooler(session: &Session) -> Result<(), RolesError> {
+    let role = POOLER_ROLE;
+    session.execute(&format!("SET synchronous_commit = local; DROP FUNCTION IF EXISTS {FIND_VERIFIER}(name)")).await?;
+    ensure_pooler(session).await?;
+    let statements = format!(
+        "ALTER SCHEMA {role} OWNER TO {SUPERUSER}; ALTER ROLE {role} RESET ALL; ALTER ROLE {role} IN DATABASE postgres RESET ALL"
+    );
+    Ok(session.execute(&statements).await?)
+}
+
 /// Makes the poolers' role and its function.
 pub async fn ensure_pooler(session: &Session) -> Result<(), RolesError> {
     let role = POOLER_ROLE;
@@ -131,12 +150,7 @@ pub async fn ensure_replication_role(session: &Session) -> Result<(), RolesError
         "SET synchronous_commit = local; {create} ROLE {role} LOGIN REPLICATION NOSUPERUSER; \
          GRANT CONNECT ON DATABASE postgres TO {role};"
     );
-    for function in [
-        "pg_ls_dir(text, boolean, boolean)",
-        "pg_stat_file(text, boolean)",
-        "pg_read_binary_file(text)",
-        "pg_read_binary_file(text, bigint, bigint, boolean)",
-    ] {
+    for function in REWIND_FUNCTIONS {
         statements.push_str(&format!(" GRANT EXECUTE ON FUNCTION pg_catalog.{function} TO {role};"));
     }
     // So that a rewind can have the new timeline written into the source's control file first; and, from PostgreSQL 16 on, so that it

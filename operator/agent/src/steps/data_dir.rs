@@ -13,6 +13,7 @@ use crate::{
     agent::Agent,
     decide::DataView,
     error::StepError,
+    health::checksums,
     layout::Layout,
     local_state::{FILE_NAME, LocalState, LocalStateError, sync_folder, write_durably},
     postgres::wal_volume::is_without_wal,
@@ -127,6 +128,10 @@ pub fn observe_reason(layout: &Layout) -> Option<String> {
 /// Writes who the data directory is and removes the marker: from here on it may be started.
 pub fn complete(agent: &Agent, local: &LocalState, system_id: &str) -> Result<(), StepError> {
     local.write(&agent.layout.pgdata)?;
+    // pg_rewind copies only what has changed, so damaged pages stay.
+    if read_marker(&agent.layout).is_some_and(|marker| marker.purpose != Purpose::Rewind) {
+        checksums::forget(agent)?;
+    }
     let path = agent.layout.building_marker();
     fs::remove_file(&path).and_then(|()| sync_folder(&agent.layout.volume)).map_err(|source| StepError::Files {
         action: "remove",

@@ -22,6 +22,7 @@ pub mod replay_end;
 pub mod seal;
 pub mod stop;
 mod subscriptions;
+pub mod unreadable;
 pub mod upgrade;
 pub mod upstream;
 

@@ -10,6 +10,7 @@ mod declared_roles;
 mod divergence;
 mod failsafe;
 mod fencing;
+mod health;
 mod imports;
 mod in_place;
 mod initdb;

@@ -156,6 +156,9 @@ pub struct InstanceConfig {
     /// Roles of `spec.roles` whose passwords something else rotates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub external_passwords: Vec<String>,
+    /// Clients don't read from a replica whose lag is above this many milliseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_replica_lag_ms: Option<u64>,
     /// Memory and volume of each instance.
     #[serde(default)]
     pub size: InstanceSize,
@@ -205,6 +208,7 @@ impl InstanceConfig {
             has_pooler: false,
             has_client_ca: false,
             external_passwords: Vec::new(),
+            max_replica_lag_ms: None,
             size: InstanceSize::default(),
             bootstrap,
             initdb: InitdbOptions::default(),

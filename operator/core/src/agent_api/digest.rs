@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use super::{InstanceStatus, VolumeRoom};
+use super::{InstanceStatus, ReplicaLag, VolumeRoom};
 use crate::postgres::lsn::Lsn;
 
 /// An agent answers after this time although nothing has changed.
@@ -29,6 +29,7 @@ impl InstanceStatus {
         for room in [&mut steady.volume, &mut steady.wal_volume].into_iter().flatten() {
             *room = VolumeRoom { size: VOLUME_STEPS, free: room.free.saturating_mul(VOLUME_STEPS) / room.size.max(1) };
         }
+        steady.health.lag = steady.health.lag.map(ReplicaLag::coarse);
         let archive = &mut steady.archive;
         archive.last_archived.iter_mut().for_each(String::clear);
         (archive.last_archived_lsn, archive.last_archived_at_ms) = (None, None);
@@ -48,6 +49,7 @@ mod tests {
         let mut status = json!({"pod": "a", "podUid": "u", "bootNonce": "n", "phase": "Replica", "postgresUp": true,
             "isPrimary": false, "term": 1, "sealedTerm": 1, "receivedLsn": "0/1", "volume": {"size": 100, "free": 22},
             "receiver": {"streaming": true, "silentMs": 1, "upstream": "b"}, "archive": {"lastArchived": "1", "lastError": null},
+            "health": {"lag": {"ms": 0, "standingMs": 0, "isStalled": false}, "checksumFailures": 0},
             "standbys": [{"member": "m", "state": "streaming", "flushLsn": "0/1", "replayLsn": "0/1"}]});
         *status.pointer_mut(pointer).unwrap() = value;
         serde_json::from_value::<InstanceStatus>(status).unwrap().digest()
@@ -61,6 +63,11 @@ mod tests {
             ("/receiver/silentMs", json!(900), false),
             ("/archive/lastArchived", json!("2"), false),
             ("/volume/free", json!(20), false),
+            ("/health/lag/ms", json!(4_999), false),
+            ("/health/lag/standingMs", json!(4_999), false),
+            ("/health/lag/ms", json!(5_000), true),
+            ("/health/lag/isStalled", json!(true), true),
+            ("/health/checksumFailures", json!(1), true),
             ("/volume/free", json!(19), true),
             ("/archive/lastError", json!("denied"), true),
             ("/receiver/streaming", json!(false), true),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{archive::ArchiveStatus, promise::Promise, slowness::Slowness, upgrade::UpgradeReport};
+use super::{archive::ArchiveStatus, health::Health, promise::Promise, slowness::Slowness, upgrade::UpgradeReport};
 use crate::{
     cluster::register::{MemberId, Term},
     postgres::{
@@ -235,6 +235,9 @@ pub struct InstanceStatus {
     /// The archiver, on the primary.
     #[serde(default)]
     pub archive: ArchiveStatus,
+    /// Faults that clients notice although PostgreSQL runs.
+    #[serde(default)]
+    pub health: Health,
     /// The promise in force not to take part in a failover against the holder; none once it has run out.
     #[serde(default, rename = "vouch", skip_serializing_if = "Option::is_none")]
     pub promise: Option<Promise>,

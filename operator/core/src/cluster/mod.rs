@@ -9,6 +9,7 @@ pub mod failover;
 pub mod failsafe;
 pub mod force;
 pub mod in_place;
+pub mod lag;
 pub mod observation;
 pub mod preferred;
 pub mod promotions;

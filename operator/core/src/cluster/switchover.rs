@@ -162,7 +162,7 @@ fn best(
         }
     }
     // The sort keeps the order of names within one step of lag.
-    found.sort_by_key(|(_, lag)| lag / SAME_LAG);
+    found.sort_by_key(|(pod, lag)| (is_stalled(input.view, pod), lag / SAME_LAG));
     match (found.into_iter().next(), waiting.is_empty()) {
         (Some(candidate), _) => Ok(candidate),
         (None, false) => Err(Unfit::Yet(waiting.join("; "))),
@@ -183,6 +183,11 @@ fn fitness(input: &SwitchoverInput<'_>, holder: &Holder, primary: &InstanceStatu
         return never(format!("{pod} can't become primary: {why}"));
     }
     let Some(status) = view.status else { return yet(format!("{pod} does not answer")) };
+    if status.health.checksum_failures > 0 {
+        return never(format!(
+            "{pod} can't become primary: pages on its volume have failed their checksum, so rebuild it first"
+        ));
+    }
     match status.phase {
         Phase::Replica if status.postgres_up && !status.is_primary => {}
         Phase::Replica | Phase::Starting | Phase::Rewinding | Phase::Sealed => {
@@ -203,6 +208,11 @@ fn fitness(input: &SwitchoverInput<'_>, holder: &Holder, primary: &InstanceStatu
         return yet(format!("{pod} has more than {} of WAL to replay", render_bytes(MAX_REPLAY_LAG)));
     }
     Ok(lag)
+}
+
+/// Such a replica can take over, but only by ending the queries that block its replay.
+fn is_stalled(view: &ClusterView<'_>, pod: &str) -> bool {
+    view.pods.get(pod).and_then(|pod| pod.status?.health.lag).is_some_and(|lag| lag.is_stalled)
 }
 
 fn is_voter(set: &VoterSet, member: Option<&MemberId>) -> bool {

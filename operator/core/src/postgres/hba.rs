@@ -113,14 +113,14 @@ fn render_expression(name: &str) -> String {
 }
 
 /// Renders pg_ident.conf: over the unix socket the operating system user that runs PostgreSQL may be the superuser, and so any role; before
-/// PostgreSQL 16 there is no word for that, and the role of the metrics is named.
+/// PostgreSQL 16 there is no word for that, and the roles that the agent uses are named.
 #[must_use]
 pub fn render_ident(os_user: &str, version: u32) -> String {
     let mut text = "# Written by pgherd at every start; changes are lost.\n".to_owned();
     for role in CERTIFIED_ROLES {
         text.push_str(&format!("{SUBJECT_MAP} \"CN={role}\" {role}\n"));
     }
-    let roles: &[&str] = if version >= KNOWS_EXPRESSIONS { &["all"] } else { &[METRICS_ROLE, SUPERUSER] };
+    let roles: &[&str] = if version >= KNOWS_EXPRESSIONS { &["all"] } else { &[METRICS_ROLE, POOLER_ROLE, SUPERUSER] };
     for role in roles {
         text.push_str(&format!("{IDENT_MAP} {} {role}\n", quote_hba_field(os_user)));
     }

@@ -8,6 +8,12 @@ use crate::{error::FIND_OPERATOR, json::Fields};
 /// The one trouble that no operator can report.
 pub(super) const NO_OPERATOR: &str = "NoOperator";
 
+/// The primary can't be rebuilt, since there is no other instance to copy from.
+const PRIMARY_FAILED: &str = "read its log: `kubectl logs POD -c postgres`; if its data is lost, restore a backup: \
+    `kubectl pgherd restore CLUSTER --to TIME`";
+/// A replay stands still although no client is in its way.
+const NO_BLOCKER: &str = "remove the cause that the message names, or restart the replica: `kubectl delete pod POD`";
+
 /// A placeholder stays where the status does not tell the name.
 pub(super) fn advise(cluster: &Value, word: &str, message: &str) -> String {
     let word = match cluster.condition(FAILOVER_BLOCKED, "True") {
@@ -28,14 +34,21 @@ pub(super) fn advise(cluster: &Value, word: &str, message: &str) -> String {
             false => format!("correct the Secret; no restart is needed: `kubectl edit secret {secret}`"),
         };
     }
+    let blocker = pod.and_then(|pod| cluster.member(pod).number("blockingPid"));
     let action = match reason.help().action {
+        _ if reason == Reason::InstanceFailed && pod.is_some() && pod == cluster.given("status.primary") => {
+            PRIMARY_FAILED
+        }
+        _ if reason == Reason::ReplayStalled && blocker.is_none() => NO_BLOCKER,
         // It has lasted too long for that.
         action if action.starts_with("wait") => "see what holds it up: `kubectl describe pod POD`",
         action => action,
     };
-    let secret = message.split_once("Secret ").and_then(|(_, rest)| rest.split([' ', ':', ',']).next());
+    let named = |kind| message.split_once(kind).and_then(|(_, rest): (_, &str)| rest.split([' ', ':', ',']).next());
     action
-        .replace("secret NAME", &format!("secret {}", secret.unwrap_or("NAME")))
+        .replace("secret NAME", &format!("secret {}", named("Secret ").unwrap_or("NAME")))
+        .replace("pgbs NAME", &format!("pgbs {}", named("BackupSchedule ").unwrap_or("NAME")))
+        .replace("PID", &blocker.map_or("PID".to_owned(), |pid| pid.to_string()))
         .replace("CLUSTER", cluster.name())
         .replace("POD", pod.unwrap_or("POD"))
 }

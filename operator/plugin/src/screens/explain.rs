@@ -30,7 +30,15 @@ pub(crate) fn explain(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
         lines.extend(trouble.advice.iter().flat_map(|advice| draw_advice(advice, style)));
     }
     lines.extend(failovers::draw(cluster, style));
-    if lines.is_empty() { draw_verdict(diagnosis, style) } else { lines }
+    if lines.is_empty() {
+        lines = draw_verdict(diagnosis, style);
+    }
+    for hint in &diagnosis.hints {
+        lines.push(clean(&format!("hint: {}{}", hint.reason, time::since(hint.since, &style.now))));
+        lines.extend(style.indent(&hint.message));
+        lines.extend(hint.advice.iter().flat_map(|advice| draw_advice(advice, style)));
+    }
+    lines
 }
 
 /// A command is never wrapped: its first half, pasted, would run without `--context`.

@@ -21,10 +21,21 @@ pub(super) fn draw(cluster: &Value, width: Option<usize>) -> Vec<String> {
         let volumes = [("volume", "disk"), ("walVolume", "WAL disk")].into_iter().filter_map(|(field, name)| {
             member[field].number("usedPercent").filter(|used| *used >= FULL).map(|used| format!("{name} {used}% full"))
         });
-        let notes: Vec<String> = volumes.chain(describe_work(member)).collect();
+        let damage = member.number("checksumFailures").map(|count| format!("{count} CHECKSUM FAILURE(S)"));
+        let notes: Vec<String> =
+            damage.into_iter().chain(describe_lag(member)).chain(volumes).chain(describe_work(member)).collect();
         vec![format!("  {pod}"), state.to_owned(), member.text("node").to_owned(), notes.join(", ")]
     };
     table(&list_pods(cluster).into_iter().map(row).collect::<Vec<_>>(), width)
+}
+
+/// The operator reports a lag below five seconds as 0.
+fn describe_lag(member: &Value) -> Option<String> {
+    Some(match (member.number("lagSeconds")?, member.number("lagBytes")) {
+        (0, _) => "lag under 5 s".to_owned(),
+        (seconds, None) => format!("lag {}", time::span(seconds)),
+        (seconds, Some(bytes)) => format!("lag {} ({})", time::span(seconds), size(bytes)),
+    })
 }
 
 /// The pods that exist or are asked for, by ordinal.

@@ -10,7 +10,7 @@ use super::{
     style::{Style, mark},
 };
 use crate::{
-    diagnosis::{Diagnosis, State},
+    diagnosis::{Diagnosis, State, describe_missing_backups},
     json::Fields,
     time,
 };
@@ -32,6 +32,10 @@ pub(crate) fn status(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
     {
         lines.extend(fact.iter().flat_map(|fact| wrap(fact, &format!("{label:12}"), &" ".repeat(12), style.width)));
     }
+    // The verdict already says that there are no backups.
+    for hint in diagnosis.hints.iter().filter(|hint| hint.reason != Reason::NotConfigured) {
+        lines.extend(wrap(&hint.message, &format!("{:12}", "hint"), &" ".repeat(12), style.width));
+    }
     lines.extend(find_next(diagnosis).map(|command| format!("{:12}{}", "next", style.command(&command))));
     lines
 }
@@ -50,7 +54,7 @@ pub(super) fn draw_verdict(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<Stri
     let verdict = match diagnosis.state {
         _ if diagnosis.needs_you() => "Needs you.",
         State::Stopped if diagnosis.is_well() => "",
-        State::Writes if diagnosis.is_well() => "All is well.",
+        State::Writes if diagnosis.is_well() => describe_missing_backups(diagnosis.cluster).unwrap_or("All is well."),
         _ => "Goes on by itself.",
     };
     let state = format!("{} {state}.", diagnosis.cluster.name());

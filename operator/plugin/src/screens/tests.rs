@@ -1,5 +1,7 @@
 //! Screens of a real object, changed into each state.
 
+mod health;
+
 use jiff::{SignedDuration, Zoned};
 use pgherd_crds::Reason;
 
@@ -223,6 +225,7 @@ fn the_list_begins_with_the_worst_and_colours_it() {
     let trouble = json!({"reason": "FailingOver", "message": "why", "since": "2026-12-18T01:59:59Z", "needsYou": false, "do": null});
     let expected = json!({
         "cluster": "old", "namespace": null, "primary": "old-0", "state": "noWrites", "needsYou": false, "troubles": [trouble],
+        "hints": [],
     });
     assert_eq!(summary(&diagnoses[0], &style(None)), expected);
 }

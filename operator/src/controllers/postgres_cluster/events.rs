@@ -1,5 +1,6 @@
 //! Which transitions of a cluster are worth an Event: each once, when the status that shows it is written.
 
+mod incidents;
 mod moved_in;
 mod upgrade;
 
@@ -9,8 +10,9 @@ use pgherd_crds::{
     PostgresClusterStatus, Reason,
     v1alpha1::{
         conditions::{
-            ARCHIVING, BACKUP_HEALTHY, CERTIFICATES_CURRENT, FAILOVER_BLOCKED, INSTANCES_CURRENT, POOLER_AVAILABLE,
-            PRIMARY_AVAILABLE, READY, RECOVERY_SKIPPED, SPEC_FOLLOWED, STALLED, VOLUMES_HAVE_ROOM, VOLUMES_STAY,
+            ARCHIVING, BACKUP_HEALTHY, CERTIFICATES_CURRENT, DATA_INTACT, FAILOVER_BLOCKED, INSTANCES_CURRENT,
+            POOLER_AVAILABLE, PRIMARY_AVAILABLE, READY, RECOVERY_SKIPPED, REPLICAS_READY, SPEC_FOLLOWED, STALLED,
+            VOLUMES_HAVE_ROOM, VOLUMES_STAY,
         },
         postgres_cluster::{LastFailover, MemberStatus},
         shared::Condition,
@@ -18,7 +20,9 @@ use pgherd_crds::{
 };
 
 /// Reasons that are a warning under their own name, by condition and with the Event's action.
-const WARNINGS: [(&str, &str, &[Reason]); 7] = [
+const WARNINGS: [(&str, &str, &[Reason]); 9] = [
+    (REPLICAS_READY, "Observe", &[Reason::ReplayStalled]),
+    (DATA_INTACT, "Observe", &[Reason::ReplicaDamaged, Reason::PrimaryDamaged, Reason::AllInstancesDamaged]),
     (
         INSTANCES_CURRENT,
         "Apply",
@@ -29,7 +33,7 @@ const WARNINGS: [(&str, &str, &[Reason]); 7] = [
     (VOLUMES_STAY, "Observe", &[Reason::ClaimDeleted, Reason::ReplicaClaimDeleted]),
     (VOLUMES_HAVE_ROOM, "Observe", &[Reason::VolumeNearlyFull]),
     (BACKUP_HEALTHY, "Observe", &[Reason::BackupGone, Reason::WalMissing, Reason::EarlierDatabase]),
-    (POOLER_AVAILABLE, "Observe", &[Reason::PoolerFailing]),
+    (POOLER_AVAILABLE, "Observe", &[Reason::PoolerFailing, Reason::PoolerLoginFails]),
 ];
 
 /// An Event to publish.
@@ -127,7 +131,9 @@ fn decide_of_conditions(old: &PostgresClusterStatus, new: &PostgresClusterStatus
     if let Some(condition) = became(old, new, ARCHIVING, "False").filter(|_| old.condition(ARCHIVING).is_some()) {
         push(EventType::Warning, "ArchivingFailed", "Observe", condition.message.clone());
     }
-    for (reason, note) in moved_in::decide(old, new).into_iter().chain(upgrade::decide(old, new)) {
+    for (reason, note) in
+        moved_in::decide(old, new).into_iter().chain(upgrade::decide(old, new)).chain(incidents::decide(old, new))
+    {
         push(EventType::Warning, reason, "Observe", note);
     }
     if let Some(condition) = became(old, new, READY, "True") {

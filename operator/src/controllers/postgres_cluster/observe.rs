@@ -29,7 +29,7 @@ use pgherd_core::{
     },
 };
 use pgherd_crds::{
-    Backup,
+    Backup, BackupSchedule,
     names::{self, keys},
 };
 use tokio::time::{Instant, timeout};
@@ -82,6 +82,8 @@ pub struct Observed {
     pub pooler: ObservedPooler,
     /// The cluster's Backup objects.
     pub backups: Vec<Arc<Backup>>,
+    /// The cluster's BackupSchedules.
+    pub schedules: Vec<Arc<BackupSchedule>>,
     /// What pods are made from now.
     pub template: ObservedTemplate,
     /// Why Kubernetes makes no pod for an instance that has none.
@@ -228,6 +230,7 @@ pub async fn observe(
         growing,
         pooler: pooler.as_deref().map(observe_pooler).unwrap_or_default(),
         backups,
+        schedules: context.stores.schedules.of_cluster(&cluster.namespace, &cluster.name),
         template,
         refusal,
         draining,

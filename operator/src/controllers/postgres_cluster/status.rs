@@ -1,6 +1,6 @@
 //! The status of a cluster, from what was seen and done. Pure but for the one patch.
 //!
-//! It holds nothing that changes while a cluster is settled (no LSN, no lag, no time of the last look), and it says Ready
+//! It holds nothing that changes while a cluster is settled (no LSN, no small lag, no time of the last look), and it says Ready
 //! only while that is so.
 
 pub mod attention;
@@ -10,12 +10,14 @@ pub mod conditions;
 mod draft;
 mod failovers;
 mod figures;
+mod health;
 pub mod input;
 pub mod members;
 mod overrides;
 pub mod recovery;
 pub mod restore;
 pub mod sample;
+mod schedules;
 pub mod switchover;
 pub mod window;
 mod writer;

@@ -46,6 +46,36 @@ pub struct MemberStatus {
     /// WAL that it had as an earlier primary and that never became part of the cluster's history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub divergent: Option<DivergentStatus>,
+    /// On a replica: the age of the oldest change that it has not replayed. 0 means less than five seconds. It is renewed when it has
+    /// changed by a quarter.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lag_seconds: Option<i64>,
+    /// How much WAL that was when `lagSeconds` was renewed. Absent while `lagSeconds` is 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lag_bytes: Option<i64>,
+    /// On a replica whose replay stands still: the client's process that the replay waits for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub blocking_pid: Option<i32>,
+    /// How often a page on its volume has failed its checksum. The count stays until the instance is rebuilt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checksum_failures: Option<i64>,
+    /// The last time that its PostgreSQL ended because one of its processes was killed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_kill: Option<MemberIncident>,
+    /// The last time that it had to restore pgherd's own roles and their rights.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_repair: Option<MemberIncident>,
+}
+
+/// Something that happened to an instance.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MemberIncident {
+    /// When it happened, RFC 3339.
+    #[schemars(extend("format" = "date-time"))]
+    pub at: String,
+    /// What happened.
+    pub message: String,
 }
 
 /// WAL of an earlier primary that never became part of the cluster's history.

@@ -13,13 +13,13 @@ use tokio::process::{Child, Command};
 use crate::checks::claim;
 
 /// A user who has one role in one namespace, and is named after it.
-pub(super) struct Plugin {
+pub(crate) struct Plugin {
     namespace: String,
     role: &'static str,
 }
 
 impl Plugin {
-    pub(super) async fn with_role(namespace: &str, role: &'static str) -> Result<Self> {
+    pub(crate) async fn with_role(namespace: &str, role: &'static str) -> Result<Self> {
         kubectl(namespace, &["create", "rolebinding", role, "--clusterrole", role, "--user", role]).await?;
         until("the role to hold", PATIENCE, async || {
             kubectl(namespace, &["get", "pgc", "--as", role]).await.map(Look::Done)
@@ -36,7 +36,7 @@ impl Plugin {
         Ok(Call { line: line.to_owned(), child: command.spawn()? })
     }
 
-    pub(super) async fn expect(&self, line: &str, exit_code: i32, words: &str) -> Result<()> {
+    pub(crate) async fn expect(&self, line: &str, exit_code: i32, words: &str) -> Result<()> {
         self.start(line)?.expect(exit_code, words).await
     }
 }

@@ -83,6 +83,7 @@ pub(crate) fn empty_agent(ordinal: u32) -> InstanceStatus {
         source: None,
         progress: None,
         archive: Default::default(),
+        health: Default::default(),
         promise: None,
         admits_clients: false,
         cancelled_waits: 0,

@@ -5,6 +5,7 @@ use pgherd_backup::store::name_secret;
 use pgherd_core::agent_api::{ArchiveLook, BackupVerdict, EarlierDatabase};
 use pgherd_crds::{
     Backup, Reason,
+    reasons::Urgency,
     v1alpha1::{
         backup::BackupPhase,
         conditions::{ARCHIVING, BACKUP_HEALTHY, COMPLETED, READY},
@@ -13,13 +14,17 @@ use pgherd_crds::{
 };
 
 use super::{
+    conditions::is_archiving_pending,
     draft::Draft,
     input::StatusInput,
+    schedules::find_next_run,
     window::{find_place, find_reason, list_own, restorable_window},
 };
 
 /// For so long WAL may fail to reach the store before that is no hiccup any more.
 const HICCUP: SignedDuration = SignedDuration::from_mins(10);
+/// A cluster may wait so long for its first scheduled backup before somebody should make one.
+const FIRST_BACKUP_WITHIN: SignedDuration = SignedDuration::from_hours(25);
 /// Reasons that only a look at the store gives or ends.
 const OF_A_LOOK: [Reason; 3] = [Reason::BackupGone, Reason::WalMissing, Reason::EarlierDatabase];
 
@@ -82,7 +87,35 @@ pub(super) fn backup_healthy(input: &StatusInput<'_>) -> Draft {
     if let Some(error) = input.holder_status().and_then(|status| status.archive.window_error.as_ref()) {
         return draft("False", Reason::WindowUnknown, format!("what can be restored is not known: {error}"));
     }
-    draft("False", Reason::NoBackup, explain_none(input))
+    if is_archiving_pending(input) {
+        return draft("False", Reason::ArchivingPending, "backups begin when the instances have restarted".to_owned());
+    }
+    match find_coming_backup(input) {
+        Some(coming) => draft("False", Reason::FirstBackupPending, format!("{}; {coming}", explain_none(input))),
+        None => draft("False", Reason::NoBackup, explain_none(input)),
+    }
+}
+
+/// Why the first backup will be there without anybody's help.
+fn find_coming_backup(input: &StatusInput<'_>) -> Option<String> {
+    let is_running = |backup: &&Backup| {
+        backup.status.as_ref().is_none_or(|status| {
+            let has_ended = matches!(status.phase, Some(BackupPhase::Completed | BackupPhase::Failed));
+            !has_ended && find_reason(status).is_none_or(|reason| reason.help().urgency != Urgency::NeedsYou)
+        })
+    };
+    // The primary finds a completed backup with its next look at the object store.
+    let just_completed = list_own(input).filter_map(|(backup, status)| {
+        let at = status.completed_at.as_ref()?.parse::<Timestamp>().ok()?;
+        (input.now.wall.duration_since(at).abs() < HICCUP).then_some(&**backup)
+    });
+    let backups = input.observed.backups.iter().map(|backup| &**backup).filter(is_running).chain(just_completed);
+    if let Some(name) = backups.filter_map(|backup| backup.metadata.name.as_ref()).min() {
+        return Some(format!("the Backup {name} is under way"));
+    }
+    let (at, schedule) =
+        find_next_run(input).filter(|(at, _)| at.duration_since(input.now.wall) < FIRST_BACKUP_WITHIN)?;
+    Some(format!("the BackupSchedule {schedule} makes the first one at {at}"))
 }
 
 /// The primary's last look, if that was at the present place.

@@ -6,11 +6,13 @@ mod blocked;
 mod changes;
 mod collations;
 mod current;
+mod damage;
 mod parameters;
 mod pooler;
 mod primary;
 mod ready;
 mod replicas;
+mod resources;
 mod roles;
 mod slowness;
 mod stalled;
@@ -29,6 +31,7 @@ use pgherd_crds::{
     },
 };
 
+pub(super) use self::archiving::is_archiving_pending;
 use self::{
     access::{accessible, certificates_current},
     archiving::archiving,
@@ -36,10 +39,12 @@ use self::{
     changes::changes_proceed,
     collations::collations_current,
     current::instances_current,
+    damage::data_intact,
     pooler::{find_awaited, pooler_available},
     primary::primary_available,
     ready::{Parts, build_ready, find_unended, find_unready, find_unrouted},
-    replicas::replicas_ready,
+    replicas::{find_ignored_limit, replicas_ready},
+    resources::resources_requested,
     roles::{find_pending, roles_current},
     slowness::responsive,
     stalled::find_stall,
@@ -50,6 +55,7 @@ use super::{
     draft::{Draft, Why, why},
     input::StatusInput,
     recovery::recovery_skipped,
+    schedules::schedules_healthy,
 };
 use crate::controllers::postgres_cluster::problem::ApplyProblem;
 
@@ -108,6 +114,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     let current = instances_current(input);
     let mut all =
         vec![ready, reconciling, stalled, primary, replicas, current, archiving(input), backups, suspended, blocked];
+    all.extend(data_intact(input, members));
     all.extend(changes_proceed(input));
     all.extend(responsive(input));
     all.extend(volumes::volumes_stay(input));
@@ -116,10 +123,12 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     all.extend(recovery_skipped(input));
     all.extend(accessible(input));
     all.extend(certificates_current(input));
-    all.extend(of_problems(SPEC_FOLLOWED, &input.applied.warnings));
+    all.extend(of_problems(SPEC_FOLLOWED, &input.applied.warnings).or_else(|| find_ignored_limit(input)));
     all.extend(of_problems(MONITORED, &input.applied.monitoring));
     all.extend(pooler);
     all.extend(roles);
+    all.extend(schedules_healthy(input));
+    all.extend(resources_requested(input));
     all
 }
 

@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use pgherd_core::{agent_api::InstanceStatus, cluster::view::receives};
 use pgherd_crds::v1alpha1::postgres_cluster::{EarlierFailover, ElectionStatus, FailoverCandidate, LastFailover};
 
-use super::input::StatusInput;
+use super::{health::find_kill, input::StatusInput};
 
 /// So many are kept beside the last one.
 const EARLIER_KEPT: usize = 9;
@@ -20,7 +20,8 @@ pub(super) fn last_failover(input: &StatusInput<'_>) -> Option<LastFailover> {
     let record = input.memory.last_failover.as_ref().filter(is_newer).or(published)?;
     let outage = input.availability.outage_before(record.term);
     let deleted = outage.filter(|outage| outage.pod_is_gone).map(|_| "its pod was deleted or evicted".to_owned());
-    let cause = record.cause.clone().or_else(|| find_crash(input, record)).or(deleted);
+    let cause =
+        record.cause.clone().or_else(|| find_crash(input, record)).or_else(|| find_kill(input, record)).or(deleted);
     Some(LastFailover {
         divergent_bytes: record.divergent_bytes.or_else(|| divergent_bytes(input, record)),
         without_writes_ms: record.without_writes_ms.or_else(|| measure_outage(input, record)),

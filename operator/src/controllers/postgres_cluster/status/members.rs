@@ -9,6 +9,7 @@ use pgherd_crds::{
 
 use super::{
     figures::{build_progress, build_usage},
+    health::add_health,
     input::StatusInput,
 };
 use crate::controllers::postgres_cluster::observe::ObservedPod;
@@ -34,7 +35,7 @@ fn build_member(input: &StatusInput<'_>, pod: &ObservedPod) -> MemberStatus {
     // A restarted agent has forgotten how the data directory was made; the status has not.
     let remembered =
         before.filter(|before| member.is_some() && before.member == member).and_then(|before| before.source.clone());
-    MemberStatus {
+    let entry = MemberStatus {
         pod: pod.name.clone(),
         role: role.to_owned(),
         phase: format!("{:?}", status.phase),
@@ -49,7 +50,9 @@ fn build_member(input: &StatusInput<'_>, pod: &ObservedPod) -> MemberStatus {
         divergent: status.divergent.as_ref().map(render_divergent),
         message: message.or_else(|| pod.problem.as_ref().map(|problem| problem.message.clone())),
         member,
-    }
+        ..MemberStatus::default()
+    };
+    add_health(input, status, entry)
 }
 
 /// A pod whose agent does not answer: as before for a moment, then what is known without it.
@@ -73,6 +76,9 @@ fn build_silent(input: &StatusInput<'_>, pod: &ObservedPod, before: Option<&Memb
         message: Some(message),
         vouches_for_term: None,
         progress: None,
+        lag_seconds: None,
+        lag_bytes: None,
+        blocking_pid: None,
         ..before
     }
 }

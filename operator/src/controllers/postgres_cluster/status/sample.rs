@@ -1,4 +1,4 @@
-//! The figures of a cluster for Prometheus: the status in numbers, and the lag that has no place in a status.
+//! The figures of a cluster for Prometheus: the status in numbers, and the exact lag, which has no place in a status.
 
 use jiff::Timestamp;
 use pgherd_crds::{
@@ -6,7 +6,7 @@ use pgherd_crds::{
     v1alpha1::conditions::{BACKUP_HEALTHY, FAILOVER_BLOCKED, PRIMARY_AVAILABLE, READY},
 };
 
-use super::{StatusInput, window::archive_lag};
+use super::{StatusInput, health::find_lag, window::archive_lag};
 use crate::telemetry::clusters::ClusterSample;
 
 /// What the round came to.
@@ -20,6 +20,8 @@ pub fn build_sample(input: StatusInput<'_>, status: &PostgresClusterStatus) -> C
         let with_data = replicas.filter(|replica| replica.member.is_some());
         with_data.map(|replica| (replica.pod.clone(), primary.received_lsn.bytes_since(replica.replayed_lsn))).collect()
     });
+    let lags = observed.pods.iter().filter_map(|pod| Some((pod.name.clone(), find_lag(pod.status()?)?)));
+    let failures = status.members.iter().map(|member| (member.pod.clone(), member.checksum_failures.unwrap_or(0)));
     let completed_at = status.last_backup.as_ref().and_then(|backup| backup.completed_at.parse::<Timestamp>().ok());
     let loss = status
         .condition(BACKUP_HEALTHY)
@@ -38,6 +40,9 @@ pub fn build_sample(input: StatusInput<'_>, status: &PostgresClusterStatus) -> C
         attention: status.attention.iter().flat_map(|words| words.split(',')).map(str::to_owned).collect(),
         archive_lag_bytes: primary.and_then(|primary| archive_lag(&primary.archive, primary.received_lsn)),
         lag_bytes: lag_bytes.unwrap_or_default(),
+        lag_seconds: lags.clone().map(|(pod, lag)| (pod, lag.ms / 1_000)).collect(),
+        replay_stalled: lags.map(|(pod, lag)| (pod, u64::from(lag.is_stalled))).collect(),
+        checksum_failures: failures.map(|(pod, count)| (pod, count.unsigned_abs())).collect(),
     }
 }
 

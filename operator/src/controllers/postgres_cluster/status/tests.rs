@@ -2,6 +2,7 @@
 
 mod archiving;
 mod failovers;
+mod health;
 mod outages;
 mod own_history;
 mod ready;

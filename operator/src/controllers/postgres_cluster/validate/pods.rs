@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use pgherd_core::quantity::parse_duration;
 use pgherd_crds::{PostgresClusterSpec, v1alpha1::postgres_cluster::Services};
 
-use super::Problems;
+use super::{Problems, ValidatedCluster};
 
 /// What the pods carry besides PostgreSQL.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -67,7 +68,22 @@ pub(super) fn validate_services(spec: &PostgresClusterSpec, problems: &mut Probl
         template.annotations =
             template.annotations.take().map(|all| check_annotations(all, &field, find_owned, problems));
     }
+    if services.max_replica_lag.as_deref().is_some_and(|text| parse_lag_ms(text).is_none()) {
+        problems.add("spec.services.maxReplicaLag", "must be a duration of at least one second, such as 30s");
+    }
     services
+}
+
+fn parse_lag_ms(text: &str) -> Option<u64> {
+    u64::try_from(parse_duration(text).ok()?.as_millis()).ok().filter(|ms| *ms >= 1_000)
+}
+
+impl ValidatedCluster {
+    /// `spec.services.maxReplicaLag` in milliseconds.
+    #[must_use]
+    pub fn max_replica_lag_ms(&self) -> Option<u64> {
+        parse_lag_ms(self.services.max_replica_lag.as_deref()?)
+    }
 }
 
 /// Notes the fault of an entry; without one the entry is kept.

@@ -4,6 +4,22 @@ use pgherd_backup::store::name_secret;
 use pgherd_crds::{Reason, v1alpha1::conditions::ARCHIVING};
 
 use super::{Draft, StatusInput};
+use crate::controllers::postgres_cluster::decide::changes::rollout::{PENDING, RUNNING};
+
+/// The fields of the spec that a pod takes up only with a restart begin with this if they name a Secret of the object store.
+const STORE_SECRETS: &str = "/backup/";
+
+/// The phase of the rollout that brings the pods the Secrets of the object store, if there is one.
+fn find_secrets_rollout<'a>(input: &'a StatusInput<'_>) -> Option<&'a str> {
+    let rollout = input.rollout()?;
+    let mut secrets = input.cluster.rolled.iter().filter(|(field, _)| field.starts_with(STORE_SECRETS));
+    secrets.any(|(field, name)| rollout.worked.get(field) != Some(name)).then_some(rollout.phase.as_str())
+}
+
+/// The instances are restarting to get the Secrets of the object store. Until then an upload can't succeed, and nothing needs repair.
+pub(in super::super) fn is_archiving_pending(input: &StatusInput<'_>) -> bool {
+    find_secrets_rollout(input) == Some(RUNNING)
+}
 
 pub(super) fn archiving(input: &StatusInput<'_>) -> Draft {
     let Some(store) = &input.cluster.store else {
@@ -25,12 +41,21 @@ pub(super) fn archiving(input: &StatusInput<'_>) -> Draft {
     let worked = archive.last_archived.is_some() || input.was_true(ARCHIVING);
     // The first segment may take minutes, and would fail as the look did.
     let foreseen = archive.first_look_error.as_ref().or(archive.window_error.as_ref()).filter(|_| !worked);
-    if let Some(error) = archive.last_error.as_ref().or(foreseen) {
+    let error = archive.last_error.as_ref().or(foreseen);
+    if is_archiving_pending(input) && !archive.refused && (error.is_some() || !worked) {
+        let message = "archiving begins when the instances have restarted";
+        return Draft::new(ARCHIVING, "Unknown", Reason::ArchivingPending, message);
+    }
+    if let Some(error) = error {
         let mut message = format!("WAL is not archived: {}", name_secret(error, &store.credentials_secret));
         if !keepers.is_empty() {
             message.push_str(&format!("; keep the volumes of {keepers}: they hold WAL that is not archived yet"));
         }
-        let reason = if archive.refused { Reason::ArchiveRefused } else { Reason::ArchiveFailing };
+        let reason = match find_secrets_rollout(input) {
+            _ if archive.refused => Reason::ArchiveRefused,
+            Some(PENDING) => Reason::ArchivingNeedsRestart,
+            _ => Reason::ArchiveFailing,
+        };
         return Draft::new(ARCHIVING, "False", reason, message);
     }
     if !worked {

@@ -35,8 +35,17 @@ pub(super) fn find_stall(input: &StatusInput<'_>) -> Option<Why> {
         match (failed, of_pod) {
             (Some(status), _) => Some(why(Reason::InstanceFailed, format!("{}: {}", pod.name, said(&status.message)))),
             (None, Some(problem)) => Some(why(problem.reason, format!("{}: {}", pod.name, problem.message))),
-            (None, None) => keep_between_back_offs(input, pod),
+            (None, None) => find_repeated_error(input, pod).or_else(|| keep_between_back_offs(input, pod)),
         }
+    })
+}
+
+/// While there is no primary, the other instances' errors are only a consequence of that.
+fn find_repeated_error(input: &StatusInput<'_>, pod: &ObservedPod) -> Option<Why> {
+    let error = pod.status()?.health.repeated_error.as_ref()?;
+    let is_holder = input.observed.holder_pod().is_some_and(|holder| holder.uid == pod.uid);
+    (is_holder || input.primary_available()).then(|| {
+        why(Reason::ErrorRepeats, format!("{}: every attempt for over a minute has failed: {error}", pod.name))
     })
 }
 

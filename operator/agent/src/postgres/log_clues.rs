@@ -1,0 +1,94 @@
+//! Lines of PostgreSQL's log that give [`crate::health`] a reason to look. A client can write any text into the log, so a line alone proves
+//! nothing: it only starts a check.
+
+use std::{
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use pgherd_core::agent_api::{METRICS_ROLE, POOLER_ROLE, REPLICATION_ROLE};
+use tokio::sync::Notify;
+
+use crate::clock::Boottime;
+
+/// After one of its processes was killed, the server ends within this time.
+const ENDS_WITHIN: Duration = Duration::from_secs(30);
+
+/// See the module.
+#[derive(Debug, Default)]
+pub struct Clues {
+    /// A page may have failed its checksum.
+    pub damaged_page: Notify,
+    /// An error may concern one of pgherd's own roles.
+    pub own_role_error: Notify,
+    /// The process that the log last called killed, and when.
+    killed: Mutex<Option<(String, Boottime)>>,
+    /// The server ended because of that.
+    ended_by_kill: Notify,
+}
+
+impl Clues {
+    pub(super) fn note_line(&self, line: &str) {
+        if ["page verification failed", "invalid page in block", "checksum verification fail"]
+            .iter()
+            .any(|words| line.contains(words))
+        {
+            self.damaged_page.notify_one();
+        }
+        // The user of `log_line_prefix` may be missing, but the statement of a failed lookup names the poolers' schema.
+        let is_error = ["ERROR:  ", "FATAL:  ", "STATEMENT:  "].iter().any(|severity| line.contains(severity));
+        if is_error && [POOLER_ROLE, REPLICATION_ROLE, METRICS_ROLE].iter().any(|role| line.contains(role)) {
+            self.own_role_error.notify_one();
+        }
+        if let Some(process) = find_killed_process(line) {
+            *self.killed() = Some((process.to_owned(), Boottime::now()));
+        }
+    }
+
+    /// The last process of the server has closed the log.
+    pub(super) fn note_end(&self) {
+        if self.killed().as_ref().is_some_and(|(_, at)| Boottime::now().since(*at) < ENDS_WITHIN) {
+            self.ended_by_kill.notify_one();
+        }
+    }
+
+    /// Waits until the server ends because a process was killed, and returns PostgreSQL's name for it, such as `server process (PID 71)`.
+    pub async fn await_kill(&self) -> String {
+        loop {
+            self.ended_by_kill.notified().await;
+            if let Some((process, _)) = self.killed().take() {
+                return process;
+            }
+        }
+    }
+
+    fn killed(&self) -> MutexGuard<'_, Option<(String, Boottime)>> {
+        self.killed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The postmaster's words (`LogChildExit`). The next line has the process's query, which may contain secrets and is not kept.
+fn find_killed_process(line: &str) -> Option<&str> {
+    let (_, message) = line.split_once("LOG:  ")?;
+    let (process, _) = message.split_once(" was terminated by signal 9")?;
+    // log_error_verbosity = verbose puts the SQLSTATE before the text.
+    Some(process.trim_start_matches("00000: ")).filter(|process| process.contains(" (PID "))
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn a_kill_counts_only_once_the_server_has_ended() {
+        let clues = Clues::default();
+        clues.note_line("2026-11-24 03:00 GMT [1] LOG:  server process (PID 17) was terminated by signal 6: Aborted");
+        clues.note_end();
+        clues.note_line("2026-11-24 03:00 GMT [1] LOG:  server process (PID 18) was terminated by signal 9: Killed");
+        assert_eq!(clues.await_kill().now_or_never(), None);
+        clues.note_end();
+        assert_eq!(clues.await_kill().now_or_never().as_deref(), Some("server process (PID 18)"));
+    }
+}

@@ -1,0 +1,78 @@
+//! What an instance has found out about faults that clients notice although PostgreSQL runs. Agents of earlier versions report none of it.
+
+use serde::{Deserialize, Serialize};
+
+/// A lag below this many milliseconds is reported as no lag, so that a busy cluster does not change its status all the time.
+pub const NOTICEABLE_LAG_MS: u64 = 5_000;
+
+/// See the module.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Health {
+    /// On a replica: how recent its data is, as of the last answer of PostgreSQL.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lag: Option<ReplicaLag>,
+    /// On a replica whose replay has stood still for some seconds: what the replay waits for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replay_obstacle: Option<ReplayObstacle>,
+    /// How often a page of this data directory has failed its checksum.
+    pub checksum_failures: u64,
+    /// On a primary: PostgreSQL's error when the poolers' role logs in and looks up a password.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pooler_login_error: Option<String>,
+    /// An error that the agent has met at every attempt for a minute or more.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repeated_error: Option<String>,
+    /// The last time that PostgreSQL ended because one of its processes was killed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_kill: Option<Incident>,
+    /// The last time that the agent restored pgherd's own roles and grants.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_repair: Option<Incident>,
+}
+
+/// How recent the data of a replica is. [`crate::cluster::lag`] measures it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ReplicaLag {
+    /// The age of the oldest change that the replica knows of and has not replayed, in milliseconds.
+    pub ms: u64,
+    /// For how long it has had WAL to replay and has replayed none, in milliseconds.
+    pub standing_ms: u64,
+    /// Its replay has stood still for [`crate::cluster::lag::STALLED_AFTER_MS`].
+    pub is_stalled: bool,
+    /// Its lag is above the cluster's limit, or above a minute if the cluster has no limit.
+    pub is_behind: bool,
+    /// The cluster has a limit, and clients must not read from this replica.
+    pub is_withdrawn: bool,
+}
+
+impl ReplicaLag {
+    /// Without the changes that are too small to wake the operator: a lag counts again when it has doubled or halved.
+    #[must_use]
+    pub(super) fn coarse(self) -> Self {
+        let step = (self.ms / NOTICEABLE_LAG_MS).checked_ilog2().map_or(0, |doublings| doublings + 1);
+        Self { ms: u64::from(step), standing_ms: 0, ..self }
+    }
+}
+
+/// What the replay of a replica waits for.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ReplayObstacle {
+    /// A sentence for people. It never contains the text of a query.
+    pub cause: String,
+    /// The client's process that the replay waits for, if there is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub blocking_pid: Option<i32>,
+}
+
+/// Something that happened once.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Incident {
+    /// When, in seconds since the Unix epoch.
+    pub at: i64,
+    /// What happened, for people.
+    pub what: String,
+}

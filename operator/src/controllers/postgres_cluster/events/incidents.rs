@@ -1,0 +1,26 @@
+//! Warnings about what happened once on an instance.
+
+use pgherd_crds::{PostgresClusterStatus, Reason};
+
+/// The reason and the note of each incident that is new in this status.
+pub(super) fn decide(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -> Vec<(&'static str, String)> {
+    let mut events = Vec::new();
+    for member in &new.members {
+        let (pod, before) = (&member.pod, old.members.iter().find(|before| before.pod == member.pod));
+        if let Some(kill) = &member.last_kill
+            && before.is_none_or(|before| before.last_kill != member.last_kill)
+        {
+            let advice = "Raise the memory in spec.resources, or lower work_mem";
+            events.push((
+                Reason::ProcessKilled.as_str(),
+                format!("PostgreSQL on {pod} ended: {}. {advice}", kill.message),
+            ));
+        }
+        if let Some(repair) = &member.last_repair
+            && before.is_none_or(|before| before.last_repair != member.last_repair)
+        {
+            events.push(("OwnRoleRestored", format!("{pod}: {}", repair.message)));
+        }
+    }
+    events
+}

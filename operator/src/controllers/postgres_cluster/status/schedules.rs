@@ -1,0 +1,44 @@
+//! What the cluster's BackupSchedules mean for its status: the condition `SchedulesHealthy`, and when the first backup is due.
+
+use jiff::Timestamp;
+use kube::ResourceExt;
+use pgherd_crds::{
+    BackupSchedule, Reason,
+    reasons::Urgency,
+    v1alpha1::conditions::{READY, RETENTION_HEALTHY, SCHEDULES_HEALTHY, VERIFIED},
+};
+
+use super::{draft::Draft, input::StatusInput};
+
+/// Only there while a schedule needs a person, or while all schedules are suspended.
+pub(super) fn schedules_healthy(input: &StatusInput<'_>) -> Option<Draft> {
+    let schedules = &input.observed.schedules;
+    let faults = schedules.iter().filter_map(|schedule| Some((schedule.name_any(), find_fault(schedule)?)));
+    if let Some((name, (reason, message))) = faults.min_by(|a, b| a.0.cmp(&b.0)) {
+        return Some(Draft::new(SCHEDULES_HEALTHY, "False", reason, format!("BackupSchedule {name}: {message}")));
+    }
+    let name = schedules.iter().map(|schedule| schedule.name_any()).min()?;
+    schedules.iter().all(|schedule| schedule.spec.suspend == Some(true)).then(|| {
+        let message = format!("BackupSchedule {name}: it is suspended, and no other schedule makes backups");
+        Draft::new(SCHEDULES_HEALTHY, "False", Reason::ScheduleSuspended, message)
+    })
+}
+
+fn find_fault(schedule: &BackupSchedule) -> Option<(Reason, String)> {
+    let status = schedule.status.as_ref()?;
+    let of_type = |type_: &str| {
+        let failed = status.conditions.iter().find(|is| is.type_ == type_ && is.status == "False")?;
+        let reason = Reason::parse(&failed.reason).filter(|reason| reason.help().urgency == Urgency::NeedsYou)?;
+        Some((reason, failed.message.clone()))
+    };
+    let is_scheduled = status.conditions.iter().any(|is| is.type_ == READY && is.reason == Reason::Scheduled);
+    let never_due = (is_scheduled && status.next_schedule_time.is_none())
+        .then(|| (Reason::InvalidSchedule, "spec.schedule matches no future date, so it never runs".to_owned()));
+    [READY, VERIFIED, RETENTION_HEALTHY].into_iter().find_map(of_type).or(never_due)
+}
+
+/// The time of the next scheduled backup, and the name of its schedule.
+pub(super) fn find_next_run(input: &StatusInput<'_>) -> Option<(Timestamp, String)> {
+    let next_run = |schedule: &BackupSchedule| schedule.status.as_ref()?.next_schedule_time.as_ref()?.parse().ok();
+    input.observed.schedules.iter().filter_map(|schedule| Some((next_run(schedule)?, schedule.name_any()))).min()
+}
