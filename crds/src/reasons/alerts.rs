@@ -6,36 +6,64 @@ const OPERATOR_LOG: &str = "`kubectl logs -n pgherd-system deploy/pgherd --all-p
 
 /// Name, meaning and what to type, in the chart's order.
 pub(super) const ALERTS: [(&str, &str, &str); 22] = [
-    ("PostgresWithoutPrimary", "[no writes](#no-primary) for a minute", EXPLAIN),
+    ("PostgresWithoutPrimary", "the cluster has taken [no writes](#no-primary) for a minute", EXPLAIN),
     ("PostgresFailoverBlocked", "[no instance may take over](#no-primary)", EXPLAIN),
-    ("PostgresClusterNotReady", "for 15 minutes", EXPLAIN),
-    ("PostgresVolumeNearlyFull", "[writes fail soon](#a-disk-is-full)", EXPLAIN),
-    ("PostgresWithoutBackup", "a store, but [no backup](#backups-fail) for a day", EXPLAIN),
+    ("PostgresClusterNotReady", "the cluster has not been Ready for 15 minutes", EXPLAIN),
+    ("PostgresVolumeNearlyFull", "a volume is nearly full, and [writes will fail soon](#a-disk-is-full)", EXPLAIN),
+    (
+        "PostgresWithoutBackup",
+        "the cluster has an object store, but has had [no backup](#backups-fail) for a day",
+        EXPLAIN,
+    ),
     (
         "PostgresBackupGone",
-        "the store lost backups or WAL in the last hour",
-        "check its lifecycle rules; `kubectl events --for pgc/CLUSTER` names the loss",
+        "the object store has lost backups or WAL in the last hour",
+        "check the bucket's lifecycle rules; `kubectl events --for pgc/CLUSTER` names the loss",
     ),
-    ("PostgresBackupOld", "over 36 hours", "`kubectl get pgbs,pgb -o wide`"),
-    ("PostgresArchiveBehind", "1 GiB of WAL waits", EXPLAIN),
-    ("PostgresReplicaBehind", "by 1 GiB", "check its disk, network and queries: `TABLE pg_stat_replication`"),
+    (
+        "PostgresBackupOld",
+        "the newest backup is more than 36 hours old",
+        "see which backups failed: `kubectl get pgbs,pgb -o wide`",
+    ),
+    ("PostgresArchiveBehind", "more than 1 GiB of WAL is not archived yet", EXPLAIN),
+    (
+        "PostgresReplicaBehind",
+        "a replica is more than 1 GiB of WAL behind the primary",
+        "check its disk, network and queries, and run `TABLE pg_stat_replication` on the primary",
+    ),
     ("PostgresReplayStalled", "a replica has replayed no WAL for five minutes, so its data is old", EXPLAIN),
     ("PostgresChecksumFailure", "a page of an instance has failed its checksum", EXPLAIN),
     ("PostgresPoolerRefusesLogins", "the poolers can't look up passwords", EXPLAIN),
-    ("PgherdWithoutLeader", "no operator, so no failover", OPERATOR_LOG),
+    ("PgherdWithoutLeader", "no operator is active, so no failover can happen", OPERATOR_LOG),
     ("PgherdRoundsFail", "the operator keeps failing", OPERATOR_LOG),
     ("PostgresDown", "an instance takes no connections", LOG),
-    ("PostgresConnectionsNearlyUsedUp", "over 90%", "add a [pooler](connect.md#a-pooler), or raise `max_connections`"),
+    (
+        "PostgresConnectionsNearlyUsedUp",
+        "more than 90% of the connections are in use",
+        "add a [pooler](connect.md#a-pooler), or raise `max_connections`",
+    ),
     (
         "PostgresTransactionOpen",
-        "idle, an hour old",
-        "`TABLE pg_stat_activity`, then `SELECT pg_terminate_backend(PID)`",
+        "an idle transaction has been open for an hour",
+        "find it with `TABLE pg_stat_activity`, and end it with `SELECT pg_terminate_backend(PID)`",
     ),
-    ("PostgresWraparoundNear", "halfway to refusing writes", "end old transactions and slots, then `VACUUM`"),
-    ("PostgresSlotKeepsWal", "10 GiB, unread", "if its reader is gone: `SELECT pg_drop_replication_slot('NAME')`"),
-    ("PostgresSlotLost", "its WAL is gone", "drop it likewise and resubscribe; replicas recover by themselves"),
-    ("PostgresArchivingFails", "[uploads fail](#backups-fail)", EXPLAIN),
-    ("PostgresQueryFails", "a [metrics query](monitoring.md#queries-of-your-own)", LOG),
+    (
+        "PostgresWraparoundNear",
+        "a database is halfway to transaction ID wraparound, where it refuses writes",
+        "end old transactions, drop unused slots, and then run `VACUUM`",
+    ),
+    (
+        "PostgresSlotKeepsWal",
+        "a replication slot without a reader keeps more than 10 GiB of WAL",
+        "if its reader is gone for good, drop it: `SELECT pg_drop_replication_slot('NAME')`",
+    ),
+    (
+        "PostgresSlotLost",
+        "a replication slot has lost WAL that its reader needs",
+        "drop the slot and subscribe again; pgherd's replicas recover by themselves",
+    ),
+    ("PostgresArchivingFails", "[uploads of WAL fail](#backups-fail)", EXPLAIN),
+    ("PostgresQueryFails", "one of your [metrics queries](monitoring.md#queries-of-your-own) fails", LOG),
 ];
 
 #[cfg(test)]
