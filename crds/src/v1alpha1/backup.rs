@@ -10,7 +10,7 @@ use super::{
     verification::BackupVerification,
 };
 
-/// One base backup of a cluster, streamed to its object store.
+/// One backup of a whole cluster, stored in the cluster's object store.
 #[derive(CustomResource, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[kube(
     group = "pgherd.dev",
@@ -44,8 +44,9 @@ pub struct BackupSpec {
     /// Which instance is read. Default: `PreferReplica`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<BackupTarget>,
-    /// Only what changed since the newest backup of the cluster, where that is possible (PostgreSQL 17.12, 18.7 and later, with its parameter summarize_wal on); else a full
-    /// backup, and `status.fullReason` says why. Default: a full backup.
+    /// Stores only what has changed since the cluster's newest backup. This needs PostgreSQL 17.12, 18.7 or later, and
+    /// the parameter `summarize_wal`. If it is not possible, the backup is a full one, and `status.fullReason` says
+    /// why. Default: a full backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incremental: Option<Incremental>,
     /// How the data directory is read. Default: as `spec.backup.method` of the cluster says.
@@ -54,7 +55,7 @@ pub struct BackupSpec {
     /// What becomes of the data in the store when this object is deleted. Default: `Retain`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion_policy: Option<DeletionPolicy>,
-    /// Which WAL stays in the store once this backup is older than all that a schedule's retention keeps. Without it: `All`.
+    /// Which WAL stays in the store once this backup is older than all that a schedule's retention keeps. Default: `All`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wal_retention: Option<WalRetention>,
 }
@@ -70,8 +71,8 @@ pub enum WalRetention {
     Own,
 }
 
-/// How a data directory is read for a backup: sent by the server (`Stream`), or read from its files by the agent beside it (`Local`), in the
-/// instance's own container. A Backup without it does as its cluster says, a cluster without it streams. What is stored is the same.
+/// How the data is read. `Stream`: PostgreSQL sends it to the backup's Job. `Local`: pgherd reads the files inside the
+/// instance's container. Both store the same. Default: the cluster's `spec.backup.method`, or else `Stream`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum BackupMethod {
     /// The server sends it to the backup's Job, by the replication protocol.
@@ -87,7 +88,8 @@ pub enum BackupMethod {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Incremental {
-    /// A full backup is made once the chain has this many, the full one counted. Default: 7. A restore needs all of them.
+    /// The most backups in a chain, including its full backup. After that many, the next backup is a full one. A
+    /// restore needs the whole chain. Default: 7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 2, max = 100))]
     pub max_chain: Option<u32>,
@@ -102,8 +104,10 @@ pub enum BackupKind {
     Incremental,
 }
 
-/// What becomes of a backup's data when its object is deleted. `Retain`: it stays. `Delete`: it goes first, and the object after it; both
-/// wait while the backup is being read, is the newest restorable one, or is needed by an incremental one. Default: `Retain`.
+/// What happens to the backup's data when this object is deleted. `Retain`: the data stays in the store, until a
+/// schedule's retention deletes it like one of its own backups. `Delete`: the data is deleted first, and then this
+/// object. That waits while the backup is being read, is the newest restorable one, or is needed by an incremental
+/// backup. Default: `Retain`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum DeletionPolicy {
     /// It stays.
@@ -114,7 +118,7 @@ pub enum DeletionPolicy {
     Delete,
 }
 
-/// Where a backup stands.
+/// The progress of the backup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum BackupPhase {
     /// Waits for the cluster or for its Job.
@@ -132,9 +136,9 @@ pub enum BackupPhase {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CompressionStatus {
-    /// The lowest.
+    /// The lowest level that was used.
     pub lowest_level: i32,
-    /// The highest.
+    /// The highest level that was used.
     pub highest_level: i32,
     /// The mean over all data, such as 1.00.
     pub mean_level: String,
@@ -144,7 +148,7 @@ pub struct CompressionStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupStatus {
-    /// The generation of the spec that this status speaks of.
+    /// The generation of the spec that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Conditions.
@@ -184,19 +188,19 @@ pub struct BackupStatus {
     /// Peak resident memory of the Job's process in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peak_rss_bytes: Option<i64>,
-    /// For people: percent done.
+    /// How much is done, in percent, as text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<String>,
-    /// For people: bytes read.
+    /// How much was read, as text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size: Option<String>,
-    /// For people: bytes read a second.
+    /// How much is read each second, as text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<String>,
-    /// For people: time taken so far.
+    /// How long the backup has taken, as text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duration: Option<String>,
-    /// For people: time left, an estimate.
+    /// An estimate of the remaining time, as text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub eta: Option<String>,
     /// The backup's id in the store.
@@ -214,38 +218,40 @@ pub struct BackupStatus {
     /// What kind it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<BackupKind>,
-    /// Id of the backup that an incremental one holds the changes since.
+    /// The id of the backup that this incremental backup is based on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<String>,
-    /// How many backups a restore of this one needs, itself counted.
+    /// How many backups a restore of this one needs, including this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub chain_length: Option<u32>,
     /// Why it is a full one although an incremental one was wanted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub full_reason: Option<String>,
-    /// WAL is needed from here.
+    /// The WAL position from which a restore needs the WAL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_lsn: Option<String>,
-    /// Consistent from here on.
+    /// The WAL position from which the restored data is consistent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stop_lsn: Option<String>,
     /// The timeline it was taken on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeline: Option<u32>,
-    /// A PostgresCluster can be recovered from it: every object is in the store and was checked against the manifest as it passed.
+    /// True if a PostgresCluster can be restored from this backup: all its objects are in the store, and were checked
+    /// against the manifest while they were uploaded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restorable: Option<bool>,
-    /// Why no PostgresCluster can be recovered from it although its data is good: it can be restored by hand only.
+    /// Why this backup can only be restored with the `pgherd` command, although its data is good.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by_hand_reason: Option<String>,
-    /// Besides, the archive has all WAL from the backup's end on, along the cluster's present history. Checked every ten minutes.
+    /// True if the archive also has all WAL from the end of this backup on, along the cluster's present history, so
+    /// that later times can be restored. Checked every ten minutes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pitr_ready: Option<bool>,
-    /// When it was last restored and found good, RFC 3339.
+    /// When a test restore of this backup last passed, RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub verified_at: Option<String>,
-    /// How it was verified then.
+    /// The details of that test restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verification: Option<BackupVerification>,
 }

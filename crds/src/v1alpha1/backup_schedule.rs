@@ -10,7 +10,7 @@ use super::{
     verification::{VerificationStatus, Verify},
 };
 
-/// Makes a Backup of a cluster at the times of a cron expression, and keeps as many as it is told. A cluster without a good backup gets one at once.
+/// Backs up a cluster on a cron schedule, and deletes old backups. A cluster without a usable backup gets one at once.
 #[derive(CustomResource, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[kube(
     group = "pgherd.dev",
@@ -47,7 +47,7 @@ pub struct BackupScheduleSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 64))]
     pub time_zone: Option<String>,
-    /// True: no new backups.
+    /// If true, this schedule makes no backups and deletes none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub suspend: Option<bool>,
     /// Which instance is read. Default: `PreferReplica`.
@@ -60,17 +60,18 @@ pub struct BackupScheduleSpec {
     /// How the data directory is read. Default: as `spec.backup.method` of the cluster says.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<BackupMethod>,
-    /// A run that could not start within this many seconds is left out. Default: no bound.
+    /// A backup that could not start within this many seconds of its time is skipped. Default: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 10, max = 31_536_000))]
     pub starting_deadline_seconds: Option<i64>,
-    /// How much is kept in the store. Without it nothing is ever deleted there.
+    /// Which backups are kept in the store. Default: nothing is ever deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
-    /// Restores the newest backup from time to time and looks whether it is good. Default: never.
+    /// Regularly restores the newest backup as a test. Default: no test restores.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verify: Option<Verify>,
-    /// How many finished Backup objects of this schedule are kept. Their data in the store stays. Default: 10, and with `retention` as many as have data.
+    /// How many completed Backup objects of this schedule are kept. Removing an object leaves its data in the store.
+    /// Default: 10, or with `retention` all that still have data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1000))]
     pub successful_backups_history_limit: Option<u32>,
@@ -105,7 +106,7 @@ pub struct RetentionStatus {
     /// Backups in the store after the last run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept: Option<u32>,
-    /// Ids of the backups that the last run deleted; of many, the first ones.
+    /// The ids of the backups that the last run deleted. A long list is cut short.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub deleted: Vec<String>,
     /// WAL files that the last run deleted.
@@ -121,10 +122,10 @@ pub struct RetentionStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub last_run_time: Option<String>,
-    /// Ids of the backups that go next.
+    /// The ids of the backups that will be deleted next.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub next: Vec<String>,
-    /// When those go, RFC 3339; absent: when the next backup is restorable.
+    /// When those will be deleted, RFC 3339. If absent, they are deleted once the next backup is restorable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub next_time: Option<String>,
@@ -132,7 +133,7 @@ pub struct RetentionStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub next_run_time: Option<String>,
-    /// What the last run came to, in one sentence.
+    /// The result of the last run, in one sentence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// The Job of the last run that ended.
@@ -174,7 +175,7 @@ pub enum BackupTarget {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupScheduleStatus {
-    /// The generation of the spec that this status speaks of.
+    /// The generation of the spec that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Conditions.
@@ -194,7 +195,7 @@ pub struct BackupScheduleStatus {
     /// What retention did; absent without `spec.retention`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<RetentionStatus>,
-    /// What the last verification came to; absent without `spec.verify`.
+    /// The result of the last test restore. Absent without `spec.verify`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verification: Option<VerificationStatus>,
 }

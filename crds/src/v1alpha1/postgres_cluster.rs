@@ -84,11 +84,13 @@ use super::{role::ClusterRole, shared::LocalReference};
 #[x_kube(validation = Rule::new("!has(oldSelf.walStorage) || has(self.walStorage)")
     .message("walStorage cannot be removed: the instances have their WAL there; for a cluster without it restore a backup into a new one"))]
 pub struct PostgresClusterSpec {
-    /// PostgreSQL major version; the image is chosen by the operator. Without `version` and `image`: 17, or the version of the backup that the cluster is recovered from.
+    /// The major version of PostgreSQL. The operator chooses the image for it. Default: 17, or the version of the
+    /// Backup that the cluster is restored from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 15, max = 18))]
     pub version: Option<u32>,
-    /// PostgreSQL image, instead of the one chosen by `version`: any image with the PostgreSQL server programs.
+    /// A PostgreSQL image to use instead of the one that `version` selects. Any image with PostgreSQL's server programs
+    /// works.
     #[x_kube(validation = Rule::new("self.matches('^[A-Za-z0-9][A-Za-z0-9._/:@-]*$')").message("image must be an image reference without spaces"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 500))]
@@ -96,10 +98,11 @@ pub struct PostgresClusterSpec {
     /// How many instances run: one primary, the others replicas. 0 stops the cluster and keeps its data.
     #[schemars(range(min = 0, max = 100))]
     pub instances: u32,
-    /// The volume of each instance. For another storage class the instances are built anew one by one, each on a new volume.
+    /// The volume of each instance. Changing the storage class rebuilds the instances one by one on new volumes, and
+    /// deletes the old volumes.
     pub storage: Storage,
-    /// A volume of its own for each instance's WAL: so WAL never takes the room of the data, and can be on a faster class. Without it WAL is on the
-    /// volume of the data. It can be added to a cluster, and not be removed.
+    /// A separate volume for each instance's write-ahead log (WAL), so that WAL can't fill the data volume. It can be
+    /// added later, but not removed. Default: WAL is on the data volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wal_storage: Option<Storage>,
     /// CPU and memory of each instance.
@@ -108,48 +111,51 @@ pub struct PostgresClusterSpec {
     /// PostgreSQL settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub postgresql: Option<Postgresql>,
-    /// Who may log in, and to which databases. Each role gets a Secret with what its application needs to connect. Without a role that owns a
-    /// database a new cluster gets role and database `app`. Roles of applications in other folders can be a PostgresRole of their own.
+    /// Roles and their databases. Each role gets a Secret with its connection details. If no role owns a database, a
+    /// new cluster gets the role and database `app`. A role can also be declared separately, as a PostgresRole.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 200), extend("x-kubernetes-list-type" = "map"), extend("x-kubernetes-list-map-keys" = ["name"]))]
     pub roles: Option<Vec<ClusterRole>>,
-    /// How clients connect.
+    /// Encryption of connections, and certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<Tls>,
-    /// From where clients reach the cluster. Default: from within the Kubernetes cluster.
+    /// Settings of the Services for clients, such as a load balancer. Default: they can be reached only inside
+    /// Kubernetes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub services: Option<Services>,
     /// PgBouncer between clients and the primary. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pooler: Option<Pooler>,
-    /// Metrics of PostgreSQL itself. Default: none; the operator's own are served in any case.
+    /// Makes each instance serve PostgreSQL's metrics on port 9187. Default: off. The operator always serves its own
+    /// metrics.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub monitoring: Option<Monitoring>,
     /// Whether a commit waits for replicas. Default: `Off`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub synchronous: Option<Synchronous>,
-    /// When a failover happens.
+    /// Limits on automatic failovers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover: Option<Failover>,
     /// When instances restart for a change that needs it. Default: at once, the replicas one by one and the primary last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub updates: Option<Updates>,
-    /// Where backups and WAL go. Without it nothing is archived.
+    /// The object store for backups and WAL. Default: nothing is backed up or archived.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupConfig>,
     /// Which copy a new replica is built from. Default: `Auto`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replica_source: Option<ReplicaSource>,
-    /// Where the data of a new cluster comes from. Default: an empty database. It can be corrected until the cluster has its
-    /// database; from then on it does nothing, and can be removed. Where PersistentVolumeClaims of the cluster's name hold a database
-    /// already, the cluster goes on with that, and the condition RecoverySkipped says so.
+    /// Where the data of a new cluster comes from. Default: an empty database. You can correct this field until the
+    /// cluster has its database. After that it has no effect, and can be removed. If volumes of an earlier cluster of
+    /// this name hold a database, the cluster uses those instead, and shows the condition `RecoverySkipped`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<BootstrapSpec>,
-    /// Databases that come over from another server while it serves: another major version without an outage, or the way to pgherd.
+    /// Copies databases from another server while that server stays in use. Use it to move to pgherd, or to a new major
+    /// version, with only a short pause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<Migration>,
-    /// Restore this running cluster in place, from its own backups: everything after the target is left. Carried out once
-    /// for each new id; one that stands here when the cluster is made is ignored.
+    /// Restores this cluster in place, from its own backups. Everything after the target is discarded. Each id is
+    /// carried out once. An id that is set when the cluster is created is ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreSpec>,
     /// What becomes of volumes and Secrets when this object is deleted. Default: `Retain`.
@@ -162,7 +168,7 @@ pub struct PostgresClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 100), extend("x-kubernetes-list-type" = "map"), extend("x-kubernetes-list-map-keys" = ["name"]))]
     pub env: Option<Vec<EnvVariable>>,
-    /// What the ServiceAccounts of instances and backup Jobs carry.
+    /// Settings of the ServiceAccounts of the instances and the backup Jobs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_account: Option<ServiceAccounts>,
     /// Node labels that instances and Jobs need.
@@ -171,20 +177,21 @@ pub struct PostgresClusterSpec {
     /// Taints that instances and Jobs tolerate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tolerations: Option<Vec<Toleration>>,
-    /// Scheduling rules instead of the default, which spreads instances over nodes. Jobs follow `nodeAffinity` alone, poolers all but `podAntiAffinity`.
+    /// Scheduling rules. They replace the default, which prefers a different node for each instance. Jobs follow only
+    /// `nodeAffinity`. Poolers follow everything except `podAntiAffinity`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub affinity: Option<Affinity>,
     /// Spreading over zones or nodes. A constraint without `labelSelector` counts the cluster's own instances.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topology_spread_constraints: Option<Vec<TopologySpreadConstraint>>,
-    /// Priority class of the instances and of all Jobs but verifications.
+    /// The priority class of the instances, and of all Jobs except test restores.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority_class_name: Option<String>,
     /// Secrets to pull the image with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_pull_secrets: Option<Vec<LocalReference>>,
-    /// True: the operator changes nothing and does not fail over. PostgreSQL keeps running. Requests by annotation wait, and are
-    /// carried out afterwards.
+    /// If true, the operator changes nothing and does not fail over. PostgreSQL keeps running. Requests by annotation
+    /// are carried out once this is removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub suspend: Option<bool>,
 }
@@ -193,16 +200,17 @@ pub struct PostgresClusterSpec {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Storage {
-    /// Size of the volume, such as 10Gi. Volumes grow where their storage class lets them, and never shrink; a size that they can't
-    /// have is said in the condition `InstancesCurrent`, and can be set back.
+    /// The size of the volume, such as 10Gi. Volumes grow if their storage class allows it, and never shrink. If they
+    /// can't get this size, the condition `InstancesCurrent` says so, and you can set the size back.
     #[x_kube(validation = Rule::new("isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))").message("size must be a positive quantity such as 10Gi"))]
     #[schemars(length(min = 1, max = 32))]
     pub size: String,
-    /// Has the volumes grow by themselves: by a quarter when one is 80% full, and to twice their size if that happens again
-    /// within a day. Without it they have `size`.
+    /// Enlarges the volumes by a quarter when one is 80% full, and doubles them if that happens again within a day.
+    /// Default: they stay at `size`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_grow: Option<AutoGrow>,
-    /// Storage class. Default: the default class of the Kubernetes cluster, and volumes that are there keep theirs.
+    /// The storage class. Default: new volumes get the default class of Kubernetes, and existing volumes keep their
+    /// class.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub storage_class_name: Option<String>,
@@ -212,7 +220,7 @@ pub struct Storage {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AutoGrow {
-    /// The size at which they stop, such as 200Gi.
+    /// The size beyond which the volumes don't grow, such as 200Gi.
     #[x_kube(validation = Rule::new("isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))").message("maxSize must be a positive quantity such as 200Gi"))]
     #[schemars(length(min = 1, max = 32))]
     pub max_size: String,
@@ -222,9 +230,9 @@ pub struct AutoGrow {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Synchronous {
-    /// `Off`: commits don't wait. `Required`: an acknowledged commit is on `replicas` replicas, else it waits. `Preferred`:
-    /// as `Required` while that many replicas stream; when one has been missing for three seconds, commits wait for as many
-    /// as there are, down to none.
+    /// `Off`: commits don't wait for replicas, so a failover can lose the newest ones. `Required`: a commit waits until
+    /// `replicas` replicas have it. `Preferred`: the same, but once a replica has been missing for three seconds,
+    /// commits wait only for the remaining replicas, or for none.
     pub mode: SynchronousMode,
     /// How many replicas must have a commit on disk. Default: 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -245,7 +253,7 @@ pub enum SynchronousMode {
     Required,
 }
 
-/// When a failover happens.
+/// Limits on automatic failovers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Failover {
@@ -253,7 +261,8 @@ pub struct Failover {
     #[x_kube(validation = Rule::new("self.matches('^[0-9]{1,6}(ms|s|m|h)$')").message("delay must be a duration such as 30s"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delay: Option<String>,
-    /// In mode `Off`: promote no replica that is further behind than this many bytes of WAL, such as 16Mi. Default: no bound.
+    /// In mode `Off`, a replica that is more than this many bytes of WAL behind is not promoted. Example: 16Mi.
+    /// Default: no limit.
     #[x_kube(validation = Rule::new("isQuantity(self) && quantity(self).compareTo(quantity('0')) >= 0").message("maxLag must be a quantity that is not negative, such as 16Mi"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 32))]
@@ -266,8 +275,9 @@ pub struct Failover {
     pub stall_timeout: Option<String>,
 }
 
-/// Which copy a new replica is built from. `Auto`: the newest backup where it is usable and cheaper, else an instance. `Backup`: the
-/// newest backup where it is usable. `Instance`: always an instance. Default: `Auto`.
+/// Where a new replica gets its data. `Auto`: from the newest backup if that is usable and faster, otherwise from a
+/// running instance. `Backup`: from the newest backup whenever it is usable. `Instance`: always from a running
+/// instance. Default: `Auto`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ReplicaSource {
     /// The newest backup where it is usable and cheaper, else an instance.

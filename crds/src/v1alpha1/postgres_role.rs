@@ -9,8 +9,8 @@ use super::{
     shared::{Condition, LocalReference},
 };
 
-/// A role of a PostgresCluster in this namespace, its password and its databases. Whoever may make one reaches ordinary roles and their
-/// data, never a superuser.
+/// A role of a PostgresCluster in this namespace, with its password and its databases. Anybody who may create one can
+/// reach the data of ordinary roles, but can't become a superuser.
 #[allow(clippy::duplicated_attributes, reason = "each column has a type of its own")]
 #[derive(CustomResource, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[kube(
@@ -48,8 +48,8 @@ pub struct PostgresRoleSpec {
     pub deletion_policy: Option<RoleDeletionPolicy>,
 }
 
-/// What becomes of a role when its object is deleted. `Retain`: it stays, with its databases and its Secret. `Delete`: it is dropped, and the
-/// databases that it owns with all that is in them. Default: `Retain`.
+/// What happens to the role when this object is deleted. `Retain`: the role, its databases and its Secret stay.
+/// `Delete`: the role is dropped, along with the databases that it owns and all their data. Default: `Retain`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum RoleDeletionPolicy {
     /// It stays.
@@ -63,7 +63,7 @@ pub enum RoleDeletionPolicy {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PostgresRoleStatus {
-    /// The generation of the spec that this status speaks of.
+    /// The generation of the spec that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Conditions. `Ready`: role, password and databases are as the spec says.
@@ -77,7 +77,7 @@ pub struct PostgresRoleStatus {
     /// a Secret for each: `secrets` names them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub binding: Option<LocalReference>,
-    /// The Secrets, one a database.
+    /// The role's Secrets, one for each database.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secrets: Vec<String>,
 }

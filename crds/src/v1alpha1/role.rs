@@ -10,38 +10,40 @@ use super::{postgres_cluster::LocaleProvider, shared::LocalReference};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RoleDefinition {
-    /// Secret with the key `password` (not a hash), made before or after this; a change of it holds within a minute. Without it pgherd makes a password.
+    /// A Secret whose key `password` has the password, not a hash. It may be created later. A change takes effect
+    /// within a minute. Default: pgherd generates a password.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_secret_ref: Option<LocalReference>,
     /// Who keeps the password in PostgreSQL. Default: `Managed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_policy: Option<PasswordPolicy>,
-    /// Databases that the role works in. Those that are missing are created and belong to it. Removing one here drops nothing.
+    /// The role's databases. A missing database is created, with this role as its owner. Removing an entry drops
+    /// nothing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 50), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub databases: Option<Vec<RoleDatabase>>,
     /// Whether it may log in. Default: true for a new role.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login: Option<bool>,
-    /// Roles that it is a member of. Others that it is a member of already stay.
+    /// Roles that this role is a member of. Other memberships are left as they are.
     #[x_kube(validation = Rule::new("self.all(r, !r.contains('\\n') && !r.contains('\\r'))").message("inRoles must be names without line breaks"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 50), inner(length(min = 1, max = 63)))]
     pub in_roles: Option<Vec<String>>,
-    /// How many connections it may have at a time; -1: as many as there are.
+    /// The most connections that the role may have at a time. -1 means no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = -1, max = 262_143))]
     pub connection_limit: Option<i32>,
-    /// Its password holds until then, RFC 3339; `infinity`: for ever.
+    /// When the password expires, in RFC 3339, or `infinity` for never.
     #[x_kube(validation = Rule::new("self == 'infinity' || self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]+)?(Z|[+-][0-9]{2}:[0-9]{2})$')").message("validUntil must be RFC 3339 with a zone, such as 2027-01-01T00:00:00Z, or infinity"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub valid_until: Option<String>,
 }
 
-/// Who keeps a role's password. `Managed`: pgherd replaces any password that is not the Secret's, within ten minutes and on each new primary.
-/// `External`: something else rotates it in PostgreSQL, such as Vault. pgherd sets the Secret's password only while the role has none, and the
-/// Secret does not follow a rotation. Default: `Managed`.
+/// Who controls the password. `Managed`: pgherd replaces any password that is not the Secret's, within ten minutes and
+/// on each new primary. `External`: another tool, such as Vault, rotates it in PostgreSQL. pgherd then sets the
+/// Secret's password only while the role has none, and does not update the Secret. Default: `Managed`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum PasswordPolicy {
     /// The Secret's password holds.
@@ -73,10 +75,10 @@ pub struct ClusterRole {
     /// Whether it may create roles.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub createrole: Option<bool>,
-    /// Whether it may read the WAL, as change data capture does.
+    /// Whether the role may open replication connections, as tools for change data capture do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication: Option<bool>,
-    /// Whether row security does not hold for it.
+    /// Whether the role bypasses row-level security.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bypassrls: Option<bool>,
 }
@@ -93,7 +95,7 @@ pub struct RoleDatabase {
     /// Default: `Owner`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<DatabaseAccess>,
-    /// Extensions that are created in it, with those that they need.
+    /// Extensions to create in the database, along with those that they depend on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 50), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub extensions: Option<Vec<Extension>>,
@@ -101,7 +103,7 @@ pub struct RoleDatabase {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 50), inner(length(min = 1, max = 63)))]
     pub schemas: Option<Vec<String>>,
-    /// How many connections it takes at a time; -1: as many as there are.
+    /// The most connections that the database accepts at a time. -1 means no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = -1, max = 262_143))]
     pub connection_limit: Option<i32>,
@@ -118,9 +120,9 @@ pub struct RoleDatabase {
     pub locale: Option<String>,
 }
 
-/// What a role may do in a database. `Owner`: the database belongs to it. `ReadOnly`: it reads all tables of another role's database, and
-/// those that its owner makes later. `ReadWrite`: it also changes their rows. On tables of extensions and of roles with special rights it
-/// gets no more than the database's owner has. Default: `Owner`.
+/// What the role may do in the database. `Owner`: it owns the database. `ReadOnly`: it can read all tables of another
+/// role's database, including those that the owner creates later. `ReadWrite`: it can also change their rows. On tables
+/// of extensions and privileged roles, it gets no more rights than the database's owner has. Default: `Owner`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum DatabaseAccess {
     /// The database belongs to it.
@@ -139,11 +141,12 @@ pub struct Extension {
     /// Its name, as in `CREATE EXTENSION`. The image must have it.
     #[schemars(length(min = 1, max = 63))]
     pub name: String,
-    /// The schema that its objects are made in. Default: its own choice, mostly public.
+    /// The schema for the extension's objects. Default: the extension's own choice, usually `public`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub schema: Option<String>,
-    /// It is brought to this version. Default: a new one gets the image's, one that is there stays.
+    /// The version to install or update to. Default: a new extension gets the image's default version, and an installed
+    /// one keeps its version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub version: Option<String>,

@@ -32,19 +32,20 @@ pub struct CredentialsReference {
     /// The Secret's name.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
-    /// Its key with the access key's id. Default: `accessKeyId`, `AWS_ACCESS_KEY_ID` or `ACCESS_KEY_ID`, whichever is there.
+    /// The Secret's key that has the access key id. Default: `accessKeyId`, `AWS_ACCESS_KEY_ID` or `ACCESS_KEY_ID`,
+    /// whichever exists.
     #[x_kube(validation = Rule::new("self.matches('^[-._a-zA-Z0-9]+$') && self != '.' && !self.startsWith('..')").message("accessKeyIdKey must be a key of the Secret: letters, digits, '-', '_' and '.'"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub access_key_id_key: Option<String>,
-    /// Its key with the secret access key. Default: `secretAccessKey`, `AWS_SECRET_ACCESS_KEY`, `SECRET_ACCESS_KEY` or
-    /// `ACCESS_SECRET_KEY`, whichever is there.
+    /// The Secret's key that has the secret access key. Default: `secretAccessKey`, `AWS_SECRET_ACCESS_KEY`,
+    /// `SECRET_ACCESS_KEY` or `ACCESS_SECRET_KEY`, whichever exists.
     #[x_kube(validation = Rule::new("self.matches('^[-._a-zA-Z0-9]+$') && self != '.' && !self.startsWith('..')").message("secretAccessKeyKey must be a key of the Secret: letters, digits, '-', '_' and '.'"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub secret_access_key_key: Option<String>,
-    /// Its key with the session token of temporary credentials. Default: `sessionToken`, `AWS_SESSION_TOKEN` or `ACCESS_SESSION_TOKEN`,
-    /// if one of them is there.
+    /// The Secret's key that has the session token of temporary credentials. Default: `sessionToken`,
+    /// `AWS_SESSION_TOKEN` or `ACCESS_SESSION_TOKEN`, if one of them exists.
     #[x_kube(validation = Rule::new("self.matches('^[-._a-zA-Z0-9]+$') && self != '.' && !self.startsWith('..')").message("sessionTokenKey must be a key of the Secret: letters, digits, '-', '_' and '.'"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
@@ -57,8 +58,8 @@ pub struct CredentialsReference {
 #[x_kube(validation = Rule::new("!self.endpoint.startsWith('http://') || (has(self.allowHttp) && self.allowHttp) || self.endpoint.matches(r'^http://([-A-Za-z0-9]+|127[.][-.A-Za-z0-9]*|\\[[0:]*1\\]|[-.A-Za-z0-9]*[.]svc([.][-.A-Za-z0-9]*)?|[-.A-Za-z0-9]*[.]cluster[.]local)(:[0-9]+)?/?$')")
     .message("endpoint: http:// is not encrypted, so outside the Kubernetes cluster it needs allowHttp: true; better use https://"))]
 pub struct ObjectStore {
-    /// Address of the store, `https://host:port`; an IPv6 address stands in brackets. `http://` goes to a loopback or cluster-internal name;
-    /// to any other host it needs `allowHttp: true`.
+    /// The address of the store, as `https://host:port`. Put an IPv6 address in brackets. `http://` needs `allowHttp:
+    /// true`, unless the host is a loopback address or a name inside Kubernetes.
     #[x_kube(validation = Rule::new("self.matches(r'^https?://([A-Za-z0-9.-]+|\\[[0-9A-Fa-f:.]+\\])(:[0-9]{1,5})?/?$')").message("endpoint must look like https://host:port, without user, path or query"))]
     #[schemars(length(max = 300))]
     pub endpoint: String,
@@ -75,19 +76,19 @@ pub struct ObjectStore {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub region: Option<String>,
-    /// True: `endpoint` may be `http://` to any host. Whoever is on the way can then read what is sent, unless `encryption` is set, and
-    /// change it.
+    /// If true, `endpoint` may use `http://` with any host. Anybody on the network can then change what is sent, and
+    /// read it unless `encryption` is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allow_http: Option<bool>,
-    /// Secret with the store's keys. Without it pods use the identity that Amazon EKS gives their ServiceAccounts: a role by annotation
-    /// (see `serviceAccount`) or an EKS Pod Identity association; never the role of their node.
+    /// A Secret with the store's keys. Default: the role that Amazon EKS gives the pods' ServiceAccounts, by an
+    /// annotation (see `serviceAccount`) or by EKS Pod Identity. The node's role is never used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials_secret_ref: Option<CredentialsReference>,
     /// Secret with the key `ca.crt`: PEM certificates to trust instead of the public ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_secret_ref: Option<LocalReference>,
-    /// Address objects as `https://host/bucket/key`, not as `https://bucket.host/key`. Default: true, which most stores understand;
-    /// Alibaba Cloud OSS wants false.
+    /// If true, objects are addressed as `https://host/bucket/key`. If false, as `https://bucket.host/key`, which
+    /// Alibaba Cloud OSS needs. Default: true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path_style: Option<bool>,
 }
@@ -101,13 +102,13 @@ pub struct Condition {
     pub type_: String,
     /// `True`, `False` or `Unknown`.
     pub status: String,
-    /// One word for machines.
+    /// A status word, for programs to compare.
     pub reason: String,
-    /// One sentence for people.
+    /// An explanation for people.
     pub message: String,
     /// When `status` last changed, RFC 3339.
     pub last_transition_time: String,
-    /// The generation of the spec that this speaks of.
+    /// The generation of the spec that this condition describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
 }

@@ -27,8 +27,8 @@ pub struct Verify {
     pub scratch: Option<Scratch>,
 }
 
-/// Where a backup is restored to for its verification. `Volume`: a volume of the size and class of the cluster's own, or larger if the backup needs it, which goes with the
-/// Job's pod. `EmptyDir`: the node's own disk. Default: `Volume`.
+/// Where a test restore puts the data. `Volume`: on a temporary volume of the cluster's size and class, or a larger one
+/// if the backup needs it. It is deleted with the Job's pod. `EmptyDir`: on the node's own disk. Default: `Volume`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Scratch {
     /// A volume of the size and class of the cluster's own, or larger if the backup needs it, which goes with the Job's pod.
@@ -57,13 +57,13 @@ pub struct VerificationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub next_run_time: Option<String>,
-    /// What it came to, in one sentence.
+    /// The result, in one sentence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// The Job of the last run that ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job: Option<String>,
-    /// Runs in a row that said nothing of a backup, because they could not be carried out.
+    /// How many test restores in a row could not be carried out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failures: Option<u32>,
 }
@@ -72,7 +72,7 @@ pub struct VerificationStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackupVerification {
-    /// For people: how long it took.
+    /// How long the test restore took, as text.
     pub duration: String,
     /// Files that were checked against the manifest.
     pub files: i64,
@@ -80,6 +80,6 @@ pub struct BackupVerification {
     pub replayed_lsn: String,
     /// What pg_amcheck said: `Passed`, or why it did not run.
     pub amcheck: String,
-    /// How many statements held.
+    /// How many statements returned true.
     pub statements: i64,
 }

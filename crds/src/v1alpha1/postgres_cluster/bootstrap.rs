@@ -32,7 +32,8 @@ pub struct Initdb {
     /// Who knows the rules of `locale`. Default: `libc`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub locale_provider: Option<LocaleProvider>,
-    /// How text is sorted and read, such as de_DE.UTF-8 (libc), de-DE (icu) or C.UTF-8 (builtin). The image must know it. Default: C.UTF-8.
+    /// The locale, which decides how text is sorted. Examples: de_DE.UTF-8 (libc), de-DE (icu), C.UTF-8 (builtin). The
+    /// image must have it. Default: C.UTF-8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub locale: Option<String>,
@@ -43,7 +44,8 @@ pub struct Initdb {
     pub wal_segment_size: Option<u32>,
 }
 
-/// Who knows the rules of a locale. `libc`: the image's C library. `icu`: the ICU library. `builtin`: PostgreSQL itself, from 17 on.
+/// Which library sorts and compares text. `libc`: the image's C library. `icu`: the ICU library. `builtin`: PostgreSQL
+/// itself, from version 17 on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum LocaleProvider {
     /// The image's C library.
@@ -63,7 +65,7 @@ pub enum LocaleProvider {
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!(has(self.timeline) && has(self.from.archive))").message("timeline cannot be combined with from.archive: an archive of pg_basebackup holds one history"))]
 pub struct Recovery {
-    /// The backup.
+    /// The backup to restore.
     pub from: RecoverySource,
     /// Where to stop. Default: at the end of the archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -82,12 +84,12 @@ pub struct Recovery {
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("self.id != oldSelf.id || self == oldSelf").message("each restore needs its own id: set a new restore.id together with the other changes"))]
 pub struct RestoreSpec {
-    /// Tells this restore from every other one, for example today's date.
+    /// A name for this restore, such as today's date. Each id is carried out once.
     #[x_kube(validation = Rule::new("self.matches('^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$')").message("id must have letters, digits, '.', '_' and '-', and begin and end with a letter or digit"))]
     #[schemars(length(min = 1, max = 63))]
     pub id: String,
-    /// The backup's id, as status.id of a Backup shows it. Default: the newest from before the target. With target.name it has to
-    /// be one from before that restore point.
+    /// The backup to restore, as `status.id` of a Backup shows it. Default: the newest backup before the target. With
+    /// `target.name`, it must be older than that restore point.
     #[x_kube(validation = Rule::new("self.matches('^[0-9A-Za-z-]{1,80}$')").message("backupId must be an id as status.id of a Backup shows it"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_id: Option<String>,
@@ -112,18 +114,18 @@ pub struct RecoverySource {
     /// A Backup in this namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_ref: Option<LocalReference>,
-    /// A store, where no Backup object is left.
+    /// The object store to restore from, if there is no Backup object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub object_store: Option<ObjectStore>,
-    /// What opens it, where it is encrypted.
+    /// The private keys, if the backup is encrypted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<RecoveryEncryption>,
-    /// The name of the cluster in the store.
+    /// The name of the cluster that made the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub cluster: Option<String>,
-    /// The whole key of a tar archive that `pg_basebackup --format=tar --wal-method=fetch` wrote, plain or compressed by gzip
-    /// or zstd, to be imported. Its superuser must be called postgres.
+    /// Imports a tar file that `pg_basebackup --format=tar --wal-method=fetch` wrote, plain or compressed with gzip or
+    /// zstd. This is its whole path in the bucket. The server's superuser must be called postgres.
     #[x_kube(validation = Rule::new("!self.startsWith('/')").message("archive is the key of an object, without the bucket and without a slash at its start"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
@@ -132,8 +134,8 @@ pub struct RecoverySource {
     #[x_kube(validation = Rule::new("self.matches('^[0-9]{1,20}$')").message("systemId must be a decimal number"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system_id: Option<String>,
-    /// The backup's id. Default: the newest from before the target. With target.name it has to be one from before that restore
-    /// point.
+    /// The id of the backup to restore. Default: the newest backup before the target. With `target.name`, it must be
+    /// older than that restore point.
     #[x_kube(validation = Rule::new("self.matches('^[0-9A-Za-z-]{1,80}$')").message("backupId must be an id as status.id of a Backup shows it"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_id: Option<String>,
@@ -165,7 +167,7 @@ pub struct Target {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub name: Option<String>,
-    /// True: stop as soon as the backup is consistent.
+    /// If true, restores the state at the end of the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub immediate: Option<bool>,
 }

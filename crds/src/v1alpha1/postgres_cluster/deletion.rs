@@ -3,8 +3,9 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What stays when the cluster is deleted. `Retain` (default): volumes and Secrets, which a new cluster of that name uses again. `Delete`: nothing.
-/// `Forbid`: the chart's admission policy refuses the deletion; without that policy it means `Retain`. Backups always stay.
+/// What happens when the cluster is deleted. `Retain` (default): the volumes and Secrets stay, and a new cluster of
+/// this name uses them again. `Delete`: they are deleted too. `Forbid`: the chart's admission policy refuses the
+/// deletion; without that policy, this means `Retain`. Backups always stay.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ClusterDeletionPolicy {
     /// They stay, and a new cluster of that name takes them up.

@@ -10,9 +10,9 @@ use crate::v1alpha1::shared::LocalReference;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Migration {
-    /// The other server.
+    /// The server that the databases come from.
     pub from: MigrationSource,
-    /// The databases. Default: all but `postgres`.
+    /// The databases to copy. Default: all except `postgres`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 50), inner(length(min = 1, max = 63)))]
     pub databases: Option<Vec<String>>,
@@ -34,10 +34,11 @@ pub struct MigrationSource {
     pub connection_secret_ref: Option<LocalReference>,
 }
 
-/// Which of two servers takes writes. `Source`: the other one. `Here`: this cluster. A change moves them within a moment, without losing any.
+/// Which server takes the writes, while the other one follows it. `Source`: the old server. `Here`: this cluster. A
+/// change moves the writes after a short pause, and loses none. Default: `Source`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum WritesGo {
-    /// The other server.
+    /// The server that the databases come from.
     #[default]
     Source,
     /// This cluster.
@@ -48,14 +49,15 @@ pub enum WritesGo {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MigrationStatus {
-    /// `Pending`, `Refused` (nothing was changed, or it waits for somebody), `Copying`, `Following` (this cluster has all and takes no writes), `Leading` (writes
-    /// come here), `Completed` (accepted: writes go on here, and the other server follows no more), or `Cancelled` (writes go on there, and this cluster keeps
-    /// a copy).
+    /// `Pending`, `Refused` (nothing was changed, or it needs your help), `Copying`, `Following` (this cluster has all
+    /// the data, and takes no writes), `Leading` (this cluster takes the writes), `Completed` (finished, with the
+    /// writes here) or `Cancelled` (finished, with the writes on the old server; this cluster keeps a copy).
     pub phase: String,
-    /// What is waited for, or what is in the way.
+    /// What the migration is waiting for, or what blocks it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-    /// What applications would find different here: settings, rights and data that did not come along. Read it before the writes move.
+    /// The settings, rights and data that were not copied or are not the same here. Read this before you move the
+    /// writes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differences: Vec<String>,
     /// The PostgresCluster that databases came from, whose clients come here.

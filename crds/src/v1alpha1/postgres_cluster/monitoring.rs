@@ -9,7 +9,7 @@ use crate::v1alpha1::shared::KeyReference;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Monitoring {
-    /// True: pgherd makes a PodMonitor, by which a Prometheus Operator finds the instances. Default: false.
+    /// If true, pgherd creates a PodMonitor, by which the Prometheus Operator finds the instances. Default: false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_monitor: Option<bool>,
     /// Queries of your own, in the form of postgres_exporter's queries.yaml. They are run on each instance as a role that can read

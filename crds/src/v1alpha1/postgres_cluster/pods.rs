@@ -24,7 +24,7 @@ pub struct InheritedMetadata {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ServiceAccounts {
-    /// Annotations by which a cloud lets the pods into the object store, such as `eks.amazonaws.com/role-arn`.
+    /// Annotations that give the pods a cloud role for the object store, such as `eks.amazonaws.com/role-arn`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxProperties" = 50))]
     pub annotations: Option<BTreeMap<String, String>>,
@@ -34,7 +34,7 @@ pub struct ServiceAccounts {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EnvVariable {
-    /// Its name. POD_*, PG* and AWS_* are pgherd's own.
+    /// The variable's name. Names that begin with POD_, PG or AWS_ are reserved for pgherd.
     #[x_kube(validation = Rule::new("self.matches('^[A-Za-z_][A-Za-z0-9_]*$') && !self.matches('^(POD_|PG|AWS_)')").message("name must have letters, digits and '_', and not begin with POD_, PG or AWS_, which pgherd sets"))]
     #[schemars(length(min = 1, max = 100))]
     pub name: String,

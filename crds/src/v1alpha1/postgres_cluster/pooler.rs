@@ -20,7 +20,8 @@ pub struct Pooler {
     /// When a client's connection to PostgreSQL is free for the next one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<PoolMode>,
-    /// PgBouncer's own settings, such as `default_pool_size`. Where it listens, whom it lets in and where it leads to is pgherd's.
+    /// PgBouncer's settings, such as `default_pool_size`. You can't change its addresses, its authentication or its
+    /// target.
     #[x_kube(validation = Rule::new("self.all(name, name.matches('^[a-z0-9_]+$'))")
         .message("parameters are PgBouncer's settings in small letters, such as default_pool_size"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -34,7 +35,8 @@ pub struct Pooler {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 500))]
     pub image: Option<String>,
-    /// Secret with `tls.crt` and `tls.key` that clients of the pooler are shown, such as one of a public CA. Default: the servers' certificate.
+    /// A Secret with the `tls.crt` and `tls.key` that the pooler presents to clients, for example from a public CA.
+    /// Default: the certificate of the instances.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls_secret_ref: Option<LocalReference>,
 }

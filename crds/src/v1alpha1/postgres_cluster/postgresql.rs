@@ -17,37 +17,40 @@ pub struct Postgresql {
     /// `InstancesCurrent` names a parameter that was left out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parameters: Option<Parameters>,
-    /// Entries of pg_hba.conf after pgherd's own and before its closing lines. An entry is for clients with TLS, and with `tls.mode: Optional` for all.
+    /// Rules of pg_hba.conf. They come after pgherd's internal rules, and before the last rule, which admits every role
+    /// by password. They apply to clients with TLS, and with `tls.mode: Optional` to all clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 100))]
     pub pg_hba: Option<Vec<HbaRule>>,
 }
 
-/// How clients connect.
+/// Encryption of connections, and certificates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Tls {
     /// Whether clients need TLS.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<TlsMode>,
-    /// Further names and addresses that the server's certificate is good for, such as db.example.com. Those of a load balancer of `services` are
-    /// in it by themselves.
+    /// Further names and addresses for the server's certificate, such as db.example.com. The addresses of load
+    /// balancers in `services` are added automatically.
     #[x_kube(validation = Rule::new("self.all(name, isIP(name) || name.matches('^([*][.])?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'))")
         .message("altNames must be DNS names in small letters, or IP addresses"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 50), inner(length(min = 1, max = 253)))]
     pub alt_names: Option<Vec<String>>,
-    /// Secret with a server certificate of your own, in the keys that cert-manager writes: `tls.crt`, `tls.key` and `ca.crt`. It must be good for `*.<cluster>-pods`,
-    /// `<cluster>-rw` and `<cluster>-ro`, each followed by `.<namespace>.svc`. Default: one of the cluster's own CA.
+    /// A Secret with your own server certificate, in the keys that cert-manager writes: `tls.crt`, `tls.key` and
+    /// `ca.crt`. It must be valid for `*.<cluster>-pods`, `<cluster>-rw` and `<cluster>-ro`, each followed by
+    /// `.<namespace>.svc`. Default: a certificate from the cluster's own CA.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_ref: Option<LocalReference>,
-    /// Secret whose `ca.crt` has further CAs for clients that `pgHba` admits by `cert`. Their certificates open none of pgherd's own roles.
+    /// A Secret whose `ca.crt` has further CAs for clients that a `pgHba` rule admits by `cert`. Their certificates
+    /// can't log in as pgherd's internal roles.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_ca_secret_ref: Option<LocalReference>,
 }
 
-/// Whether clients need TLS. `Required`: a client without it is refused. `Optional`: it is let in by its password like any other, and what it
-/// sends and reads can be seen on the network. Replication uses TLS in either mode. Default: `Required`.
+/// Whether clients need TLS. `Required`: a client without TLS is refused. `Optional`: it may log in with its password,
+/// and its traffic can be read on the network. Replication always uses TLS. Default: `Required`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum TlsMode {
     /// A client without TLS is refused.
@@ -73,8 +76,9 @@ pub struct HbaRule {
     #[x_kube(validation = Rule::new("self == 'all' || isCIDR(self)").message("address must be a CIDR such as 10.0.0.0/8, or all"))]
     #[schemars(length(min = 1, max = 60))]
     pub address: String,
-    /// How the client proves who it is. `scram-sha-256`: by a password, which is not sent. `md5`: likewise, also for roles whose password is stored
-    /// as MD5. `cert`: by a certificate of the cluster's CA or `tls.clientCaSecretRef` whose common name is the role. `reject`: not at all, it is refused.
+    /// How the client logs in. `scram-sha-256`: with a password. `md5`: with a password, which may also be stored as
+    /// MD5. `cert`: with a certificate whose common name is the role, from the cluster's CA or `tls.clientCaSecretRef`.
+    /// `reject`: the client is refused.
     pub method: HbaMethod,
 }
 

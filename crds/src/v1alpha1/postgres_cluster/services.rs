@@ -20,7 +20,7 @@ pub struct Services {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub r: Option<ServiceTemplate>,
     /// A replica whose data is older than this, such as 30s, leaves `NAME-ro` and `NAME-r` until its lag has fallen to half of that.
-    /// Sessions that are open stay. If all replicas are that far behind, `NAME-ro` refuses connections. Without it: no limit.
+    /// Sessions that are open stay. If all replicas are that far behind, `NAME-ro` refuses connections. Default: no limit.
     #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]{0,5}(s|m|h)$')").message("maxReplicaLag must be a duration of at least one second, such as 30s"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 2, max = 7))]
@@ -42,11 +42,12 @@ pub struct ServiceTemplate {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxProperties" = 50))]
     pub annotations: Option<BTreeMap<String, String>>,
-    /// Which load balancer, where there are several. Set it together with the type: an existing load balancer keeps its class.
+    /// The class of the load balancer. Set it together with the type, because an existing load balancer keeps its
+    /// class.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub load_balancer_class: Option<String>,
-    /// Who may connect, such as 203.0.113.0/24, where the load balancer can tell.
+    /// The addresses that may connect, such as 203.0.113.0/24, if the load balancer supports that.
     #[x_kube(validation = Rule::new("self.all(range, isCIDR(range))").message("loadBalancerSourceRanges must be CIDRs such as 203.0.113.0/24"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 100), inner(length(max = 60)))]
@@ -56,8 +57,8 @@ pub struct ServiceTemplate {
     pub external_traffic_policy: Option<TrafficPolicy>,
 }
 
-/// From where a Service is reached. `ClusterIP`: from within the Kubernetes cluster. `NodePort`: besides, by a port of each node. `LoadBalancer`: besides, by an
-/// address of its own. Default: `ClusterIP`.
+/// The type of the Service. `ClusterIP`: it can be reached only inside Kubernetes. `NodePort`: also through a port of
+/// each node. `LoadBalancer`: also through a load balancer. Default: `ClusterIP`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ServiceType {
     /// From within the Kubernetes cluster.
@@ -70,8 +71,9 @@ pub enum ServiceType {
     LoadBalancer,
 }
 
-/// How traffic from outside reaches PostgreSQL. `Cluster`: over any node, and PostgreSQL sees the node's address. `Local`: over the node of the instance
-/// alone, and clients keep their address, so that entries of `pgHba` can tell them apart. Default: `Cluster`.
+/// How traffic from outside reaches PostgreSQL. `Cluster`: through any node, and PostgreSQL sees the node's address.
+/// `Local`: only through the instance's node, and PostgreSQL sees the client's address, so `pgHba` rules can use it.
+/// Default: `Cluster`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum TrafficPolicy {
     /// It may.

@@ -13,11 +13,11 @@ pub use self::{
 use super::{ClusterDeletionPolicy, MigrationStatus, ReplicaSource, RolloutStatus, SynchronousMode, UpgradeStatus};
 use crate::v1alpha1::shared::Condition;
 
-/// What is, as far as the operator knows.
+/// The state of the cluster, as the operator last saw it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PostgresClusterStatus {
-    /// The generation of the spec that this status speaks of.
+    /// The generation of the spec that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Conditions; `kubectl wait --for=condition=Ready` uses them. `Ready`: all instances serve as the spec asks. `PrimaryAvailable`: writes
@@ -25,8 +25,9 @@ pub struct PostgresClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
-    /// What to look at although the cluster may be Ready: the reasons of those conditions that are False and have no part in `Ready`, such as
-    /// `Archiving`, `BackupHealthy`, `VolumesHaveRoom` or `InstancesCurrent`. Their messages say more. Absent while all is well.
+    /// Status words for problems that can exist while the cluster is Ready. They are the reasons of conditions such as
+    /// `Archiving`, `BackupHealthy`, `VolumesHaveRoom` and `InstancesCurrent`, whose messages say more. Absent if there
+    /// is no such problem.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attention: Option<String>,
     /// Instances that exist.
@@ -35,7 +36,7 @@ pub struct PostgresClusterStatus {
     /// How many instances a hibernated cluster had.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hibernated_instances: Option<u32>,
-    /// Ready and wanted, such as `3/3`.
+    /// How many instances are ready, and how many are wanted, such as `3/3`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready_instances: Option<String>,
     /// Label selector of the instances, for the scale subresource.
@@ -44,7 +45,7 @@ pub struct PostgresClusterStatus {
     /// The pod of the primary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub primary: Option<String>,
-    /// The term: how often a primary was chosen.
+    /// A number that grows each time a primary is chosen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub term: Option<u64>,
     /// The timeline that is written.
@@ -62,7 +63,7 @@ pub struct PostgresClusterStatus {
     /// The Secret by which applications connect: user, password, host, port, dbname and uri.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app_secret: Option<String>,
-    /// The values in effect where the spec says nothing.
+    /// The values in effect, including defaults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub effective: Option<EffectiveValues>,
     /// What commits wait for now.
@@ -77,10 +78,10 @@ pub struct PostgresClusterStatus {
     /// The planned change that runs now, and those that wait for it. Absent while none runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changes: Option<ChangesStatus>,
-    /// How far the last change has come that needs instances to restart.
+    /// The progress of the last change that needed restarts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutStatus>,
-    /// What `spec.bootstrap.recovery` came to.
+    /// The result of `spec.bootstrap.recovery`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryStatus>,
     /// The last restore in place that was asked for, and what became of it.
@@ -92,10 +93,10 @@ pub struct PostgresClusterStatus {
     /// The last major upgrade that was asked for, and what became of it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upgrade: Option<UpgradeStatus>,
-    /// What `spec.migration` has come to.
+    /// The progress of `spec.migration`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<MigrationStatus>,
-    /// One entry an instance.
+    /// The state of each instance.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<MemberStatus>,
     /// The last failover, and how it was decided.
@@ -177,7 +178,7 @@ pub struct ChangesStatus {
 pub struct RecoveryStatus {
     /// The backup's id, or the key of the archive that was imported.
     pub from: String,
-    /// The timeline that began with it.
+    /// The timeline that the restore began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeline: Option<u32>,
     /// The position that was reached, such as 0/3000060.
@@ -230,7 +231,7 @@ pub struct RestoreStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub completed_at: Option<String>,
-    /// The timeline that began with it.
+    /// The timeline that the restore began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeline: Option<u32>,
     /// The position that recovery reached, such as 0/3000060.
@@ -254,11 +255,12 @@ pub struct RestoreStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RestorableStatus {
-    /// The earliest time to restore to, RFC 3339: the end of the oldest backup with no gap behind it.
+    /// The earliest time that can be restored, RFC 3339. It is the end of the oldest backup after which the archive has
+    /// no gap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub earliest_time: Option<String>,
-    /// The same as a position, such as 0/3000060.
+    /// The earliest WAL position that can be restored, such as 0/3000060.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earliest_lsn: Option<String>,
     /// The id of that backup in the store.
@@ -274,16 +276,16 @@ pub struct RestorableStatus {
     /// The latest position to restore to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latest_lsn: Option<String>,
-    /// WAL files that are missing behind a backup; of many, the first ones. The window begins after them.
+    /// WAL files that are missing after a backup. A long list is cut short. `earliestTime` lies after them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<String>,
-    /// How many there are.
+    /// How many WAL files are missing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gap_count: Option<u32>,
-    /// WAL that the archive has yet to get, in bytes, roughly; absent below 256 MiB. The metric has it exactly.
+    /// Roughly how many bytes of WAL are not archived yet. Absent below 256 MiB. The metric has the exact value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive_lag_bytes: Option<i64>,
-    /// The last error of archiving, also when it is over.
+    /// The last error of archiving, even if archiving works again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_archive_failure: Option<ArchiveFailure>,
 }
@@ -295,11 +297,11 @@ pub struct ArchiveFailure {
     /// When it was first seen, RFC 3339.
     #[schemars(extend("format" = "date-time"))]
     pub at: String,
-    /// What it says.
+    /// The error message.
     pub message: String,
 }
 
-/// The values in effect where the spec says nothing.
+/// The values in effect, including defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EffectiveValues {
@@ -314,7 +316,8 @@ pub struct EffectiveValues {
     /// Prefix of the keys in the object store; absent without a store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub object_store_prefix: Option<String>,
-    /// What holds if the cluster is deleted now: `Delete` as long as a volume would go with it. Absent: `Retain`.
+    /// The policy that applies if the cluster is deleted now. It is `Delete` for as long as any volume would be deleted
+    /// with it. Absent means `Retain`.
     #[serde(default, skip_serializing_if = "ClusterDeletionPolicy::is_retain")]
     pub deletion_policy: ClusterDeletionPolicy,
 }
@@ -346,7 +349,7 @@ pub struct SwitchoverStatus {
     pub phase: String,
     /// Why: somebody asked, a node is being drained, or the cluster is scaled down.
     pub reason: String,
-    /// The pod that is to take over; absent for whoever is best.
+    /// The pod that is to take over. Absent if pgherd chooses the best replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
     /// When it reached this phase, RFC 3339.

@@ -12,8 +12,8 @@ pub struct Updates {
     /// Who restarts them. Default: `Automatic`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub strategy: Option<UpdateStrategy>,
-    /// A change begins to restart instances only at these times, and is then brought to its end. Failovers, drains and `pgherd.dev/restart: now` don't wait for
-    /// them. Default: at any time.
+    /// Maintenance windows. Restarts begin only inside one, and are then finished even if it closes. Failovers, drains
+    /// and `pgherd.dev/restart: now` don't wait for a window. Default: at any time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 20))]
     pub windows: Option<Vec<UpdateWindow>>,
@@ -22,8 +22,9 @@ pub struct Updates {
     pub major_version: Option<MajorVersion>,
 }
 
-/// How the data is brought to another major version. `InPlace`: pg_upgrade looks at it while the cluster serves; then the primary stops, upgrades its data and
-/// serves again, and its replicas follow.
+/// Allows raising `version` to another major version. `InPlace`: pg_upgrade checks the data while the cluster serves.
+/// Then the primary stops, upgrades its data and serves again, and the replicas follow. Default: a new major version is
+/// refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum MajorVersion {
     /// By pg_upgrade.
@@ -34,9 +35,9 @@ pub enum MajorVersion {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct UpgradeStatus {
-    /// The major version of PostgreSQL.
+    /// The new major version.
     pub version: u32,
-    /// The one of before.
+    /// The old major version.
     #[serde(default)]
     pub from: u32,
     /// `Pending`, `Checking` or `Refused` (the cluster serves with the version that it has), `Stopping`, `Upgrading`, `Starting`, `Completed`, `Failed` (the
@@ -45,7 +46,7 @@ pub struct UpgradeStatus {
     /// The image of that version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
-    /// What is waited for, what is in the way, or what a completed upgrade left to do.
+    /// What the upgrade is waiting for, what blocks it, or what you still have to do after it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
     /// The generation of the spec that asked for it.
@@ -59,7 +60,8 @@ pub struct UpgradeStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub completed_at: Option<String>,
-    /// The pod that keeps the data of before until the annotation `pgherd.dev/upgrade: accept`. Until then `spec.version` can be set back.
+    /// The pod that keeps the old version's data until you set the annotation `pgherd.dev/upgrade: accept`. Until then,
+    /// setting `spec.version` back rolls the upgrade back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept: Option<String>,
     /// The first Backup of the upgraded data.
@@ -85,10 +87,10 @@ pub enum UpdateStrategy {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct UpdateWindow {
-    /// When it opens, as a cron expression with five fields: minute, hour, day of month, month, day of week.
+    /// When the window opens, as a cron expression with five fields: minute, hour, day of month, month, day of week.
     #[schemars(length(min = 6, max = 200))]
     pub schedule: String,
-    /// For how long, such as 90m or 4h.
+    /// How long the window stays open, such as 90m or 4h.
     #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]{0,3}[mh]$')").message("duration must be a whole number with m or h, such as 90m or 4h"))]
     #[schemars(length(max = 5))]
     pub duration: String,
@@ -102,8 +104,8 @@ pub struct UpdateWindow {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RolloutStatus {
-    /// `Running`, `Pending` (it waits for a window, or for somebody), `Stopped` (it made no progress; what the instances ran with before is put back), or
-    /// `Completed`.
+    /// `Running`, `Pending` (it waits for a maintenance window, or for you), `Stopped` (it made no progress, and was
+    /// undone) or `Completed`.
     pub phase: String,
     /// The generation of the spec that it brings.
     pub generation: i64,

@@ -11,28 +11,28 @@ pub struct LastFailover {
     pub from: String,
     /// The new primary's pod.
     pub to: String,
-    /// Why the old one was given up.
+    /// Why the old primary was replaced.
     pub reason: String,
     /// The term that the new primary began.
     pub term: u64,
     /// When it was decided, RFC 3339.
     pub at: String,
-    /// Who stood, and what became of each.
+    /// The instances that could have become primary, and why each was chosen or not.
     pub candidates: Vec<FailoverCandidate>,
-    /// From the first sign to the suspicion, in milliseconds.
+    /// The time from the first sign of the failure until the failover began, in milliseconds.
     pub detect_ms: i64,
-    /// Until enough voters had sealed.
+    /// The time until enough replicas had stopped following the old primary, in milliseconds.
     pub seal_ms: i64,
-    /// Until the new primary took writes.
+    /// The time until the new primary took writes, in milliseconds.
     pub promote_ms: i64,
-    /// Until `<cluster>-rw` led to it.
+    /// The time until `<cluster>-rw` led to the new primary, in milliseconds.
     pub route_ms: i64,
-    /// While commits wait for nobody: about so much WAL of the old primary may be missing on the new one. An estimate of how far the
-    /// old one could come after its last report before it was fenced, at twice its fastest pace of the last minute;
-    /// `divergentBytes` tells the true figure once it is back. 0 only where nothing can be missing: a quorum proved it, or the old
-    /// primary had stopped and the new one has all of it.
+    /// Without synchronous replicas: an estimate of how many bytes of the old primary's WAL the new one may lack. It
+    /// assumes that the old primary wrote at twice its fastest pace of the last minute, from its last report until it
+    /// was stopped. `divergentBytes` has the true figure once it is back. 0 means that nothing can be missing.
     pub possible_loss_bytes: i64,
-    /// True: somebody forced the promotion although too few voters had answered; what those hold may be lost.
+    /// True if somebody forced the promotion although too few instances had answered. Commits that only the missing
+    /// ones had may be lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forced: Option<bool>,
     /// WAL of the old primary that never became part of the cluster's history, as it reported when it came back.
@@ -73,7 +73,7 @@ pub struct EarlierFailover {
     pub from: String,
     /// The new primary's pod.
     pub to: String,
-    /// Why the old one was given up.
+    /// Why the old primary was replaced.
     pub reason: String,
     /// When it was decided, RFC 3339.
     pub at: String,
@@ -104,7 +104,7 @@ pub struct ElectionStatus {
     /// The instances that have answered, the one furthest ahead first. One that still receives WAL has no `lsn`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub answered: Vec<FailoverCandidate>,
-    /// The pods of the voters and of the old primary that have not.
+    /// The pods that have not answered, among the old primary and the replicas that confirm commits.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<String>,
 }

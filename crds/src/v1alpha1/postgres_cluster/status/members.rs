@@ -11,9 +11,9 @@ pub struct MemberStatus {
     pub pod: String,
     /// `primary`, `replica` or `unknown`.
     pub role: String,
-    /// What it does.
+    /// A status word for what the instance is doing.
     pub phase: String,
-    /// The data directory's identity.
+    /// An id of the instance's data directory. It changes when the data is copied again or rewound.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<String>,
     /// The node.
@@ -22,7 +22,7 @@ pub struct MemberStatus {
     /// Its timeline.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeline: Option<u32>,
-    /// It takes part in quorums.
+    /// True if the instance counts when commits are confirmed and when a new primary is chosen.
     #[serde(default)]
     pub voter: bool,
     /// How its data directory was made, and why so; absent if it has always been there.
@@ -34,7 +34,7 @@ pub struct MemberStatus {
     /// The file system of its volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume: Option<VolumeUsage>,
-    /// That of its volume for WAL.
+    /// The file system of its WAL volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wal_volume: Option<VolumeUsage>,
     /// What it waits for or what failed.
