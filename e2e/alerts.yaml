@@ -67,7 +67,7 @@ tests:
             exp_annotations:
               summary: "2GiB of WAL of web/shop is not archived yet"
               description: "It could not be restored, and the volume fills up. The condition Archiving says why. Run `kubectl pgherd explain shop -n web`."
-              runbook_url: "docs/troubleshoot.md#postgresarchivebehind"
+              runbook_url: "docs/alerts.md#postgresarchivebehind"
 
   - name: lost backups are told within minutes, and the lack of any after a day, across a restart of the operator
     interval: 1m
@@ -150,4 +150,4 @@ tests:
             exp_annotations:
               summary: "No pgherd operator is active"
               description: "Clusters go on serving, but no failover will happen. Look at the operator's pods and their logs. For a cluster, run `kubectl pgherd explain NAME`."
-              runbook_url: "docs/troubleshoot.md#pgherdwithoutleader"
+              runbook_url: "docs/alerts.md#pgherdwithoutleader"

@@ -10,7 +10,7 @@ groups:
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.cluster }} takes no writes"
           description: "No primary serves. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
-          runbook_url: "docs/troubleshoot.md#postgreswithoutprimary"
+          runbook_url: "docs/alerts.md#postgreswithoutprimary"
       - alert: PostgresFailoverBlocked
         expr: max by (namespace, cluster) (pgherd_failover_blocked) == 1
         for: 5m
@@ -18,7 +18,7 @@ groups:
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.cluster }} could not fail over"
           description: "Too few instances answer. The condition FailoverBlocked names the missing ones. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
-          runbook_url: "docs/troubleshoot.md#postgresfailoverblocked"
+          runbook_url: "docs/alerts.md#postgresfailoverblocked"
       - alert: PostgresClusterNotReady
         expr: max by (namespace, cluster) (pgherd_cluster_ready) == 0
         for: 15m
@@ -26,7 +26,7 @@ groups:
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.cluster }} has not been Ready for 15 minutes"
           description: "The condition Ready says what is missing. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
-          runbook_url: "docs/troubleshoot.md#postgresclusternotready"
+          runbook_url: "docs/alerts.md#postgresclusternotready"
       - alert: PostgresVolumeNearlyFull
         expr: max by (namespace, cluster) (pgherd_cluster_attention{reason="VolumeNearlyFull"}) == 1
         for: 5m
@@ -34,7 +34,7 @@ groups:
         annotations:
           summary: "A volume of {{ $labels.namespace }}/{{ $labels.cluster }} is nearly full"
           description: "Writes fail when no space is left. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
-          runbook_url: "docs/troubleshoot.md#postgresvolumenearlyfull"
+          runbook_url: "docs/alerts.md#postgresvolumenearlyfull"
       - alert: PostgresWithoutBackup
         expr: time() - max by (namespace, cluster) (pgherd_cluster_without_backup_timestamp_seconds) > 24 * 3600
         for: 10m
@@ -42,7 +42,7 @@ groups:
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.cluster }} has had no backup to restore for {{ $value | humanizeDuration }}"
           description: "Archived WAL restores nothing without a backup. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
-          runbook_url: "docs/troubleshoot.md#postgreswithoutbackup"
+          runbook_url: "docs/alerts.md#postgreswithoutbackup"
       # It outlasts the new backup that pgherd makes: the earlier times stay lost.
       - alert: PostgresBackupGone
         expr: time() - max by (namespace, cluster) (pgherd_cluster_backup_loss_timestamp_seconds) < 3600
@@ -50,7 +50,7 @@ groups:
         annotations:
           summary: "The object store has lost backups or WAL of {{ $labels.namespace }}/{{ $labels.cluster }}"
           description: "Check the bucket's lifecycle rules. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
-          runbook_url: "docs/troubleshoot.md#postgresbackupgone"
+          runbook_url: "docs/alerts.md#postgresbackupgone"
       - alert: PostgresBackupOld
         expr: time() - max by (namespace, cluster) (pgherd_cluster_last_backup_timestamp_seconds) > 36 * 3600
         for: 10m
@@ -58,7 +58,7 @@ groups:
         annotations:
           summary: "The newest backup of {{ $labels.namespace }}/{{ $labels.cluster }} is {{ $value | humanizeDuration }} old"
           description: "`kubectl get pgb -n {{ $labels.namespace }}` shows which failed, and why. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
-          runbook_url: "docs/troubleshoot.md#postgresbackupold"
+          runbook_url: "docs/alerts.md#postgresbackupold"
       - alert: PostgresArchiveBehind
         expr: max by (namespace, cluster) (pgherd_cluster_archive_lag_bytes) > 1024 * 1024 * 1024
         for: 15m
@@ -66,7 +66,7 @@ groups:
         annotations:
           summary: "{{ $value | humanize1024 }}B of WAL of {{ $labels.namespace }}/{{ $labels.cluster }} is not archived yet"
           description: "It could not be restored, and the volume fills up. The condition Archiving says why. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
-          runbook_url: "docs/troubleshoot.md#postgresarchivebehind"
+          runbook_url: "docs/alerts.md#postgresarchivebehind"
       - alert: PostgresReplicaBehind
         expr: max by (namespace, cluster, pod) (pgherd_instance_lag_bytes) > 1024 * 1024 * 1024
         for: 15m
@@ -74,7 +74,7 @@ groups:
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} is {{ $value | humanize1024 }}B of WAL behind its primary"
           description: "It serves old data and is no good candidate for a failover. Look for long queries on it, and at its disk and network. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
-          runbook_url: "docs/troubleshoot.md#postgresreplicabehind"
+          runbook_url: "docs/alerts.md#postgresreplicabehind"
       - alert: PostgresReplayStalled
         expr: max by (namespace, cluster, pod) (pgherd_instance_replay_stalled) == 1
         for: 4m
@@ -82,14 +82,14 @@ groups:
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} has replayed no WAL for five minutes"
           description: "Its data is old. The condition ReplicasReady names what the replay waits for. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
-          runbook_url: "docs/troubleshoot.md#postgresreplaystalled"
+          runbook_url: "docs/alerts.md#postgresreplaystalled"
       - alert: PostgresChecksumFailure
         expr: max by (namespace, cluster, pod) (pgherd_instance_checksum_failures) > 0
         labels: {severity: critical}
         annotations:
           summary: "A page of {{ $labels.namespace }}/{{ $labels.pod }} has failed its checksum"
           description: "Queries that read the page fail. The condition DataIntact says which instances are damaged. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
-          runbook_url: "docs/troubleshoot.md#postgreschecksumfailure"
+          runbook_url: "docs/alerts.md#postgreschecksumfailure"
       - alert: PostgresPoolerRefusesLogins
         expr: max by (namespace, cluster) (pgherd_cluster_attention{reason="PoolerLoginFails"}) == 1
         for: 2m
@@ -97,7 +97,7 @@ groups:
         annotations:
           summary: "The poolers of {{ $labels.namespace }}/{{ $labels.cluster }} refuse logins"
           description: "The condition PoolerAvailable has PostgreSQL's error. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
-          runbook_url: "docs/troubleshoot.md#postgrespoolerrefuseslogins"
+          runbook_url: "docs/alerts.md#postgrespoolerrefuseslogins"
       - alert: PgherdWithoutLeader
         expr: sum(pgherd_leader) == 0 or absent(pgherd_leader)
         for: 5m
@@ -105,7 +105,7 @@ groups:
         annotations:
           summary: "No pgherd operator is active"
           description: "Clusters go on serving, but no failover will happen. Look at the operator's pods and their logs. For a cluster, run `kubectl pgherd explain NAME`."
-          runbook_url: "docs/troubleshoot.md#pgherdwithoutleader"
+          runbook_url: "docs/alerts.md#pgherdwithoutleader"
       - alert: PgherdRoundsFail
         expr: sum by (controller, stage) (increase(pgherd_reconcile_failures_total[10m])) > 20
         for: 10m
@@ -113,7 +113,7 @@ groups:
         annotations:
           summary: "The operator's controller {{ $labels.controller }} fails over and over ({{ $labels.stage }})"
           description: "Its log names the object and the error. For a cluster, run `kubectl pgherd explain NAME`."
-          runbook_url: "docs/troubleshoot.md#pgherdroundsfail"
+          runbook_url: "docs/alerts.md#pgherdroundsfail"
 
   - name: postgresql
     rules:
@@ -124,7 +124,7 @@ groups:
         annotations:
           summary: "PostgreSQL of {{ $labels.namespace }}/{{ $labels.pod }} takes no connection"
           description: "`kubectl logs {{ $labels.pod }} -c postgres -n {{ $labels.namespace }}` has its log. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
-          runbook_url: "docs/troubleshoot.md#postgresdown"
+          runbook_url: "docs/alerts.md#postgresdown"
       - alert: PostgresConnectionsNearlyUsedUp
         expr: |
           sum by (namespace, cluster, pod) (pg_stat_database_numbackends)
@@ -135,7 +135,7 @@ groups:
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} has {{ $value | humanizePercentage }} of its connections in use"
           description: "Further clients will be refused. Use a pool, or raise max_connections in spec.postgresql.parameters. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
-          runbook_url: "docs/troubleshoot.md#postgresconnectionsnearlyusedup"
+          runbook_url: "docs/alerts.md#postgresconnectionsnearlyusedup"
       - alert: PostgresTransactionOpen
         expr: max by (namespace, cluster, pod, datname) (pg_stat_activity_max_tx_duration{state=~"idle in transaction.*"}) > 3600
         for: 5m
@@ -143,7 +143,7 @@ groups:
         annotations:
           summary: "A transaction in {{ $labels.datname }} of {{ $labels.namespace }}/{{ $labels.pod }} has been idle for {{ $value | humanizeDuration }}"
           description: "Tables bloat while it is open. pg_stat_activity names the client; idle_in_transaction_session_timeout ends such sessions. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
-          runbook_url: "docs/troubleshoot.md#postgrestransactionopen"
+          runbook_url: "docs/alerts.md#postgrestransactionopen"
       - alert: PostgresWraparoundNear
         expr: |
           max by (namespace, cluster, datname) (pg_database_wraparound_age_datfrozenxid_seconds) > 1000000000
@@ -153,7 +153,7 @@ groups:
         annotations:
           summary: "Database {{ $labels.datname }} of {{ $labels.namespace }}/{{ $labels.cluster }} is {{ $value | humanize }} transactions from its last freeze"
           description: "At about 2 billion PostgreSQL takes no writes. Look for old transactions, prepared ones and slots, then run VACUUM there. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
-          runbook_url: "docs/troubleshoot.md#postgreswraparoundnear"
+          runbook_url: "docs/alerts.md#postgreswraparoundnear"
       - alert: PostgresSlotKeepsWal
         expr: |
           max by (namespace, cluster, pod, slot_name) (pg_replication_slots_pg_wal_lsn_diff) > 10 * 1024 * 1024 * 1024
@@ -163,7 +163,7 @@ groups:
         annotations:
           summary: "Slot {{ $labels.slot_name }} of {{ $labels.namespace }}/{{ $labels.pod }} keeps {{ $value | humanize1024 }}B of WAL, and nobody reads it"
           description: "The volume fills up. If its reader is gone for good: SELECT pg_drop_replication_slot('{{ $labels.slot_name }}'). Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
-          runbook_url: "docs/troubleshoot.md#postgresslotkeepswal"
+          runbook_url: "docs/alerts.md#postgresslotkeepswal"
       - alert: PostgresSlotLost
         expr: max by (namespace, cluster, pod, slot_name) (pgherd_replication_slot_lost) == 1
         for: 5m
@@ -171,7 +171,7 @@ groups:
         annotations:
           summary: "Slot {{ $labels.slot_name }} of {{ $labels.namespace }}/{{ $labels.pod }} has lost WAL that its reader needs"
           description: "Its reader has to start again with a new slot. pgherd rebuilds its own replicas by itself. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
-          runbook_url: "docs/troubleshoot.md#postgresslotlost"
+          runbook_url: "docs/alerts.md#postgresslotlost"
       - alert: PostgresArchivingFails
         expr: |
           increase(pg_stat_archiver_failed_count[15m]) > 0
@@ -181,7 +181,7 @@ groups:
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} archives no WAL"
           description: "The volume fills up, and a restore ends before what is missing. The condition Archiving says why. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
-          runbook_url: "docs/troubleshoot.md#postgresarchivingfails"
+          runbook_url: "docs/alerts.md#postgresarchivingfails"
       - alert: PostgresQueryFails
         expr: max by (namespace, cluster, source, query) (pgherd_query_failed) == 1
         for: 15m
@@ -189,4 +189,4 @@ groups:
         annotations:
           summary: "Query {{ $labels.query }} of {{ $labels.source }} gives {{ $labels.namespace }}/{{ $labels.cluster }} no metrics"
           description: "The log of an instance says why; if the query is malformed, so does an Event. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
-          runbook_url: "docs/troubleshoot.md#postgresqueryfails"
+          runbook_url: "docs/alerts.md#postgresqueryfails"

@@ -6,13 +6,17 @@ const OPERATOR_LOG: &str = "`kubectl logs -n pgherd-system deploy/pgherd --all-p
 
 /// Name, meaning and what to type, in the chart's order.
 pub(super) const ALERTS: [(&str, &str, &str); 22] = [
-    ("PostgresWithoutPrimary", "the cluster has taken [no writes](#no-primary) for a minute", EXPLAIN),
-    ("PostgresFailoverBlocked", "[no instance may take over](#no-primary)", EXPLAIN),
+    ("PostgresWithoutPrimary", "the cluster has taken [no writes](troubleshoot.md#no-primary) for a minute", EXPLAIN),
+    ("PostgresFailoverBlocked", "[no instance may take over](troubleshoot.md#no-primary)", EXPLAIN),
     ("PostgresClusterNotReady", "the cluster has not been Ready for 15 minutes", EXPLAIN),
-    ("PostgresVolumeNearlyFull", "a volume is nearly full, and [writes will fail soon](#a-disk-is-full)", EXPLAIN),
+    (
+        "PostgresVolumeNearlyFull",
+        "a volume is nearly full, and [writes will fail soon](troubleshoot.md#a-disk-is-full)",
+        EXPLAIN,
+    ),
     (
         "PostgresWithoutBackup",
-        "the cluster has an object store, but has had [no backup](#backups-fail) for a day",
+        "the cluster has an object store, but has had [no backup](troubleshoot.md#backups-fail) for a day",
         EXPLAIN,
     ),
     (
@@ -40,7 +44,7 @@ pub(super) const ALERTS: [(&str, &str, &str); 22] = [
     (
         "PostgresConnectionsNearlyUsedUp",
         "more than 90% of the connections are in use",
-        "add a [pooler](connect.md#a-pooler), or raise `max_connections`",
+        "add a [pooler](pooler.md), or raise `max_connections`",
     ),
     (
         "PostgresTransactionOpen",
@@ -62,7 +66,7 @@ pub(super) const ALERTS: [(&str, &str, &str); 22] = [
         "a replication slot has lost WAL that its reader needs",
         "drop the slot and subscribe again; pgherd's replicas recover by themselves",
     ),
-    ("PostgresArchivingFails", "[uploads of WAL fail](#backups-fail)", EXPLAIN),
+    ("PostgresArchivingFails", "[uploads of WAL fail](troubleshoot.md#backups-fail)", EXPLAIN),
     ("PostgresQueryFails", "one of your [metrics queries](monitoring.md#queries-of-your-own) fails", LOG),
 ];
 
@@ -80,7 +84,7 @@ mod tests {
         assert_eq!(rules.len(), ALERTS.len());
         for (rule, (name, ..)) in rules.into_iter().zip(ALERTS) {
             assert_eq!(rule["alert"], name);
-            assert_eq!(rule["annotations"]["runbook_url"], format!("docs/troubleshoot.md#{}", name.to_lowercase()));
+            assert_eq!(rule["annotations"]["runbook_url"], format!("docs/alerts.md#{}", name.to_lowercase()));
             assert!(
                 rule["annotations"]["description"].as_str().unwrap().contains("`kubectl pgherd explain "),
                 "{name}"
