@@ -105,6 +105,17 @@ tests:
           - {labels: '{alertname="PostgresPoolerRefusesLogins"}', value: 1}
           - {labels: '{alertname="PostgresReplayStalled", pod="shop-1"}', value: 1}
 
+  - name: a deleted claim of the primary is told within two minutes, and that of a replica is not
+    interval: 1m
+    input_series:
+      - {series: 'pgherd_leader{pod="pgherd-a"}', values: '1x5'}
+      - {series: 'pgherd_cluster_attention{namespace="web",cluster="shop",reason="ClaimDeleted"}', values: '1x5'}
+      - {series: 'pgherd_cluster_attention{namespace="web",cluster="wiki",reason="ReplicaClaimDeleted"}', values: '1x5'}
+    promql_expr_test:
+      - expr: 'count by (alertname, cluster) (ALERTS{alertstate="firing"})'
+        eval_time: 2m
+        exp_samples: [{labels: '{alertname="PostgresClaimDeleted", cluster="shop"}', value: 1}]
+
   - name: what PostgreSQL says of itself is told
     interval: 1m
     input_series:

@@ -98,6 +98,14 @@ groups:
           summary: "The poolers of {{ $labels.namespace }}/{{ $labels.cluster }} refuse logins"
           description: "The condition PoolerAvailable has PostgreSQL's error. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
           runbook_url: "docs/alerts.md#postgrespoolerrefuseslogins"
+      - alert: PostgresClaimDeleted
+        expr: max by (namespace, cluster) (pgherd_cluster_attention{reason="ClaimDeleted"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A volume claim of the primary of {{ $labels.namespace }}/{{ $labels.cluster }} is being deleted"
+          description: "Its data is deleted when the pod ends. The condition VolumesStay says how to save it. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
+          runbook_url: "docs/alerts.md#postgresclaimdeleted"
       - alert: PgherdWithoutLeader
         expr: sum(pgherd_leader) == 0 or absent(pgherd_leader)
         for: 5m

@@ -5,7 +5,7 @@ const LOG: &str = "`kubectl logs POD -c postgres`";
 const OPERATOR_LOG: &str = "`kubectl logs -n pgherd-system deploy/pgherd --all-pods`";
 
 /// Name, meaning and what to type, in the chart's order.
-pub(super) const ALERTS: [(&str, &str, &str); 22] = [
+pub(super) const ALERTS: [(&str, &str, &str); 23] = [
     ("PostgresWithoutPrimary", "the cluster has taken [no writes](troubleshoot.md#no-primary) for a minute", EXPLAIN),
     ("PostgresFailoverBlocked", "[no instance may take over](troubleshoot.md#no-primary)", EXPLAIN),
     ("PostgresClusterNotReady", "the cluster has not been Ready for 15 minutes", EXPLAIN),
@@ -38,6 +38,11 @@ pub(super) const ALERTS: [(&str, &str, &str); 22] = [
     ("PostgresReplayStalled", "a replica has replayed no WAL for five minutes, so its data is old", EXPLAIN),
     ("PostgresChecksumFailure", "a page of an instance has failed its checksum", EXPLAIN),
     ("PostgresPoolerRefusesLogins", "the poolers can't look up passwords", EXPLAIN),
+    (
+        "PostgresClaimDeleted",
+        "the primary's [volume claim is being deleted](volumes.md#if-a-claim-is-deleted-by-mistake)",
+        EXPLAIN,
+    ),
     ("PgherdWithoutLeader", "no operator is active, so no failover can happen", OPERATOR_LOG),
     ("PgherdRoundsFail", "the operator keeps failing", OPERATOR_LOG),
     ("PostgresDown", "an instance takes no connections", LOG),
