@@ -15,6 +15,7 @@ use crate::{
     control::{cordon, delete_pod, evict, force_delete_pod, wipe},
     operators::Operator,
     random::Random,
+    restores::restore_spec,
     run::Mode,
     scope::{API, CLIENTS, NODES, Node, OPERATORS, hold_clock_back, node_of},
     slowness::set_slowness,
@@ -99,6 +100,12 @@ pub(crate) enum Fault {
     DeleteAllClaims,
     /// The object store takes no WAL.
     StoreRefuses,
+    /// A long query on a replica keeps it from replaying.
+    ReplayStands,
+    /// A user asks for a restore in place that fails after its check, and may withdraw it when the fault's time is over.
+    FailingRestore {
+        is_withdrawn: bool,
+    },
     /// No fault: a user changes the spec.
     Change(Change),
     /// The same, taken back when its time is over.
@@ -214,7 +221,7 @@ impl Targets {
             | Fault::StalledDisk(whom)
             | Fault::DeleteClaim(whom)
             | Fault::SlowDisk(whom, _) => self.ordinal(*whom),
-            Fault::Wipe | Fault::Rebuild | Fault::NeedsWal => self.ordinal(Whom::Replica),
+            Fault::Wipe | Fault::Rebuild | Fault::ReplayStands | Fault::NeedsWal => self.ordinal(Whom::Replica),
             _ => self.ordinal(Whom::Primary),
         };
         self.begin(&planned.fault, ordinal);
@@ -300,6 +307,7 @@ impl Targets {
             Fault::NoNode => world.lacks_nodes.store(true, Ordering::SeqCst),
             Fault::Quota => world.quota_refuses.store(true, Ordering::SeqCst),
             Fault::StoreRefuses => world.archive.refuses.store(true, Ordering::SeqCst),
+            Fault::ReplayStands => _ = world.server_of(&pod).map(|server| server.block_replay(true)),
             _ => self.begin_as_user(fault, ordinal),
         }
     }
@@ -330,6 +338,7 @@ impl Targets {
                 set_spec(world, json!({"metadata": {"annotations": {"pgherd.dev/force-promote": request}}}));
             }
             Fault::DamagedRegister => edit_seal_term(world, 1),
+            Fault::FailingRestore { .. } => set_spec(world, json!({"spec": {"restore": restore_spec()}})),
             Fault::DeleteClaim(_) => delete_claim(world, ordinal),
             Fault::DeleteAllClaims => (0..self.instances).for_each(|ordinal| delete_claim(world, ordinal)),
             _ => panic!("no user does {fault:?}"),
@@ -392,6 +401,8 @@ impl Targets {
             Fault::Quota => world.quota_refuses.store(false, Ordering::SeqCst),
             Fault::ChangeAndUndo(change) => set_spec(world, json!({"spec": change.undo(self.instances)})),
             Fault::Drain(_) => cordon(world, ordinal, false),
+            Fault::FailingRestore { is_withdrawn: true } => set_spec(world, json!({"spec": {"restore": null}})),
+            Fault::ReplayStands => _ = world.server_of(&format!("shop-{ordinal}")).map(|it| it.block_replay(false)),
             Fault::StoreRefuses => world.archive.refuses.store(false, Ordering::SeqCst),
             Fault::DamagedRegister => edit_seal_term(world, 0),
             Fault::Acks(_) => set_spec(world, json!({"spec": {"synchronous": {"replicas": 1}}})),

@@ -1,6 +1,7 @@
 //! A deterministic simulation of whole clusters: the operator and the agent as they are, over simulated time, network, API server and PostgreSQL. `make sim SEEDS=n` runs n draws of changes and faults, from `FIRST` on; see docs/decisions.md, no. 3.
 #![allow(clippy::unwrap_used, clippy::panic, unreachable_pub, reason = "a test of its own")]
 
+mod all_is_well;
 mod api;
 mod archive;
 mod changes;
@@ -17,6 +18,7 @@ mod operators;
 mod peers;
 mod postgres;
 mod random;
+mod restores;
 mod run;
 mod scope;
 mod server;

@@ -34,6 +34,7 @@ use tokio::time::sleep;
 
 use crate::{
     control::{key, second},
+    restores::drop_rollback,
     stateful_set::{CLAIMS, claims_of},
     world::World,
 };
@@ -66,6 +67,10 @@ pub(crate) enum Mutant {
     IgnoresDeletedClaims,
     /// The operator does not learn of WAL that a former primary has yet to archive.
     IgnoresUnarchivedWal,
+    /// The register does not keep what a restore that fails could return to.
+    NoRollback,
+    /// The operator does not learn how far a replica's replay is behind.
+    IgnoresReplay,
 }
 
 impl Mutant {
@@ -87,6 +92,9 @@ impl Mutant {
 
     /// What the API server gets of a request's body.
     pub(crate) fn rewrite(self, mut sent: Value) -> Value {
+        if self == Self::NoRollback {
+            drop_rollback(&mut sent);
+        }
         let conditions = sent.pointer_mut("/status/conditions").and_then(Value::as_array_mut).into_iter().flatten();
         for said in conditions.filter(|said| self == Self::HidesWaitingCommits && said["reason"] == "CommitsWait") {
             if said["type"] == "PrimaryAvailable" {

@@ -20,6 +20,7 @@ use tower::ServiceExt;
 use crate::{
     instance::Instance,
     mutants::{Mutant, report_unsealed},
+    restores,
     scope::Node,
     world::World,
 };
@@ -40,6 +41,9 @@ pub(crate) async fn answer(
             None => (StatusCode::SERVICE_UNAVAILABLE, Bytes::new()),
         };
     }
+    if path == "/v1/restore-check" {
+        return (StatusCode::OK, restores::possible().to_string().into());
+    }
     let request = Request::builder().method(method).uri(path).header(CONTENT_TYPE, "application/json");
     let request = request.body(Full::new(body.clone())).unwrap();
     let response = build_router(Arc::clone(&on.agent), client.to_owned()).oneshot(request).await.unwrap();
@@ -49,9 +53,12 @@ pub(crate) async fn answer(
         let shown: InstanceStatus = serde_json::from_slice(&body).unwrap();
         return (status, serde_json::to_vec(&InstanceStatus { promise: None, ..shown }).unwrap().into());
     }
-    if path == "/v1/status" && mutant == Mutant::IgnoresUnarchivedWal {
+    if path == "/v1/status" && matches!(mutant, Mutant::IgnoresUnarchivedWal | Mutant::IgnoresReplay) {
         let mut shown: InstanceStatus = serde_json::from_slice(&body).unwrap();
-        shown.archive.left_over = 0;
+        match mutant {
+            Mutant::IgnoresReplay => shown.health.lag = None,
+            _ => shown.archive.left_over = 0,
+        }
         return (status, serde_json::to_vec(&shown).unwrap().into());
     }
     (status, body)

@@ -155,6 +155,8 @@ pub(crate) struct Postgres {
     stopped: AtomicBool,
     /// SIGSTOP of all its processes.
     pub(crate) halted: AtomicBool,
+    /// A client's query keeps the standby from replaying what it receives.
+    replay_is_blocked: AtomicBool,
     /// pg_hba.conf lets clients in.
     pub(crate) admits: AtomicBool,
     work: Signal,
@@ -194,6 +196,7 @@ impl Postgres {
             state: Mutex::new(state),
             stopped: AtomicBool::new(false),
             halted: AtomicBool::new(false),
+            replay_is_blocked: AtomicBool::new(false),
             admits: AtomicBool::new(configuration.admits || !world.mutant.refuses_clients()),
             work: Signal::default(),
             own: world.random.fork(&format!("server of {pod}")),
@@ -608,8 +611,19 @@ impl Postgres {
             }
             data.wal.extend(records);
             data.flushed = data.wal.len();
-            data.replayed = data.flushed;
+            if !self.replay_is_blocked.load(Ordering::SeqCst) {
+                data.replayed = data.flushed;
+            }
         });
+    }
+
+    /// A query begins to block the replay, or ends. Returns whether one has blocked it until now.
+    pub(crate) fn block_replay(&self, blocks: bool) -> bool {
+        let was_blocked = self.replay_is_blocked.swap(blocks, Ordering::SeqCst);
+        if was_blocked && !blocks {
+            self.with(|data| data.replayed = data.flushed);
+        }
+        was_blocked
     }
 
     fn show_receiver(&self, following: u64, upstream: &str, pid: i32) {

@@ -11,6 +11,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use crate::{
+    all_is_well::watch_wellness,
     archive::backup_spec,
     changes::{draw_change, draw_shortage, draw_volumes_at_risk},
     checks,
@@ -66,7 +67,8 @@ impl Scenario {
         scenario
     }
 
-    /// Two faults, or up to three changes with a fault and perhaps a shortage. Every eighth seed puts a volume at risk.
+    /// Two faults, or up to three changes with a fault and perhaps a shortage. Every eighth seed puts a volume at risk,
+    /// and another eighth stop the replay of a replica or begin a restore that fails.
     fn draw(seed: u64) -> Self {
         let random = Random::new(seed ^ 0xFA17);
         let mode = match random.between(0, 100) {
@@ -75,6 +77,13 @@ impl Scenario {
             _ => Mode::Off,
         };
         let acks = if random.percent(75) { 1_u32 } else { 2 };
+        if seed % 8 == 4 {
+            let restore = Fault::FailingRestore { is_withdrawn: random.percent(50) };
+            let fault = if seed % 16 == 4 { Fault::ReplayStands } else { restore };
+            let lasts = Duration::from_secs(random.between(30, 180));
+            let faults = vec![Planned { fault, at: Duration::ZERO, lasts }, draw(&random, mode)];
+            return Self { mode, acks, ..Self::new(seed, Mutant::None, faults) };
+        }
         let risks_volumes = seed.is_multiple_of(8);
         if !risks_volumes && random.percent(30) {
             let faults = (0..2).map(|_| draw(&random, mode)).collect();
@@ -173,6 +182,7 @@ async fn play(world: &Arc<World>, scenario: &Scenario) {
     sleep(Duration::from_secs(3)).await;
     world.ledger.lock().unwrap().longest_gap = Duration::ZERO;
     tokio::spawn(watch_copies(Arc::clone(world)));
+    tokio::spawn(watch_wellness(Arc::clone(world)));
     tokio::spawn(watch_conditions(Arc::clone(world)));
     if scenario.mutant == Mutant::UnguardedVolumes {
         tokio::spawn(replace_unguarded(Arc::clone(world)));
@@ -198,7 +208,8 @@ fn create_cluster(world: &World, scenario: &Scenario) {
     let size = *world.random.pick(&["10Gi", "20Gi"]);
     let mut cluster = json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": {},
         "spec": {"instances": scenario.instances, "storage": {"size": size}, "synchronous": synchronous}});
-    if scenario.faults.iter().any(|planned| planned.fault == Fault::StoreRefuses) {
+    if scenario.faults.iter().any(|planned| matches!(planned.fault, Fault::StoreRefuses | Fault::FailingRestore { .. }))
+    {
         cluster["spec"]["backup"] = backup_spec();
     }
     let key = ("postgresclusters".to_owned(), "web".to_owned(), "shop".to_owned());

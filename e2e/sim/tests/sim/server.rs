@@ -380,7 +380,7 @@ impl LocalSession for Session {
                 wal_file: Some(format!("{timeline}{:08X}{:08X}", segment >> 8, segment & 0xFF)),
                 synchronous_standby_names: process.names(),
                 checkpointer_idle: true,
-                replay_waits: true,
+                replay_waits: !in_recovery || data.replayed >= data.flushed,
                 between_tries: process.is_between_tries(),
                 replay_paused: false,
                 pending_restart: is_told.then(|| SHARED_BUFFERS.to_owned()).into_iter().collect(),
@@ -404,7 +404,7 @@ impl LocalSession for Session {
     }
 
     async fn end_conflicts(&self) -> Result<u64, SqlError> {
-        self.ask(0).await.map(|()| 0)
+        self.ask(0).await.map(|()| u64::from(self.process.block_replay(false)))
     }
 
     async fn end_clients(&self) -> Result<(), SqlError> {
