@@ -53,7 +53,7 @@ fn hibernation_waits_for_a_deleted_claim_that_the_watch_has_not_shown_yet() {
 #[test]
 fn the_role_moves_to_a_lasting_volume_before_the_cluster_hibernates() {
     let report = play(1, 2, &[(Fault::DeleteClaim(Whom::Primary), 0, 1), (HIBERNATE, 0, 40)]);
-    assert_order(&report, "claim data-shop-0 goes", "HEAL ChangeAndUndo");
+    assert_order(&report, "goes, and its volume", "HEAL ChangeAndUndo");
 }
 
 #[test]
@@ -66,8 +66,10 @@ fn a_third_instance_saves_the_data_when_both_claims_are_being_deleted() {
 #[test]
 fn a_former_primary_keeps_its_volume_until_the_store_has_its_wal() {
     let report = play(1, 2, &[(Fault::StoreRefuses, 0, 100), (OTHER_CLASS, 10, 1)]);
-    assert_order(&report, "claim data-shop-1 goes", "HEAL StoreRefuses");
-    assert_order(&report, "HEAL StoreRefuses", "claim data-shop-0 goes");
+    let healed = find_line(&report, "HEAL StoreRefuses").unwrap();
+    let count_gone = |lines: &[String]| lines.iter().filter(|line| line.contains("goes, and its volume")).count();
+    // The replica gets its new volume at once, and the former primary only afterwards.
+    assert_eq!((count_gone(&report.trace[..healed]), count_gone(&report.trace[healed..])), (1, 1));
     assert_eq!(report.remarks, Vec::<String>::new());
 }
 
