@@ -55,10 +55,10 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: One base backup of a cluster, streamed to its object store.
+        description: One backup of a whole cluster, stored in the cluster's object store.
         properties:
           spec:
-            description: One base backup of a cluster, streamed to its object store.
+            description: One backup of a whole cluster, stored in the cluster's object store.
             properties:
               clusterRef:
                 description: The cluster, in this namespace.
@@ -73,8 +73,10 @@ spec:
                 type: object
               deletionPolicy:
                 description: |-
-                  What becomes of a backup's data when its object is deleted. `Retain`: it stays. `Delete`: it goes first, and the object after it; both
-                  wait while the backup is being read, is the newest restorable one, or is needed by an incremental one. Default: `Retain`.
+                  What happens to the backup's data when this object is deleted. `Retain`: the data stays in the store, until a
+                  schedule's retention deletes it like one of its own backups. `Delete`: the data is deleted first, and then this
+                  object. That waits while the backup is being read, is the newest restorable one, or is needed by an incremental
+                  backup. Default: `Retain`.
                 enum:
                 - Retain
                 - Delete
@@ -82,12 +84,15 @@ spec:
                 type: string
               incremental:
                 description: |-
-                  Only what changed since the newest backup of the cluster, where that is possible (PostgreSQL 17.12, 18.7 and later, with its parameter summarize_wal on); else a full
-                  backup, and `status.fullReason` says why. Default: a full backup.
+                  Stores only what has changed since the cluster's newest backup. This needs PostgreSQL 17.12, 18.7 or later, and
+                  the parameter `summarize_wal`. If it is not possible, the backup is a full one, and `status.fullReason` says
+                  why. Default: a full backup.
                 nullable: true
                 properties:
                   maxChain:
-                    description: 'A full backup is made once the chain has this many, the full one counted. Default: 7. A restore needs all of them.'
+                    description: |-
+                      The most backups in a chain, including its full backup. After that many, the next backup is a full one. A
+                      restore needs the whole chain. Default: 7.
                     format: int64
                     maximum: 100.0
                     minimum: 2.0
@@ -96,8 +101,8 @@ spec:
                 type: object
               method:
                 description: |-
-                  How a data directory is read for a backup: sent by the server (`Stream`), or read from its files by the agent beside it (`Local`), in the
-                  instance's own container. A Backup without it does as its cluster says, a cluster without it streams. What is stored is the same.
+                  How the data is read. `Stream`: PostgreSQL sends it to the backup's Job. `Local`: pgherd reads the files inside the
+                  instance's container. Both store the same. Default: the cluster's `spec.backup.method`, or else `Stream`.
                 enum:
                 - Stream
                 - Local
@@ -112,18 +117,27 @@ spec:
                 - Primary
                 nullable: true
                 type: string
+              walRetention:
+                description: |-
+                  Which WAL a backup keeps in the store. `All`: all WAL since its start, so it can be recovered to any later time, and the archive grows
+                  as long as the backup exists. `Own`: only the WAL from its start to its end, so it can be restored only to its end.
+                enum:
+                - All
+                - Own
+                nullable: true
+                type: string
             required:
             - clusterRef
             type: object
             x-kubernetes-validations:
-            - message: 'the spec of a Backup cannot be changed, except for deletionPolicy: make another Backup'
+            - message: 'the spec of a Backup cannot be changed, except for deletionPolicy and walRetention: make another Backup'
               rule: self.clusterRef == oldSelf.clusterRef && has(self.target) == has(oldSelf.target) && (!has(self.target) || self.target == oldSelf.target) && has(self.incremental) == has(oldSelf.incremental) && (!has(self.incremental) || self.incremental == oldSelf.incremental) && has(self.method) == has(oldSelf.method) && (!has(self.method) || self.method == oldSelf.method)
           status:
             description: What a backup did.
             nullable: true
             properties:
               byHandReason:
-                description: 'Why no PostgresCluster can be recovered from it although its data is good: it can be restored by hand only.'
+                description: Why this backup can only be restored with the `pgherd` command, although its data is good.
                 nullable: true
                 type: string
               bytesDone:
@@ -137,7 +151,7 @@ spec:
                 nullable: true
                 type: integer
               chainLength:
-                description: How many backups a restore of this one needs, itself counted.
+                description: How many backups a restore of this one needs, including this one.
                 format: int64
                 maximum: 4294967295.0
                 minimum: 0.0
@@ -152,11 +166,11 @@ spec:
                 nullable: true
                 properties:
                   highestLevel:
-                    description: The highest.
+                    description: The highest level that was used.
                     format: int32
                     type: integer
                   lowestLevel:
-                    description: The lowest.
+                    description: The lowest level that was used.
                     format: int32
                     type: integer
                   meanLevel:
@@ -176,15 +190,15 @@ spec:
                       description: When `status` last changed, RFC 3339.
                       type: string
                     message:
-                      description: One sentence for people.
+                      description: An explanation for people.
                       type: string
                     observedGeneration:
-                      description: The generation of the spec that this speaks of.
+                      description: The generation of the spec that this condition describes.
                       format: int64
                       nullable: true
                       type: integer
                     reason:
-                      description: One word for machines.
+                      description: A status word, for programs to compare.
                       type: string
                     status:
                       description: '`True`, `False` or `Unknown`.'
@@ -208,7 +222,7 @@ spec:
                 nullable: true
                 type: string
               duration:
-                description: 'For people: time taken so far.'
+                description: How long the backup has taken, as text.
                 nullable: true
                 type: string
               error:
@@ -216,7 +230,7 @@ spec:
                 nullable: true
                 type: string
               eta:
-                description: 'For people: time left, an estimate.'
+                description: An estimate of the remaining time, as text.
                 nullable: true
                 type: string
               fullReason:
@@ -236,20 +250,20 @@ spec:
                 type: string
               method:
                 description: |-
-                  How a data directory is read for a backup: sent by the server (`Stream`), or read from its files by the agent beside it (`Local`), in the
-                  instance's own container. A Backup without it does as its cluster says, a cluster without it streams. What is stored is the same.
+                  How the data is read. `Stream`: PostgreSQL sends it to the backup's Job. `Local`: pgherd reads the files inside the
+                  instance's container. Both store the same. Default: the cluster's `spec.backup.method`, or else `Stream`.
                 enum:
                 - Stream
                 - Local
                 nullable: true
                 type: string
               observedGeneration:
-                description: The generation of the spec that this status speaks of.
+                description: The generation of the spec that this status describes.
                 format: int64
                 nullable: true
                 type: integer
               parent:
-                description: Id of the backup that an incremental one holds the changes since.
+                description: The id of the backup that this incremental backup is based on.
                 nullable: true
                 type: string
               peakRssBytes:
@@ -258,7 +272,7 @@ spec:
                 nullable: true
                 type: integer
               phase:
-                description: Where a backup stands.
+                description: The progress of the backup.
                 enum:
                 - Pending
                 - Running
@@ -267,19 +281,23 @@ spec:
                 nullable: true
                 type: string
               pitrReady:
-                description: Besides, the archive has all WAL from the backup's end on, along the cluster's present history. Checked every ten minutes.
+                description: |-
+                  True if the archive also has all WAL from the end of this backup on, along the cluster's present history, so
+                  that later times can be restored. Checked every ten minutes.
                 nullable: true
                 type: boolean
               progress:
-                description: 'For people: percent done.'
+                description: How much is done, in percent, as text.
                 nullable: true
                 type: string
               rate:
-                description: 'For people: bytes read a second.'
+                description: How much is read each second, as text.
                 nullable: true
                 type: string
               restorable:
-                description: 'A PostgresCluster can be recovered from it: every object is in the store and was checked against the manifest as it passed.'
+                description: |-
+                  True if a PostgresCluster can be restored from this backup: all its objects are in the store, and were checked
+                  against the manifest while they were uploaded.
                 nullable: true
                 type: boolean
               serverVersion:
@@ -290,7 +308,7 @@ spec:
                 nullable: true
                 type: integer
               size:
-                description: 'For people: bytes read.'
+                description: How much was read, as text.
                 nullable: true
                 type: string
               sourcePod:
@@ -298,7 +316,7 @@ spec:
                 nullable: true
                 type: string
               startLsn:
-                description: WAL is needed from here.
+                description: The WAL position from which a restore needs the WAL.
                 nullable: true
                 type: string
               startedAt:
@@ -306,7 +324,7 @@ spec:
                 nullable: true
                 type: string
               stopLsn:
-                description: Consistent from here on.
+                description: The WAL position from which the restored data is consistent.
                 nullable: true
                 type: string
               storedBytes:
@@ -326,14 +344,14 @@ spec:
                 nullable: true
                 type: integer
               verification:
-                description: How it was verified then.
+                description: The details of that test restore.
                 nullable: true
                 properties:
                   amcheck:
                     description: 'What pg_amcheck said: `Passed`, or why it did not run.'
                     type: string
                   duration:
-                    description: 'For people: how long it took.'
+                    description: How long the test restore took, as text.
                     type: string
                   files:
                     description: Files that were checked against the manifest.
@@ -343,7 +361,7 @@ spec:
                     description: The position up to which WAL was replayed.
                     type: string
                   statements:
-                    description: How many statements held.
+                    description: How many statements returned true.
                     format: int64
                     type: integer
                 required:
@@ -354,7 +372,7 @@ spec:
                 - statements
                 type: object
               verifiedAt:
-                description: When it was last restored and found good, RFC 3339.
+                description: When a test restore of this backup last passed, RFC 3339.
                 format: date-time
                 nullable: true
                 type: string

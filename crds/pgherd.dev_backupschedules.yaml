@@ -40,10 +40,10 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: Makes a Backup of a cluster at the times of a cron expression, and keeps as many as it is told. A cluster without a good backup gets one at once.
+        description: Backs up a cluster on a cron schedule, and deletes old backups. A cluster without a usable backup gets one at once.
         properties:
           spec:
-            description: Makes a Backup of a cluster at the times of a cron expression, and keeps as many as it is told. A cluster without a good backup gets one at once.
+            description: Backs up a cluster on a cron schedule, and deletes old backups. A cluster without a usable backup gets one at once.
             properties:
               clusterRef:
                 description: The cluster, in this namespace.
@@ -73,7 +73,9 @@ spec:
                 nullable: true
                 properties:
                   maxChain:
-                    description: 'A full backup is made once the chain has this many, the full one counted. Default: 7. A restore needs all of them.'
+                    description: |-
+                      The most backups in a chain, including its full backup. After that many, the next backup is a full one. A
+                      restore needs the whole chain. Default: 7.
                     format: int64
                     maximum: 100.0
                     minimum: 2.0
@@ -82,15 +84,15 @@ spec:
                 type: object
               method:
                 description: |-
-                  How a data directory is read for a backup: sent by the server (`Stream`), or read from its files by the agent beside it (`Local`), in the
-                  instance's own container. A Backup without it does as its cluster says, a cluster without it streams. What is stored is the same.
+                  How the data is read. `Stream`: PostgreSQL sends it to the backup's Job. `Local`: pgherd reads the files inside the
+                  instance's container. Both store the same. Default: the cluster's `spec.backup.method`, or else `Stream`.
                 enum:
                 - Stream
                 - Local
                 nullable: true
                 type: string
               retention:
-                description: How much is kept in the store. Without it nothing is ever deleted there.
+                description: 'Which backups are kept in the store. Default: nothing is ever deleted.'
                 nullable: true
                 properties:
                   keepFor:
@@ -120,26 +122,30 @@ spec:
                 minLength: 6
                 type: string
                 x-kubernetes-validations:
+                - message: 'schedule takes no CRON_TZ or TZ: write the zone into timeZone, such as timeZone: Europe/Berlin'
+                  rule: '!self.contains(''TZ='')'
                 - message: 'schedule must have exactly 5 fields separated by single spaces: minute hour day month weekday; or be one of @hourly, @daily, @midnight, @weekly, @monthly, @yearly, @annually'
-                  rule: self.matches('^(@(hourly|daily|midnight|weekly|monthly|yearly|annually)|[^ ]+( [^ ]+){4,5})$')
+                  rule: self.contains('TZ=') || self.matches('^(@(hourly|daily|midnight|weekly|monthly|yearly|annually)|[^ ]+( [^ ]+){4,5})$')
                 - messageExpression: '''schedule has 6 fields, but there is no field for seconds: write "'' + self.substring(self.indexOf('' '') + 1) + ''"'''
-                  rule: '!self.matches(''^[^ ]+( [^ ]+){5}$'')'
+                  rule: self.contains('TZ=') || !self.matches('^[^ ]+( [^ ]+){5}$')
               startingDeadlineSeconds:
-                description: 'A run that could not start within this many seconds is left out. Default: no bound.'
+                description: 'A backup that could not start within this many seconds of its time is skipped. Default: no limit.'
                 format: int64
                 maximum: 31536000.0
                 minimum: 10.0
                 nullable: true
                 type: integer
               successfulBackupsHistoryLimit:
-                description: 'How many finished Backup objects of this schedule are kept. Their data in the store stays. Default: 10, and with `retention` as many as have data.'
+                description: |-
+                  How many completed Backup objects of this schedule are kept. Removing an object leaves its data in the store.
+                  Default: 10, or with `retention` all that still have data.
                 format: int64
                 maximum: 1000.0
                 minimum: 1.0
                 nullable: true
                 type: integer
               suspend:
-                description: 'True: no new backups.'
+                description: If true, this schedule makes no backups and deletes none.
                 nullable: true
                 type: boolean
               target:
@@ -158,7 +164,7 @@ spec:
                 nullable: true
                 type: string
               verify:
-                description: 'Restores the newest backup from time to time and looks whether it is good. Default: never.'
+                description: 'Regularly restores the newest backup as a test. Default: no test restores.'
                 nullable: true
                 properties:
                   database:
@@ -176,8 +182,8 @@ spec:
                       rule: self.matches('^[1-9][0-9]{0,4}[hdw]$')
                   scratch:
                     description: |-
-                      Where a backup is restored to for its verification. `Volume`: a volume of the size and class of the cluster's own, or larger if the backup needs it, which goes with the
-                      Job's pod. `EmptyDir`: the node's own disk. Default: `Volume`.
+                      Where a test restore puts the data. `Volume`: on a temporary volume of the cluster's size and class, or a larger one
+                      if the backup needs it. It is deleted with the Job's pod. `EmptyDir`: on the node's own disk. Default: `Volume`.
                     enum:
                     - Volume
                     - EmptyDir
@@ -214,15 +220,15 @@ spec:
                       description: When `status` last changed, RFC 3339.
                       type: string
                     message:
-                      description: One sentence for people.
+                      description: An explanation for people.
                       type: string
                     observedGeneration:
-                      description: The generation of the spec that this speaks of.
+                      description: The generation of the spec that this condition describes.
                       format: int64
                       nullable: true
                       type: integer
                     reason:
-                      description: One word for machines.
+                      description: A status word, for programs to compare.
                       type: string
                     status:
                       description: '`True`, `False` or `Unknown`.'
@@ -255,7 +261,7 @@ spec:
                 nullable: true
                 type: string
               observedGeneration:
-                description: The generation of the spec that this status speaks of.
+                description: The generation of the spec that this status describes.
                 format: int64
                 nullable: true
                 type: integer
@@ -269,7 +275,7 @@ spec:
                     nullable: true
                     type: integer
                   deleted:
-                    description: Ids of the backups that the last run deleted; of many, the first ones.
+                    description: The ids of the backups that the last run deleted. A long list is cut short.
                     items:
                       type: string
                     type: array
@@ -285,6 +291,25 @@ spec:
                     minimum: 0.0
                     nullable: true
                     type: integer
+                  heldWal:
+                    description: WAL that is older than the retention, and stays for the sake of a backup that is not this schedule's.
+                    nullable: true
+                    properties:
+                      backup:
+                        description: The name of its Backup; absent if it has none.
+                        nullable: true
+                        type: string
+                      backupId:
+                        description: Its id in the store.
+                        type: string
+                      bytes:
+                        description: The size of that WAL in the store, as of the last run.
+                        format: int64
+                        type: integer
+                    required:
+                    - backupId
+                    - bytes
+                    type: object
                   job:
                     description: The Job of the last run that ended.
                     nullable: true
@@ -302,11 +327,11 @@ spec:
                     nullable: true
                     type: string
                   message:
-                    description: What the last run came to, in one sentence.
+                    description: The result of the last run, in one sentence.
                     nullable: true
                     type: string
                   next:
-                    description: Ids of the backups that go next.
+                    description: The ids of the backups that will be deleted next.
                     items:
                       type: string
                     type: array
@@ -316,7 +341,7 @@ spec:
                     nullable: true
                     type: string
                   nextTime:
-                    description: 'When those go, RFC 3339; absent: when the next backup is restorable.'
+                    description: When those will be deleted, RFC 3339. If absent, they are deleted once the next backup is restorable.
                     format: date-time
                     nullable: true
                     type: string
@@ -326,7 +351,7 @@ spec:
                     type: string
                 type: object
               verification:
-                description: What the last verification came to; absent without `spec.verify`.
+                description: The result of the last test restore. Absent without `spec.verify`.
                 nullable: true
                 properties:
                   backup:
@@ -334,7 +359,7 @@ spec:
                     nullable: true
                     type: string
                   failures:
-                    description: Runs in a row that said nothing of a backup, because they could not be carried out.
+                    description: How many test restores in a row could not be carried out.
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
@@ -355,7 +380,7 @@ spec:
                     nullable: true
                     type: string
                   message:
-                    description: What it came to, in one sentence.
+                    description: The result, in one sentence.
                     nullable: true
                     type: string
                   nextRunTime:

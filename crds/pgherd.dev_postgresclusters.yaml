@@ -61,7 +61,9 @@ spec:
             description: 'A PostgreSQL cluster: one primary, its streaming replicas, and where their backups go.'
             properties:
               affinity:
-                description: Scheduling rules instead of the default, which spreads instances over nodes. Jobs follow `nodeAffinity` alone, poolers all but `podAntiAffinity`.
+                description: |-
+                  Scheduling rules. They replace the default, which prefers a different node for each instance. Jobs follow only
+                  `nodeAffinity`. Poolers follow everything except `podAntiAffinity`.
                 nullable: true
                 properties:
                   nodeAffinity:
@@ -563,22 +565,24 @@ spec:
                     type: object
                 type: object
               backup:
-                description: Where backups and WAL go. Without it nothing is archived.
+                description: 'The object store for backups and WAL. Default: nothing is backed up or archived.'
                 nullable: true
                 properties:
                   compression:
-                    description: 'How hard backups are compressed. Default: with level 1 of zstd.'
+                    description: 'The compression level of backups. Default: level 1 of zstd.'
                     nullable: true
                     properties:
                       maxLevel:
-                        description: The highest level, down to -50. Below 1 backups get larger and take less processor time.
+                        description: Lowers the level below 1, down to -50. Backups get larger and take less CPU time.
                         format: int32
                         maximum: 19.0
                         minimum: -50.0
                         nullable: true
                         type: integer
                       minLevel:
-                        description: The lowest level, up to 19. Above 1 backups get smaller and take more processor time, above 9 much more memory too.
+                        description: |-
+                          Raises the level above 1, up to 19. Backups get smaller and take more CPU time. Levels above 9 also need much
+                          more memory.
                         format: int32
                         maximum: 19.0
                         minimum: -50.0
@@ -592,14 +596,15 @@ spec:
                       rule: (!has(self.minLevel) || self.minLevel != 0) && (!has(self.maxLevel) || self.maxLevel != 0)
                   encryption:
                     description: |-
-                      Encrypts what is stored before it leaves the pods, by age: backups and WAL. Holds for what is written from now on; what is
-                      there stays as it is. Default: nothing is encrypted.
+                      Encrypts backups and WAL with age before they leave the pods. Objects that are already in the store stay as they
+                      are. Default: no encryption.
                     nullable: true
                     properties:
                       identitySecretRef:
                         description: |-
-                          Secret with the key `identity`: one or more lines `AGE-SECRET-KEY-1…`. The instances need it to make replicas, to fetch WAL
-                          and to recover; what was encrypted for an earlier recipient needs the earlier line as well.
+                          A Secret whose key `identity` has one or more private keys, each on a line `AGE-SECRET-KEY-1…`. The instances
+                          need them to build replicas, fetch WAL and restore. Keep an old line while backups exist that were encrypted for
+                          it.
                         properties:
                           name:
                             description: The object's name.
@@ -611,8 +616,8 @@ spec:
                         type: object
                       recipients:
                         description: |-
-                          Public keys as `age-keygen` prints them: each of them can open what is stored, for example the cluster's and one that is
-                          kept offline. A change holds for what is written from then on.
+                          Public keys, as `age-keygen` prints them. The private key of any one of them can decrypt everything, so list a
+                          spare key that you keep offline too. A change applies only to what is written afterwards.
                         items:
                           maxLength: 62
                           type: string
@@ -628,8 +633,8 @@ spec:
                     type: object
                   maxRate:
                     description: |-
-                      A backup reads at most so many bytes a second from its instance, such as 100Mi; from 32Ki to 1Gi, as PostgreSQL has it. Without
-                      it: no limit.
+                      The most bytes that a backup reads from its instance each second, from 32Ki to 1Gi. Example: 100Mi. Default: no
+                      limit.
                     maxLength: 32
                     minLength: 1
                     nullable: true
@@ -639,8 +644,8 @@ spec:
                       rule: isQuantity(self) && quantity(self).compareTo(quantity('32Ki')) >= 0 && quantity(self).compareTo(quantity('1Gi')) <= 0
                   method:
                     description: |-
-                      How a data directory is read for a backup: sent by the server (`Stream`), or read from its files by the agent beside it (`Local`), in the
-                      instance's own container. A Backup without it does as its cluster says, a cluster without it streams. What is stored is the same.
+                      How the data is read. `Stream`: PostgreSQL sends it to the backup's Job. `Local`: pgherd reads the files inside the
+                      instance's container. Both store the same. Default: the cluster's `spec.backup.method`, or else `Stream`.
                     enum:
                     - Stream
                     - Local
@@ -651,16 +656,18 @@ spec:
                     properties:
                       allowHttp:
                         description: |-
-                          True: `endpoint` may be `http://` to any host. Whoever is on the way can then read what is sent, unless `encryption` is set, and
-                          change it.
+                          If true, `endpoint` may use `http://` with any host. Anybody on the network can then change what is sent, and
+                          read it unless `encryption` is set.
                         nullable: true
                         type: boolean
                       bucket:
                         description: The bucket. It must exist.
                         type: string
                         x-kubernetes-validations:
+                        - message: 'bucket is a name alone: for s3://backups/team/db, write bucket: backups and prefix: team/db'
+                          rule: '!self.contains(''/'')'
                         - message: bucket must have 3 to 63 characters of a-z, 0-9, '.' and '-'
-                          rule: self.matches('^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$')
+                          rule: self.contains('/') || self.matches('^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$')
                       caSecretRef:
                         description: 'Secret with the key `ca.crt`: PEM certificates to trust instead of the public ones.'
                         nullable: true
@@ -675,12 +682,14 @@ spec:
                         type: object
                       credentialsSecretRef:
                         description: |-
-                          Secret with the store's keys. Without it pods use the identity that Amazon EKS gives their ServiceAccounts: a role by annotation
-                          (see `serviceAccount`) or an EKS Pod Identity association; never the role of their node.
+                          A Secret with the store's keys. Default: the role that Amazon EKS gives the pods' ServiceAccounts, by an
+                          annotation (see `serviceAccount`) or by EKS Pod Identity. The node's role is never used.
                         nullable: true
                         properties:
                           accessKeyIdKey:
-                            description: 'Its key with the access key''s id. Default: `accessKeyId`, `AWS_ACCESS_KEY_ID` or `ACCESS_KEY_ID`, whichever is there.'
+                            description: |-
+                              The Secret's key that has the access key id. Default: `accessKeyId`, `AWS_ACCESS_KEY_ID` or `ACCESS_KEY_ID`,
+                              whichever exists.
                             maxLength: 253
                             minLength: 1
                             nullable: true
@@ -695,8 +704,8 @@ spec:
                             type: string
                           secretAccessKeyKey:
                             description: |-
-                              Its key with the secret access key. Default: `secretAccessKey`, `AWS_SECRET_ACCESS_KEY`, `SECRET_ACCESS_KEY` or
-                              `ACCESS_SECRET_KEY`, whichever is there.
+                              The Secret's key that has the secret access key. Default: `secretAccessKey`, `AWS_SECRET_ACCESS_KEY`,
+                              `SECRET_ACCESS_KEY` or `ACCESS_SECRET_KEY`, whichever exists.
                             maxLength: 253
                             minLength: 1
                             nullable: true
@@ -706,8 +715,8 @@ spec:
                               rule: self.matches('^[-._a-zA-Z0-9]+$') && self != '.' && !self.startsWith('..')
                           sessionTokenKey:
                             description: |-
-                              Its key with the session token of temporary credentials. Default: `sessionToken`, `AWS_SESSION_TOKEN` or `ACCESS_SESSION_TOKEN`,
-                              if one of them is there.
+                              The Secret's key that has the session token of temporary credentials. Default: `sessionToken`,
+                              `AWS_SESSION_TOKEN` or `ACCESS_SESSION_TOKEN`, if one of them exists.
                             maxLength: 253
                             minLength: 1
                             nullable: true
@@ -720,8 +729,8 @@ spec:
                         type: object
                       endpoint:
                         description: |-
-                          Address of the store, `https://host:port`; an IPv6 address stands in brackets. `http://` goes to a loopback or cluster-internal name;
-                          to any other host it needs `allowHttp: true`.
+                          The address of the store, as `https://host:port`. Put an IPv6 address in brackets. `http://` needs `allowHttp:
+                          true`, unless the host is a loopback address or a name inside Kubernetes.
                         maxLength: 300
                         type: string
                         x-kubernetes-validations:
@@ -729,18 +738,18 @@ spec:
                           rule: self.matches(r'^https?://([A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?/?$')
                       pathStyle:
                         description: |-
-                          Address objects as `https://host/bucket/key`, not as `https://bucket.host/key`. Default: true, which most stores understand;
-                          Alibaba Cloud OSS wants false.
+                          If true, objects are addressed as `https://host/bucket/key`. If false, as `https://bucket.host/key`, which
+                          Alibaba Cloud OSS needs. Default: true.
                         nullable: true
                         type: boolean
                       prefix:
-                        description: Put before every key. Without it the namespace's name is used, so that namespaces don't mix.
+                        description: Put before every key; a slash at its end makes no difference. Without it the namespace's name is used, so that namespaces don't mix.
                         maxLength: 300
                         nullable: true
                         type: string
                         x-kubernetes-validations:
                         - message: prefix must be path parts of A-Z a-z 0-9 _ . = - separated by single slashes, without '.' or '..'
-                          rule: self.matches('^[A-Za-z0-9_.=-]+(/[A-Za-z0-9_.=-]+)*$') && !self.split('/').exists(p, p == '.' || p == '..')
+                          rule: self.matches('^[A-Za-z0-9_.=-]+(/[A-Za-z0-9_.=-]+)*/?$') && !self.split('/').exists(p, p == '.' || p == '..')
                       region:
                         description: 'Region that requests are signed for. Default: us-east-1.'
                         maxLength: 63
@@ -756,8 +765,8 @@ spec:
                       rule: '!self.endpoint.startsWith(''http://'') || (has(self.allowHttp) && self.allowHttp) || self.endpoint.matches(r''^http://([-A-Za-z0-9]+|127[.][-.A-Za-z0-9]*|\[[0:]*1\]|[-.A-Za-z0-9]*[.]svc([.][-.A-Za-z0-9]*)?|[-.A-Za-z0-9]*[.]cluster[.]local)(:[0-9]+)?/?$'')'
                   resources:
                     description: |-
-                      CPU and memory of the Jobs that make, verify and remove backups. What is left out is pgherd's own choice; where the instances have a
-                      limit of processor time, the Jobs have one too.
+                      CPU and memory of the Jobs that make, test and delete backups. pgherd chooses the values that you leave out. The
+                      Jobs have a CPU limit if the instances have one.
                     nullable: true
                     properties:
                       claims:
@@ -810,9 +819,9 @@ spec:
                 type: object
               bootstrap:
                 description: |-
-                  Where the data of a new cluster comes from. Default: an empty database. It can be corrected until the cluster has its
-                  database; from then on it does nothing, and can be removed. Where PersistentVolumeClaims of the cluster's name hold a database
-                  already, the cluster goes on with that, and the condition RecoverySkipped says so.
+                  Where the data of a new cluster comes from. Default: an empty database. You can correct this field until the
+                  cluster has its database. After that it has no effect, and can be removed. If volumes of an earlier cluster of
+                  this name hold a database, the cluster uses those instead, and shows the condition `RecoverySkipped`.
                 nullable: true
                 properties:
                   initdb:
@@ -826,13 +835,17 @@ spec:
                         nullable: true
                         type: string
                       locale:
-                        description: 'How text is sorted and read, such as de_DE.UTF-8 (libc), de-DE (icu) or C.UTF-8 (builtin). The image must know it. Default: C.UTF-8.'
+                        description: |-
+                          The locale, which decides how text is sorted. Examples: de_DE.UTF-8 (libc), de-DE (icu), C.UTF-8 (builtin). The
+                          image must have it. Default: C.UTF-8.
                         maxLength: 63
                         minLength: 1
                         nullable: true
                         type: string
                       localeProvider:
-                        description: 'Who knows the rules of a locale. `libc`: the image''s C library. `icu`: the ICU library. `builtin`: PostgreSQL itself, from 17 on.'
+                        description: |-
+                          Which library sorts and compares text. `libc`: the image's C library. `icu`: the ICU library. `builtin`: PostgreSQL
+                          itself, from version 17 on.
                         enum:
                         - libc
                         - icu
@@ -860,12 +873,12 @@ spec:
                     nullable: true
                     properties:
                       from:
-                        description: The backup.
+                        description: The backup to restore.
                         properties:
                           archive:
                             description: |-
-                              The whole key of a tar archive that `pg_basebackup --format=tar --wal-method=fetch` wrote, plain or compressed by gzip
-                              or zstd, to be imported. Its superuser must be called postgres.
+                              Imports a tar file that `pg_basebackup --format=tar --wal-method=fetch` wrote, plain or compressed with gzip or
+                              zstd. This is its whole path in the bucket. The server's superuser must be called postgres.
                             maxLength: 1024
                             minLength: 1
                             nullable: true
@@ -875,8 +888,8 @@ spec:
                               rule: '!self.startsWith(''/'')'
                           backupId:
                             description: |-
-                              The backup's id. Default: the newest from before the target. With target.name it has to be one from before that restore
-                              point.
+                              The id of the backup to restore. Default: the newest backup before the target. With `target.name`, it must be
+                              older than that restore point.
                             nullable: true
                             type: string
                             x-kubernetes-validations:
@@ -895,13 +908,13 @@ spec:
                             - name
                             type: object
                           cluster:
-                            description: The name of the cluster in the store.
+                            description: The name of the cluster that made the backup.
                             maxLength: 63
                             minLength: 1
                             nullable: true
                             type: string
                           encryption:
-                            description: What opens it, where it is encrypted.
+                            description: The private keys, if the backup is encrypted.
                             nullable: true
                             properties:
                               identitySecretRef:
@@ -919,21 +932,23 @@ spec:
                             - identitySecretRef
                             type: object
                           objectStore:
-                            description: A store, where no Backup object is left.
+                            description: The object store to restore from, if there is no Backup object.
                             nullable: true
                             properties:
                               allowHttp:
                                 description: |-
-                                  True: `endpoint` may be `http://` to any host. Whoever is on the way can then read what is sent, unless `encryption` is set, and
-                                  change it.
+                                  If true, `endpoint` may use `http://` with any host. Anybody on the network can then change what is sent, and
+                                  read it unless `encryption` is set.
                                 nullable: true
                                 type: boolean
                               bucket:
                                 description: The bucket. It must exist.
                                 type: string
                                 x-kubernetes-validations:
+                                - message: 'bucket is a name alone: for s3://backups/team/db, write bucket: backups and prefix: team/db'
+                                  rule: '!self.contains(''/'')'
                                 - message: bucket must have 3 to 63 characters of a-z, 0-9, '.' and '-'
-                                  rule: self.matches('^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$')
+                                  rule: self.contains('/') || self.matches('^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$')
                               caSecretRef:
                                 description: 'Secret with the key `ca.crt`: PEM certificates to trust instead of the public ones.'
                                 nullable: true
@@ -948,12 +963,14 @@ spec:
                                 type: object
                               credentialsSecretRef:
                                 description: |-
-                                  Secret with the store's keys. Without it pods use the identity that Amazon EKS gives their ServiceAccounts: a role by annotation
-                                  (see `serviceAccount`) or an EKS Pod Identity association; never the role of their node.
+                                  A Secret with the store's keys. Default: the role that Amazon EKS gives the pods' ServiceAccounts, by an
+                                  annotation (see `serviceAccount`) or by EKS Pod Identity. The node's role is never used.
                                 nullable: true
                                 properties:
                                   accessKeyIdKey:
-                                    description: 'Its key with the access key''s id. Default: `accessKeyId`, `AWS_ACCESS_KEY_ID` or `ACCESS_KEY_ID`, whichever is there.'
+                                    description: |-
+                                      The Secret's key that has the access key id. Default: `accessKeyId`, `AWS_ACCESS_KEY_ID` or `ACCESS_KEY_ID`,
+                                      whichever exists.
                                     maxLength: 253
                                     minLength: 1
                                     nullable: true
@@ -968,8 +985,8 @@ spec:
                                     type: string
                                   secretAccessKeyKey:
                                     description: |-
-                                      Its key with the secret access key. Default: `secretAccessKey`, `AWS_SECRET_ACCESS_KEY`, `SECRET_ACCESS_KEY` or
-                                      `ACCESS_SECRET_KEY`, whichever is there.
+                                      The Secret's key that has the secret access key. Default: `secretAccessKey`, `AWS_SECRET_ACCESS_KEY`,
+                                      `SECRET_ACCESS_KEY` or `ACCESS_SECRET_KEY`, whichever exists.
                                     maxLength: 253
                                     minLength: 1
                                     nullable: true
@@ -979,8 +996,8 @@ spec:
                                       rule: self.matches('^[-._a-zA-Z0-9]+$') && self != '.' && !self.startsWith('..')
                                   sessionTokenKey:
                                     description: |-
-                                      Its key with the session token of temporary credentials. Default: `sessionToken`, `AWS_SESSION_TOKEN` or `ACCESS_SESSION_TOKEN`,
-                                      if one of them is there.
+                                      The Secret's key that has the session token of temporary credentials. Default: `sessionToken`,
+                                      `AWS_SESSION_TOKEN` or `ACCESS_SESSION_TOKEN`, if one of them exists.
                                     maxLength: 253
                                     minLength: 1
                                     nullable: true
@@ -993,8 +1010,8 @@ spec:
                                 type: object
                               endpoint:
                                 description: |-
-                                  Address of the store, `https://host:port`; an IPv6 address stands in brackets. `http://` goes to a loopback or cluster-internal name;
-                                  to any other host it needs `allowHttp: true`.
+                                  The address of the store, as `https://host:port`. Put an IPv6 address in brackets. `http://` needs `allowHttp:
+                                  true`, unless the host is a loopback address or a name inside Kubernetes.
                                 maxLength: 300
                                 type: string
                                 x-kubernetes-validations:
@@ -1002,18 +1019,18 @@ spec:
                                   rule: self.matches(r'^https?://([A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?/?$')
                               pathStyle:
                                 description: |-
-                                  Address objects as `https://host/bucket/key`, not as `https://bucket.host/key`. Default: true, which most stores understand;
-                                  Alibaba Cloud OSS wants false.
+                                  If true, objects are addressed as `https://host/bucket/key`. If false, as `https://bucket.host/key`, which
+                                  Alibaba Cloud OSS needs. Default: true.
                                 nullable: true
                                 type: boolean
                               prefix:
-                                description: Put before every key. Without it the namespace's name is used, so that namespaces don't mix.
+                                description: Put before every key; a slash at its end makes no difference. Without it the namespace's name is used, so that namespaces don't mix.
                                 maxLength: 300
                                 nullable: true
                                 type: string
                                 x-kubernetes-validations:
                                 - message: prefix must be path parts of A-Z a-z 0-9 _ . = - separated by single slashes, without '.' or '..'
-                                  rule: self.matches('^[A-Za-z0-9_.=-]+(/[A-Za-z0-9_.=-]+)*$') && !self.split('/').exists(p, p == '.' || p == '..')
+                                  rule: self.matches('^[A-Za-z0-9_.=-]+(/[A-Za-z0-9_.=-]+)*/?$') && !self.split('/').exists(p, p == '.' || p == '..')
                               region:
                                 description: 'Region that requests are signed for. Default: us-east-1.'
                                 maxLength: 63
@@ -1049,7 +1066,7 @@ spec:
                         nullable: true
                         properties:
                           immediate:
-                            description: 'True: stop as soon as the backup is consistent.'
+                            description: If true, restores the state at the end of the backup.
                             nullable: true
                             type: boolean
                           lsn:
@@ -1066,27 +1083,42 @@ spec:
                             nullable: true
                             type: string
                           time:
-                            description: The last commit at or before this time, RFC 3339 with a zone.
+                            description: |-
+                              The last commit at or before this time. It needs a zone: RFC 3339, or as PostgreSQL prints and logs it, such as
+                              `2026-11-22 02:00:00.5+00` or `2026-11-22 02:00:00.5 UTC`.
                             nullable: true
                             type: string
                             x-kubernetes-validations:
-                            - message: time must be RFC 3339 with a zone, such as 2026-11-22T02:00:00Z
-                              rule: self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]+)?(Z|[+-][0-9]{2}:[0-9]{2})$')
+                            - message: time must be RFC 3339 with a zone, such as 2026-11-22T02:00:00Z, or as PostgreSQL prints it, such as 2026-11-22 02:00:00+00 or 2026-11-22 02:00:00 UTC
+                              rule: self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]+)? ?(Z|UTC|GMT|[+-][0-9]{2}(:?[0-9]{2})?)$')
                         type: object
                         x-kubernetes-validations:
                         - message: give exactly one of time, lsn, name and immediate
                           rule: '[has(self.time), has(self.lsn), has(self.name), has(self.immediate)].filter(x, x).size() == 1'
+                      timeline:
+                        description: |-
+                          The timeline whose history is followed. Default: the one that was being written at target.time. For other targets it is the newest
+                          one that the backup lies on.
+                        format: int64
+                        maximum: 4294967295.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
                     required:
                     - from
                     type: object
+                    x-kubernetes-validations:
+                    - message: 'timeline cannot be combined with from.archive: an archive of pg_basebackup holds one history'
+                      rule: '!(has(self.timeline) && has(self.from.archive))'
                 type: object
                 x-kubernetes-validations:
                 - message: 'give only one of initdb and recovery: restored data keeps the encoding, locale and size of WAL files that it has'
                   rule: '!(has(self.initdb) && has(self.recovery))'
               deletionPolicy:
                 description: |-
-                  What stays when the cluster is deleted. `Retain` (default): volumes and Secrets, which a new cluster of that name uses again. `Delete`: nothing.
-                  `Forbid`: the chart's admission policy refuses the deletion; without that policy it means `Retain`. Backups always stay.
+                  What happens when the cluster is deleted. `Retain` (default): the volumes and Secrets stay, and a new cluster of
+                  this name uses them again. `Delete`: they are deleted too. `Forbid`: the chart's admission policy refuses the
+                  deletion; without that policy, this means `Retain`. Backups always stay.
                 enum:
                 - Retain
                 - Delete
@@ -1099,7 +1131,7 @@ spec:
                   description: An environment variable of PostgreSQL's container.
                   properties:
                     name:
-                      description: Its name. POD_*, PG* and AWS_* are pgherd's own.
+                      description: The variable's name. Names that begin with POD_, PG or AWS_ are reserved for pgherd.
                       maxLength: 100
                       minLength: 1
                       type: string
@@ -1121,7 +1153,7 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               failover:
-                description: When a failover happens.
+                description: Limits on automatic failovers.
                 nullable: true
                 properties:
                   delay:
@@ -1132,7 +1164,9 @@ spec:
                     - message: delay must be a duration such as 30s
                       rule: self.matches('^[0-9]{1,6}(ms|s|m|h)$')
                   maxLag:
-                    description: 'In mode `Off`: promote no replica that is further behind than this many bytes of WAL, such as 16Mi. Default: no bound.'
+                    description: |-
+                      In mode `Off`, a replica that is more than this many bytes of WAL behind is not promoted. Example: 16Mi.
+                      Default: no limit.
                     maxLength: 32
                     minLength: 1
                     nullable: true
@@ -1153,7 +1187,9 @@ spec:
                       rule: self.matches('^[0-9]{1,6}(ms|s|m|h)$') && duration(self) >= duration('5s')
                 type: object
               image:
-                description: 'PostgreSQL image, instead of the one chosen by `version`: any image with the PostgreSQL server programs.'
+                description: |-
+                  A PostgreSQL image to use instead of the one that `version` selects. Any image with PostgreSQL's server programs
+                  works.
                 maxLength: 500
                 minLength: 1
                 nullable: true
@@ -1202,11 +1238,13 @@ spec:
                 minimum: 0.0
                 type: integer
               migration:
-                description: 'Databases that come over from another server while it serves: another major version without an outage, or the way to pgherd.'
+                description: |-
+                  Copies databases from another server while that server stays in use. Use it to move to pgherd, or to a new major
+                  version, with only a short pause.
                 nullable: true
                 properties:
                   databases:
-                    description: 'The databases. Default: all but `postgres`.'
+                    description: 'The databases to copy. Default: all except `postgres`.'
                     items:
                       maxLength: 63
                       minLength: 1
@@ -1216,7 +1254,7 @@ spec:
                     nullable: true
                     type: array
                   from:
-                    description: The other server.
+                    description: The server that the databases come from.
                     properties:
                       clusterRef:
                         description: A PostgresCluster in this namespace. Once writes go to this cluster, the Services of that one lead here as well.
@@ -1247,7 +1285,9 @@ spec:
                     - message: give exactly one of clusterRef and connectionSecretRef
                       rule: has(self.clusterRef) != has(self.connectionSecretRef)
                   writes:
-                    description: 'Which of two servers takes writes. `Source`: the other one. `Here`: this cluster. A change moves them within a moment, without losing any.'
+                    description: |-
+                      Which server takes the writes, while the other one follows it. `Source`: the old server. `Here`: this cluster. A
+                      change moves the writes after a short pause, and loses none. Default: `Source`.
                     enum:
                     - Source
                     - Here
@@ -1257,11 +1297,13 @@ spec:
                 - from
                 type: object
               monitoring:
-                description: 'Metrics of PostgreSQL itself. Default: none; the operator''s own are served in any case.'
+                description: |-
+                  Makes each instance serve PostgreSQL's metrics on port 9187. Default: off. The operator always serves its own
+                  metrics.
                 nullable: true
                 properties:
                   podMonitor:
-                    description: 'True: pgherd makes a PodMonitor, by which a Prometheus Operator finds the instances. Default: false.'
+                    description: 'If true, pgherd creates a PodMonitor, by which the Prometheus Operator finds the instances. Default: false.'
                     nullable: true
                     type: boolean
                   queries:
@@ -1335,7 +1377,9 @@ spec:
                     additionalProperties:
                       description: IntOrString is a type that can hold an int32 or a string.  When used in JSON or YAML marshalling and unmarshalling, it produces or consumes the inner type.  This allows you to have, for example, a JSON field that can accept a name or number.
                       x-kubernetes-int-or-string: true
-                    description: PgBouncer's own settings, such as `default_pool_size`. Where it listens, whom it lets in and where it leads to is pgherd's.
+                    description: |-
+                      PgBouncer's settings, such as `default_pool_size`. You can't change its addresses, its authentication or its
+                      target.
                     maxProperties: 100
                     nullable: true
                     type: object
@@ -1392,7 +1436,9 @@ spec:
                           rule: '!(''memory'' in self) || self[''memory''] != string(self[''memory'']) || isQuantity(self[''memory''])'
                     type: object
                   tlsSecretRef:
-                    description: 'Secret with `tls.crt` and `tls.key` that clients of the pooler are shown, such as one of a public CA. Default: the servers'' certificate.'
+                    description: |-
+                      A Secret with the `tls.crt` and `tls.key` that the pooler presents to clients, for example from a public CA.
+                      Default: the certificate of the instances.
                     nullable: true
                     properties:
                       name:
@@ -1622,7 +1668,9 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   pgHba:
-                    description: 'Entries of pg_hba.conf after pgherd''s own and before its closing lines. An entry is for clients with TLS, and with `tls.mode: Optional` for all.'
+                    description: |-
+                      Rules of pg_hba.conf. They come after pgherd's internal rules, and before the last rule, which admits every role
+                      by password. They apply to clients with TLS, and with `tls.mode: Optional` to all clients.
                     items:
                       description: One entry of pg_hba.conf.
                       properties:
@@ -1644,8 +1692,9 @@ spec:
                             rule: '!self.contains(''"'') && !self.contains(''\n'') && !self.contains(''\r'')'
                         method:
                           description: |-
-                            How the client proves who it is. `scram-sha-256`: by a password, which is not sent. `md5`: likewise, also for roles whose password is stored
-                            as MD5. `cert`: by a certificate of the cluster's CA or `tls.clientCaSecretRef` whose common name is the role. `reject`: not at all, it is refused.
+                            How the client logs in. `scram-sha-256`: with a password. `md5`: with a password, which may also be stored as
+                            MD5. `cert`: with a certificate whose common name is the role, from the cluster's CA or `tls.clientCaSecretRef`.
+                            `reject`: the client is refused.
                           enum:
                           - scram-sha-256
                           - md5
@@ -1671,13 +1720,14 @@ spec:
                     type: array
                 type: object
               priorityClassName:
-                description: Priority class of the instances and of all Jobs but verifications.
+                description: The priority class of the instances, and of all Jobs except test restores.
                 nullable: true
                 type: string
               replicaSource:
                 description: |-
-                  Which copy a new replica is built from. `Auto`: the newest backup where it is usable and cheaper, else an instance. `Backup`: the
-                  newest backup where it is usable. `Instance`: always an instance. Default: `Auto`.
+                  Where a new replica gets its data. `Auto`: from the newest backup if that is usable and faster, otherwise from a
+                  running instance. `Backup`: from the newest backup whenever it is usable. `Instance`: always from a running
+                  instance. Default: `Auto`.
                 enum:
                 - Auto
                 - Backup
@@ -1735,21 +1785,21 @@ spec:
                 type: object
               restore:
                 description: |-
-                  Restore this running cluster in place, from its own backups: everything after the target is left. Carried out once
-                  for each new id; one that stands here when the cluster is made is ignored.
+                  Restores this cluster in place, from its own backups. Everything after the target is discarded. Each id is
+                  carried out once. An id that is set when the cluster is created is ignored.
                 nullable: true
                 properties:
                   backupId:
                     description: |-
-                      The backup's id, as status.id of a Backup shows it. Default: the newest from before the target. With target.name it has to
-                      be one from before that restore point.
+                      The backup to restore, as `status.id` of a Backup shows it. Default: the newest backup before the target. With
+                      `target.name`, it must be older than that restore point.
                     nullable: true
                     type: string
                     x-kubernetes-validations:
                     - message: backupId must be an id as status.id of a Backup shows it
                       rule: self.matches('^[0-9A-Za-z-]{1,80}$')
                   id:
-                    description: Tells this restore from every other one, for example today's date.
+                    description: A name for this restore, such as today's date. Each id is carried out once.
                     maxLength: 63
                     minLength: 1
                     type: string
@@ -1761,7 +1811,7 @@ spec:
                     nullable: true
                     properties:
                       immediate:
-                        description: 'True: stop as soon as the backup is consistent.'
+                        description: If true, restores the state at the end of the backup.
                         nullable: true
                         type: boolean
                       lsn:
@@ -1778,20 +1828,22 @@ spec:
                         nullable: true
                         type: string
                       time:
-                        description: The last commit at or before this time, RFC 3339 with a zone.
+                        description: |-
+                          The last commit at or before this time. It needs a zone: RFC 3339, or as PostgreSQL prints and logs it, such as
+                          `2026-11-22 02:00:00.5+00` or `2026-11-22 02:00:00.5 UTC`.
                         nullable: true
                         type: string
                         x-kubernetes-validations:
-                        - message: time must be RFC 3339 with a zone, such as 2026-11-22T02:00:00Z
-                          rule: self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]+)?(Z|[+-][0-9]{2}:[0-9]{2})$')
+                        - message: time must be RFC 3339 with a zone, such as 2026-11-22T02:00:00Z, or as PostgreSQL prints it, such as 2026-11-22 02:00:00+00 or 2026-11-22 02:00:00 UTC
+                          rule: self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]+)? ?(Z|UTC|GMT|[+-][0-9]{2}(:?[0-9]{2})?)$')
                     type: object
                     x-kubernetes-validations:
                     - message: give exactly one of time, lsn, name and immediate
                       rule: '[has(self.time), has(self.lsn), has(self.name), has(self.immediate)].filter(x, x).size() == 1'
                   timeline:
                     description: |-
-                      The timeline whose history is followed. Default: the present one. An earlier one undoes a restore: what came after its
-                      target is in the archive still.
+                      The timeline whose history is followed. Default: the one that was being written at target.time, and for other targets the
+                      present one. An earlier one undoes a restore: what came after its target is in the archive still.
                     format: int64
                     maximum: 4294967295.0
                     minimum: 1.0
@@ -1805,17 +1857,17 @@ spec:
                   rule: self.id != oldSelf.id || self == oldSelf
               roles:
                 description: |-
-                  Who may log in, and to which databases. Each role gets a Secret with what its application needs to connect. Without a role that owns a
-                  database a new cluster gets role and database `app`. Roles of applications in other folders can be a PostgresRole of their own.
+                  Roles and their databases. Each role gets a Secret with its connection details. If no role owns a database, a
+                  new cluster gets the role and database `app`. A role can also be declared separately, as a PostgresRole.
                 items:
                   description: A role of a cluster, with what only somebody who may edit the cluster can give.
                   properties:
                     bypassrls:
-                      description: Whether row security does not hold for it.
+                      description: Whether the role bypasses row-level security.
                       nullable: true
                       type: boolean
                     connectionLimit:
-                      description: 'How many connections it may have at a time; -1: as many as there are.'
+                      description: The most connections that the role may have at a time. -1 means no limit.
                       format: int32
                       maximum: 262143.0
                       minimum: -1.0
@@ -1830,15 +1882,17 @@ spec:
                       nullable: true
                       type: boolean
                     databases:
-                      description: Databases that the role works in. Those that are missing are created and belong to it. Removing one here drops nothing.
+                      description: |-
+                        The role's databases. A missing database is created, with this role as its owner. Removing an entry drops
+                        nothing.
                       items:
                         description: A database that a role works in.
                         properties:
                           access:
                             description: |-
-                              What a role may do in a database. `Owner`: the database belongs to it. `ReadOnly`: it reads all tables of another role's database, and
-                              those that its owner makes later. `ReadWrite`: it also changes their rows. On tables of extensions and of roles with special rights it
-                              gets no more than the database's owner has. Default: `Owner`.
+                              What the role may do in the database. `Owner`: it owns the database. `ReadOnly`: it can read all tables of another
+                              role's database, including those that the owner creates later. `ReadWrite`: it can also change their rows. On tables
+                              of extensions and privileged roles, it gets no more rights than the database's owner has. Default: `Owner`.
                             enum:
                             - Owner
                             - ReadOnly
@@ -1846,7 +1900,7 @@ spec:
                             nullable: true
                             type: string
                           connectionLimit:
-                            description: 'How many connections it takes at a time; -1: as many as there are.'
+                            description: The most connections that the database accepts at a time. -1 means no limit.
                             format: int32
                             maximum: 262143.0
                             minimum: -1.0
@@ -1859,7 +1913,7 @@ spec:
                             nullable: true
                             type: string
                           extensions:
-                            description: Extensions that are created in it, with those that they need.
+                            description: Extensions to create in the database, along with those that they depend on.
                             items:
                               description: An extension of a database.
                               properties:
@@ -1869,13 +1923,15 @@ spec:
                                   minLength: 1
                                   type: string
                                 schema:
-                                  description: 'The schema that its objects are made in. Default: its own choice, mostly public.'
+                                  description: 'The schema for the extension''s objects. Default: the extension''s own choice, usually `public`.'
                                   maxLength: 63
                                   minLength: 1
                                   nullable: true
                                   type: string
                                 version:
-                                  description: 'It is brought to this version. Default: a new one gets the image''s, one that is there stays.'
+                                  description: |-
+                                    The version to install or update to. Default: a new extension gets the image's default version, and an installed
+                                    one keeps its version.
                                   maxLength: 63
                                   minLength: 1
                                   nullable: true
@@ -1896,7 +1952,9 @@ spec:
                             nullable: true
                             type: string
                           localeProvider:
-                            description: 'Who knows the rules of a locale. `libc`: the image''s C library. `icu`: the ICU library. `builtin`: PostgreSQL itself, from 17 on.'
+                            description: |-
+                              Which library sorts and compares text. `libc`: the image's C library. `icu`: the ICU library. `builtin`: PostgreSQL
+                              itself, from version 17 on.
                             enum:
                             - libc
                             - icu
@@ -1933,7 +1991,7 @@ spec:
                       - name
                       x-kubernetes-list-type: map
                     inRoles:
-                      description: Roles that it is a member of. Others that it is a member of already stay.
+                      description: Roles that this role is a member of. Other memberships are left as they are.
                       items:
                         maxLength: 63
                         minLength: 1
@@ -1958,16 +2016,18 @@ spec:
                         rule: '!self.contains(''\n'') && !self.contains(''\r'') && !self.contains(''\t'')'
                     passwordPolicy:
                       description: |-
-                        Who keeps a role's password. `Managed`: pgherd replaces any password that is not the Secret's, within ten minutes and on each new primary.
-                        `External`: something else rotates it in PostgreSQL, such as Vault. pgherd sets the Secret's password only while the role has none, and the
-                        Secret does not follow a rotation. Default: `Managed`.
+                        Who controls the password. `Managed`: pgherd replaces any password that is not the Secret's, within ten minutes and
+                        on each new primary. `External`: another tool, such as Vault, rotates it in PostgreSQL. pgherd then sets the
+                        Secret's password only while the role has none, and does not update the Secret. Default: `Managed`.
                       enum:
                       - Managed
                       - External
                       nullable: true
                       type: string
                     passwordSecretRef:
-                      description: Secret with the key `password` (not a hash), made before or after this; a change of it holds within a minute. Without it pgherd makes a password.
+                      description: |-
+                        A Secret whose key `password` has the password, not a hash. It may be created later. A change takes effect
+                        within a minute. Default: pgherd generates a password.
                       nullable: true
                       properties:
                         name:
@@ -1979,7 +2039,7 @@ spec:
                       - name
                       type: object
                     replication:
-                      description: Whether it may read the WAL, as change data capture does.
+                      description: Whether the role may open replication connections, as tools for change data capture do.
                       nullable: true
                       type: boolean
                     superuser:
@@ -1987,7 +2047,7 @@ spec:
                       nullable: true
                       type: boolean
                     validUntil:
-                      description: 'Its password holds until then, RFC 3339; `infinity`: for ever.'
+                      description: When the password expires, in RFC 3339, or `infinity` for never.
                       maxLength: 64
                       nullable: true
                       type: string
@@ -2009,21 +2069,34 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               serviceAccount:
-                description: What the ServiceAccounts of instances and backup Jobs carry.
+                description: Settings of the ServiceAccounts of the instances and the backup Jobs.
                 nullable: true
                 properties:
                   annotations:
                     additionalProperties:
                       type: string
-                    description: Annotations by which a cloud lets the pods into the object store, such as `eks.amazonaws.com/role-arn`.
+                    description: Annotations that give the pods a cloud role for the object store, such as `eks.amazonaws.com/role-arn`.
                     maxProperties: 50
                     nullable: true
                     type: object
                 type: object
               services:
-                description: 'From where clients reach the cluster. Default: from within the Kubernetes cluster.'
+                description: |-
+                  Settings of the Services for clients, such as a load balancer. Default: they can be reached only inside
+                  Kubernetes.
                 nullable: true
                 properties:
+                  maxReplicaLag:
+                    description: |-
+                      A replica whose data is older than this, such as 30s, leaves `NAME-ro` and `NAME-r` until its lag has fallen to half of that.
+                      Sessions that are open stay. If all replicas are that far behind, `NAME-ro` refuses connections. Default: no limit.
+                    maxLength: 7
+                    minLength: 2
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: maxReplicaLag must be a duration of at least one second, such as 30s
+                      rule: self.matches('^[1-9][0-9]{0,5}(s|m|h)$')
                   r:
                     description: '`NAME-r`, which leads to any instance.'
                     nullable: true
@@ -2037,21 +2110,24 @@ spec:
                         type: object
                       externalTrafficPolicy:
                         description: |-
-                          How traffic from outside reaches PostgreSQL. `Cluster`: over any node, and PostgreSQL sees the node's address. `Local`: over the node of the instance
-                          alone, and clients keep their address, so that entries of `pgHba` can tell them apart. Default: `Cluster`.
+                          How traffic from outside reaches PostgreSQL. `Cluster`: through any node, and PostgreSQL sees the node's address.
+                          `Local`: only through the instance's node, and PostgreSQL sees the client's address, so `pgHba` rules can use it.
+                          Default: `Cluster`.
                         enum:
                         - Cluster
                         - Local
                         nullable: true
                         type: string
                       loadBalancerClass:
-                        description: 'Which load balancer, where there are several. Set it together with the type: an existing load balancer keeps its class.'
+                        description: |-
+                          The class of the load balancer. Set it together with the type, because an existing load balancer keeps its
+                          class.
                         maxLength: 253
                         minLength: 1
                         nullable: true
                         type: string
                       loadBalancerSourceRanges:
-                        description: Who may connect, such as 203.0.113.0/24, where the load balancer can tell.
+                        description: The addresses that may connect, such as 203.0.113.0/24, if the load balancer supports that.
                         items:
                           maxLength: 60
                           type: string
@@ -2063,8 +2139,8 @@ spec:
                           rule: self.all(range, isCIDR(range))
                       type:
                         description: |-
-                          From where a Service is reached. `ClusterIP`: from within the Kubernetes cluster. `NodePort`: besides, by a port of each node. `LoadBalancer`: besides, by an
-                          address of its own. Default: `ClusterIP`.
+                          The type of the Service. `ClusterIP`: it can be reached only inside Kubernetes. `NodePort`: also through a port of
+                          each node. `LoadBalancer`: also through a load balancer. Default: `ClusterIP`.
                         enum:
                         - ClusterIP
                         - NodePort
@@ -2090,21 +2166,24 @@ spec:
                         type: object
                       externalTrafficPolicy:
                         description: |-
-                          How traffic from outside reaches PostgreSQL. `Cluster`: over any node, and PostgreSQL sees the node's address. `Local`: over the node of the instance
-                          alone, and clients keep their address, so that entries of `pgHba` can tell them apart. Default: `Cluster`.
+                          How traffic from outside reaches PostgreSQL. `Cluster`: through any node, and PostgreSQL sees the node's address.
+                          `Local`: only through the instance's node, and PostgreSQL sees the client's address, so `pgHba` rules can use it.
+                          Default: `Cluster`.
                         enum:
                         - Cluster
                         - Local
                         nullable: true
                         type: string
                       loadBalancerClass:
-                        description: 'Which load balancer, where there are several. Set it together with the type: an existing load balancer keeps its class.'
+                        description: |-
+                          The class of the load balancer. Set it together with the type, because an existing load balancer keeps its
+                          class.
                         maxLength: 253
                         minLength: 1
                         nullable: true
                         type: string
                       loadBalancerSourceRanges:
-                        description: Who may connect, such as 203.0.113.0/24, where the load balancer can tell.
+                        description: The addresses that may connect, such as 203.0.113.0/24, if the load balancer supports that.
                         items:
                           maxLength: 60
                           type: string
@@ -2116,8 +2195,8 @@ spec:
                           rule: self.all(range, isCIDR(range))
                       type:
                         description: |-
-                          From where a Service is reached. `ClusterIP`: from within the Kubernetes cluster. `NodePort`: besides, by a port of each node. `LoadBalancer`: besides, by an
-                          address of its own. Default: `ClusterIP`.
+                          The type of the Service. `ClusterIP`: it can be reached only inside Kubernetes. `NodePort`: also through a port of
+                          each node. `LoadBalancer`: also through a load balancer. Default: `ClusterIP`.
                         enum:
                         - ClusterIP
                         - NodePort
@@ -2143,21 +2222,24 @@ spec:
                         type: object
                       externalTrafficPolicy:
                         description: |-
-                          How traffic from outside reaches PostgreSQL. `Cluster`: over any node, and PostgreSQL sees the node's address. `Local`: over the node of the instance
-                          alone, and clients keep their address, so that entries of `pgHba` can tell them apart. Default: `Cluster`.
+                          How traffic from outside reaches PostgreSQL. `Cluster`: through any node, and PostgreSQL sees the node's address.
+                          `Local`: only through the instance's node, and PostgreSQL sees the client's address, so `pgHba` rules can use it.
+                          Default: `Cluster`.
                         enum:
                         - Cluster
                         - Local
                         nullable: true
                         type: string
                       loadBalancerClass:
-                        description: 'Which load balancer, where there are several. Set it together with the type: an existing load balancer keeps its class.'
+                        description: |-
+                          The class of the load balancer. Set it together with the type, because an existing load balancer keeps its
+                          class.
                         maxLength: 253
                         minLength: 1
                         nullable: true
                         type: string
                       loadBalancerSourceRanges:
-                        description: Who may connect, such as 203.0.113.0/24, where the load balancer can tell.
+                        description: The addresses that may connect, such as 203.0.113.0/24, if the load balancer supports that.
                         items:
                           maxLength: 60
                           type: string
@@ -2169,8 +2251,8 @@ spec:
                           rule: self.all(range, isCIDR(range))
                       type:
                         description: |-
-                          From where a Service is reached. `ClusterIP`: from within the Kubernetes cluster. `NodePort`: besides, by a port of each node. `LoadBalancer`: besides, by an
-                          address of its own. Default: `ClusterIP`.
+                          The type of the Service. `ClusterIP`: it can be reached only inside Kubernetes. `NodePort`: also through a port of
+                          each node. `LoadBalancer`: also through a load balancer. Default: `ClusterIP`.
                         enum:
                         - ClusterIP
                         - NodePort
@@ -2185,16 +2267,18 @@ spec:
                       rule: '!has(self.externalTrafficPolicy) || (has(self.type) && self.type != ''ClusterIP'')'
                 type: object
               storage:
-                description: The volume of each instance. For another storage class the instances are built anew one by one, each on a new volume.
+                description: |-
+                  The volume of each instance. Changing the storage class rebuilds the instances one by one on new volumes, and
+                  deletes the old volumes.
                 properties:
                   autoGrow:
                     description: |-
-                      Has the volumes grow by themselves: by a quarter when one is 80% full, and to twice their size if that happens again
-                      within a day. Without it they have `size`.
+                      Enlarges the volumes by a quarter when one is 80% full, and doubles them if that happens again within a day.
+                      Default: they stay at `size`.
                     nullable: true
                     properties:
                       maxSize:
-                        description: The size at which they stop, such as 200Gi.
+                        description: The size beyond which the volumes don't grow, such as 200Gi.
                         maxLength: 32
                         minLength: 1
                         type: string
@@ -2206,8 +2290,8 @@ spec:
                     type: object
                   size:
                     description: |-
-                      Size of the volume, such as 10Gi. Volumes grow where their storage class lets them, and never shrink; a size that they can't
-                      have is said in the condition `InstancesCurrent`, and can be set back.
+                      The size of the volume, such as 10Gi. Volumes grow if their storage class allows it, and never shrink. If they
+                      can't get this size, the condition `InstancesCurrent` says so, and you can set the size back.
                     maxLength: 32
                     minLength: 1
                     type: string
@@ -2215,7 +2299,9 @@ spec:
                     - message: size must be a positive quantity such as 10Gi
                       rule: isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))
                   storageClassName:
-                    description: 'Storage class. Default: the default class of the Kubernetes cluster, and volumes that are there keep theirs.'
+                    description: |-
+                      The storage class. Default: new volumes get the default class of Kubernetes, and existing volumes keep their
+                      class.
                     maxLength: 253
                     minLength: 1
                     nullable: true
@@ -2225,8 +2311,8 @@ spec:
                 type: object
               suspend:
                 description: |-
-                  True: the operator changes nothing and does not fail over. PostgreSQL keeps running. Requests by annotation wait, and are
-                  carried out afterwards.
+                  If true, the operator changes nothing and does not fail over. PostgreSQL keeps running. Requests by annotation
+                  are carried out once this is removed.
                 nullable: true
                 type: boolean
               synchronous:
@@ -2235,9 +2321,9 @@ spec:
                 properties:
                   mode:
                     description: |-
-                      `Off`: commits don't wait. `Required`: an acknowledged commit is on `replicas` replicas, else it waits. `Preferred`:
-                      as `Required` while that many replicas stream; when one has been missing for three seconds, commits wait for as many
-                      as there are, down to none.
+                      `Off`: commits don't wait for replicas, so a failover can lose the newest ones. `Required`: a commit waits until
+                      `replicas` replicas have it. `Preferred`: the same, but once a replica has been missing for three seconds,
+                      commits wait only for the remaining replicas, or for none.
                     enum:
                     - 'Off'
                     - Preferred
@@ -2254,13 +2340,13 @@ spec:
                 - mode
                 type: object
               tls:
-                description: How clients connect.
+                description: Encryption of connections, and certificates.
                 nullable: true
                 properties:
                   altNames:
                     description: |-
-                      Further names and addresses that the server's certificate is good for, such as db.example.com. Those of a load balancer of `services` are
-                      in it by themselves.
+                      Further names and addresses for the server's certificate, such as db.example.com. The addresses of load
+                      balancers in `services` are added automatically.
                     items:
                       maxLength: 253
                       minLength: 1
@@ -2272,7 +2358,9 @@ spec:
                     - message: altNames must be DNS names in small letters, or IP addresses
                       rule: self.all(name, isIP(name) || name.matches('^([*][.])?[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$'))
                   clientCaSecretRef:
-                    description: Secret whose `ca.crt` has further CAs for clients that `pgHba` admits by `cert`. Their certificates open none of pgherd's own roles.
+                    description: |-
+                      A Secret whose `ca.crt` has further CAs for clients that a `pgHba` rule admits by `cert`. Their certificates
+                      can't log in as pgherd's internal roles.
                     nullable: true
                     properties:
                       name:
@@ -2285,8 +2373,8 @@ spec:
                     type: object
                   mode:
                     description: |-
-                      Whether clients need TLS. `Required`: a client without it is refused. `Optional`: it is let in by its password like any other, and what it
-                      sends and reads can be seen on the network. Replication uses TLS in either mode. Default: `Required`.
+                      Whether clients need TLS. `Required`: a client without TLS is refused. `Optional`: it may log in with its password,
+                      and its traffic can be read on the network. Replication always uses TLS. Default: `Required`.
                     enum:
                     - Required
                     - Optional
@@ -2294,8 +2382,9 @@ spec:
                     type: string
                   secretRef:
                     description: |-
-                      Secret with a server certificate of your own, in the keys that cert-manager writes: `tls.crt`, `tls.key` and `ca.crt`. It must be good for `*.<cluster>-pods`,
-                      `<cluster>-rw` and `<cluster>-ro`, each followed by `.<namespace>.svc`. Default: one of the cluster's own CA.
+                      A Secret with your own server certificate, in the keys that cert-manager writes: `tls.crt`, `tls.key` and
+                      `ca.crt`. It must be valid for `*.<cluster>-pods`, `<cluster>-rw` and `<cluster>-ro`, each followed by
+                      `.<namespace>.svc`. Default: a certificate from the cluster's own CA.
                     nullable: true
                     properties:
                       name:
@@ -2420,8 +2509,9 @@ spec:
                 properties:
                   majorVersion:
                     description: |-
-                      How the data is brought to another major version. `InPlace`: pg_upgrade looks at it while the cluster serves; then the primary stops, upgrades its data and
-                      serves again, and its replicas follow.
+                      Allows raising `version` to another major version. `InPlace`: pg_upgrade checks the data while the cluster serves.
+                      Then the primary stops, upgrades its data and serves again, and the replicas follow. Default: a new major version is
+                      refused.
                     enum:
                     - InPlace
                     nullable: true
@@ -2439,20 +2529,20 @@ spec:
                     type: string
                   windows:
                     description: |-
-                      A change begins to restart instances only at these times, and is then brought to its end. Failovers, drains and `pgherd.dev/restart: now` don't wait for
-                      them. Default: at any time.
+                      Maintenance windows. Restarts begin only inside one, and are then finished even if it closes. Failovers, drains
+                      and `pgherd.dev/restart: now` don't wait for a window. Default: at any time.
                     items:
                       description: A time that comes again and again.
                       properties:
                         duration:
-                          description: For how long, such as 90m or 4h.
+                          description: How long the window stays open, such as 90m or 4h.
                           maxLength: 5
                           type: string
                           x-kubernetes-validations:
                           - message: duration must be a whole number with m or h, such as 90m or 4h
                             rule: self.matches('^[1-9][0-9]{0,3}[mh]$')
                         schedule:
-                          description: 'When it opens, as a cron expression with five fields: minute, hour, day of month, month, day of week.'
+                          description: 'When the window opens, as a cron expression with five fields: minute, hour, day of month, month, day of week.'
                           maxLength: 200
                           minLength: 6
                           type: string
@@ -2471,7 +2561,9 @@ spec:
                     type: array
                 type: object
               version:
-                description: 'PostgreSQL major version; the image is chosen by the operator. Without `version` and `image`: 17, or the version of the backup that the cluster is recovered from.'
+                description: |-
+                  The major version of PostgreSQL. The operator chooses the image for it. Default: 17, or the version of the
+                  Backup that the cluster is restored from.
                 format: int64
                 maximum: 18.0
                 minimum: 15.0
@@ -2479,18 +2571,18 @@ spec:
                 type: integer
               walStorage:
                 description: |-
-                  A volume of its own for each instance's WAL: so WAL never takes the room of the data, and can be on a faster class. Without it WAL is on the
-                  volume of the data. It can be added to a cluster, and not be removed.
+                  A separate volume for each instance's write-ahead log (WAL), so that WAL can't fill the data volume. It can be
+                  added later, but not removed. Default: WAL is on the data volume.
                 nullable: true
                 properties:
                   autoGrow:
                     description: |-
-                      Has the volumes grow by themselves: by a quarter when one is 80% full, and to twice their size if that happens again
-                      within a day. Without it they have `size`.
+                      Enlarges the volumes by a quarter when one is 80% full, and doubles them if that happens again within a day.
+                      Default: they stay at `size`.
                     nullable: true
                     properties:
                       maxSize:
-                        description: The size at which they stop, such as 200Gi.
+                        description: The size beyond which the volumes don't grow, such as 200Gi.
                         maxLength: 32
                         minLength: 1
                         type: string
@@ -2502,8 +2594,8 @@ spec:
                     type: object
                   size:
                     description: |-
-                      Size of the volume, such as 10Gi. Volumes grow where their storage class lets them, and never shrink; a size that they can't
-                      have is said in the condition `InstancesCurrent`, and can be set back.
+                      The size of the volume, such as 10Gi. Volumes grow if their storage class allows it, and never shrink. If they
+                      can't get this size, the condition `InstancesCurrent` says so, and you can set the size back.
                     maxLength: 32
                     minLength: 1
                     type: string
@@ -2511,7 +2603,9 @@ spec:
                     - message: size must be a positive quantity such as 10Gi
                       rule: isQuantity(self) && quantity(self).isGreaterThan(quantity('0'))
                   storageClassName:
-                    description: 'Storage class. Default: the default class of the Kubernetes cluster, and volumes that are there keep theirs.'
+                    description: |-
+                      The storage class. Default: new volumes get the default class of Kubernetes, and existing volumes keep their
+                      class.
                     maxLength: 253
                     minLength: 1
                     nullable: true
@@ -2533,7 +2627,7 @@ spec:
           status:
             default:
               observedGeneration: -1
-            description: What is, as far as the operator knows.
+            description: The state of the cluster, as the operator last saw it.
             nullable: true
             properties:
               appSecret:
@@ -2542,8 +2636,9 @@ spec:
                 type: string
               attention:
                 description: |-
-                  What to look at although the cluster may be Ready: the reasons of those conditions that are False and have no part in `Ready`, such as
-                  `Archiving`, `BackupHealthy`, `VolumesHaveRoom` or `InstancesCurrent`. Their messages say more. Absent while all is well.
+                  Status words for problems that can exist while the cluster is Ready. They are the reasons of conditions such as
+                  `Archiving`, `BackupHealthy`, `VolumesHaveRoom` and `InstancesCurrent`, whose messages say more. Absent if there
+                  is no such problem.
                 nullable: true
                 type: string
               backup:
@@ -2551,7 +2646,7 @@ spec:
                 nullable: true
                 properties:
                   archiveLagBytes:
-                    description: WAL that the archive has yet to get, in bytes, roughly; absent below 256 MiB. The metric has it exactly.
+                    description: Roughly how many bytes of WAL are not archived yet. Absent below 256 MiB. The metric has the exact value.
                     format: int64
                     nullable: true
                     type: integer
@@ -2567,28 +2662,30 @@ spec:
                     nullable: true
                     type: string
                   earliestLsn:
-                    description: The same as a position, such as 0/3000060.
+                    description: The earliest WAL position that can be restored, such as 0/3000060.
                     nullable: true
                     type: string
                   earliestTime:
-                    description: 'The earliest time to restore to, RFC 3339: the end of the oldest backup with no gap behind it.'
+                    description: |-
+                      The earliest time that can be restored, RFC 3339. It is the end of the oldest backup after which the archive has
+                      no gap.
                     format: date-time
                     nullable: true
                     type: string
                   gapCount:
-                    description: How many there are.
+                    description: How many WAL files are missing.
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
                     nullable: true
                     type: integer
                   gaps:
-                    description: WAL files that are missing behind a backup; of many, the first ones. The window begins after them.
+                    description: WAL files that are missing after a backup. A long list is cut short. `earliestTime` lies after them.
                     items:
                       type: string
                     type: array
                   lastArchiveFailure:
-                    description: The last error of archiving, also when it is over.
+                    description: The last error of archiving, even if archiving works again.
                     nullable: true
                     properties:
                       at:
@@ -2596,7 +2693,7 @@ spec:
                         format: date-time
                         type: string
                       message:
-                        description: What it says.
+                        description: The error message.
                         type: string
                     required:
                     - at
@@ -2638,15 +2735,15 @@ spec:
                       description: When `status` last changed, RFC 3339.
                       type: string
                     message:
-                      description: One sentence for people.
+                      description: An explanation for people.
                       type: string
                     observedGeneration:
-                      description: The generation of the spec that this speaks of.
+                      description: The generation of the spec that this condition describes.
                       format: int64
                       nullable: true
                       type: integer
                     reason:
-                      description: One word for machines.
+                      description: A status word, for programs to compare.
                       type: string
                     status:
                       description: '`True`, `False` or `Unknown`.'
@@ -2699,7 +2796,7 @@ spec:
                       nullable: true
                       type: integer
                     reason:
-                      description: Why the old one was given up.
+                      description: Why the old primary was replaced.
                       type: string
                     to:
                       description: The new primary's pod.
@@ -2733,8 +2830,24 @@ spec:
                     format: date-time
                     nullable: true
                     type: string
+                  differences:
+                    description: What may be wrong with the restored data, or differs from its source; one sentence each.
+                    items:
+                      type: string
+                    type: array
+                  failedAttempts:
+                    description: How many attempts have failed or were interrupted so far.
+                    format: int64
+                    maximum: 4294967295.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
                   id:
                     description: '`spec.restore.id`.'
+                    type: string
+                  lastError:
+                    description: The error of the last attempt that failed.
+                    nullable: true
                     type: string
                   lastTransaction:
                     description: The commit time of the last transaction that was replayed, as PostgreSQL says it; absent where it replayed none.
@@ -2745,25 +2858,32 @@ spec:
                     nullable: true
                     type: string
                   message:
-                    description: What is waited for, or why it is refused.
+                    description: What is waited for, or why it is refused or has failed.
                     nullable: true
                     type: string
                   phase:
                     description: |-
-                      `Checking` (the cluster serves), `Refused` (it can't be done; the cluster serves), `Stopping`, `Restoring`, `Completed`, or
-                      `Ignored` (the id is from before the cluster was made).
+                      `Checking` (the cluster serves), `Refused` (it can't be done; the cluster serves), `Stopping`, `Restoring`, `Completed`,
+                      `Failed` (it was given up, and the cluster returns to the data from before), or `Ignored` (the id is from before the cluster was made).
                     type: string
                   pod:
                     description: The pod that restores, and is the primary then.
                     nullable: true
                     type: string
+                  sourceTimeline:
+                    description: The timeline on which the recovery ended, and from which `timeline` branches off.
+                    format: int64
+                    maximum: 4294967295.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
                   startedAt:
                     description: When the primary was asked to stop, RFC 3339.
                     format: date-time
                     nullable: true
                     type: string
                   timeline:
-                    description: The timeline that began with it.
+                    description: The timeline that the restore began.
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
@@ -2774,11 +2894,13 @@ spec:
                 - phase
                 type: object
               effective:
-                description: The values in effect where the spec says nothing.
+                description: The values in effect, including defaults.
                 nullable: true
                 properties:
                   deletionPolicy:
-                    description: 'What holds if the cluster is deleted now: `Delete` as long as a volume would go with it. Absent: `Retain`.'
+                    description: |-
+                      The policy that applies if the cluster is deleted now. It is `Delete` for as long as any volume would be deleted
+                      with it. Absent means `Retain`.
                     enum:
                     - Retain
                     - Delete
@@ -2849,7 +2971,7 @@ spec:
                       type: object
                     type: array
                   missing:
-                    description: The pods of the voters and of the old primary that have not.
+                    description: The pods that have not answered, among the old primary and the replicas that confirm commits.
                     items:
                       type: string
                     type: array
@@ -2894,7 +3016,7 @@ spec:
                     description: When it was decided, RFC 3339.
                     type: string
                   candidates:
-                    description: Who stood, and what became of each.
+                    description: The instances that could have become primary, and why each was chosen or not.
                     items:
                       description: A replica that stood for election.
                       properties:
@@ -2925,7 +3047,7 @@ spec:
                     nullable: true
                     type: string
                   detectMs:
-                    description: From the first sign to the suspicion, in milliseconds.
+                    description: The time from the first sign of the failure until the failover began, in milliseconds.
                     format: int64
                     type: integer
                   divergentBytes:
@@ -2934,7 +3056,9 @@ spec:
                     nullable: true
                     type: integer
                   forced:
-                    description: 'True: somebody forced the promotion although too few voters had answered; what those hold may be lost.'
+                    description: |-
+                      True if somebody forced the promotion although too few instances had answered. Commits that only the missing
+                      ones had may be lost.
                     nullable: true
                     type: boolean
                   from:
@@ -2946,25 +3070,24 @@ spec:
                     type: boolean
                   possibleLossBytes:
                     description: |-
-                      While commits wait for nobody: about so much WAL of the old primary may be missing on the new one. An estimate of how far the
-                      old one could come after its last report before it was fenced, at twice its fastest pace of the last minute;
-                      `divergentBytes` tells the true figure once it is back. 0 only where nothing can be missing: a quorum proved it, or the old
-                      primary had stopped and the new one has all of it.
+                      Without synchronous replicas: an estimate of how many bytes of the old primary's WAL the new one may lack. It
+                      assumes that the old primary wrote at twice its fastest pace of the last minute, from its last report until it
+                      was stopped. `divergentBytes` has the true figure once it is back. 0 means that nothing can be missing.
                     format: int64
                     type: integer
                   promoteMs:
-                    description: Until the new primary took writes.
+                    description: The time until the new primary took writes, in milliseconds.
                     format: int64
                     type: integer
                   reason:
-                    description: Why the old one was given up.
+                    description: Why the old primary was replaced.
                     type: string
                   routeMs:
-                    description: Until `<cluster>-rw` led to it.
+                    description: The time until `<cluster>-rw` led to the new primary, in milliseconds.
                     format: int64
                     type: integer
                   sealMs:
-                    description: Until enough voters had sealed.
+                    description: The time until enough replicas had stopped following the old primary, in milliseconds.
                     format: int64
                     type: integer
                   term:
@@ -2994,10 +3117,20 @@ spec:
                 - to
                 type: object
               members:
-                description: One entry an instance.
+                description: The state of each instance.
                 items:
                   description: An instance.
                   properties:
+                    blockingPid:
+                      description: 'On a replica whose replay stands still: the client''s process that the replay waits for.'
+                      format: int32
+                      nullable: true
+                      type: integer
+                    checksumFailures:
+                      description: How often a page on its volume has failed its checksum. The count stays until the instance is rebuilt.
+                      format: int64
+                      nullable: true
+                      type: integer
                     divergent:
                       description: WAL that it had as an earlier primary and that never became part of the cluster's history.
                       nullable: true
@@ -3032,8 +3165,50 @@ spec:
                       - timeline
                       - toLsn
                       type: object
+                    lagBytes:
+                      description: How much WAL that was when `lagSeconds` was renewed. Absent while `lagSeconds` is 0.
+                      format: int64
+                      nullable: true
+                      type: integer
+                    lagSeconds:
+                      description: |-
+                        On a replica: the age of the oldest change that it has not replayed. 0 means less than five seconds. It is renewed when it has
+                        changed by a quarter.
+                      format: int64
+                      nullable: true
+                      type: integer
+                    lastKill:
+                      description: The last time that its PostgreSQL ended because one of its processes was killed.
+                      nullable: true
+                      properties:
+                        at:
+                          description: When it happened, RFC 3339.
+                          format: date-time
+                          type: string
+                        message:
+                          description: What happened.
+                          type: string
+                      required:
+                      - at
+                      - message
+                      type: object
+                    lastRepair:
+                      description: The last time that it had to restore pgherd's own roles and their rights.
+                      nullable: true
+                      properties:
+                        at:
+                          description: When it happened, RFC 3339.
+                          format: date-time
+                          type: string
+                        message:
+                          description: What happened.
+                          type: string
+                      required:
+                      - at
+                      - message
+                      type: object
                     member:
-                      description: The data directory's identity.
+                      description: An id of the instance's data directory. It changes when the data is copied again or rewound.
                       nullable: true
                       type: string
                     message:
@@ -3045,7 +3220,7 @@ spec:
                       nullable: true
                       type: string
                     phase:
-                      description: What it does.
+                      description: A status word for what the instance is doing.
                       type: string
                     pod:
                       description: The pod.
@@ -3149,7 +3324,7 @@ spec:
                       - usedPercent
                       type: object
                     voter:
-                      description: It takes part in quorums.
+                      description: True if the instance counts when commits are confirmed and when a new primary is chosen.
                       type: boolean
                     vouchesForTerm:
                       description: It promises not to take part in a failover against the primary of this term, which can't reach the API server.
@@ -3158,7 +3333,7 @@ spec:
                       nullable: true
                       type: integer
                     walVolume:
-                      description: That of its volume for WAL.
+                      description: The file system of its WAL volume.
                       nullable: true
                       properties:
                         sizeBytes:
@@ -3182,7 +3357,7 @@ spec:
                   type: object
                 type: array
               migration:
-                description: What `spec.migration` has come to.
+                description: The progress of `spec.migration`.
                 nullable: true
                 properties:
                   cluster:
@@ -3194,25 +3369,27 @@ spec:
                     nullable: true
                     type: string
                   differences:
-                    description: 'What applications would find different here: settings, rights and data that did not come along. Read it before the writes move.'
+                    description: |-
+                      The settings, rights and data that were not copied or are not the same here. Read this before you move the
+                      writes.
                     items:
                       type: string
                     type: array
                   message:
-                    description: What is waited for, or what is in the way.
+                    description: What the migration is waiting for, or what blocks it.
                     nullable: true
                     type: string
                   phase:
                     description: |-
-                      `Pending`, `Refused` (nothing was changed, or it waits for somebody), `Copying`, `Following` (this cluster has all and takes no writes), `Leading` (writes
-                      come here), `Completed` (accepted: writes go on here, and the other server follows no more), or `Cancelled` (writes go on there, and this cluster keeps
-                      a copy).
+                      `Pending`, `Refused` (nothing was changed, or it needs your help), `Copying`, `Following` (this cluster has all
+                      the data, and takes no writes), `Leading` (this cluster takes the writes), `Completed` (finished, with the
+                      writes here) or `Cancelled` (finished, with the writes on the old server; this cluster keeps a copy).
                     type: string
                 required:
                 - phase
                 type: object
               observedGeneration:
-                description: The generation of the spec that this status speaks of.
+                description: The generation of the spec that this status describes.
                 format: int64
                 nullable: true
                 type: integer
@@ -3235,11 +3412,11 @@ spec:
                 nullable: true
                 type: string
               readyInstances:
-                description: Ready and wanted, such as `3/3`.
+                description: How many instances are ready, and how many are wanted, such as `3/3`.
                 nullable: true
                 type: string
               recovery:
-                description: What `spec.bootstrap.recovery` came to.
+                description: The result of `spec.bootstrap.recovery`.
                 nullable: true
                 properties:
                   completedAt:
@@ -3247,6 +3424,11 @@ spec:
                     format: date-time
                     nullable: true
                     type: string
+                  differences:
+                    description: What may be wrong with the restored data, or differs from its source; one sentence each.
+                    items:
+                      type: string
+                    type: array
                   from:
                     description: The backup's id, or the key of the archive that was imported.
                     type: string
@@ -3258,8 +3440,15 @@ spec:
                     description: The position that was reached, such as 0/3000060.
                     nullable: true
                     type: string
+                  sourceTimeline:
+                    description: The timeline on which the recovery ended, and from which `timeline` branches off.
+                    format: int64
+                    maximum: 4294967295.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
                   timeline:
-                    description: The timeline that began with it.
+                    description: The timeline that the restore began.
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
@@ -3314,8 +3503,24 @@ spec:
                     format: date-time
                     nullable: true
                     type: string
+                  differences:
+                    description: What may be wrong with the restored data, or differs from its source; one sentence each.
+                    items:
+                      type: string
+                    type: array
+                  failedAttempts:
+                    description: How many attempts have failed or were interrupted so far.
+                    format: int64
+                    maximum: 4294967295.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
                   id:
                     description: '`spec.restore.id`.'
+                    type: string
+                  lastError:
+                    description: The error of the last attempt that failed.
+                    nullable: true
                     type: string
                   lastTransaction:
                     description: The commit time of the last transaction that was replayed, as PostgreSQL says it; absent where it replayed none.
@@ -3326,25 +3531,32 @@ spec:
                     nullable: true
                     type: string
                   message:
-                    description: What is waited for, or why it is refused.
+                    description: What is waited for, or why it is refused or has failed.
                     nullable: true
                     type: string
                   phase:
                     description: |-
-                      `Checking` (the cluster serves), `Refused` (it can't be done; the cluster serves), `Stopping`, `Restoring`, `Completed`, or
-                      `Ignored` (the id is from before the cluster was made).
+                      `Checking` (the cluster serves), `Refused` (it can't be done; the cluster serves), `Stopping`, `Restoring`, `Completed`,
+                      `Failed` (it was given up, and the cluster returns to the data from before), or `Ignored` (the id is from before the cluster was made).
                     type: string
                   pod:
                     description: The pod that restores, and is the primary then.
                     nullable: true
                     type: string
+                  sourceTimeline:
+                    description: The timeline on which the recovery ended, and from which `timeline` branches off.
+                    format: int64
+                    maximum: 4294967295.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
                   startedAt:
                     description: When the primary was asked to stop, RFC 3339.
                     format: date-time
                     nullable: true
                     type: string
                   timeline:
-                    description: The timeline that began with it.
+                    description: The timeline that the restore began.
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
@@ -3355,7 +3567,7 @@ spec:
                 - phase
                 type: object
               rollout:
-                description: How far the last change has come that needs instances to restart.
+                description: The progress of the last change that needed restarts.
                 nullable: true
                 properties:
                   generation:
@@ -3368,8 +3580,8 @@ spec:
                     type: string
                   phase:
                     description: |-
-                      `Running`, `Pending` (it waits for a window, or for somebody), `Stopped` (it made no progress; what the instances ran with before is put back), or
-                      `Completed`.
+                      `Running`, `Pending` (it waits for a maintenance window, or for you), `Stopped` (it made no progress, and was
+                      undone) or `Completed`.
                     type: string
                   refused:
                     description: 'The same fields as they were when a rollout stopped: they are not tried again before one of them changes.'
@@ -3421,7 +3633,7 @@ spec:
                     description: 'Why: somebody asked, a node is being drained, or the cluster is scaled down.'
                     type: string
                   target:
-                    description: The pod that is to take over; absent for whoever is best.
+                    description: The pod that is to take over. Absent if pgherd chooses the best replica.
                     nullable: true
                     type: string
                 required:
@@ -3473,7 +3685,7 @@ spec:
                 nullable: true
                 type: string
               term:
-                description: 'The term: how often a primary was chosen.'
+                description: A number that grows each time a primary is chosen.
                 format: int64
                 minimum: 0.0
                 nullable: true
@@ -3499,7 +3711,7 @@ spec:
                     nullable: true
                     type: string
                   from:
-                    description: The one of before.
+                    description: The old major version.
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
@@ -3513,11 +3725,13 @@ spec:
                     nullable: true
                     type: string
                   kept:
-                    description: 'The pod that keeps the data of before until the annotation `pgherd.dev/upgrade: accept`. Until then `spec.version` can be set back.'
+                    description: |-
+                      The pod that keeps the old version's data until you set the annotation `pgherd.dev/upgrade: accept`. Until then,
+                      setting `spec.version` back rolls the upgrade back.
                     nullable: true
                     type: string
                   message:
-                    description: What is waited for, what is in the way, or what a completed upgrade left to do.
+                    description: What the upgrade is waiting for, what blocks it, or what you still have to do after it.
                     nullable: true
                     type: string
                   phase:
@@ -3531,7 +3745,7 @@ spec:
                     nullable: true
                     type: string
                   version:
-                    description: The major version of PostgreSQL.
+                    description: The new major version.
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0

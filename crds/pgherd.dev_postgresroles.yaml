@@ -38,13 +38,13 @@ spec:
     schema:
       openAPIV3Schema:
         description: |-
-          A role of a PostgresCluster in this namespace, its password and its databases. Whoever may make one reaches ordinary roles and their
-          data, never a superuser.
+          A role of a PostgresCluster in this namespace, with its password and its databases. Anybody who may create one can
+          reach the data of ordinary roles, but can't become a superuser.
         properties:
           spec:
             description: |-
-              A role of a PostgresCluster in this namespace, its password and its databases. Whoever may make one reaches ordinary roles and their
-              data, never a superuser.
+              A role of a PostgresCluster in this namespace, with its password and its databases. Anybody who may create one can
+              reach the data of ordinary roles, but can't become a superuser.
             properties:
               clusterRef:
                 description: The cluster, in this namespace.
@@ -58,22 +58,24 @@ spec:
                 - name
                 type: object
               connectionLimit:
-                description: 'How many connections it may have at a time; -1: as many as there are.'
+                description: The most connections that the role may have at a time. -1 means no limit.
                 format: int32
                 maximum: 262143.0
                 minimum: -1.0
                 nullable: true
                 type: integer
               databases:
-                description: Databases that the role works in. Those that are missing are created and belong to it. Removing one here drops nothing.
+                description: |-
+                  The role's databases. A missing database is created, with this role as its owner. Removing an entry drops
+                  nothing.
                 items:
                   description: A database that a role works in.
                   properties:
                     access:
                       description: |-
-                        What a role may do in a database. `Owner`: the database belongs to it. `ReadOnly`: it reads all tables of another role's database, and
-                        those that its owner makes later. `ReadWrite`: it also changes their rows. On tables of extensions and of roles with special rights it
-                        gets no more than the database's owner has. Default: `Owner`.
+                        What the role may do in the database. `Owner`: it owns the database. `ReadOnly`: it can read all tables of another
+                        role's database, including those that the owner creates later. `ReadWrite`: it can also change their rows. On tables
+                        of extensions and privileged roles, it gets no more rights than the database's owner has. Default: `Owner`.
                       enum:
                       - Owner
                       - ReadOnly
@@ -81,7 +83,7 @@ spec:
                       nullable: true
                       type: string
                     connectionLimit:
-                      description: 'How many connections it takes at a time; -1: as many as there are.'
+                      description: The most connections that the database accepts at a time. -1 means no limit.
                       format: int32
                       maximum: 262143.0
                       minimum: -1.0
@@ -94,7 +96,7 @@ spec:
                       nullable: true
                       type: string
                     extensions:
-                      description: Extensions that are created in it, with those that they need.
+                      description: Extensions to create in the database, along with those that they depend on.
                       items:
                         description: An extension of a database.
                         properties:
@@ -104,13 +106,15 @@ spec:
                             minLength: 1
                             type: string
                           schema:
-                            description: 'The schema that its objects are made in. Default: its own choice, mostly public.'
+                            description: 'The schema for the extension''s objects. Default: the extension''s own choice, usually `public`.'
                             maxLength: 63
                             minLength: 1
                             nullable: true
                             type: string
                           version:
-                            description: 'It is brought to this version. Default: a new one gets the image''s, one that is there stays.'
+                            description: |-
+                              The version to install or update to. Default: a new extension gets the image's default version, and an installed
+                              one keeps its version.
                             maxLength: 63
                             minLength: 1
                             nullable: true
@@ -131,7 +135,9 @@ spec:
                       nullable: true
                       type: string
                     localeProvider:
-                      description: 'Who knows the rules of a locale. `libc`: the image''s C library. `icu`: the ICU library. `builtin`: PostgreSQL itself, from 17 on.'
+                      description: |-
+                        Which library sorts and compares text. `libc`: the image's C library. `icu`: the ICU library. `builtin`: PostgreSQL
+                        itself, from version 17 on.
                       enum:
                       - libc
                       - icu
@@ -169,15 +175,15 @@ spec:
                 x-kubernetes-list-type: map
               deletionPolicy:
                 description: |-
-                  What becomes of a role when its object is deleted. `Retain`: it stays, with its databases and its Secret. `Delete`: it is dropped, and the
-                  databases that it owns with all that is in them. Default: `Retain`.
+                  What happens to the role when this object is deleted. `Retain`: the role, its databases and its Secret stay.
+                  `Delete`: the role is dropped, along with the databases that it owns and all their data. Default: `Retain`.
                 enum:
                 - Retain
                 - Delete
                 nullable: true
                 type: string
               inRoles:
-                description: Roles that it is a member of. Others that it is a member of already stay.
+                description: Roles that this role is a member of. Other memberships are left as they are.
                 items:
                   maxLength: 63
                   minLength: 1
@@ -203,16 +209,18 @@ spec:
                   rule: '!self.startsWith(''pg_'') && !(self in [''postgres'',''pgherd_replication'',''public'',''none'']) && !self.contains(''\n'') && !self.contains(''\r'') && !self.contains(''\t'')'
               passwordPolicy:
                 description: |-
-                  Who keeps a role's password. `Managed`: pgherd replaces any password that is not the Secret's, within ten minutes and on each new primary.
-                  `External`: something else rotates it in PostgreSQL, such as Vault. pgherd sets the Secret's password only while the role has none, and the
-                  Secret does not follow a rotation. Default: `Managed`.
+                  Who controls the password. `Managed`: pgherd replaces any password that is not the Secret's, within ten minutes and
+                  on each new primary. `External`: another tool, such as Vault, rotates it in PostgreSQL. pgherd then sets the
+                  Secret's password only while the role has none, and does not update the Secret. Default: `Managed`.
                 enum:
                 - Managed
                 - External
                 nullable: true
                 type: string
               passwordSecretRef:
-                description: Secret with the key `password` (not a hash), made before or after this; a change of it holds within a minute. Without it pgherd makes a password.
+                description: |-
+                  A Secret whose key `password` has the password, not a hash. It may be created later. A change takes effect
+                  within a minute. Default: pgherd generates a password.
                 nullable: true
                 properties:
                   name:
@@ -224,7 +232,7 @@ spec:
                 - name
                 type: object
               validUntil:
-                description: 'Its password holds until then, RFC 3339; `infinity`: for ever.'
+                description: When the password expires, in RFC 3339, or `infinity` for never.
                 maxLength: 64
                 nullable: true
                 type: string
@@ -266,15 +274,15 @@ spec:
                       description: When `status` last changed, RFC 3339.
                       type: string
                     message:
-                      description: One sentence for people.
+                      description: An explanation for people.
                       type: string
                     observedGeneration:
-                      description: The generation of the spec that this speaks of.
+                      description: The generation of the spec that this condition describes.
                       format: int64
                       nullable: true
                       type: integer
                     reason:
-                      description: One word for machines.
+                      description: A status word, for programs to compare.
                       type: string
                     status:
                       description: '`True`, `False` or `Unknown`.'
@@ -298,12 +306,12 @@ spec:
                 nullable: true
                 type: string
               observedGeneration:
-                description: The generation of the spec that this status speaks of.
+                description: The generation of the spec that this status describes.
                 format: int64
                 nullable: true
                 type: integer
               secrets:
-                description: The Secrets, one a database.
+                description: The role's Secrets, one for each database.
                 items:
                   type: string
                 type: array
