@@ -34,4 +34,5 @@ mod upstream_session;
 pub(crate) mod verifier;
 pub mod wal_dir;
 mod wal_limits;
+pub mod wal_scan;
 pub mod wal_volume;

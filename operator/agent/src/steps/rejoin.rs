@@ -173,7 +173,13 @@ async fn decide_plan(
 }
 
 /// What was not archived from before the fork is kept for the archive, and with `tail` what lies beyond it beside that.
-async fn keep_wal(agent: &Agent, local: &LocalState, own: &OwnEnd, fork: Lsn, tail: bool) -> Result<(), StepError> {
+pub(super) async fn keep_wal(
+    agent: &Agent,
+    local: &LocalState,
+    own: &OwnEnd,
+    fork: Lsn,
+    tail: bool,
+) -> Result<(), StepError> {
     agent.board.set_phase(Phase::Rewinding, format!("keeping its WAL from {fork} to {}", own.lsn));
     kept::keep_of(agent, local)?;
     kept::forget_beyond(&agent.layout, fork, own.segment_bytes)?;

@@ -1,28 +1,26 @@
-//! A data directory without a usable `pg_control` can never start. It is rebuilt from the primary where that loses nothing that a rejoin
-//! would have kept. In every other case it stays as it is, and the status asks for a person.
-
-use std::{fs::File, os::unix::fs::FileExt, path::Path};
+//! A data directory without a usable `pg_control` can never start. It is rebuilt from the primary, after a former primary's WAL has been
+//! saved as in a rejoin. If it may be the only copy or another database's, it stays as it is, and the status asks for a person.
 
 use pgherd_core::cluster::register::Register;
 
 use super::{
+    branch::{OwnEnd, Standing, decide_standing},
     data_dir::read_local,
     failing,
+    rejoin::keep_wal,
     upstream::{locate, meet},
 };
 use crate::{
     agent::Agent,
-    archive::kept,
     error::StepError,
+    file_work,
     lease::holding::LeaseError,
     local_state::LocalState,
-    postgres::{process::ProcessState, wal_dir},
+    postgres::{process::ProcessState, wal_dir::observe_history, wal_scan::observe_newest_wal},
 };
 
 /// The size of `pg_control` (`PG_CONTROL_FILE_SIZE`).
 const CONTROL_BYTES: u64 = 8_192;
-/// Where the header of a WAL segment has the system identifier (`xlp_sysid`).
-const SYSTEM_ID_OFFSET: u64 = 24;
 
 /// Moves a data directory aside whose `pg_control` is missing or truncated, and returns true then. The next step makes a new copy.
 ///
@@ -36,9 +34,26 @@ pub async fn replace_if_unreadable(agent: &Agent) -> Result<bool, StepError> {
     }
     let local = read_local(&agent.layout)?;
     let register = agent.lease.refresh().await.map_err(LeaseError::from)?.lease.register;
-    let primary = find_primary(agent, &register, &local).map_err(|why| StepError::Unreadable { damage, why })?;
-    meet(agent, &register, &locate(agent, primary)).await?;
-    kept::keep_of(agent, &local)?;
+    let stays = |why| StepError::Unreadable { damage, why };
+    let primary = find_primary(agent, &register, &local).map_err(stays)?;
+    let pgdata = agent.layout.pgdata.clone();
+    let wal = file_work::run(move || observe_newest_wal(&pgdata)).await.ok().flatten();
+    let wal = wal.filter(|wal| register.system_id.as_ref() == Some(&wal.system_id));
+    let wal = wal.ok_or_else(|| stays("its WAL does not show that it belongs to this database"))?;
+    let (_, theirs) = meet(agent, &register, &locate(agent, primary)).await?;
+    if local.was_primary {
+        let history = observe_history(&agent.layout.pgdata, wal.timeline);
+        let own = OwnEnd { history, lsn: wal.end, known_to: wal.end, segment_bytes: wal.segment_bytes };
+        let fork = match decide_standing(&own, &theirs.history, theirs.lsn, local.term < register.term) {
+            Standing::Diverged { fork, .. } => fork,
+            // The zeros behind a switch to the next segment belong to the shared history too.
+            Standing::OnHistory => {
+                let left = theirs.history.ancestors.iter().find(|entry| entry.timeline == wal.timeline);
+                left.map_or(own.lsn, |entry| entry.switch_lsn)
+            }
+        };
+        keep_wal(agent, &local, &own, fork, true).await?;
+    }
     failing::replace(agent, damage.to_owned()).await?;
     Ok(true)
 }
@@ -62,26 +77,8 @@ fn find_primary<'a>(agent: &Agent, register: &'a Register, local: &LocalState) -
     let holder = register.holder.as_ref().filter(|holder| holder.pod != *pod);
     let serves = !register.is_sealing() && !register.released && local.term.max(local.sealed_term) <= register.term;
     let holder = holder.filter(|_| serves).ok_or("no other instance is the primary")?;
-    if register.system_id.is_none() || read_system_id(&agent.layout.pgdata) != register.system_id {
-        return Err("its WAL does not show that it belongs to this database");
-    }
-    // Without pg_control nobody knows where its WAL ends, so the part that the new primary lacks can't be saved in the object store.
-    if local.was_primary && !register.every_commit_waits() && agent.config().store.is_some() {
-        return Err("it was the primary, and its WAL may hold commits that the new primary lacks");
-    }
     if agent.layout.replaced_record().exists() {
         return Err("it was rebuilt less than an hour ago");
     }
     Ok(&holder.pod)
-}
-
-/// From the first WAL segment that has a header. Segments that were allocated and never used hold zeros.
-fn read_system_id(pgdata: &Path) -> Option<String> {
-    let folder = pgdata.join("pg_wal");
-    let read = |name: &String| {
-        let mut bytes = [0; 8];
-        File::open(folder.join(name)).ok()?.read_exact_at(&mut bytes, SYSTEM_ID_OFFSET).ok()?;
-        Some(u64::from_ne_bytes(bytes)).filter(|id| *id != 0)
-    };
-    wal_dir::list(&folder).iter().filter(|name| wal_dir::is_segment_name(name)).find_map(read).map(|id| id.to_string())
 }

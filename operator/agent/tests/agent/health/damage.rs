@@ -2,13 +2,13 @@
 
 use std::{fs, os::unix::fs::FileExt};
 
-use pgherd_agent::steps::rebuild::rebuild;
-use pgherd_core::agent_api::Phase;
+use pgherd_agent::steps::{rebuild::rebuild, seal::seal};
+use pgherd_core::{agent_api::Phase, cluster::register::Term};
 
 use super::build_cluster;
 use crate::support::{
     Instance, ran_as_postgres,
-    takeover::{bring_up, claim, has_aside, seal_all, session, streams, wait_for, wait_released},
+    takeover::{bring_up, claim, has_aside, seal_all, session, streams, wait_for, wait_released, written},
 };
 
 const CONTROL: &str = "global/pg_control";
@@ -94,7 +94,13 @@ async fn a_primary_without_pg_control_keeps_its_data_until_another_one_serves() 
     let cluster = build_cluster(2);
     let [primary, replica]: [Instance; 2] = bring_up(&cluster, 2).await.try_into().ok().unwrap();
     session(&primary, "app").await.execute(FILL).await.unwrap();
+    // The sealed replica does not get the last commit.
+    seal(&replica.agent, Term(2)).await.unwrap();
+    let last = "SET synchronous_commit = local; INSERT INTO public.orders VALUES (0)";
+    session(&primary, "app").await.execute(last).await.unwrap();
+    let end = written(&primary).await;
     fs::remove_file(primary.agent.layout.pgdata.join(CONTROL)).unwrap();
+    // PostgreSQL crashes at its next checkpoint.
     session(&primary, "app").await.execute("CHECKPOINT").await.unwrap_err();
     wait_released(&cluster).await;
     let message =
@@ -105,7 +111,10 @@ async fn a_primary_without_pg_control_keeps_its_data_until_another_one_serves() 
 
     seal_all(&cluster, &[&replica], 2).await;
     claim(&cluster, &replica, &[], 2, 0).await;
-    let reason = wait_for(&primary, "rebuilt", streams).await.source.unwrap().reason;
+    let rebuilt = wait_for(&primary, "rebuilt", streams).await;
+    let (reason, tail) = (rebuilt.source.unwrap().reason, rebuilt.divergent.unwrap());
+    assert!(tail.from_lsn < end && tail.to_lsn.0.abs_diff(end.0) < 8_192, "{tail:?} and {end}");
+    assert!(tail.error.is_some_and(|error| error.contains("a copy is on the instance's volume")));
     assert!(reason.contains("global/pg_control is missing"), "{reason}");
     assert_eq!(count_orders(&primary).await, 5_000);
     primary.terminate().await;
