@@ -1,13 +1,14 @@
 //! Restores in place that pass their check and then fail. The check's answer is made up here. Everything after it is the operator's and
 //! the agent's own code, which fails when it opens the store. The data from before must serve again, whatever else breaks at any step.
 
-use pgherd_core::cluster::register::REGISTER_ANNOTATION;
+use pgherd_core::cluster::{register::REGISTER_ANNOTATION, rollback::FAILING_MS};
 use serde_json::{Value, json};
 
 use crate::{
     changes_tests::{assert_found, find_line, has, play},
     faults::{Fault, Whom},
     mutants::Mutant,
+    run::Report,
 };
 
 const BACKUP: &str = "20260523T020304Z-00000001-0-3000028";
@@ -36,9 +37,10 @@ pub(crate) fn drop_rollback(sent: &mut Value) {
 }
 
 /// Runs the restore with one more fault, and fails unless the restore had set the data aside.
-fn play_with(instances: u32, restore: (Fault, u64, u64), fault: Option<(Fault, u64, u64)>) {
+fn play_with(instances: u32, restore: (Fault, u64, u64), fault: Option<(Fault, u64, u64)>) -> Report {
     let report = play(1, instances, &[restore].into_iter().chain(fault).collect::<Vec<_>>());
-    assert!(find_line(&report, "aside-before-restore").is_some(), "the restore did not begin: {report}");
+    assert!(find_line(&report, "renaming a data directory").is_some(), "the restore did not begin: {report}");
+    report
 }
 
 #[test]
@@ -48,7 +50,8 @@ fn the_draws_find_a_restore_without_a_way_back() {
 
 #[test]
 fn the_former_data_serves_again_when_a_restore_fails_or_is_withdrawn() {
-    play_with(1, (FAILS, 0, 1), None);
+    let report = play_with(1, (FAILS, 0, 1), None);
+    assert!(report.longest_gap.as_millis() >= FAILING_MS.into(), "a short outage of the store would end it: {report}");
     play_with(2, (Fault::FailingRestore { is_withdrawn: true }, 0, 15), None);
 }
 

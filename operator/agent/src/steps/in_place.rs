@@ -38,9 +38,9 @@ pub async fn restore(agent: &Agent, register: &Register, order: &RestoreOrder) -
     // An unreachable API server says nothing against the restore. A volume that takes no writes may be full of the last attempt.
     let counts = |error: &&StepError| !matches!(error, StepError::Lease(error) if !matches!(error, LeaseError::Disk));
     if let Some(error) = outcome.as_ref().err().filter(counts) {
-        let (why, now) = (describe_chain(error), Boottime::now());
+        let (why, now_ms) = (describe_chain(error), Boottime::now().millis_since(Boottime(0)));
         tracing::warn!(error = why, "an attempt at the restore failed");
-        let note = |it: &Register| register_set_back(it, |setbacks| setbacks.note_failure(&why, now.0));
+        let note = |it: &Register| register_set_back(it, |setbacks| setbacks.note_failure(&why, now_ms));
         amend(agent, register.term, note).await?;
     }
     outcome

@@ -9,8 +9,8 @@ use crate::controllers::postgres_cluster::{build::stateful_set::claims::DATA, de
 pub(super) fn find_data_lost(input: &PlanInput<'_>, replicas: u32) -> Option<Stall> {
     let (cluster, observed, register) = (input.cluster, input.observed, input.view.register);
     let system = register.system_id.as_ref()?;
-    // A holder without a member is about to make its data directory.
-    let holder = register.holder.as_ref().filter(|holder| holder.member.is_some())?;
+    // A holder without a member is about to make its data directory, and in a rollback it is about to get its former one back.
+    let holder = register.holder.as_ref().filter(|holder| holder.member.is_some() && !register.is_rolling_back())?;
     let is_empty = |pod: &str| observed.pod(pod).and_then(|pod| pod.status()).is_some_and(|status| status.has_no_data);
     let wanted = (0..replicas).map(|ordinal| names::pod(&cluster.name, ordinal));
     if !wanted.chain(observed.pods.iter().map(|pod| pod.name.clone())).all(|pod| is_empty(&pod)) {
