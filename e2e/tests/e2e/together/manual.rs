@@ -10,7 +10,7 @@ use kube::Client;
 use pgherd_e2e::{
     Result,
     cluster::Cluster,
-    kubectl::{kubectl, root, run},
+    kubectl::{apply, kubectl, root, run},
 };
 use serde_json::Value;
 
@@ -42,7 +42,8 @@ async fn the_commands_and_manifests_of_the_manual_work() -> Result<()> {
         reader.follow(lessons).await?;
         let status = Cluster::new(client, namespace, "shop").status().await?;
         claim(status.last_failover.is_some(), || "the tutorial caused no failover".to_owned())?;
-        failures.extend(reader.try_commands(&others).await);
+        let values = provide_values(namespace, &manual).await?;
+        failures.extend(reader.try_commands(&others, &values).await);
         reader.follow(cleanup).await?;
 
         let left = kubectl(namespace, &["get", "pvc,secret", "-o=name"]).await?;
@@ -80,6 +81,24 @@ async fn check_manifests(namespace: &str, manual: &Manual) -> Result<Vec<String>
     Ok(failures)
 }
 
+/// What stands for the pages' placeholders. The schedule only has to exist, so it is suspended.
+async fn provide_values(namespace: &str, manual: &Manual) -> Result<Vec<(&'static str, String)>> {
+    let mut objects = manual.manifests.iter().map(|(_, object)| object);
+    let found =
+        objects.find(|object| object["kind"] == "BackupSchedule" && object["metadata"]["name"] == "shop-nightly");
+    let mut schedule = found.ok_or("the manual has no schedule shop-nightly")?.clone();
+    schedule["spec"]["suspend"] = Value::from(true);
+    apply(namespace, &schedule.to_string()).await?;
+    let backup = kubectl(namespace, &["get", "pgb", "-o=jsonpath={.items[0].metadata.name}"]).await?;
+    Ok(vec![
+        ("POD", "shop-1".to_owned()),
+        ("(PID)", "(0)".to_owned()),
+        ("replicas=N", "replicas=3".to_owned()),
+        ("pgb NAME", format!("pgb {backup}")),
+        ("pgbs NAME", "pgbs shop-nightly".to_owned()),
+    ])
+}
+
 /// Whether the local Kubernetes has this API. It lacks those of Argo CD, Flux and cert-manager.
 fn is_installed(api_version: &str) -> bool {
     let group = api_version.split_once('/').map_or("", |(group, _)| group);
@@ -113,15 +132,14 @@ impl Reader<'_> {
     }
 
     /// Returns the failures.
-    async fn try_commands(&self, commands: &[&Command]) -> Vec<String> {
+    async fn try_commands(&self, commands: &[&Command], values: &[(&str, String)]) -> Vec<String> {
         let (mut failures, mut counts) = (Vec::new(), BTreeMap::<Tried, u32>::new());
-        let folder = format!("/namespaces/{}/", self.shell.namespace);
         for (index, Command { page, text, .. }) in commands.iter().enumerate() {
             if commands[..index].iter().any(|earlier| earlier.text == *text) {
                 continue;
             }
-            let filled = text.replace("POD", "shop-1").replace("replicas=N", "replicas=3");
-            match self.shell.try_command(&filled.replace("/namespaces/default/", &folder)).await {
+            let filled = values.iter().fold(text.clone(), |text, (name, value)| text.replace(name, value));
+            match self.shell.try_command(&filled).await {
                 Ok(tried) => {
                     if tried >= Tried::ObjectMissing {
                         println!("{tried:?}, in {page}: {}", text.lines().next().unwrap_or_default());

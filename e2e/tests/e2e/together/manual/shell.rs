@@ -88,7 +88,8 @@ impl<'a> Shell<'a> {
         let (script, tried) = match decide_trial(command) {
             Tried::FlagsOnly => {
                 let own = command.split(" -- ").next().unwrap_or(command);
-                (format!("{} --help", own.split(['|', '>', ';', '&']).next().unwrap_or(own)), Tried::FlagsOnly)
+                let own = own.split(['|', '>', ';', '&']).next().unwrap_or(own);
+                (format!("{} --help", own.replace("NAME", "shop")), Tried::FlagsOnly)
             }
             Tried::NotRun => return Ok(Tried::NotRun),
             tried => (format!("{}\n{command}", build_guards()), tried),
@@ -133,6 +134,9 @@ fn decide_trial(command: &str) -> Tried {
         Tried::NotRun
     } else if verbs.iter().all(|verb| READING.contains(verb)) {
         Tried::Run
+    } else if command.split(' ').count() <= 3 {
+        // `kubectl delete pod` only names a command.
+        Tried::NotRun
     } else {
         Tried::DryRun
     }
@@ -145,9 +149,10 @@ fn find_verb(arguments: &str) -> &str {
     }
 }
 
-/// A word in capitals, outside quotes, is for the reader to fill in.
+/// A word in capitals, outside quotes and column headings, is for the reader to fill in.
 fn is_possible(command: &str) -> bool {
-    let mut words = command.split(['\'', '"']).step_by(2).flat_map(|text| text.split(|c: char| !c.is_alphabetic()));
+    let arguments = command.split("custom-columns=").next().unwrap_or(command);
+    let mut words = arguments.split(['\'', '"']).step_by(2).flat_map(|text| text.split(|c: char| !c.is_alphabetic()));
     let has_placeholder = words.any(|word| word.len() > 2 && word.chars().all(char::is_uppercase));
     !has_placeholder && !IMPOSSIBLE.iter().any(|words| command.contains(words))
 }
