@@ -30,6 +30,12 @@ pub(crate) fn all_stream(world: &World, spec: &Value) -> bool {
     streaming as u64 + 1 >= spec["instances"].as_u64().unwrap()
 }
 
+/// A replica has WAL that it does not replay.
+pub(crate) fn has_stale_replica(world: &World) -> bool {
+    let mut servers = world.running().into_iter().filter_map(|instance| instance.server());
+    servers.any(|server| server.answers() && !server.is_primary() && server.with(|data| data.replayed < data.flushed))
+}
+
 /// All instances serve, and no other one is left.
 pub(crate) fn serves(world: &World, spec: &Value) -> bool {
     let pods = world.api.pick("pods", |_| Some(())).len();

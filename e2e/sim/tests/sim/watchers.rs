@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use crate::{
     checks::condition,
     scope::elapsed,
-    truth::{all_stream, find_outdated, serves, takes_commits},
+    truth::{all_stream, find_outdated, has_stale_replica, serves, takes_commits},
     volume::Content,
     world::World,
 };
@@ -84,6 +84,7 @@ fn is_so(world: &World, cluster: &Value, kind: &str) -> bool {
         _ if is_invalid => true,
         REPLICAS_READY => all_stream(world, spec),
         INSTANCES_CURRENT => is_current(),
+        RECONCILING if has_stale_replica(world) => true,
         STALLED | RECONCILING => !serves(world, spec) || !is_current(),
         _ => panic!("{kind} has a bound, and nothing to hold it against"),
     }
