@@ -22,6 +22,9 @@ struct Scene<'a> {
     namespace: &'a str,
     cluster: Cluster,
     plugin: Plugin,
+    /// The roles stay like this until backups are set up.
+    primary: &'a str,
+    replica: &'a str,
 }
 
 #[tokio::test]
@@ -30,12 +33,15 @@ async fn the_status_names_faults_that_clients_notice_and_no_others() -> Result<(
     in_namespace("e2e-health", async |client, namespace| {
         apply(namespace, &manifests::cluster("shop", 2, SPEC)).await?;
         let plugin = Plugin::with_role(namespace, "edit").await?;
-        let scene = Scene { namespace, cluster: Cluster::new(client, namespace, "shop"), plugin };
-        scene.cluster.wait_ready(2).await?;
+        let cluster = Cluster::new(client, namespace, "shop");
+        cluster.wait_ready(2).await?;
+        let (primary, replica) =
+            if cluster.primary().await? == "shop-0" { ("shop-0", "shop-1") } else { ("shop-1", "shop-0") };
+        let scene = Scene { namespace, cluster, plugin, primary, replica };
         scene.plugin.expect("status shop", 0, "It has no backups.").await?;
         scene.plugin.expect("explain shop", 0, "NoResourceRequests").await?;
-        scene.sql("shop-0", "CREATE TABLE orders AS SELECT generate_series(1, 5000) id").await?;
-        scene.sql("shop-0", "VACUUM FREEZE orders").await?;
+        scene.sql(primary, "CREATE TABLE orders AS SELECT generate_series(1, 5000) id").await?;
+        scene.sql(primary, "VACUUM FREEZE orders").await?;
         scene.block_the_replay().await?;
         scene.break_the_pooler().await?;
         scene.damage_a_page().await?;
@@ -79,31 +85,34 @@ impl Scene<'_> {
     }
 
     async fn block_the_replay(&self) -> Result<()> {
-        self.wait_answer("shop-1", "SELECT count(*) FROM orders", "5000").await?;
+        self.wait_answer(self.replica, "SELECT count(*) FROM orders", "5000").await?;
         let report = "psql app -c 'BEGIN; SELECT count(*) FROM orders; SELECT pg_sleep(900)' >/dev/null 2>&1 &";
-        self.shell("shop-1", report).await?;
-        self.wait_answer("shop-1", "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'", "1").await?;
-        self.sql("shop-0", "ALTER TABLE orders ADD x int; CREATE TABLE t AS SELECT generate_series(1, 30000)").await?;
+        self.shell(self.replica, report).await?;
+        self.wait_answer(self.replica, "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'", "1")
+            .await?;
+        self.sql(self.primary, "ALTER TABLE orders ADD x int; CREATE TABLE t AS SELECT generate_series(1, 30000)")
+            .await?;
         self.wait_readers(0).await?;
         self.wait_reason("ReplicasReady", "ReplayStalled").await?;
-        let pid = self.cluster.status().await?.members[1].blocking_pid.ok_or("no blocking process is named")?;
+        let members = self.cluster.status().await?.members;
+        let pid = members.iter().find_map(|member| member.blocking_pid).ok_or("no blocking process is named")?;
         self.plugin.expect("status shop", 3, "lag ").await?;
         let remedy = format!("SELECT pg_terminate_backend({pid})");
         self.plugin.expect("explain shop", 3, &remedy).await?;
-        self.sql("shop-1", &remedy).await?;
+        self.sql(self.replica, &remedy).await?;
         self.wait_readers(1).await?;
         self.cluster.wait_ready(2).await.map(drop)
     }
 
     async fn log_in_through_the_pooler(&self) -> Result<String> {
         let login = "PGPASSWORD=$(cat /etc/pgherd/app/password) psql 'host=shop-pooler user=app sslmode=require' -Atc 'SELECT 1'";
-        self.shell("shop-1", login).await
+        self.shell(self.replica, login).await
     }
 
     async fn break_the_pooler(&self) -> Result<()> {
         let logs_in = async || self.log_in_through_the_pooler().await.map(Look::Done);
         until("a first login", PATIENCE, logs_in).await?;
-        psql(self.namespace, "shop-0", "postgres", "DROP SCHEMA pgherd_pooler CASCADE").await?;
+        psql(self.namespace, self.primary, "postgres", "DROP SCHEMA pgherd_pooler CASCADE").await?;
         until("a login after the repair", PATIENCE, logs_in).await?;
         until("the repair to be told", PATIENCE, async || {
             let events = kubectl(self.namespace, &["events", "--for=pgc/shop"]).await?;
@@ -114,38 +123,38 @@ impl Scene<'_> {
 
         // pgherd does not change a database's settings, so it can't repair this.
         let end_sessions = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'pgherd_pooler'";
-        self.sql("shop-0", "ALTER DATABASE postgres CONNECTION LIMIT 0").await?;
-        self.sql("shop-0", end_sessions).await?;
+        self.sql(self.primary, "ALTER DATABASE postgres CONNECTION LIMIT 0").await?;
+        self.sql(self.primary, end_sessions).await?;
         self.wait_reason("PoolerAvailable", "PoolerLoginFails").await?;
         self.plugin.expect("explain shop", 3, "too many connections for database").await?;
-        self.sql("shop-0", "ALTER DATABASE postgres CONNECTION LIMIT -1").await?;
+        self.sql(self.primary, "ALTER DATABASE postgres CONNECTION LIMIT -1").await?;
         self.wait_reason("PoolerAvailable", "Serving").await
     }
 
     /// Returns when the new pod of the replica serves.
     async fn restart_the_replica(&self) -> Result<()> {
-        kubectl(self.namespace, &["delete", "pod", "shop-1"]).await?;
-        self.wait_answer("shop-1", "SELECT status FROM pg_stat_wal_receiver", "streaming").await?;
+        kubectl(self.namespace, &["delete", "pod", self.replica]).await?;
+        self.wait_answer(self.replica, "SELECT status FROM pg_stat_wal_receiver", "streaming").await?;
         self.cluster.wait_ready(2).await.map(drop)
     }
 
     async fn damage_a_page(&self) -> Result<()> {
-        self.sql("shop-0", "CHECKPOINT").await?;
-        self.sql("shop-0", "CREATE TABLE after_checkpoint ()").await?;
-        self.wait_answer("shop-1", "SELECT count(*) FROM after_checkpoint", "0").await?;
-        self.sql("shop-1", "CHECKPOINT").await?;
-        let file = self.sql("shop-1", "SELECT pg_relation_filepath('orders')").await?;
+        self.sql(self.primary, "CHECKPOINT").await?;
+        self.sql(self.primary, "CREATE TABLE after_checkpoint ()").await?;
+        self.wait_answer(self.replica, "SELECT count(*) FROM after_checkpoint", "0").await?;
+        self.sql(self.replica, "CHECKPOINT").await?;
+        let file = self.sql(self.replica, "SELECT pg_relation_filepath('orders')").await?;
         let damage =
             format!("printf XXXXXXXX | dd of=/var/lib/pgherd/data/pgdata/{} bs=1 seek=28576 conv=notrunc", file.trim());
-        self.shell("shop-1", &damage).await?;
+        self.shell(self.replica, &damage).await?;
         self.restart_the_replica().await?;
-        claim(self.sql("shop-1", "SELECT count(*) FROM orders").await.is_err(), || "the page is intact".into())?;
+        claim(self.sql(self.replica, "SELECT count(*) FROM orders").await.is_err(), || "the page is intact".into())?;
         self.wait_reason("DataIntact", "ReplicaDamaged").await?;
         self.plugin.expect("status shop", 3, "CHECKSUM FAILURE").await?;
-        self.plugin.expect("explain shop", 3, "kubectl pgherd rebuild shop shop-1").await?;
+        self.plugin.expect("explain shop", 3, &format!("kubectl pgherd rebuild shop {}", self.replica)).await?;
         self.plugin.expect("move shop --yes", 5, "failed their checksum").await?;
-        self.plugin.expect("rebuild shop shop-1 --yes", 0, "").await?;
-        self.wait_answer("shop-1", "SELECT count(*) FROM orders", "5000").await?;
+        self.plugin.expect(&format!("rebuild shop {} --yes", self.replica), 0, "").await?;
+        self.wait_answer(self.replica, "SELECT count(*) FROM orders", "5000").await?;
         let status = self.cluster.wait_ready(2).await?;
         claim(status.attention.is_none(), || format!("{:?}", status.attention))
     }

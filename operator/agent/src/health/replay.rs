@@ -17,12 +17,14 @@ use crate::{
     },
 };
 
-/// What the startup process waits for, and the client that is most probably in its way. PostgreSQL names the holder of a lock. For the
-/// other conflicts it names nobody, and the oldest snapshot or transaction is the first suspect.
+/// What the startup process waits for, and the client that is most probably in its way. `pg_locks` names the holder of a lock;
+/// `pg_blocking_pids` does not know the startup process. For the other conflicts the oldest snapshot or transaction is the first suspect.
 const OBSTACLE: &str = "SELECT pg_get_wal_replay_pause_state() <> 'not paused', startup.wait_event_type, startup.wait_event, \
     client.pid, client.usename::text, client.datname::text, client.application_name FROM pg_stat_activity startup \
     LEFT JOIN LATERAL (SELECT * FROM pg_stat_activity a WHERE a.backend_type = 'client backend' AND a.pid <> pg_backend_pid() \
-        AND CASE WHEN startup.wait_event_type = 'Lock' THEN a.pid = ANY (pg_blocking_pids(startup.pid)) ELSE a.xact_start IS NOT NULL END \
+        AND CASE WHEN startup.wait_event_type = 'Lock' THEN a.pid IN (SELECT held.pid FROM pg_locks held \
+            JOIN pg_locks wanted USING (locktype, database, relation) WHERE held.granted AND NOT wanted.granted AND wanted.pid = startup.pid) \
+            ELSE a.xact_start IS NOT NULL END \
         ORDER BY age(a.backend_xmin) DESC NULLS LAST, a.xact_start LIMIT 1) client ON true \
     WHERE startup.backend_type = 'startup'";
 

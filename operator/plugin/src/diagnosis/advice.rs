@@ -1,6 +1,6 @@
 //! What to type about a trouble: the help of its [`Reason`], with this cluster's names filled in.
 
-use pgherd_crds::{Reason, v1alpha1::conditions::FAILOVER_BLOCKED};
+use pgherd_crds::{Reason, reasons::Urgency, v1alpha1::conditions::FAILOVER_BLOCKED};
 use serde_json::Value;
 
 use crate::{error::FIND_OPERATOR, json::Fields};
@@ -41,7 +41,11 @@ pub(super) fn advise(cluster: &Value, word: &str, message: &str) -> String {
         }
         _ if reason == Reason::ReplayStalled && blocker.is_none() => NO_BLOCKER,
         // It has lasted too long for that.
-        action if action.starts_with("wait") => "see what holds it up: `kubectl describe pod POD`",
+        action
+            if action.starts_with("wait") && matches!(reason.help().urgency, Urgency::Passing | Urgency::Lengthy) =>
+        {
+            "see what holds it up: `kubectl describe pod POD`"
+        }
         action => action,
     };
     let named = |kind| message.split_once(kind).and_then(|(_, rest): (_, &str)| rest.split([' ', ':', ',']).next());

@@ -66,6 +66,12 @@ fn all_is_not_well_without_backups_and_only_a_broken_schedule_changes_the_exit_c
 }
 
 #[test]
+fn advice_that_offers_to_wait_keeps_its_command() {
+    assert!(advice(&troubled("BackupHealthy=False FirstBackupPending", "")).ends_with("pgherd backup old -n prod"));
+    assert!(advice(&troubled("InstancesCurrent=False UpdatePending", "")).ends_with("pgherd move old -n prod"));
+}
+
+#[test]
 fn a_first_backup_setup_is_one_passing_line() {
     let pending = troubled("BackupHealthy=False ArchivingPending", "");
     assert_eq!(judge(&set(pending, "Archiving=Unknown ArchivingPending", 5, "")), "0 ~ArchivingPending");
