@@ -30,7 +30,7 @@ OF_EACH_VERSION := create:: failover_required:: backup_restore:: replica_from_ba
 # Tests without a cluster that `test` leaves to `test-long`.
 SLOW := on_versity:: memory::a_hundred_thousand memory::a_gigabyte memory::an_encrypted_gigabyte memory::files_are_read lost_wal:: \
   unarchived::a_former_primary_that_follows unarchived::a_former_primary_that_is_built store_outage::a_seal what_was_acknowledged_is_in \
-  slowness::a_hung_primary
+  slowness::a_hung_primary long_archive:: survey::tests::later_looks_at_a_long health::an_error_that_repeats
 # Those that need PostgreSQL 17.
 OF_17 := incremental:: lives::
 # What `test` runs on Kubernetes. `test-long` runs the others.
@@ -197,6 +197,7 @@ endif
 .PHONY: unit-slow
 unit-slow: stores ## Runs the slow ones.
 	@$(STEP) "slow tests without a cluster" $(CARGO_TEST) $(UNIT_TESTS) -- $(SLOW)
+	@$(STEP) "an archive of 500,000 segments" $(CARGO_TEST) --lib -- --ignored later_looks_at_500_000
 
 LIVES := 200
 .PHONY: lives lives-short
@@ -301,6 +302,7 @@ e2e-rest: crds-e2e
 .PHONY: e2e-publish
 e2e-publish: release build ## Publishes the release build to a registry beside the cluster that is up, and runs a database from there.
 	@$(STEP) "publishing" $(EMBEDDED) e2e/cluster/with-registry.sh e2e/publish.sh $(RELEASED)/pgherd $(BUILT)/kubectl-pgherd
+	@$(STEP) "publishing to a registry with short paths" e2e/publish-short-paths.sh $(RELEASED)/pgherd
 
 .PHONY: e2e-versions
 e2e-versions: ## Runs a part of the tests with PostgreSQL 15 and 18 on the cluster that is up; T=name some.
