@@ -26,8 +26,10 @@ finish() {
 prepare() {
   own_namespace $NAMESPACE
   "$HERE/store-keys.sh" $NAMESPACE
-  k apply -f "$CHECKOUT/e2e/demo/quickstart.yaml"
-  k wait --for=condition=Ready --for=condition=BackupHealthy pgc/shop --timeout=300s
+  # Without requests, each screen would end with a hint about them.
+  sed '/resources:/d; /^  instances:/a\  resources: {requests: {cpu: 100m, memory: 256Mi}}' "$CHECKOUT/e2e/demo/quickstart.yaml" | k apply -f -
+  k wait --for=condition=Ready pgc/shop --timeout=300s
+  k wait --for=condition=BackupHealthy pgc/shop --timeout=300s
   NODE=$(k get pod "$(primary)" -o 'jsonpath={.spec.nodeName}')
   sed "s/NAMESPACE/$NAMESPACE/g; s/CLUSTER/shop/g; s/AVOID_NODE/$NODE/" "$CHECKOUT/e2e/demo/writer.yaml" | k apply -f -
   until_ok 120 "the writer's first rows" writer_has '.acknowledged > 100'
