@@ -14,6 +14,7 @@ const SYSTEMS: usize = 3;
 /// How a run ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "outcome", rename_all = "camelCase")]
+#[expect(clippy::large_enum_variant, reason = "a Job has one outcome, and outcomes are never collected")]
 pub enum PruneJobOutcome {
     /// What was beyond the policy is gone.
     Completed(PruneSummary),
