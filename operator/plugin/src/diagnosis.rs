@@ -11,7 +11,7 @@ use pgherd_crds::{
     v1alpha1::conditions::{
         ACCESSIBLE, ARCHIVING, BACKUP_HEALTHY, CHANGES_PROCEED, COLLATIONS_CURRENT, FAILOVER_BLOCKED,
         INSTANCES_CURRENT, MONITORED, PRIMARY_AVAILABLE, READY, RECONCILING, RECOVERY_SKIPPED, REPLICAS_READY,
-        ROLES_CURRENT, STALLED, SUSPENDED, VOLUMES_HAVE_ROOM,
+        ROLES_CURRENT, STALLED, SUSPENDED, VOLUMES_HAVE_ROOM, VOLUMES_STAY,
     },
 };
 use serde_json::Value;
@@ -225,6 +225,11 @@ fn find_others(cluster: &Value, state: State) -> impl Iterator<Item = Trouble> {
     };
     let beside = cluster.items("status.conditions").iter().filter(move |condition| match condition.text("type") {
         READY | RECONCILING | STALLED | PRIMARY_AVAILABLE => false,
+        // Each reason is shown once, and only this condition says what is at risk.
+        VOLUMES_STAY => true,
+        _ if cluster.condition(VOLUMES_STAY, "False").is_some_and(|risk| risk["reason"] == condition["reason"]) => {
+            false
+        }
         // A change waits for as long as the cluster sleeps.
         CHANGES_PROCEED if state == State::Stopped && condition.text("reason").ends_with("Waiting") => false,
         // Neither can be otherwise before there is a database.

@@ -40,6 +40,14 @@ fn a_stalled_replay_is_shown_during_an_update_and_the_advice_names_the_process()
 }
 
 #[test]
+fn a_deleted_claim_is_explained_by_the_condition_that_names_the_danger() {
+    let outdated = troubled("InstancesCurrent=False ClaimDeleted", "old-0 must get new volumes");
+    let cluster = set(outdated, "VolumesStay=False ClaimDeleted", 5, "Do not delete the pod old-0");
+    let messages: Vec<String> = diagnose(&cluster).troubles.into_iter().map(|trouble| trouble.message).collect();
+    assert_eq!(messages, ["Do not delete the pod old-0"]);
+}
+
+#[test]
 fn nobody_is_advised_to_rebuild_the_primary_while_it_has_the_role() {
     assert!(
         advice(&troubled("DataIntact=False ReplicaDamaged", "old-1: pages")).ends_with("rebuild old old-1 -n prod")
