@@ -325,6 +325,25 @@ async fn many_objects_are_deleted_by_one_request_or_else_one_by_one() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_store_that_keeps_failing_does_not_use_up_the_retries_of_another() {
+    if crate::without_real_parts() {
+        return;
+    }
+    let fixture = Fixture::new(1).await;
+    let failing = Proxy::start(&fixture.minio.config.endpoint);
+    failing.inject(Fault::SlowDown, usize::MAX, 1, |_| true);
+    let config = StoreConfig { endpoint: failing.endpoint.clone(), ..fixture.minio.config.clone() };
+    let down = ObjectStore::connect(&config).await.unwrap();
+    let results = futures::future::join_all((0..100).map(|_| down.list("any/"))).await;
+    assert!(results.iter().all(Result::is_err));
+
+    let healthy = ObjectStore::connect(&fixture.through.store).await.unwrap();
+    fixture.proxy.inject(Fault::SlowDown, 2, 1, |_| true);
+    assert_eq!(healthy.list("any/").await.unwrap(), []);
+    assert_eq!(fixture.proxy.heal(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn no_more_of_an_object_is_taken_than_it_may_have() {
     if crate::without_real_parts() {
         return;

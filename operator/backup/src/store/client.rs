@@ -7,7 +7,9 @@ use aws_sdk_s3::{
     Client,
     config::{
         BehaviorVersion, IdentityCache, Region, RequestChecksumCalculation, ResponseChecksumValidation,
-        StalledStreamProtectionConfig, retry::RetryConfig, timeout::TimeoutConfig,
+        StalledStreamProtectionConfig,
+        retry::{RetryConfig, RetryPartition},
+        timeout::TimeoutConfig,
     },
 };
 use aws_smithy_runtime_api::client::http::http_client_fn;
@@ -57,6 +59,8 @@ pub(super) fn build_client(config: &StoreConfig) -> Result<Client, StoreError> {
         .request_checksum_calculation(RequestChecksumCalculation::WhenRequired)
         .response_checksum_validation(ResponseChecksumValidation::WhenRequired)
         .retry_config(retries)
+        // By default a whole process has one budget of retries, and a store that is down would spend it for all others.
+        .retry_partition(RetryPartition::new(config.endpoint.clone()))
         .timeout_config(timeouts)
         .stalled_stream_protection(stalled)
         .http_client(http_client_fn(move |_, _| connector.clone()))
