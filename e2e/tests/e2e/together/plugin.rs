@@ -77,6 +77,8 @@ async fn restores(cluster: &Cluster, edit: &Plugin) -> Result<()> {
     let (namespace, primary) = (&cluster.namespace, cluster.primary().await?);
     psql(namespace, &primary, "app", "CREATE TABLE orders AS SELECT 'precious'").await?;
     let target = psql(namespace, &primary, "app", NOW).await?;
+    let query = "SELECT ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int";
+    let timeline = psql(namespace, &primary, "postgres", query).await?;
     edit.expect("psql c -- -c TRUNCATE\torders", 0, "TRUNCATE").await?;
     archive_segment(namespace, &primary).await?;
 
@@ -88,7 +90,8 @@ async fn restores(cluster: &Cluster, edit: &Plugin) -> Result<()> {
     }
     // A copy of the same name gets no old data, and a timeline leads to what the restore in place has left behind.
     kubectl(namespace, &["delete", "pgc/copy"]).await?;
-    edit.expect("restore pgc/c --to latest --timeline 1 --into copy --yes", 0, "kubectl delete pgc copy").await?;
+    let undo = format!("restore pgc/c --to latest --timeline {timeline} --into copy --yes");
+    edit.expect(&undo, 0, "kubectl delete pgc copy").await?;
     edit.expect("psql copy pod/copy-0 -- -c TABLE\torders", 0, "(0 rows)").await?;
     edit.expect("status cpy", 1, "The clusters there are: c, copy.").await
 }
