@@ -184,6 +184,7 @@ async fn what_is_other_than_on_the_source_is_said_by_name() {
     let new = bring_up(&cluster, 1).await.pop().unwrap();
     let told = new.agent.board.status().source.unwrap().differences;
     let expected = [
+        "databases that were being dropped (for their data, restore to an earlier target): gone",
         "settings that were not taken over (set what you need in spec.postgresql.parameters): work_mem = 17MB",
         "entries of pg_hba.conf that were not taken over (add what you need to spec.postgresql.pgHba): \
          host all all 192.168.0.0/16 reject; host all all 10.0.0.0/8 ldap",
@@ -191,7 +192,6 @@ async fn what_is_other_than_on_the_source_is_said_by_name() {
         "the database app existed already and belongs to postgres; to change that, run ALTER DATABASE \"app\" OWNER TO \"app\"",
         "databases that can't be opened, since the image lacks their locale: kunde (de_DE.UTF-8)",
         "roles that can't log in, since their password is stored as MD5: old",
-        "databases that were being dropped (for their data, restore to an earlier target): gone",
     ];
     assert_eq!(told, expected);
     assert_eq!(ask(&new, "SHOW default_text_search_config").await, "pg_catalog.german");

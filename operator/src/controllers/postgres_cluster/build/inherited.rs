@@ -75,7 +75,9 @@ mod tests {
     fn pods_and_services_carry_them_beside_pgherds_own_and_selectors_do_not() {
         let built = build(&validated(CARRYING));
         let set = built.stateful_set.spec.unwrap();
-        assert!(carries(&set.template.metadata.unwrap()));
+        let mut of_pods = set.template.metadata.unwrap();
+        assert!(of_pods.annotations.as_mut().unwrap().remove(pgherd_crds::names::keys::IMAGES).is_some());
+        assert!(carries(&of_pods));
         assert!(!set.selector.match_labels.unwrap().contains_key("team"));
         assert_eq!(built.services.len(), 4);
         for service in built.services {
