@@ -182,7 +182,9 @@ async fn ensure_roles(agent: &Agent) -> Result<(), StepError> {
 
 /// What an upgrade left for the replicas goes once they stream.
 fn remove_rest(agent: &Agent, register: &Register, sample: &Sample) -> Result<(), StepError> {
-    let served = 1 + sample.standbys.len() + usize::from(register.kept().is_some());
+    // A backup is among the standbys too, but only a replica uses one of these slots.
+    let streaming = sample.slots.iter().filter(|(_, is_active)| *is_active).count();
+    let served = 1 + streaming + usize::from(register.kept().is_some());
     if served < agent.config().instances as usize {
         return Ok(());
     }
