@@ -38,6 +38,8 @@ async fn the_commands_and_manifests_of_the_manual_work() -> Result<()> {
         let (tutorial, others): (Vec<_>, Vec<_>) = manual.commands.iter().partition(|command| command.page == TUTORIAL);
         let cleanup = tutorial.iter().position(|command| command.text.starts_with("kubectl delete pgc"));
         let (lessons, cleanup) = tutorial.split_at(cleanup.ok_or("the tutorial deletes no cluster")?);
+        // A fresh clone has no such folder if CARGO_TARGET_DIR names another one.
+        fs::create_dir_all(root().join("target"))?;
         let mut reader = Reader { client, shell: Shell::open(namespace).await?, transcript: String::new() };
         reader.follow(lessons).await?;
         let status = Cluster::new(client, namespace, "shop").status().await?;
