@@ -6,9 +6,17 @@ use std::{
     process::Command,
 };
 
-use pgherd_backup::{store::ObjectStore, wal::push};
+use jiff::Timestamp;
+use pgherd_backup::{
+    prune::{PruneOptions, apply_prune, plan_prune},
+    store::ObjectStore,
+    wal::push,
+};
 use pgherd_core::{
-    backup::record::{BackupLocation, ClusterLocation},
+    backup::{
+        record::{BackupLocation, ClusterLocation},
+        retention::RetentionPolicy,
+    },
     postgres::lsn::Lsn,
 };
 use tempfile::TempDir;
@@ -21,7 +29,7 @@ use crate::{
     wait_until, without_real_parts,
 };
 
-const MARKS: &str = "SELECT string_agg(name, ' ' ORDER BY name) FROM marks";
+pub(crate) const MARKS: &str = "SELECT string_agg(name, ' ' ORDER BY name) FROM marks";
 
 /// A store, and a folder to restore into.
 pub(crate) struct Site {
@@ -58,13 +66,13 @@ impl Site {
         server
     }
 
-    async fn recover(&self, name: &str, backup: &str, flags: &[&str]) -> Postgres {
+    pub(crate) async fn recover(&self, name: &str, backup: &str, flags: &[&str]) -> Postgres {
         self.restore(name, backup, flags).unwrap();
         self.start(name).await
     }
 
     /// Its files wait for [`Self::archive`].
-    fn create(&self) -> Postgres {
+    pub(crate) fn create(&self) -> Postgres {
         let mut server = Postgres::create(self.dir.path(), "source", 1);
         server.stop("fast");
         configure(&server.data, "archive_mode = on\nmax_prepared_transactions = 2\nwal_keep_size = 64MB\n");
@@ -73,14 +81,14 @@ impl Site {
         server
     }
 
-    async fn back_up(&mut self, server: &Postgres) -> String {
+    pub(crate) async fn back_up(&mut self, server: &Postgres) -> String {
         let (outcome, _) = back_up(server, self.location.clone()).await;
         self.location = outcome.location;
         outcome.record.id
     }
 
     /// Ends the segment, and archives what PostgreSQL has marked as ready.
-    async fn archive(&self, server: &Postgres) {
+    pub(crate) async fn archive(&self, server: &Postgres) {
         server.sql("SELECT pg_switch_wal()");
         let ready = "SELECT left(name, -6) FROM pg_ls_archive_statusdir() WHERE name ~ 'ready$' AND name !~ 'partial'";
         for name in server.sql(ready).lines() {
@@ -103,9 +111,15 @@ fn configure(data: &Path, settings: &str) {
 }
 
 /// Returns a time right after the commit.
-fn mark(server: &Postgres, name: &str) -> String {
+pub(crate) fn mark(server: &Postgres, name: &str) -> String {
     server.sql(&format!("INSERT INTO marks VALUES ('{name}')"));
     server.sql(NOW)
+}
+
+/// A checkpoint has its time in whole seconds. After this wait, a new one is certainly later than `time`.
+async fn await_second_after(server: &Postgres, time: &str) {
+    let next_second = format!("SELECT date_trunc('second', now() - interval '50 ms') > '{time}'");
+    wait_until("the next second", async || server.sql(&next_second) == "t").await;
 }
 
 /// Begins a timeline in the middle of a segment, as a failover does.
@@ -150,9 +164,7 @@ async fn a_time_ends_behind_the_last_commit_or_is_refused_with_the_last_time_tha
     assert_eq!(site.recover("last", "", &["--target-time", last]).await.sql(MARKS), "a b c");
     assert!(site.restore("none", "", &["--target-name", "x"]).unwrap_err().contains("no restore point \"x\""));
 
-    // A checkpoint has whole seconds.
-    let next_second = format!("SELECT date_trunc('second', now() - interval '50 ms') > '{quiet}'");
-    wait_until("the next second", async || source.sql(&next_second) == "t").await;
+    await_second_after(&source, &quiet).await;
     source.sql("CHECKPOINT");
     site.archive(&source).await;
     assert_eq!(site.recover("quiet", "", &["--target-time", &quiet]).await.sql(MARKS), "a b c");
@@ -189,6 +201,43 @@ async fn a_recovery_follows_the_timeline_of_its_target_and_begins_one_above_all(
     site.archive(&restored).await;
     site.store.delete(&site.location.wal_key("00000004.history")).await.unwrap();
     assert_eq!(site.recover("without", "", &["--target-latest"]).await.sql(MARKS), "a b e f");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_time_on_an_abandoned_branch_gives_its_data_until_retention_deletes_it_and_is_then_refused() {
+    if without_real_parts() {
+        return;
+    }
+    let mut site = Site::new().await;
+    let mut source = site.create();
+    site.back_up(&source).await;
+    let too_far_back = mark(&source, "b");
+    mark(&source, "c");
+    site.archive(&source).await;
+    site.back_up(&source).await;
+    let on_first = mark(&source, "d");
+    await_second_after(&source, &mark(&source, "e")).await;
+    site.archive(&source).await;
+    source.stop("fast");
+
+    let mut branch = site.recover("branch", "", &["--target-time", &too_far_back]).await;
+    let on_branch = mark(&branch, "x");
+    await_second_after(&branch, &mark(&branch, "y")).await;
+    site.archive(&branch).await;
+    branch.stop("fast");
+    let undone = site.recover("undone", "", &["--target-latest", "--target-timeline", "1"]).await;
+    assert_eq!(undone.sql(MARKS), "a b c d e");
+    mark(&undone, "z");
+    site.archive(&undone).await;
+    assert_eq!(site.recover("of-branch", "", &["--target-time", &on_branch]).await.sql(MARKS), "a b x");
+
+    let policy = RetentionPolicy { keep_last: Some(1), keep_for: None };
+    let options = PruneOptions { policy, now: Timestamp::now(), ..PruneOptions::default() };
+    let plan = plan_prune(&site.store, &site.location, &options).await.unwrap();
+    apply_prune(&site.store, &site.location, &options, &plan).await.unwrap();
+    let refused = site.restore("pruned", "", &["--target-time", &on_branch]).unwrap_err();
+    assert!(refused.contains("timeline 2, of which the archive has no WAL"), "{refused}");
+    assert_eq!(site.recover("of-first", "", &["--target-time", &on_first]).await.sql(MARKS), "a b c d");
 }
 
 #[tokio::test(flavor = "multi_thread")]

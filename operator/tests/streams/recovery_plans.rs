@@ -4,7 +4,7 @@ use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 
 use jiff::Timestamp;
 use pgherd_backup::{
-    recovery_plan::{ProofError, RecoveryQuestion, plan_recovery, read_history},
+    recovery_plan::{ProofError, RecoveryQuestion, plan_recovery, prove_recovery, read_history},
     restore::{RestoreProgress, restore_backup},
     store::ObjectStore,
     wal::{FetchOutcome, fetch_along, push},
@@ -152,6 +152,38 @@ async fn the_backup_before_the_target_is_found_and_what_is_missing_is_named(bran
     };
     assert_eq!(names, ["00000002.history"]);
     assert_eq!(db.plan("", RecoveryTarget::Immediate).await.unwrap(), (second, None));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_refused_name_only_new_wal_is_searched_and_a_backup_that_cannot_be_read_is_refused() {
+    if crate::without_real_parts() {
+        return;
+    }
+    let dir = workspace();
+    let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start(Brand::Minio, dir.path()).await);
+    let mut db = Archived { server, store: minio.store().await, location: minio.location() };
+    let id = db.back_up().await;
+    let (searched, _) = db.current();
+    db.archive().await;
+    db.archive().await;
+    let question = || RecoveryQuestion::new(RecoveryTarget::Name("late".to_owned()), Timestamp::now());
+    let repeated = question();
+    let refused = prove_recovery(&db.store, &db.location, &repeated).await;
+    assert!(matches!(refused, Err(ProofError::NoRestorePoint { .. })), "{refused:?}");
+
+    db.server.sql("SELECT pg_create_restore_point('late')");
+    db.archive().await;
+    // Only a search that reads this segment again can notice the damage.
+    db.store.put(&db.location.wal_key(&searched), "damaged".into()).await.unwrap();
+    assert_eq!(prove_recovery(&db.store, &db.location, &repeated).await.unwrap().backup.id, id);
+    assert!(prove_recovery(&db.store, &db.location, &question()).await.is_err());
+
+    // The listing still shows this object, but its first byte can't be read.
+    let objects = db.store.list(&db.location.backup_prefix(&id)).await.unwrap();
+    let (data, _) = objects.iter().find(|(key, _)| key.contains("base.tar")).unwrap();
+    db.store.put(data, "".into()).await.unwrap();
+    let refused = db.plan("", RecoveryTarget::Immediate).await;
+    assert!(matches!(refused, Err(ProofError::Unreadable { .. })), "{refused:?}");
 }
 
 /// A primary that was left in the middle of a segment ends it all the same, and archives it; its successor's own is still open.

@@ -44,7 +44,7 @@ pub(super) async fn find_live(
     // A promotion archives no complete segment of the timeline that it leaves from the switch on.
     let lies_on_usual = |timeline: &TimelineId| {
         let end = inventory.segments.of(*timeline).last().map(|run| Lsn(run.end.saturating_mul(archive.segment_bytes)));
-        end.is_none_or(|end| usual.contains(*timeline, end))
+        end.map_or_else(|| !was_pruned(inventory, &usual, *timeline), |end| usual.contains(*timeline, end))
     };
     if timelines.iter().all(lies_on_usual) {
         return Ok(usual);
@@ -55,6 +55,14 @@ pub(super) async fn find_live(
         timeline if timeline == usual.timeline => Ok(usual),
         timeline => inventory.history(timeline),
     }
+}
+
+/// A timeline without segments may have ended before it archived one. But if it is an abandoned branch that begins before every backup,
+/// retention has deleted its WAL.
+fn was_pruned(inventory: &Inventory, usual: &TimelineHistory, timeline: TimelineId) -> bool {
+    let switch = inventory.history(timeline).ok().and_then(|history| Some(history.ancestors.last()?.switch_lsn));
+    let is_early = |switch: Lsn| inventory.found.backups.iter().all(|backup| switch < backup.start_lsn);
+    !usual.contains(timeline, Lsn::ZERO) && switch.is_some_and(is_early)
 }
 
 struct Archive<'a> {

@@ -51,7 +51,7 @@ pub enum ProofError {
     )]
     NoRestorePoint { name: String, id: String },
     /// It was not written yet.
-    #[error("target.lsn: {target} was never written on timeline {timeline}: its WAL ends at {written}")]
+    #[error("target.lsn: {target} was never written on timeline {}: its WAL ends at {written}", .timeline.0)]
     Ahead {
         target: Lsn,
         timeline: TimelineId,
@@ -60,8 +60,8 @@ pub enum ProofError {
     },
     /// Nothing that the archive has begins there or later.
     #[error(
-        "target.lsn: the archive has no WAL record at or after {target} on timeline {timeline}, so a recovery would not stop \
-         there{}", render_reachable(*.reachable)
+        "target.lsn: the archive has no WAL record at or after {target} on timeline {}, so a recovery would not stop \
+         there{}", .timeline.0, render_reachable(*.reachable)
     )]
     NoRecord {
         target: Lsn,
@@ -72,7 +72,7 @@ pub enum ProofError {
     #[error("backupId: there is no complete backup {0} of this cluster in the object store")]
     NoSuchBackup(String),
     /// It can't be replayed into the history.
-    #[error("backupId: the backup {id} is not on the history of timeline {timeline}")]
+    #[error("backupId: the backup {id} is not on the history of timeline {}", .timeline.0)]
     OffHistory {
         /// The backup.
         id: String,
@@ -90,7 +90,7 @@ pub enum ProofError {
     },
     /// There is none.
     #[error(
-        "the object store holds no backup on the history of timeline {0}: make a Backup; times after it can be restored"
+        "the object store holds no backup on the history of timeline {}: make a Backup; times after it can be restored", .0.0
     )]
     NoBackup(TimelineId),
     /// There is none so old.
@@ -129,6 +129,12 @@ pub enum ProofError {
         .left.0, .next.0
     )]
     BetweenTimelines { target: Timestamp, left: TimelineId, last: Timestamp, next: TimelineId, began: Timestamp },
+    #[error(
+        "target.time: at {target} the database may have been on timeline {}, of which the archive has no WAL. Choose a time before or \
+         after that timeline, or set timeline to another one",
+        .timeline.0
+    )]
+    BranchWithoutWal { target: Timestamp, timeline: TimelineId },
     #[error(
         "the present data is kept beside the restored data, which needs {0} free bytes on the volume: set a larger \
          spec.storage.size first"

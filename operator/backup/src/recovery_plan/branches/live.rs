@@ -66,6 +66,7 @@ pub(super) fn decide_live(
         (None, Some((_, last)), Some((next, began))) if last < target => {
             Err(ProofError::BetweenTimelines { target, left: live.timeline(), last, next, began })
         }
+        (None, None, _) => Err(ProofError::BranchWithoutWal { target, timeline: live.timeline() }),
         (None, ..) => Ok(live.timeline()),
     }
 }
@@ -129,6 +130,16 @@ mod tests {
         let first = life(None, 1, 0, 100);
         let promoted = life(Some((&first, 101)), 2, 95, 200);
         assert_eq!(decide(&[first, promoted], 1, 97), Ok(2));
+    }
+
+    #[test]
+    fn a_time_on_a_branch_whose_wal_is_deleted_is_refused() {
+        let first = life(None, 1, 0, 100);
+        let pruned = Life { began: None, begun_by: None, last: None, ..life(Some((&first, 10)), 2, 110, 200) };
+        let undone = life(Some((&first, 101)), 3, 210, 300);
+        let lives = [first, pruned, undone];
+        assert!(decide(&lives, 2, 150).unwrap_err().contains("timeline 2, of which the archive has no WAL"));
+        assert_eq!([90, 250, 400].map(|time| decide(&lives, 2, time).unwrap()), [3, 3, 3]);
     }
 
     #[test]
