@@ -1,9 +1,14 @@
 //! A backup from local files that cannot be whole leaves nothing: corrupt pages, a session that is lost, a promotion, a cancel.
 
-use std::{fs, os::unix::fs::FileExt, time::Duration};
+use std::{
+    fs,
+    os::unix::fs::{FileExt, symlink},
+    time::Duration,
+};
 
+use pgherd::telemetry::error_chain;
 use pgherd_backup::{
-    create::{BackupError, BackupOutcome, BackupProgress, run_backup},
+    create::{BackupError, BackupOptions, BackupOutcome, BackupProgress, run_backup},
     local::LocalError,
 };
 use tokio::{sync::watch, task::JoinHandle};
@@ -114,4 +119,30 @@ async fn a_standby_that_is_promoted_meanwhile_makes_no_local_backup() {
         "{error:?}"
     );
     assert_nothing_left(&standby, &minio).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_behind_a_symbolic_link_fails_the_backup_with_either_method() {
+    if crate::without_real_parts() {
+        return;
+    }
+    let dir = workspace();
+    let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
+    let methods = || [BackupOptions::new(server.connect(), minio.location()), local_options(&server, minio.location())];
+    let (folder, elsewhere) = (server.data.join("base/1"), dir.path().join("elsewhere"));
+    fs::rename(&folder, &elsewhere).unwrap();
+    symlink(&elsewhere, &folder).unwrap();
+    for options in methods() {
+        let error = error_chain(&back_up_with(options).await.unwrap_err());
+        assert!(error.contains("base/1") && error.contains("would lack the data"), "{error}");
+    }
+    assert_eq!(minio.store().await.list("").await.unwrap(), []);
+
+    // A link whose name only begins like a folder with data does no harm.
+    fs::remove_file(&folder).unwrap();
+    fs::rename(&elsewhere, &folder).unwrap();
+    symlink("/etc/hostname", server.data.join("base.txt")).unwrap();
+    for options in methods() {
+        back_up_with(options).await.unwrap();
+    }
 }

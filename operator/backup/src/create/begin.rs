@@ -220,6 +220,7 @@ mod tests {
             message: "WAL summaries are required".to_owned(),
             detail: None,
             hint: None,
+            routine: None,
         };
         let refused = BackupError::Replication(server("ERROR").into());
         assert_eq!(explain_full(Err(refused)).unwrap(), "the server says: WAL summaries are required");

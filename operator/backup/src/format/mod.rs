@@ -4,6 +4,7 @@ pub mod age;
 pub mod encryption;
 pub mod frames;
 pub mod index;
+pub(crate) mod linked;
 pub mod manifest;
 pub(crate) mod names;
 pub(crate) mod spool;

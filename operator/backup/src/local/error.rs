@@ -61,6 +61,9 @@ pub enum LocalError {
         /// At the end.
         stop: TimelineId,
     },
+    /// Data lies behind a symbolic link.
+    #[error("{} is a symbolic link; {}", .0.display(), crate::format::linked::ADVICE)]
+    Linked(PathBuf),
     /// A name that is not UTF-8.
     #[error("the name of {} is not UTF-8", .0.display())]
     Name(PathBuf),

@@ -13,6 +13,7 @@ use super::{
     LocalError,
     rules::{Fork, RelationFile, is_database_dir, is_emptied, is_excluded, is_temporary_relation, parse_relation_file},
 };
+use crate::format::linked::holds_data;
 
 /// Something that belongs to the backup.
 pub(super) enum Found<'a> {
@@ -99,6 +100,9 @@ impl Walk<'_> {
         }
         if kind.is_file() {
             return visit(Found::File { path, place: &place, metadata: &metadata, relation });
+        }
+        if kind.is_symlink() && (self.data.is_none() || holds_data(path)) {
+            return Err(LocalError::Linked(place));
         }
         tracing::warn!(path = %place.display(), "neither file nor folder: not in the backup");
         Ok(())

@@ -20,6 +20,8 @@ pub struct ServerError {
     pub detail: Option<String>,
     /// The hint, if any.
     pub hint: Option<String>,
+    /// The function in PostgreSQL's source that reported it.
+    pub routine: Option<String>,
 }
 
 /// Why a replication connection failed.

@@ -110,8 +110,14 @@ fn validate_tag(tag: u8) -> Result<(), ReplicationError> {
 /// # Errors
 /// [`ReplicationError::Protocol`] when it is malformed.
 pub fn parse_server_error(mut fields: ErrorFields<'_>) -> Result<ServerError, ReplicationError> {
-    let mut error =
-        ServerError { severity: String::new(), code: String::new(), message: String::new(), detail: None, hint: None };
+    let mut error = ServerError {
+        severity: String::new(),
+        code: String::new(),
+        message: String::new(),
+        detail: None,
+        hint: None,
+        routine: None,
+    };
     let text = |field: &ErrorField<'_>| String::from_utf8_lossy(field.value_bytes()).into_owned();
     while let Some(field) = fields.next().map_err(malformed)? {
         match field.type_() {
@@ -121,6 +127,7 @@ pub fn parse_server_error(mut fields: ErrorFields<'_>) -> Result<ServerError, Re
             b'M' => error.message = text(&field),
             b'D' => error.detail = Some(text(&field)),
             b'H' => error.hint = Some(text(&field)),
+            b'R' => error.routine = Some(text(&field)),
             _ => {}
         }
     }

@@ -5,9 +5,12 @@ use pgherd_core::postgres::{lsn::Lsn, timeline::TimelineId};
 use postgres_protocol::message::backend::Message;
 
 use super::{BaseBackupError, BaseBackupEvent, Tablespace};
-use crate::replication::{
-    ReplicationError, Row, parse_column,
-    wire::{parse_row, parse_server_error},
+use crate::{
+    format::linked::holds_data,
+    replication::{
+        ReplicationError, Row, ServerError, parse_column,
+        wire::{parse_row, parse_server_error},
+    },
 };
 
 /// What a server lists before its data is kept in memory; the data directory counts as one.
@@ -46,11 +49,21 @@ impl Default for Decoder {
     }
 }
 
+/// `skipping special file "./base/16384"`. The text may be translated, but neither the path nor the function that warns is.
+fn skips_data(notice: &ServerError) -> bool {
+    let is_in_tablespace = notice.message.contains("/PG_");
+    let is_data = is_in_tablespace || notice.message.split("./").skip(1).any(holds_data);
+    notice.routine.as_deref() == Some("sendDir") && is_data
+}
+
 impl Decoder {
     pub(super) fn decode(&mut self, message: Message) -> Result<Option<BaseBackupEvent>, BaseBackupError> {
         match message {
             Message::NoticeResponse(body) => {
                 let notice = parse_server_error(body.fields())?;
+                if skips_data(&notice) {
+                    return Err(BaseBackupError::Linked(notice.message));
+                }
                 tracing::warn!(code = notice.code, detail = notice.message, "notice during the base backup");
                 return Ok(None);
             }

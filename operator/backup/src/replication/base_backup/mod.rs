@@ -77,6 +77,9 @@ pub enum BaseBackupError {
     /// The source has corrupt pages: the server said so after it had sent everything.
     #[error("the source has corrupt pages")]
     CorruptSource(#[source] Box<ServerError>),
+    /// Data lies behind a symbolic link. The text is the server's warning.
+    #[error("{0}; {advice}", advice = crate::format::linked::ADVICE)]
+    Linked(String),
     /// The connection or the server failed.
     #[error("base backup")]
     Replication(#[from] ReplicationError),
