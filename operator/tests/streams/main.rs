@@ -53,6 +53,7 @@ mod recoveries;
 mod recovery_plans;
 mod released;
 mod retention;
+mod second_recoveries;
 mod server;
 mod stores;
 mod tablespaces;

@@ -7,6 +7,7 @@ mod list;
 mod prune;
 mod recovery;
 mod trial;
+mod two_histories;
 
 use std::{
     error::Error,
@@ -102,10 +103,14 @@ pub fn restore(args: &RestoreArgs) -> Outcome {
             Some(question) => Some(plan_recovery(&store, &location, question).await?),
             None => None,
         };
+        let is_named = !location.backup_id.is_empty();
         let (location, record) = match &plan {
             Some(plan) => (plan.location.clone(), plan.backup.clone()),
             None => resolve(&store, &location).await?,
         };
+        if !is_named {
+            two_histories::warn_of_later_backup(&store, &location).await?;
+        }
         args.warn_of_tablespaces(&record);
         let settings = RestoreSettings { places, combine: args.find_combine(record.server_version / 10_000) };
         let (sender, _receiver) = watch::channel(RestoreProgress::default());
@@ -172,7 +177,11 @@ pub fn fetch_wal(args: &FetchWalArgs) -> ExitCode {
                 Some(end) => end_history_at(timeline, end),
                 None => read_history(&store, &location.cluster, timeline).await?,
             };
-            Ok(fetch_along(&store, &location.cluster, &history, &args.name, &args.path).await?)
+            let outcome = fetch_along(&store, &location.cluster, &history, &args.name, &args.path).await?;
+            if outcome == FetchOutcome::Absent && args.until.is_none() && !args.name.ends_with(".history") {
+                recovery::validate_not_pruned(&store, &location).await?;
+            }
+            Ok(outcome)
         })
     };
     // A panic would end the process with 101.

@@ -15,7 +15,7 @@ use pgherd_core::backup::{
 };
 use serde_json::json;
 
-use super::{Outcome, PruneArgs, Unused, print};
+use super::{Outcome, PruneArgs, Unused, print, two_histories};
 use crate::commands::process::build_runtime;
 
 /// `pgherd prune`.
@@ -37,6 +37,7 @@ pub fn prune(args: &PruneArgs) -> Outcome {
         if let Some(id) = options.pinned.iter().find(|id| plan.backups.keep.iter().all(|kept| kept.id != **id)) {
             return Err(format!("--pin {id}: there is no such backup here; pgherd list-backups shows the ids").into());
         }
+        two_histories::validate_plan(&store, &location, &plan).await?;
         print_plan(&store, &location, &plan).await?;
         if args.apply {
             let done = apply_prune(&store, &location, &options, &plan).await?;

@@ -8,14 +8,23 @@ use std::{
     path::Path,
 };
 
-use pgherd_backup::recovery_plan::{ProvenRecovery, RecoveryQuestion};
+use pgherd_backup::{
+    catalog::read_record,
+    recovery_plan::{ProvenRecovery, RecoveryQuestion},
+    store::ObjectStore,
+};
 use pgherd_core::{
     agent_api::RecoveryTarget,
+    backup::record::BackupLocation,
     postgres::{conf::render_recovery, quote::quote_conf_value, timeline::TimelineId},
 };
 
 /// Name of the file in the data directory that `pgherd fetch-wal` reads.
 const LOCATION_FILE: &str = "pgherd-location.json";
+/// Overrides what the source's postgresql.conf may say: the target of an earlier recovery, or the delay of a standby. It must come before
+/// the real target, because PostgreSQL refuses even an empty target after another one.
+const NO_INHERITED_SETTINGS: &str = "recovery_target = ''\nrecovery_target_lsn = ''\nrecovery_target_name = ''\n\
+    recovery_target_time = ''\nrecovery_target_xid = ''\nrecovery_target_inclusive = 'on'\nrecovery_min_apply_delay = '0'\n";
 
 /// What the planner is asked. A restore by hand has a place for tablespaces.
 pub(super) fn ask(target: RecoveryTarget, timeline: Option<u32>) -> RecoveryQuestion {
@@ -56,6 +65,21 @@ pub(super) fn write_recovery(data: &Path, plan: Option<&ProvenRecovery>) -> Resu
     Ok(())
 }
 
+/// PostgreSQL takes an absent segment for the end of the archive, and opens. That would silently give old data if retention has deleted the
+/// WAL since the restore. Retention deletes the backup first, so its absence tells. PostgreSQL calls this from the data directory.
+pub(super) async fn validate_not_pruned(store: &ObjectStore, location: &BackupLocation) -> Result<(), Box<dyn Error>> {
+    let id = &location.backup_id;
+    let is_recovering = !id.is_empty() && Path::new("recovery.signal").exists();
+    if is_recovering && read_record(store, &location.cluster, id).await?.is_none() {
+        let advice =
+            format!("restore a newer backup, or empty backupId in {LOCATION_FILE} to accept the WAL that is left");
+        return Err(
+            format!("the backup {id} was deleted during this recovery, and perhaps its WAL too: {advice}").into()
+        );
+    }
+    Ok(())
+}
+
 fn render_settings(program: &str, plan: &ProvenRecovery) -> String {
     let along = if plan.ends_with_backup {
         format!("--timeline {} --until {}", plan.timeline.0, plan.backup.stop_lsn)
@@ -64,5 +88,5 @@ fn render_settings(program: &str, plan: &ProvenRecovery) -> String {
     };
     let command = format!("\"{program}\" fetch-wal --location {LOCATION_FILE} {along} \"%f\" \"%p\"");
     let recovery = render_recovery(&plan.target, Some(plan.timeline));
-    format!("restore_command = {}\n{recovery}", quote_conf_value(&command))
+    format!("{NO_INHERITED_SETTINGS}restore_command = {}\n{recovery}", quote_conf_value(&command))
 }

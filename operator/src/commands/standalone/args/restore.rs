@@ -35,7 +35,7 @@ pub struct RestoreArgs {
     /// Recover up to this time, such as 2026-11-22T02:00:00Z or '2026-11-22 02:00:00+00'.
     #[arg(long, group = "until")]
     pub target_time: Option<String>,
-    /// Recover up to this position.
+    /// Recover up to and including the first WAL record that begins at or after this position.
     #[arg(long, group = "until")]
     pub target_lsn: Option<String>,
     /// Recover up to this restore point.
@@ -48,8 +48,14 @@ pub struct RestoreArgs {
     #[arg(long, group = "until")]
     pub target_immediate: bool,
     /// Follow the history of this timeline. By default that is the timeline that was being written at --target-time, or else the newest.
-    #[arg(long, value_name = "NUMBER", requires = "until", value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, value_name = "NUMBER", requires = "until", value_parser = parse_timeline)]
     pub target_timeline: Option<u32>,
+}
+
+/// The names of backups and WAL files have the timeline in hexadecimal, with leading zeros.
+fn parse_timeline(text: &str) -> Result<u32, &'static str> {
+    let number = text.parse().ok().filter(|_| !text.starts_with('0'));
+    number.ok_or("give a decimal number from 1 on; 00000010 in the name of a file is timeline 16")
 }
 
 impl RestoreArgs {
