@@ -200,7 +200,7 @@ pub(crate) struct Restore {
     #[arg(long, value_name = "TIME")]
     pub to: String,
     /// Follow this timeline [default: the one that was being written at TIME]
-    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, value_name = "NUMBER", value_parser = parse_timeline)]
     pub timeline: Option<u32>,
     /// Set the cluster itself back. Later writes are lost
     #[arg(long)]
@@ -231,6 +231,12 @@ fn parse_pod(text: &str) -> Result<String, &'static str> {
 fn parse_with_kind(text: &str, kinds: &[&str]) -> Result<String, &'static str> {
     let is_known = |kind: &str| kinds.contains(&kind.to_lowercase().trim_end_matches(".pgherd.dev"));
     parse_name(text.split_once('/').filter(|(kind, _)| is_known(kind)).map_or(text, |(_, name)| name))
+}
+
+/// The names of backups and WAL files have the timeline in hexadecimal, with leading zeros.
+fn parse_timeline(text: &str) -> Result<u32, &'static str> {
+    let number = text.parse().ok().filter(|_| !text.starts_with('0'));
+    number.ok_or("give a decimal number from 1 on; 00000010 in a backup's id is timeline 16")
 }
 
 /// A bare number is seconds, as for kubectl.
@@ -275,7 +281,15 @@ mod tests {
 
     #[test]
     fn wrong_calls_exit_with_2() {
-        for line in ["status", "status ../secrets", "move shop --force", "restore shop", "--timeout=-1s", "-o xml"] {
+        for line in [
+            "status",
+            "status ../secrets",
+            "move shop --force",
+            "restore shop",
+            "--timeout=-1s",
+            "-o xml",
+            "restore shop --to latest --timeline 00000010",
+        ] {
             assert_eq!(parse(&format!("pgherd {line}")).unwrap_err().exit_code(), 2, "{line}");
         }
     }

@@ -65,6 +65,10 @@ async fn dispatch(cli: &Cli, slot: &mut Option<Session>) -> Result<i32> {
     if cli.all_namespaces && !matches!(cli.verb, None | Some(Verb::List { .. })) {
         return Err(Error::WrongCall("-A only lists clusters. With a verb, write -n NAMESPACE.".to_owned()));
     }
+    if cli.output.is_some() && matches!(cli.verb, Some(Verb::Psql { .. } | Verb::Completion | Verb::Version)) {
+        // The releases before 0.4.0 accepted this, so it is no error.
+        terminal::warn("-o is ignored, because this verb has no output for programs. Options for psql go behind --.");
+    }
     let session = async move { Session::open(cli).await.map(move |session| &*Option::insert(slot, session)) };
     match &cli.verb {
         None => show::list(session.await?, cli.all_namespaces).await,
