@@ -276,7 +276,7 @@ impl Round<'_> {
         }
         let waits = is_of_primary && updates.strategy == UpdateStrategy::Supervised;
         let annotation = if self.instances.len() == 1 { "pgherd.dev/restart=now" } else { "pgherd.dev/switchover=any" };
-        waits.then(|| format!("only {holder}, the primary, is left: it waits for the annotation {annotation}"))
+        waits.then(|| format!("{holder}, the primary, is next: it waits for the annotation {annotation}"))
     }
 
     /// What spares the instance whose turn it is the restart.
