@@ -67,7 +67,7 @@ pub struct ObjectStore {
     #[x_kube(validation = Rule::new("!self.contains('/')").message("bucket is a name alone: for s3://backups/team/db, write bucket: backups and prefix: team/db"))]
     #[x_kube(validation = Rule::new("self.contains('/') || self.matches('^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$')").message("bucket must have 3 to 63 characters of a-z, 0-9, '.' and '-'"))]
     pub bucket: String,
-    /// Put before every key; a slash at its end makes no difference. Without it the namespace's name is used, so that namespaces don't mix.
+    /// The text that every key begins with. A slash at its end makes no difference. Default: the namespace's name, which keeps namespaces apart.
     #[x_kube(validation = Rule::new("self.matches('^[A-Za-z0-9_.=-]+(/[A-Za-z0-9_.=-]+)*/?$') && !self.split('/').exists(p, p == '.' || p == '..')").message("prefix must be path parts of A-Z a-z 0-9 _ . = - separated by single slashes, without '.' or '..'"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 300))]

@@ -743,7 +743,7 @@ spec:
                         nullable: true
                         type: boolean
                       prefix:
-                        description: Put before every key; a slash at its end makes no difference. Without it the namespace's name is used, so that namespaces don't mix.
+                        description: 'The text that every key begins with. A slash at its end makes no difference. Default: the namespace''s name, which keeps namespaces apart.'
                         maxLength: 300
                         nullable: true
                         type: string
@@ -1024,7 +1024,7 @@ spec:
                                 nullable: true
                                 type: boolean
                               prefix:
-                                description: Put before every key; a slash at its end makes no difference. Without it the namespace's name is used, so that namespaces don't mix.
+                                description: 'The text that every key begins with. A slash at its end makes no difference. Default: the namespace''s name, which keeps namespaces apart.'
                                 maxLength: 300
                                 nullable: true
                                 type: string
@@ -1070,7 +1070,7 @@ spec:
                             nullable: true
                             type: boolean
                           lsn:
-                            description: A WAL position such as 0/3000060.
+                            description: A WAL position such as 0/3000060. The first record that begins at or after it is the last one that is replayed.
                             nullable: true
                             type: string
                             x-kubernetes-validations:
@@ -1815,7 +1815,7 @@ spec:
                         nullable: true
                         type: boolean
                       lsn:
-                        description: A WAL position such as 0/3000060.
+                        description: A WAL position such as 0/3000060. The first record that begins at or after it is the last one that is replayed.
                         nullable: true
                         type: string
                         x-kubernetes-validations:

@@ -159,7 +159,7 @@ pub struct Target {
     #[x_kube(validation = Rule::new("self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]+)? ?(Z|UTC|GMT|[+-][0-9]{2}(:?[0-9]{2})?)$')").message("time must be RFC 3339 with a zone, such as 2026-11-22T02:00:00Z, or as PostgreSQL prints it, such as 2026-11-22 02:00:00+00 or 2026-11-22 02:00:00 UTC"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time: Option<String>,
-    /// A WAL position such as 0/3000060.
+    /// A WAL position such as 0/3000060. The first record that begins at or after it is the last one that is replayed.
     #[x_kube(validation = Rule::new("self.matches('^[0-9A-Fa-f]{1,8}/[0-9A-Fa-f]{1,8}$')").message("lsn must look like 16/B374D848"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lsn: Option<String>,
