@@ -7,6 +7,7 @@ mod busy;
 mod figures;
 mod migration;
 mod psql;
+mod restore;
 mod upgrade;
 mod ways;
 
@@ -90,6 +91,9 @@ async fn main() -> Result<()> {
     }
     if is_chosen(migration::NAME) {
         wrong.extend(migration::measure(&client).await.err().map(|error| error.to_string()));
+    }
+    if is_chosen(restore::NAME) {
+        wrong.extend(restore::measure(&client).await.err().map(|error| error.to_string()));
     }
     if is_chosen(busy::NAME) {
         wrong.extend(busy::measure(&client).await.err().map(|error| error.to_string()));
