@@ -78,7 +78,7 @@ impl Scene<'_> {
 
     async fn wait_readers(&self, count: usize) -> Result<()> {
         until("the endpoints of shop-ro", PATIENCE, async || {
-            let pods = self.cluster.endpoints("shop-ro").await?;
+            let pods = self.cluster.endpoints("ro").await?;
             Ok(if pods.len() == count { Look::Done(()) } else { Look::NotYet(format!("{pods:?}")) })
         })
         .await
@@ -86,6 +86,7 @@ impl Scene<'_> {
 
     async fn block_the_replay(&self) -> Result<()> {
         self.wait_answer(self.replica, "SELECT count(*) FROM orders", "5000").await?;
+        self.wait_readers(1).await?;
         let report = "psql app -c 'BEGIN; SELECT count(*) FROM orders; SELECT pg_sleep(900)' >/dev/null 2>&1 &";
         self.shell(self.replica, report).await?;
         self.wait_answer(self.replica, "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'", "1")
