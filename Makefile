@@ -176,7 +176,8 @@ fmt-check: ## Checks the formatting.
 	@$(STEP) "formatting" cargo fmt --all --check
 
 .PHONY: lint
-lint: ## Runs clippy and shellcheck; a warning fails.
+lint: ## Runs clippy, shellcheck and cppcheck; a warning fails.
+	@$(STEP) "cppcheck" cppcheck --quiet --enable=warning,style,portability --error-exitcode=1 operator/agent/src/*.c
 	@$(STEP) "shellcheck" shellcheck -x -S warning $(SCRIPTS)
 	@$(STEP) "clippy" cargo clippy $(ALL) --all-targets -- -D warnings
 

@@ -29,7 +29,7 @@ check_rust() {
 
 # Tests run against a real server, the distribution's, and open backups with the commands that users have.
 add_test_packages() {
-  PACKAGES+=(shellcheck zstd age)
+  PACKAGES+=(shellcheck cppcheck zstd age)
   if compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null; then return 0; fi
   PACKAGES+=(postgresql)
   # The package would create a database and start it.
