@@ -98,7 +98,9 @@ impl Ledger {
         if !abandoned.is_empty() && (pick.is_multiple_of(2) || present.is_empty()) {
             return abandoned[pick / 2 % abandoned.len()];
         }
-        let otherwise = if list(Moment::Unknown).is_empty() { from + to.duration_since(from) / 2 } else { from };
+        // A restore is entered when it ends, which may be after `to`. Its outage then still lies between the two times.
+        let was_down = self.entries.iter().any(|entry| entry.moment == Moment::Unknown && entry.began >= from);
+        let otherwise = if was_down { from } else { from + to.duration_since(from) / 2 };
         pick.checked_rem(present.len()).map_or(otherwise, |index| present[index])
     }
 
