@@ -178,8 +178,8 @@ impl Scene<'_> {
         let seen = seen.into_inner()?;
         let harmless = ["ArchivingPending", "FirstBackupPending", "Updating"];
         claim(seen.iter().all(|word| harmless.contains(&word.as_str())), || format!("alarms: {seen:?}"))?;
-        self.plugin.expect("status shop", 0, "It has no backup yet.").await?;
-        self.plugin.expect("backup shop", 0, "is restorable").await?;
+        // With a schedule, pgherd makes the first backup by itself. It may or may not be complete by now.
+        self.plugin.expect("status shop", 0, "shop takes writes").await?;
         self.cluster.wait_condition("BackupHealthy", "True").await?;
         self.plugin.expect("status shop", 0, "All is well.").await?;
 
