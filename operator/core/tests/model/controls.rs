@@ -58,6 +58,14 @@ fn a_second_failover_needs_the_voters_of_the_first() {
     let (name, bounds) = ("two failovers", Bounds { terms: 3, writes: 2, ..Bounds::SMALL });
     assert_reached(&holds(name, bounds), &[PREDECESSOR]);
     needs(name, bounds, Rule::OldVoters, &[I1]);
+}
+
+/// The first primary lacks what its successor has committed. That matters once a higher W lets it prove a new set of voters alone.
+#[test]
+fn the_first_primary_stops_counting_when_the_voters_change() {
+    let bounds = Bounds { terms: 3, budget: Budget { wishes: 1, ..NOTHING }, ..Bounds::SMALL };
+    let name = "two failovers, and W changes";
+    assert_reached(&holds(name, bounds), &[PREDECESSOR]);
     needs(name, bounds, Rule::PredecessorForgotten, &[I1, I2]);
 }
 
