@@ -3,7 +3,8 @@
 use std::{fs, sync::Arc};
 
 use jiff::Timestamp;
-use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister};
+use nix::sys::signal::{Signal, kill};
+use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister, postgres::stray};
 use pgherd_core::{
     agent_api::{Bootstrap, InstanceConfig, Phase, RecoveryTarget},
     backup::record::BackupLocation,
@@ -155,6 +156,35 @@ async fn a_restore_that_hangs_gives_way_to_a_new_request_with_or_without_a_way_b
     restore(&cluster, &primary, &next).await;
     assert_eq!(read_marks(&primary).await, "a b");
     assert!(has_aside(&primary) && cluster.register.view().register.rollback().is_none());
+    primary.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_that_is_killed_in_its_last_moment_still_ends_at_its_target_on_a_new_timeline() {
+    if minio::ran_as_postgres(
+        "in_place::a_restore_that_is_killed_in_its_last_moment_still_ends_at_its_target_on_a_new_timeline",
+    ) {
+        return;
+    }
+    let (cluster, _minio, mut all) = start(1).await;
+    let primary = all.pop().unwrap();
+    let killed = request("killed", mark(&primary, "a").await);
+    mark(&primary, "mistake").await;
+    let (hold, pgdata) = (cluster.root.path().join(HOLD), &primary.agent.layout.pgdata);
+    let signal = pgdata.join("recovery.signal");
+    let checkpointer = || stray::of_kind(pgdata, "checkpointer").pop();
+    fs::write(&hold, "").unwrap();
+    operate(&cluster, &[&primary], Some(&killed), |_| signal.exists() && checkpointer().is_some()).await.unwrap();
+
+    // Without its checkpointer, the server gets no further than to the choice of a new timeline.
+    kill(checkpointer().unwrap(), Signal::SIGSTOP).unwrap();
+    fs::remove_file(hold).unwrap();
+    operate(&cluster, &[&primary], Some(&killed), |_| !signal.exists()).await.unwrap();
+    stray::kill_all(pgdata);
+
+    restore(&cluster, &primary, &killed).await;
+    assert_eq!(read_marks(&primary).await, "a");
+    assert_eq!(cluster.register.view().register.timeline, Some(TimelineId(2)));
     primary.terminate().await;
 }
 

@@ -41,6 +41,11 @@ pub(super) async fn run_recovery(agent: &Agent, role: Role, is_copy: bool) -> Re
     agent.board.set_phase(Phase::Starting, "replaying WAL");
     agent.server.postgres.start(&role).await?;
     if let Err(first) = await_end(agent).await {
+        // PostgreSQL deletes this file before it records the new timeline. A start in between would be a crash recovery, which passes the
+        // target and stays on the old timeline. Only a new copy of the backup helps then.
+        if !agent.layout.pgdata.join("recovery.signal").exists() {
+            return Err(first);
+        }
         tracing::warn!(error = %first, "the recovery ended early; starting it once more");
         agent.server.postgres.resume_recovery(&role).await?;
         await_end(agent).await?;
