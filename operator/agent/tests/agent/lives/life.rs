@@ -31,6 +31,10 @@ use super::{
 };
 use crate::restores::backup_options;
 
+/// A kept backup also keeps the rest of its chain, which has at most so many members.
+const MAX_CHAIN: u32 = 3;
+const SEGMENT_BYTES: u64 = 1 << 20;
+
 pub(super) struct Life<'a> {
     stage: &'a Stage,
     seed: u64,
@@ -169,8 +173,11 @@ impl<'a> Life<'a> {
     async fn back_up(&mut self, of_replica: bool, incremental: bool) {
         let mut options = backup_options(if of_replica { self.site.replica().await } else { &self.site.primary });
         options.level = 1;
-        options.incremental =
-            incremental.then(|| IncrementalOptions { parent: ParentChoice::Newest, max_chain: 3, damaged: Vec::new() });
+        options.incremental = incremental.then(|| IncrementalOptions {
+            parent: ParentChoice::Newest,
+            max_chain: MAX_CHAIN,
+            damaged: Vec::new(),
+        });
         let made =
             run_backup(options, watch::Sender::new(BackupProgress::default()), CancellationToken::new()).await.unwrap();
         println!("life {}: made {} {:?}", self.seed, made.record.id, made.kind);
@@ -197,9 +204,27 @@ impl<'a> Life<'a> {
         let location = self.site.location();
         let plan = plan_prune(&self.store, &location, &options).await.unwrap();
         apply_prune(&self.store, &location, &options, &plan).await.unwrap();
+        self.assert_no_wal_before_the_backups().await;
         self.ledger.forget_abandoned();
         let after = self.observe_window().await.backups;
         assert!(after >= before.min(keep_last), "retention left {after} of {before} backups");
+        assert!(after <= keep_last + MAX_CHAIN, "retention to {keep_last} backups left {after}");
+    }
+
+    /// With the limit on the number of backups, this bounds the bucket's size.
+    async fn assert_no_wal_before_the_backups(&self) {
+        let hex = |digits: &str| u64::from_str_radix(digits, 16).unwrap();
+        let ids = self.store.list_dirs(&format!("{}/base/", self.site.location().root())).await.unwrap();
+        // An id ends with the two halves of the backup's start.
+        let start = |id: &String| id.split('-').skip(2).fold(0, |lsn, half| (lsn << 32) + hex(half));
+        let oldest = ids.iter().map(start).min().unwrap();
+        for key in self.list_place().await {
+            let Some(name) = key.rsplit('/').next().and_then(|name| name.strip_suffix(".zst")) else { continue };
+            if key.contains("/wal/") && name.len() == 24 {
+                let end = (hex(&name[8..16]) << 32) + (hex(&name[16..]) + 1) * SEGMENT_BYTES;
+                assert!(end > oldest, "{key} stays, although the backups {ids:?} begin after it");
+            }
+        }
     }
 
     async fn pick_moment(&mut self, pick: usize) -> Timestamp {
