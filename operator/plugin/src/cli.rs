@@ -235,7 +235,7 @@ fn parse_with_kind(text: &str, kinds: &[&str]) -> Result<String, &'static str> {
 
 /// The names of backups and WAL files have the timeline in hexadecimal, with leading zeros.
 fn parse_timeline(text: &str) -> Result<u32, &'static str> {
-    let number = text.parse().ok().filter(|_| !text.starts_with('0'));
+    let number = text.parse().ok().filter(|_| !text.trim_start_matches('+').starts_with('0'));
     number.ok_or("give a decimal number from 1 on; 00000010 in a backup's id is timeline 16")
 }
 
@@ -289,6 +289,7 @@ mod tests {
             "--timeout=-1s",
             "-o xml",
             "restore shop --to latest --timeline 00000010",
+            "restore shop --to latest --timeline +0",
         ] {
             assert_eq!(parse(&format!("pgherd {line}")).unwrap_err().exit_code(), 2, "{line}");
         }

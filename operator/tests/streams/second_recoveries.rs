@@ -32,8 +32,10 @@ async fn a_recovery_inherits_neither_the_target_nor_the_delay_of_its_source() {
     site.archive(&source).await;
     assert_eq!(site.recover("latest", "", &["--target-latest"]).await.sql(MARKS), "a b c");
     assert_eq!(site.recover("time", "", &["--target-time", &time]).await.sql(MARKS), "a b");
-    let hexadecimal = site.restore("none", "", &["--target-latest", "--target-timeline", "00000010"]).unwrap_err();
-    assert!(hexadecimal.contains("give a decimal number"), "{hexadecimal}");
+    for timeline in ["00000010", "+0"] {
+        let refused = site.restore("none", "", &["--target-latest", "--target-timeline", timeline]).unwrap_err();
+        assert!(refused.contains("give a decimal number"), "{refused}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -54,7 +54,7 @@ pub struct RestoreArgs {
 
 /// The names of backups and WAL files have the timeline in hexadecimal, with leading zeros.
 fn parse_timeline(text: &str) -> Result<u32, &'static str> {
-    let number = text.parse().ok().filter(|_| !text.starts_with('0'));
+    let number = text.parse().ok().filter(|_| !text.trim_start_matches('+').starts_with('0'));
     number.ok_or("give a decimal number from 1 on; 00000010 in the name of a file is timeline 16")
 }
 
