@@ -11,9 +11,9 @@ use pgherd_core::{
     cluster::{
         election::{Election, ElectionRules, elect},
         promotions::register_promoted,
-        quorum::{Membership, Quorums, commit_pending, plan_voters},
+        quorum::{Membership, commit_pending, plan_voters},
         register::{MemberId, Promotion, Register, Term, Voter, VoterSet},
-        transitions::{register_bootstrapped, register_claimed, register_sealed},
+        transitions::{register_bootstrapped, register_claimed, register_sealed, register_with_voters},
     },
     postgres::{
         lsn::Lsn,
@@ -169,19 +169,21 @@ impl Cluster {
     /// Everything that enough of the primary's voters have flushed is acknowledged.
     fn acknowledge(&mut self, primary: usize) {
         let leader = &self.members[primary];
-        let Some((_, set, _)) = leader.leads.as_ref().filter(|(_, set, _)| set.acks > 0) else {
+        let Some((term, set, _)) = leader.leads.as_ref().filter(|(_, set, _)| set.acks > 0) else {
             return;
         };
         for end in 1..=leader.log.len() {
-            if self.flushed(set, &leader.log[..end]) >= set.acks as usize {
+            if self.flushed(set, *term, &leader.log[..end]) >= set.acks as usize {
                 self.acknowledged.extend(&leader.log[..end]);
             }
         }
     }
 
-    /// How many of the set's members hold this log.
-    fn flushed(&self, set: &VoterSet, log: &[u64]) -> usize {
-        let holds = |voter: &&Voter| self.members.iter().any(|m| m.id == voter.member && m.log.starts_with(log));
+    /// How many of the set's members hold this log and have followed the primary's term. A primary does not hear the others:
+    /// the name of a WAL receiver contains its term.
+    fn flushed(&self, set: &VoterSet, term: Term, log: &[u64]) -> usize {
+        let followers = || self.members.iter().filter(|m| m.term >= term);
+        let holds = |voter: &&Voter| followers().any(|m| m.id == voter.member && m.log.starts_with(log));
         set.voters.iter().filter(holds).count()
     }
 
@@ -196,8 +198,8 @@ impl Cluster {
             streaming.iter().filter(follows).map(|index| voter(&self.members[*index])).collect();
         let present: Vec<Voter> = self.members.iter().map(voter).collect();
         let membership = Membership { streaming: &streaming, present: &present, removed_pods: &[] };
-        if let Some(Quorums { quorum, pending }) = plan_voters(&self.register, &membership, acks) {
-            (self.register.quorum, self.register.pending) = (quorum, pending);
+        if let Some(quorums) = plan_voters(&self.register, &membership, acks) {
+            self.register = register_with_voters(&self.register, quorums);
         }
     }
 
@@ -217,11 +219,11 @@ impl Cluster {
         let Some((term, set, barrier)) = leader.leads.as_ref().filter(|_| !self.register.is_sealing()) else {
             return;
         };
-        let passed = self.flushed(set, &leader.log[..*barrier]) >= set.acks as usize;
+        let passed = self.flushed(set, *term, &leader.log[..*barrier]) >= set.acks as usize;
         let voters = set.voters.iter().map(|voter| voter.member.clone()).collect();
         let applied = AppliedQuorum { voters, acks: set.acks, barrier_passed: passed && *term == self.register.term };
-        if let Some(Quorums { quorum, pending }) = commit_pending(&self.register, &applied) {
-            (self.register.quorum, self.register.pending) = (quorum, pending);
+        if let Some(quorums) = commit_pending(&self.register, &applied) {
+            self.register = register_with_voters(&self.register, quorums);
         }
     }
 
@@ -438,4 +440,37 @@ fn a_second_failover_before_anyone_has_caught_up_is_blocked() {
 fn forgetting_the_old_voters_at_a_promotion_would_lose_a_commit() {
     let error = two_failures_in_succession(claim_without_the_old_voters).expect_err("the rule is needed");
     assert!(error.to_string().contains("without [1]"), "{error}");
+}
+
+/// An entry of term 1 is on the first primary and on replica 1, unacknowledged. Term 2 begins without it, and then the first
+/// primary is elected again, as the predecessor.
+fn with_the_predecessor_elected_again() -> Result<Cluster, TestCaseError> {
+    let mut cluster = Cluster { lone_timelines: true, ..Cluster::new(4, 2, claim) };
+    let script = [
+        Action::Plan { streaming: BTreeSet::from([1, 2, 3]), acks: 2 },
+        Action::Apply,
+        Action::Commit,
+        Action::Write { primary: 0 },
+        Action::Stream { replica: 1, primary: 0, entries: 1 },
+        Action::Seal { promising: BTreeSet::from([2, 3]) },
+        Action::Write { primary: 0 },
+        Action::Seal { promising: BTreeSet::from([0, 1]) },
+    ];
+    script.iter().try_for_each(|action| cluster.step(action))?;
+    Ok(cluster)
+}
+
+#[test]
+fn what_a_predecessor_acknowledges_after_its_return_outlasts_the_primary_in_between() -> Result<(), TestCaseError> {
+    for promising in [[1, 2], [2, 3], [1, 3]] {
+        let mut cluster = with_the_predecessor_elected_again()?;
+        assert_eq!(cluster.holder(), 0);
+        cluster.step(&Action::Stream { replica: 3, primary: 0, entries: 1 })?;
+        assert!(cluster.acknowledged.is_empty(), "replica 1 has the entry, but has not followed this term");
+        cluster.step(&Action::Stream { replica: 1, primary: 0, entries: 0 })?;
+        assert_eq!(cluster.acknowledged, BTreeSet::from([1]));
+        cluster.step(&Action::Seal { promising: promising.into() })?;
+        assert_eq!(cluster.register.term, Term(4));
+    }
+    Ok(())
 }
