@@ -130,7 +130,7 @@ async fn a_local_backup_holds_what_a_streamed_one_holds() {
     assert_eq!((&streamed.record.method, local.record.format), (&None, streamed.record.format));
     assert_eq!(progress.bytes_done, local.record.tar_bytes);
     assert!(progress.bytes_total.unwrap().abs_diff(local.record.tar_bytes) < 34 << 20, "all but the WAL is estimated");
-    assert!(local.bounded_bytes > streamed.bounded_bytes);
+    assert_eq!(local.bounded_bytes, streamed.bounded_bytes);
 
     let (expected, mut found) = (read_contents(&store, &streamed).await, read_contents(&store, &local).await);
     // PostgreSQL 15 forgets tablespaces that are folders in pg_tblspc; here they are read as 16 and later do it.

@@ -59,6 +59,7 @@ mod stores;
 mod tablespaces;
 mod virtual_hosted;
 mod wal_archive;
+mod wire;
 
 /// True when the tests that need PostgreSQL and MinIO are switched off by hand.
 fn without_real_parts() -> bool {

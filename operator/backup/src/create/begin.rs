@@ -15,7 +15,7 @@ use super::{
     source::{Source, Started},
 };
 use crate::{
-    format::encryption::Keys,
+    format::{encryption::Keys, frames::FramePool},
     local,
     replication::{
         ReplicationClient, ReplicationError,
@@ -50,8 +50,7 @@ impl BackupIdentity {
 /// A source that is about to give its first byte, and what keeps its WAL and its parent.
 pub(super) struct Begun {
     pub(super) source: Box<dyn Source>,
-    /// Bytes that the source reads ahead at most.
-    pub(super) ahead_bytes: u64,
+    pub(super) frames: FramePool,
     pub(super) slot: ReplicationClient,
     pub(super) identity: BackupIdentity,
     pub(super) location: ClusterLocation,
@@ -104,7 +103,7 @@ impl Begun {
             (None, None) => (begin_full(options, &identity).await?, full, None),
             (None, Some(files)) => (local::begin(files, options, &identity, &name).await?, full, None),
         };
-        let Started { source, method, ahead_bytes, lsn, timeline, tablespaces } = started;
+        let Started { source, method, frames, lsn, timeline, tablespaces } = started;
         let now = Timestamp::now();
         identity.id = render_id(now, timeline, lsn);
         (identity.timeline, identity.start_lsn, identity.started_at) = (timeline, lsn, now.to_string());
@@ -120,7 +119,7 @@ impl Begun {
             progress.start_lsn = Some(lsn);
         });
         let archives = tablespaces.iter().map(name).collect();
-        Ok(Self { source, ahead_bytes, slot, identity, location, archives, kind, parent })
+        Ok(Self { source, frames, slot, identity, location, archives, kind, parent })
     }
 }
 

@@ -4,7 +4,6 @@
 //!   (workers + 2) x (1 MiB + compressed frame, at most 1 MiB + 4 KiB)           frames, see crate::format::frames
 //! + (concurrency + 1) x part_bytes                                              parts, see crate::store::PartBuffers
 //! + (workers + 2) x context of zstd at its level                                see crate::format::frames::context
-//! + what the source reads ahead                                                 see super::source
 //! + about 40 bytes per file, and 8 per frame (index and manifest)               see crate::format::spool
 //! + about 20 MiB (code, TLS, HTTP, read-ahead)
 //! + 64 KiB where the backup is encrypted
@@ -16,7 +15,7 @@
 //! waits.
 
 use super::BackupOptions;
-use crate::format::frames;
+use crate::format::frames::{self, FrameError, FramePool};
 
 /// Smallest part that S3 takes.
 const MIN_PART_BYTES: usize = 5 << 20;
@@ -32,10 +31,20 @@ impl BackupOptions {
         self.concurrency.max(1)
     }
 
+    /// Threads that compress. A reader of local files compresses what it has read, so it counts as a worker.
+    fn threads(&self) -> usize {
+        self.workers.max(self.local.as_ref().map_or(0, |files| files.readers))
+    }
+
+    /// Allocates the frames of this backup.
+    pub(crate) fn build_frame_pool(&self) -> Result<FramePool, FrameError> {
+        FramePool::new(self.level, self.threads())
+    }
+
     /// Bytes that frames and parts hold at most.
     pub(super) fn bounded_bytes(&self) -> u64 {
         let parts = (self.parts_under_way() + 1) * self.part_size();
-        frames::bounded_bytes(self.workers, self.level) + parts as u64
+        frames::bounded_bytes(self.threads(), self.level) + parts as u64
     }
 }
 

@@ -46,7 +46,7 @@ pub(crate) use marker::{MAX_MARKER_BYTES, Marker};
 pub use memory::observe_peak_rss;
 pub use parent::{BackupKind, IncrementalOptions};
 pub use run::run_backup;
-pub(crate) use source::{Source, Started};
+pub(crate) use source::{Source, SourceEvent, Started};
 
 use crate::{local::LocalOptions, replication::ConnectOptions, store::LONG_PATIENCE};
 
@@ -72,7 +72,7 @@ pub struct BackupOptions {
     pub location: ClusterLocation,
     /// The level of zstd.
     pub level: i32,
-    /// Frames compressed at the same time.
+    /// Frames compressed at the same time. A backup from local files uses at least as many as it has readers.
     pub workers: usize,
     /// Size of an uploaded part in bytes; at least 5 MiB.
     pub part_bytes: usize,

@@ -28,7 +28,11 @@ use super::{
 };
 use crate::{
     catalog::render_checksum,
-    format::{encryption::Keys, frames, names::MARKER_NAME},
+    format::{
+        encryption::Keys,
+        frames::{FramePool, pipeline},
+        names::MARKER_NAME,
+    },
     replication::ReplicationClient,
     store::{ObjectStore, PartBuffers},
 };
@@ -119,7 +123,7 @@ struct Run<'a> {
 
 impl Run<'_> {
     async fn copy(&self, begun: Begun) -> Result<BackupOutcome, BackupError> {
-        let Begun { mut source, ahead_bytes, mut slot, identity, location, archives, kind, parent: _ } = begun;
+        let Begun { mut source, frames, mut slot, identity, location, archives, kind, parent: _ } = begun;
         let marker = Marker {
             id: identity.id.clone(),
             started_at: identity.started_at.parse().unwrap_or(Timestamp::UNIX_EPOCH),
@@ -132,7 +136,7 @@ impl Run<'_> {
         let began = Instant::now();
         let own_id = identity.id.clone();
         let work = async {
-            let (scanned, (stored, mut objects)) = self.pass_held(&mut *source, &mut slot).await?;
+            let (scanned, (stored, mut objects)) = self.pass_held(&mut *source, frames, &mut slot).await?;
             let seconds = began.elapsed().as_secs_f64();
             // Only now is the WAL of no more use.
             slot.close().await;
@@ -172,7 +176,7 @@ impl Run<'_> {
             location,
             peak_rss_bytes: observe_peak_rss(),
             level: self.options.level,
-            bounded_bytes: self.options.bounded_bytes() + ahead_bytes,
+            bounded_bytes: self.options.bounded_bytes(),
             seconds,
         })
     }
@@ -197,9 +201,10 @@ impl Run<'_> {
     async fn pass_held(
         &self,
         source: &mut dyn Source,
+        frames: FramePool,
         slot: &mut ReplicationClient,
     ) -> Result<(ScannedBackup, (Vec<StoredArchive>, ObjectWriter)), BackupError> {
-        self.unless_lost(self.pass(source), async { BackupError::SlotLost(slot.watch().await) }).await
+        self.unless_lost(self.pass(source, frames), async { BackupError::SlotLost(slot.watch().await) }).await
     }
 
     /// Does the work for as long as what it needs is not lost; then it is cancelled, but never dropped: what it has on its way it ends
@@ -224,10 +229,11 @@ impl Run<'_> {
     async fn pass(
         &self,
         source: &mut dyn Source,
+        frames: FramePool,
     ) -> Result<(ScannedBackup, (Vec<StoredArchive>, ObjectWriter)), BackupError> {
         let concurrency = self.options.parts_under_way();
         let buffers = PartBuffers::new(concurrency + 1, self.options.part_size());
-        let (writer, reader) = frames::pipeline(self.options.level, self.options.workers)?;
+        let (writer, reader) = pipeline(frames);
         let stop_upload = CancellationToken::new();
         let objects = ObjectWriter {
             store: self.store.clone(),

@@ -9,7 +9,10 @@ use pgherd_core::postgres::{lsn::Lsn, timeline::TimelineId};
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
 
-use super::{BackupError, BackupProgress, source::Source};
+use super::{
+    BackupError, BackupProgress,
+    source::{Source, SourceEvent},
+};
 use crate::{
     format::{
         frames::FrameWriter,
@@ -84,7 +87,18 @@ pub(super) async fn read_backup(
     let mut manifest = OpenManifest::begin()?;
     let mut untold = 0;
     loop {
-        match source.next_event().await? {
+        if untold >= PROGRESS_STEP {
+            progress.send_modify(|progress| progress.bytes_done += std::mem::take(&mut untold));
+        }
+        let event = match source.next_event().await? {
+            SourceEvent::Plain(event) => event,
+            SourceEvent::Frame(frame) => {
+                untold += scanned.scan(&mut open, frame.input())?;
+                frames.write_frame(frame).await?;
+                continue;
+            }
+        };
+        match event {
             BaseBackupEvent::Start { .. } => return Err(BackupError::Interrupted),
             BaseBackupEvent::Progress(_) => {}
             BaseBackupEvent::Archive { name, path } => {
@@ -95,14 +109,8 @@ pub(super) async fn read_backup(
                 open = Some(OpenArchive { name, path, scanner, entries, file: None });
             }
             BaseBackupEvent::Data(data) => {
-                let Some(archive) = &mut open else { return Err(BackupError::Interrupted) };
-                scanned.scan(archive, &data)?;
+                untold += scanned.scan(&mut open, &data)?;
                 frames.write(&data).await?;
-                untold += data.len() as u64;
-                if untold >= PROGRESS_STEP {
-                    progress.send_modify(|progress| progress.bytes_done += untold);
-                    untold = 0;
-                }
             }
             BaseBackupEvent::Manifest(data) => {
                 scanned.finish_archive(&mut open, &mut frames).await?;
@@ -141,7 +149,10 @@ impl OpenManifest {
 }
 
 impl Scanned {
-    fn scan(&mut self, archive: &mut OpenArchive, mut data: &[u8]) -> Result<(), BackupError> {
+    /// Notes the files in the next bytes of the open archive, and returns how many bytes these were.
+    fn scan(&mut self, open: &mut Option<OpenArchive>, mut data: &[u8]) -> Result<u64, BackupError> {
+        let Some(archive) = open else { return Err(BackupError::Interrupted) };
+        let bytes = data.len() as u64;
         while let Some(piece) = archive.scanner.next(&mut data)? {
             match piece {
                 TarPiece::Entry(entry) if entry.kind == TarKind::File => archive.file = Some(IndexEntry::new(entry)),
@@ -156,7 +167,7 @@ impl Scanned {
                 }
             }
         }
-        Ok(())
+        Ok(bytes)
     }
 
     async fn finish_archive(

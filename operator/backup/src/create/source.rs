@@ -6,15 +6,27 @@ use futures::future::BoxFuture;
 use pgherd_core::postgres::{lsn::Lsn, timeline::TimelineId};
 
 use super::{BackupError, BackupOptions, begin::BackupIdentity};
-use crate::replication::{
-    ReplicationClient, ReplicationError,
-    base_backup::{BaseBackup, BaseBackupEvent, BaseBackupOptions, Tablespace},
+use crate::{
+    format::frames::{Frame, FramePool},
+    replication::{
+        ReplicationClient, ReplicationError,
+        base_backup::{BaseBackup, BaseBackupEvent, BaseBackupOptions, Tablespace},
+    },
 };
+
+/// What a source gives.
+#[derive(Debug)]
+pub(crate) enum SourceEvent {
+    /// What a walsender sends.
+    Plain(BaseBackupEvent),
+    /// The next bytes of the archive, which the source has compressed already.
+    Frame(Frame),
+}
 
 /// Gives what a walsender sends behind [`BaseBackupEvent::Start`].
 pub(crate) trait Source: Send {
     /// The next event. Safe to cancel.
-    fn next_event(&mut self) -> BoxFuture<'_, Result<BaseBackupEvent, BackupError>>;
+    fn next_event(&mut self) -> BoxFuture<'_, Result<SourceEvent, BackupError>>;
 }
 
 /// A base backup whose checkpoint is done.
@@ -22,8 +34,8 @@ pub(crate) struct Started {
     pub(crate) source: Box<dyn Source>,
     /// What the record says of the source; nothing where it is the server.
     pub(crate) method: Option<&'static str>,
-    /// Bytes that the source reads ahead at most.
-    pub(crate) ahead_bytes: u64,
+    /// Where the backup's frames come from, whether the source fills them or not.
+    pub(crate) frames: FramePool,
     pub(crate) lsn: Lsn,
     pub(crate) timeline: TimelineId,
     pub(crate) tablespaces: Vec<Tablespace>,
@@ -44,10 +56,11 @@ impl Started {
             manifest: true,
             incremental,
         };
+        let frames = options.build_frame_pool()?;
         let mut backup = BaseBackup::start(client, &wire_options).await?;
         match backup.next().await? {
             BaseBackupEvent::Start { lsn, timeline, tablespaces } => {
-                Ok(Self { source: Box::new(backup), method: None, ahead_bytes: 0, lsn, timeline, tablespaces })
+                Ok(Self { source: Box::new(backup), method: None, frames, lsn, timeline, tablespaces })
             }
             _ => Err(ReplicationError::Protocol("a base backup without a start".to_owned()).into()),
         }
@@ -55,7 +68,7 @@ impl Started {
 }
 
 impl Source for BaseBackup {
-    fn next_event(&mut self) -> BoxFuture<'_, Result<BaseBackupEvent, BackupError>> {
-        Box::pin(async move { Ok(self.next().await?) })
+    fn next_event(&mut self) -> BoxFuture<'_, Result<SourceEvent, BackupError>> {
+        Box::pin(async move { Ok(SourceEvent::Plain(self.next().await?)) })
     }
 }

@@ -73,7 +73,7 @@ impl Uploader {
             stored.segments.push(Vec::new());
             self.objects.begin(format!("{}{name}", self.prefix)).await?;
         }
-        let entry = (u32::try_from(length).unwrap_or(u32::MAX), u32::try_from(frame.input_bytes()).unwrap_or(u32::MAX));
+        let entry = (u32::try_from(length).unwrap_or(u32::MAX), u32::try_from(frame.input().len()).unwrap_or(u32::MAX));
         stored.segments.last_mut().into_iter().for_each(|segment| segment.push(entry));
         self.objects.write(frame.bytes()).await
     }

@@ -10,10 +10,13 @@ use std::{
 use tokio::sync::mpsc;
 
 use super::LocalError;
-use crate::format::tar::{TAR_BLOCK, padding};
+use crate::format::{
+    frames::FRAME_BYTES,
+    tar::{TAR_BLOCK, padding},
+};
 
-/// Longest chunk in bytes. A reader holds one, and so does each place between it and the compressors.
-pub(super) const CHUNK_BYTES: usize = 256 << 10;
+/// Longest chunk in bytes. Each chunk becomes one frame.
+pub(super) const CHUNK_BYTES: usize = FRAME_BYTES;
 const ZEROS: [u8; TAR_BLOCK] = [0; TAR_BLOCK];
 /// Files that are open for one chunk at most.
 const CHUNK_FILES: usize = 64;
@@ -79,7 +82,7 @@ pub(super) struct ChunkWriter {
 impl ChunkWriter {
     /// Chunks of at most `limit` bytes (up to [`CHUNK_BYTES`]) in which no page is cut in two.
     pub(super) fn new(steps: mpsc::Sender<Step>, limit: usize, page_bytes: usize) -> Self {
-        let limit = limit.clamp(page_bytes + TAR_BLOCK, CHUNK_BYTES.max(page_bytes + TAR_BLOCK));
+        let limit = limit.max(page_bytes + TAR_BLOCK).min(CHUNK_BYTES);
         Self { steps, current: Chunk::default(), limit, page_bytes }
     }
 

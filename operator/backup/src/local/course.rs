@@ -2,7 +2,6 @@
 
 use std::{io::Read, sync::Arc};
 
-use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
 use pgherd_core::postgres::{lsn::Lsn, timeline::TimelineId};
 use tokio::{
@@ -15,14 +14,15 @@ use super::{
     archives::Sources,
     chunk::{CHUNK_BYTES, ChunkWriter, Step},
     manifest::ManifestWriter,
-    read::{Buffers, PageRules, ReadChunk, Sum, read_chunk},
+    read::Sum,
+    readers::{ReadChunk, Readers},
     session::{BackupSession, ServerFacts, Stopped, parse_label},
     sums::FileSum,
     throttle::Throttle,
     wal::{WalSpan, send_wal},
     walk::CONTROL_FILE,
 };
-use crate::replication::base_backup::BaseBackupEvent;
+use crate::{create::SourceEvent, replication::base_backup::BaseBackupEvent};
 
 /// Pieces of the manifest, like those of a walsender.
 const MANIFEST_PIECE: usize = 32 << 10;
@@ -34,16 +34,16 @@ pub(super) struct Course {
     pub(super) sources: Arc<Sources>,
     pub(super) start_lsn: Lsn,
     pub(super) timeline: TimelineId,
-    pub(super) readers: usize,
+    pub(super) readers: Readers,
     pub(super) throttle: Throttle,
     pub(super) manifest: ManifestWriter,
-    pub(super) events: mpsc::Sender<BaseBackupEvent>,
+    pub(super) events: mpsc::Sender<SourceEvent>,
 }
 
-/// What came out of a step.
-enum Done {
-    Archive { name: String, path: String },
-    Chunk(ReadChunk),
+/// A step that has been started.
+enum Begun {
+    Archive(BaseBackupEvent),
+    Chunk(JoinHandle<Result<ReadChunk, LocalError>>),
 }
 
 impl Course {
@@ -78,15 +78,15 @@ impl Course {
             if read.map_err(LocalError::Manifest)? == 0 {
                 break;
             }
-            self.events.send(BaseBackupEvent::Manifest(piece.into())).await.map_err(|_| LocalError::Stopped)?;
+            send(&self.events, SourceEvent::Plain(BaseBackupEvent::Manifest(piece.into()))).await?;
         }
-        self.events.send(BaseBackupEvent::End { stop_lsn, timeline }).await.map_err(|_| LocalError::Stopped)?;
+        send(&self.events, SourceEvent::Plain(BaseBackupEvent::End { stop_lsn, timeline })).await?;
         self.session.close().await;
         Ok(())
     }
 
-    /// Passes on what `send` writes, in order, while several chunks are read at the same time.
-    async fn pass<F>(&mut self, send: F) -> Result<(), LocalError>
+    /// Passes on what `write` writes, in order, while several chunks are read at the same time.
+    async fn pass<F>(&mut self, write: F) -> Result<(), LocalError>
     where
         F: FnOnce(&Sources, &mut ChunkWriter) -> Result<(), LocalError> + Send + 'static,
     {
@@ -95,67 +95,67 @@ impl Course {
         let (sources, page_bytes) = (Arc::clone(&self.sources), self.facts.page_bytes);
         let walk = spawn_blocking(move || {
             let mut writer = ChunkWriter::new(steps, limit, page_bytes);
-            send(&sources, &mut writer)?;
+            write(&sources, &mut writer)?;
             writer.flush()
         });
-        let rules = PageRules { page_bytes, start: self.start_lsn };
-        let passed = self.pass_steps(read_steps(queue, rules).buffered(self.readers.max(1))).await;
+        let passed = self.pass_steps(queue).await;
         // When reading failed, the walk ended because nobody took its steps.
         let walked = walk.await?;
         passed.and(walked)
     }
 
-    async fn pass_steps(&mut self, steps: impl Stream<Item = Result<Done, LocalError>>) -> Result<(), LocalError> {
-        let mut steps = std::pin::pin!(steps);
+    async fn pass_steps(&mut self, queue: mpsc::Receiver<Step>) -> Result<(), LocalError> {
         let mut sum = FileSum::new(self.throttle.chunk_bytes(CHUNK_BYTES));
+        let steps = begin_steps(queue, &self.readers, &mut self.throttle);
+        let mut steps = std::pin::pin!(steps.map(Begun::finish).buffered(self.readers.capacity()));
         loop {
             let step = tokio::select! {
                 step = steps.next() => step,
                 error = self.session.watch() => return Err(error.into()),
             };
-            let event = match step.transpose()? {
-                None => return Ok(()),
-                Some(Done::Archive { name, path }) => BaseBackupEvent::Archive { name, path },
-                Some(Done::Chunk(ReadChunk { data, sums })) => {
-                    for Sum { file, crc32c, length, last } in sums {
-                        sum.add(crc32c, length);
-                        if last {
-                            let crc32c = sum.finish();
-                            if !file.is_segment {
-                                let added = self.manifest.add(&file.path, file.size, file.modified, crc32c);
-                                added.map_err(LocalError::Manifest)?;
-                            }
-                        }
+            let Some((event, sums)) = step.transpose()? else { return Ok(()) };
+            for Sum { file, crc32c, length, last } in sums {
+                sum.add(crc32c, length);
+                if last {
+                    let crc32c = sum.finish();
+                    if !file.is_segment {
+                        let added = self.manifest.add(&file.path, file.size, file.modified, crc32c);
+                        added.map_err(LocalError::Manifest)?;
                     }
-                    self.throttle.pass(data.as_ref().len() as u64).await;
-                    BaseBackupEvent::Data(Bytes::from_owner(data))
                 }
-            };
-            self.events.send(event).await.map_err(|_| LocalError::Stopped)?;
+            }
+            send(&self.events, event).await?;
         }
     }
 }
 
-/// The steps of a walk as futures, each of which reads its chunk on a thread of its own.
-fn read_steps(
+impl Begun {
+    async fn finish(self) -> Result<(SourceEvent, Vec<Sum>), LocalError> {
+        match self {
+            Self::Archive(event) => Ok((SourceEvent::Plain(event), Vec::new())),
+            Self::Chunk(reading) => reading.await?.map(|ReadChunk { frame, sums }| (SourceEvent::Frame(frame), sums)),
+        }
+    }
+}
+
+/// Starts the steps of a walk one after the other, as fast as the throttle and the readers allow.
+fn begin_steps<'a>(
     queue: mpsc::Receiver<Step>,
-    rules: PageRules,
-) -> impl Stream<Item = impl Future<Output = Result<Done, LocalError>>> {
-    let buffers = Arc::new(Buffers::default());
-    let steps = stream::unfold(queue, |mut queue| async move { queue.recv().await.map(|step| (step, queue)) });
-    steps.map(move |step| {
-        let reading: Result<JoinHandle<Result<ReadChunk, LocalError>>, _> = match step {
-            Step::Archive { name, path } => Err(Done::Archive { name, path }),
+    readers: &'a Readers,
+    throttle: &'a mut Throttle,
+) -> impl Stream<Item = Begun> + 'a {
+    stream::unfold((queue, throttle), move |(mut queue, throttle)| async move {
+        let begun = match queue.recv().await? {
+            Step::Archive { name, path } => Begun::Archive(BaseBackupEvent::Archive { name, path }),
             Step::Chunk(chunk) => {
-                let buffers = Arc::clone(&buffers);
-                Ok(spawn_blocking(move || read_chunk(chunk, &buffers, rules)))
+                throttle.pass(chunk.bytes as u64).await;
+                Begun::Chunk(readers.start(chunk).await)
             }
         };
-        async move {
-            match reading {
-                Err(archive) => Ok(archive),
-                Ok(reading) => Ok(Done::Chunk(reading.await??)),
-            }
-        }
+        Some((begun, (queue, throttle)))
     })
+}
+
+async fn send(events: &mpsc::Sender<SourceEvent>, event: SourceEvent) -> Result<(), LocalError> {
+    events.send(event).await.map_err(|_| LocalError::Stopped)
 }

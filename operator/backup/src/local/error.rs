@@ -8,7 +8,7 @@ use std::{
 use pgherd_core::postgres::timeline::TimelineId;
 use tokio::task::JoinError;
 
-use crate::replication::ReplicationError;
+use crate::{format::frames::FrameError, replication::ReplicationError};
 
 /// Why a backup from local files failed.
 #[derive(Debug, thiserror::Error)]
@@ -70,6 +70,9 @@ pub enum LocalError {
     /// A name that PostgreSQL does not put into an archive either.
     #[error("the name {0} is too long for a tar archive")]
     TooLong(String),
+    /// A chunk could not be compressed.
+    #[error("compressing what was read")]
+    Frame(#[from] FrameError),
     /// A background task died.
     #[error("a background task died")]
     Task(#[from] JoinError),

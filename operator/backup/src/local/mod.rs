@@ -2,11 +2,11 @@
 //! between `pg_backup_start` and `pg_backup_stop` of an ordinary session.
 //!
 //! **Who changes how the server's backups are streamed need not read this folder.** To the rest of the crate it is [`begin`], which gives a
-//! source like the server's: the same events in the same order. [`LocalOptions`], [`LocalError`] and [`find_socket`] are for the command line.
+//! source like the server's, whose data comes as compressed frames. [`LocalOptions`], [`LocalError`] and [`find_socket`] are for the command line.
 //!
 //! The folder may know an SQL session (`replication`), the forms of tar archives and manifests (`format`) and the names of WAL files
-//! (`wal`). It must not know the store, compression, keys or the record of a backup. It only reads. Memory: `readers + 3` chunks of
-//! [`CHUNK_BYTES`], and the manifest.
+//! (`wal`). It must not know the store, keys or the record of a backup. It only reads. One thread reads a chunk straight into a frame, checks
+//! its pages and compresses it, while the bytes are in that processor's cache. Memory: the backup's frames, and the manifest.
 
 mod archives;
 mod chunk;
@@ -14,6 +14,7 @@ mod course;
 mod error;
 mod manifest;
 mod read;
+mod readers;
 mod rules;
 mod server;
 mod session;
@@ -32,20 +33,21 @@ use tokio::{sync::mpsc, task::spawn_blocking};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::{
-    create::{BackupError, BackupIdentity, BackupOptions, Source, Started},
-    replication::base_backup::{BaseBackupEvent, Tablespace},
+    create::{BackupError, BackupIdentity, BackupOptions, Source, SourceEvent, Started},
+    replication::base_backup::Tablespace,
 };
 use archives::Sources;
-use chunk::CHUNK_BYTES;
 use course::Course;
 pub use error::LocalError;
 use manifest::ManifestWriter;
+use read::PageRules;
+use readers::Readers;
 pub use server::find_socket;
 use server::validate_server;
 use session::BackupSession;
 use throttle::Throttle;
 
-/// Files that are read at the same time, by default: on two processors a third reader takes time from compression.
+/// Chunks that are read at the same time, by default.
 pub const DEFAULT_READERS: usize = 2;
 
 /// Where the files are, and how they are read.
@@ -60,7 +62,7 @@ pub struct LocalOptions {
 /// A running backup. Dropping it ends the session, with which the server ends the backup.
 #[derive(Debug)]
 struct LocalBackup {
-    events: mpsc::Receiver<BaseBackupEvent>,
+    events: mpsc::Receiver<SourceEvent>,
     course: Option<AbortOnDropHandle<Result<(), LocalError>>>,
 }
 
@@ -72,6 +74,7 @@ pub(crate) async fn begin(
     identity: &BackupIdentity,
     slot: &str,
 ) -> Result<Started, LocalError> {
+    let frames = options.build_frame_pool()?;
     let mut session = BackupSession::connect(&options.connect).await?;
     let facts = session.observe_facts().await?;
     validate_server(&mut session, &facts, &files.data, &identity.system_id, slot).await?;
@@ -93,19 +96,19 @@ pub(crate) async fn begin(
     let course = Course {
         session,
         manifest: ManifestWriter::new(facts.version, &facts.system_id).map_err(LocalError::Manifest)?,
-        facts,
         sources: Arc::new(sources),
         start_lsn: lsn,
         timeline,
-        readers: files.readers,
+        readers: Readers::new(frames.clone(), files.readers, PageRules { page_bytes: facts.page_bytes, start: lsn }),
         throttle: Throttle::new(options.max_rate),
         events,
+        facts,
     };
     let course = Some(AbortOnDropHandle::new(tokio::spawn(course.run())));
     Ok(Started {
         source: Box::new(LocalBackup { events: receiver, course }),
         method: Some(LOCAL_METHOD),
-        ahead_bytes: ((files.readers.max(1) + 3) * CHUNK_BYTES) as u64,
+        frames,
         lsn,
         timeline,
         tablespaces,
@@ -113,7 +116,7 @@ pub(crate) async fn begin(
 }
 
 impl LocalBackup {
-    async fn next(&mut self) -> Result<BaseBackupEvent, LocalError> {
+    async fn next(&mut self) -> Result<SourceEvent, LocalError> {
         if let Some(event) = self.events.recv().await {
             return Ok(event);
         }
@@ -125,7 +128,7 @@ impl LocalBackup {
 }
 
 impl Source for LocalBackup {
-    fn next_event(&mut self) -> BoxFuture<'_, Result<BaseBackupEvent, BackupError>> {
+    fn next_event(&mut self) -> BoxFuture<'_, Result<SourceEvent, BackupError>> {
         Box::pin(async move {
             self.next().await.map_err(|error| match error {
                 LocalError::TimelineChanged { start, stop } => BackupError::TimelineChanged { start, stop },

@@ -1,16 +1,12 @@
-//! Reads a chunk, verifies the pages in it, and sums each file's part. Buffers are used again and again.
+//! Reads a chunk, verifies the pages in it, and sums each file's part.
 
-use std::{
-    fs::File,
-    os::unix::fs::FileExt,
-    sync::{Arc, Mutex},
-};
+use std::{fs::File, os::unix::fs::FileExt, sync::Arc};
 
 use pgherd_core::postgres::{lsn::Lsn, page::is_sound};
 
 use super::{
     LocalError,
-    chunk::{CHUNK_BYTES, Chunk, Content, Part, SourceFile},
+    chunk::{Chunk, Content, Part, SourceFile},
 };
 
 /// CRC32C of a part of a file.
@@ -23,12 +19,6 @@ pub(super) struct Sum {
     pub(super) last: bool,
 }
 
-#[derive(Debug)]
-pub(super) struct ReadChunk {
-    pub(super) data: Buffer,
-    pub(super) sums: Vec<Sum>,
-}
-
 /// How pages are judged.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PageRules {
@@ -37,11 +27,10 @@ pub(super) struct PageRules {
     pub(super) start: Lsn,
 }
 
-/// Reads a chunk; verifies the pages in it. Blocks.
-pub(super) fn read_chunk(chunk: Chunk, buffers: &Arc<Buffers>, rules: PageRules) -> Result<ReadChunk, LocalError> {
-    let mut data = Buffers::take(buffers, chunk.bytes);
+/// Reads a chunk into a buffer of its length, and verifies the pages in it. Blocks.
+pub(super) fn read_chunk(chunk: Chunk, buffer: &mut [u8], rules: PageRules) -> Result<Vec<Sum>, LocalError> {
     let mut sums = Vec::with_capacity(chunk.files);
-    let mut rest = data.bytes.get_mut(..chunk.bytes).unwrap_or_default();
+    let mut rest = buffer;
     for part in chunk.parts {
         let length = match &part {
             Part::Bytes(bytes) => bytes.len(),
@@ -58,7 +47,7 @@ pub(super) fn read_chunk(chunk: Chunk, buffers: &Arc<Buffers>, rules: PageRules)
             }
         }
     }
-    Ok(ReadChunk { data, sums })
+    Ok(sums)
 }
 
 /// What the file has there; zeros for what it has lost meanwhile, which WAL replay makes good.
@@ -128,46 +117,6 @@ fn read_fully(file: &File, offset: u64, target: &mut [u8]) -> std::io::Result<us
     Ok(filled)
 }
 
-/// Buffers that come back to be filled again: as many as are in use at the same time, and no more.
-#[derive(Debug, Default)]
-pub(super) struct Buffers {
-    free: Mutex<Vec<Vec<u8>>>,
-}
-
-/// The bytes of a chunk.
-#[derive(Debug)]
-pub(super) struct Buffer {
-    bytes: Vec<u8>,
-    used: usize,
-    home: Arc<Buffers>,
-}
-
-impl Buffers {
-    fn take(this: &Arc<Self>, used: usize) -> Buffer {
-        let free = this.free.lock().ok().and_then(|mut free| free.pop());
-        let mut bytes = free.unwrap_or_default();
-        if bytes.len() < used {
-            bytes.resize(used.max(CHUNK_BYTES), 0);
-        }
-        Buffer { bytes, used, home: Arc::clone(this) }
-    }
-}
-
-impl AsRef<[u8]> for Buffer {
-    fn as_ref(&self) -> &[u8] {
-        self.bytes.get(..self.used).unwrap_or_default()
-    }
-}
-
-impl Drop for Buffer {
-    fn drop(&mut self) {
-        // Poisoned, the backup has failed already.
-        if let Ok(mut free) = self.home.free.lock() {
-            free.push(std::mem::take(&mut self.bytes));
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use pgherd_core::postgres::page::checksum;
@@ -180,7 +129,7 @@ mod tests {
     use super::*;
     use crate::{
         format::tar::TAR_BLOCK,
-        local::chunk::{ChunkWriter, Step, open},
+        local::chunk::{CHUNK_BYTES, ChunkWriter, Step, open},
     };
 
     const PAGE: usize = 8192;
@@ -221,19 +170,20 @@ mod tests {
         writer.flush()?;
         drop(writer);
         between();
-        let (buffers, rules) = (Arc::new(Buffers::default()), PageRules { page_bytes: PAGE, start: Lsn(100) });
+        let rules = PageRules { page_bytes: PAGE, start: Lsn(100) };
         let (mut chunks, mut sums, mut sum) = (Vec::new(), Vec::new(), 0);
         while let Ok(Step::Chunk(chunk)) = queue.try_recv() {
-            let read = read_chunk(chunk, &buffers, rules)?;
-            chunks.push(read.data.as_ref().to_vec());
-            for part in read.sums {
+            // A frame's buffer still has the bytes of an earlier frame.
+            let mut buffer = vec![0xAA; chunk.bytes];
+            let parts = read_chunk(chunk, &mut buffer, rules)?;
+            chunks.push(buffer);
+            for part in parts {
                 sum = crc32c::crc32c_combine(sum, part.crc32c, part.length);
                 if part.last {
                     sums.push((part.file.size, std::mem::take(&mut sum)));
                 }
             }
         }
-        assert_eq!(buffers.free.lock().unwrap().len(), usize::from(!chunks.is_empty()), "one buffer serves them all");
         Ok((chunks, sums))
     }
 

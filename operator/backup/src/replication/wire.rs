@@ -11,7 +11,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use super::error::{ReplicationError, ServerError};
 
-/// Longest message that is accepted, in bytes. The server sends backups in pieces of 32 KiB; a timeline history is a row.
+/// Longest message that is accepted, in bytes. The server sends backups in pieces of 32 KiB, or up to about 300 KiB with LZ4; a timeline history is a row.
 pub const MAX_MESSAGE_BYTES: usize = 1 << 20;
 const READ_BYTES: usize = 128 << 10;
 

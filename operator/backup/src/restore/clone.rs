@@ -14,13 +14,13 @@ use crate::{
     format::{manifest::Manifest, names::MANIFEST_NAME},
     replication::{
         ConnectOptions, ReplicationClient, ReplicationError,
-        base_backup::{BaseBackup, BaseBackupError, BaseBackupEvent, BaseBackupOptions, estimate_bytes},
+        base_backup::{BaseBackup, BaseBackupError, BaseBackupEvent, BaseBackupOptions, PIECE_BYTES, estimate_bytes},
     },
     restore::{RestoreError, RestoreProgress, TarWriter, Target, Writers},
 };
 
-/// Pieces of 32 KiB on their way from the network to the disk.
-const QUEUED_PIECES: usize = 64;
+/// Pieces on their way from the network to the disk: 4 MiB at most.
+const QUEUED_PIECES: usize = (4 << 20) / PIECE_BYTES;
 
 /// A finished copy.
 #[derive(Clone, Debug, PartialEq)]

@@ -1,6 +1,6 @@
 //! A byte stream as a row of independent zstd frames, compressed in parallel and handed on in order.
 //!
-//! Every frame but an archive's last holds [`FRAME_BYTES`] of input, its content size and a checksum. Concatenated
+//! Every frame holds at most [`FRAME_BYTES`] of input, its content size and a checksum. Concatenated
 //! frames are one legal zstd stream, so `zstd -dc` reads them; alone, each can be fetched and decoded by itself.
 //!
 //! Memory: `workers + 2` slots, each with one input buffer of 1 MiB, one output buffer of at most
@@ -16,9 +16,9 @@ use std::io;
 
 pub use decoder::FrameDecoder;
 pub use pipeline::{FrameItem, FrameReader, FrameWriter, pipeline};
-pub use slot::{Frame, bounded_bytes};
+pub use slot::{Frame, FramePool, OpenFrame, bounded_bytes};
 
-/// Input bytes of one frame.
+/// Input bytes of a full frame.
 pub const FRAME_BYTES: usize = 1 << 20;
 /// A frame that says it holds more is refused, stored or decoded: each comes into memory whole. Another version may make larger
 /// ones than this does.

@@ -2,15 +2,11 @@
 
 use tokio::{sync::mpsc, task::JoinHandle};
 
-use super::{
-    FRAME_BYTES, FrameError,
-    slot::{Frame, Slot, build_slot, compress, count_slots},
-};
+use super::{Frame, FrameError, FramePool, OpenFrame};
 
 enum Pending {
-    BeginArchive(String),
-    Frame(JoinHandle<Result<Frame, FrameError>>),
-    EndArchive,
+    Ready(FrameItem),
+    Compressing(JoinHandle<Result<Frame, FrameError>>),
 }
 
 /// What comes out, in order.
@@ -26,9 +22,8 @@ pub enum FrameItem {
 
 /// The side that bytes are written into.
 pub struct FrameWriter {
-    current: Option<Slot>,
-    free: mpsc::Receiver<Slot>,
-    home: mpsc::Sender<Slot>,
+    current: Option<OpenFrame>,
+    pool: FramePool,
     queue: mpsc::Sender<Pending>,
 }
 
@@ -49,18 +44,11 @@ impl std::fmt::Debug for FrameReader {
     }
 }
 
-/// A pair of a writer and a reader with `workers` frames being compressed at a time.
-///
-/// # Errors
-/// [`FrameError::Zstd`] for a level that zstd does not know.
-pub fn pipeline(level: i32, workers: usize) -> Result<(FrameWriter, FrameReader), FrameError> {
-    let slots = count_slots(workers);
-    let (home, free) = mpsc::channel(slots);
-    for _ in 0..slots {
-        let _ = home.try_send(build_slot(level).map_err(FrameError::Zstd)?);
-    }
-    let (queue, frames) = mpsc::channel(slots + 1);
-    Ok((FrameWriter { current: None, free, home, queue }, FrameReader { queue: frames }))
+/// A pair of a writer and a reader, whose frames come from `pool`.
+#[must_use]
+pub fn pipeline(pool: FramePool) -> (FrameWriter, FrameReader) {
+    let (queue, frames) = mpsc::channel(pool.slots() + 1);
+    (FrameWriter { current: None, pool, queue }, FrameReader { queue: frames })
 }
 
 impl FrameWriter {
@@ -69,7 +57,7 @@ impl FrameWriter {
     /// # Errors
     /// [`FrameError::Closed`] when the reader is gone.
     pub async fn begin_archive(&mut self, name: &str) -> Result<(), FrameError> {
-        self.queue.send(Pending::BeginArchive(name.to_owned())).await.map_err(|_| FrameError::Closed)
+        self.send(Pending::Ready(FrameItem::BeginArchive(name.to_owned()))).await
     }
 
     /// Appends bytes; waits while all slots are in use.
@@ -78,20 +66,29 @@ impl FrameWriter {
     /// [`FrameError::Closed`] when the reader is gone.
     pub async fn write(&mut self, mut bytes: &[u8]) -> Result<(), FrameError> {
         while !bytes.is_empty() {
-            let mut slot = match self.current.take() {
-                Some(slot) => slot,
+            let frame = match self.current.take() {
+                Some(frame) => frame,
                 None => self.wait_for_slot().await?,
             };
-            let (now, later) = bytes.split_at((FRAME_BYTES - slot.input.len()).min(bytes.len()));
-            slot.input.extend_from_slice(now);
+            let frame = self.current.insert(frame);
+            let room = frame.extend(bytes.len());
+            let (now, later) = bytes.split_at(room.len());
+            room.copy_from_slice(now);
             bytes = later;
-            if slot.input.len() == FRAME_BYTES {
-                self.send_frame(slot).await?;
-            } else {
-                self.current = Some(slot);
+            if frame.is_full() {
+                self.compress_current().await?;
             }
         }
         Ok(())
+    }
+
+    /// Appends a frame that the caller has compressed.
+    ///
+    /// # Errors
+    /// [`FrameError::Closed`] when the reader is gone.
+    pub async fn write_frame(&mut self, frame: Frame) -> Result<(), FrameError> {
+        self.compress_current().await?;
+        self.send(Pending::Ready(FrameItem::Frame(frame))).await
     }
 
     /// Ends the archive: what is left becomes its last, shorter frame.
@@ -99,29 +96,25 @@ impl FrameWriter {
     /// # Errors
     /// [`FrameError::Closed`] when the reader is gone.
     pub async fn end_archive(&mut self) -> Result<(), FrameError> {
-        if let Some(slot) = self.current.take() {
-            self.send_frame(slot).await?;
-        }
-        self.queue.send(Pending::EndArchive).await.map_err(|_| FrameError::Closed)
+        self.compress_current().await?;
+        self.send(Pending::Ready(FrameItem::EndArchive)).await
     }
 
-    async fn wait_for_slot(&mut self) -> Result<Slot, FrameError> {
+    async fn wait_for_slot(&mut self) -> Result<OpenFrame, FrameError> {
         tokio::select! {
             biased;
-            slot = self.free.recv() => slot.ok_or(FrameError::Closed),
+            frame = self.pool.take() => Ok(frame),
             () = self.queue.closed() => Err(FrameError::Closed),
         }
     }
 
-    async fn send_frame(&mut self, mut slot: Slot) -> Result<(), FrameError> {
-        let home = self.home.clone();
-        let task = tokio::task::spawn_blocking(move || {
-            compress(&mut slot).map_err(FrameError::Zstd)?;
-            let input_bytes = slot.input.len() as u64;
-            slot.input.clear();
-            Ok(Frame { slot: Some(slot), input_bytes, home })
-        });
-        self.queue.send(Pending::Frame(task)).await.map_err(|_| FrameError::Closed)
+    async fn compress_current(&mut self) -> Result<(), FrameError> {
+        let Some(frame) = self.current.take() else { return Ok(()) };
+        self.send(Pending::Compressing(tokio::task::spawn_blocking(|| frame.compress()))).await
+    }
+
+    async fn send(&mut self, pending: Pending) -> Result<(), FrameError> {
+        self.queue.send(pending).await.map_err(|_| FrameError::Closed)
     }
 }
 
@@ -131,9 +124,8 @@ impl FrameReader {
     pub async fn next(&mut self) -> Result<Option<FrameItem>, FrameError> {
         match self.queue.recv().await {
             None => Ok(None),
-            Some(Pending::BeginArchive(name)) => Ok(Some(FrameItem::BeginArchive(name))),
-            Some(Pending::EndArchive) => Ok(Some(FrameItem::EndArchive)),
-            Some(Pending::Frame(task)) => {
+            Some(Pending::Ready(item)) => Ok(Some(item)),
+            Some(Pending::Compressing(task)) => {
                 task.await.map_err(FrameError::Task)?.map(|frame| Some(FrameItem::Frame(frame)))
             }
         }

@@ -1,29 +1,96 @@
 //! The buffers in which a frame is made. There is a fixed number of them, and each is used again when its frame is dropped.
 
-use std::io;
+use std::{io, sync::Arc};
 
-use tokio::sync::mpsc;
+use tokio::sync::{Mutex, mpsc};
 use zstd::bulk::Compressor;
 
-use super::{FRAME_BYTES, context::context_bytes};
+use super::{FRAME_BYTES, FrameError, context::context_bytes};
 
 /// Buffers and a context for one frame at a time.
-pub(super) struct Slot {
-    pub(super) input: Vec<u8>,
-    pub(super) output: Vec<u8>,
+struct Slot {
+    /// As long as a frame can be, so that it is never zeroed again.
+    input: Vec<u8>,
+    output: Vec<u8>,
     compressor: Compressor<'static>,
 }
 
-/// A compressed frame. Dropping it frees its buffers for the next one.
-pub struct Frame {
-    pub(super) slot: Option<Slot>,
-    pub(super) input_bytes: u64,
-    pub(super) home: mpsc::Sender<Slot>,
+/// The slots of one backup. Its clones share them.
+#[derive(Clone, Debug)]
+pub struct FramePool {
+    free: Arc<Mutex<mpsc::Receiver<Slot>>>,
+    home: mpsc::Sender<Slot>,
 }
 
-impl std::fmt::Debug for Frame {
+/// A frame that is being filled. Dropping it frees its buffers for the next one.
+#[derive(Debug)]
+pub struct OpenFrame {
+    slot: Option<Slot>,
+    filled: usize,
+    home: mpsc::Sender<Slot>,
+}
+
+/// A compressed frame. Dropping it frees its buffers for the next one.
+#[derive(Debug)]
+pub struct Frame(OpenFrame);
+
+impl std::fmt::Debug for Slot {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Frame").field("input_bytes", &self.input_bytes).finish_non_exhaustive()
+        f.debug_struct("Slot").finish_non_exhaustive()
+    }
+}
+
+impl FramePool {
+    /// Makes enough slots for `workers` threads that compress at the same time.
+    ///
+    /// # Errors
+    /// [`FrameError::Zstd`] for a level that zstd does not know.
+    pub fn new(level: i32, workers: usize) -> Result<Self, FrameError> {
+        let (home, free) = mpsc::channel(count_slots(workers));
+        while let Ok(room) = home.try_reserve() {
+            room.send(build_slot(level).map_err(FrameError::Zstd)?);
+        }
+        Ok(Self { free: Arc::new(Mutex::new(free)), home })
+    }
+
+    /// How many frames can exist at the same time.
+    #[must_use]
+    pub fn slots(&self) -> usize {
+        self.home.max_capacity()
+    }
+
+    /// Waits for a free slot, and returns an empty frame. Safe to cancel.
+    pub async fn take(&self) -> OpenFrame {
+        // The pool has a sender itself, so there is always a slot in the end.
+        let slot = self.free.lock().await.recv().await;
+        OpenFrame { slot, filled: 0, home: self.home.clone() }
+    }
+}
+
+impl OpenFrame {
+    /// Makes the frame `bytes` longer, or less if it is full before. The caller must overwrite all of the part that is returned.
+    pub fn extend(&mut self, bytes: usize) -> &mut [u8] {
+        let from = self.filled;
+        self.filled = FRAME_BYTES.min(from.saturating_add(bytes));
+        self.slot.as_mut().and_then(|slot| slot.input.get_mut(from..self.filled)).unwrap_or_default()
+    }
+
+    /// Whether it holds [`FRAME_BYTES`].
+    #[must_use]
+    pub fn is_full(&self) -> bool {
+        self.filled == FRAME_BYTES
+    }
+
+    /// Compresses the frame on the calling thread. Blocks.
+    ///
+    /// # Errors
+    /// [`FrameError::Zstd`].
+    pub fn compress(mut self) -> Result<Frame, FrameError> {
+        let Slot { input, output, compressor } = self.slot.as_mut().ok_or(FrameError::Closed)?;
+        output.clear();
+        let input = input.get(..self.filled).unwrap_or_default();
+        compressor.compress_to_buffer(input, output).map_err(FrameError::Zstd)?;
+        Ok(Frame(self))
     }
 }
 
@@ -31,17 +98,17 @@ impl Frame {
     /// The compressed frame.
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
-        self.slot.as_ref().map(|slot| slot.output.as_slice()).unwrap_or_default()
+        self.0.slot.as_ref().map(|slot| slot.output.as_slice()).unwrap_or_default()
     }
 
-    /// How many bytes it holds when decoded.
+    /// What it holds when decoded.
     #[must_use]
-    pub fn input_bytes(&self) -> u64 {
-        self.input_bytes
+    pub fn input(&self) -> &[u8] {
+        self.0.slot.as_ref().and_then(|slot| slot.input.get(..self.0.filled)).unwrap_or_default()
     }
 }
 
-impl Drop for Frame {
+impl Drop for OpenFrame {
     fn drop(&mut self) {
         if let Some(slot) = self.slot.take() {
             // The channel has room for every slot; it is only closed when no frame is wanted any more.
@@ -50,7 +117,7 @@ impl Drop for Frame {
     }
 }
 
-/// Upper bound in bytes of what [`pipeline`] holds: buffers and contexts of this level.
+/// Upper bound in bytes of what a [`FramePool`] holds: buffers and contexts of this level.
 #[must_use]
 pub fn bounded_bytes(workers: usize, level: i32) -> u64 {
     let buffers = FRAME_BYTES + zstd::zstd_safe::compress_bound(FRAME_BYTES);
@@ -58,24 +125,17 @@ pub fn bounded_bytes(workers: usize, level: i32) -> u64 {
 }
 
 /// One that is filled, one for each worker, and one that is taken while a worker is behind with the frame before it.
-pub(super) fn count_slots(workers: usize) -> usize {
+fn count_slots(workers: usize) -> usize {
     workers.max(1) + 2
 }
 
-pub(super) fn build_slot(level: i32) -> io::Result<Slot> {
+fn build_slot(level: i32) -> io::Result<Slot> {
     let mut compressor = Compressor::new(level)?;
     compressor.include_checksum(true)?;
     compressor.include_contentsize(true)?;
     Ok(Slot {
-        input: Vec::with_capacity(FRAME_BYTES),
+        input: vec![0; FRAME_BYTES],
         output: Vec::with_capacity(zstd::zstd_safe::compress_bound(FRAME_BYTES)),
         compressor,
     })
-}
-
-/// Compresses the slot's input into its output.
-pub(super) fn compress(slot: &mut Slot) -> io::Result<()> {
-    slot.output.clear();
-    slot.compressor.compress_to_buffer(&slot.input, &mut slot.output)?;
-    Ok(())
 }

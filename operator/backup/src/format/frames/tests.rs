@@ -3,12 +3,12 @@ use proptest::prelude::*;
 use super::*;
 
 async fn compress(chunks: &[Vec<u8>], workers: usize) -> Vec<(Vec<u8>, u64)> {
-    let (mut writer, mut reader) = pipeline(1, workers).unwrap();
+    let (mut writer, mut reader) = pipeline(FramePool::new(1, workers).unwrap());
     let read = tokio::spawn(async move {
         let mut frames = Vec::new();
         while let Some(item) = reader.next().await.unwrap() {
             match item {
-                FrameItem::Frame(frame) => frames.push((frame.bytes().to_vec(), frame.input_bytes())),
+                FrameItem::Frame(frame) => frames.push((frame.bytes().to_vec(), frame.input().len() as u64)),
                 FrameItem::BeginArchive(_) => {}
                 FrameItem::EndArchive => return frames,
             }
@@ -52,7 +52,7 @@ fn a_frame_that_holds_more_than_it_may_takes_no_memory_for_it() {
 #[test]
 fn a_writer_whose_reader_is_gone_fails_instead_of_waiting() {
     block_on(async {
-        let (mut writer, reader) = pipeline(1, 1).unwrap();
+        let (mut writer, reader) = pipeline(FramePool::new(1, 1).unwrap());
         drop(reader);
         let data = vec![7; 3 * FRAME_BYTES];
         assert!(matches!(writer.write(&data).await, Err(FrameError::Closed)));

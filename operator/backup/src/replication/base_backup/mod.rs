@@ -2,15 +2,18 @@
 //! never the end of a backup.
 
 mod decoder;
+mod lz4;
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use pgherd_core::postgres::{lsn::Lsn, timeline::TimelineId};
-use postgres_protocol::message::frontend;
+use postgres_protocol::message::{backend::Message, frontend};
 
 use super::{ReplicationClient, ReplicationError, ServerError, render_literal};
 use decoder::{Decoder, State};
+pub(crate) use lz4::PIECE_BYTES;
+use lz4::Unpacker;
 
 /// What to ask the server for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,7 +22,8 @@ pub struct BaseBackupOptions {
     pub label: String,
     /// An immediate checkpoint instead of a spread one.
     pub fast_checkpoint: bool,
-    /// Kilobytes per second (32 to 1048576); `None` for no limit.
+    /// Kilobytes per second (32 to 1048576); `None` for no limit. With a limit the server does not compress, because it would
+    /// apply the limit to the compressed bytes, and read its disk many times as fast.
     pub max_rate: Option<u32>,
     /// Ask for a manifest with CRC32C.
     pub manifest: bool,
@@ -93,14 +97,45 @@ pub enum BaseBackupError {
 pub struct BaseBackup {
     client: ReplicationClient,
     decoder: Decoder,
+    unpacker: Unpacker,
+    /// Was received while the backup was started.
+    first: Option<BaseBackupEvent>,
+}
+
+/// How the server sends the archives.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum WireCompression {
+    None,
+    Lz4,
 }
 
 impl BaseBackup {
-    /// Sends the command. The first event comes when the checkpoint is done.
-    pub async fn start(mut client: ReplicationClient, options: &BaseBackupOptions) -> Result<Self, BaseBackupError> {
-        let command = render_command(options);
-        client.wire().send(|buffer| frontend::query(&command, buffer)).await?;
-        Ok(Self { client, decoder: Decoder::default() })
+    /// Sends the command, and waits until the checkpoint is done. It asks for LZ4 on the wire, and does without if the server has none.
+    pub async fn start(client: ReplicationClient, options: &BaseBackupOptions) -> Result<Self, BaseBackupError> {
+        let mut backup = Self { client, decoder: Decoder::default(), unpacker: Unpacker::default(), first: None };
+        let wanted = if options.max_rate.is_some() { WireCompression::None } else { WireCompression::Lz4 };
+        let first = match backup.request(options, wanted).await {
+            Err(BaseBackupError::Replication(error))
+                if wanted == WireCompression::Lz4 && error.code().is_some_and(|code| NO_LZ4.contains(&code)) =>
+            {
+                tracing::info!(%error, "the server does not compress with LZ4, so it sends the backup uncompressed");
+                while !matches!(backup.read(SILENCE_TIMEOUT).await?, Message::ReadyForQuery(_)) {}
+                backup.request(options, WireCompression::None).await?
+            }
+            first => first?,
+        };
+        Ok(Self { first: Some(first), ..backup })
+    }
+
+    async fn request(
+        &mut self,
+        options: &BaseBackupOptions,
+        compression: WireCompression,
+    ) -> Result<BaseBackupEvent, BaseBackupError> {
+        let command = render_command(options, compression);
+        self.client.wire().send(|buffer| frontend::query(&command, buffer)).await?;
+        self.decoder = Decoder::default();
+        self.next().await
     }
 
     /// The next event. Safe to cancel.
@@ -108,25 +143,37 @@ impl BaseBackup {
     /// # Errors
     /// [`BaseBackupError`]; also for a connection that ends before [`BaseBackupEvent::End`].
     pub async fn next(&mut self) -> Result<BaseBackupEvent, BaseBackupError> {
+        if let Some(event) = self.first.take() {
+            return Ok(event);
+        }
         loop {
+            if let Some(piece) = self.unpacker.next_piece()? {
+                return Ok(BaseBackupEvent::Data(piece));
+            }
             let timeout = match self.decoder.state {
                 State::Done => return Err(BaseBackupError::Finished),
                 State::Head(_) => CHECKPOINT_TIMEOUT,
                 _ => SILENCE_TIMEOUT,
             };
-            let message = tokio::time::timeout(timeout, self.client.wire().read("a base backup"))
-                .await
-                .map_err(|_| ReplicationError::Timeout { what: "data of the base backup", after: timeout })??;
-            if let Some(event) = self.decoder.decode(message)? {
+            let message = self.read(timeout).await?;
+            if let Some(event) = self.decoder.decode(message)?
+                && let Some(event) = self.unpacker.accept(event)?
+            {
                 return Ok(event);
             }
         }
+    }
+
+    async fn read(&mut self, timeout: Duration) -> Result<Message, ReplicationError> {
+        tokio::time::timeout(timeout, self.client.wire().read("a base backup"))
+            .await
+            .map_err(|_| ReplicationError::Timeout { what: "data of the base backup", after: timeout })?
     }
 }
 
 /// `BASE_BACKUP` as PostgreSQL 15 and later want it. WAL is included, so that a backup restores alone; the server does
 /// not wait for its archiver.
-fn render_command(options: &BaseBackupOptions) -> String {
+fn render_command(options: &BaseBackupOptions, compression: WireCompression) -> String {
     let mut parts = vec![
         format!("LABEL {}", render_literal(&options.label)),
         "PROGRESS true".to_owned(),
@@ -142,10 +189,15 @@ fn render_command(options: &BaseBackupOptions) -> String {
     if options.incremental {
         parts.push("INCREMENTAL true".to_owned());
     }
+    if compression == WireCompression::Lz4 {
+        parts.push("COMPRESSION 'lz4'".to_owned());
+    }
     parts.extend(options.max_rate.map(|rate| format!("MAX_RATE {}", rate.clamp(32, 1 << 20))));
     format!("BASE_BACKUP ({})", parts.join(", "))
 }
 
+/// A server that was built without LZ4 answers with `syntax_error` or `feature_not_supported`, before it begins the checkpoint.
+const NO_LZ4: [&str; 2] = ["42601", "0A000"];
 /// A spread checkpoint, or the restart point of a standby, takes as long as `checkpoint_timeout` says.
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(45 * 60);
 /// The server sends without pause once it has begun, down to 32 kB/s.
@@ -168,9 +220,9 @@ mod tests {
             manifest: true,
             incremental: false,
         };
-        let command = render_command(&options);
+        let command = render_command(&options, WireCompression::None);
         assert!(!command.contains("INCREMENTAL"), "PostgreSQL 16 does not know the word: {command}");
-        let incremental = render_command(&BaseBackupOptions { incremental: true, ..options });
+        let incremental = render_command(&BaseBackupOptions { incremental: true, ..options }, WireCompression::None);
         assert!(incremental.contains(", INCREMENTAL true"), "{incremental}");
         assert!(command.starts_with("BASE_BACKUP (LABEL 'it''s', "), "{command}");
         for part in ["WAL true", "WAIT false", "MANIFEST 'yes'", "MANIFEST_CHECKSUMS 'CRC32C'", "MAX_RATE 32"] {
