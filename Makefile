@@ -309,7 +309,8 @@ e2e-publish: release build ## Publishes the release build to a registry beside t
 e2e-versions: ## Runs a part of the tests with PostgreSQL 15 and 18 on the cluster that is up; T=name some.
 	@for version in 15 18; do $(MAKE) e2e VERSION=$$version T="$(or $(T),$(OF_EACH_VERSION))"; done
 
-# FROM=commit names an earlier pgherd: e2e-upgrade begins with it, and faults and bench-failover run it instead of this one.
+# FROM=commit names an earlier pgherd: e2e-upgrade begins with it, faults and bench-failover run it instead of this one,
+# and bench-backup runs it beside this one.
 FROM :=
 PROFILE :=
 EARLIER = $(IMAGES)/earlier/$(shell git rev-parse --verify --quiet --short=12 '$(FROM)^{commit}')$(if $(PROFILE),-$(PROFILE))
@@ -335,18 +336,19 @@ faults-short: ## Injects a selection of faults: seconds without writes are noted
 
 .PHONY: bench-failover
 bench-failover: PROFILE := release
-bench-failover: image release former minio $(if $(FROM),earlier) ## Measures failovers, rollouts and an upgrade on the cluster that is up: RUNS=n (20) of each; T=name some.
+bench-failover: image release former minio version $(if $(FROM),earlier) ## Measures failovers, rollouts and an upgrade on the cluster that is up: RUNS=n (20) of each; T=name some.
 	@$(MAKE) load LOADED="$(IMAGES)/postgres-1[57].tar $(IMAGES)/toolbox-17.tar $(TARGET)/images/pgherd-e2e.tar $(TARGET)/images/release/pgherd.tar"
-	@$(STEP) "failover benchmark" $(LOCAL) env PGHERD_E2E_PROFILE=release $(WITH_EARLIER) $(BUILT)/bench-failover $(if $(RUNS),--runs $(RUNS)) $(T)
+	@$(STEP) "failover benchmark" $(LOCAL) env PGHERD_E2E_PROFILE=release PGHERD_E2E_POSTGRES=$(VERSION) $(WITH_EARLIER) $(BUILT)/bench-failover $(if $(RUNS),--runs $(RUNS)) $(T)
 
 .PHONY: bench-defaults
 bench-defaults: ## Measures the settings that fit an instance beside PostgreSQL's own, without Kubernetes: ROUNDS=n (4).
 	@$(STEP) "defaults benchmark" env $(if $(ROUNDS),ROUNDS=$(ROUNDS)) e2e/bench/defaults/run.sh
 
 .PHONY: bench-backup
-bench-backup: test-packages release ## Measures backups beside other tools', without Kubernetes: GIB=n (3), RUNS=n (2); T=name some.
+bench-backup: PROFILE := release
+bench-backup: test-packages release $(if $(FROM),earlier) ## Measures backups beside other tools', without Kubernetes: GIB=n (3), RUNS=n (2); T=name some.
 	@$(STEP) "cargo build --release" cargo build --release --locked --package pgherd --package pgherd-e2e --bin bench-backup
-	@$(STEP) "backup benchmark" e2e/bench/backup/run.sh $(RELEASED)/bench-backup $(or $(PGHERD),$(RELEASED)/pgherd) \
+	@$(STEP) "backup benchmark" env $(WITH_EARLIER) e2e/bench/backup/run.sh $(RELEASED)/bench-backup $(or $(PGHERD),$(RELEASED)/pgherd) \
 	  $(if $(GIB),--gib $(GIB)) $(if $(RUNS),--runs $(RUNS)) $(T)
 
 .PHONY: bench-scale

@@ -10,7 +10,7 @@ use crate::{
     levels::Levels,
     load::Disturbance,
     meter::Cost,
-    peers::{PEERS, PGHERD, PGHERD_LOCAL, Peer},
+    peers::{COMPARED, Peer},
 };
 
 /// All of it.
@@ -64,11 +64,12 @@ impl Machine {
     }
 }
 
-/// One set of data.
+/// One set of data, over one link.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct SetFigures {
     pub(crate) set: &'static str,
+    pub(crate) link: &'static str,
     /// Of the data directory without WAL; MB/s are of these.
     pub(crate) bytes: u64,
     pub(crate) files: u64,
@@ -108,8 +109,8 @@ pub(crate) struct Summary {
 #[derive(Debug, Serialize)]
 pub(crate) struct Ratio {
     pub(crate) what: &'static str,
-    pub(crate) against: &'static str,
     pub(crate) name: &'static str,
+    pub(crate) against: &'static str,
     pub(crate) ratio: f64,
 }
 
@@ -128,6 +129,8 @@ fn median_cost(costs: &[Cost]) -> Option<Cost> {
         client_cpu_seconds: of(|cost| cost.client_cpu_seconds)?,
         postgres_cpu_seconds: of(|cost| cost.postgres_cpu_seconds)?,
         store_cpu_seconds: of(|cost| cost.store_cpu_seconds)?,
+        instance_cpu_seconds: of(|cost| cost.instance_cpu_seconds)?,
+        wire_bytes: costs.iter().map(|cost| cost.wire_bytes).max()?,
         peak_resident_bytes: costs.iter().map(|cost| cost.peak_resident_bytes).max()?,
     })
 }
@@ -162,22 +165,14 @@ impl SetFigures {
         &mut self.rows[at]
     }
 
-    /// pgherd against the fastest peer, and against the lowest ceiling: restores with what is left to write.
+    /// Divides the medians of the pairs in [`COMPARED`]. A restore includes what was left to write.
     pub(crate) fn compute_ratios(&mut self) {
         self.ratios.clear();
         for (what, restore) in [("backup", false), ("restore", true)] {
-            let seconds: Vec<_> = self.rows.iter().filter_map(|row| Some((row.name, row.seconds(restore)?))).collect();
-            let Some((_, own)) = seconds.iter().find(|(name, _)| *name == PGHERD) else { continue };
-            let is_ceiling = |name: &str| PEERS.iter().any(|peer| peer.name == name && peer.is_ceiling());
-            let (ceilings, peers): (Vec<_>, Vec<_>) = seconds.iter().partition(|(name, _)| is_ceiling(name));
-            let others = peers.into_iter().filter(|(name, _)| ![PGHERD, PGHERD_LOCAL].contains(name));
-            let best = others.min_by(|a, b| a.1.total_cmp(&b.1));
-            let lowest = ceilings.into_iter().max_by(|a, b| a.1.total_cmp(&b.1));
-            let ratios = [("the fastest peer", best), ("the lowest ceiling", lowest)];
-            self.ratios.extend(ratios.into_iter().filter_map(|(against, other)| {
-                let (name, seconds) = other?;
-                Some(Ratio { what, against, name, ratio: own / seconds })
-            }));
+            let seconds = |name| self.rows.iter().find(|row| row.name == name)?.seconds(restore);
+            let divide =
+                |(name, against)| Some(Ratio { what, name, against, ratio: seconds(name)? / seconds(against)? });
+            self.ratios.extend(COMPARED.into_iter().filter_map(divide));
         }
     }
 }
@@ -209,17 +204,11 @@ mod tests {
     }
 
     #[test]
-    fn pgherd_stands_against_the_fastest_peer_and_the_slowest_ceiling() {
-        let rows = vec![
-            row(PGHERD, &[10.0]),
-            row("barman", &[40.0]),
-            row("pgbackrest", &[9.0, 11.0, 20.0]),
-            row("ceiling-stream", &[4.0]),
-            row("ceiling-codec", &[8.0]),
-        ];
-        let mut set = SetFigures { set: "tables", bytes: 0, files: 0, rows, ratios: Vec::new() };
+    fn only_pairs_that_were_both_measured_get_a_ratio() {
+        let rows = vec![row("pgherd", &[10.0]), row("barman", &[40.0]), row("pgbackrest", &[9.0, 11.0, 20.0])];
+        let mut set = SetFigures { set: "tables", link: "", bytes: 0, files: 0, rows, ratios: Vec::new() };
         set.compute_ratios();
-        let ratios: Vec<_> = set.ratios.iter().map(|ratio| (ratio.what, ratio.name, ratio.ratio)).collect();
-        assert_eq!(ratios, [("backup", "pgbackrest", 10.0 / 11.0), ("backup", "ceiling-codec", 10.0 / 8.0)]);
+        let ratios: Vec<_> = set.ratios.iter().map(|ratio| (ratio.what, ratio.against, ratio.ratio)).collect();
+        assert_eq!(ratios, [("backup", "pgbackrest", 10.0 / 11.0)]);
     }
 }

@@ -3,15 +3,15 @@
 
 use pgherd_e2e::Result;
 use serde::Serialize;
-use tokio::process::Command;
 
 use crate::{
     figures::{Row, Run},
+    link::limit_sending,
     peers::Peer,
-    place::Place,
+    place::{Host, Place},
 };
 
-/// The stores, with the speed of the line to the slow one. All else that uses the line is silent: PostgreSQL has a unix socket.
+/// The stores, with the speed of the line to the slow one. Only what the Job sends is limited.
 const STORES: [(&str, Option<&str>); 2] = [("slower than the server", Some("200mbit")), ("faster", None)];
 /// What is compared, with the argument of `--level`.
 const LEVELS: [(&str, &str); 5] =
@@ -28,10 +28,7 @@ pub(crate) struct Levels {
 pub(crate) async fn measure_levels(place: &Place, peer: &Peer, runs: u32) -> Result<Vec<Levels>> {
     let mut figures = Vec::new();
     for (store, rate) in STORES {
-        if let Some(rate) = rate {
-            limit_line(&["replace", "dev", "lo", "root", "tbf", "rate", rate, "burst", "1mb", "latency", "200ms"])
-                .await?;
-        }
+        limit_sending(Host::Job, rate).await?;
         let mut rows: Vec<Row> = LEVELS.iter().map(|(name, _)| Row { name, runs: Vec::new() }).collect();
         for _ in 0..runs {
             for (row, (name, level)) in rows.iter_mut().zip(LEVELS) {
@@ -42,15 +39,8 @@ pub(crate) async fn measure_levels(place: &Place, peer: &Peer, runs: u32) -> Res
                 row.runs.push(Run { backup: Some(backup), stored_bytes, ..Run::default() });
             }
         }
-        if rate.is_some() {
-            limit_line(&["del", "dev", "lo", "root"]).await?;
-        }
         figures.push(Levels { store, rows });
     }
+    limit_sending(Host::Job, None).await?;
     Ok(figures)
-}
-
-async fn limit_line(arguments: &[&str]) -> Result<()> {
-    let status = Command::new("tc").arg("qdisc").args(arguments).status().await?;
-    if status.success() { Ok(()) } else { Err(format!("tc qdisc {}: {status}", arguments.join(" ")).into()) }
 }

@@ -6,8 +6,10 @@
 
 mod archiving;
 mod compare;
+mod copy;
 mod figures;
 mod levels;
+mod link;
 mod load;
 mod meter;
 mod peers;
@@ -21,6 +23,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use figures::{Figures, Machine, Run, SetFigures};
+use link::Link;
 use peers::{NOT_MEASURED, PEERS, PGHERD, Peer};
 use pgherd_e2e::Result;
 use place::{Place, Side};
@@ -43,13 +46,17 @@ enum Command {
     Run(RunArgs),
     /// Stands in for pgherd's agent.
     StandIn(StandInArgs),
+    /// Copies the instance into a folder, as the agent of a new replica does.
+    Copy { target: PathBuf },
 }
 
 /// What is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum Part {
-    /// Backups and restores.
+    /// Backups.
     Backup,
+    /// A restore of each of these backups, and copies of the instance.
+    Restore,
     /// WAL archiving, on the first set of data.
     Archiving,
     /// Backups beside a pgbench, on the first set of data.
@@ -79,10 +86,13 @@ struct RunArgs {
     #[arg(long, default_value_t = 2)]
     runs: u32,
     /// Sets of data.
-    #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Set::Tables, Set::Random, Set::Small])]
+    #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Set::Tables, Set::Shop, Set::Random, Set::Small])]
     data: Vec<Set>,
+    /// Speeds of the network. A limit is tried only on the sets tables and shop.
+    #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Link::Unlimited, Link::Gigabit])]
+    links: Vec<Link>,
     /// What to measure.
-    #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Part::Backup, Part::Archiving, Part::Load])]
+    #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Part::Backup, Part::Restore, Part::Archiving, Part::Load])]
     parts: Vec<Part>,
     /// kB/s that a backup beside a load is held to.
     #[arg(long, default_value_t = 100_000)]
@@ -104,6 +114,7 @@ async fn main() -> Result<()> {
     match Cli::parse().command {
         Command::Run(args) => run(&args).await,
         Command::StandIn(args) => stand_in::serve(args).await,
+        Command::Copy { target } => copy::copy_instance(&target).await,
     }
 }
 
@@ -149,27 +160,15 @@ async fn measure_set(place: &Place, args: &RunArgs, set: Set, here: &[&Peer], fi
     set.fill(place, &server, args.gib).await?;
     let (bytes, files) = sets::size_of(&place.work("data"))?;
     println!("{}: {} MB in {files} files", set.name(), bytes / 1_000_000);
-    let is_first = figures.sets.is_empty();
-    figures.sets.push(SetFigures { set: set.name(), bytes, files, rows: Vec::new(), ratios: Vec::new() });
-    let mut stored = bytes;
-    for number in 1..=args.runs {
-        for peer in here.iter().filter(|_| args.parts.contains(&Part::Backup)) {
-            let mut run = Run::default();
-            let result = measure_peer(place, &server, peer, stored, number == 1, &mut run).await;
-            if peer.name == PGHERD && run.stored_bytes > 0 {
-                stored = run.stored_bytes;
-            }
-            let what = format!("{} {} {number}/{}", set.name(), peer.name, args.runs);
-            println!("{what}: {}", result.as_ref().map_or_else(ToString::to_string, |()| describe(&run)));
-            if let Err(error) = result {
-                figures.failures.push(format!("{what}: {error}"));
-            }
-            if let Some(figures) = figures.sets.last_mut() {
-                figures.row(peer).runs.push(run);
-            }
-            figures.keep(&args.out)?;
-        }
+    let is_first = args.data.first() == Some(&set);
+    let is_tried = |link: &&Link| **link == Link::Unlimited || matches!(set, Set::Tables | Set::Shop);
+    for link in args.links.iter().filter(is_tried).filter(|_| args.parts.contains(&Part::Backup)) {
+        let (set, rows, ratios) = (set.name(), Vec::new(), Vec::new());
+        figures.sets.push(SetFigures { set, link: link.name(), bytes, files, rows, ratios });
+        link.apply().await?;
+        take_turns(place, args, &server, here, figures).await?;
     }
+    Link::Unlimited.apply().await?;
     if is_first && args.parts.contains(&Part::Archiving) {
         let wanted = |peer: &Peer| here.iter().any(|here| here.name == peer.name);
         let segments = (SEGMENTS * args.gib).max(8.0) as u64;
@@ -197,16 +196,50 @@ async fn measure_set(place: &Place, args: &RunArgs, set: Set, here: &[&Peer], fi
     server.remove().await
 }
 
-/// One backup and one restore.
-async fn measure_peer(
+/// Each peer runs once, and then all run again, so that a change of the machine's speed affects them all. Fills the last set of the figures.
+async fn take_turns(
     place: &Place,
+    args: &RunArgs,
     server: &Server<'_>,
-    peer: &Peer,
-    stored: u64,
-    first: bool,
-    run: &mut Run,
+    here: &[&Peer],
+    figures: &mut Figures,
 ) -> Result<()> {
-    let measured = back_up_and_restore(place, server, peer, stored, first, run).await;
+    let restores = args.parts.contains(&Part::Restore);
+    let mut stored = figures.sets.last().map_or(0, |set| set.bytes);
+    for number in 1..=args.runs {
+        for peer in here.iter().filter(|peer| peer.backs_up || restores) {
+            let mut run = Run::default();
+            let turn = Turn { stored, restores, compares: number == 1 };
+            let result = measure_peer(place, server, peer, turn, &mut run).await;
+            if peer.name == PGHERD && run.stored_bytes > 0 {
+                stored = run.stored_bytes;
+            }
+            let set = figures.sets.last_mut().ok_or("no set of data was begun")?;
+            let what = format!("{}, {}, {} {number}/{}", set.set, set.link, peer.name, args.runs);
+            println!("{what}: {}", result.as_ref().map_or_else(ToString::to_string, |()| describe(&run)));
+            set.row(peer).runs.push(run);
+            if let Err(error) = result {
+                figures.failures.push(format!("{what}: {error}"));
+            }
+            figures.keep(&args.out)?;
+        }
+    }
+    Ok(())
+}
+
+/// What a peer does in one turn.
+#[derive(Clone, Copy)]
+struct Turn {
+    /// The size of pgherd's backup in the store.
+    stored: u64,
+    restores: bool,
+    /// The restored files are compared with the original ones.
+    compares: bool,
+}
+
+/// One backup and one restore.
+async fn measure_peer(place: &Place, server: &Server<'_>, peer: &Peer, turn: Turn, run: &mut Run) -> Result<()> {
+    let measured = back_up_and_restore(place, server, peer, turn, run).await;
     // The next one finds nothing of it, whatever came of it.
     server.set_archive_command("/bin/true").await?;
     if peer.backs_up {
@@ -220,24 +253,23 @@ async fn back_up_and_restore(
     place: &Place,
     server: &Server<'_>,
     peer: &Peer,
-    stored: u64,
-    first: bool,
+    Turn { stored, restores, compares }: Turn,
     run: &mut Run,
 ) -> Result<()> {
     peer.call(place, "prepare").await?;
     server.set_archive_command(&peer.call(place, "archive_command").await?).await?;
     let variables = [format!("STORED={stored}"), "RESTORED=/work/restored".to_owned()];
     sync(place, "/work").await?;
+    warm(place).await?;
     if peer.backs_up {
-        warm(place).await?;
         run.backup = Some(peer.measure(place, "backup", &variables).await?);
         run.stored_bytes = peer.stored_bytes(place).await?;
         sync(place, "/work").await?;
     }
-    if peer.restores {
+    if peer.restores && restores {
         run.restore = Some(peer.measure(place, "restore", &variables).await?);
         run.sync_seconds = Some(sync(place, "/work/restored").await?);
-        if first {
+        if compares {
             run.verified = Some(compare::compare(place).await?);
         }
     }

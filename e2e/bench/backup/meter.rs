@@ -8,7 +8,10 @@ use std::{
 use pgherd_e2e::Result;
 use serde::Serialize;
 
-use crate::place::{Place, Side, last_lines};
+use crate::{
+    link::bytes_from_instance,
+    place::{Place, Side, last_lines},
+};
 
 /// How often memory is looked at.
 const LOOK: Duration = Duration::from_millis(20);
@@ -21,12 +24,18 @@ pub(crate) struct Cost {
     pub(crate) client_cpu_seconds: f64,
     pub(crate) postgres_cpu_seconds: f64,
     pub(crate) store_cpu_seconds: f64,
+    /// PostgreSQL's, and the tool's if it runs beside PostgreSQL.
+    pub(crate) instance_cpu_seconds: f64,
+    /// What the instance has sent.
+    pub(crate) wire_bytes: u64,
     pub(crate) peak_resident_bytes: u64,
 }
 
-/// CPU seconds of each side.
+/// CPU seconds of each side, and the bytes that the instance has sent.
 struct Account {
+    wire_bytes: u64,
     client: f64,
+    job: f64,
     postgres: f64,
     store: f64,
 }
@@ -34,6 +43,8 @@ struct Account {
 impl Account {
     fn read(place: &Place) -> Result<Self> {
         Ok(Self {
+            wire_bytes: bytes_from_instance()?,
+            job: place.cpu_seconds(Side::Job)?,
             client: place.cpu_seconds(Side::Client)?,
             postgres: place.cpu_seconds(Side::Postgres)?,
             store: place.cpu_seconds(Side::Store)?,
@@ -56,7 +67,8 @@ impl<'a> Meter<'a> {
 
     /// Looks at the memory now.
     pub(crate) fn look(&mut self) -> Result<()> {
-        self.peak_resident_bytes = self.peak_resident_bytes.max(self.place.resident_bytes(Side::Client)?);
+        let resident = self.place.resident_bytes(Side::Client)? + self.place.resident_bytes(Side::Job)?;
+        self.peak_resident_bytes = self.peak_resident_bytes.max(resident);
         Ok(())
     }
 
@@ -64,21 +76,24 @@ impl<'a> Meter<'a> {
     pub(crate) fn stop(self) -> Result<Cost> {
         let seconds = self.begun.elapsed().as_secs_f64();
         let after = Account::read(self.place)?;
+        let (beside, postgres) = (after.client - self.before.client, after.postgres - self.before.postgres);
         Ok(Cost {
             seconds,
-            client_cpu_seconds: after.client - self.before.client,
-            postgres_cpu_seconds: after.postgres - self.before.postgres,
+            client_cpu_seconds: beside + after.job - self.before.job,
+            postgres_cpu_seconds: postgres,
+            instance_cpu_seconds: beside + postgres,
+            wire_bytes: after.wire_bytes - self.before.wire_bytes,
             store_cpu_seconds: after.store - self.before.store,
             peak_resident_bytes: self.peak_resident_bytes,
         })
     }
 }
 
-/// Runs a program on the client's account and measures it. All it says goes to `/work/log/client.log`, whose end is in the error.
-pub(crate) async fn measure(place: &Place, program: &[&str]) -> Result<Cost> {
+/// Runs a program on a side's account and measures it. All it says goes to `/work/log/client.log`, whose end is in the error.
+pub(crate) async fn measure(place: &Place, side: Side, program: &[&str]) -> Result<Cost> {
     let log = place.work("log/client.log");
     let file = std::fs::File::create(&log)?;
-    let mut command = place.command(Side::Client, program);
+    let mut command = place.command(side, program);
     command.stdout(Stdio::from(file.try_clone()?)).stderr(Stdio::from(file));
     let mut meter = Meter::start(place)?;
     let mut child = command.spawn()?;

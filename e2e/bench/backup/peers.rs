@@ -15,6 +15,8 @@ pub(crate) struct Peer {
     program: &'static str,
     pub(crate) backs_up: bool,
     pub(crate) restores: bool,
+    /// Where it runs. A tool that reads the data directory has to run beside PostgreSQL.
+    side: Side,
     /// Whether it is measured beside a load.
     pub(crate) loaded: bool,
     /// What it is held back by there.
@@ -22,11 +24,21 @@ pub(crate) struct Peer {
 }
 
 const fn peer(name: &'static str, program: &'static str) -> Peer {
-    Peer { name, program, backs_up: true, restores: true, loaded: false, limit: "" }
+    Peer { name, program, backs_up: true, restores: true, side: Side::Client, loaded: false, limit: "" }
 }
 
 const fn ceiling(name: &'static str, program: &'static str, restores: bool) -> Peer {
     Peer { backs_up: !restores, restores, ..peer(name, program) }
+}
+
+/// It asks the server for the data, over the network and with TLS.
+const fn streaming(peer: Peer) -> Peer {
+    Peer { side: Side::Job, ..peer }
+}
+
+/// It builds a new replica from the instance, which is measured like a restore.
+const fn copying(name: &'static str, program: &'static str) -> Peer {
+    Peer { backs_up: false, ..streaming(peer(name, program)) }
 }
 
 const fn loaded(peer: Peer, limit: &'static str) -> Peer {
@@ -38,19 +50,34 @@ pub(crate) const PGHERD: &str = "pgherd";
 pub(crate) const PGHERD_LOCAL: &str = "pgherd-local";
 
 /// In the order in which they take turns; pgherd is first, since a ceiling takes the size of its backup.
-pub(crate) const PEERS: [Peer; 12] = [
-    loaded(peer(PGHERD, "pgherd"), "the server (MAX_RATE)"),
+pub(crate) const PEERS: [Peer; 16] = [
+    loaded(streaming(peer(PGHERD, "pgherd")), "the server (MAX_RATE)"),
     loaded(peer(PGHERD_LOCAL, "pgherd"), "itself, while it reads"),
-    peer("basebackup-gzip", "pg_basebackup"),
-    peer("basebackup-server-zstd", "pg_basebackup"),
-    loaded(peer("basebackup-zstd", "pg_basebackup"), "the server (MAX_RATE)"),
+    streaming(peer("earlier", "pgherd-earlier")),
+    peer("earlier-local", "pgherd-earlier"),
+    streaming(peer("basebackup-gzip", "pg_basebackup")),
+    streaming(peer("basebackup-server-zstd", "pg_basebackup")),
+    loaded(streaming(peer("basebackup-zstd", "pg_basebackup")), "the server (MAX_RATE)"),
     loaded(peer("pgbackrest", "pgbackrest"), "nothing: it knows no limit"),
     loaded(peer("barman", "barman-cloud-backup"), "the upload, of compressed bytes"),
-    loaded(peer("wal-rus", "walrus"), "nothing"),
-    ceiling("ceiling-stream", "pg_basebackup", false),
+    loaded(streaming(peer("wal-rus", "walrus")), "nothing"),
+    copying("pgherd-copy", "bench-backup"),
+    copying("basebackup-copy", "pg_basebackup"),
+    streaming(ceiling("ceiling-stream", "pg_basebackup", false)),
     ceiling("ceiling-codec", "zstd", false),
     ceiling("ceiling-store", "mc", false),
     ceiling("ceiling-disk", "cp", true),
+];
+
+/// Whose times are divided by whose, where both were measured.
+pub(crate) const COMPARED: [(&str, &str); 7] = [
+    (PGHERD, "pgbackrest"),
+    (PGHERD, "basebackup-server-zstd"),
+    (PGHERD, "earlier"),
+    (PGHERD_LOCAL, "pgbackrest"),
+    (PGHERD_LOCAL, "basebackup-server-zstd"),
+    (PGHERD_LOCAL, "earlier-local"),
+    ("pgherd-copy", "basebackup-copy"),
 ];
 
 /// Who would belong here and is not measured, and why.
@@ -60,10 +87,6 @@ pub(crate) const NOT_MEASURED: [(&str, &str); 1] = [(
 )];
 
 impl Peer {
-    pub(crate) fn is_ceiling(&self) -> bool {
-        self.name.starts_with("ceiling-")
-    }
-
     /// The version, or why it is not here.
     pub(crate) async fn observe(&self, place: &Place) -> std::result::Result<String, String> {
         let found = place.run(Side::Other, &["sh", "-c", &format!("command -v {}", self.program)]).await;
@@ -83,9 +106,10 @@ impl Peer {
     /// Runs one of its functions on the client's account.
     pub(crate) async fn measure(&self, place: &Place, function: &str, variables: &[String]) -> Result<Cost> {
         let mut program = vec!["env"];
+        program.extend((self.side == Side::Job).then_some("PGHOST=instance"));
         program.extend(variables.iter().map(String::as_str));
         program.extend(["bash", "/opt/peers/call.sh", self.name, function]);
-        measure(place, &program).await
+        measure(place, self.side, &program).await
     }
 
     /// Bytes that it has in the store.

@@ -12,13 +12,17 @@ use tokio::process::Command;
 
 /// User and group of all programs inside.
 const USER: &str = "--userspec=999:999";
+/// Where `run.sh` keeps the network namespaces. The benchmark has a mount of its own there.
+const NETWORKS: &str = "/run";
 const PATH: &str = "/work/bin:/usr/local/bin:/usr/lib/postgresql/17/bin:/usr/bin:/bin:/usr/sbin:/sbin:/opt/bin";
 
 /// Whose CPU time it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Side {
-    /// The tool that is measured, with all its children.
+    /// The tool that is measured, with all its children, when it runs beside PostgreSQL.
     Client,
+    /// The same, when it runs on a host of its own.
+    Job,
     /// PostgreSQL, with its walsenders and its archive_command.
     Postgres,
     /// MinIO.
@@ -28,15 +32,47 @@ pub(crate) enum Side {
 }
 
 impl Side {
-    const ALL: [Self; 4] = [Self::Client, Self::Postgres, Self::Store, Self::Other];
+    const ALL: [Self; 5] = [Self::Client, Self::Job, Self::Postgres, Self::Store, Self::Other];
 
     fn name(self) -> &'static str {
         match self {
             Self::Client => "client",
+            Self::Job => "job",
             Self::Postgres => "postgres",
             Self::Store => "store",
             Self::Other => "other",
         }
+    }
+
+    fn host(self) -> Host {
+        match self {
+            Self::Client | Self::Postgres => Host::Instance,
+            Self::Job => Host::Job,
+            Self::Store | Self::Other => Host::Store,
+        }
+    }
+}
+
+/// A network namespace that `run.sh` has made. All of them share the processors and the files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Host {
+    Instance,
+    Job,
+    Store,
+}
+
+impl Host {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Instance => "instance",
+            Self::Job => "job",
+            Self::Store => "store",
+        }
+    }
+
+    /// The argument with which `nsenter` runs a program there.
+    pub(crate) fn nsenter_flag(self) -> String {
+        format!("--net={NETWORKS}/{}", self.name())
     }
 }
 
@@ -72,6 +108,7 @@ impl Place {
         let mut command = Command::new("sh");
         command.args(["-c", r#"echo $$ >"$1" && shift && exec "$@""#, "sh"]);
         command.arg(self.groups.join(side.name()).join("cgroup.procs"));
+        command.arg("nsenter").arg(side.host().nsenter_flag());
         command.args(["chroot", USER]).arg(&self.root).args(program);
         command.env_clear().env("PATH", PATH).env("HOME", "/work/home").env("LANG", "C.UTF-8");
         command.current_dir("/").stdin(Stdio::null()).kill_on_drop(true);

@@ -6,10 +6,41 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../../cluster/lib.sh"
 BENCH=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 OUT=$(cd "$HERE/../.." && pwd)/target/bench
+# As in place.rs.
+NETWORKS=/run
+
+# add_host NAME SUBNET : a network namespace, joined to this one by a link that has the host's name on this side.
+add_host() {
+  local namespace=$NETWORKS/$1
+  touch "$namespace"
+  unshare --net="$namespace" true
+  ip link add "$1" type veth peer name eth0 netns "$namespace"
+  ip address add "$2.1/24" dev "$1"
+  ip link set "$1" up
+  nsenter --net="$namespace" ip -batch - <<END
+link set lo up
+address add $2.2/24 dev eth0
+link set eth0 up
+route add default via $2.1
+END
+  echo "$2.2 $1" >>"$NETWORKS/hosts"
+}
+
+# The store runs in this namespace, which also routes between the instance and the Job.
+network() {
+  mount -t tmpfs tmpfs "$NETWORKS"
+  touch "$NETWORKS/store"
+  mount --bind /proc/self/ns/net "$NETWORKS/store"
+  ip link set lo up
+  echo 1 >/proc/sys/net/ipv4/ip_forward
+  printf '127.0.0.1 localhost\n10.0.1.1 store\n' >"$NETWORKS/hosts"
+  add_host instance 10.0.1
+  add_host job 10.0.2
+  mount --bind "$NETWORKS/hosts" "$ROOT/etc/hosts"
+}
 
 # Inside the namespaces, as their first process.
 inside() {
-  ip link set lo up
   mount --bind "$BIN" "$ROOT/opt/bin"
   mount --bind "$BENCH/peers" "$ROOT/opt/peers"
   mount --bind "$WORK" "$ROOT/work"
@@ -18,20 +49,21 @@ inside() {
   mount -t tmpfs tmpfs "$ROOT/tmp"
   mount -t tmpfs tmpfs "$ROOT/run"
   chmod 1777 "$ROOT/tmp" "$ROOT/run"
+  network
   exec "$WORK/bin/bench-backup" run --root "$ROOT" --groups "$GROUPS_DIR" --out "$OUT" --pgherd "$PGHERD" "$@"
 }
 
 random() { head -c "$1" /dev/urandom | od -An -tx1 | tr -d ' \n'; }
 
-# A private CA and MinIO's certificate.
+# A private CA, and one certificate for MinIO and PostgreSQL.
 certificates() {
   (
     cd "$WORK/tls"
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 30 -subj /CN=bench-ca -keyout ca.key -out ca.crt
-    openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost -keyout private.key -out tls.csr
+    openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=store -keyout private.key -out tls.csr
     openssl x509 -req -in tls.csr -CA ca.crt -CAkey ca.key -CAcreateserial -days 30 -out public.crt \
-      -extfile <(printf 'subjectAltName=DNS:localhost,IP:127.0.0.1\nextendedKeyUsage=serverAuth\n')
-  ) 2>"$WORK/log/openssl.log" || die "making MinIO's certificate failed: $(cat "$WORK/log/openssl.log")"
+      -extfile <(printf 'subjectAltName=DNS:store,DNS:instance\nextendedKeyUsage=serverAuth\n')
+  ) 2>"$WORK/log/openssl.log" || die "making the servers' certificate failed: $(cat "$WORK/log/openssl.log")"
 }
 
 # Every tool reads the same random credentials from the file that it knows.
@@ -44,13 +76,13 @@ configure() {
   printf '[default]\naws_access_key_id = %s\naws_secret_access_key = %s\n' "$user" "$secret" >"$WORK/keys/aws"
   cp "$WORK/tls/ca.crt" "$WORK/mc/certs/CAs/"
   cat >"$WORK/mc/config.json" <<END
-{"version": "10", "aliases": {"store": {"url": "https://localhost:9000", "accessKey": "$user", "secretKey": "$secret",
+{"version": "10", "aliases": {"store": {"url": "https://store:9000", "accessKey": "$user", "secretKey": "$secret",
  "api": "s3v4", "path": "on"}}}
 END
   local name
-  for name in pgherd pgherd-local; do
+  for name in pgherd pgherd-local earlier earlier-local; do
     cat >"$WORK/keys/$name.json" <<END
-{"store": {"endpoint": "https://localhost:9000", "bucket": "backups", "prefix": "$name", "pathStyle": true,
+{"store": {"endpoint": "https://store:9000", "bucket": "backups", "prefix": "$name", "pathStyle": true,
  "credentialsDir": "/work/keys", "caFile": "/work/tls/ca.crt"}, "cluster": "bench", "systemId": "", "backupId": ""}
 END
   done
@@ -59,7 +91,7 @@ END
 repo1-type=s3
 repo1-path=/pgbackrest
 repo1-s3-bucket=backups
-repo1-s3-endpoint=localhost
+repo1-s3-endpoint=store
 repo1-storage-port=9000
 repo1-storage-ca-file=/work/tls/ca.crt
 repo1-s3-uri-style=path
@@ -90,6 +122,7 @@ prepare() {
   install -m 0755 "$1" "$WORK/bin/bench-backup"
   # As e2e/images/pgherd/build.sh packs it.
   strip --strip-debug -o "$WORK/bin/pgherd" "$2"
+  if [ -n "${PGHERD_E2E_EARLIER:-}" ]; then strip --strip-debug -o "$WORK/bin/pgherd-earlier" "$PGHERD_E2E_EARLIER/pgherd"; fi
   certificates
   configure
   chown -R 999:999 "$WORK"

@@ -1,6 +1,6 @@
-//! The two servers: MinIO with TLS, and PostgreSQL on a unix socket.
+//! The two servers: MinIO and PostgreSQL, both with TLS. PostgreSQL also has a unix socket.
 
-use std::{fs, process::Stdio, time::Duration};
+use std::{fs, io::Write, process::Stdio, time::Duration};
 
 use pgherd_e2e::{
     Result,
@@ -14,15 +14,18 @@ use crate::{
 };
 
 const START: Duration = Duration::from_secs(60);
-/// All defaults but these: no network; page checksums, as pgherd has them; no autovacuum, so that the data stands still while it is
+/// All defaults but these: TLS; page checksums, as pgherd has them; no autovacuum, so that the data stands still while it is
 /// copied and compared.
-const INITDB: [&str; 11] = [
+const INITDB: [&str; 14] = [
     "initdb",
     "--pgdata=/work/data",
     "--username=postgres",
     "--auth=trust",
     "--data-checksums",
-    "--set=listen_addresses=",
+    "--set=listen_addresses=*",
+    "--set=ssl=on",
+    "--set=ssl_cert_file=/work/tls/public.crt",
+    "--set=ssl_key_file=/work/tls/private.key",
     "--set=unix_socket_directories=/work/run",
     "--set=autovacuum=off",
     "--set=shared_buffers=256MB",
@@ -33,7 +36,7 @@ const INITDB: [&str; 11] = [
 /// Starts MinIO with one empty bucket.
 pub(crate) async fn start_store(place: &Place) -> Result<Child> {
     let log = fs::File::create(place.work("log/minio.log"))?;
-    let address = ["--address", "127.0.0.1:9000", "--console-address", "127.0.0.1:9001"];
+    let address = ["--address", ":9000", "--console-address", "127.0.0.1:9001"];
     let mut program = vec!["minio", "server", "--quiet", "--certs-dir", "/work/tls"];
     program.extend(address);
     program.push("/work/store");
@@ -55,6 +58,8 @@ pub(crate) struct Server<'a> {
 impl<'a> Server<'a> {
     pub(crate) async fn create(place: &'a Place) -> Result<Self> {
         place.run(Side::Other, &INITDB).await?;
+        let mut rules = fs::OpenOptions::new().append(true).open(place.work("data/pg_hba.conf"))?;
+        rules.write_all(b"hostssl all,replication all all trust\n")?;
         let log = fs::File::create(place.work("log/postgres.log"))?;
         let mut command = place.command(Side::Postgres, &["postgres", "-D/work/data"]);
         let child = command.stdout(Stdio::from(log.try_clone()?)).stderr(Stdio::from(log)).spawn()?;

@@ -21,6 +21,8 @@ const ORDER: f64 = 133.0;
 const MADE_UP: u64 = 500_000;
 /// So many tables a GiB; with indexes each is three files of 8 to 32 KiB.
 const TABLES: f64 = 1_700.0;
+/// One database of `shop.sql`.
+const SHOP: f64 = 200e6;
 const GIB: f64 = 1_073_741_824.0;
 
 /// A set of data.
@@ -28,6 +30,8 @@ const GIB: f64 = 1_073_741_824.0;
 pub(crate) enum Set {
     /// pgbench's tables, which compress very well.
     Tables,
+    /// Copies of an application's database with JSON, text and indexes, which compresses about 4:1; two thirds of the size.
+    Shop,
     /// Random bytes, which don't compress at all; half the size.
     Random,
     /// Thousands of small tables.
@@ -40,6 +44,7 @@ impl Set {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Tables => "tables",
+            Self::Shop => "shop",
             Self::Random => "random",
             Self::Small => "small",
             Self::Orders => "orders",
@@ -54,6 +59,7 @@ impl Set {
                 let pgbench = ["pgbench", "--initialize", "--quiet", &scale, "-h/work/run", "-Upostgres", "postgres"];
                 place.run(Side::Other, &pgbench).await.map(drop)?;
             }
+            Self::Shop => fill_shops(place, server, whole(gib * GIB * 2.0 / 3.0 / SHOP)).await?,
             Self::Random => {
                 // Not compressed by the server either, which would try.
                 server.sql("CREATE TABLE noise (bytes bytea STORAGE PLAIN)").await?;
@@ -76,6 +82,18 @@ impl Set {
         server.sql("VACUUM (FREEZE, ANALYZE)").await?;
         server.sql("CHECKPOINT").await.map(drop)
     }
+}
+
+/// The copies are too far apart for a compressor to see that they are the same.
+async fn fill_shops(place: &Place, server: &Server<'_>, copies: u64) -> Result<()> {
+    server.sql("CREATE DATABASE shop").await?;
+    fs::write(place.work("shop.sql"), include_str!("shop.sql"))?;
+    let psql = ["psql", "-Xq", "-h/work/run", "-Upostgres", "-vON_ERROR_STOP=1", "-f/work/shop.sql", "shop"];
+    place.run(Side::Other, &psql).await?;
+    for number in 1..copies {
+        server.sql(&format!("CREATE DATABASE shop_{number} TEMPLATE shop STRATEGY FILE_COPY")).await?;
+    }
+    Ok(())
 }
 
 async fn fill_orders(server: &Server<'_>, rows: u64) -> Result<()> {

@@ -67,16 +67,16 @@ fn render_levels(levels: &Levels) -> Vec<String> {
 
 fn render_set(set: &SetFigures) -> Vec<String> {
     let mut lines = vec![
-        format!("\nData \"{}\": {:.0} MB in {} files.\n", set.set, megabytes(set.bytes), set.files),
-        "| | backup s | MB/s | CPU s of tool + PostgreSQL + MinIO | peak MB | stored MB | restore s | with sync | MB/s | \
-         CPU s | peak MB | checked |"
+        format!("\nData \"{}\": {:.0} MB in {} files. Link: {}.\n", set.set, megabytes(set.bytes), set.files, set.link),
+        "| | backup s | MB/s | CPU s of tool + PostgreSQL + MinIO | peak MB | CPU s of the instance | MB sent by it | \
+         stored MB | restore s | with sync | MB/s | CPU s | peak MB | checked |"
             .to_owned(),
-        "|---|---|---|---|---|---|---|---|---|---|---|---|".to_owned(),
+        "|---|---|---|---|---|---|---|---|---|---|---|---|---|---|".to_owned(),
     ];
     lines.extend(set.rows.iter().map(|row| render_row(row, set.bytes)));
     lines.push(String::new());
     lines.extend(set.ratios.iter().map(|ratio| {
-        format!("pgherd's {} takes {:.2} of the time of {}, {}.", ratio.what, ratio.ratio, ratio.against, ratio.name)
+        format!("The {} of {} takes {:.2} of the time of {}.", ratio.what, ratio.name, ratio.ratio, ratio.against)
     }));
     lines
 }
@@ -84,8 +84,11 @@ fn render_set(set: &SetFigures) -> Vec<String> {
 fn render_row(row: &Row, bytes: u64) -> String {
     let summary = row.summarise();
     let backup = summary.backup.map_or_else(
-        || "- | - | - | -".to_owned(),
-        |cost| format!("{} | {}", timing(cost.seconds, bytes), usage(&cost)),
+        || "- | - | - | - | - | -".to_owned(),
+        |cost| {
+            let (instance, sent) = (cost.instance_cpu_seconds, megabytes(cost.wire_bytes));
+            format!("{} | {} | {instance:.1} | {sent:.0}", timing(cost.seconds, bytes), usage(&cost))
+        },
     );
     let stored =
         if summary.stored_bytes > 0 { format!("{:.0}", megabytes(summary.stored_bytes)) } else { "-".to_owned() };
@@ -128,13 +131,14 @@ mod tests {
         let restored =
             Run { restore: Some(cost), sync_seconds: Some(1.0), verified: Some("all".into()), ..Run::default() };
         let row = Row { name: "x", runs: vec![run, restored] };
-        let set = SetFigures { set: "tables", bytes: 60_000_000, files: 3, rows: vec![row], ratios: Vec::new() };
+        let set =
+            SetFigures { set: "tables", link: "", bytes: 60_000_000, files: 3, rows: vec![row], ratios: Vec::new() };
         let lines = render_set(&set);
         let cells = |line: &String| line.matches('|').count();
-        assert_eq!([cells(&lines[1]), cells(&lines[2]), cells(&lines[3])], [13, 13, 13]);
+        assert_eq!([cells(&lines[1]), cells(&lines[2]), cells(&lines[3])], [15, 15, 15]);
         assert_eq!(
             lines[3],
-            "| x | 2.0 | 30 | 0.0 + 0.0 + 0.0 | 40 | 5 | 2.0 | 3.0 | 20 | 0.0 + 0.0 + 0.0 | 40 | all |"
+            "| x | 2.0 | 30 | 0.0 + 0.0 + 0.0 | 40 | 0.0 | 0 | 5 | 2.0 | 3.0 | 20 | 0.0 + 0.0 + 0.0 | 40 | all |"
         );
     }
 }

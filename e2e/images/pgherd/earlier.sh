@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # earlier.sh COMMIT FOLDER : what it takes to install an earlier commit, unless FOLDER has it already:
 #   FOLDER/pgherd-earlier.tar  localhost/pgherd:<name of FOLDER>
+#   FOLDER/pgherd              its program
 #   FOLDER/charts/pgherd       its chart, with its CRDs
 #   FOLDER/values.yaml         its values for the local Kubernetes
 # It shares compiled dependencies with this checkout. PROFILE=release optimises it, for benchmarks.
@@ -19,7 +20,7 @@ adapt_manifests() {
   printf '\n[[bin]]\nname = "pgherd-earlier"\npath = "src/main.rs"\n' >>operator/Cargo.toml
 }
 
-[ ! -s "$OUT/pgherd-earlier.tar" ] || exit 0
+if [ -s "$OUT/pgherd-earlier.tar" ] && [ -x "$OUT/pgherd" ]; then exit 0; fi
 mkdir -p "$OUT"
 TMP=$(mktemp -d "$OUT/.tmp.XXXXXX")
 trap 'rm -rf "$TMP"' EXIT
@@ -33,6 +34,7 @@ git -C "$CHECKOUT" archive --prefix=source/ "$COMMIT" | tar -x -C "$TMP"
   CARGO_INCREMENTAL=0 cargo build "${selection[@]}" --bin pgherd-earlier --target-dir "$target"
 )
 cp -r "$TMP/source/charts" "$OUT/"
+cp "$BUILT/pgherd-earlier" "$OUT/pgherd"
 # A commit without this file has the local images as its chart's defaults.
 values=$TMP/source/e2e/cluster/values.yaml
 if [ -f "$values" ]; then cp "$values" "$OUT/"; else echo '{}' >"$OUT/values.yaml"; fi

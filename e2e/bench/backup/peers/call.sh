@@ -3,9 +3,11 @@
 #   version                                            one line
 #   prepare, backup, restore, archive_command          what each peer has; not all have all of them
 # In the environment: RESTORED (the folder to restore into), RATE (kB/s that the server may be read at, or empty),
-# STORED (bytes that pgherd's backup of this data takes in the store), LEVEL (of compression; only for pgherd).
+# STORED (bytes that pgherd's backup of this data takes in the store), LEVEL (of compression; only for pgherd),
+# PGHOST (the instance's name for a tool on another host, which then connects with TLS).
 set -euo pipefail
-export PGHOST=/work/run PGUSER=postgres PGDATABASE=postgres
+export PGHOST=${PGHOST:-/work/run} PGUSER=postgres PGDATABASE=postgres
+if [[ $PGHOST != /* ]]; then export PGSSLMODE=verify-full PGSSLROOTCERT=/work/tls/ca.crt; fi
 export MC_CONFIG_DIR=/work/mc AWS_SHARED_CREDENTIALS_FILE=/work/keys/aws AWS_CA_BUNDLE=/work/tls/ca.crt
 PEER=$1
 cd /work

@@ -2,6 +2,8 @@
 # pgherd, with its defaults, or with one LEVEL of compression where that is given. A backup carries its WAL, so none is archived beside
 # it; for the archive the benchmark starts a stand-in for the agent.
 version() { pgherd --version; }
-backup() { pgherd backup --location keys/pgherd.json --host "$PGHOST" ${RATE:+--max-rate "$RATE"} ${LEVEL:+--level "$LEVEL"}; }
+backup() {
+  pgherd backup --location keys/pgherd.json --host "$PGHOST" --tls-ca "$PGSSLROOTCERT" ${RATE:+--max-rate "$RATE"} ${LEVEL:+--level "$LEVEL"}
+}
 restore() { pgherd restore --location keys/pgherd.json --target "$RESTORED"; }
 archive_command_agent() { echo 'pgherd archive-wal %p %f'; }

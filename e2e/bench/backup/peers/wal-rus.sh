@@ -3,7 +3,7 @@
 # environment only.
 walrus() (
   . /work/keys/env
-  export SSL_CERT_FILE=/work/tls/ca.crt AWS_ENDPOINT_URL=https://localhost:9000 AWS_S3_FORCE_PATH_STYLE=true AWS_REGION=us-east-1
+  export SSL_CERT_FILE=/work/tls/ca.crt AWS_ENDPOINT_URL=https://store:9000 AWS_S3_FORCE_PATH_STYLE=true AWS_REGION=us-east-1
   export WALG_S3_PREFIX=s3://backups/wal-rus WALG_COMPRESSION_METHOD=zstd
   exec walrus "$@"
 )
