@@ -217,4 +217,8 @@ fn check_routes(world: &World) {
     if routed.len() != 1 || routed.first() != holder.as_ref() {
         world.violate(format!("I10: shop-rw leads to {routed:?}, the holder is {holder:?}"));
     }
+    let service = world.api.get("services", "web", "shop-rw").unwrap_or_default();
+    if routed != world.labelled_primary() || service["spec"]["selector"]["pgherd.dev/role"] != "primary" {
+        world.violate(format!("I10: shop-rw does not follow the role label: {}", service["spec"]["selector"]));
+    }
 }

@@ -100,6 +100,7 @@ fn create_pod(world: &Arc<World>, set: &Value, templates: &[Value], name: &str) 
     }
     let template = &set["spec"]["template"];
     let mut labels = template["metadata"]["labels"].clone();
+    labels["statefulset.kubernetes.io/pod-name"] = json!(name);
     labels["controller-revision-hash"] = set["status"]["updateRevision"].clone();
     let mount =
         |volume: &str| json!({"name": volume, "persistentVolumeClaim": {"claimName": format!("{volume}-{name}")}});

@@ -198,9 +198,21 @@ impl World {
 
     /// Pods that `shop-rw` leads to.
     pub(crate) fn routed(&self) -> Vec<String> {
+        let Some(service) = self.api.get("services", "web", "shop-rw") else { return Vec::new() };
+        self.select(&service["spec"]["selector"])
+    }
+
+    /// Pods that a user's own Service for the primary leads to.
+    pub(crate) fn labelled_primary(&self) -> Vec<String> {
+        self.select(&serde_json::json!({"pgherd.dev/role": "primary"}))
+    }
+
+    fn select(&self, selector: &Value) -> Vec<String> {
+        let has = |pod: &Value, (key, value): (&String, &Value)| pod["metadata"]["labels"][key] == *value;
+        let matches =
+            |pod: &Value| selector.as_object().is_some_and(|wanted| wanted.iter().all(|label| has(pod, label)));
         // A Service leads to a pod that ends only while no other is ready.
-        let is_routed = |pod: &Value| pod["metadata"]["labels"]["pgherd.dev/role"] == "primary" && !is_deleted(pod);
-        self.api.pick("pods", |pod| is_routed(pod).then(|| name_of(pod).to_owned()))
+        self.api.pick("pods", |pod| (matches(pod) && !is_deleted(pod)).then(|| name_of(pod).to_owned()))
     }
 
     pub(crate) fn is_frozen(&self, node: Node) -> bool {
@@ -251,7 +263,7 @@ impl World {
     /// Somebody wrote to the API server (I10).
     pub(crate) fn check_api(&self, by: &str) {
         // An old primary that is down may be called so for a moment beside its successor.
-        let mut serving = self.routed();
+        let mut serving = self.labelled_primary();
         serving.retain(|pod| self.server_of(pod).is_some());
         if serving.len() > 1 && !self.two_leaders.load(Ordering::SeqCst) {
             self.violate(format!("I10: after a write of {by}, clients are led to {}", serving.join(" and ")));

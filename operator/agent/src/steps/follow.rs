@@ -18,7 +18,7 @@ use super::{
     failing,
     replace::{move_aside, remove_aside},
     replay_end::await_replay_end,
-    upstream::{locate, may_follow, meet},
+    upstream::{locate, may_follow, meet, meet_successor},
 };
 use crate::{
     admission::former,
@@ -159,7 +159,7 @@ pub async fn set_upstream(agent: &Agent, register: &Register, upstream: Option<&
         }
     };
     // The primary is being promoted meanwhile, as a rule.
-    let ((session, theirs), ()) = tokio::try_join!(meet(agent, register, &upstream), settled)?;
+    let ((session, theirs), ()) = tokio::try_join!(meet_successor(agent, register, &upstream), settled)?;
     if !may_follow(agent, register, &theirs).await? {
         return Ok(());
     }

@@ -44,14 +44,20 @@ pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError
     local.was_primary = true;
     local.write(&agent.layout.pgdata)?;
     status::show_local(&agent.board, Some(&local), agent.board.status().system_id.as_deref());
-    let session = make_strict(agent, register).await?;
+    let names = synchronous_standby_names(register.quorum_to_apply(), register.term);
+    let session = close_standby(agent, &names).await?;
     // From here on it refuses clients: the Service may lead to it.
     agent.board.set_phase(Phase::Promoting, format!("promotion in term {}", register.term));
     let (admission, generation) = (&agent.server.admission, session.generation());
     admission.begin(generation, register);
-    if !admission.admits(generation) {
-        session.end_clients().await?;
-    }
+    // At once, so that the replicas that come to follow are not among the sessions that are waited for.
+    let end_clients = async {
+        if !admission.admits(generation) {
+            session.end_clients().await?;
+        }
+        Ok(())
+    };
+    tokio::try_join!(end_clients, await_strict(agent, &*session, &names))?;
     if register.sets().any(|set| set.acks == 0)
         && let Some(history) = agent.board.status().history
     {
@@ -88,19 +94,22 @@ pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError
     Ok(())
 }
 
-/// Cuts the replication off and puts the synchronous standbys into effect while the server is still a standby. The session was opened after
-/// the server was told to let no more clients in.
-async fn make_strict(agent: &Agent, register: &Register) -> Result<Box<dyn LocalSession>, StepError> {
-    let names = synchronous_standby_names(register.quorum_to_apply(), register.term);
+/// Tells the standby to cut the replication off, to let no more clients in, and to use these synchronous standbys. The session is opened
+/// after that.
+async fn close_standby(agent: &Agent, names: &str) -> Result<Box<dyn LocalSession>, StepError> {
     let role = Role::Standby {
         upstream: None,
         receiver_name: String::new(),
-        promotion: Some(names.clone()),
+        promotion: Some(names.to_owned()),
         admits_clients: false,
     };
     agent.server.postgres.change_role(&role).await?;
     agent.server.set_role(Some(role));
-    let session = agent.server.postgres.connect(PROMOTE_PATIENCE).await?;
+    Ok(agent.server.postgres.connect(PROMOTE_PATIENCE).await?)
+}
+
+/// Waits until those settings are in effect, which they must be while the server is still a standby.
+async fn await_strict(agent: &Agent, session: &dyn LocalSession, names: &str) -> Result<(), StepError> {
     let began = Instant::now();
     while began.elapsed() < Duration::from_secs(3) {
         let sample = session.sample().await?;
@@ -109,7 +118,7 @@ async fn make_strict(agent: &Agent, register: &Register) -> Result<Box<dyn Local
             && sample.receiver.is_none()
             && (names.is_empty() || sample.checkpointer_idle)
         {
-            return Ok(session);
+            return Ok(());
         }
         sleep(poll_pause(began.elapsed(), Duration::from_millis(20))).await;
     }

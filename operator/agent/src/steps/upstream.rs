@@ -14,6 +14,7 @@ use super::data_dir::read_local;
 use crate::{
     agent::Agent,
     error::StepError,
+    layout::slot_name,
     postgres::{
         interface::UpstreamSession,
         upstream::{Upstream, UpstreamState},
@@ -43,7 +44,28 @@ pub async fn meet(
     register: &Register,
     upstream: &Upstream,
 ) -> Result<(Box<dyn UpstreamSession>, UpstreamState), StepError> {
+    await_primary(agent, register, upstream, agent.server.postgres.meet(upstream).await?).await
+}
+
+/// Like [`meet`]. If this member has taken part in the election, it makes its slot while the winner is still being promoted.
+pub async fn meet_successor(
+    agent: &Agent,
+    register: &Register,
+    upstream: &Upstream,
+) -> Result<(Box<dyn UpstreamSession>, UpstreamState), StepError> {
     let session = agent.server.postgres.meet(upstream).await?;
+    if register.timeline.is_none() && read_local(&agent.layout)?.sealed_term == register.term {
+        session.ensure_slot(&slot_name(&agent.identity.pod)).await?;
+    }
+    await_primary(agent, register, upstream, session).await
+}
+
+async fn await_primary(
+    agent: &Agent,
+    register: &Register,
+    upstream: &Upstream,
+    session: Box<dyn UpstreamSession>,
+) -> Result<(Box<dyn UpstreamSession>, UpstreamState), StepError> {
     session.await_writes(PROMOTION).await?;
     let state = session.observe().await?;
     if register.system_id.as_ref().is_some_and(|expected| *expected != state.system_id) {

@@ -133,8 +133,8 @@ fn plan_step(input: &PlanInput<'_>, step: Step, plan: &mut Plan) {
     plan.roles = routing::decide_roles(observed);
     match step {
         Step::Seal { .. } | Step::CollectSeals { .. } | Step::Claim { .. } | Step::Blocked { .. } => {
-            // Unrouting comes first: the execution changes the labels before it takes the action. Whether one could be removed must not
-            // decide whether a primary can be replaced.
+            // The execution changes the labels before it takes the action. Whether one could be removed must not decide whether a
+            // primary can be replaced.
             if let Step::Seal { unroute, .. } = &step {
                 unroute_first(observed, unroute, plan);
             }
@@ -169,7 +169,8 @@ fn plan_wait(observed: &Observed, why: String, recheck_after_ms: Option<u64>, pl
 }
 
 fn unroute_first(observed: &Observed, unroute: &str, plan: &mut Plan) {
-    if observed.pod(unroute).is_some_and(|pod| routing::awaits_successor(observed, pod)) {
+    let keeps_label = |pod| routing::awaits_successor(observed, pod) || routing::is_replaced_at_once(observed, pod);
+    if observed.pod(unroute).is_some_and(keeps_label) {
         return;
     }
     plan.roles.retain(|change| change.pod != unroute);

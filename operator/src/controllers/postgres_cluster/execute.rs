@@ -6,6 +6,7 @@ mod changes;
 pub mod claim;
 pub mod force;
 mod in_place;
+mod pin;
 pub mod rebuild;
 pub mod record;
 pub mod register_change;
@@ -164,6 +165,7 @@ impl Round<'_> {
         } else {
             self.change_roles(&plan.roles).await?;
         }
+        self.unpin_route().await;
         if let Some(view) = self.observed.view() {
             self.record_failover(view.register, view.admitting_primary().is_some(), memory);
         }

@@ -60,6 +60,14 @@ pub fn awaits_successor(observed: &Observed, pod: &ObservedPod) -> bool {
     pod.role.as_deref() == Some(ROLE_PRIMARY) && has_released && holds && is_down
 }
 
+/// A silent primary keeps its label during the round that seals, if a quorum can elect its successor in that round. Removing the label
+/// first would use up the second in which kube-proxy could lead to the successor. The seal keeps it from acknowledging commits meanwhile.
+#[must_use]
+pub fn is_replaced_at_once(observed: &Observed, pod: &ObservedPod) -> bool {
+    pod.status().is_none()
+        && observed.register().is_some_and(|register| register.every_commit_waits() && !register.released)
+}
+
 fn decide_role(observed: &Observed, pod: &ObservedPod) -> Option<&'static str> {
     if ends_as_primary(observed, pod) || awaits_successor(observed, pod) {
         return Some(ROLE_PRIMARY);

@@ -96,11 +96,11 @@ fn in_mode_off_a_silent_primary_is_left_alone_until_the_take_over_time() {
 }
 
 #[test]
-fn in_mode_required_a_silent_primary_is_sealed_and_unrouted_first() {
+fn in_mode_required_a_silent_primary_is_sealed_and_keeps_its_label_until_the_route_moves() {
     let plan = plan_after(REQUIRED, 4_000, |ms| primary_lost(ms, 1, 4_500));
     let Action::Failover(Step::Seal { term, reason, .. }) = &plan.action else { panic!("{:?}", plan.action) };
     assert_eq!((*term, *reason), (Term(2), SuspicionReason::Silent));
-    assert_eq!(labels(&plan), [("shop-0", None)]);
+    assert_eq!(labels(&plan), []);
 }
 
 #[test]

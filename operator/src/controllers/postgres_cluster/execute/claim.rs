@@ -26,7 +26,7 @@ use crate::{
 const POLL: Duration = Duration::from_millis(50);
 /// A winner that was promoted and lets no client in for this long is looked at by the next rounds.
 const GATE: Duration = Duration::from_secs(3);
-/// For so long an old primary that is down may keep its label: later it may have come back as a standby.
+/// For so long an old primary may keep its label: later it may have come back as a standby.
 const STAYS_DOWN: Duration = Duration::from_secs(1);
 /// A winner that does not answer for this long is left to the suspicion of the next rounds.
 const SILENT: Duration = Duration::from_secs(5);
@@ -45,6 +45,15 @@ pub(super) struct Winner {
     pub(super) possible_loss_bytes: u64,
     /// The request, if it did not win by an election.
     pub(super) forced: Option<Request>,
+}
+
+/// What is known of the old primary. That decides which role label changes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum FormerPrimary {
+    /// It loses its label second: a Service that leads to both pods costs a client a retry, and one that leads to nobody costs a second.
+    IsDown,
+    /// It loses its label first, so that two running servers are never both called primary (I10).
+    MayRun,
 }
 
 impl Round<'_> {
@@ -74,9 +83,10 @@ impl Round<'_> {
             self.drop_request(request).await;
         }
         let change = RoleChange { pod: winner.pod.clone(), uid: winner.pod_uid, role: Some(ROLE_PRIMARY) };
-        if self.await_promotion(&change, &next).await? {
+        let former = if seen.register.released { FormerPrimary::IsDown } else { FormerPrimary::MayRun };
+        if self.await_promotion(&change, &next, former).await? {
             self.record_failover(&next, true, memory);
-            self.route(&change).await?;
+            self.route(&change, former).await?;
             self.record_failover(&next, true, memory);
             self.done.note = None;
             self.done.requeue_after_ms = AT_ONCE_MS;
@@ -88,15 +98,20 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// The old primary, if it is still there, loses its label second: a node that learns of one change a second before the other leads to
-    /// both, of which one refuses, and not to nobody.
-    async fn route(&mut self, change: &RoleChange) -> Result<(), ExecuteError> {
+    /// Moves `-rw` in one step, and then the labels, by which the users' own Services go.
+    async fn route(&mut self, change: &RoleChange, former: FormerPrimary) -> Result<(), ExecuteError> {
+        if self.done.roles.get(&change.pod).is_none_or(|role| role.as_deref() != change.role) {
+            self.pin_route(&change.pod).await;
+        }
         let before = self.find_routed(change);
+        if former == FormerPrimary::MayRun {
+            self.try_roles(&before).await;
+        }
         self.change_role(change).await?;
         self.change_roles(&before).await
     }
 
-    /// The old primary of a planned change: it is down, and keeps its label until its successor has one.
+    /// The old primary, if it has kept its label for its successor.
     fn find_routed(&self, winner: &RoleChange) -> Vec<RoleChange> {
         let mut routed = decide_unrouted(self.observed, None);
         routed.retain(|other| other.pod != winner.pod && !self.done.roles.contains_key(&other.pod));
@@ -106,7 +121,12 @@ impl Round<'_> {
     /// True once the winner takes writes in this term. False when it failed, fell silent, or took too long.
     ///
     /// It is routed to while it is being promoted: it refuses clients then, and the nodes learn meanwhile where the Service leads.
-    async fn await_promotion(&mut self, winner: &RoleChange, next: &Register) -> Result<bool, ExecuteError> {
+    async fn await_promotion(
+        &mut self,
+        winner: &RoleChange,
+        next: &Register,
+        former: FormerPrimary,
+    ) -> Result<bool, ExecuteError> {
         let term = next.term;
         let (pod, uid) = (winner.pod.as_str(), winner.uid.as_str());
         let Some(address) = self.observed.pod(pod).and_then(|pod| pod.address(self.cluster)) else { return Ok(false) };
@@ -127,7 +147,7 @@ impl Round<'_> {
                         self.change_roles(&self.find_routed(winner)).await?;
                     }
                     if closed {
-                        self.route(winner).await?;
+                        self.route(winner, former).await?;
                     }
                     // It lets nobody in before its voters have what it had. They may need the next rounds for that: a
                     // replica that is to become a voter, for example.

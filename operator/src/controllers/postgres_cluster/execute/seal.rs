@@ -15,7 +15,10 @@ use pgherd_core::{
     },
 };
 use pgherd_crds::names::ROLE_PRIMARY;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::{
+    task::JoinError,
+    time::{Instant, sleep, sleep_until},
+};
 
 use super::{ExecuteError, Round};
 use crate::{
@@ -40,7 +43,7 @@ const GRACE_WITHOUT_QUORUM: Duration = Duration::from_secs(2);
 const HOLDER_LATER: Duration = Duration::from_millis(500);
 
 impl Round<'_> {
-    /// Writes `sealTerm`. The labels were removed before. None if the register changed since it was decided on: a
+    /// Writes `sealTerm`. None if the register changed since it was decided on: a
     /// holder that renewed is not suspected any more.
     pub(super) async fn seal_register(
         &mut self,
@@ -111,8 +114,9 @@ impl Round<'_> {
                         sleep(HOLDER_LATER).await;
                         self.unroute_before_seal(&address.pod).await;
                     }
-                    let answer = agents.seal(&address, &request).await;
-                    (address.pod, answer)
+                    // A task of its own: an agent that is not waited for must still finish its seal.
+                    let pod = address.pod.clone();
+                    (pod, tokio::spawn(async move { agents.seal(&address, &request).await }).await)
                 }
             })
             .collect();
@@ -127,14 +131,20 @@ impl Round<'_> {
             let Some((asked, answer)) = answer else { break };
             waiting.remove(&asked);
             reports.extend(promised(answer, term));
-            let Step::Claim { pod, .. } = self.step_with(seen, &reports, memory) else { continue };
+            let mut step = self.step_with(seen, &reports, memory);
+            let Step::Claim { pod, candidates, .. } = &mut step else { continue };
+            if is_complete_target(&seen.register, &reports, pod) {
+                // The report must not blame those who were not waited for.
+                candidates.retain(|candidate| !waiting.contains(&candidate.pod));
+                return (reports, step);
+            }
             let mut others = waiting.iter().filter(|pod| !is_holder(pod)).peekable();
-            if others.peek().is_none() && (by_quorum || has_everything(seen, &reports, &pod)) {
+            if others.peek().is_none() && (by_quorum || has_everything(seen, &reports, pod)) {
                 break;
             }
             let grace = if by_quorum { GRACE } else { GRACE_WITHOUT_QUORUM };
             let grace_ends = *grace_ends.get_or_insert_with(|| Instant::now() + grace);
-            let best = reports.iter().find(|report| report.pod == pod);
+            let best = reports.iter().find(|report| report.pod == *pod);
             let is_worth_it = !by_quorum && best.is_some_and(|best| others.any(|pod| self.was_ahead(pod, best)));
             // After a clean stop the first voter that answers could win, but a switchover has named another.
             let target = seen.register.handover.as_ref().and_then(|handover| handover.target.as_ref());
@@ -177,8 +187,8 @@ impl Round<'_> {
 }
 
 /// The report of a member that has promised this term.
-fn promised(answer: Result<SealReport, AgentCallError>, term: Term) -> Option<SealReport> {
-    match answer {
+fn promised(answer: Result<Result<SealReport, AgentCallError>, JoinError>, term: Term) -> Option<SealReport> {
+    match answer.inspect_err(|error| tracing::error!(%error, "the task that asks for a seal died")).ok()? {
         Ok(report) if report.sealed_term == term => return Some(report),
         Ok(report) => {
             tracing::warn!(pod = report.pod, promised = report.sealed_term.0, term = term.0, "promised another term");
@@ -186,6 +196,14 @@ fn promised(answer: Result<SealReport, AgentCallError>, term: Term) -> Option<Se
         Err(error) => tracing::warn!(error = error.to_string(), "failed to seal for a failover"),
     }
     None
+}
+
+/// The winner is the one that a switchover asks for, and it has the old primary's last record. No other answer could change the result.
+fn is_complete_target(register: &Register, reports: &[SealReport], winner: &str) -> bool {
+    let is_target = register.handover.as_ref().is_some_and(|handover| handover.target.as_deref() == Some(winner));
+    let is_complete =
+        |report: &SealReport| register.reaches_shutdown(report.term, report.history.timeline, report.reach());
+    is_target && reports.iter().any(|report| report.pod == winner && is_complete(report))
 }
 
 /// After a planned stop the Lease tells where the old primary's WAL ended: who reaches that far has all of it.

@@ -237,7 +237,7 @@ fn pods_without_primary(net: u8) -> Vec<ObservedPod> {
 }
 
 #[tokio::test]
-async fn a_lost_primary_is_unrouted_sealed_replaced_by_the_furthest_and_routed_in_one_round() {
+async fn a_lost_primary_is_sealed_and_replaced_by_the_furthest_and_the_route_moves_in_one_round() {
     let pki = Pki::new();
     let api = Api::with(&held_by_0(voters(&[1, 2], 1)));
     serve_agent(&pki, &api, 1, 1, 0x300_0000).await;
@@ -253,9 +253,9 @@ async fn a_lost_primary_is_unrouted_sealed_replaced_by_the_furthest_and_routed_i
     }
     let log = api.lock().unwrap().log.clone();
     let wanted = [
-        "label shop-0 null",
         "register term=1 seal=2 holder=shop-0",
         "register term=2 seal=2 holder=shop-2",
+        "label shop-0 null",
         "label shop-2 \"primary\"",
     ];
     assert_eq!(log, wanted);
