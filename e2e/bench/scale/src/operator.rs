@@ -83,7 +83,22 @@ impl Operator {
     /// Starts a successor, ends this one by the signal, and waits until the successor has asked every agent.
     pub(crate) async fn replace(&mut self, fleet: &Fleet, signal: Signal, route: Route) -> Result<Takeover> {
         let started_at = Instant::now();
-        let successor = Self::start(fleet, self.number + 1, route).await?;
+        let successor = self.start_successor(fleet, route).await?;
+        self.hand_over(fleet, signal, successor, started_at).await
+    }
+
+    pub(crate) async fn start_successor(&self, fleet: &Fleet, route: Route) -> Result<Self> {
+        Self::start(fleet, self.number + 1, route).await
+    }
+
+    /// Ends this one at once, and waits until the successor, which was started at `started_at`, has asked every agent.
+    pub(crate) async fn hand_over(
+        &mut self,
+        fleet: &Fleet,
+        signal: Signal,
+        successor: Self,
+        started_at: Instant,
+    ) -> Result<Takeover> {
         let mut old = std::mem::replace(self, successor);
         let signalled_at = Instant::now();
         kill(Pid::from_raw(old.pid.cast_signed()), signal).doing("signal the operator")?;

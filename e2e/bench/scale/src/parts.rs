@@ -39,6 +39,8 @@ pub(crate) enum Part {
     Many,
     /// the leader is stopped, and its successor killed
     Leader,
+    /// the leader is killed, and three primaries fall silent at the same moment
+    Together,
     /// one object can't be read, a new leader starts, and other primaries release their Leases
     Unreadable,
     /// the API server answers late, and primaries release their Leases
@@ -88,6 +90,7 @@ impl<'a> Bench<'a> {
             Part::Silent => self.lose(&fleet.clusters, losses, Loss::Silent).await,
             Part::Many => self.lose_many().await,
             Part::Leader => self.change_leaders().await,
+            Part::Together => self.lose_with_leader().await,
             Part::Unreadable => self.spoil_one().await,
             Part::Slow => self.slow_down().await,
         };
@@ -143,6 +146,21 @@ impl<'a> Bench<'a> {
         self.report.time(&format!("before {signal}: the successor reads all objects"), took.standing_by);
         self.report.time(&format!("from {signal} until it leads"), took.leading);
         self.report.time(&format!("from {signal} until it has asked every agent"), took.in_hand);
+        Ok(())
+    }
+
+    async fn lose_with_leader(&mut self) -> Result<()> {
+        let (fleet, started_at) = (self.fleet, Instant::now());
+        // The first, the middle and the last one, so that the order of a new leader's list does not matter.
+        let victims: Vec<_> =
+            fleet.clusters.iter().step_by((fleet.clusters.len().saturating_sub(1) / 2).max(1)).cloned().collect();
+        let successor = self.operator.start_successor(fleet, Route::Direct).await?;
+        let (took, reactions) = tokio::try_join!(
+            self.operator.hand_over(fleet, Signal::SIGKILL, successor, started_at),
+            lose_all(&victims, Loss::Silent, Duration::ZERO)
+        )?;
+        self.report.time("until the successor leads", took.leading);
+        report_reactions(self.report, &reactions);
         Ok(())
     }
 

@@ -46,6 +46,14 @@ pub struct StoredRegister {
     pub lease: Lease,
 }
 
+impl StoredRegister {
+    /// When the holder last renewed the Lease, on the holder's clock.
+    #[must_use]
+    pub fn renewed_at(&self) -> Option<Timestamp> {
+        self.lease.spec.as_ref()?.renew_time.as_ref().map(|time| time.0)
+    }
+}
+
 /// Reads the register out of a Lease.
 ///
 /// # Errors

@@ -15,6 +15,7 @@ pub mod memory;
 pub mod monitoring;
 pub mod observe;
 pub mod problem;
+mod queue;
 pub mod reconcile;
 pub mod references;
 pub mod refused_clients;
@@ -37,7 +38,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures::{Stream, StreamExt, channel::mpsc, future::BoxFuture};
+use futures::{
+    Stream, StreamExt,
+    channel::mpsc,
+    future::{BoxFuture, join},
+};
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{
     ResourceExt,
@@ -57,6 +62,7 @@ use tracing::Instrument;
 
 use self::{
     memory::Memories,
+    queue::{RoundQueue, is_urgent},
     reconcile::{ReconcileError, reconcile, retry_delay},
     validate::Problem,
 };
@@ -74,8 +80,6 @@ use crate::{
 /// Owner of the fields that this controller sets.
 pub const FIELD_MANAGER: &str = "pgherd/postgres-cluster";
 
-/// Clusters that are worked on at once. A round that seals waits for seconds, therefore more than there are processors.
-const CONCURRENCY: u16 = 64;
 const NAME: &str = "postgres-cluster";
 /// Deleted clusters are forgotten this often.
 const FORGET_EVERY: Duration = Duration::from_secs(5);
@@ -86,6 +90,8 @@ type ClusterRef = ObjectRef<Watched<PostgresCluster>>;
 struct Shared {
     context: Arc<Context>,
     memories: Memories,
+    clusters: Store<Watched<PostgresCluster>>,
+    queue: RoundQueue,
     /// Takes the clusters whose rest has ended.
     wake: mpsc::UnboundedSender<ClusterRef>,
 }
@@ -93,18 +99,18 @@ struct Shared {
 /// Runs until `shutdown` resolves and the rounds under way have ended.
 pub async fn run(context: Arc<Context>, shutdown: BoxFuture<'static, ()>) {
     let (wake, woken) = mpsc::unbounded();
-    let shared = Arc::new(Shared { context: Arc::clone(&context), memories: Memories::default(), wake });
     let (signal, stop) = tokio::sync::oneshot::channel::<()>();
     tokio::spawn(async move {
         shutdown.await;
         drop(signal);
     });
     let controller = context.stores.copies.control(context.api());
-    let clusters = controller.store();
+    let (clusters, queue) = (controller.store(), RoundQueue::new());
+    let shared =
+        Arc::new(Shared { context: Arc::clone(&context), memories: Memories::default(), clusters, queue, wake });
     let rounds = controller
         .reconcile_on(woken)
         .reconcile_on(watch_leases(Arc::clone(&context)))
-        .with_config(controller::Config::default().concurrency(CONCURRENCY))
         .graceful_shutdown_on(async move {
             // Dropping the sender is the signal.
             let _ = stop.await;
@@ -120,7 +126,7 @@ pub async fn run(context: Arc<Context>, shutdown: BoxFuture<'static, ()>) {
     tokio::select! {
         biased;
         () = rounds => {}
-        () = forget_deleted(&shared, &clusters) => {}
+        _ = join(forget_deleted(&shared), shared.queue.widen_later()) => {}
     }
 }
 
@@ -161,7 +167,16 @@ async fn reconcile_measured(
     watched: Arc<Watched<PostgresCluster>>,
     shared: Arc<Shared>,
 ) -> Result<Action, ReconcileError> {
-    let context = &shared.context;
+    let (context, own) = (&shared.context, ObjectRef::from_obj(&*watched));
+    let shown = context.stores.changes.subscribe(watched.namespace().unwrap_or_default(), watched.name_any());
+    let may_need_failover = || {
+        let renewal = shown.borrow().renewal.clone();
+        let now = context.clock.now().wall;
+        renewal.is_some_and(|renewal| is_urgent(&renewal.stored.view.register, renewal.stored.renewed_at(), now))
+    };
+    let _permit = shared.queue.enter(may_need_failover).await;
+    // The object may have changed while its round waited.
+    let Some(watched) = shared.clusters.get(&own) else { return Ok(Action::await_change()) };
     let Some((cluster, unread)) = read_cluster(&watched) else {
         watched.or_report(&context.recorder).await;
         return Ok(Action::await_change());
@@ -173,7 +188,7 @@ async fn reconcile_measured(
         generation = cluster.metadata.generation,
     );
     let started = Instant::now();
-    let (sender, own) = (shared.wake.clone(), ObjectRef::from_obj(&*watched));
+    let sender = shared.wake.clone();
     // Nobody receives once the controller has ended.
     let wake = move || drop(sender.unbounded_send(own));
     let result = reconcile(context, &shared.memories, &cluster, unread, wake).instrument(span).await;
@@ -199,7 +214,7 @@ fn retry(cluster: Arc<Watched<PostgresCluster>>, error: &ReconcileError, shared:
 }
 
 /// Drops the memories of clusters that are gone; never ends.
-async fn forget_deleted(Shared { context, memories, .. }: &Shared, clusters: &Store<Watched<PostgresCluster>>) {
+async fn forget_deleted(Shared { context, memories, clusters, .. }: &Shared) {
     loop {
         tokio::time::sleep(FORGET_EVERY).await;
         let uids: BTreeSet<String> = clusters.state().iter().filter_map(|cluster| cluster.uid()).collect();
