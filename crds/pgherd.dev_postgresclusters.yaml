@@ -1386,6 +1386,12 @@ spec:
                     x-kubernetes-validations:
                     - message: parameters are PgBouncer's settings in small letters, such as default_pool_size
                       rule: self.all(name, name.matches('^[a-z0-9_]+$'))
+                  resetAfterTransaction:
+                    description: |-
+                      In mode `Transaction`: whether the session is reset before the next client gets it. With `false` the pooler is about twice as fast,
+                      but a client can see the settings, the role and the temporary tables of another client of the same role and database. Default: true.
+                    nullable: true
+                    type: boolean
                   resources:
                     description: CPU and memory of each pod.
                     nullable: true
@@ -1450,6 +1456,9 @@ spec:
                     - name
                     type: object
                 type: object
+                x-kubernetes-validations:
+                - message: 'resetAfterTransaction needs mode: Transaction; in mode Session the pooler always resets when a client has gone'
+                  rule: '!has(self.resetAfterTransaction) || (has(self.mode) && self.mode == ''Transaction'')'
               postgresql:
                 description: PostgreSQL settings.
                 nullable: true
@@ -3194,6 +3203,21 @@ spec:
                       type: object
                     lastRepair:
                       description: The last time that it had to restore pgherd's own roles and their rights.
+                      nullable: true
+                      properties:
+                        at:
+                          description: When it happened, RFC 3339.
+                          format: date-time
+                          type: string
+                        message:
+                          description: What happened.
+                          type: string
+                      required:
+                      - at
+                      - message
+                      type: object
+                    lastSlowReset:
+                      description: The last time that the poolers closed many of their connections to it, because clients had changed `search_path`.
                       nullable: true
                       properties:
                         at:

@@ -14,6 +14,7 @@ spec:
     size: 10Gi
   pooler:
     mode: Transaction
+    resetAfterTransaction: true # false is faster, but a client then inherits the session of the client before it
     instances: 2
     parameters:
       default_pool_size: 25     # server connections for each role and database, in each pooler pod

@@ -7,6 +7,7 @@ mod busy;
 mod figures;
 mod migration;
 mod psql;
+mod reset;
 mod restore;
 mod upgrade;
 mod ways;
@@ -94,6 +95,9 @@ async fn main() -> Result<()> {
     }
     if is_chosen(restore::NAME) {
         wrong.extend(restore::measure(&client).await.err().map(|error| error.to_string()));
+    }
+    if is_chosen(reset::NAME) {
+        wrong.extend(reset::measure(&client).await.err().map(|error| error.to_string()));
     }
     if is_chosen(busy::NAME) {
         wrong.extend(busy::measure(&client).await.err().map(|error| error.to_string()));

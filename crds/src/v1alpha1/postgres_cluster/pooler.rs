@@ -12,6 +12,8 @@ use crate::v1alpha1::shared::LocalReference;
 /// PgBouncer, behind the Service `<cluster>-pooler`. It leads to the primary, and has clients wait while there is none.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("!has(self.resetAfterTransaction) || (has(self.mode) && self.mode == 'Transaction')")
+    .message("resetAfterTransaction needs mode: Transaction; in mode Session the pooler always resets when a client has gone"))]
 pub struct Pooler {
     /// How many pods run. Default: 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -20,6 +22,10 @@ pub struct Pooler {
     /// When a client's connection to PostgreSQL is free for the next one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<PoolMode>,
+    /// In mode `Transaction`: whether the session is reset before the next client gets it. With `false` the pooler is about twice as fast,
+    /// but a client can see the settings, the role and the temporary tables of another client of the same role and database. Default: true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reset_after_transaction: Option<bool>,
     /// PgBouncer's settings, such as `default_pool_size`. You can't change its addresses, its authentication or its
     /// target.
     #[x_kube(validation = Rule::new("self.all(name, name.matches('^[a-z0-9_]+$'))")

@@ -33,6 +33,7 @@ async fn behind_the_pooler_a_planned_switchover_is_a_pause_and_no_error() -> Res
         let primary = cluster.primary().await?;
         let clients = clients::Clients { namespace, primary: &primary };
         clients.check_sessions().await?;
+        clients.check_slow_reset_is_reported().await?;
         clients.check_cancels().await?;
 
         let writer = WriterPod::start_pooled(client, namespace, "c").await?;
@@ -60,9 +61,12 @@ async fn behind_the_pooler_a_planned_switchover_is_a_pause_and_no_error() -> Res
         cluster.scale(0).await?;
         kubectl(namespace, &["wait", "deployment/c-pooler", "--for=jsonpath={.spec.replicas}=0", "--timeout=5m"])
             .await?;
+        cluster.patch(json!({"spec": {"pooler": {"resetAfterTransaction": false}}})).await?;
         cluster.scale(3).await?;
         kubectl(namespace, &["wait", "deployment/c-pooler", "--for=jsonpath={.spec.replicas}=2", "--timeout=5m"])
             .await?;
+        cluster.wait_ready(3).await?;
+        clients::Clients { namespace, primary: &cluster.primary().await? }.wait_reset_is_off().await?;
 
         cluster.patch(json!({"spec": {"pooler": null}})).await?;
         let deployments: Api<Deployment> = Api::namespaced(client.clone(), namespace);

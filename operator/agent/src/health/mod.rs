@@ -5,6 +5,7 @@
 pub mod checksums;
 pub mod own_roles;
 pub mod replay;
+mod slow_resets;
 
 use std::{sync::Arc, time::Duration};
 
@@ -33,6 +34,7 @@ pub async fn keep_checking(agent: Arc<Agent>) {
         checksums::keep_counting(&agent),
         own_roles::keep_repairing(&agent),
         keep_reporting_kills(&agent),
+        slow_resets::keep_reporting(&agent),
     );
 }
 

@@ -4,7 +4,7 @@
 pub mod console;
 mod peers;
 mod primary;
-mod reset;
+pub(crate) mod reset;
 pub mod settings;
 
 use std::{

@@ -15,7 +15,8 @@ pub const FILE: &str = "pgbouncer.ini";
 const USERS: &str = "users.txt";
 /// A user's value is ignored: it would give all pods the same ID.
 pub(super) const PEER_ID: &str = "peer_id";
-const RESET_ALWAYS: &str = "server_reset_query_always";
+/// PgBouncer's setting that resets a session after each transaction.
+pub const RESET_ALWAYS: &str = "server_reset_query_always";
 
 /// # Errors
 /// If the file can't be read, or is no configuration.
@@ -49,7 +50,8 @@ pub fn render_settings(config: &PoolerConfig, pod: &str, own_pod: &str, peers: &
         ("server_tls_key_file", file(SERVER_SIDE[2])),
     ];
     // A user who sets that parameter expects PgBouncer's own default, DISCARD ALL.
-    let reset = render_reset(config.pool_mode == "session" || config.parameters.contains_key(RESET_ALWAYS));
+    let discards_all = config.pool_mode == "session" || config.parameters.contains_key(RESET_ALWAYS);
+    let reset = render_reset(discards_all, config.major_version);
     // A primary is reached by its name, and its pod may have another address within seconds. Whoever is gone must not hold clients for long.
     let usual = [
         ("dns_max_ttl", "1"),
@@ -60,7 +62,7 @@ pub fn render_settings(config: &PoolerConfig, pod: &str, own_pod: &str, peers: &
         // looping on an option without a name (CVE-2026-107349).
         ("ignore_startup_parameters", "extra_float_digits,"),
         ("server_reset_query", reset.as_str()),
-        (RESET_ALWAYS, "1"),
+        (RESET_ALWAYS, if config.skips_reset { "0" } else { "1" }),
         ("max_client_conn", "1000"),
         ("log_connections", "0"),
         ("log_disconnections", "0"),
@@ -128,6 +130,8 @@ mod tests {
             parameters: [("default_pool_size", "25"), ("max_client_conn", "5000"), ("peer_id", "1")]
                 .map(|(name, value)| (name.into(), value.into()))
                 .into(),
+            skips_reset: false,
+            major_version: None,
             plain_clients: false,
             has_own_certificate: false,
         };

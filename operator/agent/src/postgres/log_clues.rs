@@ -9,7 +9,7 @@ use std::{
 use pgherd_core::agent_api::{METRICS_ROLE, POOLER_ROLE, REPLICATION_ROLE};
 use tokio::sync::Notify;
 
-use crate::clock::Boottime;
+use crate::{clock::Boottime, pooler::reset::is_closing_reset};
 
 /// After one of its processes was killed, the server ends within this time.
 const ENDS_WITHIN: Duration = Duration::from_secs(30);
@@ -21,6 +21,8 @@ pub struct Clues {
     pub damaged_page: Notify,
     /// An error may concern one of pgherd's own roles.
     pub own_role_error: Notify,
+    /// The poolers' reset has closed a connection.
+    pub closing_reset: Notify,
     /// The process that the log last called killed, and when.
     killed: Mutex<Option<(String, Boottime)>>,
     /// The server ended because of that.
@@ -39,6 +41,9 @@ impl Clues {
         let is_error = ["ERROR:  ", "FATAL:  ", "STATEMENT:  "].iter().any(|severity| line.contains(severity));
         if is_error && [POOLER_ROLE, REPLICATION_ROLE, METRICS_ROLE].iter().any(|role| line.contains(role)) {
             self.own_role_error.notify_one();
+        }
+        if is_closing_reset(line) {
+            self.closing_reset.notify_one();
         }
         if let Some(process) = find_killed_process(line) {
             *self.killed() = Some((process.to_owned(), Boottime::now()));

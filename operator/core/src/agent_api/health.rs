@@ -29,6 +29,9 @@ pub struct Health {
     /// The last time that the agent restored pgherd's own roles and grants.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_repair: Option<Incident>,
+    /// The last time that the poolers' reset closed many connections.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_slow_reset: Option<Incident>,
 }
 
 /// How recent the data of a replica is. [`crate::cluster::lag`] measures it.

@@ -20,6 +20,12 @@ pub struct PoolerConfig {
     /// The user's settings of PgBouncer, already validated.
     #[serde(default)]
     pub parameters: BTreeMap<String, String>,
+    /// In mode `transaction`, a session is not reset before the next client gets it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skips_reset: bool,
+    /// The major version of PostgreSQL that a primary last served with. It can be out of date during an upgrade.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub major_version: Option<u32>,
     /// Clients are let in without TLS as well.
     #[serde(default)]
     pub plain_clients: bool,

@@ -65,6 +65,9 @@ pub struct MemberStatus {
     /// The last time that it had to restore pgherd's own roles and their rights.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_repair: Option<MemberIncident>,
+    /// The last time that the poolers closed many of their connections to it, because clients had changed `search_path`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_slow_reset: Option<MemberIncident>,
 }
 
 /// Something that happened to an instance.

@@ -31,6 +31,29 @@ impl Clients<'_> {
         claim(!seen.is_empty() && seen.lines().all(is_right), || format!("another schema: {seen}"))
     }
 
+    /// PostgreSQL 18 has no slow case.
+    pub(super) async fn check_slow_reset_is_reported(&self) -> Result<()> {
+        let version = psql(self.namespace, self.primary, "app", "SHOW server_version_num").await?;
+        if version.trim().parse::<u32>()? >= 180_000 {
+            return Ok(());
+        }
+        self.call("change_paths").await?;
+        until("an Event about the slow reset", PATIENCE, async || {
+            let events = kubectl(self.namespace, &["get", "events", "--field-selector=reason=PoolerResetSlow"]).await?;
+            Ok(if events.contains("SET LOCAL") { Look::Done(()) } else { Look::NotYet(events) })
+        })
+        .await
+    }
+
+    /// The poolers read `resetAfterTransaction: false` within a minute.
+    pub(super) async fn wait_reset_is_off(&self) -> Result<()> {
+        until("a session that is not reset", PATIENCE, async || {
+            let seen = self.call("leftovers c-pooler").await?;
+            Ok(if seen.contains("77s") { Look::Done(()) } else { Look::NotYet(seen) })
+        })
+        .await
+    }
+
     /// First every request reaches a new pod while its query runs on one that ends. Then the new pods are among themselves.
     pub(super) async fn check_cancels(&self) -> Result<()> {
         for (name, replaces_pods) in [("replaced", true), ("settled", false)] {

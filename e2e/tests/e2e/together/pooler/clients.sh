@@ -21,6 +21,11 @@ schemas() {
   done
 }
 
+# Changes the search_path in each of many transactions.
+change_paths() {
+  for _ in {1..40}; do echo 'SET search_path = tenant;'; done | psql -Xq -v ON_ERROR_STOP=1
+}
+
 # cancel NAME: starts 8 queries, presses Ctrl-C on all once the table NAME exists, and counts those that were cancelled.
 cancel() {
   {

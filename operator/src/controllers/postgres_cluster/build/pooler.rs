@@ -142,6 +142,8 @@ fn render_config(cluster: &ValidatedCluster, pooler: &ValidatedPooler) -> Result
         namespace: cluster.namespace.clone(),
         pool_mode: pool_mode.to_owned(),
         parameters: pooler.parameters.clone(),
+        skips_reset: pooler.skips_reset,
+        major_version: cluster.served_version(),
         plain_clients: cluster.plain_clients,
         has_own_certificate: pooler.tls_secret.is_some(),
     };

@@ -21,6 +21,12 @@ pub(super) fn decide(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -
         {
             events.push(("OwnRoleRestored", format!("{pod}: {}", repair.message)));
         }
+        if let Some(reset) = &member.last_slow_reset
+            && before.is_none_or(|before| before.last_slow_reset != member.last_slow_reset)
+        {
+            let advice = "Use SET LOCAL or ALTER ROLE ... SET instead, or upgrade to PostgreSQL 18";
+            events.push(("PoolerResetSlow", format!("{pod}: {}. {advice}", reset.message)));
+        }
     }
     events
 }

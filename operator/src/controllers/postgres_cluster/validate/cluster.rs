@@ -203,6 +203,12 @@ pub struct Scheduling {
 }
 
 impl ValidatedCluster {
+    /// The major version that a primary last served with.
+    #[must_use]
+    pub fn served_version(&self) -> Option<u32> {
+        self.status.version.as_deref()?.split('.').next()?.parse().ok()
+    }
+
     /// The label selector of everything that belongs to the cluster, as text.
     #[must_use]
     pub fn selector(&self) -> String {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::{api::core::v1::ResourceRequirements, apimachinery::pkg::util::intstr::IntOrString};
+use pgherd_agent::pooler::settings::RESET_ALWAYS;
 use pgherd_crds::{
     PostgresClusterSpec,
     v1alpha1::postgres_cluster::{PoolMode, Pooler},
@@ -33,6 +34,8 @@ const OWNED: [(&str, &str); 12] = [
 pub struct ValidatedPooler {
     pub instances: u32,
     pub mode: PoolMode,
+    /// The clients trust each other, so a session is not reset after a transaction.
+    pub skips_reset: bool,
     pub parameters: BTreeMap<String, String>,
     pub resources: Option<ResourceRequirements>,
     /// None for the operator's.
@@ -42,7 +45,8 @@ pub struct ValidatedPooler {
 }
 
 pub(super) fn validate_pooler(spec: &PostgresClusterSpec, problems: &mut Problems) -> Option<ValidatedPooler> {
-    let Pooler { instances, mode, parameters, resources, image, tls_secret_ref } = spec.pooler.clone()?;
+    let Pooler { instances, mode, reset_after_transaction, parameters, resources, image, tls_secret_ref } =
+        spec.pooler.clone()?;
     check_resources("spec.pooler.resources", resources.as_ref(), problems);
     let mut texts = BTreeMap::new();
     for (name, value) in parameters.into_iter().flatten() {
@@ -62,7 +66,12 @@ pub(super) fn validate_pooler(spec: &PostgresClusterSpec, problems: &mut Problem
             None => _ = texts.insert(name, value),
         }
     }
+    if reset_after_transaction.is_some() && texts.contains_key(RESET_ALWAYS) {
+        let fix = format!("spec.pooler.parameters.{RESET_ALWAYS} decides the same: remove one of the two");
+        problems.add("spec.pooler.resetAfterTransaction", fix);
+    }
     Some(ValidatedPooler {
+        skips_reset: reset_after_transaction == Some(false),
         instances: instances.unwrap_or(DEFAULT_INSTANCES),
         mode: mode.unwrap_or_default(),
         parameters: texts,
@@ -95,5 +104,13 @@ mod tests {
             let refused = validate(&with(&format!("{{parameters: {{{parameters}}}}}"))).unwrap_err().to_string();
             assert!(refused.contains(said), "{refused}");
         }
+    }
+
+    #[test]
+    fn the_reset_can_be_turned_off_but_not_in_two_ways_at_once() {
+        let skips = |pooler| validated(&with(pooler)).pooler.unwrap().skips_reset;
+        assert!(skips("{mode: Transaction, resetAfterTransaction: false}") && !skips("{mode: Transaction}"));
+        let both = "{mode: Transaction, resetAfterTransaction: false, parameters: {server_reset_query_always: 1}}";
+        assert!(validate(&with(both)).unwrap_err().to_string().contains("remove one of the two"));
     }
 }

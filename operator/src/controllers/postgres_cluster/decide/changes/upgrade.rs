@@ -16,7 +16,7 @@ use pgherd_core::{
 };
 use pgherd_crds::{Reason, names::keys, v1alpha1::postgres_cluster::UpgradeStatus};
 
-use self::status::{PENDING, describe, find_served_version, new_status};
+use self::status::{PENDING, describe, new_status};
 use super::{
     Action, Answer, ChangeKind, Memory, Plan, PlanInput, PlannedAction, PodRestart, Request,
     claims::find_indispensable,
@@ -51,7 +51,7 @@ pub fn hold_back<'a>(cluster: &'a ValidatedCluster, register: Option<&Register>)
 fn hold_upgraded(cluster: &ValidatedCluster, register: &Register) -> Option<ValidatedCluster> {
     let version = register.upgraded_to()?;
     let known = cluster.status.upgrade.as_ref().filter(|known| known.version == version)?;
-    let served = find_served_version(cluster);
+    let served = cluster.served_version();
     let asked = cluster.rolled.get("/version").and_then(serde_json::Value::as_u64).or(served.map(u64::from));
     let is_next_upgrade = cluster.upgrade.is_some() && served == Some(version);
     if asked == Some(u64::from(version)) || is_next_upgrade {

@@ -3,16 +3,11 @@
 use pgherd_core::cluster::in_place::InPlaceStep;
 use pgherd_crds::v1alpha1::postgres_cluster::UpgradeStatus;
 
-use super::{COMPLETED, PlanInput, ValidatedCluster, keys};
+use super::{COMPLETED, PlanInput, keys};
 use crate::controllers::postgres_cluster::decide::changes::in_place::{FAILED, REFUSED, STARTING, describe_step};
 
 pub(super) const PENDING: &str = "Pending";
 const CANCELLED: &str = "Cancelled";
-
-/// The major version that a primary last served with.
-pub(super) fn find_served_version(cluster: &ValidatedCluster) -> Option<u32> {
-    cluster.status.version.as_deref()?.split('.').next()?.parse().ok()
-}
 
 pub(super) fn new_status(input: &PlanInput<'_>, version: u32, phase: &str, message: Option<String>) -> UpgradeStatus {
     let known = input.cluster.status.upgrade.as_ref().filter(|known| known.version == version);
@@ -23,7 +18,7 @@ pub(super) fn new_status(input: &PlanInput<'_>, version: u32, phase: &str, messa
     let asked = input.cluster.upgrade.as_ref().filter(|pending| pending.version == version);
     UpgradeStatus {
         version,
-        from: known.map(|known| known.from).or_else(|| find_served_version(input.cluster)).unwrap_or_default(),
+        from: known.map(|known| known.from).or_else(|| input.cluster.served_version()).unwrap_or_default(),
         image: asked.map(|pending| pending.image.clone()).or_else(|| known?.image.clone()),
         kept: None,
         phase: phase.to_owned(),
@@ -66,7 +61,7 @@ fn describe_end(input: &PlanInput<'_>) -> Option<UpgradeStatus> {
     }
     let Some(primary) = input.view.admitting_primary() else {
         let advice = || format!("the data is upgraded already: set spec.version to {version}");
-        let is_unasked = cluster.upgrade.is_none() && find_served_version(cluster) != Some(version);
+        let is_unasked = cluster.upgrade.is_none() && cluster.served_version() != Some(version);
         return Some(new_status(input, version, STARTING, is_unasked.then(advice)));
     };
     let warnings = primary.upgraded.as_ref().map(|report| report.warnings.join("; "));
