@@ -32,7 +32,7 @@ CREATE INDEX ON order_lines (article);
 -- The words come from PostgreSQL's descriptions of its own settings.
 CREATE TABLE reviews (id bigint PRIMARY KEY, article int, review text);
 INSERT INTO reviews
-SELECT n, popular(25000), (SELECT string_agg(words[popular(cardinality(words))], ' ') FROM generate_series(1, 25 + n % 75))
+SELECT n, popular(25000), array_to_string(ARRAY(SELECT words[popular(cardinality(words))] FROM generate_series(1, 25 + n % 75)), ' ')
 FROM generate_series(1, 55000) n,
   (SELECT array_agg(DISTINCT word::name) AS words FROM pg_settings, regexp_split_to_table(lower(short_desc), '\W+') word) vocabulary;
 
