@@ -8,6 +8,7 @@ use super::{
     LocalError,
     chunk::{Chunk, Content, Part, SourceFile},
 };
+use crate::format::crc;
 
 /// CRC32C of a part of a file.
 #[derive(Debug)]
@@ -43,7 +44,7 @@ pub(super) fn read_chunk(chunk: Chunk, buffer: &mut [u8], rules: PageRules) -> R
             Part::Range { file, offset, .. } => {
                 read_range(&file, offset, target, rules)?;
                 let last = offset + length as u64 == file.size;
-                sums.push(Sum { crc32c: crc32c::crc32c(target), file, length, last });
+                sums.push(Sum { crc32c: crc::sum(target), file, length, last });
             }
         }
     }

@@ -17,6 +17,7 @@ use tokio::{
 
 use super::{RestoreError, writers::Writer};
 use crate::format::{
+    crc,
     manifest::{Manifest, SeenFile, is_wal},
     names::MANIFEST_NAME,
 };
@@ -154,7 +155,7 @@ fn read_file(path: &Path) -> io::Result<SeenFile> {
             return Ok(seen);
         }
         seen.size += length as u64;
-        seen.crc32c = crc32c::crc32c_append(seen.crc32c, buffer.get(..length).unwrap_or_default());
+        seen.crc32c = crc::append(seen.crc32c, buffer.get(..length).unwrap_or_default());
     }
 }
 

@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{RestoreError, plan::FrameRun, target::Target};
-use crate::format::{frames::FrameDecoder, index::IndexEntry};
+use crate::format::{crc, frames::FrameDecoder, index::IndexEntry};
 
 /// A piece of a file.
 #[derive(Clone, Copy, Debug)]
@@ -78,7 +78,7 @@ impl Extraction {
                 let open = target.open(&file.path, file.mode)?;
                 target.write_at(&open, &file.path, content, offset)?;
             }
-            let piece = Piece { offset, length: content.len() as u64, crc32c: crc32c::crc32c(content) };
+            let piece = Piece { offset, length: content.len() as u64, crc32c: crc::sum(content) };
             found.push((number, piece));
         }
         // A poisoned lock means that another thread panicked: then nothing can be trusted.

@@ -16,6 +16,7 @@ use super::{
     ObjectStore, StoreError,
     put::{require_etag, sum_up},
 };
+use crate::format::crc;
 
 /// How long an abort waits for parts on their way.
 const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -79,7 +80,7 @@ impl MultipartUpload {
         let (store, key, upload_id, proof) = (self.store.clone(), self.key.clone(), self.upload_id.clone(), self.proof);
         self.running.spawn(async move {
             let (sum, md5) = match proof {
-                PartProof::Crc32c => (Some(BASE64_STANDARD.encode(crc32c::crc32c(&body).to_be_bytes())), None),
+                PartProof::Crc32c => (Some(BASE64_STANDARD.encode(crc::sum(&body).to_be_bytes())), None),
                 PartProof::Signature => (None, Some(sum_up(&body).await)),
             };
             let send = || async {

@@ -7,6 +7,7 @@ mod header;
 
 use serde::{Deserialize, Serialize};
 
+use super::crc;
 use header::parse_header;
 pub use header::validate_path;
 
@@ -144,7 +145,7 @@ impl TarScanner {
                 State::Data { left, crc32c, .. } => {
                     let data = take(input, *left);
                     *left -= data.len() as u64;
-                    *crc32c = crc32c::crc32c_append(*crc32c, data);
+                    *crc32c = crc::append(*crc32c, data);
                     self.position += data.len() as u64;
                     return Ok(Some(TarPiece::Data(data)));
                 }
