@@ -46,8 +46,6 @@ pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError
     status::show_local(&agent.board, Some(&local), agent.board.status().system_id.as_deref());
     let names = synchronous_standby_names(register.quorum_to_apply(), register.term);
     let session = close_standby(agent, &names).await?;
-    // From here on it refuses clients: the Service may lead to it.
-    agent.board.set_phase(Phase::Promoting, format!("promotion in term {}", register.term));
     let (admission, generation) = (&agent.server.admission, session.generation());
     admission.begin(generation, register);
     // At once, so that the replicas that come to follow are not among the sessions that are waited for.
@@ -58,6 +56,8 @@ pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError
         Ok(())
     };
     tokio::try_join!(end_clients, await_strict(agent, &*session, &names))?;
+    // From here on it refuses clients: the Service may lead to it.
+    agent.board.set_phase(Phase::Promoting, format!("promotion in term {}", register.term));
     if register.sets().any(|set| set.acks == 0)
         && let Some(history) = agent.board.status().history
     {

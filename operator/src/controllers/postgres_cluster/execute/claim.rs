@@ -47,12 +47,13 @@ pub(super) struct Winner {
     pub(super) forced: Option<Request>,
 }
 
-/// What is known of the old primary. That decides which role label changes first.
+/// What is known of the old primary. That decides how the route moves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FormerPrimary {
     /// It loses its label second: a Service that leads to both pods costs a client a retry, and one that leads to nobody costs a second.
     IsDown,
-    /// It loses its label first, so that two running servers are never both called primary (I10).
+    /// It may not answer clients at all, so `-rw` moves in one step. It then loses its label first, so that two running servers are
+    /// never both called primary (I10).
     MayRun,
 }
 
@@ -98,13 +99,11 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Moves `-rw` in one step, and then the labels, by which the users' own Services go.
+    /// Leads clients to the winner, and away from the old primary.
     async fn route(&mut self, change: &RoleChange, former: FormerPrimary) -> Result<(), ExecuteError> {
-        if self.done.roles.get(&change.pod).is_none_or(|role| role.as_deref() != change.role) {
-            self.pin_route(&change.pod).await;
-        }
         let before = self.find_routed(change);
-        if former == FormerPrimary::MayRun {
+        if former == FormerPrimary::MayRun && !before.is_empty() {
+            self.pin_route(&change.pod).await;
             self.try_roles(&before).await;
         }
         self.change_role(change).await?;

@@ -1,4 +1,4 @@
-//! Moves `<cluster>-rw` to a new primary in one step.
+//! Moves `<cluster>-rw` from a silent primary to its successor in one step.
 //!
 //! A node's kube-proxy changes its rules at most once a second. The labels of two pods are two changes, so the second one would wait
 //! for that second. The Service therefore selects the new primary by its name, until the role labels say the same.
