@@ -36,6 +36,9 @@ const FILL_SEGMENT: &str = "WITH segment AS (SELECT setting::int8 AS bytes FROM 
 /// A server that was primary has slots under the names that its successor's copies need: PostgreSQL copies none while one of them is there.
 const DROP_FORMER: &str = "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots \
     WHERE pg_is_in_recovery() AND slot_type = 'logical' AND failover AND NOT synced AND NOT active";
+/// The caller's sample may be out of date: the slot may be gone, or have come into use. That must not put an ERROR into the log.
+const DROP_UNUSED: &str =
+    "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = $1::text AND NOT active";
 /// From PostgreSQL 17 on there are failover slots.
 pub(crate) const KNOWS_FAILOVER: &str = "SELECT current_setting('server_version_num')::int4 >= 170000";
 
@@ -121,8 +124,7 @@ impl LocalSession for OwnSession {
             self.session.query(DROP_FORMER, &[]).await?;
         }
         for name in names {
-            // It may have come into use, or be gone.
-            let _ = self.session.query("SELECT pg_drop_replication_slot($1)", &[name]).await;
+            self.session.query(DROP_UNUSED, &[name]).await?;
         }
         Ok(())
     }
