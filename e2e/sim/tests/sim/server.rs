@@ -512,11 +512,10 @@ impl UpstreamSession for Peer {
     }
 }
 
-/// `Fault::Overload`.
+/// `Fault::Overload`: an answer takes five seconds, which is longer than most callers wait.
 async fn refuse_if_busy(world: &World, process: &Postgres, patience: Duration) -> Result<(), SqlError> {
     if process.is_primary() && Instant::now() < *world.busy_until.lock().unwrap() {
-        sleep(patience).await;
-        return Err(SqlError::Timeout);
+        timeout(patience, sleep(Duration::from_secs(5))).await.map_err(|_| SqlError::Timeout)?;
     }
     Ok(())
 }
