@@ -1,4 +1,4 @@
-//! CRC32C of the bulk of a backup. Every byte is summed once or twice, and `crc-fast` does that several times as fast as `crc32c`.
+//! CRC32C of the bulk of a backup. `crc-fast` uses the processor's widest instructions for it, and the S3 client brings that library anyway.
 
 use crc_fast::{CrcAlgorithm, Digest};
 
