@@ -6,3 +6,4 @@ postgresImages:
   "15": localhost/pgherd-postgres:15
   "17": localhost/pgherd-postgres:17
   "18": localhost/pgherd-postgres:18
+  "19": localhost/pgherd-postgres:19

@@ -9,19 +9,8 @@ set -euo pipefail
 . "$HERE/image-lib.sh"
 
 MAJOR=${1:-17}
-APT_OPTIONS=()
-case $MAJOR in
-  15) SUITE=bookworm ;;
-  17) SUITE=trixie ;;
-  18)
-    SUITE=forky
-    # Testing's release file expires within a week; a mirror may lag behind.
-    APT_OPTIONS+=(--aptopt='Acquire::Check-Valid-Until "false"')
-    ;;
-  *) die "which Debian has PostgreSQL $MAJOR? 15, 17 and 18 are known here" ;;
-esac
+. "$(dirname "${BASH_SOURCE[0]}")/debian.sh"
 OUT=$IMAGES/postgres-$MAJOR.tar
-MIRROR=${PGHERD_DEBIAN_MIRROR:-http://deb.debian.org/debian}
 if [ "$EUID" = 0 ]; then MODE=root; else MODE=unshare; fi
 
 root_file_system() {
@@ -32,8 +21,8 @@ root_file_system() {
   # - The manual pages go last, since the packages insist on them when set up.
   # - PgBouncer is there for poolers: one image less.
   # - Without LLVM the image is half the size; PostgreSQL goes without JIT then.
-  mmdebstrap --mode="$MODE" --variant=essential --format=tar "${APT_OPTIONS[@]}" \
-    --include="postgresql-$MAJOR,postgresql-client-$MAJOR,ca-certificates,tzdata,zstd,pgbouncer" \
+  mmdebstrap --mode="$MODE" --variant=essential --format=tar --aptopt="$ACCEPT_OLD_LISTS" \
+    --include="$POSTGRES_PACKAGES,ca-certificates,tzdata,zstd,pgbouncer" \
     --aptopt='Acquire::Languages "none"' \
     --dpkgopt='path-exclude=/usr/share/doc/*' \
     --dpkgopt='path-exclude=/usr/share/man/*' \
@@ -51,7 +40,7 @@ root_file_system() {
     --customize-hook='rm -rf "$1"/var/cache/* "$1"/var/lib/apt/lists/* "$1"/var/log/* "$1"/usr/share/postgresql/*/man/man*/* "$1"/usr/share/zoneinfo/right "$1"/etc/hostname "$1"/etc/resolv.conf' \
     --customize-hook='mkdir -p "$1/var/lib/postgresql/data" && chroot "$1" chown -R postgres:postgres /var/lib/postgresql /run/postgresql && chmod 3777 "$1/run/postgresql"' \
     --customize-hook="chroot \"\$1\" su postgres -c '$bin/postgres --version'" \
-    "$SUITE" "$1" "$MIRROR"
+    "$SUITE" "$1" "${SOURCES[@]}"
 }
 
 postgres_image() {
@@ -70,7 +59,7 @@ main() {
   mkdir -p "$IMAGES" "$CACHE/log"
   TMP=$(mktemp -d "$IMAGES/.tmp.XXXXXX")
   trap 'rm -rf "$TMP"' EXIT
-  build_once "$OUT" "${BASH_SOURCE[0]}" "$HERE/image-lib.sh" -- postgres_image
+  build_once "$OUT" "${BASH_SOURCE[0]}" "$(dirname "${BASH_SOURCE[0]}")/debian.sh" "$HERE/image-lib.sh" -- postgres_image
 }
 
 main

@@ -1,0 +1,21 @@
+# shellcheck shell=bash
+# Where Debian has the PostgreSQL version $MAJOR. Sourced by the scripts that build images.
+# shellcheck disable=SC2034 # Those scripts read the variables.
+
+MIRROR=${PGHERD_DEBIAN_MIRROR:-http://deb.debian.org/debian}
+# The release files of testing and unstable expire within a week, and a mirror may lag behind.
+ACCEPT_OLD_LISTS='Acquire::Check-Valid-Until "false"'
+POSTGRES_PACKAGES=postgresql-$MAJOR,postgresql-client-$MAJOR
+SOURCES=("$MIRROR")
+case $MAJOR in
+  15) SUITE=bookworm ;;
+  17) SUITE=trixie ;;
+  18) SUITE=forky ;;
+  19)
+    # Only the suite experimental has it, as a release candidate.
+    SUITE=sid
+    SOURCES+=("deb $MIRROR experimental main")
+    POSTGRES_PACKAGES=postgresql-19/experimental,postgresql-client-19/experimental,libpq5/experimental
+    ;;
+  *) die "which Debian has PostgreSQL $MAJOR? 15, 17, 18 and 19 are known here" ;;
+esac
