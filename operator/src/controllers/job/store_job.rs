@@ -51,7 +51,24 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::controllers::job::RETENTION;
+    use crate::controllers::{
+        job::RETENTION,
+        postgres_cluster::test_support::{FULL, cluster, validated},
+    };
+
+    #[test]
+    fn the_job_of_a_retention() {
+        let input = NewJob {
+            kind: RETENTION,
+            name: "nightly-r1".to_owned(),
+            owner: OwnerReference::default(),
+            labels: Vec::new(),
+            cluster: &cluster(FULL),
+            config: &(),
+            image: "registry/pgherd:dev",
+        };
+        insta::assert_yaml_snapshot!(build_store_job(&input, &validated(FULL).store.unwrap()).unwrap());
+    }
 
     #[test]
     fn a_job_has_a_secret_or_the_account_that_the_store_knows() {

@@ -142,3 +142,45 @@ fn empty(name: &str, medium: Option<&str>) -> Volume {
     let source = EmptyDirVolumeSource { medium: medium.map(str::to_owned), size_limit: None };
     Volume { name: name.to_owned(), empty_dir: Some(source), ..Volume::default() }
 }
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+    use pgherd_core::backup::record::{BackupLocation, ClusterLocation};
+
+    use super::*;
+    use crate::controllers::{
+        job::VERIFICATION,
+        postgres_cluster::test_support::{FULL, cluster, validated},
+    };
+
+    fn build(spec: &str) -> Job {
+        let store = validated(FULL).store.unwrap();
+        let of_cluster = ClusterLocation { store: store.config.clone(), cluster: "shop".into(), system_id: "7".into() };
+        let config = VerifyJobConfig {
+            location: BackupLocation { cluster: of_cluster, backup_id: "b".into() },
+            backup: "nightly-1".into(),
+            backup_uid: "u".into(),
+            data: DATA.into(),
+            sockets: SOCKETS.into(),
+            preload: None,
+            database: None,
+            statements: Vec::new(),
+        };
+        let input = NewJob {
+            kind: VERIFICATION,
+            name: "nightly-v1".to_owned(),
+            owner: OwnerReference::default(),
+            labels: Vec::new(),
+            cluster: &cluster(spec),
+            config: &config,
+            image: "registry/pg:16",
+        };
+        build_verification_job(&input, &store, "registry/pgherd:dev", Scratch::default(), 1 << 30).unwrap()
+    }
+
+    #[test]
+    fn the_job_of_a_test_restore() {
+        insta::assert_yaml_snapshot!(build(FULL));
+    }
+}

@@ -39,6 +39,19 @@ fn the_objects_of_a_cluster_with_everything() {
 }
 
 #[test]
+fn the_pods_of_a_pooler() {
+    let spec = "{instances: 1, storage: {size: 1Gi}, pooler: {tlsSecretRef: {name: public}, resources: {limits: {memory: 64Mi}}}}";
+    insta::assert_yaml_snapshot!("pooler", build(spec).pooler.unwrap().deployment);
+}
+
+#[test]
+fn the_containers_of_a_major_upgrade() {
+    let cluster = validated("{instances: 1, storage: {size: 1Gi}, walStorage: {size: 1Gi}}");
+    let helper = stateful_set::containers::build_upgrade_helper(&cluster, "registry/pg:18");
+    insta::assert_yaml_snapshot!("upgrade_containers", (stateful_set::containers::build_etc_copier(&helper), helper));
+}
+
+#[test]
 fn the_secrets() {
     let cluster = validated(MINIMAL);
     let data = [("ca.crt".to_owned(), b"certificate".to_vec())].into();
