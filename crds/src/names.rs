@@ -43,6 +43,8 @@ pub const ROLE_PRIMARY: &str = "primary";
 pub const ROLE_REPLICA: &str = "replica";
 /// Value of [`keys::MANAGED_BY`].
 pub const MANAGER: &str = "pgherd";
+/// The field manager of all that the controller of PostgresClusters writes.
+pub const CLUSTER_FIELD_MANAGER: &str = "pgherd/postgres-cluster";
 /// Value of [`keys::NAME`] on backup Jobs and their pods.
 pub const BACKUP_APP: &str = "pgherd-backup";
 

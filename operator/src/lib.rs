@@ -11,6 +11,7 @@ pub mod controllers;
 pub mod kubernetes;
 pub mod leader;
 pub mod operator;
+pub mod pod;
 pub mod server;
 pub mod settings;
 pub mod telemetry;

@@ -7,7 +7,6 @@ pub mod changes;
 pub mod client;
 pub mod copies;
 pub mod events;
-pub mod ids;
 pub mod kept;
 pub mod nodes;
 pub mod owner;

@@ -6,10 +6,7 @@
 mod backup;
 mod wal;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use pgherd_core::{
@@ -260,12 +257,6 @@ async fn validate_kept(store: &ObjectStore, location: &ClusterLocation, plan: &P
         Some(_) => Ok(()),
         None => Err(PruneError::KeptIsGone(newest.id.clone())),
     }
-}
-
-/// How long a lock keeps a backup after its reader died.
-#[must_use]
-pub fn lock_age() -> Duration {
-    crate::restore::LOCK_AGE
 }
 
 #[cfg(test)]

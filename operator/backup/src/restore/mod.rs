@@ -38,7 +38,7 @@ use archives::read_archives;
 use chain::{lock_chain, restore_chain};
 pub use error::RestoreError;
 pub use hold::BackupHold;
-pub(crate) use lock::{LOCK_AGE, RestoreLock, observe_deletion, observe_locks};
+pub(crate) use lock::{RestoreLock, observe_deletion, observe_locks};
 pub use observe::list_files;
 pub(crate) use observe::read_manifest;
 use observe::{ObservedBackup, observe_backup};

@@ -26,12 +26,16 @@ use crate::{
     controllers::{
         job::{
             BACKUP,
-            build::{Files, NewJob, build_job, build_pod},
+            build::{NewJob, begin_files, build_job, build_pod},
             create::JobError,
         },
-        postgres_cluster::validate::{PodExtras, ValidatedStore},
+        postgres_cluster::validate::ValidatedStore,
     },
     kubernetes::short_hash::hex8,
+    pod::{
+        extras::PodExtras,
+        files::{Files, OWN_STORE, SecretFiles, StoreSecrets},
+    },
 };
 
 /// Longest value of a label, and Kubernetes labels a Job's pods with its name.
@@ -117,20 +121,16 @@ pub fn build_attempt_job(input: &AttemptJob<'_>) -> Result<Job, JobError> {
     let pod = PodSpec {
         service_account_name: Some(names::backup_account(&cluster)),
         termination_grace_period_seconds: Some(GRACE_SECONDS),
-        ..build_pod(&job, list_files(input, &cluster))
+        ..build_pod(&job, list_files(input, &cluster))?
     };
     build_job(&job, pod)
 }
 
 fn list_files(input: &AttemptJob<'_>, cluster: &str) -> Files {
-    let mut files = Files::default();
-    files.add_config(BACKUP);
+    let mut files = begin_files(BACKUP);
     let keys = [paths::SERVER_CA, "replication.crt", "replication.key"];
-    files.add_secret("tls", &names::tls_secret(cluster), &keys, paths::TLS);
-    files.add_store(input.store);
-    if let Some(secret) = find_identity(input) {
-        files.add_identity(secret);
-    }
+    files.add_secret("tls", SecretFiles::optional(&names::tls_secret(cluster), &keys), paths::TLS);
+    files.add_store(OWN_STORE, StoreSecrets { identity: find_identity(input), ..input.store.secrets() }, &["ca.crt"]);
     files
 }
 

@@ -1,7 +1,6 @@
 //! Whole Jobs, whatever they do: they run where instances may, can do nothing on their node, and are tried once. Pure.
 
 mod resources;
-mod volumes;
 
 use std::collections::BTreeMap;
 
@@ -9,8 +8,8 @@ use k8s_openapi::{
     api::{
         batch::v1::{Job, JobSpec, PodFailurePolicy, PodFailurePolicyOnPodConditionsPattern, PodFailurePolicyRule},
         core::v1::{
-            Affinity, Capabilities, Container, EnvVar, LocalObjectReference, PodSecurityContext, PodSpec,
-            PodTemplateSpec, SeccompProfile, SecurityContext,
+            Affinity, Container, DownwardAPIVolumeFile, DownwardAPIVolumeSource, EnvVar, LocalObjectReference,
+            ObjectFieldSelector, PodSpec, PodTemplateSpec, Volume,
         },
     },
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
@@ -22,15 +21,14 @@ use pgherd_crds::{
 };
 use serde::Serialize;
 
-pub use self::{
-    resources::{Needs, build_resources},
-    volumes::Files,
-};
+pub use self::resources::{Needs, build_resources};
 use super::{JobKind, create::JobError, end::DISRUPTED};
-use crate::controllers::postgres_cluster::{build::inherited::inherit, validate::PodExtras};
+use crate::pod::{
+    extras::{PodExtras, inherit},
+    files::{Collision, Files},
+    security::{build_job_container_security, build_job_pod_security},
+};
 
-/// The image has no users; any other UID would do.
-const RUN_AS: i64 = 65_532;
 /// What it takes to begin anew is lost with a pod: autoscalers are asked to leave its node alone, each in its own words.
 const KEEP: [(&str, &str); 2] =
     [("cluster-autoscaler.kubernetes.io/safe-to-evict", "false"), ("karpenter.sh/do-not-disrupt", "true")];
@@ -98,8 +96,25 @@ fn fail_when_disrupted() -> PodFailurePolicy {
     PodFailurePolicy { rules: vec![rule] }
 }
 
+/// The first file of every Job: its configuration, which comes from an annotation of the pod.
+#[must_use]
+pub fn begin_files(kind: JobKind) -> Files {
+    let field_path = format!("metadata.annotations['{}']", kind.config);
+    let item = DownwardAPIVolumeFile {
+        path: kind.config_file.to_owned(),
+        field_ref: Some(ObjectFieldSelector { field_path, ..ObjectFieldSelector::default() }),
+        ..DownwardAPIVolumeFile::default()
+    };
+    let source = DownwardAPIVolumeSource { items: Some(vec![item]), ..DownwardAPIVolumeSource::default() };
+    let mut files = Files::default();
+    let volume = Volume { name: "config".to_owned(), downward_api: Some(source), ..Volume::default() };
+    files.add_read_only(volume, kind.config_dir);
+    files
+}
+
 /// The pod, with the container that does the work. What pulls the instances' images pulls its image, and it is as important as they are.
-pub fn build_pod<Config>(input: &NewJob<'_, Config>, files: Files) -> PodSpec {
+pub fn build_pod<Config>(input: &NewJob<'_, Config>, files: Files) -> Result<PodSpec, Collision> {
+    let (volumes, mounts) = files.finish()?;
     let (kind, cluster) = (input.kind, &input.cluster.spec);
     let container = Container {
         name: kind.command.to_owned(),
@@ -112,8 +127,8 @@ pub fn build_pod<Config>(input: &NewJob<'_, Config>, files: Files) -> PodSpec {
         env: build_proxy_env(&PodExtras::of(cluster)),
         termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
         resources: Some(build_resources(kind.needs, cluster)),
-        security_context: Some(build_container_security()),
-        volume_mounts: Some(files.mounts),
+        security_context: Some(build_job_container_security()),
+        volume_mounts: Some(mounts),
         ..Container::default()
     };
     // How instances are spread among each other says nothing of a Job.
@@ -122,56 +137,25 @@ pub fn build_pod<Config>(input: &NewJob<'_, Config>, files: Files) -> PodSpec {
         .image_pull_secrets
         .as_ref()
         .map(|secrets| secrets.iter().map(|secret| LocalObjectReference { name: secret.name.clone() }).collect());
-    PodSpec {
+    Ok(PodSpec {
         restart_policy: Some("Never".to_owned()),
         enable_service_links: Some(false),
-        security_context: Some(build_pod_security()),
+        security_context: Some(build_job_pod_security()),
         containers: vec![container],
-        volumes: Some(files.volumes),
+        volumes: Some(volumes),
         node_selector: cluster.node_selector.clone(),
         tolerations: cluster.tolerations.clone(),
         priority_class_name: cluster.priority_class_name.clone(),
         affinity: nodes.map(|nodes| Affinity { node_affinity: Some(nodes), ..Affinity::default() }),
         image_pull_secrets: pull_secrets,
         ..PodSpec::default()
-    }
+    })
 }
 
 /// A Job reaches the store the way the instances do.
 fn build_proxy_env(extras: &PodExtras) -> Option<Vec<EnvVar>> {
-    let of_proxy =
-        extras.env.iter().filter(|(name, _)| matches!(name.to_uppercase().as_str(), "HTTPS_PROXY" | "NO_PROXY"));
-    // Kubernetes would expand `$(NAME)`.
-    let build = |(name, value): &(String, String)| EnvVar {
-        name: name.clone(),
-        value: Some(value.replace('$', "$$")),
-        value_from: None,
-    };
-    Some(of_proxy.map(build).collect::<Vec<_>>()).filter(|env| !env.is_empty())
-}
-
-/// A pod without rights on its node.
-fn build_pod_security() -> PodSecurityContext {
-    PodSecurityContext {
-        run_as_non_root: Some(true),
-        run_as_user: Some(RUN_AS),
-        run_as_group: Some(RUN_AS),
-        fs_group: Some(RUN_AS),
-        seccomp_profile: Some(SeccompProfile { type_: "RuntimeDefault".to_owned(), ..SeccompProfile::default() }),
-        ..PodSecurityContext::default()
-    }
-}
-
-/// A container that can do nothing but run.
-#[must_use]
-pub fn build_container_security() -> SecurityContext {
-    SecurityContext {
-        allow_privilege_escalation: Some(false),
-        capabilities: Some(Capabilities { drop: Some(vec!["ALL".to_owned()]), ..Capabilities::default() }),
-        read_only_root_filesystem: Some(true),
-        run_as_non_root: Some(true),
-        ..SecurityContext::default()
-    }
+    let is_of_proxy = |variable: &&EnvVar| matches!(variable.name.to_uppercase().as_str(), "HTTPS_PROXY" | "NO_PROXY");
+    Some(extras.env.iter().filter(is_of_proxy).cloned().collect::<Vec<_>>()).filter(|env| !env.is_empty())
 }
 
 #[cfg(test)]
@@ -195,7 +179,7 @@ mod tests {
             config: &json!({}),
             image: "pgherd:1",
         };
-        let env = build_pod(&input, Files::default()).containers.remove(0).env;
+        let env = build_pod(&input, Files::default()).unwrap().containers.remove(0).env;
         assert_eq!(json!(env), json!([{"name": "HTTPS_PROXY", "value": "http://a$$b@proxy"}]));
         let job = build_job(&input, PodSpec::default()).unwrap();
         let pod = job.spec.unwrap().template.metadata.unwrap();

@@ -5,7 +5,8 @@ use kube::{Api, ResourceExt, api::PostParams};
 
 use crate::{
     context::Context,
-    kubernetes::{ids::fit_job, owner::is_controlled_by},
+    kubernetes::owner::is_controlled_by,
+    pod::{files::Collision, ids::fit_job},
 };
 
 /// Why a Job could not be made or looked at.
@@ -17,6 +18,8 @@ pub enum JobError {
         #[source]
         source: serde_json::Error,
     },
+    #[error("failed to build the pod of a Job")]
+    Files(#[from] Collision),
     #[error("failed to create the Job {name}")]
     Create {
         name: String,
@@ -36,7 +39,7 @@ impl JobError {
     #[must_use]
     pub fn stage(&self) -> &'static str {
         match self {
-            Self::RenderConfig { .. } => "build",
+            Self::RenderConfig { .. } | Self::Files(_) => "build",
             Self::Create { .. } => "apply",
             Self::ListPods { .. } => "observe",
         }

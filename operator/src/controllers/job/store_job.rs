@@ -7,10 +7,14 @@ use pgherd_crds::names;
 use serde::Serialize;
 
 use super::{
-    build::{Files, NewJob, build_job, build_pod},
+    build::{NewJob, begin_files, build_job, build_pod},
     create::JobError,
 };
-use crate::{controllers::postgres_cluster::validate::ValidatedStore, kubernetes::short_hash::hex8};
+use crate::{
+    controllers::postgres_cluster::validate::ValidatedStore,
+    kubernetes::short_hash::hex8,
+    pod::files::{Collision, Files, OWN_STORE, StoreSecrets},
+};
 
 /// A Job that has ended goes after this time; until then its log can be read.
 const KEEP_ENDED_SECONDS: i32 = 1800;
@@ -25,11 +29,20 @@ pub fn render_job_name(of: &str, letter: char, run: &str) -> String {
     format!("{}{suffix}", keep.trim_end_matches(['-', '.']))
 }
 
+/// A Job that needs the store's keys and nothing else.
 pub fn build_store_job<Config: Serialize>(input: &NewJob<'_, Config>, store: &ValidatedStore) -> Result<Job, JobError> {
-    let mut files = Files::default();
-    files.add_config(input.kind);
-    files.add_store(store);
-    let pod = PodSpec {
+    let mut files = begin_files(input.kind);
+    files.add_store(OWN_STORE, StoreSecrets { identity: None, ..store.secrets() }, &["ca.crt"]);
+    build_expiring_job(input, build_store_pod(input, store, files)?)
+}
+
+/// The pod of a Job that talks only to the store.
+pub fn build_store_pod<Config>(
+    input: &NewJob<'_, Config>,
+    store: &ValidatedStore,
+    files: Files,
+) -> Result<PodSpec, Collision> {
+    Ok(PodSpec {
         // Where there is no Secret, the instances' account lets the pod into the store. It is there as long as the cluster.
         service_account_name: store
             .credentials_secret
@@ -37,8 +50,12 @@ pub fn build_store_job<Config: Serialize>(input: &NewJob<'_, Config>, store: &Va
             .then(|| names::instance_account(&input.cluster.name_any())),
         // It has nothing to say to the API server.
         automount_service_account_token: Some(false),
-        ..build_pod(input, files)
-    };
+        ..build_pod(input, files)?
+    })
+}
+
+/// A Job that Kubernetes deletes some time after it has ended.
+pub fn build_expiring_job<Config: Serialize>(input: &NewJob<'_, Config>, pod: PodSpec) -> Result<Job, JobError> {
     let mut job = build_job(input, pod)?;
     job.spec.get_or_insert_default().ttl_seconds_after_finished = Some(KEEP_ENDED_SECONDS);
     Ok(job)

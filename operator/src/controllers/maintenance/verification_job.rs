@@ -5,9 +5,8 @@ use k8s_openapi::{
     api::{
         batch::v1::Job,
         core::v1::{
-            Container, EmptyDirVolumeSource, EphemeralVolumeSource, PersistentVolumeClaimSpec,
-            PersistentVolumeClaimTemplate, PodSpec, ResourceRequirements, Volume, VolumeMount,
-            VolumeResourceRequirements,
+            EphemeralVolumeSource, PersistentVolumeClaimSpec, PersistentVolumeClaimTemplate, PodSpec,
+            ResourceRequirements, Volume, VolumeResourceRequirements,
         },
     },
     apimachinery::pkg::api::resource::Quantity,
@@ -19,11 +18,16 @@ use crate::{
     commands::verification::config::VerifyJobConfig,
     controllers::{
         job::{
-            build::{Files, NewJob, build_container_security},
+            build::{NewJob, begin_files},
             create::JobError,
-            store_job::build_store_job,
+            store_job::{build_expiring_job, build_store_pod},
         },
         postgres_cluster::validate::ValidatedStore,
+    },
+    pod::{
+        files::{OWN_STORE, empty},
+        security::build_job_container_security,
+        server::{ScratchFolder, build_install_container, program},
     },
 };
 
@@ -40,47 +44,27 @@ pub fn build_verification_job(
     scratch: Scratch,
     bytes: u64,
 ) -> Result<Job, JobError> {
-    let mut job = build_store_job(input, store)?;
     let cluster = &input.cluster.spec;
-    let mut files = Files::default();
-    if let Some(secret) = &store.identity_secret {
-        files.add_identity(secret);
-    }
-    files.volumes.extend([
-        build_scratch(cluster, scratch, bytes),
-        empty("run", None),
-        empty("socket", None),
-        empty("tmp", None),
-        empty("shm", Some("Memory")),
-    ]);
-    files.mounts.extend([
-        mount("scratch", paths::VOLUME),
-        mount("run", paths::RUN),
-        // PostgreSQL and libpq want a name for whatever UID they run under.
-        VolumeMount { sub_path: Some("passwd".to_owned()), read_only: Some(true), ..mount("run", "/etc/passwd") },
-        mount("socket", paths::POSTGRES_SOCKET),
-        mount("tmp", "/tmp"),
-        mount("shm", "/dev/shm"),
-    ]);
-    if let Some(pod) = job.spec.as_mut().and_then(|spec| spec.template.spec.as_mut()) {
-        fit_pod(pod, cluster, files);
-        pod.init_containers = Some(vec![build_install_container(cluster, pgherd_image)]);
-    }
-    Ok(job)
-}
-
-fn fit_pod(pod: &mut PodSpec, cluster: &PostgresClusterSpec, files: Files) {
+    let mut files = begin_files(input.kind);
+    files.add_store(OWN_STORE, store.secrets(), &["ca.crt"]);
+    files.add_writable(build_scratch(cluster, scratch, bytes), paths::VOLUME);
+    files.add_server([ScratchFolder::Socket, ScratchFolder::Temporary, ScratchFolder::SharedMemory]);
+    let resources = Some(build_resources(cluster));
+    let install = build_install_container(pgherd_image, resources.clone(), build_job_container_security());
+    let mut pod = PodSpec {
+        init_containers: Some(vec![install]),
+        // It may be as large as an instance, and a verification is no reason to push others off their nodes.
+        priority_class_name: None,
+        // A server that is told to end has nothing to save.
+        termination_grace_period_seconds: Some(10),
+        ..build_store_pod(input, store, files)?
+    };
     for container in &mut pod.containers {
-        container.command = Some(vec![format!("{}/bin/pgherd", paths::RUN)]);
+        container.command = Some(vec![program()]);
         container.image_pull_policy = Some("IfNotPresent".to_owned());
-        container.resources = Some(build_resources(cluster));
-        container.volume_mounts.get_or_insert_default().extend(files.mounts.clone());
+        container.resources.clone_from(&resources);
     }
-    pod.volumes.get_or_insert_default().extend(files.volumes);
-    // It may be as large as an instance, and a verification is no reason to push others off their nodes.
-    pod.priority_class_name = None;
-    // A server that is told to end has nothing to save.
-    pod.termination_grace_period_seconds = Some(10);
+    build_expiring_job(input, pod)
 }
 
 /// What is said of Jobs, or else those of the instances, so that the server has what it needs to replay; without any, little is asked for.
@@ -91,19 +75,6 @@ fn build_resources(cluster: &PostgresClusterSpec) -> ResourceRequirements {
         requests: Some([("cpu".to_owned(), amount("100m")), ("memory".to_owned(), amount("256Mi"))].into()),
         ..ResourceRequirements::default()
     })
-}
-
-fn build_install_container(cluster: &PostgresClusterSpec, pgherd_image: &str) -> Container {
-    Container {
-        name: "install".to_owned(),
-        image: Some(pgherd_image.to_owned()),
-        image_pull_policy: Some("IfNotPresent".to_owned()),
-        args: Some(vec!["agent-install".to_owned()]),
-        volume_mounts: Some(vec![mount("run", paths::RUN)]),
-        resources: Some(build_resources(cluster)),
-        security_context: Some(build_container_security()),
-        ..Container::default()
-    }
 }
 
 fn build_scratch(cluster: &PostgresClusterSpec, scratch: Scratch, bytes: u64) -> Volume {
@@ -132,15 +103,6 @@ fn build_scratch(cluster: &PostgresClusterSpec, scratch: Scratch, bytes: u64) ->
         ephemeral: Some(EphemeralVolumeSource { volume_claim_template: Some(claim) }),
         ..Volume::default()
     }
-}
-
-fn mount(volume: &str, path: &str) -> VolumeMount {
-    VolumeMount { name: volume.to_owned(), mount_path: path.to_owned(), ..VolumeMount::default() }
-}
-
-fn empty(name: &str, medium: Option<&str>) -> Volume {
-    let source = EmptyDirVolumeSource { medium: medium.map(str::to_owned), size_limit: None };
-    Volume { name: name.to_owned(), empty_dir: Some(source), ..Volume::default() }
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@ use kube::{Api, Resource, ResourceExt, api::DeleteParams};
 use pgherd_crds::{Reason, names};
 
 use super::{
-    FIELD_MANAGER,
     build::{Resources, pooler::PoolerResources, pooler_peers::with_peers, services::keep_balancer_class},
     deletion::await_former,
     monitoring::{MonitoringMemory, keep_monitoring},
@@ -63,7 +62,7 @@ pub async fn apply_resources(
     let stores = &context.stores;
     let applier = Applier {
         client: &context.client,
-        field_manager: FIELD_MANAGER,
+        field_manager: names::CLUSTER_FIELD_MANAGER,
         owner_uid: &cluster.uid,
         now_ms: now.monotonic_ms,
     };

@@ -13,7 +13,6 @@ use pgherd_core::cluster::{
 use pgherd_crds::Reason;
 
 use super::{
-    build::stateful_set::claims::{DATA, WAL},
     decide::changes::claims::{count_running, list_ending, name_way_out, wal_rule},
     observe::{Observed, ask, volumes::DeletedClaim},
     validate::ValidatedCluster,
@@ -21,6 +20,7 @@ use super::{
 use crate::{
     context::Context,
     kubernetes::register::{RegisterClient, RegisterError},
+    pod::claims::VolumeKind,
 };
 
 /// Why a pod or a claim stays.
@@ -98,8 +98,8 @@ impl Guard<'_> {
 
     async fn has_deleted_claim(&self, pod: &str) -> Result<bool, KeepError> {
         let api: Api<PersistentVolumeClaim> = Api::namespaced(self.context.client.clone(), &self.cluster.namespace);
-        for volume in [DATA, WAL] {
-            let claim = api.get_opt(&format!("{volume}-{pod}")).await.map_err(Box::new)?;
+        for kind in VolumeKind::ALL {
+            let claim = api.get_opt(&kind.name_claim(pod)).await.map_err(Box::new)?;
             if claim.as_ref().and_then(DeletedClaim::of).is_some() {
                 return Ok(true);
             }

@@ -77,9 +77,6 @@ use crate::{
     telemetry::error_chain,
 };
 
-/// Owner of the fields that this controller sets.
-pub const FIELD_MANAGER: &str = "pgherd/postgres-cluster";
-
 const NAME: &str = "postgres-cluster";
 /// Deleted clusters are forgotten this often.
 const FORGET_EVERY: Duration = Duration::from_secs(5);

@@ -39,16 +39,14 @@ use self::{
     pooler::{ObservedPooler, observe_pooler},
     volumes::{find_volume_change, list_growing, list_volumes},
 };
-use super::{
-    build::stateful_set::claims::{DATA, gives_wanted_volumes},
-    validate::ValidatedCluster,
-};
+use super::{build::stateful_set::claims::gives_wanted_volumes, validate::ValidatedCluster};
 use crate::{
     context::Context,
     kubernetes::{
         agent_client::{AgentAddress, AgentClient, AgentClientError, OperatorIdentity},
         register::{RegisterClient, RegisterError, StoredRegister},
     },
+    pod::claims::{ClaimName, VolumeKind, is_of_kind},
 };
 
 /// An answer of the API server that took longer says nothing about now: the Lease's age is judged by it.
@@ -355,20 +353,14 @@ async fn list_claims(
         .collect())
 }
 
-/// The ordinal of the instance that the claim is of; none if it is of none: it is named `<template>-<pod>`.
+/// The ordinal of the instance that the claim is of; none if it is of none.
 pub(super) fn claim_ordinal(cluster: &str, claim: &PersistentVolumeClaim) -> Option<u32> {
-    let (_, pod) = claim.metadata.name.as_deref()?.split_once('-')?;
-    names::ordinal(cluster, pod)
+    names::ordinal(cluster, ClaimName::of(claim)?.pod)
 }
 
 /// A volume for WAL alone holds no database.
 pub(super) fn holds_data(claim: &PersistentVolumeClaim) -> bool {
-    is_of_template(claim, DATA)
-}
-
-/// Whether the StatefulSet made the claim from the template of this name.
-pub(super) fn is_of_template(claim: &PersistentVolumeClaim, template: &str) -> bool {
-    claim.metadata.name.as_deref().and_then(|name| name.split_once('-')).is_some_and(|(of, _)| of == template)
+    is_of_kind(claim, VolumeKind::Data)
 }
 
 /// The address of a pod whose container runs.

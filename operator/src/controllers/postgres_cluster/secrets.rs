@@ -12,7 +12,6 @@ use pgherd_crds::{
 };
 
 use super::{
-    FIELD_MANAGER,
     build::secrets::{AppRole, build_app_secret},
     deletion::is_of_cluster,
     problem::ApplyProblem,
@@ -304,7 +303,7 @@ fn with_data_of(mut live: Secret, desired: Secret) -> Secret {
 }
 
 fn params() -> PostParams {
-    PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() }
+    PostParams { field_manager: Some(names::CLUSTER_FIELD_MANAGER.to_owned()), ..PostParams::default() }
 }
 
 fn write_error(secret: &Secret, source: kube::Error) -> SecretsError {

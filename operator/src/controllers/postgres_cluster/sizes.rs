@@ -12,12 +12,17 @@ use pgherd_core::{agent_api::VolumeRoom, quantity::parse_bytes};
 use pgherd_crds::Reason;
 
 use super::{
-    build::stateful_set::claims::{WAL, wanted_volumes},
-    observe::{Observed, is_of_template},
+    build::stateful_set::claims::wanted_volumes,
+    observe::Observed,
     problem::ApplyProblem,
     validate::{ValidatedCluster, ValidatedStorage},
 };
-use crate::{clock::Now, context::Context, telemetry::error_chain};
+use crate::{
+    clock::Now,
+    context::Context,
+    pod::claims::{VolumeKind, is_of_kind},
+    telemetry::error_chain,
+};
 
 /// Before a size that was refused is asked for again, in milliseconds.
 const RETRY_MS: u64 = 300_000;
@@ -31,7 +36,7 @@ const RECENT_MS: u64 = 86_400_000;
 
 /// What was asked for last, by claim template. After a restart of the operator the next growth is a quarter again.
 #[derive(Debug, Default)]
-pub struct SizesMemory(BTreeMap<&'static str, Asked>);
+pub struct SizesMemory(BTreeMap<VolumeKind, Asked>);
 
 #[derive(Debug, Default)]
 struct Asked {
@@ -124,9 +129,9 @@ pub(super) async fn apply_sizes(
     now: Now,
 ) -> (u32, Option<ApplyProblem>) {
     let (mut writes, mut problem) = (0, None);
-    for (template, storage) in wanted_volumes(cluster) {
-        let volumes = Volumes { cluster, template, storage };
-        let asked = memory.0.entry(template).or_default();
+    for (kind, storage) in wanted_volumes(cluster) {
+        let volumes = Volumes { cluster, kind, storage };
+        let asked = memory.0.entry(kind).or_default();
         let (more, stands_in_the_way) = volumes.apply(context, observed, asked, now).await;
         writes += more;
         problem = problem.or(stands_in_the_way);
@@ -137,17 +142,13 @@ pub(super) async fn apply_sizes(
 /// Those of one claim template.
 struct Volumes<'a> {
     cluster: &'a ValidatedCluster,
-    template: &'static str,
+    kind: VolumeKind,
     storage: &'a ValidatedStorage,
 }
 
 impl Volumes<'_> {
-    fn field(&self) -> &'static str {
-        if self.template == WAL { "spec.walStorage" } else { "spec.storage" }
-    }
-
     fn larger(&self, volume: &str, has: &str) -> ApplyProblem {
-        let (field, size) = (self.field(), &self.storage.size);
+        let (field, size) = (self.kind.field(), &self.storage.size);
         let message = format!(
             "the volume {volume} has {has}, more than {field}.size ({size}), and volumes can't shrink: set {field}.size to \
              {has}, or restore a backup into a new cluster"
@@ -156,7 +157,7 @@ impl Volumes<'_> {
     }
 
     fn refused(&self, volume: &str, size: &str, error: &kube::Error) -> ApplyProblem {
-        let (field, error) = (self.field(), error_chain(error));
+        let (field, error) = (self.kind.field(), error_chain(error));
         let way_back = match self.storage.max_bytes {
             Some(_) => format!("remove {field}.autoGrow"),
             None => format!("set {field}.size back"),
@@ -174,12 +175,15 @@ impl Volumes<'_> {
         memory: &mut Asked,
         now: Now,
     ) -> (u32, Option<ApplyProblem>) {
-        let Self { cluster, template, storage } = self;
+        let Self { cluster, kind, storage } = self;
         let claims = context.stores.claims.of_cluster(&cluster.namespace, &cluster.name);
-        let claims = claims.iter().map(|claim| &**claim).filter(|claim| is_of_template(claim, template));
+        let claims = claims.iter().map(|claim| &**claim).filter(|claim| is_of_kind(claim, *kind));
         let claims: Vec<&PersistentVolumeClaim> = claims.collect();
         let rooms = observed.pods.iter().filter_map(|pod| pod.status());
-        let rooms = rooms.filter_map(|status| if *template == WAL { status.wal_volume } else { status.volume });
+        let rooms = rooms.filter_map(|status| match kind {
+            VolumeKind::Data => status.volume,
+            VolumeKind::Wal => status.wal_volume,
+        });
         let recent = memory.grown.filter(|(_, at_ms)| now.monotonic_ms.saturating_sub(*at_ms) < RECENT_MS);
         let wanted = grow(claims.iter().copied(), rooms, storage, recent.map(|(bytes, _)| bytes));
         let is_growth = wanted > storage.bytes && claims.iter().all(|claim| find_request(claim) < Some(wanted));

@@ -35,7 +35,6 @@ pub use self::{
     cluster::{Requests, Scheduling, ValidatedCluster, ValidatedStorage, ValidatedStore},
     image::PendingUpgrade,
     monitoring::ValidatedMonitoring,
-    pods::PodExtras,
     pooler::ValidatedPooler,
     problems::Problem,
     references::References,

@@ -13,11 +13,12 @@ use sha2::{Digest, Sha256};
 use super::passwords::{Password, PasswordError, Secrets};
 use crate::{
     context::{Context, roles::Verdict},
-    controllers::{control_loop::RoundError, declared_roles::Declared, postgres_cluster::validate::PodExtras},
+    controllers::{control_loop::RoundError, declared_roles::Declared},
     kubernetes::{
         agent_client::{AgentAddress, AgentCallError},
         events::EventType,
     },
+    pod::extras::PodExtras,
 };
 
 /// A step that failed; it is tried again.

@@ -15,13 +15,12 @@ use crate::{
     controllers::{
         declared_roles::{APP, Declared},
         postgres_cluster::{
-            FIELD_MANAGER,
-            build::{inherited::inherit, labels, services::POSTGRES_PORT},
+            build::{labels, services::POSTGRES_PORT},
             deletion::is_of_cluster,
             secrets::random_password,
-            validate::PodExtras,
         },
     },
+    pod::extras::{PodExtras, inherit},
 };
 
 const PASSWORD: &str = "password";
@@ -165,7 +164,8 @@ impl Secrets<'_> {
     async fn put(&self, live: Option<Secret>, desired: Secret) -> Result<(), PasswordError> {
         let name = desired.metadata.name.clone().unwrap_or_default();
         let failed = |source| PasswordError::Secret { verb: "write", name: name.clone(), source: Box::new(source) };
-        let params = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
+        let params =
+            PostParams { field_manager: Some(names::CLUSTER_FIELD_MANAGER.to_owned()), ..PostParams::default() };
         let Some(mut live) = live else {
             self.context.metrics.api_writes.inc();
             return self.api().create(&params, &desired).await.map(|_| ()).map_err(failed);

@@ -1,11 +1,9 @@
 //! Labels and annotations of `spec.inheritedMetadata` on what pgherd makes.
 
-use std::collections::BTreeMap;
-
 use kube::api::ObjectMeta;
 
 use super::metadata;
-use crate::controllers::postgres_cluster::validate::{PodExtras, ValidatedCluster};
+use crate::{controllers::postgres_cluster::validate::ValidatedCluster, pod::extras::inherit};
 
 /// Metadata of an owned object that carries them.
 pub(super) fn inherited_metadata(cluster: &ValidatedCluster, name: String) -> ObjectMeta {
@@ -16,23 +14,6 @@ pub(super) fn inherited_metadata(cluster: &ValidatedCluster, name: String) -> Ob
 pub(super) fn inherited(mut metadata: ObjectMeta, cluster: &ValidatedCluster) -> ObjectMeta {
     inherit(&mut metadata, &cluster.pods);
     metadata
-}
-
-/// Adds them. What is there stays: pgherd finds its objects by it.
-pub fn inherit(metadata: &mut ObjectMeta, extras: &PodExtras) {
-    add(&mut metadata.labels, &extras.labels);
-    add(&mut metadata.annotations, &extras.annotations);
-}
-
-fn add(entries: &mut Option<BTreeMap<String, String>>, more: &BTreeMap<String, String>) {
-    // An empty map would be another object than none.
-    if more.is_empty() {
-        return;
-    }
-    let entries = entries.get_or_insert_default();
-    for (key, value) in more {
-        entries.entry(key.clone()).or_insert_with(|| value.clone());
-    }
 }
 
 #[cfg(test)]

@@ -29,6 +29,7 @@ use pgherd_crds::names::{MANAGER, keys};
 
 use self::pooler::{PoolerResources, build_pooler};
 use super::validate::{ValidatedCluster, ValidatedPooler};
+use crate::pod::files::Collision;
 
 /// Value of the label `app.kubernetes.io/name` on everything of a cluster.
 pub const APP_NAME: &str = "postgresql";
@@ -76,6 +77,9 @@ pub enum BuildError {
     /// `instance.json` or `pooler.json` could not be rendered.
     #[error("failed to render a configuration")]
     RenderConfig(#[source] serde_json::Error),
+    /// The volumes of a pod don't fit together.
+    #[error(transparent)]
+    Files(#[from] Collision),
 }
 
 /// Builds everything.
@@ -91,7 +95,7 @@ pub fn build_resources(input: &BuildInput<'_>) -> Result<Resources, BuildError> 
         budgets: pdb::build_budgets(cluster, input.protect_primary),
         network_policy: network_policy::build_network_policy(cluster, input.operator_namespace),
         pooler: cluster.pooler.as_ref().map(build_pooler).transpose()?,
-        stateful_set: stateful_set::build_stateful_set(input),
+        stateful_set: stateful_set::build_stateful_set(input)?,
     })
 }
 

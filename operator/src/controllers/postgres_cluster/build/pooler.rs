@@ -4,8 +4,8 @@ use k8s_openapi::{
     api::{
         apps::v1::{Deployment, DeploymentSpec, DeploymentStrategy, RollingUpdateDeployment},
         core::v1::{
-            ConfigMap, ConfigMapVolumeSource, Container, ContainerPort, KeyToPath, PodSpec, PodTemplateSpec, Probe,
-            SecretVolumeSource, Service, ServiceAccount, TCPSocketAction, Volume,
+            ConfigMap, Container, ContainerPort, PodSpec, PodTemplateSpec, Probe, Service, ServiceAccount,
+            TCPSocketAction,
         },
         policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec},
         rbac::v1::{Role, RoleBinding},
@@ -20,18 +20,21 @@ use pgherd_core::agent_api::{POSTGRES_PORT, PoolerConfig, paths};
 use pgherd_crds::{names, v1alpha1::postgres_cluster::PoolMode};
 
 use super::{
-    BuildError, POOLER_APP,
-    inherited::inherit,
-    pooler_labels, rbac,
+    BuildError, POOLER_APP, pooler_labels, rbac,
     services::{POSTGRES_PORT_NAME, build_pooler_service},
-    stateful_set::{affinity::build_pooler_affinity, build_base_pod_spec, containers, volumes},
+    stateful_set::{affinity::build_pooler_affinity, build_base_pod_spec},
 };
-use crate::controllers::postgres_cluster::validate::{ValidatedCluster, ValidatedPooler};
+use crate::{
+    controllers::postgres_cluster::validate::{ValidatedCluster, ValidatedPooler},
+    pod::{
+        extras::{field_variable, inherit},
+        files::{Collision, Files, SecretFiles, folder_of},
+        security::build_container_security,
+        server::{build_install_container, program},
+    },
+};
 
 const POOLER_JSON: &str = "pooler.json";
-const CONFIG: &str = "config";
-const TLS: &str = "tls";
-const OWN_TLS: &str = "own-tls";
 
 /// What the Deployment needs.
 #[derive(Clone, Debug)]
@@ -99,7 +102,7 @@ pub fn build_pooler(
                 }),
                 template: PodTemplateSpec {
                     metadata: Some(of_pods),
-                    spec: Some(build_pod(cluster, pooler, pgherd_image, pooler_image)),
+                    spec: Some(build_pod(cluster, pooler, pgherd_image, pooler_image)?),
                 },
                 ..DeploymentSpec::default()
             }),
@@ -150,37 +153,32 @@ fn render_config(cluster: &ValidatedCluster, pooler: &ValidatedPooler) -> Result
     serde_json::to_string_pretty(&config).map_err(BuildError::RenderConfig)
 }
 
-fn build_pod(cluster: &ValidatedCluster, pooler: &ValidatedPooler, pgherd_image: &str, pooler_image: &str) -> PodSpec {
-    let config_folder = paths::POOLER_CONFIG.rsplit_once('/').map_or(paths::POOLER_CONFIG, |(folder, _)| folder);
-    let mut mounts = vec![
-        volumes::mount(volumes::RUN, paths::RUN),
-        volumes::read_only(CONFIG, config_folder),
-        volumes::read_only(TLS, paths::TLS),
-    ];
-    let files = ["tls.crt", "tls.key", paths::SERVER_CA, "pooler.crt", "pooler.key"];
-    let mut pod_volumes = vec![
-        volumes::empty(volumes::RUN, None),
-        Volume {
-            name: CONFIG.to_owned(),
-            config_map: Some(ConfigMapVolumeSource {
-                name: names::pooler(&cluster.name),
-                ..ConfigMapVolumeSource::default()
-            }),
-            ..Volume::default()
-        },
-        build_secret(TLS, &names::tls_secret(&cluster.name), &files),
-    ];
+fn list_files(cluster: &ValidatedCluster, pooler: &ValidatedPooler) -> Files {
+    let mut files = Files::default();
+    files.add_program();
+    files.add_config_map("config", &names::pooler(&cluster.name), folder_of(paths::POOLER_CONFIG));
+    let keys = ["tls.crt", "tls.key", paths::SERVER_CA, "pooler.crt", "pooler.key"];
+    files.add_secret("tls", SecretFiles::required(&names::tls_secret(&cluster.name), &keys), paths::TLS);
     if let Some(secret) = &pooler.tls_secret {
-        mounts.push(volumes::read_only(OWN_TLS, paths::POOLER_TLS));
-        pod_volumes.push(build_secret(OWN_TLS, secret, &["tls.crt", "tls.key"]));
+        files.add_secret("own-tls", SecretFiles::required(secret, &["tls.crt", "tls.key"]), paths::POOLER_TLS);
     }
+    files
+}
+
+fn build_pod(
+    cluster: &ValidatedCluster,
+    pooler: &ValidatedPooler,
+    pgherd_image: &str,
+    pooler_image: &str,
+) -> Result<PodSpec, Collision> {
+    let (volumes, mounts) = list_files(cluster, pooler).finish()?;
     let resources = pooler.resources.clone();
     let container = Container {
         name: POOLER_APP.to_owned(),
         image: Some(pooler.image.clone().unwrap_or_else(|| pooler_image.to_owned())),
         image_pull_policy: Some("IfNotPresent".to_owned()),
-        command: Some(vec![format!("{}/bin/pgherd", paths::RUN), "pooler".to_owned()]),
-        env: Some(vec![containers::field("POD_NAME", "metadata.name")]),
+        command: Some(vec![program(), "pooler".to_owned()]),
+        env: Some(vec![field_variable("POD_NAME", "metadata.name")]),
         ports: Some(vec![ContainerPort {
             name: Some(POSTGRES_PORT_NAME.to_owned()),
             container_port: i32::from(POSTGRES_PORT),
@@ -190,37 +188,20 @@ fn build_pod(cluster: &ValidatedCluster, pooler: &ValidatedPooler, pgherd_image:
         volume_mounts: Some(mounts),
         resources: resources.clone(),
         readiness_probe: Some(build_readiness()),
-        security_context: Some(containers::restricted()),
+        security_context: Some(build_container_security()),
         ..Container::default()
     };
-    PodSpec {
+    Ok(PodSpec {
         service_account_name: Some(names::pooler(&cluster.name)),
-        init_containers: Some(vec![Container {
-            resources,
-            ..containers::build_install_container(cluster, pgherd_image)
-        }]),
+        init_containers: Some(vec![build_install_container(pgherd_image, resources, build_container_security())]),
         containers: vec![container],
-        volumes: Some(pod_volumes),
+        volumes: Some(volumes),
         affinity: Some(build_pooler_affinity(cluster)),
         ..build_base_pod_spec(cluster, &pooler_labels(&cluster.name))
-    }
+    })
 }
 
 fn build_readiness() -> Probe {
     let port = IntOrString::String(POSTGRES_PORT_NAME.to_owned());
     Probe { tcp_socket: Some(TCPSocketAction { port, host: None }), period_seconds: Some(2), ..Probe::default() }
-}
-
-fn build_secret(volume: &str, secret: &str, files: &[&str]) -> Volume {
-    let item = |file: &&str| KeyToPath { key: (*file).to_owned(), path: (*file).to_owned(), mode: None };
-    Volume {
-        name: volume.to_owned(),
-        secret: Some(SecretVolumeSource {
-            secret_name: Some(secret.to_owned()),
-            default_mode: Some(volumes::SECRET_MODE),
-            items: Some(files.iter().map(item).collect()),
-            ..SecretVolumeSource::default()
-        }),
-        ..Volume::default()
-    }
 }

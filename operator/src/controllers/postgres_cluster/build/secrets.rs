@@ -7,8 +7,11 @@ use kube::api::ObjectMeta;
 use pgherd_core::postgres::connection::{Connection, render_connection};
 use pgherd_crds::names;
 
-use super::{inherited::inherit, metadata, services::POSTGRES_PORT};
-use crate::controllers::postgres_cluster::{tls::SecretData, validate::ValidatedCluster};
+use super::{metadata, services::POSTGRES_PORT};
+use crate::{
+    controllers::postgres_cluster::{tls::SecretData, validate::ValidatedCluster},
+    pod::extras::inherit,
+};
 
 /// The application's role and database of a new cluster.
 const APP: &str = "app";

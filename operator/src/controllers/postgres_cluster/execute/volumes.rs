@@ -39,8 +39,8 @@ impl Round<'_> {
     /// Deletes the pod and all of its claims. The StatefulSet makes both anew.
     pub(super) async fn discard_instance(&self, pod: &ObservedPod, wal: UnarchivedWal) -> Result<(), KeepError> {
         let mut claims = Vec::new();
-        for (volume, _) in wanted_volumes(self.cluster) {
-            let claim = self.claims().get_opt(&format!("{volume}-{}", pod.name)).await.map_err(Box::new)?;
+        for (kind, _) in wanted_volumes(self.cluster) {
+            let claim = self.claims().get_opt(&kind.name_claim(&pod.name)).await.map_err(Box::new)?;
             claims.extend(claim.as_ref().map(Claim::of));
         }
         self.guard().validate_removal(&pod.name, wal).await?;

@@ -6,14 +6,16 @@ use kube::{
     api::{DeleteParams, DynamicObject, Patch, PatchParams, Preconditions},
     core::{ApiResource, GroupVersionKind},
 };
-use pgherd_crds::{Reason, names::keys};
+use pgherd_crds::{
+    Reason,
+    names::{self, keys},
+};
 use serde_json::json;
 
 use crate::{
     clock::Now,
     context::Context,
     controllers::postgres_cluster::{
-        FIELD_MANAGER,
         build::{labels, selector_labels},
         deletion::is_of_cluster,
         problem::ApplyProblem,
@@ -99,7 +101,7 @@ impl PodMonitorMemory {
                 return None;
             }
             (true, _) => {
-                let params = PatchParams::apply(FIELD_MANAGER).force();
+                let params = PatchParams::apply(names::CLUSTER_FIELD_MANAGER).force();
                 api.patch(name, &params, &Patch::Apply(build_pod_monitor(cluster))).await.map(|_| ())
             }
             (false, Some(true)) => {

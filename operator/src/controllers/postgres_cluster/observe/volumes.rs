@@ -6,10 +6,9 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
 use pgherd_core::quantity::parse_bytes;
 
-use super::is_of_template;
-use crate::controllers::postgres_cluster::{
-    build::stateful_set::claims::{DATA, WAL, wanted_volumes},
-    validate::ValidatedCluster,
+use crate::{
+    controllers::postgres_cluster::{build::stateful_set::claims::wanted_volumes, validate::ValidatedCluster},
+    pod::claims::{ClaimName, VolumeKind, is_of_kind},
 };
 
 /// Other volumes than it has, which it gets with a new pod.
@@ -83,11 +82,12 @@ pub fn find_volume_change<'a>(
     let volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
     let of_claims =
         volumes.filter_map(|volume| Some((volume.name.as_str(), &volume.persistent_volume_claim.as_ref()?.claim_name)));
-    let has: Vec<(&str, &String)> = of_claims.filter(|(volume, _)| [DATA, WAL].contains(volume)).collect();
+    let has: Vec<(&str, &String)> =
+        of_claims.filter(|(volume, _)| VolumeKind::ALL.map(VolumeKind::name).contains(volume)).collect();
     let own: Vec<&PersistentVolumeClaim> =
         claims.filter(|claim| has.iter().any(|(_, name)| claim.metadata.name.as_ref() == Some(*name))).collect();
     let has_to_go = |claim: &&PersistentVolumeClaim| {
-        let wanted = wanted_volumes(cluster).find(|(volume, _)| is_of_template(claim, volume));
+        let wanted = wanted_volumes(cluster).find(|(kind, _)| is_of_kind(claim, *kind));
         let classes = wanted.and_then(|(_, storage)| storage.class.as_ref()).zip(find_class(claim));
         // A deletion can't be taken back with the spec.
         classes.is_some_and(|(wanted, has)| wanted != has) || claim.metadata.deletion_timestamp.is_some()
@@ -120,7 +120,7 @@ pub(super) fn list_growing<'a>(claims: impl Iterator<Item = &'a PersistentVolume
     let growing = claims.filter_map(|claim| {
         let asked = claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?.get("storage")?;
         let has = claim.status.as_ref()?.capacity.as_ref()?.get("storage")?;
-        let (_, pod) = claim.metadata.name.as_deref()?.split_once('-')?;
+        let pod = ClaimName::of(claim)?.pod;
         (parse_bytes(&asked.0).ok()? > parse_bytes(&has.0).ok()?).then(|| pod.to_owned())
     });
     growing.collect()

@@ -45,11 +45,8 @@ use crate::{
         },
         validate::ValidatedCluster,
     },
-    kubernetes::{
-        agent_client::OperatorIdentity,
-        ids::{are_assigned, leave_ids_out},
-        register::StoredRegister,
-    },
+    kubernetes::{agent_client::OperatorIdentity, register::StoredRegister},
+    pod::ids::{are_assigned, leave_ids_out},
     telemetry::error_chain,
 };
 

@@ -6,14 +6,11 @@ use kube::{
     Api, Resource, ResourceExt,
     api::{Patch, PatchParams},
 };
-use pgherd_crds::{PostgresCluster, PostgresClusterStatus, v1alpha1::postgres_cluster::OperatorStatus};
+use pgherd_crds::{PostgresCluster, PostgresClusterStatus, names, v1alpha1::postgres_cluster::OperatorStatus};
 
 use super::draft::{Draft, stamp};
 use crate::{
-    clock::Now,
-    context::Context,
-    controllers::postgres_cluster::{FIELD_MANAGER, events::decide_events},
-    kubernetes::watched::Watched,
+    clock::Now, context::Context, controllers::postgres_cluster::events::decide_events, kubernetes::watched::Watched,
 };
 
 /// After so many milliseconds the watch is believed whatever its version: versions go back when etcd is restored.
@@ -85,7 +82,7 @@ impl StatusWriter {
             "status": status,
         });
         context.metrics.api_writes.inc();
-        let params = PatchParams::apply(FIELD_MANAGER).force();
+        let params = PatchParams::apply(names::CLUSTER_FIELD_MANAGER).force();
         let stored = api.patch_status(&cluster.name_any(), &params, &Patch::Apply(&patch)).await;
         let version = parse_version(&stored.map_err(StatusError::Patch)?);
         let about = cluster.object_ref(&());

@@ -22,7 +22,8 @@ use pgherd_crds::{
 };
 use serde_json::{Map, Value};
 
-use super::{PendingUpgrade, PodExtras, ValidatedMonitoring, ValidatedPooler, ValidatedUpdates};
+use super::{PendingUpgrade, ValidatedMonitoring, ValidatedPooler, ValidatedUpdates};
+use crate::pod::{extras::PodExtras, files::StoreSecrets};
 
 /// A cluster whose spec makes sense. Everything behind validation works on this alone.
 #[derive(Clone, Debug, PartialEq)]
@@ -173,6 +174,18 @@ pub struct ValidatedStore {
     pub ca_secret: Option<String>,
     /// Secret with `identity`, which opens what is encrypted.
     pub identity_secret: Option<String>,
+}
+
+impl ValidatedStore {
+    /// All its Secrets.
+    #[must_use]
+    pub fn secrets(&self) -> StoreSecrets<'_> {
+        StoreSecrets {
+            credentials: Some(self.credentials_secret.as_str()).filter(|secret| !secret.is_empty()),
+            ca: self.ca_secret.as_deref(),
+            identity: self.identity_secret.as_deref(),
+        }
+    }
 }
 
 /// The volume of an instance.

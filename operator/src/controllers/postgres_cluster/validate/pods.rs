@@ -2,23 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::api::core::v1::EnvVar;
 use pgherd_core::quantity::parse_duration;
 use pgherd_crds::{PostgresClusterSpec, v1alpha1::postgres_cluster::Services};
 
 use super::{Problems, ValidatedCluster};
-
-/// What the pods carry besides PostgreSQL.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct PodExtras {
-    /// Labels of `spec.inheritedMetadata`.
-    pub labels: BTreeMap<String, String>,
-    /// Annotations of `spec.inheritedMetadata`.
-    pub annotations: BTreeMap<String, String>,
-    /// Environment variables, in their order.
-    pub env: Vec<(String, String)>,
-    /// Annotations of the ServiceAccounts.
-    pub account_annotations: BTreeMap<String, String>,
-}
+use crate::pod::extras::{PodExtras, text_variable};
 
 impl PodExtras {
     /// Those of a spec, without what is wrong in it: Jobs are made as long as there is a cluster, and the cluster's status names the rest.
@@ -146,8 +135,8 @@ fn is_word(text: &str) -> bool {
     text.len() <= 63 && text.chars().all(allowed) && edge(text.chars().next()) && edge(text.chars().last())
 }
 
-fn check_env(spec: &PostgresClusterSpec, problems: &mut Problems) -> Vec<(String, String)> {
-    let mut env: Vec<(String, String)> = Vec::new();
+fn check_env(spec: &PostgresClusterSpec, problems: &mut Problems) -> Vec<EnvVar> {
+    let mut env: Vec<EnvVar> = Vec::new();
     for (index, variable) in spec.env.iter().flatten().enumerate() {
         let name = variable.name.as_str();
         let allowed = |c: char| c.is_ascii_alphanumeric() || c == '_';
@@ -160,7 +149,7 @@ fn check_env(spec: &PostgresClusterSpec, problems: &mut Problems) -> Vec<(String
                     "{name} begins with POD_, PG or AWS_, which pgherd sets; settings go to spec.postgresql.parameters"
                 ),
             ))
-        } else if env.iter().any(|(known, _)| known == name) {
+        } else if env.iter().any(|known| known.name == name) {
             Some(("name", format!("{name} is there twice: remove one")))
         } else if variable.value.contains('\0') {
             Some(("value", "has a zero byte, which no environment variable can have".to_owned()))
@@ -169,7 +158,7 @@ fn check_env(spec: &PostgresClusterSpec, problems: &mut Problems) -> Vec<(String
         };
         match fault {
             Some((part, message)) => problems.add(format!("spec.env[{index}].{part}"), message),
-            None => env.push((name.to_owned(), variable.value.clone())),
+            None => env.push(text_variable(name, &variable.value)),
         }
     }
     env

@@ -4,7 +4,7 @@ use pgherd_crds::PostgresClusterSpec;
 use serde_json::{Map, Value};
 
 /// Fields of the spec, as pointers into its JSON.
-const FIELDS: [&str; 15] = [
+const FIELDS: [&str; 14] = [
     "/image",
     "/version",
     "/resources",
@@ -17,7 +17,6 @@ const FIELDS: [&str; 15] = [
     "/priorityClassName",
     "/imagePullSecrets",
     "/serviceAccount",
-    "/podSecurityContext",
     "/storage/storageClassName",
     "/walStorage/storageClassName",
 ];

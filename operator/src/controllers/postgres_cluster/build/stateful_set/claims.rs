@@ -9,27 +9,26 @@ use k8s_openapi::{
 };
 use kube::{ResourceExt, api::ObjectMeta};
 
-use crate::controllers::postgres_cluster::{
-    build::{inherited::inherit, labels},
-    validate::{ValidatedCluster, ValidatedStorage},
+use crate::{
+    controllers::postgres_cluster::{
+        build::labels,
+        validate::{ValidatedCluster, ValidatedStorage},
+    },
+    pod::{claims::VolumeKind, extras::inherit},
 };
 
-/// The claim template of the volume with the data; claims are named `data-<pod>`.
-pub const DATA: &str = "data";
-/// That of the volume for WAL, where there is one.
-pub const WAL: &str = "wal";
-
-/// The volumes that an instance is to have, by template.
-pub fn wanted_volumes(cluster: &ValidatedCluster) -> impl Iterator<Item = (&'static str, &ValidatedStorage)> {
-    [(DATA, &cluster.storage)].into_iter().chain(cluster.wal_storage.as_ref().map(|storage| (WAL, storage)))
+/// The volumes that an instance is to have.
+pub fn wanted_volumes(cluster: &ValidatedCluster) -> impl Iterator<Item = (VolumeKind, &ValidatedStorage)> {
+    let of_wal = cluster.wal_storage.as_ref().map(|storage| (VolumeKind::Wal, storage));
+    [(VolumeKind::Data, &cluster.storage)].into_iter().chain(of_wal)
 }
 
 /// The templates of a new StatefulSet.
 #[must_use]
 pub fn build_claim_templates(cluster: &ValidatedCluster) -> Vec<PersistentVolumeClaim> {
-    let build = |(name, storage): (&str, &ValidatedStorage)| {
+    let build = |(kind, storage): (VolumeKind, &ValidatedStorage)| {
         let labels = Some(labels(&cluster.name));
-        let mut metadata = ObjectMeta { name: Some(name.to_owned()), labels, ..ObjectMeta::default() };
+        let mut metadata = ObjectMeta { name: Some(kind.name().to_owned()), labels, ..ObjectMeta::default() };
         inherit(&mut metadata, &cluster.pods);
         let size = Quantity(storage.size.clone());
         PersistentVolumeClaim {
@@ -53,9 +52,12 @@ pub fn build_claim_templates(cluster: &ValidatedCluster) -> Vec<PersistentVolume
 pub fn keep_claim_templates(built: &mut StatefulSet, live: Option<&StatefulSet>) {
     let (Some(built), Some(live)) = (built.spec.as_mut(), live) else { return };
     let live: Vec<PersistentVolumeClaim> = templates(live).map(without_defaults).collect();
-    if live.iter().all(|claim| claim.metadata.name.as_deref() != Some(WAL)) {
+    if live.iter().all(|claim| claim.metadata.name.as_deref() != Some(VolumeKind::Wal.name())) {
         for container in built.template.spec.iter_mut().flat_map(|pod| &mut pod.containers) {
-            container.volume_mounts.iter_mut().for_each(|mounts| mounts.retain(|mount| mount.name != WAL));
+            container
+                .volume_mounts
+                .iter_mut()
+                .for_each(|mounts| mounts.retain(|mount| mount.name != VolumeKind::Wal.name()));
         }
     }
     built.volume_claim_templates = Some(live);
@@ -64,8 +66,8 @@ pub fn keep_claim_templates(built: &mut StatefulSet, live: Option<&StatefulSet>)
 /// Whether a StatefulSet gives new pods the volumes that they are to have.
 #[must_use]
 pub fn gives_wanted_volumes(set: &StatefulSet, cluster: &ValidatedCluster) -> bool {
-    let is_as_wanted = |(name, storage): (&str, &ValidatedStorage)| {
-        let template = templates(set).find(|claim| claim.metadata.name.as_deref() == Some(name));
+    let is_as_wanted = |(kind, storage): (VolumeKind, &ValidatedStorage)| {
+        let template = templates(set).find(|claim| claim.metadata.name.as_deref() == Some(kind.name()));
         let class = |template: &PersistentVolumeClaim| template.spec.as_ref()?.storage_class_name.clone();
         template.is_some_and(|template| storage.class.is_none() || storage.class == class(template))
     };
@@ -119,7 +121,7 @@ mod tests {
 
     fn mounts_wal(set: &StatefulSet) -> bool {
         let pod = set.spec.as_ref().unwrap().template.spec.as_ref().unwrap();
-        pod.containers[0].volume_mounts.iter().flatten().any(|mount| mount.name == WAL)
+        pod.containers[0].volume_mounts.iter().flatten().any(|mount| mount.name == "wal")
     }
 
     #[test]
@@ -135,7 +137,7 @@ mod tests {
         assert!(!mounts_wal(&changed));
         let new = build(after, None);
         let names: Vec<String> = templates(&new).map(ResourceExt::name_any).collect();
-        assert!(mounts_wal(&new) && names == [DATA, WAL]);
+        assert!(mounts_wal(&new) && names == ["data", "wal"]);
         assert!(templates(&new).all(|claim| claim.labels()["team"] == "web"));
         // What the API server fills in changes nothing.
         let mut filled = new.clone();

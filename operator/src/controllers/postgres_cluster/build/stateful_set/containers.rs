@@ -1,9 +1,6 @@
-//! The containers of an instance: one that installs the agent, and PostgreSQL's own image that runs under it.
+//! The containers of an instance: PostgreSQL's own image, which runs under the agent, and those of a major upgrade.
 
-use k8s_openapi::api::core::v1::{
-    Capabilities, Container, ContainerPort, EnvVar, EnvVarSource, EphemeralContainer, ObjectFieldSelector, PodSpec,
-    SecurityContext,
-};
+use k8s_openapi::api::core::v1::{Container, ContainerPort, EnvVar, EphemeralContainer, PodSpec, VolumeMount};
 use pgherd_core::agent_api::{AGENT_PORT, METRICS_PORT, PROBE_PORT, paths};
 
 use super::{
@@ -16,12 +13,16 @@ use crate::{
         validate::ValidatedCluster,
     },
     kubernetes::short_hash::hex8,
+    pod::{
+        extras::field_variable,
+        files::mount,
+        security::build_container_security,
+        server::{INSTALL, RUN, program},
+    },
 };
 
 /// Name of the container with PostgreSQL and its agent.
 pub const CONTAINER: &str = "postgres";
-/// Name of the one that brings the agent.
-pub const INSTALL: &str = "install";
 /// The variable of an upgrade's container that names the image which the operator asked for.
 pub const HELPER_IMAGE: &str = "PGHERD_HELPER_IMAGE";
 
@@ -33,29 +34,14 @@ pub fn list_images(pod: &PodSpec) -> Vec<Option<String>> {
     own.map(|container| container.image.clone()).collect()
 }
 
-/// Copies the static binary into the pod and writes a passwd entry, so that any image with PostgreSQL serves.
-#[must_use]
-pub fn build_install_container(cluster: &ValidatedCluster, pgherd_image: &str) -> Container {
-    Container {
-        name: INSTALL.to_owned(),
-        image: Some(pgherd_image.to_owned()),
-        image_pull_policy: Some("IfNotPresent".to_owned()),
-        args: Some(vec!["agent-install".to_owned()]),
-        volume_mounts: Some(vec![volumes::mount(volumes::RUN, paths::RUN)]),
-        resources: cluster.resources.clone(),
-        security_context: Some(restricted()),
-        ..Container::default()
-    }
-}
-
 /// PostgreSQL under the agent.
 #[must_use]
-pub fn build_postgres_container(cluster: &ValidatedCluster) -> Container {
+pub fn build_postgres_container(cluster: &ValidatedCluster, mounts: Vec<VolumeMount>) -> Container {
     Container {
         name: CONTAINER.to_owned(),
         image: Some(cluster.image.clone()),
         image_pull_policy: Some("IfNotPresent".to_owned()),
-        command: Some(vec![format!("{}/bin/pgherd", paths::RUN), "agent".to_owned()]),
+        command: Some(vec![program(), "agent".to_owned()]),
         env: Some(build_env(cluster)),
         ports: Some(vec![
             port(POSTGRES_PORT_NAME, POSTGRES_PORT),
@@ -63,12 +49,12 @@ pub fn build_postgres_container(cluster: &ValidatedCluster) -> Container {
             port(PROBE_PORT_NAME, PROBE_PORT),
             port("metrics", METRICS_PORT),
         ]),
-        volume_mounts: Some(volumes::build_mounts(cluster)),
+        volume_mounts: Some(mounts),
         resources: cluster.resources.clone(),
         liveness_probe: Some(probes::build_liveness()),
         readiness_probe: Some(probes::build_readiness()),
         startup_probe: Some(probes::build_startup()),
-        security_context: Some(restricted()),
+        security_context: Some(build_container_security()),
         ..Container::default()
     }
 }
@@ -78,15 +64,15 @@ pub fn build_postgres_container(cluster: &ValidatedCluster) -> Container {
 #[must_use]
 pub fn build_upgrade_helper(cluster: &ValidatedCluster, image: &str) -> EphemeralContainer {
     let mut mounts = volumes::build_data_mounts(cluster);
-    mounts.push(volumes::mount(volumes::RUN, "/etc"));
+    mounts.push(mount(RUN, "/etc"));
     EphemeralContainer {
         name: format!("upgrade-{}", hex8(image)),
         image: Some(image.to_owned()),
         image_pull_policy: Some("IfNotPresent".to_owned()),
-        command: Some(vec![format!("{}/bin/pgherd", paths::RUN), "upgrade-helper".to_owned()]),
+        command: Some(vec![program(), "upgrade-helper".to_owned()]),
         env: Some(vec![EnvVar { name: HELPER_IMAGE.to_owned(), value: Some(image.to_owned()), ..EnvVar::default() }]),
         volume_mounts: Some(mounts),
-        security_context: Some(restricted()),
+        security_context: Some(build_container_security()),
         ..EphemeralContainer::default()
     }
 }
@@ -101,7 +87,7 @@ pub fn build_etc_copier(helper: &EphemeralContainer) -> EphemeralContainer {
     EphemeralContainer {
         name: format!("etc-{}", helper.name),
         command: Some(vec!["/bin/sh".to_owned(), "-ec".to_owned(), script]),
-        volume_mounts: Some(vec![volumes::mount(volumes::RUN, paths::RUN)]),
+        volume_mounts: Some(vec![mount(RUN, paths::RUN)]),
         ..helper.clone()
     }
 }
@@ -109,42 +95,12 @@ pub fn build_etc_copier(helper: &EphemeralContainer) -> EphemeralContainer {
 /// The agent's own, and the user's.
 fn build_env(cluster: &ValidatedCluster) -> Vec<EnvVar> {
     let own = [
-        field("POD_NAME", "metadata.name"),
-        field("POD_UID", "metadata.uid"),
-        field("POD_NAMESPACE", "metadata.namespace"),
-        field("POD_IP", "status.podIP"),
+        field_variable("POD_NAME", "metadata.name"),
+        field_variable("POD_UID", "metadata.uid"),
+        field_variable("POD_NAMESPACE", "metadata.namespace"),
+        field_variable("POD_IP", "status.podIP"),
     ];
-    // A kubelet puts another variable's value for $(NAME), and one dollar for two.
-    let text = |(name, value): &(String, String)| EnvVar {
-        name: name.clone(),
-        value: Some(value.replace('$', "$$")),
-        ..EnvVar::default()
-    };
-    own.into_iter().chain(cluster.pods.env.iter().map(text)).collect()
-}
-
-/// What the Pod Security Standard "restricted" asks of a container, and a read-only root.
-#[must_use]
-pub fn restricted() -> SecurityContext {
-    SecurityContext {
-        allow_privilege_escalation: Some(false),
-        read_only_root_filesystem: Some(true),
-        capabilities: Some(Capabilities { drop: Some(vec!["ALL".to_owned()]), add: None }),
-        ..SecurityContext::default()
-    }
-}
-
-/// A variable with a field of the pod.
-#[must_use]
-pub fn field(name: &str, path: &str) -> EnvVar {
-    EnvVar {
-        name: name.to_owned(),
-        value_from: Some(EnvVarSource {
-            field_ref: Some(ObjectFieldSelector { field_path: path.to_owned(), api_version: Some("v1".to_owned()) }),
-            ..EnvVarSource::default()
-        }),
-        ..EnvVar::default()
-    }
+    own.into_iter().chain(cluster.pods.env.iter().cloned()).collect()
 }
 
 fn port(name: &str, number: u16) -> ContainerPort {

@@ -13,25 +13,25 @@ use k8s_openapi::api::{
     apps::v1::{
         StatefulSet, StatefulSetPersistentVolumeClaimRetentionPolicy, StatefulSetSpec, StatefulSetUpdateStrategy,
     },
-    core::v1::{
-        LocalObjectReference, PodSecurityContext, PodSpec, PodTemplateSpec, SeccompProfile, TopologySpreadConstraint,
-    },
+    core::v1::{LocalObjectReference, PodSpec, PodTemplateSpec, TopologySpreadConstraint},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::api::ObjectMeta;
 use pgherd_crds::names::{self, keys};
 
-use super::{
-    BuildInput, config_map::build_instance_config, inherited::inherit, labels, metadata, selector, selector_labels,
+use super::{BuildError, BuildInput, config_map::build_instance_config, labels, metadata, selector, selector_labels};
+use crate::{
+    controllers::postgres_cluster::validate::ValidatedCluster,
+    pod::{
+        extras::inherit,
+        files::Collision,
+        security::{build_container_security, build_server_pod_security},
+        server::build_install_container,
+    },
 };
-use crate::controllers::postgres_cluster::validate::ValidatedCluster;
-
-/// User and group of the containers; the init container writes a passwd entry for whatever it runs under.
-const UID: i64 = 10_001;
 
 /// The StatefulSet.
-#[must_use]
-pub fn build_stateful_set(input: &BuildInput<'_>) -> StatefulSet {
+pub fn build_stateful_set(input: &BuildInput<'_>) -> Result<StatefulSet, BuildError> {
     let cluster = input.cluster;
     let mut of_pods = ObjectMeta { labels: Some(labels(&cluster.name)), ..ObjectMeta::default() };
     inherit(&mut of_pods, &cluster.pods);
@@ -43,7 +43,7 @@ pub fn build_stateful_set(input: &BuildInput<'_>) -> StatefulSet {
     let mut of_set = metadata(cluster, cluster.name.clone());
     let revision = build_instance_config(cluster, input.replicas).revision;
     of_set.annotations.get_or_insert_default().insert(keys::CONFIG.to_owned(), revision);
-    StatefulSet {
+    Ok(StatefulSet {
         metadata: of_set,
         spec: Some(StatefulSetSpec {
             replicas: i32::try_from(input.replicas).ok(),
@@ -61,13 +61,13 @@ pub fn build_stateful_set(input: &BuildInput<'_>) -> StatefulSet {
             selector: selector(&cluster.name),
             template: PodTemplateSpec {
                 metadata: Some(of_pods),
-                spec: Some(volumes::keep_recovery_volumes(build_pod_spec(input), input.live_pod)),
+                spec: Some(volumes::keep_recovery_volumes(build_pod_spec(input)?, input.live_pod)),
             },
             volume_claim_templates: Some(claims::build_claim_templates(cluster)),
             ..StatefulSetSpec::default()
         }),
         ..StatefulSet::default()
-    }
+    })
 }
 
 /// A constraint without a selector would count no pods, and so spread nothing.
@@ -77,17 +77,18 @@ fn count_own_pods(constraint: TopologySpreadConstraint, labels: &BTreeMap<String
     TopologySpreadConstraint { label_selector, ..constraint }
 }
 
-fn build_pod_spec(input: &BuildInput<'_>) -> PodSpec {
+fn build_pod_spec(input: &BuildInput<'_>) -> Result<PodSpec, Collision> {
     let cluster = input.cluster;
-    let base = build_base_pod_spec(cluster, &selector_labels(&cluster.name));
-    PodSpec {
+    let (volumes, mounts) = volumes::list_files(cluster).finish()?;
+    let install = build_install_container(input.pgherd_image, cluster.resources.clone(), build_container_security());
+    Ok(PodSpec {
         service_account_name: Some(names::instance_account(&cluster.name)),
-        init_containers: Some(vec![containers::build_install_container(cluster, input.pgherd_image)]),
-        containers: vec![containers::build_postgres_container(cluster)],
-        volumes: Some(volumes::build_volumes(cluster)),
+        init_containers: Some(vec![install]),
+        containers: vec![containers::build_postgres_container(cluster, mounts)],
+        volumes: Some(volumes),
         affinity: Some(affinity::build_instance_affinity(cluster)),
-        ..base
-    }
+        ..build_base_pod_spec(cluster, &selector_labels(&cluster.name))
+    })
 }
 
 /// What pods of instances and of poolers have in common. They are spread among the pods with these labels.
@@ -100,15 +101,7 @@ pub fn build_base_pod_spec(cluster: &ValidatedCluster, labels: &BTreeMap<String,
         enable_service_links: Some(false),
         // A smart stop: checkpoint, the last WAL to the archive and to the replicas.
         termination_grace_period_seconds: Some(60),
-        security_context: Some(PodSecurityContext {
-            run_as_non_root: Some(true),
-            run_as_user: Some(UID),
-            run_as_group: Some(UID),
-            fs_group: Some(UID),
-            fs_group_change_policy: Some("OnRootMismatch".to_owned()),
-            seccomp_profile: Some(SeccompProfile { type_: "RuntimeDefault".to_owned(), localhost_profile: None }),
-            ..PodSecurityContext::default()
-        }),
+        security_context: Some(build_server_pod_security()),
         node_selector: scheduling.node_selector.clone(),
         tolerations: scheduling.tolerations.clone(),
         topology_spread_constraints: scheduling

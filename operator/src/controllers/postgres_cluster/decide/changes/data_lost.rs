@@ -3,7 +3,10 @@
 use pgherd_crds::{Reason, names};
 
 use super::PlanInput;
-use crate::controllers::postgres_cluster::{build::stateful_set::claims::DATA, decide::Stall};
+use crate::{
+    controllers::postgres_cluster::decide::Stall,
+    pod::claims::{ClaimName, VolumeKind},
+};
 
 /// None while one of `replicas` instances has data or may have some.
 pub(super) fn find_data_lost(input: &PlanInput<'_>, replicas: u32) -> Option<Stall> {
@@ -19,11 +22,12 @@ pub(super) fn find_data_lost(input: &PlanInput<'_>, replicas: u32) -> Option<Sta
     let mut message = format!(
         "no instance holds the data of this cluster (system identifier {system}): the volume of {}, the last primary, is empty, and \
          pgherd does not begin with an empty database. If the old volume still exists, hibernate the cluster and bind the claim \
-         {DATA}-{} to it again. Otherwise make a new PostgresCluster with bootstrap.recovery from a backup",
-        holder.pod, holder.pod
+         {} to it again. Otherwise make a new PostgresCluster with bootstrap.recovery from a backup",
+        holder.pod,
+        VolumeKind::Data.name_claim(&holder.pod)
     );
     let is_unused = |claim: &&String| {
-        let pod = claim.strip_prefix(DATA).and_then(|rest| rest.strip_prefix('-'));
+        let pod = ClaimName::parse(claim).filter(|name| name.kind == VolumeKind::Data).map(|name| name.pod);
         pod.and_then(|pod| names::ordinal(&cluster.name, pod)).is_some_and(|ordinal| ordinal >= replicas)
     };
     let unused: Vec<&str> = observed.volumes.keys().filter(is_unused).map(String::as_str).collect();

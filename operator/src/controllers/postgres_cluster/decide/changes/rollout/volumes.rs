@@ -7,16 +7,18 @@ use pgherd_core::cluster::{
 use serde_json::{Map, Value};
 
 use super::Round;
-use crate::controllers::postgres_cluster::{
-    build::stateful_set::claims::{DATA, WAL},
-    decide::{
-        changes::claims::{find_deleted_primary, find_indispensable, find_kept, name_way_out},
-        holder_name,
+use crate::{
+    controllers::postgres_cluster::{
+        decide::{
+            changes::claims::{find_deleted_primary, find_indispensable, find_kept, name_way_out},
+            holder_name,
+        },
+        observe::{
+            ObservedPod,
+            outdated::{Outdated, find_outdated},
+        },
     },
-    observe::{
-        ObservedPod,
-        outdated::{Outdated, find_outdated},
-    },
+    pod::claims::{ClaimName, VolumeKind},
 };
 
 impl Round<'_> {
@@ -82,12 +84,13 @@ impl Round<'_> {
     pub(super) fn keep_volumes(&self, worked: &mut Map<String, Value>, refused: &Map<String, Value>) {
         let volumes = &self.input.observed.volumes;
         // WAL may have moved there, and data without its WAL does not start.
-        let of_wal = volumes.iter().find(|(claim, _)| claim.starts_with(WAL)).map(|(_, class)| class);
+        let is_of_wal = |claim: &str| ClaimName::parse(claim).is_some_and(|name| name.kind == VolumeKind::Wal);
+        let of_wal = volumes.iter().find(|(claim, _)| is_of_wal(claim)).map(|(_, class)| class);
         if let (Some(_), Some(asked)) = (of_wal, refused.get("/walStorage")) {
             worked.insert("/walStorage".to_owned(), asked.clone());
         }
         // Without a name every class is right, also the one that gives no volume.
-        let of_data = volumes.get(&format!("{DATA}-{}", holder_name(self.input.view.register)));
+        let of_data = volumes.get(&VolumeKind::Data.name_claim(&holder_name(self.input.view.register)));
         for (field, class) in [("/storage/storageClassName", of_data), ("/walStorage/storageClassName", of_wal)] {
             if let Some(Some(class)) = class.filter(|_| refused.contains_key(field)) {
                 worked.entry(field).or_insert_with(|| class.as_str().into());

@@ -1,0 +1,200 @@
+//! The volumes of a pod, each added together with its mount in the main container.
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::api::core::v1::{
+    ConfigMapVolumeSource, EmptyDirVolumeSource, KeyToPath, SecretVolumeSource, Volume, VolumeMount,
+};
+use pgherd_core::agent_api::paths;
+
+/// The user and the group of the pod can read a Secret's files.
+const SECRET_MODE: i32 = 0o440;
+
+/// Collects volumes and mounts in the order in which they are added.
+#[derive(Clone, Debug, Default)]
+pub struct Files {
+    volumes: Vec<Volume>,
+    mounts: Vec<VolumeMount>,
+}
+
+/// Two parts of a pod ask for the same thing. Kubernetes would refuse the pod, or one mount would hide the other.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Collision {
+    #[error("the pod would have two volumes named {0}")]
+    Volume(String),
+    #[error("the pod would mount two volumes at {0}")]
+    Folder(String),
+}
+
+/// How a Secret is mounted.
+#[derive(Clone, Copy, Debug)]
+pub struct SecretFiles<'a> {
+    pub secret: &'a str,
+    /// The keys that the pod gets. If there are none, it gets all.
+    pub keys: &'a [&'a str],
+    pub mode: i32,
+    /// The pod starts without the Secret. The process then says what it lacks, whereas the kubelet would wait without a word.
+    pub is_optional: bool,
+}
+
+impl<'a> SecretFiles<'a> {
+    /// A Secret without which the pod does not start.
+    #[must_use]
+    pub fn required(secret: &'a str, keys: &'a [&'a str]) -> Self {
+        Self { secret, keys, mode: SECRET_MODE, is_optional: false }
+    }
+
+    /// A Secret without which the pod starts.
+    #[must_use]
+    pub fn optional(secret: &'a str, keys: &'a [&'a str]) -> Self {
+        Self { is_optional: true, ..Self::required(secret, keys) }
+    }
+}
+
+/// The names of the volumes with the Secrets of an object store, each with its folder.
+#[derive(Clone, Copy, Debug)]
+pub struct StoreMounts {
+    pub credentials: (&'static str, &'static str),
+    pub ca: (&'static str, &'static str),
+    pub identity: (&'static str, &'static str),
+}
+
+/// For the store that takes the cluster's own backups and WAL.
+pub const OWN_STORE: StoreMounts = StoreMounts {
+    credentials: ("object-store", paths::STORE),
+    ca: ("object-store-ca", paths::STORE_CA),
+    identity: ("encryption", paths::ENCRYPTION),
+};
+/// For the store that a new cluster is recovered from.
+pub const RECOVERY_STORE: StoreMounts = StoreMounts {
+    credentials: ("recovery-store", paths::RECOVERY_STORE),
+    ca: ("recovery-store-ca", paths::RECOVERY_STORE_CA),
+    identity: ("recovery-encryption", paths::RECOVERY_ENCRYPTION),
+};
+
+/// The Secrets of an object store that a pod gets.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct StoreSecrets<'a> {
+    /// None if the pod's own identity lets it into the store.
+    pub credentials: Option<&'a str>,
+    pub ca: Option<&'a str>,
+    /// What decrypts backups and WAL.
+    pub identity: Option<&'a str>,
+}
+
+impl Files {
+    /// A volume that the container can write to.
+    pub fn add_writable(&mut self, volume: Volume, folder: &str) {
+        self.mounts.push(mount(&volume.name, folder));
+        self.volumes.push(volume);
+    }
+
+    /// A volume that the container can only read.
+    pub fn add_read_only(&mut self, volume: Volume, folder: &str) {
+        self.mounts.push(read_only(&volume.name, folder));
+        self.volumes.push(volume);
+    }
+
+    /// A second mount of a volume, or the mount of a volume that a StatefulSet adds.
+    pub fn add_mount(&mut self, mount: VolumeMount) {
+        self.mounts.push(mount);
+    }
+
+    pub fn add_config_map(&mut self, volume: &str, config_map: &str, folder: &str) {
+        let source = ConfigMapVolumeSource { name: config_map.to_owned(), ..ConfigMapVolumeSource::default() };
+        self.add_read_only(Volume { name: volume.to_owned(), config_map: Some(source), ..Volume::default() }, folder);
+    }
+
+    pub fn add_secret(&mut self, volume: &str, files: SecretFiles<'_>, folder: &str) {
+        let item = |key: &&str| KeyToPath { key: (*key).to_owned(), path: (*key).to_owned(), mode: None };
+        let source = SecretVolumeSource {
+            secret_name: Some(files.secret.to_owned()),
+            default_mode: Some(files.mode),
+            optional: files.is_optional.then_some(true),
+            items: (!files.keys.is_empty()).then(|| files.keys.iter().map(item).collect()),
+        };
+        self.add_read_only(Volume { name: volume.to_owned(), secret: Some(source), ..Volume::default() }, folder);
+    }
+
+    /// The Secrets of an object store. `ca_keys` are the keys of its CA's Secret that the pod gets.
+    pub fn add_store(&mut self, mounts: StoreMounts, secrets: StoreSecrets<'_>, ca_keys: &[&str]) {
+        let parts: [(_, _, &[&str]); 3] = [
+            (mounts.credentials, secrets.credentials, &[]),
+            (mounts.ca, secrets.ca, ca_keys),
+            (mounts.identity, secrets.identity, &[paths::AGE_IDENTITY]),
+        ];
+        for ((volume, folder), secret, keys) in parts {
+            if let Some(secret) = secret {
+                self.add_secret(volume, SecretFiles::optional(secret, keys), folder);
+            }
+        }
+    }
+
+    /// The mounts so far, for a container that is added to a running pod.
+    #[must_use]
+    pub fn into_mounts(self) -> Vec<VolumeMount> {
+        self.mounts
+    }
+
+    /// The volumes of the pod, and the mounts of its main container.
+    ///
+    /// # Errors
+    /// [`Collision`] if a name or a folder is used twice.
+    pub fn finish(self) -> Result<(Vec<Volume>, Vec<VolumeMount>), Collision> {
+        if let Some(name) = find_repeated(self.volumes.iter().map(|volume| &volume.name)) {
+            return Err(Collision::Volume(name));
+        }
+        if let Some(folder) = find_repeated(self.mounts.iter().map(|mount| &mount.mount_path)) {
+            return Err(Collision::Folder(folder));
+        }
+        Ok((self.volumes, self.mounts))
+    }
+}
+
+fn find_repeated<'a>(mut names: impl Iterator<Item = &'a String>) -> Option<String> {
+    let mut seen = BTreeSet::new();
+    names.find(|name| !seen.insert(*name)).cloned()
+}
+
+/// A mount that can be written to.
+#[must_use]
+pub fn mount(volume: &str, path: &str) -> VolumeMount {
+    VolumeMount { name: volume.to_owned(), mount_path: path.to_owned(), ..VolumeMount::default() }
+}
+
+/// A mount that can only be read.
+#[must_use]
+pub fn read_only(volume: &str, path: &str) -> VolumeMount {
+    VolumeMount { read_only: Some(true), ..mount(volume, path) }
+}
+
+/// An emptyDir.
+#[must_use]
+pub fn empty(name: &str, medium: Option<&str>) -> Volume {
+    let source = EmptyDirVolumeSource { medium: medium.map(str::to_owned), size_limit: None };
+    Volume { name: name.to_owned(), empty_dir: Some(source), ..Volume::default() }
+}
+
+/// The folder in which a ConfigMap has to be mounted so that its key appears at this path.
+#[must_use]
+pub fn folder_of(path: &str) -> &str {
+    path.rsplit_once('/').map_or(path, |(folder, _)| folder)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_or_a_folder_that_is_used_twice_is_refused() {
+        let finish = |name, folder| {
+            let mut files = Files::default();
+            files.add_writable(empty("tmp", None), "/tmp");
+            files.add_config_map(name, "settings", folder);
+            files.finish().map(|(volumes, mounts)| (volumes.len(), mounts.len()))
+        };
+        assert_eq!(finish("config", "/etc/config"), Ok((2, 2)));
+        assert_eq!(finish("tmp", "/etc/config"), Err(Collision::Volume("tmp".into())));
+        assert_eq!(finish("config", "/tmp"), Err(Collision::Folder("/tmp".into())));
+    }
+}
