@@ -116,11 +116,11 @@ impl Files {
         self.add_read_only(Volume { name: volume.to_owned(), secret: Some(source), ..Volume::default() }, folder);
     }
 
-    /// The Secrets of an object store. `ca_keys` are the keys of its CA's Secret that the pod gets.
-    pub fn add_store(&mut self, mounts: StoreMounts, secrets: StoreSecrets<'_>, ca_keys: &[&str]) {
+    /// The Secrets of an object store. The Secret of its CA may also hold a private key, which no pod gets.
+    pub fn add_store(&mut self, mounts: StoreMounts, secrets: StoreSecrets<'_>) {
         let parts: [(_, _, &[&str]); 3] = [
             (mounts.credentials, secrets.credentials, &[]),
-            (mounts.ca, secrets.ca, ca_keys),
+            (mounts.ca, secrets.ca, &["ca.crt"]),
             (mounts.identity, secrets.identity, &[paths::AGE_IDENTITY]),
         ];
         for ((volume, folder), secret, keys) in parts {

@@ -130,7 +130,7 @@ fn list_files(input: &AttemptJob<'_>, cluster: &str) -> Files {
     let mut files = begin_files(BACKUP);
     let keys = [paths::SERVER_CA, "replication.crt", "replication.key"];
     files.add_secret("tls", SecretFiles::optional(&names::tls_secret(cluster), &keys), paths::TLS);
-    files.add_store(OWN_STORE, StoreSecrets { identity: find_identity(input), ..input.store.secrets() }, &["ca.crt"]);
+    files.add_store(OWN_STORE, StoreSecrets { identity: find_identity(input), ..input.store.secrets() });
     files
 }
 

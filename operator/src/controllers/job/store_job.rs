@@ -32,7 +32,7 @@ pub fn render_job_name(of: &str, letter: char, run: &str) -> String {
 /// A Job that needs the store's keys and nothing else.
 pub fn build_store_job<Config: Serialize>(input: &NewJob<'_, Config>, store: &ValidatedStore) -> Result<Job, JobError> {
     let mut files = begin_files(input.kind);
-    files.add_store(OWN_STORE, StoreSecrets { identity: None, ..store.secrets() }, &["ca.crt"]);
+    files.add_store(OWN_STORE, StoreSecrets { identity: None, ..store.secrets() });
     build_expiring_job(input, build_store_pod(input, store, files)?)
 }
 

@@ -46,7 +46,7 @@ pub fn build_verification_job(
 ) -> Result<Job, JobError> {
     let cluster = &input.cluster.spec;
     let mut files = begin_files(input.kind);
-    files.add_store(OWN_STORE, store.secrets(), &["ca.crt"]);
+    files.add_store(OWN_STORE, store.secrets());
     files.add_writable(build_scratch(cluster, scratch, bytes), paths::VOLUME);
     files.add_server([ScratchFolder::Socket, ScratchFolder::Temporary, ScratchFolder::SharedMemory]);
     let resources = Some(build_resources(cluster));

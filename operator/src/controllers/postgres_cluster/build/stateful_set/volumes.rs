@@ -34,7 +34,7 @@ pub fn list_files(cluster: &ValidatedCluster) -> Files {
     }
     for (mounts, store) in [(OWN_STORE, &cluster.store), (RECOVERY_STORE, &cluster.recovery_store)] {
         if let Some(store) = store {
-            files.add_store(mounts, store.secrets(), &[]);
+            files.add_store(mounts, store.secrets());
         }
     }
     files
