@@ -143,7 +143,7 @@ async fn ask_in_place(scene: &Scene, id: &str, target: &serde_json::Value) -> Re
     scene.cluster.patch(json!({"spec": {"restore": {"id": id, "target": target}}})).await?;
     let refused: RestoreStatus = until(&format!("restore {id} to be refused"), PATIENCE, async || {
         let found = scene.cluster.status().await?.restore.unwrap_or_default();
-        let is_refused = found.id == id && found.phase == "Refused";
+        let is_refused = found.id == id && found.phase.as_str() == "Refused";
         Ok(if is_refused { Look::Done(found) } else { Look::NotYet(format!("{found:?}")) })
     })
     .await?;

@@ -40,7 +40,7 @@ async fn begin(scene: &Scene) -> Result<String> {
 async fn finish(scene: &Scene) -> Result<()> {
     until("the rollout to be complete", PATIENCE * 2, async || {
         let status = scene.cluster.status().await?;
-        let phase = status.rollout.as_ref().map(|rollout| rollout.phase.clone()).unwrap_or_default();
+        let phase = status.rollout.as_ref().map(|rollout| rollout.phase.to_string()).unwrap_or_default();
         Ok(if phase == "Completed" { Look::Done(()) } else { Look::NotYet(describe(&status)) })
     })
     .await?;

@@ -319,7 +319,7 @@ pub(crate) async fn copy_killed(scene: &Scene) -> Result<()> {
     kubectl(namespace, &["delete", "pod", &replica, "--force", "--grace-period=0"]).await?;
     let phase = until(&format!("{replica} to be copied"), PATIENCE, async || {
         let status = scene.cluster.status().await?;
-        let phase = status.members.iter().find(|member| member.pod == replica).map(|member| member.phase.clone());
+        let phase = status.members.iter().find(|member| member.pod == replica).map(|member| member.phase.to_string());
         let copying = matches!(phase.as_deref(), Some("Cloning" | "Restoring" | "Rewinding"));
         Ok(if copying { Look::Done(phase) } else { Look::NotYet(format!("{phase:?}")) })
     })

@@ -21,7 +21,7 @@ async fn begin(scene: &Scene) -> Result<()> {
 async fn wait_phase(scene: &Scene, phases: &[&str]) -> Result<String> {
     until(&format!("the upgrade to be {}", phases.join(" or ")), PATIENCE * 2, async || {
         let status = scene.cluster.status().await?;
-        let phase = status.upgrade.as_ref().map(|upgrade| upgrade.phase.clone()).unwrap_or_default();
+        let phase = status.upgrade.as_ref().map(|upgrade| upgrade.phase.to_string()).unwrap_or_default();
         Ok(if phases.contains(&phase.as_str()) { Look::Done(phase) } else { Look::NotYet(describe(&status)) })
     })
     .await

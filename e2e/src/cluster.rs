@@ -181,7 +181,7 @@ impl Cluster {
     pub async fn wait_migration(&self, phase: &str) -> Result<String> {
         until(&format!("the migration to be {phase}"), PATIENCE, async || {
             let migration = self.status().await?.migration.unwrap_or_default();
-            let is_there = migration.phase == phase && (phase == "Refused" || migration.message.is_none());
+            let is_there = migration.phase.as_str() == phase && (phase == "Refused" || migration.message.is_none());
             Ok(if is_there {
                 Look::Done(migration.message.unwrap_or_default())
             } else {

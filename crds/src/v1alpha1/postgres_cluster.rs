@@ -5,6 +5,7 @@ mod bootstrap;
 mod deletion;
 mod migration;
 mod monitoring;
+mod phases;
 mod pods;
 mod pooler;
 mod postgresql;
@@ -27,6 +28,7 @@ pub use self::{
     deletion::ClusterDeletionPolicy,
     migration::{Migration, MigrationSource, MigrationStatus, WritesGo},
     monitoring::{Monitoring, QueriesSource},
+    phases::{MemberPhase, MigrationPhase, RequestPhase, RestorePhase, RolloutPhase, SwitchoverPhase, UpgradePhase},
     pods::{EnvVariable, InheritedMetadata, ServiceAccounts},
     pooler::{PoolMode, Pooler},
     postgresql::{HbaMethod, HbaRule, Postgresql, Tls, TlsMode},

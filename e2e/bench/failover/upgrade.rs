@@ -34,7 +34,7 @@ pub(crate) async fn measure(client: &kube::Client) -> Result<()> {
     cluster.patch(json!({"spec": {"version": 17, "updates": {"majorVersion": "InPlace"}}})).await?;
     until("the upgrade to be complete", PATIENCE, async || {
         let status = cluster.status().await?;
-        let is_complete = status.upgrade.as_ref().is_some_and(|upgrade| upgrade.phase == "Completed");
+        let is_complete = status.upgrade.as_ref().is_some_and(|upgrade| upgrade.phase.as_str() == "Completed");
         Ok(if is_complete { Look::Done(()) } else { Look::NotYet(describe(&status)) })
     })
     .await?;

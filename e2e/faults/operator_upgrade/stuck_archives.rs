@@ -87,7 +87,7 @@ async fn restore(cluster: &Cluster, id: &str, time: &str) -> Result<()> {
     cluster.patch(json!({"spec": {"restore": {"id": id, "target": {"time": time}}}})).await?;
     until(&format!("the {id} restore of {}", cluster.name), PATIENCE, async || {
         let restore = cluster.status().await?.restore.unwrap_or_default();
-        Ok(if restore.id == id && restore.phase == "Completed" {
+        Ok(if restore.id == id && restore.phase.as_str() == "Completed" {
             Look::Done(())
         } else {
             Look::NotYet(format!("{restore:?}"))

@@ -147,13 +147,15 @@ impl Trial {
 /// Phase and message of the part of the status that is about a change; empty where there is none.
 pub(super) fn phase_of(status: &PostgresClusterStatus, change: Change) -> (&str, &str) {
     let found = match change {
-        Change::Upgrade => status.upgrade.as_ref().map(|it| (&it.phase, &it.message)),
-        Change::Migration => status.migration.as_ref().map(|it| (&it.phase, &it.message)),
-        Change::Restore => status.restore.as_ref().map(|it| (&it.phase, &it.message)),
-        Change::Hibernation => status.conditions.iter().find(|it| it.type_ == "Ready").map(|it| (&it.reason, &None)),
-        _ => status.rollout.as_ref().map(|it| (&it.phase, &it.message)),
+        Change::Upgrade => status.upgrade.as_ref().map(|it| (it.phase.as_str(), &it.message)),
+        Change::Migration => status.migration.as_ref().map(|it| (it.phase.as_str(), &it.message)),
+        Change::Restore => status.restore.as_ref().map(|it| (it.phase.as_str(), &it.message)),
+        Change::Hibernation => {
+            status.conditions.iter().find(|it| it.type_ == "Ready").map(|it| (it.reason.as_str(), &None))
+        }
+        _ => status.rollout.as_ref().map(|it| (it.phase.as_str(), &it.message)),
     };
-    found.map(|(phase, message)| (phase.as_str(), message.as_deref().unwrap_or_default())).unwrap_or_default()
+    found.map(|(phase, message)| (phase, message.as_deref().unwrap_or_default())).unwrap_or_default()
 }
 
 pub(super) async fn create(client: &Client, namespace: &str, name: &str, spec: &Value) -> Result<Cluster> {

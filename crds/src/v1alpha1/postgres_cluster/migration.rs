@@ -4,6 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::MigrationPhase;
 use crate::v1alpha1::shared::LocalReference;
 
 /// Databases that are copied from another server while it serves, and that go on following it, or are followed by it.
@@ -52,7 +53,7 @@ pub struct MigrationStatus {
     /// `Pending`, `Refused` (nothing was changed, or it needs your help), `Copying`, `Following` (this cluster has all
     /// the data, and takes no writes), `Leading` (this cluster takes the writes), `Completed` (finished, with the
     /// writes here) or `Cancelled` (finished, with the writes on the old server; this cluster keeps a copy).
-    pub phase: String,
+    pub phase: MigrationPhase,
     /// What the migration is waiting for, or what blocks it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,

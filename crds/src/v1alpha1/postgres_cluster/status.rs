@@ -10,7 +10,10 @@ pub use self::{
     failovers::{EarlierFailover, ElectionStatus, FailoverCandidate, LastFailover},
     members::{DivergentStatus, MemberIncident, MemberProgress, MemberSource, MemberStatus, VolumeUsage},
 };
-use super::{ClusterDeletionPolicy, MigrationStatus, ReplicaSource, RolloutStatus, SynchronousMode, UpgradeStatus};
+use super::{
+    ClusterDeletionPolicy, MigrationStatus, ReplicaSource, RequestPhase, RestorePhase, RolloutStatus, SwitchoverPhase,
+    SynchronousMode, UpgradeStatus,
+};
 use crate::v1alpha1::shared::Condition;
 
 /// The state of the cluster, as the operator last saw it.
@@ -153,7 +156,7 @@ pub struct RequestStatus {
     /// Its value.
     pub value: String,
     /// `Accepted` or `Refused`.
-    pub phase: String,
+    pub phase: RequestPhase,
     /// What is done, or why not.
     pub message: String,
     /// When it was answered, RFC 3339.
@@ -207,7 +210,7 @@ pub struct RestoreStatus {
     pub id: String,
     /// `Checking` (the cluster serves), `Refused` (it can't be done; the cluster serves), `Stopping`, `Restoring`, `Completed`,
     /// `Failed` (it was given up, and the cluster returns to the data from before), or `Ignored` (the id is from before the cluster was made).
-    pub phase: String,
+    pub phase: RestorePhase,
     /// What is waited for, or why it is refused or has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
@@ -346,7 +349,7 @@ pub struct SynchronousStatus {
 #[serde(rename_all = "camelCase")]
 pub struct SwitchoverStatus {
     /// `Waiting`, `Running`, `Refused`, `Withdrawn` or `Completed`.
-    pub phase: String,
+    pub phase: SwitchoverPhase,
     /// Why: somebody asked, a node is being drained, or the cluster is scaled down.
     pub reason: String,
     /// The pod that is to take over. Absent if pgherd chooses the best replica.

@@ -5,6 +5,8 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use crate::v1alpha1::postgres_cluster::{RolloutPhase, UpgradePhase};
+
 /// When instances restart for a change of the spec, such as another image or more `max_connections`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
@@ -42,7 +44,7 @@ pub struct UpgradeStatus {
     pub from: u32,
     /// `Pending`, `Checking` or `Refused` (the cluster serves with the version that it has), `Stopping`, `Upgrading`, `Starting`, `Completed`, `Failed` (the
     /// cluster serves with the version that it had; the annotation `pgherd.dev/upgrade: retry` tries again), or `Cancelled` (the spec no longer asks for it).
-    pub phase: String,
+    pub phase: UpgradePhase,
     /// The image of that version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
@@ -106,7 +108,7 @@ pub struct UpdateWindow {
 pub struct RolloutStatus {
     /// `Running`, `Pending` (it waits for a maintenance window, or for you), `Stopped` (it made no progress, and was
     /// undone) or `Completed`.
-    pub phase: String,
+    pub phase: RolloutPhase,
     /// The generation of the spec that it brings.
     pub generation: i64,
     /// What is next, what is waited for, or why it stopped.

@@ -77,7 +77,7 @@ async fn an_image_that_does_not_exist_is_taken_back() -> Result<()> {
         cluster.patch(json!({"spec": {"image": "registry.invalid/postgres:none"}})).await?;
         let stopped = until("the rollout to stop, and the instance to serve", PATIENCE, async || {
             let status = cluster.status().await?;
-            let rollout = status.rollout.clone().filter(|rollout| rollout.phase == "Stopped");
+            let rollout = status.rollout.clone().filter(|rollout| rollout.phase.as_str() == "Stopped");
             let serves = status.ready_instances.as_deref() == Some("1/1");
             Ok(match rollout.filter(|_| serves) {
                 Some(rollout) => Look::Done(rollout.message.unwrap_or_default()),

@@ -93,7 +93,7 @@ async fn rebuild_silent(cluster: &Cluster, pod: &str) -> Result<()> {
             Ok(new.map_or_else(|| Look::NotYet("there is none".to_owned()), Look::Done))
         })
         .await?;
-        claim(answer.phase == phase && answer.message.contains(words), || format!("{answer:?}"))?;
+        claim(answer.phase.as_str() == phase && answer.message.contains(words), || format!("{answer:?}"))?;
     }
     cluster.wait_ready(3).await?;
     wait_follows(cluster, pod).await?;

@@ -138,7 +138,11 @@ async fn ask(namespace: &str, restore: &str) -> Result<()> {
 async fn wait_phase(cluster: &Cluster, id: &str, phase: &str) -> Result<RestoreStatus> {
     until(&format!("restore {id} to be {phase}"), PATIENCE, async || {
         let found = cluster.status().await?.restore.unwrap_or_default();
-        Ok(if found.id == id && found.phase == phase { Look::Done(found) } else { Look::NotYet(format!("{found:?}")) })
+        Ok(if found.id == id && found.phase.as_str() == phase {
+            Look::Done(found)
+        } else {
+            Look::NotYet(format!("{found:?}"))
+        })
     })
     .await
 }

@@ -73,7 +73,7 @@ async fn check_restore(cluster: &Cluster, time: &str) -> Result<()> {
     cluster.patch(json!({"spec": {"restore": {"id": "a", "target": {"time": time}}}})).await?;
     until("the restore", PATIENCE, async || {
         let restore = cluster.status().await?.restore.unwrap_or_default();
-        Ok(if restore.phase == "Completed" { Look::Done(()) } else { Look::NotYet(format!("{restore:?}")) })
+        Ok(if restore.phase.as_str() == "Completed" { Look::Done(()) } else { Look::NotYet(format!("{restore:?}")) })
     })
     .await?;
     cluster.wait_ready(1).await?;

@@ -150,7 +150,8 @@ async fn check_answers(cluster: &Cluster, pod: &str, before: &str) -> Result<()>
 async fn check_replica(cluster: &Cluster, answers: &str) -> Result<()> {
     let (namespace, primary) = (&cluster.namespace, cluster.primary().await?);
     let status = cluster.status().await?;
-    let replica = status.members.iter().find(|member| member.phase == "Replica").ok_or("no replica follows")?;
+    let replica =
+        status.members.iter().find(|member| member.phase.as_str() == "Replica").ok_or("no replica follows")?;
     let source = replica.source.clone().unwrap_or_default();
     claim(source.source == "upgrade", || format!("{} was made by {}: {}", replica.pod, source.source, source.reason))?;
     let changes = [
@@ -189,7 +190,7 @@ async fn check(cluster: &Cluster, version: &str, instances: usize, rows: u32) ->
 async fn wait_phase(cluster: &Cluster, version: u32, phase: &str) -> Result<UpgradeStatus> {
     until(&format!("the upgrade to be {phase}"), PATIENCE, async || {
         let upgrade = cluster.status().await?.upgrade.unwrap_or_default();
-        Ok(if upgrade.version == version && upgrade.phase == phase {
+        Ok(if upgrade.version == version && upgrade.phase.as_str() == phase {
             Look::Done(upgrade)
         } else {
             Look::NotYet(format!("{upgrade:?}"))

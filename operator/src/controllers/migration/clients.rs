@@ -9,11 +9,11 @@ use kube::{
 use pgherd_crds::{
     PostgresCluster,
     names::{self, keys},
-    v1alpha1::postgres_cluster::MigrationStatus,
+    v1alpha1::postgres_cluster::{MigrationPhase, MigrationStatus},
 };
 use serde_json::json;
 
-use super::{COMPLETED, LEADING, MigrationRoundError};
+use super::MigrationRoundError;
 use crate::context::Context;
 
 /// Leads them to where writes go.
@@ -24,7 +24,7 @@ pub(super) async fn lead(
 ) -> Result<(), MigrationRoundError> {
     let Some(source) = &status.cluster else { return Ok(()) };
     let (own, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
-    let comes_here = [LEADING, COMPLETED].contains(&status.phase.as_str());
+    let comes_here = matches!(status.phase, MigrationPhase::Leading | MigrationPhase::Completed);
     let target = if comes_here { &own } else { source };
     let api: Api<Service> = Api::namespaced(context.client.clone(), &namespace);
     // That of the primary first: its clients wait.

@@ -94,7 +94,7 @@ fn find_part(name: &str, cluster: &PostgresCluster, known: &MigrationStatus) -> 
         Part::None
     } else if choose_goal(wanted, known).is_some() {
         Part::Running
-    } else if known.phase.is_empty() {
+    } else if known.phase.is_unset() {
         Part::None
     } else {
         Part::Ended
@@ -131,7 +131,7 @@ mod tests {
                 "metadata": {"name": "new"}, "spec": {"instances": 1, "storage": {"size": "1Gi"}, "migration": migration}}))
             .unwrap();
             let cluster = (!phase.is_empty()).then(|| "old".to_owned());
-            let known = MigrationStatus { phase: phase.to_owned(), cluster, ..MigrationStatus::default() };
+            let known = MigrationStatus { phase: phase.into(), cluster, ..MigrationStatus::default() };
             ["new", "old", "third"].map(|name| find_part(name, &new, &known))
         };
         let running = [Part::Running, Part::Running, Part::None];

@@ -10,13 +10,13 @@ use std::{sync::Arc, time::Duration};
 
 use kube::{Resource, ResourceExt, runtime::controller::Action};
 use pgherd_core::{
-    agent_api::{MigrationGoal, MigrationPhase, MigrationRequest},
+    agent_api::{self, MigrationGoal, MigrationRequest},
     cluster::changes::Change,
 };
 use pgherd_crds::{
     PostgresCluster, PostgresRole,
     v1alpha1::{
-        postgres_cluster::{Migration, MigrationStatus, WritesGo},
+        postgres_cluster::{Migration, MigrationPhase, MigrationStatus, WritesGo},
         shared::LocalReference,
     },
 };
@@ -37,11 +37,6 @@ use crate::{
     telemetry::error_chain,
 };
 
-const PENDING: &str = "Pending";
-const REFUSED: &str = "Refused";
-const LEADING: &str = "Leading";
-const COMPLETED: &str = "Completed";
-const CANCELLED: &str = "Cancelled";
 /// While there is something to do.
 const SOON: Duration = Duration::from_secs(1);
 /// Where both servers are as they should be.
@@ -98,7 +93,7 @@ async fn reconcile(
     };
     if !has_turn(cluster) {
         // The logins must not expire meanwhile. What else is missing is told at the next step.
-        if is_begun(&known.phase)
+        if known.phase.is_begun()
             && let Err(why) = find_access(&context, cluster, &known).await?
         {
             tracing::debug!(why, "the logins of a migration that waits are not renewed yet");
@@ -120,14 +115,14 @@ async fn reconcile(
             .publish(&cluster.object_ref(&()), EventType::Warning, "MigrationDiffers", "Migrate", &note)
             .await;
     }
-    if is_begun(&status.phase) && !is_begun(&known.phase) {
+    if status.phase.is_begun() && !known.phase.is_begun() {
         // Databases and tables may be new, and lack what declared roles are to have there.
         context.roles.ask_again(&uid);
         for role in find_roles(&context, cluster) {
             context.roles.ask_again(&role.uid().unwrap_or_default());
         }
     }
-    if is_over(&status.phase) {
+    if status.phase.is_over() {
         // What fails here is tried again in each cluster's own rounds.
         let namespace = cluster.namespace().unwrap_or_default();
         let source = status.cluster.as_ref().and_then(|name| context.stores.clusters.get(&namespace, name));
@@ -145,16 +140,6 @@ fn has_turn(cluster: &PostgresCluster) -> bool {
     current.is_some_and(|status| !is_waiting(status, Change::Migration))
 }
 
-/// One server follows the other.
-fn is_begun(phase: &str) -> bool {
-    !["", PENDING, REFUSED].contains(&phase) && !is_over(phase)
-}
-
-/// Neither server follows the other.
-fn is_over(phase: &str) -> bool {
-    [COMPLETED, CANCELLED].contains(&phase)
-}
-
 /// None where there is nothing to do, and nothing is left of what was.
 fn choose_goal(wanted: Option<&Migration>, known: &MigrationStatus) -> Option<MigrationGoal> {
     match wanted {
@@ -162,7 +147,7 @@ fn choose_goal(wanted: Option<&Migration>, known: &MigrationStatus) -> Option<Mi
             WritesGo::Source => MigrationGoal::Source,
             WritesGo::Here => MigrationGoal::Here,
         }),
-        None if known.phase.is_empty() || is_over(&known.phase) => None,
+        None if known.phase.is_unset() || known.phase.is_over() => None,
         None => Some(MigrationGoal::Apart),
     }
 }
@@ -182,37 +167,37 @@ async fn advance(
             .map_or_else(|| known.connection_secret.clone(), |from| name(from.connection_secret_ref.as_ref())),
         ..known.clone()
     };
-    let trouble = |phase: &str, message: String| {
+    let trouble = |phase: MigrationPhase, message: String| {
         // What was reached stays so, whatever stands in the way of the next step.
-        let phase = if is_begun(&known.phase) { known.phase.clone() } else { phase.to_owned() };
+        let phase = if known.phase.is_begun() { known.phase.clone() } else { phase };
         Ok(MigrationStatus { phase, message: Some(message), ..named.clone() })
     };
     let access = match find_access(context, cluster, &named).await? {
         Ok(access) => access,
-        Err(why) => return trouble(PENDING, why),
+        Err(why) => return trouble(MigrationPhase::Pending, why),
     };
     let uid = cluster.uid().unwrap_or_default();
     let Some(((_, client), (_, primary))) = context.agents.known(&uid).zip(find_primary(context, cluster)) else {
-        return trouble(PENDING, "the cluster has no primary yet".to_owned());
+        return trouble(MigrationPhase::Pending, "the cluster has no primary yet".to_owned());
     };
     let request = build_request(context, cluster, access, goal);
     match client.migrate(&primary, &request).await {
         Ok(report) => {
             let phase = match report.phase {
-                MigrationPhase::Copying => "Copying",
-                MigrationPhase::Following => "Following",
-                MigrationPhase::Leading => LEADING,
-                MigrationPhase::Completed => COMPLETED,
+                agent_api::MigrationPhase::Copying => MigrationPhase::Copying,
+                agent_api::MigrationPhase::Following => MigrationPhase::Following,
+                agent_api::MigrationPhase::Leading => MigrationPhase::Leading,
+                agent_api::MigrationPhase::Completed => MigrationPhase::Completed,
                 // The answer to the call that ended it did not arrive.
-                MigrationPhase::Apart if known.phase == LEADING => COMPLETED,
-                MigrationPhase::Cancelled | MigrationPhase::Apart => CANCELLED,
+                agent_api::MigrationPhase::Apart if known.phase == MigrationPhase::Leading => MigrationPhase::Completed,
+                agent_api::MigrationPhase::Cancelled | agent_api::MigrationPhase::Apart => MigrationPhase::Cancelled,
             };
             let differences = report.differences.unwrap_or_else(|| known.differences.clone());
-            Ok(MigrationStatus { phase: phase.to_owned(), message: report.message, differences, ..named })
+            Ok(MigrationStatus { phase, message: report.message, differences, ..named })
         }
-        Err(AgentCallError::Refused { status: 409, message, .. }) => trouble(REFUSED, message),
-        Err(AgentCallError::Refused { message, .. }) => trouble(PENDING, message),
-        Err(error) => trouble(PENDING, error_chain(&error)),
+        Err(AgentCallError::Refused { status: 409, message, .. }) => trouble(MigrationPhase::Refused, message),
+        Err(AgentCallError::Refused { message, .. }) => trouble(MigrationPhase::Pending, message),
+        Err(error) => trouble(MigrationPhase::Pending, error_chain(&error)),
     }
 }
 
@@ -246,14 +231,14 @@ mod tests {
 
     #[test]
     fn what_was_begun_is_brought_to_an_end_once_nobody_asks_for_it() {
-        let known = |phase: &str| MigrationStatus { phase: phase.to_owned(), ..MigrationStatus::default() };
-        assert_eq!(choose_goal(None, &known("")), None);
-        assert_eq!(choose_goal(None, &known(LEADING)), Some(MigrationGoal::Apart));
-        assert_eq!(choose_goal(None, &known(COMPLETED)), None);
-        assert_eq!(choose_goal(None, &known(CANCELLED)), None);
+        let known = |phase| MigrationStatus { phase, ..MigrationStatus::default() };
+        assert_eq!(choose_goal(None, &known(MigrationPhase::default())), None);
+        assert_eq!(choose_goal(None, &known(MigrationPhase::Leading)), Some(MigrationGoal::Apart));
+        assert_eq!(choose_goal(None, &known(MigrationPhase::Completed)), None);
+        assert_eq!(choose_goal(None, &known(MigrationPhase::Cancelled)), None);
         let asked: Migration = serde_json::from_str(r#"{"from": {"clusterRef": {"name": "shop"}}}"#).unwrap();
-        assert_eq!(choose_goal(Some(&asked), &known(COMPLETED)), Some(MigrationGoal::Source));
+        assert_eq!(choose_goal(Some(&asked), &known(MigrationPhase::Completed)), Some(MigrationGoal::Source));
         let here = Migration { writes: Some(WritesGo::Here), ..asked };
-        assert_eq!(choose_goal(Some(&here), &known("")), Some(MigrationGoal::Here));
+        assert_eq!(choose_goal(Some(&here), &known(MigrationPhase::default())), Some(MigrationGoal::Here));
     }
 }

@@ -6,12 +6,13 @@ use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use pgherd_core::backup::{record::ClusterLocation, schedule::Schedule};
 use pgherd_crds::{
-    Backup, BackupSchedule, BackupSpec, BackupStatus, PostgresCluster, PostgresClusterStatus, Reason,
+    Backup, BackupSchedule, BackupSpec, BackupStatus, PostgresCluster, PostgresClusterStatus,
     names::{self, keys},
     v1alpha1::{
         backup::BackupPhase,
         backup_schedule::BackupTarget,
         conditions::{ARCHIVING, PRIMARY_AVAILABLE},
+        postgres_cluster::{RestorePhase, UpgradePhase},
         shared::LocalReference,
     },
 };
@@ -94,16 +95,23 @@ pub(super) fn decide(
 /// It serves and can reach its store. A restore and an upgrade end with a Backup of their own.
 fn is_steady(cluster: &PostgresCluster, status: &PostgresClusterStatus) -> bool {
     let says = |type_: &str, value: &str| status.conditions.iter().any(|it| it.type_ == type_ && it.status == value);
-    let restore = status.restore.iter().map(|restore| (&restore.phase, &restore.backup));
-    let mut changes = restore.chain(status.upgrade.iter().map(|upgrade| (&upgrade.phase, &upgrade.backup)));
-    let begun = [Reason::Stopping, Reason::Restoring, Reason::Upgrading, Reason::Starting, Reason::Completed];
+    let restore = status.restore.as_ref().filter(|restore| restore.backup.is_none()).map(|restore| &restore.phase);
+    let upgrade = status.upgrade.as_ref().filter(|upgrade| upgrade.backup.is_none()).map(|upgrade| &upgrade.phase);
+    let owes_backup =
+        matches!(restore, Some(RestorePhase::Stopping | RestorePhase::Restoring | RestorePhase::Completed))
+            || matches!(
+                upgrade,
+                Some(
+                    UpgradePhase::Stopping | UpgradePhase::Upgrading | UpgradePhase::Starting | UpgradePhase::Completed
+                )
+            );
     status.observed_generation == cluster.metadata.generation
         && cluster.metadata.deletion_timestamp.is_none()
         && cluster.spec.instances > 0
         && cluster.spec.suspend != Some(true)
         && says(PRIMARY_AVAILABLE, "True")
         && !says(ARCHIVING, "False")
-        && !changes.any(|(phase, backup)| backup.is_none() && begun.iter().any(|begun| phase == begun))
+        && !owes_backup
 }
 
 /// It is not counted yet; or it can be restored by hand only, as the next one could.

@@ -14,7 +14,7 @@ use pgherd_crds::{
             POOLER_AVAILABLE, PRIMARY_AVAILABLE, READY, RECOVERY_SKIPPED, REPLICAS_READY, SPEC_FOLLOWED, STALLED,
             VOLUMES_HAVE_ROOM, VOLUMES_STAY,
         },
-        postgres_cluster::{LastFailover, MemberStatus},
+        postgres_cluster::{LastFailover, MemberStatus, RestorePhase, SwitchoverPhase},
         shared::Condition,
     },
 };
@@ -76,7 +76,7 @@ pub fn decide_events(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -
         };
         push(type_, reason, "Failover", render_failover(failover));
     }
-    if let Some(waiting) = new.switchover.as_ref().filter(|switchover| switchover.phase == "Waiting")
+    if let Some(waiting) = new.switchover.as_ref().filter(|switchover| switchover.phase == SwitchoverPhase::Waiting)
         && old.switchover.as_ref() != Some(waiting)
     {
         let why = waiting.message.as_deref().unwrap_or_default();
@@ -202,20 +202,24 @@ fn restore_changed(
     new: &PostgresClusterStatus,
 ) -> Option<(EventType, &'static str, String)> {
     let now = new.restore.as_ref()?;
-    let before = old.restore.as_ref().filter(|before| before.id == now.id).map(|before| before.phase.as_str());
-    if before == Some(now.phase.as_str()) {
+    let before = old.restore.as_ref().filter(|before| before.id == now.id).map(|before| &before.phase);
+    if before == Some(&now.phase) {
         return None;
     }
     let (id, said) = (&now.id, now.message.as_deref().unwrap_or_default());
     let backup = now.backup_id.as_deref().unwrap_or_default();
     let pod = now.pod.as_deref().unwrap_or("the primary");
-    match now.phase.as_str() {
-        "Refused" => Some((EventType::Warning, "RestoreRefused", format!("restore {id}: {said}"))),
-        "Failed" => Some((EventType::Warning, "RestoreRolledBack", format!("restore {id}: {said}"))),
-        "Ignored" => Some((EventType::Warning, "RestoreIgnored", format!("restore {id}: {said}"))),
-        "Stopping" => Some((EventType::Normal, "RestoreStarted", format!("restore {id}: the primary stops"))),
-        "Restoring" => Some((EventType::Normal, "Restoring", format!("restore {id}: {pod} restores backup {backup}"))),
-        "Completed" => {
+    match now.phase {
+        RestorePhase::Refused => Some((EventType::Warning, "RestoreRefused", format!("restore {id}: {said}"))),
+        RestorePhase::Failed => Some((EventType::Warning, "RestoreRolledBack", format!("restore {id}: {said}"))),
+        RestorePhase::Ignored => Some((EventType::Warning, "RestoreIgnored", format!("restore {id}: {said}"))),
+        RestorePhase::Stopping => {
+            Some((EventType::Normal, "RestoreStarted", format!("restore {id}: the primary stops")))
+        }
+        RestorePhase::Restoring => {
+            Some((EventType::Normal, "Restoring", format!("restore {id}: {pod} restores backup {backup}")))
+        }
+        RestorePhase::Completed => {
             let (timeline, lsn) = (now.timeline.unwrap_or_default(), now.lsn.as_deref().unwrap_or_default());
             let note = format!("restore {id}: {pod} serves what was restored, on timeline {timeline} from {lsn} on");
             Some((EventType::Normal, "Restored", note))

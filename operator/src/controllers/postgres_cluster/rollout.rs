@@ -2,13 +2,13 @@
 
 use std::borrow::Cow;
 
-use pgherd_crds::{PostgresCluster, PostgresClusterSpec};
+use pgherd_crds::{
+    PostgresCluster, PostgresClusterSpec,
+    v1alpha1::postgres_cluster::{RolloutPhase, UpgradePhase},
+};
 use serde_json::{Map, Value};
 
-use super::{
-    decide::changes::rollout::STOPPED,
-    validate::rolled::{find_rolled_fields, replace_fields},
-};
+use super::validate::rolled::{find_rolled_fields, replace_fields};
 
 /// The cluster as it is to be worked on: where a rollout was stopped, with what the instances ran with before.
 #[must_use]
@@ -17,12 +17,14 @@ pub fn put_back(cluster: &PostgresCluster) -> Cow<'_, PostgresCluster> {
     // The data is of the new version by then: what ran before can't read it.
     let is_upgraded = |worked: &Map<String, Value>| {
         let upgrade = cluster.status.as_ref().and_then(|status| status.upgrade.as_ref());
-        let version = upgrade.filter(|upgrade| ["Starting", "Completed"].contains(&upgrade.phase.as_str()));
+        let version =
+            upgrade.filter(|upgrade| matches!(upgrade.phase, UpgradePhase::Starting | UpgradePhase::Completed));
         version.is_some_and(|upgrade| worked.get("/version") != Some(&Value::from(upgrade.version)))
     };
     let rollout = rollout.filter(|rollout| !is_upgraded(&rollout.worked));
-    let stopped =
-        rollout.filter(|rollout| rollout.phase == STOPPED && rollout.refused == find_rolled_fields(&cluster.spec));
+    let stopped = rollout.filter(|rollout| {
+        rollout.phase == RolloutPhase::Stopped && rollout.refused == find_rolled_fields(&cluster.spec)
+    });
     let spec = stopped.and_then(|rollout| {
         let spec = replace_fields(&cluster.spec, &rollout.worked)?;
         // Where the spec names none, the operator may have another one by now.
@@ -45,7 +47,7 @@ mod tests {
     fn stopped(spec: &str, before: &str) -> PostgresCluster {
         let mut cluster = cluster(spec);
         let (worked, refused) = (find_rolled_fields(&self::cluster(before).spec), find_rolled_fields(&cluster.spec));
-        let rollout = RolloutStatus { phase: STOPPED.into(), worked, refused, ..RolloutStatus::default() };
+        let rollout = RolloutStatus { phase: RolloutPhase::Stopped, worked, refused, ..RolloutStatus::default() };
         cluster.status = Some(PostgresClusterStatus { rollout: Some(rollout), ..PostgresClusterStatus::default() });
         cluster
     }

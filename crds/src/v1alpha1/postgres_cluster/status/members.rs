@@ -3,6 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::v1alpha1::postgres_cluster::MemberPhase;
+
 /// An instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -12,7 +14,7 @@ pub struct MemberStatus {
     /// `primary`, `replica` or `unknown`.
     pub role: String,
     /// A status word for what the instance is doing.
-    pub phase: String,
+    pub phase: MemberPhase,
     /// An id of the instance's data directory. It changes when the data is copied again or rewound.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<String>,

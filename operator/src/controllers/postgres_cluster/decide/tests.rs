@@ -7,7 +7,7 @@ use pgherd_core::{
     cluster::register::{Holder, MemberId, Register, Term},
     postgres::lsn::Lsn,
 };
-use pgherd_crds::v1alpha1::shared::Condition;
+use pgherd_crds::v1alpha1::{postgres_cluster::RolloutPhase, shared::Condition};
 
 use super::{
     changes::{PlannedAction, PlannedChanges, SwitchoverStep},
@@ -79,7 +79,7 @@ fn a_silent_primary_is_given_up_after_four_seconds_whenever_its_silence_is_first
 fn a_settled_cluster_needs_nothing() {
     for (spec, acks) in [(MINIMAL, 0), (REQUIRED, 1)] {
         let plan = plan_after(spec, 30_000, |ms| settled(at(ms), &ms.to_string(), acks));
-        let rollout = plan.changes.rollout.clone().filter(|rollout| rollout.phase == changes::rollout::COMPLETED);
+        let rollout = plan.changes.rollout.clone().filter(|rollout| rollout.phase == RolloutPhase::Completed);
         let mut changes = PlannedChanges::default();
         changes.rollout = rollout;
         assert_eq!(plan, Plan { replicas: 3, acks, changes, requeue_after_ms: POLL_MS, ..Plan::default() });

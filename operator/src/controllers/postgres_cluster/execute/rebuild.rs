@@ -5,7 +5,7 @@ use pgherd_core::cluster::{
     rebuild::RebuildRequest,
     removal::volumes::{UnarchivedWal, count_unarchived},
 };
-use pgherd_crds::Reason;
+use pgherd_crds::v1alpha1::postgres_cluster::RequestPhase;
 
 use super::Round;
 use crate::{
@@ -29,7 +29,7 @@ impl Round<'_> {
         match outcome {
             Ok(note) => {
                 tracing::info!(cluster = self.cluster.name, request = request.value, "an instance is built anew");
-                self.record_answer(request, Reason::Accepted, &note);
+                self.record_answer(request, RequestPhase::Accepted, &note);
                 self.tell(EventType::Normal, "InstanceRebuild", note);
             }
             Err(why) => self.refuse(request, &why),

@@ -8,7 +8,11 @@ use kube::{
     api::{Patch, PatchParams},
     runtime::events::EventType,
 };
-use pgherd_crds::{PostgresCluster, Reason, names::keys, v1alpha1::postgres_cluster::RequestStatus};
+use pgherd_crds::{
+    PostgresCluster,
+    names::keys,
+    v1alpha1::postgres_cluster::{RequestPhase, RequestStatus},
+};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -67,14 +71,14 @@ impl Round<'_> {
         };
         tracing::warn!(cluster = self.cluster.name, request = request.value, why, "a request is refused");
         self.tell(EventType::Warning, reason, format!("{}: {}: {why}", request.key, request.value));
-        self.record_answer(request, Reason::Refused, why);
+        self.record_answer(request, RequestPhase::Refused, why);
     }
 
-    pub(super) fn record_answer(&mut self, request: &Request, phase: Reason, message: &str) {
+    pub(super) fn record_answer(&mut self, request: &Request, phase: RequestPhase, message: &str) {
         self.done.requests.push(RequestStatus {
             annotation: request.key.to_owned(),
             value: request.value.clone(),
-            phase: phase.to_string(),
+            phase,
             message: message.to_owned(),
             at: self.context.clock.now().wall.to_string(),
         });

@@ -338,7 +338,7 @@ async fn a_primary_that_does_not_stop_goes_on_after_thirty_seconds() {
     shop.now_ms = 30_000;
     let done = shop.round(&mut memory, |_| {}).await.unwrap();
     assert_eq!(shop.register(), held_by_0(voters(&[1, 2], 1)));
-    assert_eq!(done.switchover.unwrap().phase, "Withdrawn");
+    assert_eq!(done.switchover.unwrap().phase.as_str(), "Withdrawn");
     assert_eq!(shop.api.lock().unwrap().roles["shop-0"].as_deref(), Some("primary"), "it never stopped serving");
 }
 

@@ -12,7 +12,9 @@ use pgherd_crds::{
     names::ROLE_PRIMARY,
     v1alpha1::{
         conditions::PRIMARY_AVAILABLE,
-        postgres_cluster::{MemberStatus, RequestStatus, RolloutStatus, SynchronousMode, UpgradeStatus},
+        postgres_cluster::{
+            MemberPhase, MemberStatus, RequestStatus, RolloutStatus, SynchronousMode, UpgradePhase, UpgradeStatus,
+        },
         shared::Condition,
     },
 };
@@ -108,7 +110,9 @@ impl StatusInput<'_> {
             None => {
                 let before = self.published_member(&pod.name);
                 self.is_briefly_silent(pod)
-                    && before.is_some_and(|before| before.phase == "Replica" && before.message.is_none())
+                    && before.is_some_and(|before| {
+                        before.phase == MemberPhase::Known(Reason::Replica) && before.message.is_none()
+                    })
             }
         }
     }
@@ -183,7 +187,7 @@ impl StatusInput<'_> {
     pub(super) fn pending_upgrade(&self) -> Option<&UpgradeStatus> {
         let changes = &self.plan.changes;
         let has_turn = !changes.turn.waiting.contains(&Change::Upgrade);
-        changes.upgrade.as_ref().filter(|upgrade| has_turn && upgrade.phase == Reason::Pending)
+        changes.upgrade.as_ref().filter(|upgrade| has_turn && upgrade.phase == UpgradePhase::Pending)
     }
 
     /// The requests that this round has answered.

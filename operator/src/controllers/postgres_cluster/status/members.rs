@@ -4,7 +4,7 @@ use pgherd_core::agent_api::{DivergentTail, Phase, SourceReport};
 use pgherd_crds::{
     Reason,
     names::{ROLE_PRIMARY, ROLE_REPLICA},
-    v1alpha1::postgres_cluster::{DivergentStatus, MemberSource, MemberStatus},
+    v1alpha1::postgres_cluster::{DivergentStatus, MemberPhase, MemberSource, MemberStatus},
 };
 
 use super::{
@@ -38,7 +38,7 @@ fn build_member(input: &StatusInput<'_>, pod: &ObservedPod) -> MemberStatus {
     let entry = MemberStatus {
         pod: pod.name.clone(),
         role: role.to_owned(),
-        phase: format!("{:?}", status.phase),
+        phase: MemberPhase::Known(name_phase(status.phase)),
         node: pod.node.clone(),
         timeline: status.history.as_ref().map(|history| history.timeline.0),
         voter: is_voter(input, member.as_deref()),
@@ -70,7 +70,7 @@ fn build_silent(input: &StatusInput<'_>, pod: &ObservedPod, before: Option<&Memb
     MemberStatus {
         pod: pod.name.clone(),
         role: "unknown".to_owned(),
-        phase: phase.to_string(),
+        phase: MemberPhase::Known(phase),
         node: pod.node.clone(),
         voter: is_voter(input, before.member.as_deref()),
         message: Some(message),
@@ -80,6 +80,24 @@ fn build_silent(input: &StatusInput<'_>, pod: &ObservedPod, before: Option<&Memb
         lag_bytes: None,
         blocking_pid: None,
         ..before
+    }
+}
+
+fn name_phase(phase: Phase) -> Reason {
+    match phase {
+        Phase::Waiting => Reason::Waiting,
+        Phase::Initializing => Reason::Initializing,
+        Phase::Restoring => Reason::Restoring,
+        Phase::Cloning => Reason::Cloning,
+        Phase::Rewinding => Reason::Rewinding,
+        Phase::Starting => Reason::Starting,
+        Phase::Primary => Reason::Primary,
+        Phase::Promoting => Reason::Promoting,
+        Phase::HandingOver => Reason::HandingOver,
+        Phase::Replica => Reason::Replica,
+        Phase::Sealed => Reason::Sealed,
+        Phase::Stopped => Reason::Stopped,
+        Phase::Failed => Reason::Failed,
     }
 }
 

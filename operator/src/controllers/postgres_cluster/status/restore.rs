@@ -1,9 +1,6 @@
 //! The last restore in place, and the last major upgrade: what the plan says of them, with times and with what was reached.
 
-use pgherd_crds::{
-    Reason,
-    v1alpha1::postgres_cluster::{RestoreStatus, UpgradeStatus},
-};
+use pgherd_crds::v1alpha1::postgres_cluster::{RestorePhase, RestoreStatus, UpgradePhase, UpgradeStatus};
 
 use super::{input::StatusInput, recovery::describe_source};
 use crate::clock::Now;
@@ -11,7 +8,7 @@ use crate::clock::Now;
 /// `status.restore`, and the last completed one while that shows another.
 pub(super) fn build_restores(input: &StatusInput<'_>) -> (Option<RestoreStatus>, Option<RestoreStatus>) {
     let published = &input.cluster.status;
-    let is_completed = |restore: &&RestoreStatus| restore.phase == Reason::Completed;
+    let is_completed = |restore: &&RestoreStatus| restore.phase == RestorePhase::Completed;
     let completed = published.restore.as_ref().filter(is_completed).or(published.earlier_restore.as_ref()).cloned();
     match build_restore(input, input.now) {
         Some(newest) if is_completed(&&newest) => (Some(newest), None),
@@ -24,19 +21,19 @@ fn build_restore(input: &StatusInput<'_>, now: Now) -> Option<RestoreStatus> {
     let published = input.cluster.status.restore.as_ref();
     let Some(draft) = input.plan.changes.restore.clone() else {
         // Nothing stands in the spec any more: what came to an end is remembered.
-        return published.filter(|known| ["Completed", "Ignored", "Failed"].contains(&known.phase.as_str())).cloned();
+        return published.filter(|known| known.phase.has_ended()).cloned();
     };
     let known = published.into_iter().chain(&input.cluster.status.earlier_restore).find(|known| known.id == draft.id);
     let started_at = known.and_then(|known| known.started_at.clone());
-    match draft.phase.as_str() {
-        "Completed" => Some(match known.filter(|known| known.phase == "Completed") {
+    match draft.phase {
+        RestorePhase::Completed => Some(match known.filter(|known| known.phase == RestorePhase::Completed) {
             Some(known) => backed_up(input, known.clone()),
             None => completed(input, RestoreStatus { started_at, ..draft }, now),
         }),
-        "Stopping" | "Restoring" => {
+        RestorePhase::Stopping | RestorePhase::Restoring => {
             Some(RestoreStatus { started_at: started_at.or_else(|| Some(now.wall.to_string())), ..draft })
         }
-        "Failed" => {
+        RestorePhase::Failed => {
             let backup_id = known.and_then(|known| known.backup_id.clone());
             Some(RestoreStatus { started_at, backup_id, ..draft })
         }
@@ -48,7 +45,7 @@ fn build_restore(input: &StatusInput<'_>, now: Now) -> Option<RestoreStatus> {
 fn completed(input: &StatusInput<'_>, draft: RestoreStatus, now: Now) -> RestoreStatus {
     let holder = input.observed.holder_pod().map(|pod| pod.name.clone());
     if !input.primary_available() {
-        return RestoreStatus { phase: "Restoring".to_owned(), pod: holder, ..draft };
+        return RestoreStatus { phase: RestorePhase::Restoring, pod: holder, ..draft };
     }
     let (timeline, lsn, last_transaction) = input.reached();
     let ((source_timeline, differences), completed_at) = (describe_source(input), Some(now.wall.to_string()));
@@ -64,6 +61,6 @@ fn backed_up(input: &StatusInput<'_>, known: RestoreStatus) -> RestoreStatus {
 pub(super) fn build_upgrade(input: &StatusInput<'_>) -> Option<UpgradeStatus> {
     let known = input.plan.changes.upgrade.as_ref().or(input.cluster.status.upgrade.as_ref())?.clone();
     let made = input.executed.and_then(|executed| executed.restore_backup.clone());
-    let backup = known.backup.clone().or(made.filter(|_| known.phase == "Completed"));
+    let backup = known.backup.clone().or(made.filter(|_| known.phase == UpgradePhase::Completed));
     Some(UpgradeStatus { backup, kept: input.kept().map(str::to_owned), ..known })
 }

@@ -2,7 +2,10 @@
 //! outcome from the register.
 
 use pgherd_core::cluster::register::FailoverKind;
-use pgherd_crds::{names::keys, v1alpha1::postgres_cluster::SwitchoverStatus};
+use pgherd_crds::{
+    names::keys,
+    v1alpha1::postgres_cluster::{SwitchoverPhase, SwitchoverStatus},
+};
 
 use super::input::StatusInput;
 
@@ -24,10 +27,10 @@ fn find_newest(input: &StatusInput<'_>) -> Option<SwitchoverStatus> {
     let done = input.executed.and_then(|executed| executed.switchover.clone());
     let known =
         done.or_else(|| input.plan.changes.switchover.clone()).or_else(|| input.cluster.status.switchover.clone())?;
-    match known.phase.as_str() {
-        "Running" => Some(ended(input, known)),
+    match known.phase {
+        SwitchoverPhase::Running => Some(ended(input, known)),
         // Nobody waits for it any more: what called for it has passed.
-        "Waiting" if input.plan.changes.switchover.is_none() && !is_open(input) => None,
+        SwitchoverPhase::Waiting if input.plan.changes.switchover.is_none() && !is_open(input) => None,
         _ => Some(known),
     }
 }
@@ -46,8 +49,10 @@ fn ended(input: &StatusInput<'_>, running: SwitchoverStatus) -> SwitchoverStatus
     let holder = register.holder.as_ref().map(|holder| holder.pod.clone()).unwrap_or_default();
     let note = register.failover.as_ref().filter(|note| note.kind == FailoverKind::Switchover);
     let (phase, message) = match note.filter(|note| note.from != holder) {
-        Some(note) => ("Completed", format!("{holder} took over from {} in term {}", note.from, register.term)),
-        None => ("Withdrawn", format!("{holder} is the primary of term {}", register.term)),
+        Some(note) => {
+            (SwitchoverPhase::Completed, format!("{holder} took over from {} in term {}", note.from, register.term))
+        }
+        None => (SwitchoverPhase::Withdrawn, format!("{holder} is the primary of term {}", register.term)),
     };
-    SwitchoverStatus { phase: phase.to_owned(), message: Some(message), ..running }
+    SwitchoverStatus { phase, message: Some(message), ..running }
 }

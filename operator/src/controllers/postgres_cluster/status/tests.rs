@@ -567,7 +567,7 @@ fn the_outcome_of_a_switchover_is_told_from_the_register() {
     assert_eq!(round.status().switchover, Some(running));
     open.handover = None;
     round.observed.register.as_mut().unwrap().view.register = open.clone();
-    assert_eq!(round.status().switchover.unwrap().phase, "Withdrawn");
+    assert_eq!(round.status().switchover.unwrap().phase.as_str(), "Withdrawn");
     open.failover = Some(FailoverNote {
         from: "shop-1".into(),
         reason: "why".into(),

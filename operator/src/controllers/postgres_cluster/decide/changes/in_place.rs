@@ -10,10 +10,18 @@ use crate::controllers::postgres_cluster::decide::routing::decide_roles;
 
 /// While the primary stops, the register is looked at this often, in milliseconds.
 pub(super) const STOPPING_MS: u64 = 200;
-pub(super) const CHECKING: &str = "Checking";
-pub(super) const REFUSED: &str = "Refused";
-pub(super) const STARTING: &str = "Starting";
-pub(super) const FAILED: &str = "Failed";
+
+/// How far a restore in place or a major upgrade is. Each of the two statuses has its own words for this.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum StepPhase {
+    Waiting,
+    Checking,
+    Refused,
+    Stopping,
+    Running,
+    Starting,
+    Failed,
+}
 
 /// An instance is asked whether its data can be replaced.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,27 +61,27 @@ pub(super) fn plan_step(
     true
 }
 
-/// Phase and message for the status; None without a step. The two statuses have their own words for `waiting` and `running`.
-/// A published `refusal` stays while the instance is asked again.
+/// Phase and message for the status; None without a step. A published `refusal` stays while the instance is asked again.
 pub(super) fn describe_step(
     input: &PlanInput<'_>,
     step: &InPlaceStep,
-    [waiting, running]: [&'static str; 2],
     refusal: Option<&String>,
-) -> Option<(&'static str, Option<String>)> {
+) -> Option<(StepPhase, Option<String>)> {
     let holder = input.observed.holder_pod().and_then(|pod| pod.status());
     Some(match step {
         InPlaceStep::Nothing => return None,
-        InPlaceStep::Check { .. } => refusal.map_or((CHECKING, None), |why| (REFUSED, Some(why.clone()))),
-        InPlaceStep::Refused { why } => (REFUSED, Some(why.clone())),
-        InPlaceStep::Wait { why } => (waiting, Some(why.clone())),
+        InPlaceStep::Check { .. } => {
+            refusal.map_or((StepPhase::Checking, None), |why| (StepPhase::Refused, Some(why.clone())))
+        }
+        InPlaceStep::Refused { why } => (StepPhase::Refused, Some(why.clone())),
+        InPlaceStep::Wait { why } => (StepPhase::Waiting, Some(why.clone())),
         InPlaceStep::Write { phase, .. } | InPlaceStep::Await { phase, .. } => match phase {
-            InPlacePhase::Stopping => ("Stopping", None),
+            InPlacePhase::Stopping => (StepPhase::Stopping, None),
             InPlacePhase::Running => {
-                (running, holder.map(|holder| holder.message.clone()).filter(|said| !said.is_empty()))
+                (StepPhase::Running, holder.map(|holder| holder.message.clone()).filter(|said| !said.is_empty()))
             }
-            InPlacePhase::Starting => (STARTING, None),
-            InPlacePhase::GivenUp(why) => (FAILED, Some(why.clone())),
+            InPlacePhase::Starting => (StepPhase::Starting, None),
+            InPlacePhase::GivenUp(why) => (StepPhase::Failed, Some(why.clone())),
         },
     })
 }

@@ -13,11 +13,11 @@ use pgherd_core::{
     },
     quantity::render_bytes,
 };
-use pgherd_crds::v1alpha1::postgres_cluster::RestoreStatus;
+use pgherd_crds::v1alpha1::postgres_cluster::{RestorePhase, RestoreStatus};
 
 use super::{
     Action, Memory, Plan, PlanInput, PlannedAction,
-    in_place::{CHECKING, FAILED, Question, REFUSED, describe_step, plan_step},
+    in_place::{Question, StepPhase, describe_step, plan_step},
 };
 use crate::controllers::postgres_cluster::{decide::settle::decide_settle, validate::ValidatedCluster};
 
@@ -63,22 +63,23 @@ pub(super) fn name_backup(input: &PlanInput<'_>) -> Option<String> {
     let published = input.cluster.status.restore.as_ref()?;
     let mark = input.view.register.restore.as_ref().filter(|mark| mark.id == published.id)?;
     let term = mark.order.as_ref()?.term?;
-    let due = published.phase == "Completed" && published.backup.is_none() && input.cluster.store.is_some();
+    let due = published.phase == RestorePhase::Completed && published.backup.is_none() && input.cluster.store.is_some();
     due.then(|| format!("{}-restored-{term}", input.cluster.name))
 }
 
 /// A restore that has failed is often taken back by reverting the manifest, which may then name the last completed one again.
 fn find_ended<'a>(cluster: &'a ValidatedCluster, id: &str) -> Option<&'a RestoreStatus> {
     let mut published = cluster.status.restore.iter().chain(&cluster.status.earlier_restore);
-    published.find(|known| known.id == id && ["Completed", "Ignored", FAILED].contains(&known.phase.as_str()))
+    published.find(|known| known.id == id && known.phase.has_ended())
 }
 
 /// For the status; times and what was reached are added there.
 fn describe(input: &PlanInput<'_>, step: &InPlaceStep, answer: Option<&RestoreAnswer>) -> Option<RestoreStatus> {
     let wanted = input.cluster.restore.as_ref().map(|request| request.id.as_str());
     let published = input.cluster.status.restore.as_ref().filter(|known| Some(known.id.as_str()) == wanted);
-    let refusal = published.filter(|known| known.phase == REFUSED).and_then(|known| known.message.as_ref());
-    let Some((phase, message)) = describe_step(input, step, [CHECKING, "Restoring"], refusal) else {
+    let refusal =
+        published.filter(|known| known.phase == RestorePhase::Refused).and_then(|known| known.message.as_ref());
+    let Some((phase, message)) = describe_step(input, step, refusal) else {
         return describe_ended(input, wanted?);
     };
     let next = step.register_after(input.view.register);
@@ -93,19 +94,20 @@ fn describe(input: &PlanInput<'_>, step: &InPlaceStep, answer: Option<&RestoreAn
         if message.is_some() {
             return Some(RestoreStatus {
                 id: wanted.to_owned(),
-                phase: REFUSED.to_owned(),
+                phase: RestorePhase::Refused,
                 message,
                 ..Default::default()
             });
         }
     }
-    let message = match (phase, answer) {
-        (CHECKING, Some(RestoreAnswer::Searching { done, total })) => Some(format!(
+    let phase = name_phase(phase);
+    let message = match (&phase, answer) {
+        (RestorePhase::Checking, Some(RestoreAnswer::Searching { done, total })) => Some(format!(
             "looking for the target in the WAL: {} of at most {}",
             render_bytes(*done),
             render_bytes(*total)
         )),
-        (FAILED, _) => message.as_deref().map(explain_rollback),
+        (RestorePhase::Failed, _) => message.as_deref().map(explain_rollback),
         _ => message,
     };
     let setbacks = match next.and_then(Register::rollback) {
@@ -116,7 +118,7 @@ fn describe(input: &PlanInput<'_>, step: &InPlaceStep, answer: Option<&RestoreAn
         next.and_then(|register| register.holder.as_ref()).filter(|_| step.phase() == Some(&InPlacePhase::Running));
     Some(RestoreStatus {
         id,
-        phase: phase.to_owned(),
+        phase,
         message,
         failed_attempts: setbacks.map(|it| it.failures.saturating_add(it.interruptions)).filter(|count| *count > 0),
         last_error: setbacks.and_then(|it| it.last_failure.clone()),
@@ -124,6 +126,16 @@ fn describe(input: &PlanInput<'_>, step: &InPlaceStep, answer: Option<&RestoreAn
         pod: pod.map(|holder| holder.pod.clone()),
         ..RestoreStatus::default()
     })
+}
+
+fn name_phase(phase: StepPhase) -> RestorePhase {
+    match phase {
+        StepPhase::Waiting | StepPhase::Checking => RestorePhase::Checking,
+        StepPhase::Refused => RestorePhase::Refused,
+        StepPhase::Stopping => RestorePhase::Stopping,
+        StepPhase::Running | StepPhase::Starting => RestorePhase::Restoring,
+        StepPhase::Failed => RestorePhase::Failed,
+    }
 }
 
 fn explain_rollback(why: &str) -> String {
@@ -136,18 +148,18 @@ fn describe_ended(input: &PlanInput<'_>, wanted: &str) -> Option<RestoreStatus> 
         return published.cloned();
     };
     let (phase, message) = match (&mark.order, mark.rollback.as_deref()) {
-        (Some(_), _) => ("Completed", None),
-        (None, Some(Rollback::Taken { why, .. })) => (FAILED, Some(explain_rollback(why))),
+        (Some(_), _) => (RestorePhase::Completed, None),
+        (None, Some(Rollback::Taken { why, .. })) => (RestorePhase::Failed, Some(explain_rollback(why))),
         // An agent of an earlier release drops the record of a rollback from the register.
         (None, _) if published.is_some() => return published.cloned(),
         (None, _) => {
             let why = "this id was in the spec before the cluster had a database, so it is ignored; set a new one";
-            ("Ignored", Some(why.to_owned()))
+            (RestorePhase::Ignored, Some(why.to_owned()))
         }
     };
     Some(RestoreStatus {
         id: mark.id.clone(),
-        phase: phase.to_owned(),
+        phase,
         message,
         backup_id: mark.order.as_ref().map(|order| order.backup_id.clone()),
         ..RestoreStatus::default()

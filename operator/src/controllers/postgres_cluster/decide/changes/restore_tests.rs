@@ -199,7 +199,7 @@ fn failed_attempts_and_the_rollback_stand_in_the_status() {
     let given_up = plan(&seen_restoring(&fail(&fail(&failed_once, 1_000), 60_000)), &mut Memory::default());
     let afterwards = plan(&seen_restoring(&written(&given_up)), &mut possible());
     for status in [given_up, afterwards].map(|plan| plan.changes.restore.unwrap()) {
-        assert_eq!(status.phase, "Failed");
+        assert_eq!(status.phase, RestorePhase::Failed);
         assert!(status.message.unwrap().ends_with("it failed 3 times. The last error was: no such key"));
     }
 }

@@ -25,7 +25,7 @@ use pgherd_core::{
 };
 use pgherd_crds::{
     names::keys,
-    v1alpha1::postgres_cluster::{RolloutStatus, UpdateStrategy},
+    v1alpha1::postgres_cluster::{RolloutPhase, RolloutStatus, UpdateStrategy},
 };
 use serde_json::{Map, Value};
 
@@ -43,14 +43,6 @@ use crate::controllers::postgres_cluster::{
     validate::ValidatedCluster,
 };
 
-/// Instances restart, or are about to.
-pub const RUNNING: &str = "Running";
-/// It waits for a window, or for somebody.
-pub const PENDING: &str = "Pending";
-/// It made no progress; what the instances ran with before is put back.
-pub const STOPPED: &str = "Stopped";
-/// All instances run with it.
-pub const COMPLETED: &str = "Completed";
 /// Where [`RolloutStatus::worked`] has the last restart that was asked for.
 const RESTARTED_AT: &str = "restartedAt";
 
@@ -96,11 +88,12 @@ impl Round<'_> {
             return (is_new || primary.is_some()).then(|| self.completed(RolloutStatus::default()));
         };
         self.take_request(&mut status, plan);
-        let is_stopped = status.phase == STOPPED && (cluster.is_put_back || cluster.rolled == status.refused);
-        if !is_stopped && status.phase == STOPPED {
-            status = RolloutStatus { phase: RUNNING.to_owned(), started_at: None, refused: Map::new(), ..status };
+        let is_stopped =
+            status.phase == RolloutPhase::Stopped && (cluster.is_put_back || cluster.rolled == status.refused);
+        if !is_stopped && status.phase == RolloutPhase::Stopped {
+            status = RolloutStatus { phase: RolloutPhase::Running, started_at: None, refused: Map::new(), ..status };
         }
-        if !is_stopped && status.phase == COMPLETED && !is_due(cluster, self.input.observed, &status) {
+        if !is_stopped && status.phase == RolloutPhase::Completed && !is_due(cluster, self.input.observed, &status) {
             return Some(RolloutStatus { generation: cluster.generation, ..status });
         }
         let step = self.find_step(&status);
@@ -115,7 +108,7 @@ impl Round<'_> {
         }
         status.generation = cluster.generation;
         if let Some(why) = self.find_failure(&status.worked) {
-            let (phase, refused) = (STOPPED.to_owned(), cluster.rolled.clone());
+            let (phase, refused) = (RolloutPhase::Stopped, cluster.rolled.clone());
             self.keep_volumes(&mut status.worked, &refused);
             return Some(RolloutStatus { phase, message: Some(why), started_at: None, refused, ..status });
         }
@@ -123,12 +116,13 @@ impl Round<'_> {
             return Some(self.completed(status));
         }
         if waits.is_some() {
-            return Some(RolloutStatus { phase: PENDING.to_owned(), message: waits, ..status });
+            return Some(RolloutStatus { phase: RolloutPhase::Pending, message: waits, ..status });
         }
         if let Some(resize) = self.find_resize(&status, &step, resizes) {
-            let phase = if matches!(resize, PodResize::Refused { .. }) { PENDING } else { RUNNING };
-            (status.phase, status.message) = (phase.to_owned(), Some(resize.describe()));
-            if phase == RUNNING && self.is_free(plan) {
+            let phase =
+                if matches!(resize, PodResize::Refused { .. }) { RolloutPhase::Pending } else { RolloutPhase::Running };
+            (status.phase, status.message) = (phase, Some(resize.describe()));
+            if status.phase == RolloutPhase::Running && self.is_free(plan) {
                 plan.action = Action::Planned(PlannedAction::Resize(resize));
             } else if let PodResize::Ask { pod, .. } = resize {
                 resizes.forget(&pod.uid);
@@ -140,7 +134,7 @@ impl Round<'_> {
         if held.is_none() && self.act(&step, plan) && !has_begun {
             status.started_at = Some(self.now());
         }
-        status.phase = if held.is_some() { PENDING } else { RUNNING }.to_owned();
+        status.phase = if held.is_some() { RolloutPhase::Pending } else { RolloutPhase::Running };
         status.message = Some(held.unwrap_or_else(|| self.describe(&step, &status.worked, plan.replicas)));
         Some(status)
     }
@@ -201,7 +195,7 @@ impl Round<'_> {
 
     fn completed(&self, status: RolloutStatus) -> RolloutStatus {
         RolloutStatus {
-            phase: COMPLETED.to_owned(),
+            phase: RolloutPhase::Completed,
             generation: self.input.cluster.generation,
             message: None,
             started_at: None,
@@ -220,9 +214,9 @@ impl Round<'_> {
                 Some("spec.updates.strategy is OnDelete: delete the pods yourself, the primary's last".to_owned())
             }
             // The annotation is still there although it was taken up.
-            true if status.phase == RUNNING && is_asked_for(status) => None,
+            true if status.phase == RolloutPhase::Running && is_asked_for(status) => None,
             true => {
-                (status.phase, status.restarted_at) = (RUNNING.to_owned(), Some(self.now()));
+                (status.phase, status.restarted_at) = (RolloutPhase::Running, Some(self.now()));
                 None
             }
         };

@@ -45,7 +45,7 @@ impl Cluster {
         new.seen.template.revision = Some("r1".to_owned());
         new.seen.template.gives_wanted_volumes = true;
         new.rounds(1);
-        assert_eq!(new.rollout().phase, COMPLETED);
+        assert_eq!(new.rollout().phase, RolloutPhase::Completed);
         new
     }
 
@@ -112,8 +112,8 @@ fn another_image_reaches_the_replicas_then_the_role_moves() {
     cluster.change(", image: new", "r2");
     let plan = cluster.rounds(1);
     assert_eq!(
-        (plan.action, cluster.rollout().phase.as_str()),
-        (Action::Nothing, RUNNING),
+        (plan.action, cluster.rollout().phase.clone()),
+        (Action::Nothing, RolloutPhase::Running),
         "it is on record before it acts"
     );
     let plan = cluster.rounds(20);
@@ -130,9 +130,9 @@ fn another_image_reaches_the_replicas_then_the_role_moves() {
 fn parameters_that_need_no_restart_are_complete_once_all_have_read_them() {
     let mut cluster = Cluster::new("");
     cluster.change(", postgresql: {parameters: {work_mem: 8MB}}", "r1");
-    assert_eq!(cluster.rounds(4).changes.rollout.expect("a status").phase, RUNNING);
+    assert_eq!(cluster.rounds(4).changes.rollout.expect("a status").phase, RolloutPhase::Running);
     cluster.rounds(4);
-    assert_eq!((cluster.rollout().phase.as_str(), cluster.rollout().generation), (COMPLETED, 2));
+    assert_eq!((cluster.rollout().phase.clone(), cluster.rollout().generation), (RolloutPhase::Completed, 2));
     assert!(cluster.restarted.is_empty());
 }
 
@@ -160,7 +160,7 @@ fn a_change_that_is_taken_back_at_once_is_taken_back_everywhere() {
     cluster.change("", "r1");
     cluster.rounds(20);
     assert_eq!(cluster.restarted, ["shop-2", "shop-2"]);
-    assert_eq!(cluster.rollout().phase, COMPLETED);
+    assert_eq!(cluster.rollout().phase, RolloutPhase::Completed);
 }
 
 #[test]
@@ -169,12 +169,12 @@ fn whoever_wants_to_choose_the_moment_does() {
     let mut cluster = Cluster::new("");
     cluster.change(&format!("{image}, updates: {{strategy: OnDelete}}"), "r2");
     cluster.rounds(20);
-    assert_eq!((cluster.restarted.len(), cluster.rollout().phase.as_str()), (0, PENDING));
+    assert_eq!((cluster.restarted.len(), cluster.rollout().phase.clone()), (0, RolloutPhase::Pending));
 
     let mut cluster = Cluster::new("");
     cluster.change(&format!("{image}, updates: {{strategy: Supervised}}"), "r2");
     cluster.rounds(20);
-    assert_eq!((cluster.restarted.len(), cluster.rollout().phase.as_str()), (2, PENDING));
+    assert_eq!((cluster.restarted.len(), cluster.rollout().phase.clone()), (2, RolloutPhase::Pending));
     assert!(cluster.rollout().message.as_ref().expect("a message").ends_with("pgherd.dev/switchover=any"));
 
     // The clock of the tests stands at 2023-11-14T22:13:20Z, a Tuesday.
@@ -196,7 +196,7 @@ fn a_node_that_takes_no_pods_is_waited_for() {
     cluster.change(", image: new", "r2");
     cluster.seen.draining = Some(["node-2".to_owned()].into());
     cluster.rounds(20);
-    assert_eq!((cluster.restarted.len(), cluster.rollout().phase.as_str()), (0, PENDING));
+    assert_eq!((cluster.restarted.len(), cluster.rollout().phase.clone()), (0, RolloutPhase::Pending));
     cluster.seen.draining = Some([].into());
     cluster.rounds(20);
     assert_eq!(cluster.restarted.len(), 2);
@@ -210,7 +210,7 @@ fn an_image_that_sorts_text_otherwise_waits_for_somebody() {
         status.stale_collations = Some(vec!["app (made with 2.36, now 2.41)".to_owned()]);
     }
     let plan = cluster.rounds(20);
-    assert_eq!((plan.action, cluster.rollout().phase.as_str()), (Action::Nothing, PENDING));
+    assert_eq!((plan.action, cluster.rollout().phase.clone()), (Action::Nothing, RolloutPhase::Pending));
     assert!(cluster.rollout().message.as_ref().expect("a message").contains("app (made with 2.36, now 2.41)"));
 }
 
@@ -229,10 +229,10 @@ fn an_instance_that_does_not_come_up_ends_it_and_the_others_are_spared() {
     cluster.rounds(30);
     cluster.seen.pods[0].answer = primary;
     cluster.rounds(565);
-    assert_eq!(cluster.rollout().phase, RUNNING);
+    assert_eq!(cluster.rollout().phase, RolloutPhase::Running);
     cluster.rounds(10);
     let rollout = cluster.rollout().clone();
-    assert_eq!((rollout.phase.as_str(), cluster.restarted.len()), (STOPPED, 1));
+    assert_eq!((rollout.phase.clone(), cluster.restarted.len()), (RolloutPhase::Stopped, 1));
     assert!(rollout.message.as_ref().expect("a message").contains("shop-2 did not come up"), "{rollout:?}");
     assert_eq!(rollout.refused["/image"], "bad");
     assert_eq!(rollout.worked, find_rolled_fields(&self::cluster(&format!("{{{SPEC}}}")).spec));
@@ -243,7 +243,7 @@ fn an_instance_that_does_not_come_up_ends_it_and_the_others_are_spared() {
     (cluster.seen.template.revision, cluster.seen.pods[2].revision) = (Some("r1".to_owned()), Some("r1".to_owned()));
     (cluster.seen.pods[2].answer, cluster.seen.pods[2].problem) = (stuck, None);
     cluster.rounds(20);
-    assert_eq!((cluster.rollout().phase.as_str(), cluster.restarted.len()), (STOPPED, 1));
+    assert_eq!((cluster.rollout().phase.clone(), cluster.restarted.len()), (RolloutPhase::Stopped, 1));
     cluster.is_put_back = false;
     cluster.change(", image: good", "r3");
     cluster.rounds(20);
@@ -319,20 +319,22 @@ fn a_second_pod_that_fails_with_a_change_ends_it_within_seconds_of_an_outage() {
     assert_eq!(message, Some("0 of 3 instances have the new image, max_connections; waiting for shop-2"));
     fail(&mut cluster.seen.pods[0]);
     cluster.rounds(5);
-    assert_eq!(cluster.rollout().phase, STOPPED);
+    assert_eq!(cluster.rollout().phase, RolloutPhase::Stopped);
 }
 
 #[test]
 fn a_change_whose_pods_are_refused_is_put_back_after_a_minute_without_a_primary() {
-    for (change, phase) in [(", resources: {limits: {memory: 2Gi}}", STOPPED), (", image: new", RUNNING)] {
+    for (change, phase) in
+        [(", resources: {limits: {memory: 2Gi}}", RolloutPhase::Stopped), (", image: new", RolloutPhase::Running)]
+    {
         let mut cluster = Cluster::new("");
         cluster.change(change, "r2");
         (cluster.seen.pods, cluster.seen.refusal) = (Vec::new(), Some("exceeded quota: team".to_owned()));
         cluster.rounds(65);
         let RolloutStatus { phase: found, message, .. } = cluster.rollout();
         assert_eq!(
-            (found.as_str(), message.iter().any(|said| said.contains("exceeded quota"))),
-            (phase, phase == STOPPED)
+            (found, message.iter().any(|said| said.contains("exceeded quota"))),
+            (phase.clone(), phase == RolloutPhase::Stopped)
         );
     }
 }

@@ -16,7 +16,7 @@ use pgherd_core::cluster::{
 };
 use pgherd_crds::{
     names::{self, keys},
-    v1alpha1::postgres_cluster::SwitchoverStatus,
+    v1alpha1::postgres_cluster::{SwitchoverPhase, SwitchoverStatus},
 };
 
 use super::{Action, ChangesMemory, Plan, PlanInput, PlannedAction};
@@ -112,8 +112,8 @@ fn plan_open_switchover(input: &PlanInput<'_>, memory: &ChangesMemory, plan: &mu
     };
     let since = memory.switchover_since_ms.unwrap_or(input.now.monotonic_ms);
     let left_ms = RELEASE_WITHIN_MS.saturating_sub(input.now.monotonic_ms.saturating_sub(since));
-    let status = |phase: &str, message: String| SwitchoverStatus {
-        phase: phase.to_owned(),
+    let status = |phase: SwitchoverPhase, message: String| SwitchoverStatus {
+        phase,
         reason: handover.reason.clone(),
         target: handover.target.clone(),
         message: Some(message),
@@ -122,12 +122,13 @@ fn plan_open_switchover(input: &PlanInput<'_>, memory: &ChangesMemory, plan: &mu
     let holder = super::holder_name(input.view.register);
     if left_ms > 0 {
         plan.note = Some(format!("{}: waiting for {holder} to stop", handover.reason));
-        plan.changes.switchover = Some(status("Running", format!("waiting for {holder} to stop")));
+        plan.changes.switchover = Some(status(SwitchoverPhase::Running, format!("waiting for {holder} to stop")));
         plan.action = Action::Planned(PlannedAction::HandOver(SwitchoverStep::Await { left_ms }));
         return;
     }
     let message = format!("{holder} did not stop within {} s and stays primary", RELEASE_WITHIN_MS / 1_000);
-    let step = SwitchoverStep::Withdraw { register: Box::new(register), status: status("Withdrawn", message) };
+    let step =
+        SwitchoverStep::Withdraw { register: Box::new(register), status: status(SwitchoverPhase::Withdrawn, message) };
     plan.action = Action::Planned(PlannedAction::HandOver(step));
 }
 
@@ -186,8 +187,8 @@ fn plan_wish(input: &PlanInput<'_>, wish: Wish, memory: &mut ChangesMemory, plan
         patience_ms: wish.request.is_some().then_some(PATIENCE_MS),
     });
     let reason = wish.cause.to_string();
-    let status = |phase: &str, target: Option<String>, message: Option<String>| SwitchoverStatus {
-        phase: phase.to_owned(),
+    let status = |phase: SwitchoverPhase, target: Option<String>, message: Option<String>| SwitchoverStatus {
+        phase,
         reason: reason.clone(),
         target,
         message,
@@ -196,7 +197,7 @@ fn plan_wish(input: &PlanInput<'_>, wish: Wish, memory: &mut ChangesMemory, plan
     match (verdict, wish.request) {
         (SwitchoverVerdict::Begin { target, .. }, request) => {
             let Some(register) = register_handed_over(input.view.register, Some(&target), &reason) else { return };
-            let status = status("Running", Some(target), None);
+            let status = status(SwitchoverPhase::Running, Some(target), None);
             plan.action = Action::Planned(PlannedAction::HandOver(SwitchoverStep::Begin {
                 register: Box::new(register),
                 request,
@@ -204,12 +205,12 @@ fn plan_wish(input: &PlanInput<'_>, wish: Wish, memory: &mut ChangesMemory, plan
             }));
         }
         (SwitchoverVerdict::Refuse { why }, Some(request)) => {
-            plan.changes.switchover = Some(status("Refused", wish.target, Some(why.clone())));
+            plan.changes.switchover = Some(status(SwitchoverPhase::Refused, wish.target, Some(why.clone())));
             plan.changes.answers.push(Answer { request, refused: Some(why) });
         }
         // What became necessary by itself stays so.
         (SwitchoverVerdict::Refuse { why } | SwitchoverVerdict::Wait { why }, _) => {
-            plan.changes.switchover = Some(status("Waiting", wish.target, Some(why)));
+            plan.changes.switchover = Some(status(SwitchoverPhase::Waiting, wish.target, Some(why)));
         }
     }
 }

@@ -9,11 +9,13 @@ use pgherd_core::cluster::{
     upgrade::has_upgraded_holder,
     view::ClusterView,
 };
-use pgherd_crds::v1alpha1::postgres_cluster::{PostgresClusterStatus, WritesGo};
+use pgherd_crds::v1alpha1::postgres_cluster::{
+    MigrationPhase, PostgresClusterStatus, RestorePhase, RolloutPhase, UpgradePhase, WritesGo,
+};
 
 use super::{
     hibernation::was_asleep,
-    rollout::{COMPLETED, RUNNING, is_asked_for, is_due, kind_of_rollout},
+    rollout::{is_asked_for, is_due, kind_of_rollout},
 };
 use crate::controllers::postgres_cluster::{observe::Observed, validate::ValidatedCluster};
 
@@ -60,20 +62,20 @@ fn stage_of_restore(cluster: &ValidatedCluster, register: &Register) -> Option<S
     }
     let id = &cluster.restore.as_ref()?.id;
     let published = cluster.status.restore.as_ref().filter(|known| known.id == *id);
-    match published.map(|known| known.phase.as_str()) {
+    match published.map(|known| &known.phase) {
         _ if register.restore.as_ref().is_some_and(|mark| mark.id == *id) => None,
-        Some("Completed" | "Ignored") => None,
-        Some("Refused") => Some(Stage::Held),
+        Some(RestorePhase::Completed | RestorePhase::Ignored) => None,
+        Some(RestorePhase::Refused) => Some(Stage::Held),
         _ => Some(Stage::Asked),
     }
 }
 
 fn stage_of_rollout(cluster: &ValidatedCluster, observed: &Observed) -> Option<Stage> {
     let known = cluster.status.rollout.as_ref()?;
-    match known.phase.as_str() {
+    match known.phase {
         _ if cluster.requests.restart.is_some() => Some(Stage::Asked),
-        COMPLETED => is_due(cluster, observed, known).then_some(Stage::Asked),
-        RUNNING => Some(Stage::Asked),
+        RolloutPhase::Completed => is_due(cluster, observed, known).then_some(Stage::Asked),
+        RolloutPhase::Running => Some(Stage::Asked),
         _ if is_waiting(&cluster.status, Change::Rollout) || is_waiting(&cluster.status, Change::VolumeChange) => {
             Some(Stage::Asked)
         }
@@ -90,24 +92,25 @@ fn stage_of_upgrade(cluster: &ValidatedCluster, view: &ClusterView<'_>) -> Optio
     }
     let pending = cluster.upgrade.as_ref().filter(|pending| register.upgraded_to() != Some(pending.version))?;
     let published = cluster.status.upgrade.as_ref().filter(|known| known.version == pending.version);
-    match published.map(|known| known.phase.as_str()) {
+    match published.map(|known| &known.phase) {
         // It must not wait for the rollout of the version that it leaves.
         _ if pending.goes_back && register.kept().is_some() => Some(Stage::Begun),
-        Some("Pending" | "Refused" | "Failed") => Some(Stage::Held),
+        Some(UpgradePhase::Pending | UpgradePhase::Refused | UpgradePhase::Failed) => Some(Stage::Held),
         _ => Some(Stage::Asked),
     }
 }
 
 fn stage_of_migration(cluster: &ValidatedCluster) -> Option<Stage> {
     let known = cluster.status.migration.as_ref();
-    let phase = known.map_or("", |known| known.phase.as_str());
-    let is_open = ["Copying", "Following", "Leading"].contains(&phase);
+    let phase = known.map(|known| &known.phase);
+    let is_open = phase.is_some_and(MigrationPhase::is_begun);
     let restarts_now = cluster.requests.restart.is_some() || cluster.status.rollout.as_ref().is_some_and(is_asked_for);
     match (cluster.migration, phase) {
         // One that can't be ended must not hold up a restore for ever.
         (None, _) => (is_open && known?.message.is_none()).then_some(Stage::Replicating),
         (Some(_), _) if !is_open => Some(Stage::Asked),
-        (Some(WritesGo::Source), "Following") | (Some(WritesGo::Here), "Leading") => Some(Stage::Replicating),
+        (Some(WritesGo::Source), Some(MigrationPhase::Following))
+        | (Some(WritesGo::Here), Some(MigrationPhase::Leading)) => Some(Stage::Replicating),
         (Some(_), _) if restarts_now => Some(Stage::Replicating),
         (Some(_), _) => Some(Stage::Begun),
     }

@@ -14,14 +14,17 @@ use pgherd_core::{
         upgrade::{UpgradeInput, decide_upgrade},
     },
 };
-use pgherd_crds::{Reason, names::keys, v1alpha1::postgres_cluster::UpgradeStatus};
+use pgherd_crds::{
+    Reason,
+    names::keys,
+    v1alpha1::postgres_cluster::{RolloutPhase, UpgradePhase, UpgradeStatus},
+};
 
-use self::status::{PENDING, describe, new_status};
+use self::status::{describe, new_status};
 use super::{
     Action, Answer, ChangeKind, Memory, Plan, PlanInput, PlannedAction, PodRestart, Request,
     claims::find_indispensable,
-    in_place::{FAILED, Question, STOPPING_MS, plan_step},
-    rollout::COMPLETED,
+    in_place::{Question, STOPPING_MS, plan_step},
 };
 use crate::controllers::postgres_cluster::{
     decide::Stall,
@@ -149,9 +152,9 @@ fn accept(input: &PlanInput<'_>, plan: &mut Plan) -> bool {
         }
         "accept" if register.upgraded_to().is_some() => None,
         "accept" => Some("there is no upgrade to accept".to_owned()),
-        "retry" => match input.cluster.status.upgrade.as_ref().filter(|known| known.phase == FAILED) {
+        "retry" => match input.cluster.status.upgrade.as_ref().filter(|known| known.phase == UpgradePhase::Failed) {
             Some(failed) => {
-                plan.changes.upgrade = Some(new_status(input, failed.version, PENDING, None));
+                plan.changes.upgrade = Some(new_status(input, failed.version, UpgradePhase::Pending, None));
                 None
             }
             None => Some("no upgrade has failed".to_owned()),
@@ -170,14 +173,15 @@ pub(super) fn plan_aftermath(input: &PlanInput<'_>, plan: &mut Plan) -> bool {
 /// What is in the store is of the old version: without a backup of its own the upgraded cluster has none.
 pub(super) fn name_backup(input: &PlanInput<'_>) -> Option<String> {
     let known = input.cluster.status.upgrade.as_ref()?;
-    let is_due = known.phase == COMPLETED && known.backup.is_none() && input.cluster.store.is_some();
+    let is_due = known.phase == UpgradePhase::Completed && known.backup.is_none() && input.cluster.store.is_some();
     is_due.then(|| format!("{}-postgresql-{}", input.cluster.name, known.version))
 }
 
 /// Why it has to wait, where that is not up to the data.
 fn find_hold(input: &PlanInput<'_>, pending: &PendingUpgrade, waiting: Option<String>) -> Option<UpgradeStatus> {
     let status = &input.cluster.status;
-    let failed = status.upgrade.as_ref().filter(|known| known.phase == FAILED && known.version == pending.version);
+    let failed =
+        status.upgrade.as_ref().filter(|known| known.phase == UpgradePhase::Failed && known.version == pending.version);
     // Each attempt stops the primary: neither a change of other fields nor a new default image of the operator starts one.
     let has_other_image = |known: &UpgradeStatus| {
         known.generation != input.cluster.generation && known.image.as_ref().is_some_and(|was| *was != pending.image)
@@ -187,7 +191,7 @@ fn find_hold(input: &PlanInput<'_>, pending: &PendingUpgrade, waiting: Option<St
         let (generation, image) = (input.cluster.generation, Some(pending.image.clone()));
         return Some(UpgradeStatus { generation, image, ..failed.clone() });
     }
-    let waits = |why: String| Some(new_status(input, pending.version, PENDING, Some(why)));
+    let waits = |why: String| Some(new_status(input, pending.version, UpgradePhase::Pending, Some(why)));
     if let Some(why) = waiting {
         return waits(why);
     }
@@ -200,7 +204,7 @@ fn find_hold(input: &PlanInput<'_>, pending: &PendingUpgrade, waiting: Option<St
     if pending.goes_back {
         return None;
     }
-    if status.rollout.as_ref().is_none_or(|rollout| rollout.phase != COMPLETED) {
+    if status.rollout.as_ref().is_none_or(|rollout| rollout.phase != RolloutPhase::Completed) {
         return waits("it begins once all instances run with the rest of the spec".to_owned());
     }
     let (windows, now) = (input.cluster.updates.windows(), input.now.wall);

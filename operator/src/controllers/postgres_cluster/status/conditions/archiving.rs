@@ -1,24 +1,26 @@
 //! Whether WAL reaches the object store.
 
 use pgherd_backup::store::name_secret;
-use pgherd_crds::{Reason, v1alpha1::conditions::ARCHIVING};
+use pgherd_crds::{
+    Reason,
+    v1alpha1::{conditions::ARCHIVING, postgres_cluster::RolloutPhase},
+};
 
 use super::{Draft, StatusInput};
-use crate::controllers::postgres_cluster::decide::changes::rollout::{PENDING, RUNNING};
 
 /// The fields of the spec that a pod takes up only with a restart begin with this if they name a Secret of the object store.
 const STORE_SECRETS: &str = "/backup/";
 
 /// The phase of the rollout that brings the pods the Secrets of the object store, if there is one.
-fn find_secrets_rollout<'a>(input: &'a StatusInput<'_>) -> Option<&'a str> {
+fn find_secrets_rollout<'a>(input: &'a StatusInput<'_>) -> Option<&'a RolloutPhase> {
     let rollout = input.rollout()?;
     let mut secrets = input.cluster.rolled.iter().filter(|(field, _)| field.starts_with(STORE_SECRETS));
-    secrets.any(|(field, name)| rollout.worked.get(field) != Some(name)).then_some(rollout.phase.as_str())
+    secrets.any(|(field, name)| rollout.worked.get(field) != Some(name)).then_some(&rollout.phase)
 }
 
 /// The instances are restarting to get the Secrets of the object store. Until then an upload can't succeed, and nothing needs repair.
 pub(in super::super) fn is_archiving_pending(input: &StatusInput<'_>) -> bool {
-    find_secrets_rollout(input) == Some(RUNNING)
+    find_secrets_rollout(input) == Some(&RolloutPhase::Running)
 }
 
 pub(super) fn archiving(input: &StatusInput<'_>) -> Draft {
@@ -53,7 +55,7 @@ pub(super) fn archiving(input: &StatusInput<'_>) -> Draft {
         }
         let reason = match find_secrets_rollout(input) {
             _ if archive.refused => Reason::ArchiveRefused,
-            Some(PENDING) => Reason::ArchivingNeedsRestart,
+            Some(RolloutPhase::Pending) => Reason::ArchivingNeedsRestart,
             _ => Reason::ArchiveFailing,
         };
         return Draft::new(ARCHIVING, "False", reason, message);

@@ -1,7 +1,13 @@
 //! The condition `ChangesProceed`: a planned change that does not happen is never silent.
 
 use pgherd_core::cluster::changes::Change;
-use pgherd_crds::{Reason, v1alpha1::conditions::CHANGES_PROCEED};
+use pgherd_crds::{
+    Reason,
+    v1alpha1::{
+        conditions::CHANGES_PROCEED,
+        postgres_cluster::{MigrationPhase, RestorePhase, UpgradePhase},
+    },
+};
 
 use super::{Draft, StatusInput};
 
@@ -13,11 +19,11 @@ pub(super) fn changes_proceed(input: &StatusInput<'_>) -> Option<Draft> {
     let migration = cluster.status.migration.as_ref().filter(|_| cluster.migration.is_some());
     let restore = plan.changes.restore.as_ref();
     let ended = [
-        restore.filter(|it| it.phase == Reason::Refused).map(|it| (Reason::RestoreRefused, &it.message)),
-        restore.filter(|it| it.phase == Reason::Failed).map(|it| (Reason::RestoreRolledBack, &it.message)),
-        upgrade.filter(|it| it.phase == Reason::Refused).map(|it| (Reason::UpgradeRefused, &it.message)),
-        upgrade.filter(|it| it.phase == Reason::Failed).map(|it| (Reason::UpgradeFailed, &it.message)),
-        migration.filter(|it| it.phase == Reason::Refused).map(|it| (Reason::MigrationRefused, &it.message)),
+        restore.filter(|it| it.phase == RestorePhase::Refused).map(|it| (Reason::RestoreRefused, &it.message)),
+        restore.filter(|it| it.phase == RestorePhase::Failed).map(|it| (Reason::RestoreRolledBack, &it.message)),
+        upgrade.filter(|it| it.phase == UpgradePhase::Refused).map(|it| (Reason::UpgradeRefused, &it.message)),
+        upgrade.filter(|it| it.phase == UpgradePhase::Failed).map(|it| (Reason::UpgradeFailed, &it.message)),
+        migration.filter(|it| it.phase == MigrationPhase::Refused).map(|it| (Reason::MigrationRefused, &it.message)),
     ];
     let ended = ended.into_iter().flatten().map(|(reason, why)| (reason, why.clone().unwrap_or_default()));
     let turn = &plan.changes.turn;

@@ -5,7 +5,7 @@ use pgherd_crds::{
     names::keys,
     v1alpha1::{
         conditions::INSTANCES_CURRENT,
-        postgres_cluster::{RolloutStatus, UpdateStrategy},
+        postgres_cluster::{RolloutPhase, RolloutStatus, UpdateStrategy},
     },
 };
 
@@ -14,16 +14,15 @@ use super::{
     parameters::{name_altered, name_refused},
     volumes::name_deletion,
 };
-use crate::controllers::postgres_cluster::{
-    decide::changes::rollout::{COMPLETED, PENDING, STOPPED},
-    observe::outdated::{Outdated, find_outdated},
-};
+use crate::controllers::postgres_cluster::observe::outdated::{Outdated, find_outdated};
 
 /// Whether all run with the spec as it is now; where not, what comes of it.
 pub(super) fn instances_current(input: &StatusInput<'_>) -> Draft {
     // No rollout is planned during a hibernation, so one that was stopped stays in the status although the spec was corrected.
     let is_corrected = input.cluster.instances == 0 && !input.cluster.is_put_back;
-    let rollout = input.rollout().filter(|it| it.phase != COMPLETED && !(it.phase == STOPPED && is_corrected));
+    let rollout = input
+        .rollout()
+        .filter(|it| it.phase != RolloutPhase::Completed && !(it.phase == RolloutPhase::Stopped && is_corrected));
     let by_hand = input.cluster.updates.strategy == UpdateStrategy::OnDelete;
     let restart = match rollout.filter(|_| !by_hand) {
         Some(rollout) => Some((name_phase(rollout), rollout.message.clone().unwrap_or_default())),
@@ -61,9 +60,9 @@ fn name_kept(input: &StatusInput<'_>) -> Option<String> {
 
 /// A rollout that is not complete, in one word.
 fn name_phase(rollout: &RolloutStatus) -> Reason {
-    match rollout.phase.as_str() {
-        PENDING => Reason::UpdatePending,
-        STOPPED => Reason::UpdateStopped,
+    match rollout.phase {
+        RolloutPhase::Pending => Reason::UpdatePending,
+        RolloutPhase::Stopped => Reason::UpdateStopped,
         _ => Reason::Updating,
     }
 }

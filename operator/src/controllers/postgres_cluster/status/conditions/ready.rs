@@ -1,7 +1,13 @@
 //! The condition `Ready`: the most pressing reason against it, or a remark on a cluster that serves.
 
 use pgherd_core::{agent_api::InstanceStatus, cluster::changes::Change};
-use pgherd_crds::{Reason, names, v1alpha1::conditions::READY};
+use pgherd_crds::{
+    Reason, names,
+    v1alpha1::{
+        conditions::READY,
+        postgres_cluster::{RestorePhase, RolloutPhase, UpgradePhase},
+    },
+};
 
 use super::{
     Draft, StatusInput, Why,
@@ -10,7 +16,6 @@ use super::{
     volumes::{name_deletion, volumes_stay},
     why,
 };
-use crate::controllers::postgres_cluster::decide::changes::rollout::{PENDING, RUNNING};
 
 /// The conditions that have a part in it.
 pub(super) struct Parts<'a> {
@@ -27,7 +32,9 @@ pub(super) fn build_ready(input: &StatusInput<'_>) -> Draft {
         (Reason::Hibernated, "")
     } else if recovery_skipped(input).is_some() {
         (Reason::RecoverySkipped, "; spec.bootstrap.recovery was not carried out: see the condition RecoverySkipped")
-    } else if input.rollout().is_some_and(|rollout| rollout.phase == PENDING) || input.pending_upgrade().is_some() {
+    } else if input.rollout().is_some_and(|rollout| rollout.phase == RolloutPhase::Pending)
+        || input.pending_upgrade().is_some()
+    {
         (Reason::UpdatePending, "; a change of the spec waits: see the condition InstancesCurrent")
     } else if input.holder_status().is_some_and(is_refused) && input.cluster.store.is_some() {
         (Reason::ArchiveRefused, "; WAL is not archived: see the condition Archiving")
@@ -50,7 +57,7 @@ pub(super) fn find_unready(input: &StatusInput<'_>, parts: &Parts<'_>) -> Option
     let of_pod = input.observed.pods.iter().filter(|pod| pod.status().is_none()).find_map(|pod| {
         pod.problem.as_ref().map(|problem| why(problem.reason, format!("{}: {}", pod.name, problem.message)))
     });
-    let rollout = input.rollout().filter(|rollout| rollout.phase == RUNNING);
+    let rollout = input.rollout().filter(|rollout| rollout.phase == RolloutPhase::Running);
     let lost = parts.stalled.filter(|_| is_data_lost(input)).cloned();
     lost.or_else(|| find_outage(input, parts, parts.stalled.or(of_pod.as_ref())))
         .or_else(|| parts.stalled.cloned())
@@ -118,15 +125,24 @@ fn find_extra_instances(input: &StatusInput<'_>) -> Option<Why> {
 /// A restore or an upgrade that has not stopped the primary yet: `kubectl wait` must not take it for done.
 fn find_coming_stop(input: &StatusInput<'_>) -> Option<Why> {
     let changes = &input.plan.changes;
-    let restore = changes.restore.iter().map(|it| (Change::Restore, &it.phase, format!("restore {}", it.id)));
-    let upgrade =
-        changes.upgrade.iter().map(|it| (Change::Upgrade, &it.phase, format!("upgrade to PostgreSQL {}", it.version)));
-    let mut begun = restore.chain(upgrade).filter(|(change, ..)| !changes.turn.waiting.contains(change));
-    begun.find_map(|(_, phase, what)| match Reason::parse(phase)? {
-        Reason::Checking => {
-            Some(why(Reason::Checking, format!("{what}: it is being checked; the cluster still serves")))
+    let has_turn = |change| !changes.turn.waiting.contains(&change);
+    let checking = |what| why(Reason::Checking, format!("{what}: it is being checked; the cluster still serves"));
+    let stopping = |what| why(Reason::Stopping, format!("{what}: the primary stops"));
+    let of_restore = changes.restore.as_ref().filter(|_| has_turn(Change::Restore)).and_then(|restore| {
+        let what = format!("restore {}", restore.id);
+        match restore.phase {
+            RestorePhase::Checking => Some(checking(what)),
+            RestorePhase::Stopping => Some(stopping(what)),
+            _ => None,
         }
-        Reason::Stopping => Some(why(Reason::Stopping, format!("{what}: the primary stops"))),
-        _ => None,
+    });
+    of_restore.or_else(|| {
+        let upgrade = changes.upgrade.as_ref().filter(|_| has_turn(Change::Upgrade))?;
+        let what = format!("upgrade to PostgreSQL {}", upgrade.version);
+        match upgrade.phase {
+            UpgradePhase::Checking => Some(checking(what)),
+            UpgradePhase::Stopping => Some(stopping(what)),
+            _ => None,
+        }
     })
 }

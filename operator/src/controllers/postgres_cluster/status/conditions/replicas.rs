@@ -5,7 +5,7 @@ use pgherd_crds::{
     Reason,
     v1alpha1::{
         conditions::{REPLICAS_READY, SPEC_FOLLOWED},
-        postgres_cluster::MemberStatus,
+        postgres_cluster::{MemberPhase, MemberStatus},
     },
 };
 
@@ -31,7 +31,9 @@ pub(super) fn replicas_ready(input: &StatusInput<'_>, members: &[MemberStatus]) 
         .filter_map(|pod| members.iter().find(|member| member.pod == pod.name))
         .map(|member| match &member.message {
             Some(message) => format!("{} is {}: {message}", member.pod, member.phase),
-            None if member.phase == Reason::Replica => format!("{} does not stream from the primary yet", member.pod),
+            None if member.phase == MemberPhase::Known(Reason::Replica) => {
+                format!("{} does not stream from the primary yet", member.pod)
+            }
             None => format!("{} is {}", member.pod, member.phase),
         })
         .collect();

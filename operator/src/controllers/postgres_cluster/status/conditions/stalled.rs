@@ -1,10 +1,13 @@
 //! The condition `Stalled`: what a person has to change.
 
 use pgherd_core::agent_api::Phase;
-use pgherd_crds::{Reason, v1alpha1::conditions::STALLED};
+use pgherd_crds::{
+    Reason,
+    v1alpha1::{conditions::STALLED, postgres_cluster::RolloutPhase},
+};
 
 use super::{StatusInput, Why, said, why};
-use crate::controllers::postgres_cluster::{decide::changes::rollout::STOPPED, observe::ObservedPod};
+use crate::controllers::postgres_cluster::observe::ObservedPod;
 
 /// Reasons of pods that don't pass by themselves.
 const PERMANENT: [Reason; 5] = [
@@ -23,7 +26,9 @@ pub(super) fn find_stall(input: &StatusInput<'_>) -> Option<Why> {
     if let Some(problem) = input.applied.problems.first() {
         return Some(why(problem.reason, &problem.message));
     }
-    if let Some(rollout) = input.rollout().filter(|rollout| rollout.phase == STOPPED && input.cluster.instances > 0) {
+    if let Some(rollout) =
+        input.rollout().filter(|rollout| rollout.phase == RolloutPhase::Stopped && input.cluster.instances > 0)
+    {
         return Some(why(Reason::UpdateStopped, rollout.message.clone().unwrap_or_default()));
     }
     if let Some(refusal) = &input.observed.refusal {

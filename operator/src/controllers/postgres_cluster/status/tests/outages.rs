@@ -47,7 +47,7 @@ fn an_upgrade_that_was_refused_or_has_failed_is_told_with_its_cause() {
     round.cluster.upgrade =
         Some(PendingUpgrade { version: 18, goes_back: false, image, image_before, rolled_before: Vec::new() });
     for (phase, told) in [("Refused", "UpgradeRefused"), ("Failed", "UpgradeFailed")] {
-        let (phase, message) = (phase.to_owned(), Some("an index".to_owned()));
+        let (phase, message) = (phase.into(), Some("an index".to_owned()));
         round.plan.changes.upgrade = Some(UpgradeStatus { version: 18, phase, message, ..UpgradeStatus::default() });
         let status = round.next();
         assert_eq!(status.attention.as_deref(), Some(told));

@@ -1,6 +1,7 @@
 //! When instances restart for the agent alone. Otherwise a new operator leaves them running with the agent that they have.
 
 use pgherd_core::agent_api::ArchiveStatus;
+use pgherd_crds::v1alpha1::postgres_cluster::UpgradePhase;
 
 use crate::controllers::postgres_cluster::{observe::Observed, validate::ValidatedCluster};
 
@@ -14,8 +15,9 @@ pub(super) fn is_in_the_way(cluster: &ValidatedCluster, observed: &Observed) -> 
 
 /// In a major upgrade it loses settings, and can't go on after an interruption.
 fn awaits_upgrade(cluster: &ValidatedCluster) -> bool {
-    let phase = cluster.status.upgrade.as_ref().map(|upgrade| upgrade.phase.as_str());
-    cluster.upgrade.as_ref().is_some_and(|pending| !pending.goes_back) && !matches!(phase, Some("Refused" | "Failed"))
+    let phase = cluster.status.upgrade.as_ref().map(|upgrade| &upgrade.phase);
+    cluster.upgrade.as_ref().is_some_and(|pending| !pending.goes_back)
+        && !matches!(phase, Some(UpgradePhase::Refused | UpgradePhase::Failed))
 }
 
 /// It refuses its own history after a restore, and its own archive without `owner.json`. It does not put a missing history back.

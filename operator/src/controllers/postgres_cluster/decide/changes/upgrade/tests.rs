@@ -23,24 +23,24 @@ fn cluster(phase: &str, image: Option<&str>) -> ValidatedCluster {
     });
     let (status, worked) = (&mut cluster.status, cluster.rolled.clone());
     (status.system_id, status.version) = (Some("7".into()), Some("15.8".into()));
-    status.rollout = Some(RolloutStatus { phase: COMPLETED.into(), worked, ..RolloutStatus::default() });
-    let (phase, image) = (phase.to_owned(), Some("next".to_owned()));
+    status.rollout = Some(RolloutStatus { phase: RolloutPhase::Completed, worked, ..RolloutStatus::default() });
+    let (phase, image) = (phase.into(), Some("next".to_owned()));
     status.upgrade = Some(UpgradeStatus { version: 17, generation: 2, phase, image, ..UpgradeStatus::default() });
     cluster
 }
 
 fn next_phase(cluster: &ValidatedCluster) -> String {
     let plan = decide(cluster, &settled(at(1), "1", 0), &mut Memory::default(), at(1));
-    plan.changes.upgrade.or_else(|| cluster.status.upgrade.clone()).unwrap().phase
+    plan.changes.upgrade.or_else(|| cluster.status.upgrade.clone()).unwrap().phase.to_string()
 }
 
 #[test]
 fn a_failed_upgrade_is_tried_again_only_on_request_or_with_another_image() {
-    let mut failed = cluster(FAILED, Some("next"));
-    assert_eq!(next_phase(&failed), FAILED);
+    let mut failed = cluster("Failed", Some("next"));
+    assert_eq!(next_phase(&failed), "Failed");
     failed.requests.upgrade = Some("retry".into());
-    assert_eq!(next_phase(&failed), PENDING);
-    assert_eq!(next_phase(&cluster(FAILED, Some("other"))), "Checking");
+    assert_eq!(next_phase(&failed), "Pending");
+    assert_eq!(next_phase(&cluster("Failed", Some("other"))), "Checking");
 }
 
 #[test]
@@ -51,20 +51,20 @@ fn a_new_default_image_and_another_change_of_the_spec_do_not_add_up_to_a_retry()
         (Some("next"), [(2, "other"), (3, "other")]),
         (None, [(3, "next"), (4, "next")]),
     ] {
-        let mut known = cluster(FAILED, None).status.upgrade.unwrap();
+        let mut known = cluster("Failed", None).status.upgrade.unwrap();
         known.image = noted.map(str::to_owned);
         for (generation, image) in steps {
-            let mut failed = cluster(FAILED, Some(image));
+            let mut failed = cluster("Failed", Some(image));
             (failed.generation, failed.status.upgrade) = (generation, Some(known));
             known = decide(&failed, &settled(at(1), "1", 0), &mut Memory::default(), at(1)).changes.upgrade.unwrap();
-            assert_eq!(known.phase, FAILED, "{steps:?}");
+            assert_eq!(known.phase, UpgradePhase::Failed, "{steps:?}");
         }
     }
 }
 
 #[test]
 fn an_upgrade_that_the_spec_no_longer_asks_for_is_cancelled() {
-    for phase in [PENDING, "Refused", FAILED] {
+    for phase in ["Pending", "Refused", "Failed"] {
         assert_eq!(next_phase(&cluster(phase, None)), "Cancelled");
     }
     assert_eq!(next_phase(&cluster("Cancelled", Some("next"))), "Checking");
@@ -79,7 +79,12 @@ fn the_primary_does_not_stop_for_a_container_that_has_ended() {
         let mut memory = Memory::default();
         memory.changes.upgrade = Some(answered);
         assert_eq!(
-            decide(&cluster("Checking", Some("next")), &seen, &mut memory, at(1)).changes.upgrade.unwrap().phase,
+            decide(&cluster("Checking", Some("next")), &seen, &mut memory, at(1))
+                .changes
+                .upgrade
+                .unwrap()
+                .phase
+                .to_string(),
             phase
         );
     }
