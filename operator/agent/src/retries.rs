@@ -119,6 +119,7 @@ mod tests {
             path_style: true,
             credentials_dir: "/nowhere".into(),
             credential_keys: None,
+            credentials_origin: None,
             ca_file: None,
             encryption: None,
         };

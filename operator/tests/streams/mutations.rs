@@ -206,6 +206,7 @@ fn location(system_id: String) -> ClusterLocation {
         path_style: true,
         credentials_dir: String::new(),
         credential_keys: None,
+        credentials_origin: None,
         ca_file: None,
         encryption: None,
     };

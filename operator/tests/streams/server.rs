@@ -139,6 +139,7 @@ impl Server {
             path_style: domain.is_none(),
             credentials_dir: write_credentials(&parent.join("credentials"), USER, PASSWORD),
             credential_keys: None,
+            credentials_origin: None,
             ca_file: tls.map(|tls| tls.with_extension("ca").to_str().unwrap().to_owned()),
             encryption: None,
         };

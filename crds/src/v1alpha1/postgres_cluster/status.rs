@@ -36,6 +36,9 @@ pub struct PostgresClusterStatus {
     /// Instances that exist.
     #[serde(default)]
     pub instances: u32,
+    /// How many instances are to serve. It is the second number of `readyInstances`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wanted_instances: Option<u32>,
     /// How many instances a hibernated cluster had.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hibernated_instances: Option<u32>,
@@ -117,6 +120,9 @@ pub struct PostgresClusterStatus {
     /// What can be restored from the object store; absent without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<RestorableStatus>,
+    /// The BackupSchedule that the condition `SchedulesHealthy` is about.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unhealthy_schedule: Option<String>,
     /// The operator that wrote this status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operator: Option<OperatorStatus>,

@@ -93,6 +93,7 @@ async fn a_seal_does_not_wait_for_a_store_that_hangs_and_an_outage_is_not_asked_
         path_style: true,
         credentials_dir: credentials.display().to_string(),
         credential_keys: None,
+        credentials_origin: None,
         ca_file: None,
         encryption: None,
     });

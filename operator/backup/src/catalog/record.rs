@@ -140,6 +140,7 @@ mod tests {
             path_style: true,
             credentials_dir: String::new(),
             credential_keys: None,
+            credentials_origin: None,
             ca_file: None,
             encryption: None,
         };

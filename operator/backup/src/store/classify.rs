@@ -19,6 +19,8 @@ const USE_TLS: &str = "if the store speaks TLS, write https:// in endpoint";
 pub(super) struct Request<'a> {
     pub(super) endpoint: &'a str,
     pub(super) bucket: &'a str,
+    /// Where the credentials come from, if that is known.
+    pub(super) credentials_origin: Option<&'a str>,
     /// Like `PUT`.
     pub(super) verb: &'static str,
     /// The key or prefix.
@@ -28,6 +30,10 @@ pub(super) struct Request<'a> {
 impl Request<'_> {
     fn is_plain(&self) -> bool {
         self.endpoint.starts_with("http://")
+    }
+
+    fn refuse_credentials(&self, code: String) -> StoreError {
+        StoreError::WrongCredentials { what: self.what(), origin: self.credentials_origin.map(str::to_owned), code }
     }
 
     fn what(&self) -> String {
@@ -80,10 +86,10 @@ fn classify_answer(request: Request<'_>, status: u16, error: &impl ProvideErrorM
         "NoSuchKey" => return StoreError::NoSuchObject(request.key.to_owned()),
         // The last is versitygw's for an unknown key, with 404.
         "InvalidAccessKeyId" | "SignatureDoesNotMatch" | "InvalidToken" | "ExpiredToken" | "XAdminUserNotFound" => {
-            return StoreError::WrongCredentials { what: request.what(), code };
+            return request.refuse_credentials(code);
         }
         _ if matches!(status, 401 | 403) && advice.is_none() => {
-            return StoreError::WrongCredentials { what: request.what(), code };
+            return request.refuse_credentials(code);
         }
         _ => {}
     }
@@ -194,7 +200,7 @@ mod tests {
 
     #[test]
     fn only_refusals_that_other_keys_would_mend_are_called_wrong_credentials() {
-        let request = Request { endpoint: "https://s3", bucket: "b", verb: "PUT", key: "k" };
+        let request = Request { endpoint: "https://s3", bucket: "b", credentials_origin: None, verb: "PUT", key: "k" };
         let answer = |status: u16, code: &str| {
             let meta = ErrorMetadata::builder().code(code).message("said the store").build();
             classify_answer(request, status, &PutObjectError::generic(meta))

@@ -75,7 +75,8 @@ fn build_identity(config: &StoreConfig) -> Result<aws_sdk_s3::config::Builder, S
         let credentials = PodCredentials::find()?;
         return Ok(settings.credentials_provider(SharedCredentialsProvider::new(credentials)));
     }
-    let credentials = FileCredentials::new(PathBuf::from(&config.credentials_dir), config.credential_keys.clone());
+    let credentials = FileCredentials::new(PathBuf::from(&config.credentials_dir), config.credential_keys.clone())
+        .with_origin(config.credentials_origin.clone());
     // Unreadable files are told at once and by name, not at the first request.
     credentials.read()?;
     let settings = settings.retry_classifier(credentials.clone());
@@ -133,6 +134,7 @@ mod tests {
                 path_style,
                 credentials_dir: dir.path().to_str().unwrap().to_owned(),
                 credential_keys: None,
+                credentials_origin: None,
                 ca_file: None,
                 encryption: None,
             });

@@ -50,6 +50,8 @@ impl From<CredentialsFileError> for StoreError {
 pub(super) struct FileCredentials {
     folder: PathBuf,
     keys: CredentialKeys,
+    /// Where the files come from, for error messages.
+    origin: Option<String>,
     last: Arc<Mutex<Option<Last>>>,
 }
 
@@ -65,7 +67,11 @@ struct Last {
 impl FileCredentials {
     /// `keys` names files that have none of the usual names.
     pub(super) fn new(folder: PathBuf, keys: Option<CredentialKeys>) -> Self {
-        Self { folder, keys: keys.unwrap_or_default(), last: Arc::default() }
+        Self { folder, keys: keys.unwrap_or_default(), origin: None, last: Arc::default() }
+    }
+
+    pub(super) fn with_origin(self, origin: Option<String>) -> Self {
+        Self { origin, ..self }
     }
 
     /// Reads the files.
@@ -107,7 +113,8 @@ impl FileCredentials {
         if let Some(text) = self.find_file(names)? {
             return Ok(text);
         }
-        let message = explain_missing(&self.folder, names, field);
+        let origin = self.origin.as_deref().unwrap_or("the Secret of the store");
+        let message = explain_missing(&self.folder, origin, names, field);
         let path = self.folder.join(names.first().copied().unwrap_or_default());
         Err(CredentialsFileError { path, source: io::Error::new(io::ErrorKind::NotFound, message) })
     }
@@ -129,7 +136,7 @@ impl FileCredentials {
 }
 
 /// Names what was looked for and what is there. An absent Secret is mounted as an empty folder.
-fn explain_missing(folder: &Path, names: &[&str], field: &str) -> String {
+fn explain_missing(folder: &Path, origin: &str, names: &[&str], field: &str) -> String {
     if let Some(why) = explain_no_folder(folder, "credentialsSecretRef") {
         return why;
     }
@@ -140,12 +147,10 @@ fn explain_missing(folder: &Path, names: &[&str], field: &str) -> String {
     there.sort();
     let names = names.join(" or ");
     if there.is_empty() {
-        return format!("the Secret of the store is missing or empty: it needs the key {names}");
+        return format!("{origin} is missing or empty: it needs the key {names}");
     }
     let there = there.join(", ");
-    format!(
-        "the Secret of the store has no key {names}, only {there}: name the right one in credentialsSecretRef.{field}"
-    )
+    format!("{origin} has no key {names}, only {there}: name the right one in credentialsSecretRef.{field}")
 }
 
 impl ProvideCredentials for FileCredentials {
@@ -171,7 +176,6 @@ impl ClassifyRetry for FileCredentials {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::name_secret;
 
     #[test]
     fn only_other_credentials_are_a_change() {
@@ -221,16 +225,14 @@ mod tests {
     #[test]
     fn what_is_missing_is_told_with_what_was_looked_for() {
         let folder = tempfile::tempdir().unwrap();
-        let read = || FileCredentials::new(folder.path().to_owned(), None).read().unwrap_err().source;
-        let said = name_secret(&read().to_string(), "minoi");
-        assert!(
-            said.starts_with("the Secret minoi of spec.backup.objectStore.credentialsSecretRef is missing"),
-            "{said}"
-        );
+        let origin = || Some("the Secret minoi".to_owned());
+        let read =
+            || FileCredentials::new(folder.path().to_owned(), None).with_origin(origin()).read().unwrap_err().source;
+        assert!(read().to_string().starts_with("the Secret minoi is missing"), "{}", read());
         let refused =
-            StoreError::WrongCredentials { what: "GET b".into(), code: "SignatureDoesNotMatch".into() }.to_string();
-        assert!(name_secret(&refused, "minio").contains("the credentials in the Secret minio"));
-        assert_eq!(name_secret(&refused, ""), refused, "the pod has an identity of its own");
+            |origin| StoreError::WrongCredentials { what: "GET b".into(), origin, code: "403".into() }.to_string();
+        assert_eq!(refused(origin()), "the object store refuses the credentials in the Secret minoi (403) for GET b");
+        assert_eq!(refused(None), "the object store refuses the credentials (403) for GET b");
         fs::write(folder.path().join("accessKeyId"), "a").unwrap();
         fs::write(folder.path().join("password"), "hidden").unwrap();
         let said = read().to_string();

@@ -37,9 +37,11 @@ pub enum StoreError {
         passing: bool,
     },
     /// The store does not accept the credentials, or they lack a right.
-    #[error("the object store refuses the credentials ({code}) for {what}")]
+    #[error("the object store refuses the credentials{} ({code}) for {what}", origin.as_ref().map(|origin| format!(" in {origin}")).unwrap_or_default())]
     WrongCredentials {
         what: String,
+        /// Where the credentials come from, if that is known.
+        origin: Option<String>,
         /// The store's code, like `InvalidAccessKeyId`, `SignatureDoesNotMatch`, `AccessDenied`.
         code: String,
     },
@@ -117,16 +119,4 @@ pub(super) fn explain_no_folder(folder: &Path, field: &str) -> Option<String> {
             folder.display()
         )
     })
-}
-
-/// Puts the name of the credentials' Secret into the text of an error. Pods know only the folder that it is mounted at.
-#[must_use]
-pub fn name_secret(error: &str, secret: &str) -> String {
-    if secret.is_empty() {
-        return error.to_owned();
-    }
-    let named = format!("the Secret {secret} of spec.backup.objectStore.credentialsSecretRef");
-    error
-        .replace("the Secret of the store", &named)
-        .replace("refuses the credentials (", &format!("refuses the credentials in {named} ("))
 }

@@ -110,6 +110,7 @@ impl FakeStore {
             path_style: true,
             credentials_dir: self.credentials.path().display().to_string(),
             credential_keys: None,
+            credentials_origin: None,
             ca_file: None,
             encryption: None,
         };

@@ -36,7 +36,7 @@ use pgherd_core::backup::record::StoreConfig;
 pub use check::{Finding, Tried, check_store};
 use classify::{Request, classify, status};
 pub use create_only::CreateOnly;
-pub use error::{StoreError, StoreSource, name_secret};
+pub use error::{StoreError, StoreSource};
 use habits::Habits;
 pub use habits::OLD_VERSIONS;
 pub use list::Listing;
@@ -75,6 +75,7 @@ pub struct ObjectStore {
     client: Client,
     bucket: String,
     endpoint: String,
+    credentials_origin: Option<Arc<str>>,
     /// What every key of this store begins with, with a slash at its end; may be empty. Whoever may use the store may list below it.
     prefix: String,
     habits: Arc<Habits>,
@@ -96,6 +97,7 @@ impl ObjectStore {
             client: client::build_client(config)?,
             bucket: config.bucket.clone(),
             endpoint: config.endpoint.clone(),
+            credentials_origin: config.credentials_origin.as_deref().map(Arc::from),
             prefix: if prefix.is_empty() { String::new() } else { format!("{prefix}/") },
             habits: Habits::of(&config.endpoint, &config.bucket),
             is_tls: config.endpoint.starts_with("https://"),
@@ -229,7 +231,13 @@ impl ObjectStore {
     }
 
     fn request<'a>(&'a self, verb: &'static str, key: &'a str) -> Request<'a> {
-        Request { endpoint: &self.endpoint, bucket: &self.bucket, verb, key }
+        Request {
+            endpoint: &self.endpoint,
+            bucket: &self.bucket,
+            credentials_origin: self.credentials_origin.as_deref(),
+            verb,
+            key,
+        }
     }
 
     fn classify<E>(

@@ -81,6 +81,7 @@ mod tests {
                 path_style: true,
                 credentials_dir: "/here".into(),
                 credential_keys: None,
+                credentials_origin: None,
                 ca_file: None,
                 encryption: Some(EncryptionConfig {
                     recipients: vec!["age1x".into()],

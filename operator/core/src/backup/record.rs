@@ -35,6 +35,9 @@ pub struct StoreConfig {
     /// Other names of these files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credential_keys: Option<CredentialKeys>,
+    /// Where the keys come from, for error messages, such as `the Secret minio of spec.backup.objectStore.credentialsSecretRef`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub credentials_origin: Option<String>,
     /// PEM bundle to trust instead of the public roots.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_file: Option<String>,

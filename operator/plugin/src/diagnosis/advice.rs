@@ -1,6 +1,6 @@
 //! What to type about a trouble: the help of its [`Reason`], with this cluster's names filled in.
 
-use pgherd_crds::{Reason, reasons::Urgency, v1alpha1::conditions::FAILOVER_BLOCKED};
+use pgherd_crds::{Reason, names, reasons::Urgency, v1alpha1::conditions::FAILOVER_BLOCKED};
 use serde_json::Value;
 
 use crate::{error::FIND_OPERATOR, json::Fields};
@@ -28,11 +28,10 @@ pub(super) fn advise(cluster: &Value, word: &str, message: &str) -> String {
         _ => find_named_pod(cluster, message),
     };
     let secret = cluster.given("spec.backup.objectStore.credentialsSecretRef.name");
-    if let Some(secret) = secret.filter(|_| reason == Reason::ArchiveFailing && message.contains("credentials")) {
-        return match message.contains("is missing") {
-            true => format!("create the Secret {secret}, or correct its name: `kubectl edit pgc {}`", cluster.name()),
-            false => format!("correct the Secret; no restart is needed: `kubectl edit secret {secret}`"),
-        };
+    if let Some(secret) = secret.filter(|_| reason == Reason::ArchiveFailing) {
+        return format!(
+            "repair the object store, or create or correct its Secret; no restart is needed: `kubectl edit secret {secret}`"
+        );
     }
     let blocker = pod.and_then(|pod| cluster.member(pod).number("blockingPid"));
     let action = match reason.help().action {
@@ -48,16 +47,36 @@ pub(super) fn advise(cluster: &Value, word: &str, message: &str) -> String {
         }
         action => action,
     };
-    let named = |kind| message.split_once(kind).and_then(|(_, rest): (_, &str)| rest.split([' ', ':', ',']).next());
+    let secrets = list_secrets(cluster);
+    let secret = split_names(message).find(|word| secrets.iter().any(|known| known == word));
     action
-        .replace("secret NAME", &format!("secret {}", named("Secret ").unwrap_or("NAME")))
-        .replace("pgbs NAME", &format!("pgbs {}", named("BackupSchedule ").unwrap_or("NAME")))
+        .replace("secret NAME", &format!("secret {}", secret.unwrap_or("NAME")))
+        .replace("pgbs NAME", &format!("pgbs {}", cluster.given("status.unhealthySchedule").unwrap_or("NAME")))
         .replace("PID", &blocker.map_or("PID".to_owned(), |pid| pid.to_string()))
         .replace("CLUSTER", cluster.name())
         .replace("POD", pod.unwrap_or("POD"))
 }
 
+/// The first of the cluster's pods that the message mentions, in whatever words.
 fn find_named_pod<'a>(cluster: &Value, message: &'a str) -> Option<&'a str> {
-    let mut words = message.split(|letter: char| !letter.is_alphanumeric() && letter != '-');
-    words.find(|word| !cluster.member(word).is_null())
+    split_names(message).find(|word| !cluster.member(word).is_null())
+}
+
+fn split_names(message: &str) -> impl Iterator<Item = &str> {
+    message
+        .split(|letter: char| !letter.is_alphanumeric() && letter != '-' && letter != '.')
+        .map(|word| word.trim_end_matches('.'))
+}
+
+/// The Secrets that the cluster uses.
+fn list_secrets(cluster: &Value) -> Vec<String> {
+    let references = [
+        "tls.secretRef",
+        "tls.clientCaSecretRef",
+        "pooler.tlsSecretRef",
+        "backup.objectStore.credentialsSecretRef",
+        "backup.encryption.identitySecretRef",
+    ];
+    let named = references.into_iter().filter_map(|field| cluster.given(&format!("spec.{field}.name")));
+    named.map(str::to_owned).chain([names::app_secret(cluster.name())]).collect()
 }

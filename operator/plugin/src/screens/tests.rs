@@ -96,15 +96,18 @@ fn a_backup_is_missed_only_once_there_is_a_database() {
 
 #[test]
 fn advice_names_the_secret_or_pod_of_the_message() {
-    let advice =
-        |reason: &str, message| draw(explain, &set(cluster(), &format!("Stalled=True {reason}"), 5, message)).remove(2);
+    let mut certified = cluster();
+    certified["spec"]["tls"] = json!({"secretRef": {"name": "own"}});
+    let advice = |reason: &str, message| {
+        draw(explain, &set(certified.clone(), &format!("Stalled=True {reason}"), 5, message)).remove(2)
+    };
     assert_eq!(advice("CertificateUnusable", "the Secret own has no key"), "  do: kubectl edit secret own -n prod");
     assert_eq!(advice("StartError", "old-1: no such file"), "  do: kubectl describe pod old-1 -n prod");
     let mut mistyped = cluster();
     mistyped["spec"]["backup"] = json!({"objectStore": {"credentialsSecretRef": {"name": "minoi"}}});
     let message = "the Secret minoi of spec.backup.objectStore.credentialsSecretRef is missing or empty";
     let advice = draw(explain, &set(mistyped, "Stalled=True ArchiveFailing", 5, message)).concat();
-    assert!(advice.contains("do: create the Secret minoi, or correct its name"), "{advice}");
+    assert!(advice.contains("kubectl edit secret minoi"), "{advice}");
 }
 
 #[test]

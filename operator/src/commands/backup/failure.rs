@@ -71,8 +71,11 @@ mod tests {
 
     #[test]
     fn what_only_the_user_can_change_is_not_tried_again() {
-        let credentials =
-            StoreError::WrongCredentials { what: "HeadBucket".to_owned(), code: "AccessDenied".to_owned() };
+        let credentials = StoreError::WrongCredentials {
+            what: "HeadBucket".to_owned(),
+            origin: None,
+            code: "AccessDenied".to_owned(),
+        };
         let failure = describe_failure(&BackupError::Store(credentials));
         assert_eq!((failure.reason.as_str(), failure.retry), ("WrongCredentials", false));
         let failure = describe_failure(&BackupError::Store(StoreError::NoSuchBucket("backups".to_owned())));

@@ -6,7 +6,6 @@ use kube::{
     Api, ResourceExt,
     runtime::{controller::Action, events::EventType},
 };
-use pgherd_backup::store::name_secret;
 use pgherd_core::quantity::render_bytes;
 use pgherd_crds::{Backup, BackupStatus, Reason, v1alpha1::backup::BackupPhase};
 
@@ -59,12 +58,7 @@ pub async fn reconcile(backup: Arc<Watched<Backup>>, context: Arc<Context>) -> R
             Ok(Action::requeue(if is_new { WATCH_START } else { WATCH_JOB }))
         }
         Decision::Complete(summary) => round.announce(&Report::Completed(&summary)).await,
-        Decision::Fail(mut failure) => {
-            if let Some(store) = &observed.store {
-                failure.error = name_secret(&failure.error, &store.credentials_secret);
-            }
-            round.fail(&failure).await
-        }
+        Decision::Fail(failure) => round.fail(&failure).await,
         Decision::Announce => round.announce(&Report::Archive(None, ASKING)).await,
         Decision::Rest => Ok(Action::await_change()),
     }

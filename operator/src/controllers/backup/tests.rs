@@ -43,6 +43,7 @@ pub(crate) fn location() -> ClusterLocation {
             path_style: true,
             credentials_dir: paths::STORE.to_owned(),
             credential_keys: None,
+            credentials_origin: None,
             ca_file: Some(format!("{}/ca.crt", paths::STORE_CA)),
             encryption: None,
         },

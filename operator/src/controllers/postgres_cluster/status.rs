@@ -63,6 +63,7 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
         hibernated_instances: hibernated_instances(cluster),
         instances: u32::try_from(observed.pods.len()).unwrap_or(u32::MAX),
         ready_instances: Some(format!("{}/{}", input.ready_instances(), input.wanted_instances())),
+        wanted_instances: Some(input.wanted_instances()),
         selector: Some(render_selector(&cluster.name)),
         primary: if bootstrapped { holder.map(|holder| holder.pod.clone()) } else { published.primary.clone() },
         term: register.filter(|register| register.term.0 > 0).map(|register| register.term.0).or(published.term),
@@ -91,6 +92,7 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
         last_failover,
         last_backup: backups::last_backup(&input),
         backup: window::restorable_window(&input),
+        unhealthy_schedule: schedules::find_unhealthy(&input).map(|(name, ..)| name),
         members,
         operator: published.operator.clone(),
     }
@@ -100,8 +102,10 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
 fn hibernated_instances(cluster: &ValidatedCluster) -> Option<u32> {
     let published = &cluster.status;
     let kept = u32::from(published.upgrade.as_ref().is_some_and(|upgrade| upgrade.kept.is_some()));
-    let serving = published.ready_instances.as_deref().and_then(|ready| ready.split_once('/')?.1.parse::<u32>().ok());
-    let before = serving.filter(|serving| *serving > 0).map(|serving| serving + kept);
+    // Releases up to 0.3.0 did not write the wanted number.
+    let of_earlier_release = || Some(published.instances).filter(|_| published.hibernated_instances.is_none());
+    let before = published.wanted_instances.map(|wanted| if wanted > 0 { wanted + kept } else { 0 });
+    let before = before.or_else(of_earlier_release).filter(|count| *count > 0);
     before.or(published.hibernated_instances).filter(|_| cluster.instances == 0)
 }
 

@@ -33,6 +33,9 @@ pub struct MemberStatus {
     /// How far a copy, a restore or the replay of WAL is. Renewed at most every five seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<MemberProgress>,
+    /// True if one of its volumes is nearly full.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub volume_nearly_full: bool,
     /// The file system of its volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub volume: Option<VolumeUsage>,

@@ -89,6 +89,7 @@ impl Minio {
                 path_style: true,
                 credentials_dir: credentials.to_str().unwrap().to_owned(),
                 credential_keys: None,
+                credentials_origin: None,
                 ca_file: None,
                 encryption: None,
             };

@@ -132,6 +132,7 @@ pub fn unserved_store() -> StoreConfig {
         path_style: true,
         credentials_dir: "/nowhere".into(),
         credential_keys: None,
+        credentials_origin: None,
         ca_file: None,
         encryption: None,
     }

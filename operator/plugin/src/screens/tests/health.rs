@@ -69,7 +69,8 @@ fn all_is_not_well_without_backups_and_only_a_broken_schedule_changes_the_exit_c
         assert_eq!(draw(status, &cluster)[0], format!("old takes writes, 2/2 ready. {verdict}"));
         assert_eq!(diagnose(&cluster).exit_code(), exit_code, "{verdict}");
     }
-    let broken = troubled("SchedulesHealthy=False InvalidSchedule", "BackupSchedule nightly: spec.timeZone");
+    let mut broken = troubled("SchedulesHealthy=False InvalidSchedule", "spec.timeZone is unknown");
+    broken["status"]["unhealthySchedule"] = "nightly".into();
     assert!(advice(&broken).ends_with("kubectl edit pgbs nightly -n prod"));
 }
 

@@ -182,6 +182,7 @@ fn build_empty() -> ClusterLocation {
         path_style: true,
         credentials_dir: String::new(),
         credential_keys: None,
+        credentials_origin: None,
         ca_file: None,
         encryption: None,
     };

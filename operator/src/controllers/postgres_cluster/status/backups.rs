@@ -1,7 +1,6 @@
 //! The condition BackupHealthy and the last backup: from the primary's look at the store, and from the cluster's Backup objects.
 
 use jiff::{SignedDuration, Timestamp};
-use pgherd_backup::store::name_secret;
 use pgherd_core::agent_api::{ArchiveLook, BackupVerdict, EarlierDatabase};
 use pgherd_crds::{
     Backup, Reason,
@@ -54,15 +53,14 @@ pub(super) fn last_backup(input: &StatusInput<'_>) -> Option<LastBackup> {
 /// Whether a backup recovers to the end of the archive, the newest one went well, and new WAL reaches the store.
 pub(super) fn backup_healthy(input: &StatusInput<'_>) -> Draft {
     let draft = |status: &str, reason: Reason, message: String| Draft::new(BACKUP_HEALTHY, status, reason, message);
-    let Some(store) = &input.cluster.store else {
+    if input.cluster.store.is_none() {
         return draft(
             "Unknown",
             Reason::NotConfigured,
             "no object store is configured: there are no backups".to_owned(),
         );
-    };
+    }
     if let Some(why) = find_lasting_failure(input) {
-        let why = name_secret(&why, &store.credentials_secret);
         return draft("False", Reason::NotArchiving, format!("new changes can't be restored: {why}"));
     }
     let look = find_look(input);

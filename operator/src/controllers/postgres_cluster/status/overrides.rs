@@ -53,8 +53,7 @@ pub fn build_outage_status(cluster: &PostgresCluster, reason: Reason, now: Now) 
     let new = |type_, status| Draft::new(type_, status, reason, &message);
     let mut pressing = vec![new(READY, "False"), new(PRIMARY_AVAILABLE, "False")];
     pressing.extend((!published.is_true(STALLED)).then(|| new(RECONCILING, "True")));
-    let wanted = published.ready_instances.as_deref().and_then(|ready| ready.split_once('/'));
-    let ready_instances = wanted.map(|(_, wanted)| format!("0/{wanted}"));
+    let ready_instances = Some(format!("0/{}", published.wanted_instances.unwrap_or(published.instances)));
     let observed_generation = published.observed_generation;
     Some(PostgresClusterStatus {
         ready_instances,

@@ -12,16 +12,24 @@ use super::{draft::Draft, input::StatusInput};
 
 /// Only there while a schedule needs a person, or while all schedules are suspended.
 pub(super) fn schedules_healthy(input: &StatusInput<'_>) -> Option<Draft> {
+    let (name, reason, message) = find_unhealthy(input)?;
+    Some(Draft::new(SCHEDULES_HEALTHY, "False", reason, format!("BackupSchedule {name}: {message}")))
+}
+
+/// The name of the schedule that the condition is about, and what is wrong with it.
+pub(super) fn find_unhealthy(input: &StatusInput<'_>) -> Option<(String, Reason, String)> {
     let schedules = &input.observed.schedules;
     let faults = schedules.iter().filter_map(|schedule| Some((schedule.name_any(), find_fault(schedule)?)));
     if let Some((name, (reason, message))) = faults.min_by(|a, b| a.0.cmp(&b.0)) {
-        return Some(Draft::new(SCHEDULES_HEALTHY, "False", reason, format!("BackupSchedule {name}: {message}")));
+        return Some((name, reason, message));
     }
     let name = schedules.iter().map(|schedule| schedule.name_any()).min()?;
-    schedules.iter().all(|schedule| schedule.spec.suspend == Some(true)).then(|| {
-        let message = format!("BackupSchedule {name}: it is suspended, and no other schedule makes backups");
-        Draft::new(SCHEDULES_HEALTHY, "False", Reason::ScheduleSuspended, message)
-    })
+    let message = "it is suspended, and no other schedule makes backups".to_owned();
+    schedules.iter().all(|schedule| schedule.spec.suspend == Some(true)).then_some((
+        name,
+        Reason::ScheduleSuspended,
+        message,
+    ))
 }
 
 fn find_fault(schedule: &BackupSchedule) -> Option<(Reason, String)> {

@@ -104,6 +104,8 @@ pub(super) fn validate_store(
             path_style: store.path_style.unwrap_or(true),
             credentials_dir: credentials.map_or("", |_| folders.credentials).to_owned(),
             credential_keys: credentials.and_then(find_keys),
+            credentials_origin: credentials
+                .map(|secret| format!("the Secret {} of {field}.credentialsSecretRef", secret.name)),
             ca_file: ca_secret.is_some().then(|| format!("{}/ca.crt", folders.ca)),
             encryption: None,
         },

@@ -1,6 +1,5 @@
 //! Whether WAL reaches the object store.
 
-use pgherd_backup::store::name_secret;
 use pgherd_crds::{
     Reason,
     v1alpha1::{conditions::ARCHIVING, postgres_cluster::RolloutPhase},
@@ -24,14 +23,14 @@ pub(in super::super) fn is_archiving_pending(input: &StatusInput<'_>) -> bool {
 }
 
 pub(super) fn archiving(input: &StatusInput<'_>) -> Draft {
-    let Some(store) = &input.cluster.store else {
+    if input.cluster.store.is_none() {
         return Draft::new(
             ARCHIVING,
             "Unknown",
             Reason::NotConfigured,
             "no object store is configured: WAL is not archived",
         );
-    };
+    }
     let Some(archive) = input.holder_status().filter(|status| status.is_primary).map(|status| &status.archive) else {
         let unknown = || Draft::new(ARCHIVING, "Unknown", Reason::NoPrimary, "there is no primary that archives");
         return input.published(ARCHIVING).map_or_else(unknown, Draft::kept);
@@ -49,7 +48,7 @@ pub(super) fn archiving(input: &StatusInput<'_>) -> Draft {
         return Draft::new(ARCHIVING, "Unknown", Reason::ArchivingPending, message);
     }
     if let Some(error) = error {
-        let mut message = format!("WAL is not archived: {}", name_secret(error, &store.credentials_secret));
+        let mut message = format!("WAL is not archived: {error}");
         if !keepers.is_empty() {
             message.push_str(&format!("; keep the volumes of {keepers}: they hold WAL that is not archived yet"));
         }

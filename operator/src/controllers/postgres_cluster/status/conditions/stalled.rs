@@ -56,7 +56,7 @@ fn find_repeated_error(input: &StatusInput<'_>, pod: &ObservedPod) -> Option<Why
 
 /// The kubelet tries again between two back-offs. The stall lasts until a try succeeds.
 fn keep_between_back_offs(input: &StatusInput<'_>, pod: &ObservedPod) -> Option<Why> {
-    let known = input.published(STALLED).filter(|known| known.message.split(':').next() == Some(&pod.name))?;
+    let known = input.published(STALLED)?;
     let reason = Reason::parse(&known.reason)?;
     let lasts = match reason {
         Reason::ImagePullBackOff => pod.problem.as_ref().is_some_and(|problem| problem.reason == Reason::ErrImagePull),

@@ -17,11 +17,10 @@ const GROWING: &str = "A larger volume is requested already; kubectl describe pv
 
 /// Clients see errors long before PostgreSQL stops for lack of room. Only there while it is so.
 pub(super) fn volumes_have_room(input: &StatusInput<'_>) -> Option<Draft> {
-    let published = input.published(VOLUMES_HAVE_ROOM);
     let is_full = |pod: &&ObservedPod| match pod.status() {
         Some(status) => status.volume_nearly_full,
         // A missed answer changes nothing.
-        None => published.is_some_and(|known| known.message.split([' ', ',', ':']).any(|word| word == pod.name)),
+        None => input.published_member(&pod.name).is_some_and(|member| member.volume_nearly_full),
     };
     let names: Vec<&str> = input.observed.pods.iter().filter(is_full).map(|pod| pod.name.as_str()).collect();
     (!names.is_empty()).then(|| {
