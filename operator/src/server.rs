@@ -83,8 +83,9 @@ mod tests {
         let address = listener.local_addr().unwrap();
         tokio::spawn(serve(listener, Readiness::default(), Arc::default()));
         let mut ways: Vec<IpAddr> = vec![Ipv4Addr::LOCALHOST.into()];
-        // A kernel without IPv6 has no such address.
-        ways.extend(address.is_ipv6().then_some(IpAddr::from(Ipv6Addr::LOCALHOST)));
+        // Another socket tells whether this machine has IPv6. The listener under test can't be asked that.
+        let has_ipv6 = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).await.is_ok();
+        ways.extend(has_ipv6.then_some(IpAddr::from(Ipv6Addr::LOCALHOST)));
         for way in ways {
             TcpStream::connect((way, address.port())).await.unwrap_or_else(|error| panic!("{way}: {error}"));
         }

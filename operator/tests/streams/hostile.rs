@@ -151,19 +151,23 @@ async fn a_real_capture_with_changed_bytes_is_an_error_and_never_a_panic() {
 proptest! {
     #[test]
     fn arbitrary_bytes_are_no_index_and_no_manifest(bytes in prop::collection::vec(any::<u8>(), 0..2000)) {
-        let _ = BackupIndex::decode(&bytes);
-        let _ = BackupIndex::decode(&zstd::bulk::compress(&bytes, 1).unwrap());
-        let _ = Manifest::parse(&bytes);
+        prop_assert!(BackupIndex::decode(&bytes).is_err());
+        prop_assert!(BackupIndex::decode(&zstd::bulk::compress(&bytes, 1).unwrap()).is_err());
+        prop_assert!(Manifest::parse(&bytes).is_err());
     }
 
     #[test]
-    fn json_of_the_right_form_with_arbitrary_values_is_read_or_refused(path in "\\PC{0,40}", numbers in prop::array::uniform6(any::<u64>())) {
-        let [size, offset, mode, crc, stored, decoded] = numbers;
+    fn json_of_the_right_form_with_arbitrary_values_is_read_or_refused(path in "\\PC{0,40}", large in any::<[u64; 2]>(), small in prop::array::uniform4(0..5u64 << 30)) {
+        let ([size, offset], [mode, crc, stored, decoded]) = (large, small);
+        let fits = small.iter().all(|number| u32::try_from(*number).is_ok());
+        let expected = fits.then(|| (path.clone(), size, offset));
         let path = serde_json::Value::from(path);
         let text = format!(
             r#"{{"format":1,"archives":[{{"name":"base","segments":[[[{stored},{decoded}]]],"entries":[{{"path":{path},"kind":"file","mode":{mode},"size":{size},"offset":{offset},"crc32c":{crc}}}]}}]}}"#
         );
-        let _ = BackupIndex::decode(&zstd::bulk::compress(text.as_bytes(), 1).unwrap());
+        let index = BackupIndex::decode(&zstd::bulk::compress(text.as_bytes(), 1).unwrap()).ok();
+        let entry = index.map(|mut index| index.archives.remove(0).entries.remove(0));
+        prop_assert_eq!(entry.map(|entry| (entry.path, entry.size, entry.offset)), expected);
     }
 
     #[test]

@@ -90,11 +90,17 @@ mod tests {
     }
 
     #[test]
-    fn a_real_file_system_has_a_size() {
+    fn slots_get_a_quarter_of_a_shared_volume_and_half_of_a_wal_volume() {
         let root = tempfile::tempdir().unwrap();
+        let printed = std::process::Command::new("df").args(["-m", "--output=size"]).arg(root.path()).output().unwrap();
+        let megabytes: u64 = String::from_utf8(printed.stdout).unwrap().lines().last().unwrap().trim().parse().unwrap();
         let shared = Layout { volume: root.path().into(), ..Layout::pod() };
-        let own = Layout { wal_volume: Some(root.path().into()), ..shared.clone() };
-        let room = observe_wal_room(&shared).unwrap();
-        assert!(room > 0 && observe_wal_room(&own) == Some(room * 2));
+        let own = Layout { wal_volume: Some(root.path().into()), ..Layout::pod() };
+        for (layout, expected) in [(shared, megabytes / 4), (own, megabytes / 2)] {
+            let limits = with_wal_limits(BTreeMap::new(), observe_wal_room(&layout), None);
+            let kept: u64 = limits[PARAMETER].trim_end_matches("MB").parse().unwrap();
+            // df rounds up.
+            assert!(kept.abs_diff(expected) <= 1, "{kept} MB are kept of {megabytes} MB");
+        }
     }
 }

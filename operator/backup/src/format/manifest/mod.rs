@@ -213,6 +213,10 @@ mod tests {
              {{ \"Timeline\": 1, \"Start-LSN\": \"0/2000028\", \"End-LSN\": \"0/2000100\" }}\n],\n",
             entries.join(",\n")
         );
+        sign(&body)
+    }
+
+    fn sign(body: &str) -> Vec<u8> {
         let sum = render_hex(&Sha256::digest(body.as_bytes()));
         format!("{body}\"Manifest-Checksum\": \"{sum}\"}}\n").into_bytes()
     }
@@ -271,8 +275,16 @@ mod tests {
         }
 
         #[test]
-        fn garbage_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..400)) {
-            let _ = Manifest::parse(&bytes);
+        fn an_entry_is_read_exactly_or_refused(size in any::<i64>(), checksum in "[0-9a-f]{8}|[0-9a-fxé]{0,10}") {
+            let text = sign(&format!(
+                "{{ \"PostgreSQL-Backup-Manifest-Version\": 1,\n\"Files\": [\n\
+                 {{ \"Path\": \"a\", \"Size\": {size}, \"Checksum-Algorithm\": \"CRC32C\", \"Checksum\": \"{checksum}\" }}\n],\n\
+                 \"WAL-Ranges\": [\n{{ \"Timeline\": 1, \"Start-LSN\": \"0/1\", \"End-LSN\": \"0/2\" }}\n],\n"
+            ));
+            // PostgreSQL writes the four bytes of a checksum in the machine's order.
+            let crc = u32::from_str_radix(&checksum, 16).ok().filter(|_| checksum.len() == 8).map(u32::swap_bytes);
+            let expected = u64::try_from(size).ok().zip(crc).map(|(size, crc)| vec![ManifestFile { path: "a".into(), size, crc32c: Some(crc) }]);
+            prop_assert_eq!(Manifest::parse(&text).ok().map(|manifest| manifest.files), expected);
         }
     }
 }
