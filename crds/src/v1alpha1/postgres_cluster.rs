@@ -89,7 +89,7 @@ pub struct PostgresClusterSpec {
     /// The major version of PostgreSQL. The operator chooses the image for it. Default: 17, or the version of the
     /// Backup that the cluster is restored from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 15, max = 18))]
+    #[schemars(range(min = 15, max = 19))]
     pub version: Option<u32>,
     /// A PostgreSQL image to use instead of the one that `version` selects. Any image with PostgreSQL's server programs
     /// works.

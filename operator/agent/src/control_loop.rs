@@ -102,7 +102,7 @@ async fn decide_and_act(agent: &Agent, retries: &mut Retries) -> Result<(), Step
         agent.board.set_phase(Phase::Waiting, why);
         return Ok(());
     };
-    agent.server.postgres.validate_programs()?;
+    agent.server.postgres.validate_programs().await?;
     steps::upgrade::recover(agent).await?;
     if retries.failures >= UNREADABLE_AFTER && steps::unreadable::replace_if_unreadable(agent).await? {
         return Ok(());

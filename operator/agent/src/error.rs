@@ -96,7 +96,7 @@ impl StepError {
                 | Self::EndsAtOnce { .. }
                 | Self::VolumeFull { .. }
                 | Self::Unreadable { .. }
-                | Self::Postgres(PostgresError::Program(ProgramError::NotFound))
+                | Self::Postgres(PostgresError::Program(ProgramError::NotFound | ProgramError::UnknownVersion(_)))
         )
     }
 

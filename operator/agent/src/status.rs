@@ -39,7 +39,12 @@ pub fn show_sample(agent: &Agent, sample: &Sample) {
     let receiver = sample.receiver.as_ref().map(|receiver| build_receiver(agent, receiver));
     let quorum = agent.server.quorum();
     let altered = observe_altered_settings(&agent.layout);
-    let outdated = find_outdated(&sample.pending_restart, &sample.sizes, &agent.config().parameters);
+    let outdated = find_outdated(
+        &sample.pending_restart,
+        &sample.sizes,
+        &agent.config().parameters,
+        sample.server_version / 10_000,
+    );
     // Only what the server runs with is shown: the names in its own setting are those that were written.
     let in_effect = !sample.in_recovery && sample.synchronous_standby_names == quorum.names && quorum.barrier.is_some();
     let applied = in_effect.then(|| AppliedQuorum {

@@ -135,7 +135,7 @@ impl Server {
 
 #[async_trait]
 impl interface::Postgres for Server {
-    fn validate_programs(&self) -> Result<(), PostgresError> {
+    async fn validate_programs(&self) -> Result<(), PostgresError> {
         Ok(())
     }
 

@@ -17,7 +17,7 @@ use super::{
     access::Access,
     database::{create, drop_next, refuse_tables, replace_empty},
     properties::{Declared, Properties},
-    side::{has_subscription, one, subscribe},
+    side::{has_subscription, observe_layout, one, subscribe},
     statements::{CLEAR, NAME, PREPARE, publish, without_identity},
 };
 use crate::{
@@ -112,7 +112,7 @@ async fn has_come_over(ours: &Session) -> Result<bool, MigrationError> {
 /// Whoever leads is read by logical decoding, and each of them may lead.
 async fn check_wal_level(session: &Session, whose: &str) -> Result<(), MigrationError> {
     let level: String = one(session, "SELECT current_setting('wal_level')", &[]).await?.get(0);
-    if level == "logical" {
+    if level == "logical" || (level == "replica" && observe_layout(session).await?.decodes_at_replica_level) {
         return Ok(());
     }
     Err(MigrationError::Refused(format!(

@@ -2,10 +2,14 @@
 
 use std::time::Duration;
 
-use pgherd_core::postgres::quote::{quote_identifier, quote_literal};
+use pgherd_core::postgres::{
+    quote::{quote_identifier, quote_literal},
+    version::VersionLayout,
+};
 
 use super::{
     MigrationError, NEAR_BYTES, PATIENCE,
+    properties::observe_major,
     statements::{FOLLOWED, HIDE_STATEMENTS, LAST_LIMIT, NAME, SLOT},
 };
 use crate::postgres::{
@@ -62,13 +66,16 @@ impl Side {
 
     /// Tables that are not copied yet, of how many; and the errors that PostgreSQL met.
     pub(super) async fn count_uncopied(&self) -> Result<(i64, i64, i64), SqlError> {
-        let sql = "SELECT (SELECT count(*) FROM pg_subscription_rel r WHERE r.srsubid = s.oid AND r.srsubstate <> 'r'), \
-                   (SELECT count(*) FROM pg_subscription_rel r WHERE r.srsubid = s.oid), t.apply_error_count + t.sync_error_count \
+        let copy_errors = observe_layout(&self.admin).await?.copy_errors_column;
+        let sql = format!(
+            "SELECT (SELECT count(*) FROM pg_subscription_rel r WHERE r.srsubid = s.oid AND r.srsubstate <> 'r'), \
+                   (SELECT count(*) FROM pg_subscription_rel r WHERE r.srsubid = s.oid), t.apply_error_count + t.{copy_errors} \
                    FROM pg_subscription s JOIN pg_stat_subscription_stats t ON t.subid = s.oid \
-                   WHERE s.subname = 'pgherd_migration' AND s.subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())";
+                   WHERE s.subname = 'pgherd_migration' AND s.subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())"
+        );
         let mut sum = (0, 0, 0);
         for (_, session) in &self.databases {
-            for row in session.query(sql, &[]).await? {
+            for row in session.query(&sql, &[]).await? {
                 let (left, all, errors): (i64, i64, i64) = (row.get(0), row.get(1), row.get(2));
                 sum = (sum.0 + left, sum.1 + all, sum.2 + errors);
             }
@@ -210,4 +217,8 @@ pub(super) async fn drop_slot(session: &Session, patience: Duration) -> Result<(
             Some(true) => tokio::time::sleep(Duration::from_millis(20)).await,
         }
     }
+}
+
+pub(super) async fn observe_layout(session: &Session) -> Result<VersionLayout, SqlError> {
+    Ok(VersionLayout::nearest(observe_major(session).await?.unsigned_abs()))
 }

@@ -8,6 +8,7 @@ use std::{
     process::{Output, Stdio},
 };
 
+use pgherd_core::postgres::version::{UnknownVersion, parse_major};
 use tokio::process::Command;
 
 /// What the agent calls.
@@ -21,6 +22,9 @@ pub enum ProgramError {
         "the image has no PostgreSQL (initdb was not found in PATH, /usr/lib/postgresql/*/bin or /usr/pgsql-*/bin)"
     )]
     NotFound,
+    /// The image has a version whose data pgherd could misread.
+    #[error("{0}: set spec.image to an image of such a version, or upgrade pgherd")]
+    UnknownVersion(UnknownVersion),
     /// It could not be started.
     #[error("failed to run {program}")]
     Spawn {
@@ -100,7 +104,7 @@ impl Binaries {
     pub async fn observe_major(&self) -> Result<Option<u32>, ProgramError> {
         let printed = self.run("postgres", &[OsStr::new("--version")], &[]).await?;
         let found = printed.split_whitespace().find(|word| word.starts_with(|c: char| c.is_ascii_digit()));
-        Ok(found.and_then(|word| word.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()))
+        Ok(found.and_then(parse_major))
     }
 
     /// Runs a program to its end and returns what it printed to stdout. It is killed when the future is dropped.

@@ -163,6 +163,7 @@ fn build_conf_input(
         fitted: started.fit(config, segment_bytes),
         inherited: keep_inherited(&layout.pgdata).map_err(|(path, source)| ConfigError { path, source })?,
         slots: observe_slots(&layout.pgdata),
+        major: observe_major(&layout.pgdata),
         standby_slots: match role {
             Role::Primary { .. } if started.copies_slots => started.standby_slots,
             _ => Vec::new(),

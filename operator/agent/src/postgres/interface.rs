@@ -27,8 +27,8 @@ use super::{
 /// The server of one data directory: its process, its configuration, and the programs that work on its files.
 #[async_trait]
 pub trait Postgres: Send + Sync {
-    /// The image has PostgreSQL's programs.
-    fn validate_programs(&self) -> Result<(), PostgresError>;
+    /// The image has PostgreSQL's programs, in a version that pgherd knows.
+    async fn validate_programs(&self) -> Result<(), PostgresError>;
     /// The data directory is of the programs' major version. Also where that can't be said.
     async fn reads_data(&self) -> Result<bool, PostgresError>;
     /// Counts starts and stops: what was observed under another number is about another process.

@@ -16,14 +16,14 @@ use pgherd_backup::{
 };
 use pgherd_core::{
     agent_api::{InitdbOptions, InstanceConfig},
-    postgres::timeline::TimelineHistory,
+    postgres::{timeline::TimelineHistory, version::VersionLayout},
 };
 use tokio::sync::{OnceCell, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    binaries::Binaries,
-    config::{Role, apply_config, apply_signal_file, apply_start_config, forget_altered_settings},
+    binaries::{Binaries, ProgramError},
+    config::{Role, apply_config, apply_signal_file, apply_start_config, forget_altered_settings, observe_major},
     conninfo::render_upstream_conninfo,
     control::{ControlData, observe_control},
     error::PostgresError,
@@ -84,6 +84,12 @@ impl LocalPostgres {
         })
     }
 
+    /// The major version of the image's programs.
+    async fn observe_version(&self) -> Result<Option<u32>, ProgramError> {
+        let observe = async || Binaries::observe()?.observe_major().await;
+        self.version.get_or_try_init(observe).await.copied()
+    }
+
     /// What the command line has to say besides postgresql.conf, for this start alone.
     async fn choose_options(
         &self,
@@ -93,14 +99,14 @@ impl LocalPostgres {
     ) -> Result<Vec<String>, PostgresError> {
         let pgdata = &self.layout.pgdata;
         let control = observe_control(binaries, pgdata).await?;
-        let minimums = &control.minimums;
+        let (minimums, major) = (&control.minimums, observe_major(pgdata));
         let is_prepared = || !control.shut_down || !wal_dir::list(&pgdata.join("pg_twophase")).is_empty();
         let mut settings = match role {
             // Transactions that are prepared, or may be in WAL that is yet to be replayed, need as many places as they were prepared with.
-            Role::Primary { .. } if is_prepared() => minimums.prepared_above_configured(&config.parameters),
+            Role::Primary { .. } if is_prepared() => minimums.prepared_above_configured(&config.parameters, major),
             Role::Primary { .. } => Vec::new(),
             // A parameter that was lowered holds for standbys only once the primary runs with it.
-            Role::Standby { .. } | Role::Recovery { .. } => minimums.above_configured(&config.parameters),
+            Role::Standby { .. } | Role::Recovery { .. } => minimums.above_configured(&config.parameters, major),
         };
         let mut more = Vec::new();
         if matches!(role, Role::Recovery { .. }) {
@@ -117,13 +123,13 @@ impl LocalPostgres {
 
 #[async_trait]
 impl Postgres for LocalPostgres {
-    fn validate_programs(&self) -> Result<(), PostgresError> {
-        Ok(Binaries::observe().map(drop)?)
+    async fn validate_programs(&self) -> Result<(), PostgresError> {
+        let layout = self.observe_version().await?.map(VersionLayout::of);
+        Ok(layout.transpose().map(drop).map_err(ProgramError::UnknownVersion)?)
     }
 
     async fn reads_data(&self) -> Result<bool, PostgresError> {
-        let observe = async || Binaries::observe()?.observe_major().await;
-        let version = *self.version.get_or_try_init(observe).await?;
+        let version = self.observe_version().await?;
         let of_data = std::fs::read_to_string(self.layout.pgdata.join("PG_VERSION")).ok();
         let of_data = of_data.and_then(|text| text.trim().parse::<u32>().ok());
         Ok(version.is_none() || of_data.is_none() || version == of_data)

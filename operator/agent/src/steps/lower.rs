@@ -28,7 +28,9 @@ pub async fn stop_if_raised(agent: &Agent, register: &Register, sample: &Sample)
     if !on_purpose && config.instances > 1 {
         return false;
     }
-    let raised = find_outdated(&sample.pending_restart, &sample.sizes, &config.parameters).raised;
+    let raised =
+        find_outdated(&sample.pending_restart, &sample.sizes, &config.parameters, sample.server_version / 10_000)
+            .raised;
     if raised.is_empty() {
         return false;
     }

@@ -22,6 +22,8 @@ pub enum UpgradeError {
          then drop them with pg_drop_replication_slot"
     )]
     LogicalSlots(String),
+    #[error("PostgreSQL {major} has no parameter {name} ({advice}): remove it from spec.postgresql.parameters")]
+    RemovedParameter { major: u32, name: &'static str, advice: &'static str },
     #[error("PostgreSQL failed to {action}: {why}")]
     Server { action: &'static str, why: String },
     #[error("the container with the next version still works on the data")]

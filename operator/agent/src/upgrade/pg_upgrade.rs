@@ -8,7 +8,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use pgherd_core::cluster::register::{MemberId, Term};
+use pgherd_core::{
+    cluster::register::{MemberId, Term},
+    postgres::{conf_file::merge_conf, version::VersionLayout},
+};
 
 use super::{
     UpgradeError,
@@ -24,10 +27,10 @@ use crate::{
     causes::describe_chain,
     local_state::LocalState,
     postgres::{
-        binaries::Binaries,
+        binaries::{Binaries, ProgramError},
         config::observe_major,
         control::{ControlError, find_field},
-        inherited::copy_inherited,
+        inherited::{copy_inherited, read_text},
         slot_files::observe_logical_slots,
         sql::SUPERUSER,
     },
@@ -53,6 +56,7 @@ impl Upgrade {
     /// What is in the way.
     pub async fn check(&self) -> Result<(), UpgradeError> {
         self.validate_slots()?;
+        self.validate_next_version().await?;
         let _lock = self.volume.lock(File::try_lock_shared)?;
         self.volume.settle()?;
         self.make_next().await?;
@@ -110,6 +114,17 @@ impl Upgrade {
 
     fn server<'a>(&'a self, data: &'a Path) -> PrivateServer<'a> {
         PrivateServer { data, folder: &self.folder, binaries: &self.binaries }
+    }
+
+    /// pgherd must know the next version, and that version must know the user's parameters.
+    async fn validate_next_version(&self) -> Result<(), UpgradeError> {
+        let Some(major) = self.binaries.observe_major().await? else { return Ok(()) };
+        let layout = VersionLayout::of(major).map_err(ProgramError::UnknownVersion)?;
+        let settings = merge_conf(&[&read_text(&self.volume.data.join("postgresql.conf"))]);
+        match layout.removed_parameters.iter().find(|(name, _)| settings.contains_key(*name)) {
+            Some(&(name, advice)) => Err(UpgradeError::RemovedParameter { major, name, advice }),
+            None => Ok(()),
+        }
     }
 
     fn validate_slots(&self) -> Result<(), UpgradeError> {

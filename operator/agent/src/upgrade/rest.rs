@@ -10,7 +10,7 @@ use std::{
 };
 
 use nix::unistd::syncfs;
-use pgherd_core::postgres::lsn::Lsn;
+use pgherd_core::postgres::{lsn::Lsn, version::VersionLayout};
 use serde::{Deserialize, Serialize};
 
 /// In the upgraded data directory.
@@ -18,6 +18,9 @@ pub const ARCHIVE: &str = "pgherd.upgraded.tar.zst";
 /// In the archive: [`Contents`].
 const CONTENTS: &str = "pgherd.linked.json";
 pub(super) const CONTROL: &str = "global/pg_control";
+/// Where the control file has the position of the last checkpoint, and the copy of that checkpoint.
+const POSITION_AT: usize = 32;
+const COPY_AT: usize = 40;
 /// Of the primary alone: its slots, and what pg_upgrade wrote about its work.
 const LEFT_OUT: [&str; 2] = ["pg_replslot", "pg_upgrade_output.d"];
 /// Speed counts, and catalogs compress well.
@@ -59,7 +62,7 @@ pub enum UnfitError {
     Contents(#[from] serde_json::Error),
 }
 
-/// The last checkpoint of a server that was shut down. It has one place in all versions; pg_controldata reads only its own.
+/// The last checkpoint of a server that was shut down. It is read from the file, because pg_controldata reads only its own version.
 ///
 /// # Errors
 /// If it was not shut down.
@@ -67,8 +70,15 @@ pub(super) fn read_end(data: &Path) -> io::Result<Checkpoint> {
     let control = fs::read(data.join(CONTROL))?;
     let short = |at: usize| Some(u32::from_le_bytes(*control.get(at..)?.first_chunk()?));
     let long = |at: usize| Some(u64::from_le_bytes(*control.get(at..)?.first_chunk()?));
+    let layout = VersionLayout::of_control(&control)
+        .ok_or_else(|| io::Error::other("its control file is of an unknown version"))?;
     let read = || {
-        Some(Checkpoint { lsn: Lsn(long(32)?), timeline: short(48)?, next_transaction: long(64)?, time: long(104)? })
+        Some(Checkpoint {
+            lsn: Lsn(long(POSITION_AT)?),
+            timeline: short(COPY_AT + layout.checkpoint.timeline_at)?,
+            next_transaction: long(COPY_AT + layout.checkpoint.next_transaction_at)?,
+            time: long(COPY_AT + layout.checkpoint.time_at)?,
+        })
     };
     // As a primary, or in recovery.
     let is_shut_down = matches!(short(16), Some(1 | 2));
@@ -188,6 +198,7 @@ mod tests {
     /// A control file as a server leaves it.
     fn control(state: u8, checkpoint: u64) -> Vec<u8> {
         let mut bytes = vec![0; 8192];
+        bytes[8..12].copy_from_slice(&1800_u32.to_le_bytes());
         bytes[16] = state;
         bytes[32..40].copy_from_slice(&checkpoint.to_le_bytes());
         bytes
@@ -219,6 +230,19 @@ mod tests {
         write(&replica, "base/5/1259", b"former catalog");
         write(&replica, CONTROL, &control(2, 700));
         (next, replica)
+    }
+
+    #[test]
+    fn the_checkpoint_of_postgresql_19_has_its_fields_eight_bytes_later() {
+        let root = tempfile::tempdir().unwrap();
+        let mut bytes = control(1, 700);
+        bytes[8..12].copy_from_slice(&1905_u32.to_le_bytes());
+        (bytes[48], bytes[72], bytes[112]) = (2, 3, 4);
+        write(root.path(), CONTROL, &bytes);
+        assert_eq!(
+            read_end(root.path()).unwrap(),
+            Checkpoint { lsn: Lsn(700), timeline: 2, next_transaction: 3, time: 4 }
+        );
     }
 
     #[test]

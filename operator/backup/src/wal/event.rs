@@ -1,7 +1,7 @@
-//! The WAL records that carry a time. The layouts are those of `xlogrecord.h`, `xact.h` and `pg_control.h` in PostgreSQL 15 to 18.
+//! The WAL records that carry a time. The layouts are those of `xlogrecord.h`, `xact.h` and `pg_control.h` in PostgreSQL 15 to 19.
 
 use jiff::Timestamp;
-use pgherd_core::postgres::lsn::Lsn;
+use pgherd_core::postgres::{lsn::Lsn, version::CheckpointLayout};
 
 use super::records::{RECORD_BYTES, Record, RecordReader};
 
@@ -10,8 +10,6 @@ const XLOG: u8 = 0;
 const TRANSACTION: u8 = 1;
 /// PostgreSQL counts microseconds from the year 2000.
 const EPOCH_MICROSECONDS: i64 = 946_684_800_000_000;
-/// `sizeof(CheckPoint)`. One of another size has its time elsewhere.
-const CHECKPOINT_BYTES: usize = 88;
 
 /// A record that was written at `time` or later, by the primary's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,8 +51,9 @@ impl<'a> Event<'a> {
             // ABORT, END_OF_RECOVERY
             (TRANSACTION, 0x20) | (XLOG, 0x90) => (time(0)?, EventKind::Other),
             (XLOG, 0x70) => (time(0)?, EventKind::RestorePoint(data.get(8..)?.split(|byte| *byte == 0).next()?)),
-            (XLOG, 0x00 | 0x10) if data.len() == CHECKPOINT_BYTES => {
-                (Timestamp::from_second(number(64)?).ok()?, EventKind::Checkpoint)
+            (XLOG, 0x00 | 0x10) => {
+                let seconds = number(CheckpointLayout::of_size(data.len())?.time_at)?;
+                (Timestamp::from_second(seconds).ok()?, EventKind::Checkpoint)
             }
             _ => return None,
         };
@@ -82,4 +81,22 @@ pub fn last_time(segment: &[u8], begin: Lsn) -> Option<Timestamp> {
     RecordReader::default()
         .read(segment, begin, |record| last = last.max(Event::parse(record).map(|event| event.time)));
     last
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_of_a_checkpoint_is_found_in_each_known_layout() {
+        let time = |bytes: u8, time_at: usize| {
+            let mut data = vec![0; usize::from(bytes)];
+            data[time_at..time_at + 8].copy_from_slice(&1_798_326_881_i64.to_le_bytes());
+            let head = [&[0; RECORD_BYTES][..], &[255, bytes], &data].concat();
+            Event::parse(Record { begin: Lsn(0), head: &head }).map(|event| event.time.to_string())
+        };
+        assert_eq!(time(88, 64).as_deref(), Some("2026-12-26T23:14:41Z"));
+        assert_eq!(time(96, 72).as_deref(), Some("2026-12-26T23:14:41Z"));
+        assert_eq!(time(100, 72), None);
+    }
 }

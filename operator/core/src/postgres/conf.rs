@@ -9,6 +9,7 @@ use super::{
     inherited::OWN_HEADER,
     parameters::{WAL_LEVEL, check_parameter},
     quote::quote_conf_value,
+    version::VersionLayout,
     wal_size::fitting_sizes,
 };
 use crate::{agent_api::RecoveryTarget, postgres::timeline::TimelineId};
@@ -64,6 +65,8 @@ pub struct ConfInput {
     pub fitted: BTreeMap<String, String>,
     /// What the data was made with, by [`super::inherited::inherit`].
     pub inherited: BTreeMap<String, String>,
+    /// The major version of the data.
+    pub major: u32,
     /// The replication slots that are there.
     pub slots: KeptSlots,
     /// The slots of standbys that must have a change before a subscriber gets it, by [`super::logical_slots::select_standby_slots`].
@@ -195,7 +198,7 @@ pub fn render_conf(input: &ConfInput) -> String {
 
 /// PostgreSQL does not start with less than its slots need, whatever the user has lowered meanwhile.
 fn render_for_slots(text: &mut String, input: &ConfInput) {
-    if input.slots.any_logical {
+    if input.slots.any_logical && !VersionLayout::nearest(input.major).decodes_at_replica_level {
         set(text, WAL_LEVEL, "logical");
     }
     let slots = find_configured(&input.parameters, "max_replication_slots").and_then(|slots| slots.parse().ok());

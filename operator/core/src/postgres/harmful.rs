@@ -23,7 +23,7 @@ enum Harm {
     Above(u64),
 }
 
-/// Name, when, why, and what to do instead. Gone through for all parameters of PostgreSQL 15 to 18.
+/// Name, when, why, and what to do instead. Gone through for all parameters of PostgreSQL 15 to 19.
 const HARMFUL: &[(&str, Harm, &str, &str)] = &[
     ("db_user_namespace", Harm::On, "neither replicas nor pgherd could log in", "leave it out"),
     (

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{amount::is_same_value, conf::find_configured, parameters::WAL_LEVEL};
+use super::{amount::is_same_value, conf::find_configured, parameters::WAL_LEVEL, version::parse_major};
 
 /// The first releases, by major version, in which a promotion does not wait for the process that copies slots, which may hang on a primary
 /// that does not answer.
@@ -16,8 +16,8 @@ const NEEDED: [&str; 2] = ["sync_replication_slots", "hot_standby_feedback"];
 #[must_use]
 pub fn can_copy_slots(version: &str) -> bool {
     let numbers = version.split_once("(PostgreSQL) ").and_then(|(_, rest)| rest.split_whitespace().next());
-    let mut numbers = numbers.unwrap_or_default().split('.').map(|number| number.parse::<u32>().ok());
-    let (Some(Some(major)), minor) = (numbers.next(), numbers.next().flatten()) else { return false };
+    let Some(major) = numbers.and_then(parse_major) else { return false };
+    let minor = numbers.and_then(|numbers| numbers.split_once('.')?.1.parse::<u32>().ok());
     let last = FIRST.iter().all(|(known, _)| major > *known);
     last || FIRST.iter().any(|(known, first)| major == *known && minor.is_some_and(|minor| minor >= *first))
 }
@@ -63,6 +63,7 @@ mod tests {
             ("postgres (PostgreSQL) 18.3", false),
             ("postgres (PostgreSQL) 18beta1", false),
             ("postgres (PostgreSQL) 19.0", true),
+            ("postgres (PostgreSQL) 19rc1 (Debian 19~rc1-1)", true),
             ("postgres (PostgreSQL) 16.12", false),
             ("postgres", false),
         ] {

@@ -20,4 +20,5 @@ pub mod source;
 pub mod standby_minimums;
 pub mod time;
 pub mod timeline;
+pub mod version;
 pub mod wal_size;

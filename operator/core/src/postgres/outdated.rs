@@ -21,6 +21,7 @@ pub fn find_outdated(
     waiting: &[String],
     running: &BTreeMap<String, u64>,
     parameters: &BTreeMap<String, String>,
+    major: u32,
 ) -> Outdated {
     let is_compared = |name: &str| running.contains_key(name);
     let mut restart: Vec<String> = waiting.iter().filter(|name| !is_compared(name)).cloned().collect();
@@ -28,7 +29,7 @@ pub fn find_outdated(
     for (name, value) in running {
         let configured = match find_configured(parameters, name) {
             Some(text) => text.trim().parse().ok(),
-            None => standby_minimums::find_default(name),
+            None => standby_minimums::find_default(name, major),
         };
         match configured {
             Some(configured) if *value < configured => restart.push(name.clone()),
@@ -50,12 +51,19 @@ mod tests {
         let waiting: Vec<String> = waiting.iter().map(|name| (*name).to_owned()).collect();
         let running = running.iter().map(|(name, value)| ((*name).to_owned(), *value)).collect();
         let parameters = parameters.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        let found = find_outdated(&waiting, &running, &parameters);
+        let found = find_outdated(&waiting, &running, &parameters, 17);
         (found.restart, found.raised)
     }
 
     fn names(names: &[&str]) -> Vec<String> {
         names.iter().map(|name| (*name).to_owned()).collect()
+    }
+
+    #[test]
+    fn the_default_number_of_locks_depends_on_the_version() {
+        let running = BTreeMap::from([("max_locks_per_transaction".to_owned(), 128)]);
+        assert_eq!(find_outdated(&[], &running, &BTreeMap::new(), 19), Outdated::default());
+        assert_eq!(find_outdated(&[], &running, &BTreeMap::new(), 18).raised, ["max_locks_per_transaction"]);
     }
 
     #[test]

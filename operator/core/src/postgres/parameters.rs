@@ -30,6 +30,12 @@ const REFUSED: &[(&str, &str, &str)] = &[
     ("data_directory", "pgherd sets the data directory", "leave it out"),
     ("config_file", "the configuration is rendered by pgherd", "set postgresql.parameters"),
     ("hba_file", "pg_hba.conf is rendered by pgherd", "set postgresql.pgHba"),
+    ("hosts_file", "pgherd configures TLS", "set tls.secretRef or tls.altNames"),
+    (
+        "wal_sender_shutdown_timeout",
+        "a clean stop could leave WAL unsent, and a switchover would lose it",
+        "leave it out",
+    ),
     ("ident_file", "pg_ident.conf is rendered by pgherd", "leave it out"),
     ("external_pid_file", "the root file system is read-only", "leave it out"),
     ("include*", "there are no other files to include", "set the parameters themselves"),

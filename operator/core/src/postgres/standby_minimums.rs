@@ -3,23 +3,27 @@
 
 use std::collections::BTreeMap;
 
-use super::conf::find_configured;
+use super::{conf::find_configured, version::VersionLayout};
 
-/// As pg_controldata names it, as postgresql.conf does, and what PostgreSQL has where nobody sets it.
-const SETTINGS: [(&str, &str, u64); 5] = [
-    ("max_connections setting", "max_connections", 100),
-    ("max_worker_processes setting", "max_worker_processes", 8),
-    ("max_wal_senders setting", "max_wal_senders", 10),
-    ("max_prepared_xacts setting", "max_prepared_transactions", 0),
-    ("max_locks_per_xact setting", "max_locks_per_transaction", 64),
+/// As pg_controldata names it, as postgresql.conf does, and what PostgreSQL has where nobody sets it. None stands for
+/// [`VersionLayout::default_locks`].
+const SETTINGS: [(&str, &str, Option<u64>); 5] = [
+    ("max_connections setting", "max_connections", Some(100)),
+    ("max_worker_processes setting", "max_worker_processes", Some(8)),
+    ("max_wal_senders setting", "max_wal_senders", Some(10)),
+    ("max_prepared_xacts setting", "max_prepared_transactions", Some(0)),
+    ("max_locks_per_xact setting", "max_locks_per_transaction", None),
 ];
 
 /// Names of these settings in postgresql.conf.
 pub const NAMES: [&str; 5] = [SETTINGS[0].1, SETTINGS[1].1, SETTINGS[2].1, SETTINGS[3].1, SETTINGS[4].1];
 
 /// What PostgreSQL has where nobody sets it; None for what is none of these.
-pub(super) fn find_default(name: &str) -> Option<u64> {
-    SETTINGS.iter().find(|(_, known, _)| *known == name).map(|(.., value)| *value)
+pub(super) fn find_default(name: &str, major: u32) -> Option<u64> {
+    SETTINGS
+        .iter()
+        .find(|(_, known, _)| *known == name)
+        .map(|(.., value)| value.unwrap_or(VersionLayout::nearest(major).default_locks))
 }
 
 /// The least that each must be, by its name in postgresql.conf.
@@ -42,17 +46,21 @@ impl Minimums {
 
     /// What must be raised above the configuration that these parameters of the user's make, with the value that it needs.
     #[must_use]
-    pub fn above_configured(&self, parameters: &BTreeMap<String, String>) -> Vec<(&'static str, u64)> {
+    pub fn above_configured(&self, parameters: &BTreeMap<String, String>, major: u32) -> Vec<(&'static str, u64)> {
         self.above(|name| match find_configured(parameters, name) {
             Some(text) => text.trim().parse().ok(),
-            None => find_default(name),
+            None => find_default(name, major),
         })
     }
 
     /// Of [`Self::above_configured`], what a primary needs as long as a transaction may be prepared: with fewer it does not start.
     #[must_use]
-    pub fn prepared_above_configured(&self, parameters: &BTreeMap<String, String>) -> Vec<(&'static str, u64)> {
-        let above = self.above_configured(parameters).into_iter();
+    pub fn prepared_above_configured(
+        &self,
+        parameters: &BTreeMap<String, String>,
+        major: u32,
+    ) -> Vec<(&'static str, u64)> {
+        let above = self.above_configured(parameters, major).into_iter();
         above.filter(|(name, _)| *name == "max_prepared_transactions").collect()
     }
 
@@ -73,7 +81,7 @@ mod tests {
 
     fn above(parameters: &[(&str, &str)]) -> Vec<(&'static str, u64)> {
         let parameters = parameters.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        Minimums::parse(CONTROL).above_configured(&parameters)
+        Minimums::parse(CONTROL).above_configured(&parameters, 17)
     }
 
     #[test]
@@ -93,7 +101,7 @@ mod tests {
     #[test]
     fn a_primary_takes_over_the_prepared_transactions_alone() {
         let parameters = |value: &str| BTreeMap::from([("max_prepared_transactions".to_owned(), value.to_owned())]);
-        let raised = |value| Minimums::parse(CONTROL).prepared_above_configured(&parameters(value));
+        let raised = |value| Minimums::parse(CONTROL).prepared_above_configured(&parameters(value), 17);
         assert_eq!(raised("0"), [("max_prepared_transactions", 5)]);
         assert_eq!(raised("7"), []);
     }

@@ -1,9 +1,9 @@
 //! How large WAL segments are, by a control file, and what PostgreSQL must be told where they are larger than usual. Reads no file.
 
-/// `FLOATFORMAT_VALUE` in `pg_control.h`. The four sizes that follow it tell where it is, whatever the version's layout before it.
+use super::version::VersionLayout;
+
+/// `FLOATFORMAT_VALUE` in `pg_control.h`. The sizes follow it, whatever the version's layout is before it.
 const FLOAT_FORMAT: [u8; 8] = 1_234_567.0_f64.to_le_bytes();
-/// `blcksz`, `relseg_size` and `xlog_blcksz` are between it and `xlog_seg_size`.
-const BETWEEN: usize = 12;
 /// The sizes that PostgreSQL knows, in bytes.
 const SEGMENT_BYTES: std::ops::RangeInclusive<u64> = 1 << 20..=1 << 30;
 
@@ -12,12 +12,12 @@ const SEGMENTS: u64 = 5;
 /// PostgreSQL's own defaults (MiB), whatever the size of a segment. initdb writes fitting ones into a postgresql.conf that pgherd replaces.
 const DEFAULTS: [(&str, u64); 2] = [("min_wal_size", 80), ("max_wal_size", 1024)];
 
-/// Bytes per WAL segment from the content of `global/pg_control`; None where it is no such file.
+/// Bytes per WAL segment from the content of `global/pg_control`; None where it is no such file, or of an unknown version.
 #[must_use]
 pub fn parse_segment_bytes(control: &[u8]) -> Option<u64> {
     let begins = (0..control.len()).step_by(FLOAT_FORMAT.len());
     let marker = begins.map(|at| control.get(at..).unwrap_or_default()).find(|rest| rest.starts_with(&FLOAT_FORMAT))?;
-    let from = FLOAT_FORMAT.len() + BETWEEN;
+    let from = VersionLayout::of_control(control)?.segment_size_after;
     let bytes = u64::from(u32::from_le_bytes(marker.get(from..from + 4)?.try_into().ok()?));
     (bytes.is_power_of_two() && SEGMENT_BYTES.contains(&bytes)).then_some(bytes)
 }
@@ -35,11 +35,13 @@ mod tests {
 
     use super::*;
 
-    /// A control file with so much before the marker.
-    fn control(before: usize, segment_bytes: u32) -> Vec<u8> {
+    /// A control file of this version, with so much before the marker. The numbers are those that initdb writes.
+    fn control(version: u32, before: usize, segment_bytes: u32) -> Vec<u8> {
         let mut bytes = vec![7; before];
+        bytes[8..12].copy_from_slice(&version.to_le_bytes());
         bytes.extend(FLOAT_FORMAT);
-        for field in [8192, 131_072, 8192, segment_bytes, 64, 32] {
+        let pages_per_slru_segment = (version > 1900).then_some(32);
+        for field in [8192, 131_072].into_iter().chain(pages_per_slru_segment).chain([8192, segment_bytes, 64, 32]) {
             bytes.extend(u32::to_le_bytes(field));
         }
         bytes.resize(8192, 0);
@@ -47,11 +49,12 @@ mod tests {
     }
 
     #[test]
-    fn the_size_is_found_in_any_versions_layout() {
-        for before in [200, 208, 232] {
-            assert_eq!(parse_segment_bytes(&control(before, 64 << 20)), Some(64 << 20));
+    fn the_size_is_found_in_the_layout_of_each_known_version() {
+        for (version, before) in [(1300, 208), (1700, 208), (1800, 208), (1905, 216)] {
+            assert_eq!(parse_segment_bytes(&control(version, before, 64 << 20)), Some(64 << 20), "{version}");
         }
-        assert_eq!(parse_segment_bytes(&control(208, 5 << 20)), None);
+        assert_eq!(parse_segment_bytes(&control(2000, 216, 64 << 20)), None);
+        assert_eq!(parse_segment_bytes(&control(1800, 208, 5 << 20)), None);
         assert_eq!(parse_segment_bytes(&vec![0; 8192]), None);
     }
 
@@ -67,7 +70,7 @@ mod tests {
         #[test]
         fn whatever_a_file_holds_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..64), cut in 0usize..400) {
             let _ = parse_segment_bytes(&bytes);
-            let _ = parse_segment_bytes(&control(208, 1 << 24)[..cut]);
+            let _ = parse_segment_bytes(&control(1800, 208, 1 << 24)[..cut]);
         }
     }
 }

@@ -1,7 +1,5 @@
 //! Begins with the archive of a server that pgherd did not make.
 
-use std::ffi::OsStr;
-
 use pgherd_backup::{
     restore::import::import_archive,
     store::{LONG_PATIENCE, ObjectStore},
@@ -58,9 +56,8 @@ async fn validate_version(agent: &Agent) -> Result<(), StepError> {
     let path = agent.layout.pgdata.join("PG_VERSION");
     let failed = |why: String| StepError::Bootstrap { what: "failed to import the archive", why };
     let data = std::fs::read_to_string(&path).map_err(|error| failed(format!("{}: {error}", path.display())))?;
-    let version = async { Binaries::observe()?.run("postgres", &[OsStr::new("--version")], &[]).await };
-    let server = version.await.map_err(PostgresError::from)?;
-    let runs = server.split_whitespace().nth(2).and_then(|version| version.split('.').next()).unwrap_or_default();
+    let runs = async { Binaries::observe()?.observe_major().await }.await.map_err(PostgresError::from)?;
+    let runs = runs.map(|major| major.to_string()).unwrap_or_default();
     if data.trim() == runs {
         return Ok(());
     }

@@ -3,6 +3,7 @@
 use std::net::Ipv6Addr;
 
 use pgherd_backup::format::encryption::parse_recipient;
+use pgherd_core::postgres::version::SUPPORTED;
 use pgherd_crds::{
     PostgresClusterSpec,
     v1alpha1::shared::{CredentialsReference, ObjectStore},
@@ -24,9 +25,12 @@ pub(super) fn check_names(name: &str, spec: &PostgresClusterSpec, problems: &mut
         problems.add("spec.instances", format!("is {}, but must be between 0 and 100", spec.instances));
     }
     if let Some(version) = spec.version
-        && !(15..=18).contains(&version)
+        && !SUPPORTED.contains(&version)
     {
-        problems.add("spec.version", format!("is {version}, but must be between 15 and 18"));
+        problems.add(
+            "spec.version",
+            format!("is {version}, but must be between {} and {}", SUPPORTED.start(), SUPPORTED.end()),
+        );
     }
     if let Some(image) = &spec.image {
         let allowed = |c: char| c.is_ascii_alphanumeric() || "._/:@-".contains(c);
