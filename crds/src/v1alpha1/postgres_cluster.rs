@@ -29,7 +29,7 @@ pub use self::{
     migration::{Migration, MigrationSource, MigrationStatus, WritesGo},
     monitoring::{Monitoring, QueriesSource},
     phases::{MemberPhase, MigrationPhase, RequestPhase, RestorePhase, RolloutPhase, SwitchoverPhase, UpgradePhase},
-    pods::{EnvVariable, InheritedMetadata, ServiceAccounts},
+    pods::{EnvVariable, InheritedMetadata, MountedFiles, ServiceAccounts},
     pooler::{PoolMode, Pooler},
     postgresql::{HbaMethod, HbaRule, Postgresql, Tls, TlsMode},
     services::{ServiceTemplate, ServiceType, Services, TrafficPolicy},
@@ -170,6 +170,10 @@ pub struct PostgresClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 100), extend("x-kubernetes-list-type" = "map"), extend("x-kubernetes-list-map-keys" = ["name"]))]
     pub env: Option<Vec<EnvVariable>>,
+    /// Files from Secrets and ConfigMaps for PostgreSQL's container, such as the key of an extension.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 20), extend("x-kubernetes-list-type" = "map"), extend("x-kubernetes-list-map-keys" = ["name"]))]
+    pub files: Option<Vec<MountedFiles>>,
     /// Settings of the ServiceAccounts of the instances and the backup Jobs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_account: Option<ServiceAccounts>,

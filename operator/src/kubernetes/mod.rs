@@ -15,4 +15,5 @@ pub mod register;
 pub mod resources;
 pub mod scope;
 pub mod short_hash;
+pub mod values;
 pub mod watched;

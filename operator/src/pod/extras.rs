@@ -1,9 +1,12 @@
-//! What users add to pods: labels, annotations and environment variables.
+//! What users add to pods: labels, annotations, environment variables, files and a ServiceAccount.
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::{EnvVar, EnvVarSource, ObjectFieldSelector};
+use k8s_openapi::api::core::v1::{ConfigMapKeySelector, EnvVar, EnvVarSource, ObjectFieldSelector, SecretKeySelector};
 use kube::api::ObjectMeta;
+use pgherd_core::agent_api::paths;
+
+use super::files::{Files, ObjectName};
 
 /// What the pods carry besides PostgreSQL.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -14,8 +17,21 @@ pub struct PodExtras {
     pub annotations: BTreeMap<String, String>,
     /// `spec.env`, in its order.
     pub env: Vec<EnvVar>,
+    /// The folders of `spec.files`, by name.
+    pub files: Vec<(String, ObjectName)>,
+    /// The user's ServiceAccount, which takes the place of pgherd's own.
+    pub account: Option<String>,
     /// Annotations of the ServiceAccounts.
     pub account_annotations: BTreeMap<String, String>,
+}
+
+impl PodExtras {
+    /// Mounts `spec.files`.
+    pub fn add_files(&self, files: &mut Files) {
+        for (name, object) in &self.files {
+            files.add_object(&format!("files-{name}"), object, &[], &format!("{}/{name}", paths::FILES));
+        }
+    }
 }
 
 /// Adds the labels and annotations. What is there stays, because pgherd finds its objects by it.
@@ -39,6 +55,19 @@ fn add(entries: &mut Option<BTreeMap<String, String>>, more: &BTreeMap<String, S
 #[must_use]
 pub fn text_variable(name: &str, value: &str) -> EnvVar {
     EnvVar { name: name.to_owned(), value: Some(value.replace('$', "$$")), value_from: None }
+}
+
+/// A variable with the value of a key.
+#[must_use]
+pub fn key_variable(name: &str, object: ObjectName, key: &str) -> EnvVar {
+    let (mut source, key) = (EnvVarSource::default(), key.to_owned());
+    match object {
+        ObjectName::Secret(name) => source.secret_key_ref = Some(SecretKeySelector { name, key, optional: None }),
+        ObjectName::ConfigMap(name) => {
+            source.config_map_key_ref = Some(ConfigMapKeySelector { name, key, optional: None })
+        }
+    }
+    EnvVar { name: name.to_owned(), value: None, value_from: Some(source) }
 }
 
 /// A variable with a field of the pod.

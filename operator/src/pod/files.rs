@@ -1,6 +1,6 @@
 //! The volumes of a pod, each added together with its mount in the main container.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, fmt};
 
 use k8s_openapi::api::core::v1::{
     ConfigMapVolumeSource, EmptyDirVolumeSource, KeyToPath, SecretVolumeSource, Volume, VolumeMount,
@@ -24,6 +24,22 @@ pub enum Collision {
     Volume(String),
     #[error("the pod would mount two volumes at {0}")]
     Folder(String),
+}
+
+/// A Secret or a ConfigMap of the user's.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ObjectName {
+    Secret(String),
+    ConfigMap(String),
+}
+
+impl fmt::Display for ObjectName {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Secret(name) => write!(formatter, "the Secret {name}"),
+            Self::ConfigMap(name) => write!(formatter, "the ConfigMap {name}"),
+        }
+    }
 }
 
 /// How a Secret is mounted.
@@ -106,14 +122,28 @@ impl Files {
     }
 
     pub fn add_secret(&mut self, volume: &str, files: SecretFiles<'_>, folder: &str) {
-        let item = |key: &&str| KeyToPath { key: (*key).to_owned(), path: (*key).to_owned(), mode: None };
         let source = SecretVolumeSource {
             secret_name: Some(files.secret.to_owned()),
             default_mode: Some(files.mode),
             optional: files.is_optional.then_some(true),
-            items: (!files.keys.is_empty()).then(|| files.keys.iter().map(item).collect()),
+            items: select_keys(files.keys),
         };
         self.add_read_only(Volume { name: volume.to_owned(), secret: Some(source), ..Volume::default() }, folder);
+    }
+
+    /// These keys of the user's object, or all if there are none. A pod starts also if the object was deleted.
+    pub fn add_object(&mut self, volume: &str, object: &ObjectName, keys: &[&str], folder: &str) {
+        match object {
+            ObjectName::Secret(name) => self.add_secret(volume, SecretFiles::optional(name, keys), folder),
+            ObjectName::ConfigMap(name) => {
+                let (name, items) = (name.clone(), select_keys(keys));
+                let source = ConfigMapVolumeSource { name, items, optional: Some(true), default_mode: None };
+                self.add_read_only(
+                    Volume { name: volume.to_owned(), config_map: Some(source), ..Volume::default() },
+                    folder,
+                );
+            }
+        }
     }
 
     /// The Secrets of an object store. The Secret of its CA may also hold a private key, which no pod gets.
@@ -149,6 +179,11 @@ impl Files {
         }
         Ok((self.volumes, self.mounts))
     }
+}
+
+fn select_keys(keys: &[&str]) -> Option<Vec<KeyToPath>> {
+    let item = |key: &&str| KeyToPath { key: (*key).to_owned(), path: (*key).to_owned(), mode: None };
+    (!keys.is_empty()).then(|| keys.iter().map(item).collect())
 }
 
 fn find_repeated<'a>(mut names: impl Iterator<Item = &'a String>) -> Option<String> {

@@ -25,6 +25,8 @@ pub const POOLER_CONFIG: &str = "/etc/pgherd/pooler/pooler.json";
 pub const POOLER_TLS: &str = "/etc/pgherd/pooler-tls";
 /// Secret `<cluster>-app`: `username`, `password`, `dbname`.
 pub const APP: &str = "/etc/pgherd/app";
+/// Has a folder for each entry of `spec.files`.
+pub const FILES: &str = "/etc/pgherd/files";
 /// Object store credentials: `accessKeyId`, `secretAccessKey`, optionally `sessionToken`.
 pub const STORE: &str = "/etc/pgherd/object-store";
 /// CA bundle of the object store: `ca.crt`.

@@ -118,8 +118,11 @@ pub fn build_attempt_job(input: &AttemptJob<'_>) -> Result<Job, JobError> {
         config: &config,
         image: input.image,
     };
+    let users_account = PodExtras::of(&input.cluster.spec).account;
     let pod = PodSpec {
-        service_account_name: Some(names::backup_account(&cluster)),
+        // The Job reports to the API server, and the user's account may withhold its token by default.
+        automount_service_account_token: users_account.is_some().then_some(true),
+        service_account_name: Some(users_account.unwrap_or_else(|| names::backup_account(&cluster))),
         termination_grace_period_seconds: Some(GRACE_SECONDS),
         ..build_pod(&job, list_files(input, &cluster))?
     };
@@ -161,11 +164,15 @@ pub struct Account {
 }
 
 impl Account {
-    /// With the annotations by which a cloud lets the Jobs into the store.
+    /// With what `spec.serviceAccount` asks for: annotations by which a cloud lets the Jobs into the store, or the same rights for the user's
+    /// account.
     #[must_use]
-    pub fn annotated(mut self, cluster: &PostgresClusterSpec) -> Self {
-        let annotations = PodExtras::of(cluster).account_annotations;
+    pub fn fitted_to(mut self, cluster: &PostgresClusterSpec) -> Self {
+        let PodExtras { account, account_annotations: annotations, .. } = PodExtras::of(cluster);
         self.account.metadata.annotations = (!annotations.is_empty()).then_some(annotations);
+        let namespace = self.account.metadata.namespace.clone();
+        let subject = |name| Subject { kind: "ServiceAccount".to_owned(), name, namespace, ..Subject::default() };
+        self.binding.subjects.get_or_insert_default().extend(account.map(subject));
         self
     }
 }

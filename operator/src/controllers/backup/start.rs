@@ -68,7 +68,7 @@ impl Round<'_> {
             by_hand_reason: observe_wrong_identity(self.context, &self.namespace, store).await?,
             image: &self.context.settings.image,
         })?;
-        let account = build_account(&cluster.name_any(), &self.namespace, &cluster_owner).annotated(&cluster.spec);
+        let account = build_account(&cluster.name_any(), &self.namespace, &cluster_owner).fitted_to(&cluster.spec);
         if let Err((reason, message)) = self.create(&cluster_owner.uid, &account, &job).await {
             return self.wait(&Wait { reason, message, stalled: true, again: TRY_AGAIN }).await;
         }

@@ -13,7 +13,10 @@ use super::{
 use crate::{
     controllers::postgres_cluster::validate::ValidatedStore,
     kubernetes::short_hash::hex8,
-    pod::files::{Collision, Files, OWN_STORE, StoreSecrets},
+    pod::{
+        extras::PodExtras,
+        files::{Collision, Files, OWN_STORE, StoreSecrets},
+    },
 };
 
 /// A Job that has ended goes after this time; until then its log can be read.
@@ -42,12 +45,10 @@ pub fn build_store_pod<Config>(
     store: &ValidatedStore,
     files: Files,
 ) -> Result<PodSpec, Collision> {
+    // Where there is no Secret, the instances' account lets the pod into the store. It is there as long as the cluster.
+    let own_account = store.credentials_secret.is_empty().then(|| names::instance_account(&input.cluster.name_any()));
     Ok(PodSpec {
-        // Where there is no Secret, the instances' account lets the pod into the store. It is there as long as the cluster.
-        service_account_name: store
-            .credentials_secret
-            .is_empty()
-            .then(|| names::instance_account(&input.cluster.name_any())),
+        service_account_name: PodExtras::of(&input.cluster.spec).account.or(own_account),
         // It has nothing to say to the API server.
         automount_service_account_token: Some(false),
         ..build_pod(input, files)?

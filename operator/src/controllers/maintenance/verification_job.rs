@@ -25,6 +25,7 @@ use crate::{
         postgres_cluster::validate::ValidatedStore,
     },
     pod::{
+        extras::PodExtras,
         files::{OWN_STORE, empty},
         security::build_job_container_security,
         server::{ScratchFolder, build_install_container, program},
@@ -49,6 +50,8 @@ pub fn build_verification_job(
     files.add_store(OWN_STORE, store.secrets());
     files.add_writable(build_scratch(cluster, scratch, bytes), paths::VOLUME);
     files.add_server([ScratchFolder::Socket, ScratchFolder::Temporary, ScratchFolder::SharedMemory]);
+    let extras = PodExtras::of(cluster);
+    extras.add_files(&mut files);
     let resources = Some(build_resources(cluster));
     let install = build_install_container(pgherd_image, resources.clone(), build_job_container_security());
     let mut pod = PodSpec {
@@ -62,6 +65,7 @@ pub fn build_verification_job(
     for container in &mut pod.containers {
         container.command = Some(vec![program()]);
         container.image_pull_policy = Some("IfNotPresent".to_owned());
+        container.env = Some(extras.env.clone()).filter(|env| !env.is_empty());
         container.resources.clone_from(&resources);
     }
     build_expiring_job(input, pod)

@@ -13,6 +13,7 @@ use super::{
     decide::Memory,
     deletion::DeletionMemory,
     lost_slots::SlotsMemory,
+    missing::MissingMemory,
     refused_clients::RefusedMemory,
     replace::ReplaceMemory,
     rest::RestMemory,
@@ -38,6 +39,8 @@ pub struct ClusterMemory {
     pub slots: SlotsMemory,
     /// Of clients that were refused.
     pub refused: RefusedMemory,
+    /// Of the objects that the spec refers to.
+    pub missing: MissingMemory,
     pub secrets: SecretsMemory,
     pub rest: RestMemory,
     /// Of when clients could write.

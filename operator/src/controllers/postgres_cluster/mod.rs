@@ -12,6 +12,7 @@ pub mod guard;
 pub mod hibernation;
 pub mod lost_slots;
 pub mod memory;
+mod missing;
 pub mod monitoring;
 pub mod observe;
 pub mod problem;

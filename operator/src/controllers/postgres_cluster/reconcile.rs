@@ -114,13 +114,14 @@ async fn run_round(
 async fn follow_spec(
     context: &Context,
     cluster: &PostgresCluster,
-    unread: Vec<Problem>,
+    mut unread: Vec<Problem>,
     watched: Option<StoredRegister>,
     memory: &mut ClusterMemory,
     now: Now,
 ) -> Result<Outcome, ReconcileError> {
     let references = observe_references(context, cluster);
     let followed = put_back(cluster);
+    unread.extend(memory.missing.observe(&context.client, cluster).await);
     let is_put_back = matches!(followed, Cow::Owned(_));
     let validated = validate_cluster(&followed, &references, &context.settings.postgres_images);
     let validated = validated.map(|cluster| ValidatedCluster { is_put_back, ..cluster });

@@ -15,6 +15,7 @@ mod references;
 mod restore;
 pub mod rolled;
 mod rules;
+pub mod sources;
 pub mod store;
 #[cfg(test)]
 mod tests;

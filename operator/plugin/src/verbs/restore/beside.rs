@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// What the copy needs to be scheduled, reach the store and open the data.
-const COPIED: [&str; 15] = [
+const COPIED: [&str; 16] = [
     "version",
     "image",
     "imagePullSecrets",
@@ -33,6 +33,7 @@ const COPIED: [&str; 15] = [
     "roles",
     "postgresql",
     "env",
+    "files",
     "serviceAccount",
     "nodeSelector",
     "tolerations",
@@ -52,7 +53,9 @@ pub(super) fn name_copy(source: &str, target: Timestamp, now: &Zoned) -> String 
 /// The new object, with volumes as large as those of the source have grown.
 pub(super) async fn prepare(session: &Session, source: &Value, name: &str, goal: Goal) -> Result<Value> {
     let mut copy = build_copy(source, name, goal)?;
-    if source.at("spec.backup.objectStore.credentialsSecretRef").is_null() {
+    if source.at("spec.backup.objectStore.credentialsSecretRef").is_null()
+        && source.given("spec.serviceAccount.name").is_none()
+    {
         terminal::warn(&format!(
             "The store's cloud role must trust the ServiceAccount {}.",
             names::instance_account(name)

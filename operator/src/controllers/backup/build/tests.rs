@@ -63,7 +63,7 @@ fn a_job_is_labelled_as_the_cluster_says() {
 fn the_account_has_the_annotations_of_the_cluster() {
     let role = json!({"eks.amazonaws.com/role-arn": "arn:aws:iam::1:role/pg"});
     let annotations = |more: &serde_json::Value| {
-        let account = build_account("shop", "prod", &owner()).annotated(&spec(more)).account;
+        let account = build_account("shop", "prod", &owner()).fitted_to(&spec(more)).account;
         account.metadata.annotations
     };
     let found = annotations(&json!({"serviceAccount": {"annotations": role}}));

@@ -1,5 +1,7 @@
 //! ServiceAccount, Role and RoleBinding of the instances: their own Lease and nothing else.
 
+use std::collections::BTreeSet;
+
 use k8s_openapi::api::{
     core::v1::ServiceAccount,
     rbac::v1::{PolicyRule, Role, RoleBinding, RoleRef, Subject},
@@ -58,6 +60,19 @@ pub fn build_reader_role(cluster: &ValidatedCluster, metadata: ObjectMeta) -> Ro
 pub fn build_role_binding(cluster: &ValidatedCluster) -> RoleBinding {
     let name = instance_account(&cluster.name);
     build_binding(cluster, metadata(cluster, name.clone()), &name)
+}
+
+/// Also binds these accounts of the user's. A pod keeps its account until it restarts, and a primary that loses its rights is fenced. So
+/// the accounts of running pods must stay bound, whatever the spec says by now.
+pub fn bind_accounts<'a>(binding: &mut RoleBinding, accounts: impl Iterator<Item = &'a String>) {
+    let namespace = &binding.metadata.namespace;
+    let subjects = binding.subjects.get_or_insert_default();
+    for name in accounts.collect::<BTreeSet<_>>() {
+        if subjects.iter().all(|subject| subject.name != *name) {
+            let (kind, name, namespace) = ("ServiceAccount".to_owned(), name.clone(), namespace.clone());
+            subjects.push(Subject { kind, name, namespace, api_group: None });
+        }
+    }
 }
 
 /// Binds the account and the role of this name.

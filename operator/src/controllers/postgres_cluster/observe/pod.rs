@@ -55,6 +55,8 @@ pub struct ObservedPod {
     pub ordinal: u32,
     /// The node it is bound to.
     pub node: Option<String>,
+    /// Its ServiceAccount.
+    pub account: Option<String>,
     /// Value of the role label.
     pub role: Option<String>,
     /// Its address while its container runs.
@@ -183,6 +185,7 @@ pub fn observe_pod(cluster: &str, pod: &Pod) -> Option<ObservedPod> {
         ordinal,
         uid: pod.metadata.uid.clone()?,
         node: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
+        account: pod.spec.as_ref().and_then(|spec| spec.service_account_name.clone()),
         role: pod.metadata.labels.as_ref().and_then(|labels| labels.get(keys::ROLE)).cloned(),
         ip: parse_ip(status.and_then(|status| status.pod_ip.as_deref())).filter(|_| runs),
         ready,

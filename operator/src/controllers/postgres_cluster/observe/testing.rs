@@ -153,6 +153,7 @@ pub(crate) fn primary(ordinal: u32, standbys: &[u32], quorum: &VoterSet) -> Inst
 /// A pod whose agent says this; None for an agent that does not answer.
 pub(crate) fn pod(ordinal: u32, role: Option<&str>, status: Option<InstanceStatus>) -> ObservedPod {
     ObservedPod {
+        account: None,
         name: pod_name(ordinal),
         uid: format!("u{ordinal}"),
         ordinal,

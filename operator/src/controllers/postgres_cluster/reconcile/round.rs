@@ -13,7 +13,7 @@ use crate::{
     controllers::postgres_cluster::{
         apply::{Applied, apply_resources},
         build::{
-            BuildInput, build_resources, pdb::close_budgets, services::keep_leading,
+            BuildInput, build_resources, pdb::close_budgets, rbac::bind_accounts, services::keep_leading,
             stateful_set::claims::keep_claim_templates,
         },
         decide::{
@@ -218,6 +218,9 @@ impl Round<'_> {
         };
         let mut resources = build_resources(&input).map_err(ReconcileError::Build)?;
         keep_claim_templates(&mut resources.stateful_set, live.as_deref());
+        let of_pods = observed.pods.iter().filter_map(|pod| pod.account.as_ref());
+        let of_template = live_pod.and_then(|pod| pod.service_account_name.as_ref());
+        bind_accounts(&mut resources.role_binding, of_pods.chain(of_template).chain(&cluster.pods.account));
         if blocks_evictions(cluster, observed) {
             close_budgets(&mut resources.budgets, replicas);
         }

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use k8s_openapi::api::core::v1::EnvVar;
 use pgherd_core::quantity::parse_duration;
 use pgherd_crds::{PostgresClusterSpec, v1alpha1::postgres_cluster::Services};
 
-use super::{Problems, ValidatedCluster};
-use crate::pod::extras::{PodExtras, text_variable};
+use super::{
+    Problems, ValidatedCluster,
+    sources::{check_env, check_files},
+};
+use crate::pod::extras::PodExtras;
 
 impl PodExtras {
     /// Those of a spec, without what is wrong in it: Jobs are made as long as there is a cluster, and the cluster's status names the rest.
@@ -45,7 +47,15 @@ pub(super) fn validate_pods(spec: &PostgresClusterSpec, problems: &mut Problems)
     let field = "spec.serviceAccount.annotations";
     let of_account = spec.service_account.as_ref().and_then(|account| account.annotations.clone()).unwrap_or_default();
     let account_annotations = check_annotations(of_account, field, |_| None, problems);
-    PodExtras { labels, annotations, env: check_env(spec, problems), account_annotations }
+    let account = spec.service_account.as_ref().and_then(|account| account.name.clone());
+    PodExtras {
+        labels,
+        annotations,
+        env: check_env(spec, problems),
+        files: check_files(spec, problems),
+        account,
+        account_annotations,
+    }
 }
 
 /// The Services for clients, without annotations that can't be had.
@@ -133,35 +143,6 @@ fn is_word(text: &str) -> bool {
     let edge = |c: Option<char>| c.is_none_or(|c| c.is_ascii_alphanumeric());
     let allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     text.len() <= 63 && text.chars().all(allowed) && edge(text.chars().next()) && edge(text.chars().last())
-}
-
-fn check_env(spec: &PostgresClusterSpec, problems: &mut Problems) -> Vec<EnvVar> {
-    let mut env: Vec<EnvVar> = Vec::new();
-    for (index, variable) in spec.env.iter().flatten().enumerate() {
-        let name = variable.name.as_str();
-        let allowed = |c: char| c.is_ascii_alphanumeric() || c == '_';
-        let fault = if name.is_empty() || name.starts_with(|c: char| c.is_ascii_digit()) || !name.chars().all(allowed) {
-            Some(("name", format!("\"{name}\" must have letters, digits and '_', and begin with no digit")))
-        } else if ["POD_", "PG", "AWS_"].iter().any(|owned| name.starts_with(owned)) {
-            Some((
-                "name",
-                format!(
-                    "{name} begins with POD_, PG or AWS_, which pgherd sets; settings go to spec.postgresql.parameters"
-                ),
-            ))
-        } else if env.iter().any(|known| known.name == name) {
-            Some(("name", format!("{name} is there twice: remove one")))
-        } else if variable.value.contains('\0') {
-            Some(("value", "has a zero byte, which no environment variable can have".to_owned()))
-        } else {
-            None
-        };
-        match fault {
-            Some((part, message)) => problems.add(format!("spec.env[{index}].{part}"), message),
-            None => env.push(text_variable(name, &variable.value)),
-        }
-    }
-    env
 }
 
 #[cfg(test)]

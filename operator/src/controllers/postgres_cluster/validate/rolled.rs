@@ -4,11 +4,12 @@ use pgherd_crds::PostgresClusterSpec;
 use serde_json::{Map, Value};
 
 /// Fields of the spec, as pointers into its JSON.
-const FIELDS: [&str; 14] = [
+const FIELDS: [&str; 15] = [
     "/image",
     "/version",
     "/resources",
     "/env",
+    "/files",
     "/postgresql/parameters",
     "/nodeSelector",
     "/tolerations",

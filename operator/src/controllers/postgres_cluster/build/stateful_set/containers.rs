@@ -14,7 +14,7 @@ use crate::{
     },
     kubernetes::short_hash::hex8,
     pod::{
-        extras::field_variable,
+        extras::{field_variable, text_variable},
         files::mount,
         security::build_container_security,
         server::{INSTALL, RUN, program},
@@ -70,7 +70,7 @@ pub fn build_upgrade_helper(cluster: &ValidatedCluster, image: &str) -> Ephemera
         image: Some(image.to_owned()),
         image_pull_policy: Some("IfNotPresent".to_owned()),
         command: Some(vec![program(), "upgrade-helper".to_owned()]),
-        env: Some(vec![EnvVar { name: HELPER_IMAGE.to_owned(), value: Some(image.to_owned()), ..EnvVar::default() }]),
+        env: Some([text_variable(HELPER_IMAGE, image)].into_iter().chain(cluster.pods.env.iter().cloned()).collect()),
         volume_mounts: Some(mounts),
         security_context: Some(build_container_security()),
         ..EphemeralContainer::default()

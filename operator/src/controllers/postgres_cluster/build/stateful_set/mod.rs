@@ -82,7 +82,9 @@ fn build_pod_spec(input: &BuildInput<'_>) -> Result<PodSpec, Collision> {
     let (volumes, mounts) = volumes::list_files(cluster).finish()?;
     let install = build_install_container(input.pgherd_image, cluster.resources.clone(), build_container_security());
     Ok(PodSpec {
-        service_account_name: Some(names::instance_account(&cluster.name)),
+        service_account_name: Some(
+            cluster.pods.account.clone().unwrap_or_else(|| names::instance_account(&cluster.name)),
+        ),
         init_containers: Some(vec![install]),
         containers: vec![containers::build_postgres_container(cluster, mounts)],
         volumes: Some(volumes),

@@ -32,6 +32,7 @@ pub fn list_files(cluster: &ValidatedCluster) -> Files {
     if cluster.wal_storage.is_some() {
         files.add_mount(mount(VolumeKind::Wal.name(), paths::WAL_VOLUME));
     }
+    cluster.pods.add_files(&mut files);
     for (mounts, store) in [(OWN_STORE, &cluster.store), (RECOVERY_STORE, &cluster.recovery_store)] {
         if let Some(store) = store {
             files.add_store(mounts, store.secrets());
@@ -40,10 +41,11 @@ pub fn list_files(cluster: &ValidatedCluster) -> Files {
     files
 }
 
-/// The mounts of another container that works on the data. It gets the writable folders, and none of pgherd's Secrets.
+/// The mounts of another container that works on the data. It gets the writable folders and the user's files, and none of pgherd's Secrets.
 #[must_use]
 pub fn build_data_mounts(cluster: &ValidatedCluster) -> Vec<VolumeMount> {
-    list_files(cluster).into_mounts().into_iter().filter(|mount| mount.read_only.is_none()).collect()
+    let is_wanted = |mount: &VolumeMount| mount.read_only.is_none() || mount.mount_path.starts_with(paths::FILES);
+    list_files(cluster).into_mounts().into_iter().filter(is_wanted).collect()
 }
 
 /// Nobody needs the Secrets of a recovery once there is a database, and pods start without them. But a template that lacks them is another one,
