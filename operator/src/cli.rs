@@ -47,6 +47,12 @@ pub enum Command {
     LocalBackup,
     /// Copies this program into an instance's pod and writes its passwd entry (runs in the init container).
     AgentInstall,
+    /// Copies the files of the extension image that it runs in into the pod.
+    #[command(hide = true)]
+    ExtensionCopy { name: String, system_libraries: Vec<String> },
+    /// Checks that PostgreSQL can load the extension images of the pod.
+    #[command(hide = true)]
+    ExtensionCheck,
     /// Runs PgBouncer in a pooler's pod and leads it to the primary.
     #[command(hide = true)]
     Pooler,
@@ -106,6 +112,10 @@ pub fn run(cli: Cli) -> Result<ExitCode, Box<dyn Error>> {
         Command::AgentMain => Ok(pgherd_agent::run_main()),
         Command::LocalBackup => crate::commands::backup::local::child::run(),
         Command::AgentInstall => Ok(pgherd_agent::install()),
+        Command::ExtensionCopy { name, system_libraries } => {
+            Ok(pgherd_agent::extensions::copy::run(&name, &system_libraries))
+        }
+        Command::ExtensionCheck => Ok(pgherd_agent::extensions::check::run()?),
         Command::Pooler => Ok(pgherd_agent::pooler::run()),
         Command::UpgradeHelper => Ok(pgherd_agent::upgrade::helper::serve()?),
         Command::FormerProgram { folder, program, arguments } => {

@@ -84,7 +84,7 @@ reasons! {
     InstanceFailed | CrashLoopBackOff => NeedsYou, "an instance can't start",
         "read its log: `kubectl logs POD -c postgres`; if a replica's data is damaged, rebuild it: `kubectl pgherd rebuild CLUSTER POD`";
     ImagePullBackOff | ErrImagePull | ErrImageNeverPull | InvalidImageName => NeedsYou, "an image can't be pulled",
-        "correct `spec.image` or `spec.imagePullSecrets`: `kubectl edit pgc CLUSTER`";
+        "correct the image in the spec, or `spec.imagePullSecrets`: `kubectl edit pgc CLUSTER`";
     CreateContainerConfigError | CreateContainerError | RunContainerError | StartError => NeedsYou, "a container can't start",
         "`kubectl describe pod POD`";
     Unschedulable | Unreachable | Terminating => Passing, "a pod has no node, does not answer, or is being deleted",
@@ -121,6 +121,8 @@ reasons! {
         "restart them when it is convenient: `kubectl annotate pgc CLUSTER pgherd.dev/restart=now`";
     ImageKept => NeedsYou, "the cluster keeps its image, because the chart's image is older or has another operating system",
         "correct the chart's `postgresImages`, or set `spec.image`";
+    ExtensionInUse => NeedsYou, "the instances keep an extension image that was removed from the spec, because a database uses it",
+        "run `DROP EXTENSION NAME` in that database, or put the image back into the spec", "extensions.md#remove-an-extension";
     HibernationWaiting | RestoreWaiting | VolumeChangeWaiting | RolloutWaiting | UpgradeWaiting | MigrationWaiting => Passing,
         "this change is waiting for another one to finish", "see which change is running: `kubectl get pgc CLUSTER -o jsonpath='{.status.changes}'`",
         "operate.md#several-changes-at-once";

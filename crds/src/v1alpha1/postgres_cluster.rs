@@ -31,7 +31,7 @@ pub use self::{
     phases::{MemberPhase, MigrationPhase, RequestPhase, RestorePhase, RolloutPhase, SwitchoverPhase, UpgradePhase},
     pods::{EnvVariable, InheritedMetadata, MountedFiles, ServiceAccounts},
     pooler::{PoolMode, Pooler},
-    postgresql::{HbaMethod, HbaRule, Postgresql, Tls, TlsMode},
+    postgresql::{ExtensionImage, HbaMethod, HbaRule, Postgresql, Tls, TlsMode},
     services::{ServiceTemplate, ServiceType, Services, TrafficPolicy},
     status::{
         ArchiveFailure, ChangesStatus, DivergentStatus, EarlierFailover, EffectiveValues, ElectionStatus,

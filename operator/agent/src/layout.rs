@@ -35,6 +35,8 @@ pub struct Layout {
     pub tls_source: PathBuf,
     /// `username`, `password`, `dbname`.
     pub app: PathBuf,
+    /// The files of extension images. The folder exists only if the cluster has any.
+    pub extensions: PathBuf,
     /// The file that names the operating system user.
     pub passwd: PathBuf,
     /// PostgreSQL's port, on TCP and in the socket's name.
@@ -62,6 +64,7 @@ impl Layout {
             config: paths::CONFIG.into(),
             tls_source: paths::TLS.into(),
             app: paths::APP.into(),
+            extensions: paths::EXTENSIONS.into(),
             passwd: "/etc/passwd".into(),
             postgres_port: 5432,
             api_port: AGENT_PORT,

@@ -15,6 +15,7 @@ pub mod control_loop;
 pub mod decide;
 pub mod end_signals;
 pub mod error;
+pub mod extensions;
 pub mod failsafe;
 pub mod fencer;
 pub mod file_work;

@@ -4,6 +4,7 @@
 //! Any change of an instance's template marks all running pods as outdated, even a changed order. The snapshots guard against that.
 
 pub mod claims;
+pub mod extensions;
 pub mod extras;
 pub mod files;
 pub mod ids;

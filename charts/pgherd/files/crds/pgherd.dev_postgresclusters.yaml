@@ -1130,6 +1130,24 @@ spec:
                 items:
                   description: An environment variable of PostgreSQL's container.
                   properties:
+                    configMapKeyRef:
+                      description: The key of a ConfigMap that holds the value. An instance reads it when it starts.
+                      nullable: true
+                      properties:
+                        key:
+                          description: The key.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        name:
+                          description: The object's name.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                      required:
+                      - key
+                      - name
+                      type: object
                     name:
                       description: The variable's name. Names that begin with POD_, PG or AWS_ are reserved for pgherd.
                       maxLength: 100
@@ -1138,14 +1156,35 @@ spec:
                       x-kubernetes-validations:
                       - message: name must have letters, digits and '_', and not begin with POD_, PG or AWS_, which pgherd sets
                         rule: self.matches('^[A-Za-z_][A-Za-z0-9_]*$') && !self.matches('^(POD_|PG|AWS_)')
+                    secretKeyRef:
+                      description: The key of a Secret that holds the value. An instance reads it when it starts.
+                      nullable: true
+                      properties:
+                        key:
+                          description: The key.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        name:
+                          description: The object's name.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                      required:
+                      - key
+                      - name
+                      type: object
                     value:
                       description: Its value.
                       maxLength: 10000
+                      nullable: true
                       type: string
                   required:
                   - name
-                  - value
                   type: object
+                  x-kubernetes-validations:
+                  - message: set exactly one of value, secretKeyRef and configMapKeyRef
+                    rule: '[has(self.value), has(self.secretKeyRef), has(self.configMapKeyRef)].exists_one(given, given)'
                 maxItems: 100
                 nullable: true
                 type: array
@@ -1186,6 +1225,55 @@ spec:
                     - message: stallTimeout must be a duration of 5s or longer, such as 60s
                       rule: self.matches('^[0-9]{1,6}(ms|s|m|h)$') && duration(self) >= duration('5s')
                 type: object
+              files:
+                description: Files from Secrets and ConfigMaps for PostgreSQL's container, such as the key of an extension.
+                items:
+                  description: A folder in PostgreSQL's container, with one file for each key of a Secret or a ConfigMap.
+                  properties:
+                    configMapRef:
+                      description: The ConfigMap with the files.
+                      nullable: true
+                      properties:
+                        name:
+                          description: The object's name.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                      required:
+                      - name
+                      type: object
+                    name:
+                      description: The files are in `/etc/pgherd/files/<name>`.
+                      maxLength: 40
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - message: name must have small letters, digits and '-'
+                        rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                    secretRef:
+                      description: The Secret with the files.
+                      nullable: true
+                      properties:
+                        name:
+                          description: The object's name.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                      required:
+                      - name
+                      type: object
+                  required:
+                  - name
+                  type: object
+                  x-kubernetes-validations:
+                  - message: set exactly one of secretRef and configMapRef
+                    rule: has(self.secretRef) != has(self.configMapRef)
+                maxItems: 20
+                nullable: true
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               image:
                 description: |-
                   A PostgreSQL image to use instead of the one that `version` selects. Any image with PostgreSQL's server programs
@@ -1344,7 +1432,7 @@ spec:
                 nullable: true
                 type: object
               pooler:
-                description: 'PgBouncer between clients and the primary. Default: none.'
+                description: 'PgBouncer between clients and the primary, behind the Service `<cluster>-pooler`. Default: none.'
                 nullable: true
                 properties:
                   image:
@@ -1463,6 +1551,48 @@ spec:
                 description: PostgreSQL settings.
                 nullable: true
                 properties:
+                  extensionImages:
+                    description: |-
+                      Images with the files of extensions that PostgreSQL's image lacks, such as pgvector. A change restarts the instances one by one.
+                      Create the extensions with `roles[].databases[].extensions`.
+                    items:
+                      description: An image with an extension's modules in `/lib`, and its control files and scripts in `/share/extension`.
+                      properties:
+                        image:
+                          description: The image. It must be built for the cluster's major version of PostgreSQL, and for the operating system of its image.
+                          maxLength: 500
+                          minLength: 1
+                          type: string
+                          x-kubernetes-validations:
+                          - message: image must be an image reference without spaces
+                            rule: self.matches('^[A-Za-z0-9][A-Za-z0-9._/:@-]*$')
+                        name:
+                          description: The files are copied to `/extensions/<name>`.
+                          maxLength: 40
+                          minLength: 1
+                          type: string
+                          x-kubernetes-validations:
+                          - message: name must have small letters, digits and '-'
+                            rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                        systemLibraries:
+                          description: 'Folders of the image with shared libraries that the extension needs, such as `system`. Default: none.'
+                          items:
+                            maxLength: 100
+                            minLength: 1
+                            type: string
+                          maxItems: 10
+                          nullable: true
+                          type: array
+                      required:
+                      - image
+                      - name
+                      type: object
+                    maxItems: 20
+                    nullable: true
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
                   parameters:
                     description: |-
                       Parameters of postgresql.conf. Any may be set, except those for archiving, TLS, replication and durability. The condition
@@ -1732,6 +1862,122 @@ spec:
                 description: The priority class of the instances, and of all Jobs except test restores.
                 nullable: true
                 type: string
+              replicaPooler:
+                description: 'PgBouncer between readers and the replicas, behind the Service `<cluster>-pooler-ro`. Default: none.'
+                nullable: true
+                properties:
+                  image:
+                    description: 'An image with PgBouncer 1.19 or later. Default: the one of the operator''s chart.'
+                    maxLength: 500
+                    minLength: 1
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: image must be an image reference without spaces
+                      rule: self.matches('^[A-Za-z0-9][A-Za-z0-9._/:@-]*$')
+                  instances:
+                    description: 'How many pods run. Default: 2.'
+                    format: int64
+                    maximum: 50.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  mode:
+                    description: |-
+                      When a client's connection to PostgreSQL is free for the next one. `Session`: once the client has gone; all that PostgreSQL offers works.
+                      `Transaction`: at each transaction's end; what a session keeps, such as LISTEN or SET, is lost, and a planned switchover is a pause and no error. Default:
+                      `Session`.
+                    enum:
+                    - Session
+                    - Transaction
+                    nullable: true
+                    type: string
+                  parameters:
+                    additionalProperties:
+                      description: IntOrString is a type that can hold an int32 or a string.  When used in JSON or YAML marshalling and unmarshalling, it produces or consumes the inner type.  This allows you to have, for example, a JSON field that can accept a name or number.
+                      x-kubernetes-int-or-string: true
+                    description: |-
+                      PgBouncer's settings, such as `default_pool_size`. You can't change its addresses, its authentication or its
+                      target.
+                    maxProperties: 100
+                    nullable: true
+                    type: object
+                    x-kubernetes-validations:
+                    - message: parameters are PgBouncer's settings in small letters, such as default_pool_size
+                      rule: self.all(name, name.matches('^[a-z0-9_]+$'))
+                  resetAfterTransaction:
+                    description: |-
+                      In mode `Transaction`: whether the session is reset before the next client gets it. With `false` the pooler is about twice as fast,
+                      but a client can see the settings, the role and the temporary tables of another client of the same role and database. Default: true.
+                    nullable: true
+                    type: boolean
+                  resources:
+                    description: CPU and memory of each pod.
+                    nullable: true
+                    properties:
+                      claims:
+                        description: |-
+                          Claims lists the names of resources, defined in spec.resourceClaims, that are used by this container.
+
+                          This is an alpha field and requires enabling the DynamicResourceAllocation feature gate.
+
+                          This field is immutable. It can only be set for containers.
+                        items:
+                          description: ResourceClaim references one entry in PodSpec.ResourceClaims.
+                          properties:
+                            name:
+                              description: Name must match the name of one entry in pod.spec.resourceClaims of the Pod where this field is used. It makes that resource available inside a container.
+                              type: string
+                            request:
+                              description: Request is the name chosen for a request in the referenced claim. If empty, everything from the claim is made available, otherwise only the result of this request.
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        type: array
+                      limits:
+                        additionalProperties:
+                          description: "Quantity is a fixed-point representation of a number. It provides convenient marshaling/unmarshaling in JSON and YAML, in addition to String() and AsInt64() accessors.\n\nThe serialization format is:\n\n``` <quantity>        ::= <signedNumber><suffix>\n\n\t(Note that <suffix> may be empty, from the \"\" case in <decimalSI>.)\n\n<digit>           ::= 0 | 1 | ... | 9 <digits>          ::= <digit> | <digit><digits> <number>          ::= <digits> | <digits>.<digits> | <digits>. | .<digits> <sign>            ::= \"+\" | \"-\" <signedNumber>    ::= <number> | <sign><number> <suffix>          ::= <binarySI> | <decimalExponent> | <decimalSI> <binarySI>        ::= Ki | Mi | Gi | Ti | Pi | Ei\n\n\t(International System of units; See: http://physics.nist.gov/cuu/Units/binary.html)\n\n<decimalSI>       ::= m | \"\" | k | M | G | T | P | E\n\n\t(Note that 1024 = 1Ki but 1000 = 1k; I didn't choose the capitalization.)\n\n<decimalExponent> ::= \"e\" <signedNumber> | \"E\" <signedNumber> ```\n\nNo matter which of the three exponent forms is used, no quantity may represent a number greater than 2^63-1 in magnitude, nor may it have more than 3 decimal places. Numbers larger or more precise will be capped or rounded up. (E.g.: 0.1m will rounded up to 1m.) This may be extended in the future if we require larger or smaller quantities.\n\nWhen a Quantity is parsed from a string, it will remember the type of suffix it had, and will use the same type again when it is serialized.\n\nBefore serializing, Quantity will be put in \"canonical form\". This means that Exponent/suffix will be adjusted up or down (with a corresponding increase or decrease in Mantissa) such that:\n\n- No precision is lost - No fractional digits will be emitted - The exponent (or suffix) is as large as possible.\n\nThe sign will be omitted unless the number is negative.\n\nExamples:\n\n- 1.5 will be serialized as \"1500m\" - 1.5Gi will be serialized as \"1536Mi\"\n\nNote that the quantity will NEVER be internally represented by a floating point number. That is the whole point of this exercise.\n\nNon-canonical values will still parse as long as they are well formed, but will be re-emitted in their canonical form. (So always use canonical form, or don't diff.)\n\nThis format is intended to make it difficult to use these numbers without writing some sort of special handling code in the hopes that that will cause implementors to also use a fixed point implementation."
+                          x-kubernetes-int-or-string: true
+                        description: 'Limits describes the maximum amount of compute resources allowed. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
+                        type: object
+                        x-kubernetes-validations:
+                        - message: cpu must be a quantity such as 500m or 2
+                          rule: '!(''cpu'' in self) || self[''cpu''] != string(self[''cpu'']) || isQuantity(self[''cpu''])'
+                        - message: memory must be a quantity such as 512Mi or 2Gi
+                          rule: '!(''memory'' in self) || self[''memory''] != string(self[''memory'']) || isQuantity(self[''memory''])'
+                        - message: 'memory must have a unit such as Mi: m means thousandths of a byte'
+                          rule: '!(''memory'' in self) || self[''memory''] != string(self[''memory'']) || !self[''memory''].matches(''^[1-9][0-9]{0,5}m$'')'
+                      requests:
+                        additionalProperties:
+                          description: "Quantity is a fixed-point representation of a number. It provides convenient marshaling/unmarshaling in JSON and YAML, in addition to String() and AsInt64() accessors.\n\nThe serialization format is:\n\n``` <quantity>        ::= <signedNumber><suffix>\n\n\t(Note that <suffix> may be empty, from the \"\" case in <decimalSI>.)\n\n<digit>           ::= 0 | 1 | ... | 9 <digits>          ::= <digit> | <digit><digits> <number>          ::= <digits> | <digits>.<digits> | <digits>. | .<digits> <sign>            ::= \"+\" | \"-\" <signedNumber>    ::= <number> | <sign><number> <suffix>          ::= <binarySI> | <decimalExponent> | <decimalSI> <binarySI>        ::= Ki | Mi | Gi | Ti | Pi | Ei\n\n\t(International System of units; See: http://physics.nist.gov/cuu/Units/binary.html)\n\n<decimalSI>       ::= m | \"\" | k | M | G | T | P | E\n\n\t(Note that 1024 = 1Ki but 1000 = 1k; I didn't choose the capitalization.)\n\n<decimalExponent> ::= \"e\" <signedNumber> | \"E\" <signedNumber> ```\n\nNo matter which of the three exponent forms is used, no quantity may represent a number greater than 2^63-1 in magnitude, nor may it have more than 3 decimal places. Numbers larger or more precise will be capped or rounded up. (E.g.: 0.1m will rounded up to 1m.) This may be extended in the future if we require larger or smaller quantities.\n\nWhen a Quantity is parsed from a string, it will remember the type of suffix it had, and will use the same type again when it is serialized.\n\nBefore serializing, Quantity will be put in \"canonical form\". This means that Exponent/suffix will be adjusted up or down (with a corresponding increase or decrease in Mantissa) such that:\n\n- No precision is lost - No fractional digits will be emitted - The exponent (or suffix) is as large as possible.\n\nThe sign will be omitted unless the number is negative.\n\nExamples:\n\n- 1.5 will be serialized as \"1500m\" - 1.5Gi will be serialized as \"1536Mi\"\n\nNote that the quantity will NEVER be internally represented by a floating point number. That is the whole point of this exercise.\n\nNon-canonical values will still parse as long as they are well formed, but will be re-emitted in their canonical form. (So always use canonical form, or don't diff.)\n\nThis format is intended to make it difficult to use these numbers without writing some sort of special handling code in the hopes that that will cause implementors to also use a fixed point implementation."
+                          x-kubernetes-int-or-string: true
+                        description: 'Requests describes the minimum amount of compute resources required. If Requests is omitted for a container, it defaults to Limits if that is explicitly specified, otherwise to an implementation-defined value. Requests cannot exceed Limits. More info: https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/'
+                        type: object
+                        x-kubernetes-validations:
+                        - message: cpu must be a quantity such as 500m or 2
+                          rule: '!(''cpu'' in self) || self[''cpu''] != string(self[''cpu'']) || isQuantity(self[''cpu''])'
+                        - message: memory must be a quantity such as 512Mi or 2Gi
+                          rule: '!(''memory'' in self) || self[''memory''] != string(self[''memory'']) || isQuantity(self[''memory''])'
+                    type: object
+                  tlsSecretRef:
+                    description: |-
+                      A Secret with the `tls.crt` and `tls.key` that the pooler presents to clients, for example from a public CA.
+                      Default: the certificate of the instances.
+                    nullable: true
+                    properties:
+                      name:
+                        description: The object's name.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
+                type: object
+                x-kubernetes-validations:
+                - message: 'resetAfterTransaction needs mode: Transaction; in mode Session the pooler always resets when a client has gone'
+                  rule: '!has(self.resetAfterTransaction) || (has(self.mode) && self.mode == ''Transaction'')'
               replicaSource:
                 description: |-
                   Where a new replica gets its data. `Auto`: from the newest backup if that is usable and faster, otherwise from a
@@ -2077,6 +2323,87 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              scripts:
+                description: SQL scripts. They run in this order, after the roles, databases and extensions have been created.
+                items:
+                  description: A file of SQL statements. It runs on the primary, as one transaction.
+                  properties:
+                    configMapKeyRef:
+                      description: The key of a ConfigMap that holds the SQL.
+                      nullable: true
+                      properties:
+                        key:
+                          description: The key.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        name:
+                          description: The object's name.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                      required:
+                      - key
+                      - name
+                      type: object
+                    database:
+                      description: 'The database to run it in. Default: the first database that a role of `spec.roles` owns, or else `app`.'
+                      maxLength: 63
+                      minLength: 1
+                      nullable: true
+                      type: string
+                    name:
+                      description: The database remembers by this name that the script has run. A script with a new name runs again.
+                      maxLength: 40
+                      minLength: 1
+                      type: string
+                      x-kubernetes-validations:
+                      - message: name must have small letters, digits and '-'
+                        rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                    role:
+                      description: 'The role that the script logs in as. `postgres` is the superuser. Default: the owner of the database.'
+                      maxLength: 63
+                      minLength: 1
+                      nullable: true
+                      type: string
+                    run:
+                      description: When a script runs.
+                      enum:
+                      - Once
+                      - OnChange
+                      - EachCopy
+                      nullable: true
+                      type: string
+                    secretKeyRef:
+                      description: The key of a Secret that holds the SQL. The status never shows any of its text.
+                      nullable: true
+                      properties:
+                        key:
+                          description: The key.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        name:
+                          description: The object's name.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                      required:
+                      - key
+                      - name
+                      type: object
+                  required:
+                  - name
+                  type: object
+                  x-kubernetes-validations:
+                  - message: set exactly one of secretKeyRef and configMapKeyRef
+                    rule: has(self.secretKeyRef) != has(self.configMapKeyRef)
+                maxItems: 50
+                nullable: true
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               serviceAccount:
                 description: Settings of the ServiceAccounts of the instances and the backup Jobs.
                 nullable: true
@@ -2088,7 +2415,21 @@ spec:
                     maxProperties: 50
                     nullable: true
                     type: object
+                  name:
+                    description: |-
+                      An existing ServiceAccount for the instances and all Jobs, for example one that a cloud already trusts. pgherd gives it the rights
+                      that the pods need. Default: pgherd creates `<cluster>-instance` and `<cluster>-backup`.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: name must be the name of a ServiceAccount
+                      rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                 type: object
+                x-kubernetes-validations:
+                - message: 'pgherd does not change a ServiceAccount that name refers to: remove annotations, and annotate that account yourself'
+                  rule: '!has(self.name) || !has(self.annotations)'
               services:
                 description: |-
                   Settings of the Services for clients, such as a load balancer. Default: they can be reached only inside
@@ -2574,7 +2915,7 @@ spec:
                   The major version of PostgreSQL. The operator chooses the image for it. Default: 17, or the version of the
                   Backup that the cluster is restored from.
                 format: int64
-                maximum: 18.0
+                maximum: 19.0
                 minimum: 15.0
                 nullable: true
                 type: integer
@@ -3347,6 +3688,9 @@ spec:
                       - sizeBytes
                       - usedPercent
                       type: object
+                    volumeNearlyFull:
+                      description: True if one of its volumes is nearly full.
+                      type: boolean
                     voter:
                       description: True if the instance counts when commits are confirmed and when a new primary is chosen.
                       type: boolean
@@ -3721,6 +4065,15 @@ spec:
                 minimum: 0.0
                 nullable: true
                 type: integer
+              unhealthySchedule:
+                description: The BackupSchedule that the condition `SchedulesHealthy` is about.
+                nullable: true
+                type: string
+              unusedExtensionImages:
+                description: Extension images that were removed from the spec, and that no database uses. The next rollout takes them out of the pods.
+                items:
+                  type: string
+                type: array
               upgrade:
                 description: The last major upgrade that was asked for, and what became of it.
                 nullable: true
@@ -3782,6 +4135,13 @@ spec:
                 description: PostgreSQL's version as the server says it.
                 nullable: true
                 type: string
+              wantedInstances:
+                description: How many instances are to serve. It is the second number of `readyInstances`.
+                format: int64
+                maximum: 4294967295.0
+                minimum: 0.0
+                nullable: true
+                type: integer
             type: object
         required:
         - spec

@@ -22,6 +22,29 @@ pub struct Postgresql {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 100))]
     pub pg_hba: Option<Vec<HbaRule>>,
+    /// Images with the files of extensions that PostgreSQL's image lacks, such as pgvector. A change restarts the instances one by one.
+    /// Create the extensions with `roles[].databases[].extensions`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 20), extend("x-kubernetes-list-type" = "map"), extend("x-kubernetes-list-map-keys" = ["name"]))]
+    pub extension_images: Option<Vec<ExtensionImage>>,
+}
+
+/// An image with an extension's modules in `/lib`, and its control files and scripts in `/share/extension`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ExtensionImage {
+    /// The files are copied to `/extensions/<name>`.
+    #[x_kube(validation = Rule::new("self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')").message("name must have small letters, digits and '-'"))]
+    #[schemars(length(min = 1, max = 40))]
+    pub name: String,
+    /// The image. It must be built for the cluster's major version of PostgreSQL, and for the operating system of its image.
+    #[x_kube(validation = Rule::new("self.matches('^[A-Za-z0-9][A-Za-z0-9._/:@-]*$')").message("image must be an image reference without spaces"))]
+    #[schemars(length(min = 1, max = 500))]
+    pub image: String,
+    /// Folders of the image with shared libraries that the extension needs, such as `system`. Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 10), inner(length(min = 1, max = 100)))]
+    pub system_libraries: Option<Vec<String>>,
 }
 
 /// Encryption of connections, and certificates.

@@ -87,6 +87,9 @@ pub struct PostgresClusterStatus {
     /// The progress of the last change that needed restarts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutStatus>,
+    /// Extension images that were removed from the spec, and that no database uses. The next rollout takes them out of the pods.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unused_extension_images: Vec<String>,
     /// The result of `spec.bootstrap.recovery`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryStatus>,

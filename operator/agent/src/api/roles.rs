@@ -49,6 +49,8 @@ pub enum RolesUnavailable {
 enum Refusal {
     #[error("{0}")]
     Rule(String),
+    #[error("the extension \"{0}\" waits until every instance has the files of spec.postgresql.extensionImages")]
+    ExtensionHeld(String),
     #[error(transparent)]
     Sql(#[from] SqlError),
 }
@@ -61,7 +63,7 @@ pub async fn apply_roles(agent: &Agent, request: &RolesRequest) -> Result<RolesR
     if agent.lease.led_term().is_none() || !agent.server.admission.is_open(agent.server.postgres.generation()) {
         return Err(RolesUnavailable::NotPrimary);
     }
-    let sessions = Sessions { agent };
+    let sessions = Sessions { agent, holds_extensions: request.holds_extensions };
     let session = sessions.open("postgres").await?;
     if request.ends_migration {
         let refusal = own::drop_migration_role(&session, &sessions).await.err();
@@ -125,6 +127,7 @@ fn warn_of_hash(role: &WantedRole) -> Option<RoleProblem> {
 
 struct Sessions<'a> {
     agent: &'a Agent,
+    holds_extensions: bool,
 }
 
 impl Sessions<'_> {

@@ -3,6 +3,7 @@
 //! Each check runs rarely, and at once when a line of PostgreSQL's log gives a reason. No check stops or restarts PostgreSQL.
 
 pub mod checksums;
+mod extension_uses;
 pub mod own_roles;
 pub mod replay;
 mod slow_resets;
@@ -35,6 +36,7 @@ pub async fn keep_checking(agent: Arc<Agent>) {
         own_roles::keep_repairing(&agent),
         keep_reporting_kills(&agent),
         slow_resets::keep_reporting(&agent),
+        extension_uses::keep_reporting(&agent),
     );
 }
 

@@ -31,6 +31,7 @@ use super::{
     wal_limits::{observe_wal_room, with_wal_limits},
 };
 use crate::{
+    extensions,
     layout::{Layout, slot_name},
     local_state::{sync_folder, write_durably},
 };
@@ -163,6 +164,7 @@ fn build_conf_input(
         fitted: started.fit(config, segment_bytes),
         inherited: keep_inherited(&layout.pgdata).map_err(|(path, source)| ConfigError { path, source })?,
         slots: observe_slots(&layout.pgdata),
+        extension_paths: merge_conf(&[&extensions::read_settings(&layout.extensions)]),
         major: observe_major(&layout.pgdata),
         standby_slots: match role {
             Role::Primary { .. } if started.copies_slots => started.standby_slots,

@@ -77,7 +77,13 @@ async fn sort(layout: &Layout, wanted: &Parameters, before: &Parameters) -> Resu
     let control = fs::read(layout.pgdata.join("global/pg_control")).ok();
     let segment_bytes = control.and_then(|control| parse_segment_bytes(&control));
     let ask = async |parameters: &Parameters| {
-        let candidate = Candidate { binaries: &binaries, folder: &folder, parameters, segment_bytes };
+        let candidate = Candidate {
+            binaries: &binaries,
+            folder: &folder,
+            extensions: &layout.extensions,
+            parameters,
+            segment_bytes,
+        };
         find_reason(candidate).await
     };
     if ask(wanted).await?.is_none() {

@@ -156,6 +156,9 @@ pub struct InstanceConfig {
     /// Roles of `spec.roles` whose passwords something else rotates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub external_passwords: Vec<String>,
+    /// Extension images that the spec no longer has. The primary says whether a database still uses them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub leaving_extension_images: Vec<String>,
     /// Clients don't read from a replica whose lag is above this many milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_replica_lag_ms: Option<u64>,
@@ -208,6 +211,7 @@ impl InstanceConfig {
             has_pooler: false,
             has_client_ca: false,
             external_passwords: Vec::new(),
+            leaving_extension_images: Vec::new(),
             max_replica_lag_ms: None,
             size: InstanceSize::default(),
             bootstrap,

@@ -1,5 +1,7 @@
 //! What an instance has found out about faults that clients notice although PostgreSQL runs. Agents of earlier versions report none of it.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// A lag below this many milliseconds is reported as no lag, so that a busy cluster does not change its status all the time.
@@ -20,6 +22,9 @@ pub struct Health {
     /// On a primary: PostgreSQL's error when the poolers' role logs in and looks up a password.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pooler_login_error: Option<String>,
+    /// On a primary: for each extension image that is to be removed, what still uses it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub extension_uses: BTreeMap<String, Vec<String>>,
     /// An error that the agent has met at every attempt for a minute or more.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repeated_error: Option<String>,

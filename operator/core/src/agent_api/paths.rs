@@ -25,6 +25,8 @@ pub const POOLER_CONFIG: &str = "/etc/pgherd/pooler/pooler.json";
 pub const POOLER_TLS: &str = "/etc/pgherd/pooler-tls";
 /// Secret `<cluster>-app`: `username`, `password`, `dbname`.
 pub const APP: &str = "/etc/pgherd/app";
+/// An emptyDir with a folder for each extension image.
+pub const EXTENSIONS: &str = "/extensions";
 /// Has a folder for each entry of `spec.files`.
 pub const FILES: &str = "/etc/pgherd/files";
 /// Object store credentials: `accessKeyId`, `secretAccessKey`, optionally `sessionToken`.

@@ -65,6 +65,8 @@ pub struct ConfInput {
     pub fitted: BTreeMap<String, String>,
     /// What the data was made with, by [`super::inherited::inherit`].
     pub inherited: BTreeMap<String, String>,
+    /// The settings by which PostgreSQL finds the files of extension images.
+    pub extension_paths: BTreeMap<String, String>,
     /// The major version of the data.
     pub major: u32,
     /// The replication slots that are there.
@@ -160,6 +162,9 @@ pub fn render_conf(input: &ConfInput) -> String {
     }
     text.push_str("\n# Fixed\n");
     for (name, value) in FIXED {
+        set(&mut text, name, value);
+    }
+    for (name, value) in &input.extension_paths {
         set(&mut text, name, value);
     }
     let archive_command = if input.archive_command.is_empty() { "/bin/true" } else { &input.archive_command };

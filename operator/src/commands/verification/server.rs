@@ -10,11 +10,15 @@ use std::{
     time::Duration,
 };
 
-use pgherd_agent::postgres::{
-    binaries::{Binaries, ProgramError},
-    sql::{SUPERUSER, Session, SqlError},
+use pgherd_agent::{
+    extensions,
+    postgres::{
+        binaries::{Binaries, ProgramError},
+        sql::{SUPERUSER, Session, SqlError},
+    },
 };
 use pgherd_core::{
+    agent_api::paths,
     backup::record::BackupRecord,
     postgres::{
         conf::SUBSCRIPTION_WORKERS, lsn::Lsn, quote::quote_conf_value, standby_minimums::Minimums,
@@ -103,6 +107,7 @@ fn render_settings(trial: &Trial, control: &str, record: &BackupRecord) -> Strin
     }
     let sockets = quote_conf_value(&trial.sockets.display().to_string());
     text.push_str(&format!("port = {PORT}\nunix_socket_directories = {sockets}\nunix_socket_permissions = 0700\n"));
+    text.push_str(&extensions::read_settings(Path::new(paths::EXTENSIONS)));
     if let Some(libraries) = &trial.preload {
         text.push_str(&format!("shared_preload_libraries = {}\n", quote_conf_value(libraries)));
     }

@@ -22,9 +22,10 @@ use crate::{
             create::JobError,
             store_job::{build_expiring_job, build_store_pod},
         },
-        postgres_cluster::validate::ValidatedStore,
+        postgres_cluster::validate::{ExtensionImages, ValidatedStore},
     },
     pod::{
+        extensions,
         extras::PodExtras,
         files::{OWN_STORE, empty},
         security::build_job_container_security,
@@ -50,7 +51,8 @@ pub fn build_verification_job(
     files.add_store(OWN_STORE, store.secrets());
     files.add_writable(build_scratch(cluster, scratch, bytes), paths::VOLUME);
     files.add_server([ScratchFolder::Socket, ScratchFolder::Temporary, ScratchFolder::SharedMemory]);
-    let extras = PodExtras::of(cluster);
+    let (extras, images) = (PodExtras::of(cluster), ExtensionImages::of(input.cluster).images);
+    files.add_extensions(&images);
     extras.add_files(&mut files);
     let resources = Some(build_resources(cluster));
     let install = build_install_container(pgherd_image, resources.clone(), build_job_container_security());
@@ -68,6 +70,7 @@ pub fn build_verification_job(
         container.env = Some(extras.env.clone()).filter(|env| !env.is_empty());
         container.resources.clone_from(&resources);
     }
+    extensions::add_containers(&mut pod, &images);
     build_expiring_job(input, pod)
 }
 

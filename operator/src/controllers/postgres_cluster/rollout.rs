@@ -22,9 +22,8 @@ pub fn put_back(cluster: &PostgresCluster) -> Cow<'_, PostgresCluster> {
         version.is_some_and(|upgrade| worked.get("/version") != Some(&Value::from(upgrade.version)))
     };
     let rollout = rollout.filter(|rollout| !is_upgraded(&rollout.worked));
-    let stopped = rollout.filter(|rollout| {
-        rollout.phase == RolloutPhase::Stopped && rollout.refused == find_rolled_fields(&cluster.spec)
-    });
+    let stopped = rollout
+        .filter(|rollout| rollout.phase == RolloutPhase::Stopped && rollout.refused == find_rolled_fields(cluster));
     let spec = stopped.and_then(|rollout| {
         let spec = replace_fields(&cluster.spec, &rollout.worked)?;
         // Where the spec names none, the operator may have another one by now.
@@ -46,7 +45,7 @@ mod tests {
 
     fn stopped(spec: &str, before: &str) -> PostgresCluster {
         let mut cluster = cluster(spec);
-        let (worked, refused) = (find_rolled_fields(&self::cluster(before).spec), find_rolled_fields(&cluster.spec));
+        let (worked, refused) = (find_rolled_fields(&self::cluster(before)), find_rolled_fields(&cluster));
         let rollout = RolloutStatus { phase: RolloutPhase::Stopped, worked, refused, ..RolloutStatus::default() };
         cluster.status = Some(PostgresClusterStatus { rollout: Some(rollout), ..PostgresClusterStatus::default() });
         cluster
@@ -57,7 +56,7 @@ mod tests {
         for (spec, before) in [(FULL, MINIMAL), (MINIMAL, FULL), (FULL, FULL), (MINIMAL, MINIMAL)] {
             let cluster = stopped(spec, before);
             let spec = put_back(&cluster).spec.clone();
-            let (found, worked) = (find_rolled_fields(&spec), find_rolled_fields(&self::cluster(before).spec));
+            let (found, worked) = (find_rolled_fields(&put_back(&cluster)), find_rolled_fields(&self::cluster(before)));
             for field in found.keys().chain(worked.keys()).filter(|field| !field.starts_with("/backup")) {
                 assert_eq!(found.get(field), worked.get(field), "{field}");
             }

@@ -8,6 +8,7 @@ mod availability;
 pub mod backups;
 pub mod conditions;
 mod draft;
+mod extensions;
 mod failovers;
 mod figures;
 mod health;
@@ -81,6 +82,7 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
             waiting: input.plan.changes.turn.waiting.iter().map(|change| format!("{change:?}")).collect(),
         }),
         rollout: input.plan.changes.rollout.clone().or_else(|| published.rollout.clone()),
+        unused_extension_images: extensions::list_unused(&input),
         recovery: recovery::build_recovery(&input, now),
         restore,
         earlier_restore,

@@ -3,6 +3,7 @@
 
 mod bootstrap;
 mod cluster;
+mod extensions;
 mod image;
 mod initdb;
 mod monitoring;
@@ -34,6 +35,7 @@ use pgherd_crds::{
 
 pub use self::{
     cluster::{Requests, Scheduling, ValidatedCluster, ValidatedStorage, ValidatedStore},
+    extensions::ExtensionImages,
     image::PendingUpgrade,
     monitoring::ValidatedMonitoring,
     pooler::ValidatedPooler,
@@ -97,9 +99,11 @@ pub fn validate_cluster(
         problems.add("metadata", "has no name or UID yet");
         return Err(InvalidSpec { problems: problems.0, watchable: None });
     };
+    let upgrade = image::find_upgrade(cluster, &image);
     let validated = ValidatedCluster {
         app_secret: find_app_secret(&name, spec),
-        upgrade: image::find_upgrade(cluster, &image),
+        extensions: extensions::validate_extensions(cluster, upgrade.is_some(), &mut problems),
+        upgrade,
         name,
         namespace,
         uid: owner.uid.clone(),
@@ -141,7 +145,7 @@ pub fn validate_cluster(
         tiny_sizes: quantities::find_tiny_sizes(spec),
         scheduling: validated_scheduling(spec),
         updates: updates::validate_updates(spec, &mut problems),
-        rolled: find_rolled_fields(spec),
+        rolled: find_rolled_fields(cluster),
         image_kept: image::explain_kept_image(cluster, images),
         is_put_back: false,
         hibernation_waits: false,

@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 use super::passwords::{Password, PasswordError, Secrets};
 use crate::{
     context::{Context, roles::Verdict},
-    controllers::{control_loop::RoundError, declared_roles::Declared},
+    controllers::{control_loop::RoundError, declared_roles::Declared, postgres_cluster::validate::ExtensionImages},
     kubernetes::{
         agent_client::{AgentAddress, AgentCallError},
         events::EventType,
@@ -87,6 +87,7 @@ pub async fn keep_roles(
         }
         request.roles.push(wanted);
     }
+    request.holds_extensions = ExtensionImages::are_rolling_out(cluster);
     let now = context.clock.now();
     let digest = Sha256::digest(serde_json::to_vec(&request)?).to_vec();
     let answered = match context.roles.answered(uid, &primary, &digest, now) {
@@ -96,7 +97,10 @@ pub async fn keep_roles(
             publish_changes(context, cluster, &report, context.roles.is_repeated(uid, &digest)).await;
             let answered = list_problems(&request, report);
             let before = context.roles.note_answer(uid, primary, digest, now, answered.clone());
-            for problem in answered.iter().filter(|problem| !before.contains(problem) && !request.ends_migration) {
+            for problem in answered
+                .iter()
+                .filter(|problem| !before.contains(problem) && !request.ends_migration && !is_held(problem))
+            {
                 let (about, note) = (cluster.object_ref(&()), format!("{}: {}", problem.role, problem.message));
                 context.recorder.publish(&about, EventType::Warning, "RoleRefused", "KeepRoles", &note).await;
             }
@@ -113,7 +117,15 @@ pub async fn keep_roles(
         }
     }
     problems.extend(answered);
-    Ok(Verdict::Done(problems))
+    // A refusal needs a person now, and so comes before a wait.
+    match problems.iter().find(|problem| is_held(problem)) {
+        Some(held) if problems.iter().all(|problem| is_held(problem) || problem.is_warning()) => waits(&held.message),
+        _ => Ok(Verdict::Done(problems)),
+    }
+}
+
+fn is_held(problem: &RoleProblem) -> bool {
+    problem.lacks == Lack::ExtensionFiles
 }
 
 /// Events for what may lock an application out.

@@ -9,7 +9,10 @@ use pgherd_core::postgres::{
 };
 
 use super::{Refusal, Sessions, access::let_in, describe, locale::find_other_locale};
-use crate::postgres::sql::{Session, SqlError};
+use crate::{
+    extensions::list_images,
+    postgres::sql::{Session, SqlError},
+};
 
 /// The version that is installed, whether the image has the extension, and the schema that it insists on.
 const EXTENSION: &str = "SELECT (SELECT extversion FROM pg_extension WHERE extname = $1), count(*) > 0, min(schema::text) \
@@ -34,6 +37,10 @@ pub(super) async fn apply_database(
         Err(error) => refusals.push(error.into()),
     }
     for refusal in refusals {
+        if matches!(refusal, Refusal::ExtensionHeld(_)) {
+            problems.push(RoleProblem::new(&role.name, Lack::ExtensionFiles, refusal.to_string()));
+            continue;
+        }
         problems.push(describe(
             &role.name,
             Lack::Part,
@@ -112,7 +119,7 @@ async fn fill_database(
         }
     }
     for extension in &database.extensions {
-        match make_extension(&session, role, extension).await {
+        match make_extension(&session, role, extension, sessions).await {
             // The session is still busy with it.
             Err(Refusal::Sql(SqlError::Timeout)) => return Err(SqlError::Timeout),
             made => refusals.extend(made.err()),
@@ -122,14 +129,27 @@ async fn fill_database(
 }
 
 /// For an ordinary role the server decides what it may create: the statement runs as that role.
-async fn make_extension(session: &Session, role: &WantedRole, extension: &WantedExtension) -> Result<(), Refusal> {
+async fn make_extension(
+    session: &Session,
+    role: &WantedRole,
+    extension: &WantedExtension,
+    sessions: &Sessions<'_>,
+) -> Result<(), Refusal> {
     let rows = session.query(EXTENSION, &[&extension.name]).await?;
     let (present, is_available, fixed): (Option<&str>, bool, Option<&str>) =
         rows.first().map(|row| (row.get(0), row.get(1), row.get(2))).unwrap_or_default();
+    // Before PostgreSQL 18, the catalog does not list the extensions of extension images.
+    let images = list_images(&sessions.agent.layout.extensions);
+    let image = images.iter().find(|image| image.list_extensions().contains(&extension.name));
+    let control = image.map(|image| image.read_control(&extension.name));
+    let fixed = control.as_ref().map_or(fixed, |control| control.get("schema").map(String::as_str));
     let Some(statement) = render_extension(extension, present, fixed) else { return Ok(()) };
-    if !is_available {
+    if sessions.holds_extensions {
+        return Err(Refusal::ExtensionHeld(extension.name.clone()));
+    }
+    if !is_available && image.is_none() {
         return Err(Refusal::Rule(format!(
-            "the image has no extension \"{}\": set the cluster's spec.image to one that has it, or remove it from extensions",
+            "the image has no extension \"{}\": add an image with it to the cluster's spec.postgresql.extensionImages, or remove it from extensions",
             extension.name
         )));
     }

@@ -10,7 +10,10 @@ use std::{
 
 use pgherd_core::postgres::parameters::LIBRARIES;
 
-use crate::postgres::binaries::{Binaries, ProgramError};
+use crate::{
+    extensions::list_images,
+    postgres::binaries::{Binaries, ProgramError},
+};
 
 /// `PKGLIBDIR` beside the programs, in the packages and images that there are. The first that has [`ALWAYS_THERE`] is it.
 const FOLDERS: [&str; 5] = ["../lib", "../lib/postgresql", "../lib64/pgsql", "../lib/pgsql", "../lib64/postgresql"];
@@ -28,6 +31,8 @@ pub(super) struct Candidate<'a> {
     pub(super) binaries: &'a Binaries,
     /// With its postgresql.conf.
     pub(super) folder: &'a Path,
+    /// The folder with the files of extension images.
+    pub(super) extensions: &'a Path,
     pub(super) parameters: &'a BTreeMap<String, String>,
     /// Bytes per WAL segment, where there is a data directory.
     pub(super) segment_bytes: Option<u64>,
@@ -82,10 +87,16 @@ impl Candidate<'_> {
         let lists =
             self.parameters.iter().filter(|(name, _)| LIBRARIES.iter().any(|list| name.eq_ignore_ascii_case(list)));
         let names = lists.flat_map(|(list, names)| names.split(',').map(move |name| (list, name.trim())));
+        let images = list_images(self.extensions);
         let is_missing = |(list, name): &(&String, &str)| {
-            let of_users = list.eq_ignore_ascii_case("local_preload_libraries");
-            let folder = if of_users { folder.join("plugins") } else { folder.clone() };
-            !name.is_empty() && !folder.join(format!("{}.so", name.strip_suffix(".so").unwrap_or(name))).is_file()
+            let file = format!("{}.so", name.strip_suffix(".so").unwrap_or(name));
+            let is_there = match list.eq_ignore_ascii_case("local_preload_libraries") {
+                true => folder.join("plugins").join(&file).is_file(),
+                false => {
+                    folder.join(&file).is_file() || images.iter().any(|image| image.libraries().join(&file).is_file())
+                }
+            };
+            !name.is_empty() && !is_there
         };
         let missing: Vec<&str> = names.filter(is_missing).map(|(_, name)| name).collect();
         (!missing.is_empty()).then(|| format!("the image has no library {}", missing.join(", ")))

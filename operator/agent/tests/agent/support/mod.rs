@@ -199,6 +199,7 @@ impl Cluster {
             config: home.join("instance.json"),
             tls_source: self.root.path().join("certificates"),
             app: self.root.path().join("app"),
+            extensions: home.join("extensions"),
             passwd: "/etc/passwd".into(),
             postgres_port: self.ports[pod].0,
             api_port: self.ports[pod].1,

@@ -33,6 +33,8 @@ pub struct RolesRequest {
     pub is_whole_spec: bool,
     /// [`MIGRATION_ROLE`] is dropped, and nothing else is done. Older agents ignore this and apply `roles`.
     pub ends_migration: bool,
+    /// No extension is created or updated, because an instance that could become the primary may lack its files.
+    pub holds_extensions: bool,
 }
 
 /// The answer to [`RolesRequest`]: what could not be done, by the role's name. A role that is not named is as it should be.
@@ -84,6 +86,8 @@ pub enum Lack {
     Database(String),
     /// It can connect, but lacks an extension, a schema, a membership or rights.
     Part,
+    /// An extension waits because of [`RolesRequest::holds_extensions`].
+    ExtensionFiles,
     /// All was done, but the result is probably not what was meant.
     Nothing,
 }

@@ -28,6 +28,7 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
         superuser_clients: cluster.superuser_clients,
         has_pooler: cluster.pooler.is_some(),
         external_passwords: cluster.external_passwords.clone(),
+        leaving_extension_images: cluster.extensions.leaving.clone(),
         max_replica_lag_ms: cluster.max_replica_lag_ms(),
         size: cluster.instance_size(),
         initdb: cluster.initdb.clone(),

@@ -21,6 +21,7 @@ use crate::{
         validate::ValidatedCluster,
     },
     kubernetes::agent_client::AgentAddress,
+    pod::extensions::find_image_name,
 };
 
 /// It names the pod, on those of StatefulSets alone.
@@ -305,6 +306,9 @@ fn container_problem(container: &ContainerStatus) -> Option<PodProblem> {
         _ => shorten(waiting.message.as_deref()),
     };
     let mut message = format!("container {} of image {}: {detail}", container.name, container.image);
+    if let Some(name) = find_image_name(&container.name).filter(|_| last.is_none()) {
+        message.push_str(&format!("; correct spec.postgresql.extensionImages[{name}].image, or spec.imagePullSecrets"));
+    }
     if starts_out_of_memory(container) {
         message.push_str(
             ". It runs out of memory as it starts. Files in /dev/shm count as memory, so pgherd replaces the pod once; if the new pod \

@@ -22,7 +22,7 @@ use pgherd_crds::{
 };
 use serde_json::{Map, Value};
 
-use super::{PendingUpgrade, ValidatedMonitoring, ValidatedPooler, ValidatedUpdates};
+use super::{ExtensionImages, PendingUpgrade, ValidatedMonitoring, ValidatedPooler, ValidatedUpdates};
 use crate::pod::{extras::PodExtras, files::StoreSecrets};
 
 /// A cluster whose spec makes sense. Everything behind validation works on this alone.
@@ -100,6 +100,8 @@ pub struct ValidatedCluster {
     pub monitoring: Option<ValidatedMonitoring>,
     /// What the pods carry besides PostgreSQL.
     pub pods: PodExtras,
+    /// Images with the files of extensions.
+    pub extensions: ExtensionImages,
     /// The volume.
     pub storage: ValidatedStorage,
     /// The volume for WAL alone.

@@ -1,16 +1,19 @@
 //! The part of a spec that instances take up with a restart.
 
-use pgherd_crds::PostgresClusterSpec;
-use serde_json::{Map, Value};
+use pgherd_crds::{PostgresCluster, PostgresClusterSpec};
+use serde_json::{Map, Value, json};
+
+use super::extensions::{self, ExtensionImages};
 
 /// Fields of the spec, as pointers into its JSON.
-const FIELDS: [&str; 15] = [
+const FIELDS: [&str; 16] = [
     "/image",
     "/version",
     "/resources",
     "/env",
     "/files",
     "/postgresql/parameters",
+    extensions::POINTER,
     "/nodeSelector",
     "/tolerations",
     "/affinity",
@@ -33,11 +36,18 @@ const WAL_STORAGE: &str = "/walStorage";
 
 /// What there is of these fields, by pointer.
 #[must_use]
-pub fn find_rolled_fields(spec: &PostgresClusterSpec) -> Map<String, Value> {
-    let spec = serde_json::to_value(spec).unwrap_or_default();
+pub fn find_rolled_fields(cluster: &PostgresCluster) -> Map<String, Value> {
+    let spec = serde_json::to_value(&cluster.spec).unwrap_or_default();
     let present = FIELDS.iter().chain(&SECRETS).filter_map(|field| Some(((*field).to_owned(), spec.pointer(field)?)));
     let wal_storage = spec.get("walStorage").map(|_| (WAL_STORAGE.to_owned(), Value::Bool(true)));
-    present.map(|(field, value)| (field, value.clone())).chain(wal_storage).collect()
+    let mut fields: Map<String, Value> =
+        present.map(|(field, value)| (field, value.clone())).chain(wal_storage).collect();
+    // The pods may have to keep an image that the spec has lost.
+    match ExtensionImages::of(cluster).images.as_slice() {
+        [] => fields.remove(extensions::POINTER),
+        images => fields.insert(extensions::POINTER.to_owned(), json!(images)),
+    };
+    fields
 }
 
 /// The spec with these fields as they were in an earlier one.

@@ -23,6 +23,7 @@ use super::{BuildError, BuildInput, config_map::build_instance_config, labels, m
 use crate::{
     controllers::postgres_cluster::validate::ValidatedCluster,
     pod::{
+        extensions,
         extras::inherit,
         files::Collision,
         security::{build_container_security, build_server_pod_security},
@@ -81,7 +82,7 @@ fn build_pod_spec(input: &BuildInput<'_>) -> Result<PodSpec, Collision> {
     let cluster = input.cluster;
     let (volumes, mounts) = volumes::list_files(cluster).finish()?;
     let install = build_install_container(input.pgherd_image, cluster.resources.clone(), build_container_security());
-    Ok(PodSpec {
+    let mut pod = PodSpec {
         service_account_name: Some(
             cluster.pods.account.clone().unwrap_or_else(|| names::instance_account(&cluster.name)),
         ),
@@ -90,7 +91,9 @@ fn build_pod_spec(input: &BuildInput<'_>) -> Result<PodSpec, Collision> {
         volumes: Some(volumes),
         affinity: Some(affinity::build_instance_affinity(cluster)),
         ..build_base_pod_spec(cluster, &selector_labels(&cluster.name))
-    })
+    };
+    extensions::add_containers(&mut pod, &cluster.extensions.images);
+    Ok(pod)
 }
 
 /// What pods of instances and of poolers have in common. They are spread among the pods with these labels.

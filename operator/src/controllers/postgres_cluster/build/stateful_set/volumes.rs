@@ -32,6 +32,7 @@ pub fn list_files(cluster: &ValidatedCluster) -> Files {
     if cluster.wal_storage.is_some() {
         files.add_mount(mount(VolumeKind::Wal.name(), paths::WAL_VOLUME));
     }
+    files.add_extensions(&cluster.extensions.images);
     cluster.pods.add_files(&mut files);
     for (mounts, store) in [(OWN_STORE, &cluster.store), (RECOVERY_STORE, &cluster.recovery_store)] {
         if let Some(store) = store {

@@ -235,7 +235,7 @@ fn an_instance_that_does_not_come_up_ends_it_and_the_others_are_spared() {
     assert_eq!((rollout.phase.clone(), cluster.restarted.len()), (RolloutPhase::Stopped, 1));
     assert!(rollout.message.as_ref().expect("a message").contains("shop-2 did not come up"), "{rollout:?}");
     assert_eq!(rollout.refused["/image"], "bad");
-    assert_eq!(rollout.worked, find_rolled_fields(&self::cluster(&format!("{{{SPEC}}}")).spec));
+    assert_eq!(rollout.worked, find_rolled_fields(&self::cluster(&format!("{{{SPEC}}}"))));
 
     // The earlier spec is in force again; the pod that never ran is made anew from it. Another change changes nothing about that.
     (cluster.spec, cluster.is_put_back) = (format!("{{{SPEC}}}"), true);

@@ -14,7 +14,10 @@ use super::{
     parameters::{name_altered, name_refused},
     volumes::name_deletion,
 };
-use crate::controllers::postgres_cluster::observe::outdated::{Outdated, find_outdated};
+use crate::controllers::postgres_cluster::{
+    observe::outdated::{Outdated, find_outdated},
+    status::extensions::explain_kept,
+};
 
 /// Whether all run with the spec as it is now; where not, what comes of it.
 pub(super) fn instances_current(input: &StatusInput<'_>) -> Draft {
@@ -34,6 +37,7 @@ pub(super) fn instances_current(input: &StatusInput<'_>) -> Draft {
     let restart = restart.or_else(|| Some((Reason::UpdatePending, upgrade?)));
     let restart = restart.or_else(|| Some((Reason::UpgradeOpen, name_kept(input)?)));
     let restart = restart.or_else(|| Some((Reason::ImageKept, input.cluster.image_kept.clone()?)));
+    let restart = restart.or_else(|| Some((Reason::ExtensionInUse, explain_kept(input)?)));
     let (refused, altered) = (name_refused(input), name_altered(input));
     let volumes = input.applied.volumes.as_ref();
     let reason = match (refused.is_empty(), volumes, &restart, &altered) {

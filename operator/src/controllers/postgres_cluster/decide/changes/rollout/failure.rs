@@ -13,7 +13,15 @@ const OUTAGE_PATIENCE_MS: u64 = 60_000;
 const REPEATED_PATIENCE_MS: u64 = 3_000;
 
 /// Fields of the spec that the scheduler does not look at.
-const UNSCHEDULED: [&str; 6] = ["/image", "/version", "/env", "/files", "/postgresql/parameters", "/imagePullSecrets"];
+const UNSCHEDULED: [&str; 7] = [
+    "/image",
+    "/version",
+    "/env",
+    "/files",
+    "/postgresql/parameters",
+    "/postgresql/extensionImages",
+    "/imagePullSecrets",
+];
 
 impl Round<'_> {
     /// An instance that has the change and does not get anywhere, while no other one runs with it: then the change is at fault.
