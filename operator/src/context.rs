@@ -3,6 +3,7 @@
 
 pub mod migrations;
 pub mod roles;
+pub mod scripts;
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,7 @@ use jiff::SignedDuration;
 use k8s_openapi::NamespaceResourceScope;
 use kube::{Api, Client, Resource};
 
-use self::{migrations::MigrationBook, roles::RolesBook};
+use self::{migrations::MigrationBook, roles::RolesBook, scripts::ScriptsBook};
 use crate::{
     clock::{Clock, Now},
     kubernetes::{agent_client::AgentClients, cache::Stores, events::Recorder, refusals::Refusals, scope::Scope},
@@ -43,6 +44,8 @@ pub struct Context {
     pub refusals: Refusals,
     /// What came of declared roles.
     pub roles: RolesBook,
+    /// What came of declared scripts.
+    pub scripts: ScriptsBook,
     /// What `spec.migration` has come to.
     pub migrations: MigrationBook,
 }

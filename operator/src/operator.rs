@@ -26,7 +26,8 @@ use tokio::{
 
 use crate::{
     clock::Clock,
-    context::{ArchiveLooks, Context, migrations::MigrationBook, roles::RolesBook},
+    context::{ArchiveLooks, Context, migrations::MigrationBook, roles::RolesBook, scripts::ScriptsBook},
+    controllers::scripts,
     controllers::{backup, backup_schedule, job::finished, migration, missing_backup, postgres_cluster, roles},
     kubernetes::{
         agent_client::AgentClients,
@@ -154,6 +155,7 @@ fn start_contexts(
                 archive_looks: ArchiveLooks::default(),
                 refusals: Refusals::default(),
                 roles: RolesBook::default(),
+                scripts: ScriptsBook::default(),
                 migrations: MigrationBook::default(),
             };
             (Arc::new(context), watches)
@@ -174,6 +176,7 @@ async fn run_controllers(context: Arc<Context>, stop: watch::Receiver<bool>) {
             missing_backup::run(Arc::clone(&context), shutdown()),
             finished::run(Arc::clone(&context), shutdown()),
             roles::run(Arc::clone(&context), shutdown()),
+            scripts::run(Arc::clone(&context), shutdown()),
             migration::run(Arc::clone(&context), shutdown()),
         )
     };

@@ -146,6 +146,8 @@ reasons! {
         r"set the password again with `\password NAME` in psql, or allow `md5` in `spec.postgresql.pgHba`";
     RoleRefused | RoleSecretMissing | RoleConflict | DropBlocked => NeedsYou, "a role differs from its declaration",
         "remove the obstacle or the duplicate that the message names: `kubectl describe pgc,pgr`";
+    ScriptFailed => NeedsYou, "a script of `spec.scripts` has failed, and the scripts after it wait",
+        "correct the line that the message names; nothing of the script was kept, and it runs again when its text changes";
     ClusterMissing | ClusterNotFound | ClusterDeleted => NeedsYou, "the cluster that this object refers to does not exist",
         "compare `spec.clusterRef` with the names of the clusters: `kubectl get pgc`";
     AppSecretIncomplete | CertificateUnusable => NeedsYou, "a Secret can't be used", "`kubectl edit secret NAME`";
@@ -211,7 +213,7 @@ reasons! {
     // Words of many objects.
     NoRegister | NoPrimaryYet | RolesPending | Routing | PoolerStarting | ChangingVoters | ScalingDown | Hibernating | Waking | VolumesGoing | Updating | Checking
         | Stopping | Starting | Initializing => Passing, "pgherd is working on it", "wait, and watch it: `kubectl pgherd status CLUSTER -w`";
-    Bootstrapping | Restoring | Upgrading | Cloning | Rewinding | Copying | Running => Lengthy,
+    Bootstrapping | Restoring | Upgrading | Cloning | Rewinding | Copying | Running | ScriptsPending | ScriptsPostponed => Lengthy,
         "pgherd is working on it, which takes long with much data", "wait, and watch it: `kubectl pgherd status CLUSTER -w`";
     Pending | Waiting | Stopped | Withdrawn | Cancelled | Ignored => Notice, "the work has not begun, or has ended early",
         "read the message: `kubectl describe pgc CLUSTER`";

@@ -22,6 +22,8 @@ pub const RECOVERY_SKIPPED: &str = "RecoverySkipped";
 pub const ACCESSIBLE: &str = "Accessible";
 /// The roles and databases of `spec.roles` are as it says. Only there where there are any.
 pub const ROLES_CURRENT: &str = "RolesCurrent";
+/// The scripts of `spec.scripts` have run. Only there if the spec has any.
+pub const SCRIPTS_CURRENT: &str = "ScriptsCurrent";
 /// Every instance's disk and PostgreSQL respond in time. Only there while it is False.
 pub const RESPONSIVE: &str = "Responsive";
 /// No instance's volume is nearly full. Only there while it is False.

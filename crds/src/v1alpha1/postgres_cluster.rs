@@ -9,6 +9,7 @@ mod phases;
 mod pods;
 mod pooler;
 mod postgresql;
+mod scripts;
 mod services;
 mod status;
 mod updates;
@@ -32,6 +33,7 @@ pub use self::{
     pods::{EnvVariable, InheritedMetadata, MountedFiles, ServiceAccounts},
     pooler::{PoolMode, Pooler},
     postgresql::{ExtensionImage, HbaMethod, HbaRule, Postgresql, Tls, TlsMode},
+    scripts::{Script, ScriptRun},
     services::{ServiceTemplate, ServiceType, Services, TrafficPolicy},
     status::{
         ArchiveFailure, ChangesStatus, DivergentStatus, EarlierFailover, EffectiveValues, ElectionStatus,
@@ -118,6 +120,10 @@ pub struct PostgresClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 200), extend("x-kubernetes-list-type" = "map"), extend("x-kubernetes-list-map-keys" = ["name"]))]
     pub roles: Option<Vec<ClusterRole>>,
+    /// SQL scripts. They run in this order, after the roles, databases and extensions have been created.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 50), extend("x-kubernetes-list-type" = "map"), extend("x-kubernetes-list-map-keys" = ["name"]))]
+    pub scripts: Option<Vec<Script>>,
     /// Encryption of connections, and certificates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<Tls>,

@@ -19,7 +19,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     archive::state::Archive, clock::Boottime, identity::Identity, inquiry::Inquiry, layout::Layout,
-    lease::holding::Lease, server::Server, status_board::Board, volume::has_room_for_another,
+    lease::holding::Lease, scripts::ScriptRunner, server::Server, status_board::Board, volume::has_room_for_another,
 };
 
 /// See the module.
@@ -34,6 +34,8 @@ pub struct Agent {
     pub archive: Archive,
     /// Whether the data can be brought to another major version.
     pub upgrade_check: Arc<Inquiry<UpgradeQuestion, UpgradeAnswer>>,
+    /// The scripts of `spec.scripts` that are running.
+    pub scripts: ScriptRunner,
     /// The term in which an upgrade failed, and why.
     pub upgrade_failure: tokio::sync::Mutex<Option<(Term, String)>>,
     /// Held while databases move between this and another server.
@@ -73,6 +75,7 @@ impl Agent {
             server,
             archive: Archive::default(),
             upgrade_check: Arc::default(),
+            scripts: ScriptRunner::default(),
             upgrade_failure: tokio::sync::Mutex::default(),
             migrating: tokio::sync::Mutex::new(()),
             wake: Notify::new(),

@@ -37,6 +37,8 @@ pub struct Layout {
     pub app: PathBuf,
     /// The files of extension images. The folder exists only if the cluster has any.
     pub extensions: PathBuf,
+    /// The scripts that run in a copy before it admits clients.
+    pub copy_scripts: PathBuf,
     /// The file that names the operating system user.
     pub passwd: PathBuf,
     /// PostgreSQL's port, on TCP and in the socket's name.
@@ -65,6 +67,7 @@ impl Layout {
             tls_source: paths::TLS.into(),
             app: paths::APP.into(),
             extensions: paths::EXTENSIONS.into(),
+            copy_scripts: paths::COPY_SCRIPTS.into(),
             passwd: "/etc/passwd".into(),
             postgres_port: 5432,
             api_port: AGENT_PORT,

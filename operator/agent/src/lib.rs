@@ -33,6 +33,7 @@ pub mod postgres;
 pub mod retries;
 pub mod run;
 pub mod sampling;
+pub mod scripts;
 pub mod server;
 pub mod settings;
 pub mod slowness;

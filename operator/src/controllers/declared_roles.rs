@@ -52,6 +52,14 @@ pub fn find_app_secret(cluster: &str, spec: &PostgresClusterSpec) -> Option<Stri
     }
 }
 
+/// The database of the cluster's application: the first one that a role owns, else `app`.
+#[must_use]
+pub fn find_app_database(spec: &PostgresClusterSpec) -> &str {
+    let mut databases = spec.roles.iter().flatten().flat_map(|role| role.definition.databases.iter().flatten());
+    let owned = databases.find(|database| database.access.unwrap_or_default() == DatabaseAccess::Owner);
+    owned.map_or(APP, |database| &database.name)
+}
+
 /// The roles of `spec.roles` whose passwords something else rotates.
 #[must_use]
 pub fn find_external_passwords(spec: &PostgresClusterSpec) -> Vec<String> {

@@ -12,3 +12,4 @@ pub mod migration;
 pub mod missing_backup;
 pub mod postgres_cluster;
 pub mod roles;
+pub mod scripts;

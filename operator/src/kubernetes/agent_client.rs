@@ -19,7 +19,8 @@ use pgherd_agent::api::client::{Connection, describe_refusal, read_answer};
 use pgherd_core::{
     agent_api::{
         AGENT_PORT, ArchiveBarrier, BackupCheck, HEARTBEAT, InstanceStatus, MigrationReport, MigrationRequest,
-        RestoreAnswer, RestoreQuestion, SealReport, SealRequest, UpgradeAnswer, UpgradeQuestion, WalSpan,
+        RestoreAnswer, RestoreQuestion, ScriptsReport, ScriptsRequest, SealReport, SealRequest, UpgradeAnswer,
+        UpgradeQuestion, WalSpan,
     },
     postgres::roles::{RolesReport, RolesRequest},
 };
@@ -31,6 +32,7 @@ use tokio::{sync::Mutex, time::timeout};
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 const SEAL_TIMEOUT: Duration = Duration::from_secs(12);
+const SCRIPTS_TIMEOUT: Duration = Duration::from_secs(15);
 const REBUILD_TIMEOUT: Duration = Duration::from_secs(15);
 const ROLES_TIMEOUT: Duration = Duration::from_secs(300);
 const MIGRATION_TIMEOUT: Duration = Duration::from_secs(600);
@@ -276,6 +278,15 @@ impl AgentClient {
     ) -> Result<UpgradeAnswer, AgentCallError> {
         let body = render_body(agent, question)?;
         self.call(agent, Method::POST, "/v1/upgrade-check", body, STATUS_TIMEOUT).await
+    }
+
+    /// `POST /v1/scripts`: how far the primary is with these scripts. It starts them unless they are running.
+    pub async fn run_scripts(
+        &self,
+        agent: &AgentAddress,
+        request: &ScriptsRequest,
+    ) -> Result<ScriptsReport, AgentCallError> {
+        self.call(agent, Method::POST, "/v1/scripts", render_body(agent, request)?, SCRIPTS_TIMEOUT).await
     }
 
     /// `POST /v1/roles`, within five minutes: databases are copied, and extensions run their scripts.

@@ -145,6 +145,7 @@ impl Operator {
                 archive_looks: ArchiveLooks::default(),
                 refusals: Refusals::default(),
                 roles: pgherd::context::roles::RolesBook::default(),
+                scripts: pgherd::context::scripts::ScriptsBook::default(),
                 migrations: pgherd::context::migrations::MigrationBook::default(),
             });
             context.stores.wait_until_ready().await;

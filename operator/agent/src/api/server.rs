@@ -12,7 +12,7 @@ use std::{
 use axum::{
     Json, Router,
     body::Body,
-    extract::{Extension, State},
+    extract::{DefaultBodyLimit, Extension, State},
     http::StatusCode,
     response::{IntoResponse, Response},
     routing::{get, post},
@@ -25,9 +25,9 @@ use hyper_util::{
 use nix::sys::socket::{setsockopt, sockopt};
 use pgherd_core::{
     agent_api::{
-        AgentError, ArchiveBarrier, BackupCheck, HEARTBEAT, InstanceStatus, MigrationReport, MigrationRequest,
-        OPERATOR_CN, PromiseRequest, REPLICATION_ROLE, RestoreAnswer, RestoreQuestion, SealRequest, UpgradeAnswer,
-        UpgradeQuestion,
+        AgentError, ArchiveBarrier, BackupCheck, HEARTBEAT, InstanceStatus, MAX_SCRIPT_BYTES, MigrationReport,
+        MigrationRequest, OPERATOR_CN, PromiseRequest, REPLICATION_ROLE, RestoreAnswer, RestoreQuestion, ScriptsReport,
+        ScriptsRequest, SealRequest, UpgradeAnswer, UpgradeQuestion,
     },
     backup::local::{LOCAL_BACKUP_PATH, LocalBackupRequest},
     cluster::failsafe::PeerPromise,
@@ -55,6 +55,7 @@ use crate::{
     causes::describe_chain,
     failsafe::{book::PromiseError, give::give_promise},
     migration::{MigrationError, migrate},
+    scripts,
     steps::{
         rebuild::{RebuildError, rebuild},
         seal::{SealError, seal},
@@ -154,6 +155,8 @@ pub fn build_router(agent: Arc<Agent>, client: String) -> Router {
         .route("/v1/migration", post(post_migration))
         .route("/v1/wake", post(post_wake))
         .route("/v1/roles", post(post_roles))
+        // JSON needs up to six bytes for a character.
+        .route("/v1/scripts", post(post_scripts).layer(DefaultBodyLimit::max(6 * MAX_SCRIPT_BYTES)))
         .route(LOCAL_BACKUP_PATH, post(post_backup))
         .layer(Extension(ClientName(client)))
         .with_state(agent)
@@ -281,6 +284,15 @@ async fn post_upgrade_check(
 ) -> Result<Json<UpgradeAnswer>, Refusal> {
     check_operator(&client)?;
     Ok(Json(upgrade::answer(&agent, question).await))
+}
+
+async fn post_scripts(
+    State(agent): State<Arc<Agent>>,
+    Extension(client): Extension<ClientName>,
+    Json(request): Json<ScriptsRequest>,
+) -> Result<Json<ScriptsReport>, Refusal> {
+    check_operator(&client)?;
+    Ok(Json(scripts::answer(&agent, request).await))
 }
 
 async fn post_migration(

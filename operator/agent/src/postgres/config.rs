@@ -14,7 +14,7 @@ use pgherd_core::{
     postgres::{
         conf::{ConfInput, StandbyConf, render_conf},
         conf_file::merge_conf,
-        hba::{render_closed_hba, render_hba, render_ident},
+        hba::{render_closed_hba, render_hba, render_ident, render_ident_line},
         logical_slots::select_standby_slots,
         timeline::TimelineId,
         wal_size::parse_segment_bytes,
@@ -202,6 +202,14 @@ pub fn apply_config(layout: &Layout, config: &InstanceConfig, role: &Role, pod: 
         &render_ident(&observe_os_user(&layout.passwd), observe_major(&layout.pgdata)),
     )?;
     Ok(changed)
+}
+
+/// Lets the agent log in as `role` until the next [`apply_config`]. True if the server has to reload for that.
+pub fn admit_local_role(layout: &Layout, role: &str) -> Result<bool, ConfigError> {
+    let (os_user, major) = (observe_os_user(&layout.passwd), observe_major(&layout.pgdata));
+    let Some(line) = render_ident_line(&os_user, major, role) else { return Ok(false) };
+    write_if_changed(&layout.pgdata.join("pg_ident.conf"), &(render_ident(&os_user, major) + &line))?;
+    Ok(true)
 }
 
 fn admits_clients(role: &Role) -> bool {

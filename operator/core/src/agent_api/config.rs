@@ -159,6 +159,9 @@ pub struct InstanceConfig {
     /// Extension images that the spec no longer has. The primary says whether a database still uses them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leaving_extension_images: Vec<String>,
+    /// The scripts that run in a copy before it admits clients. Their texts are in [`super::paths::COPY_SCRIPTS`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub copy_scripts: Vec<super::ScriptPlan>,
     /// Clients don't read from a replica whose lag is above this many milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_replica_lag_ms: Option<u64>,
@@ -212,6 +215,7 @@ impl InstanceConfig {
             has_client_ca: false,
             external_passwords: Vec::new(),
             leaving_extension_images: Vec::new(),
+            copy_scripts: Vec::new(),
             max_replica_lag_ms: None,
             size: InstanceSize::default(),
             bootstrap,

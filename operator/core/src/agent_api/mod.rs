@@ -11,6 +11,7 @@ pub mod paths;
 mod pooler;
 mod promise;
 mod restore;
+mod scripts;
 mod slowness;
 mod status;
 mod upgrade;
@@ -30,6 +31,7 @@ pub use monitoring::{METRICS_ROLE, MonitoringConfig, QueriesText};
 pub use pooler::{POOLER_ROLE, PoolerConfig, PoolerPeers};
 pub use promise::{Promise, PromiseRequest, SealReport, SealRequest};
 pub use restore::{RestoreAnswer, RestoreQuestion};
+pub use scripts::{MAX_SCRIPT_BYTES, Script, ScriptPlan, ScriptRepeat, ScriptsReport, ScriptsRequest};
 pub use slowness::{SlowPart, Slowness};
 pub use status::{
     AppliedQuorum, CopyProgress, DivergentTail, InstanceStatus, Phase, PlainRefusals, Receiver, SourceReport, Standby,

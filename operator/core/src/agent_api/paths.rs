@@ -29,6 +29,8 @@ pub const APP: &str = "/etc/pgherd/app";
 pub const EXTENSIONS: &str = "/extensions";
 /// Has a folder for each entry of `spec.files`.
 pub const FILES: &str = "/etc/pgherd/files";
+/// While a copy is made, this has a folder for each script with `run: EachCopy`. The only file in that folder is the script.
+pub const COPY_SCRIPTS: &str = "/etc/pgherd/copy-scripts";
 /// Object store credentials: `accessKeyId`, `secretAccessKey`, optionally `sessionToken`.
 pub const STORE: &str = "/etc/pgherd/object-store";
 /// CA bundle of the object store: `ca.crt`.

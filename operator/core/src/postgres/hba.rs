@@ -127,6 +127,13 @@ pub fn render_ident(os_user: &str, version: u32) -> String {
     text
 }
 
+/// The line that pg_ident.conf needs in addition, so that the agent can log in as `role`. None where it can be any role.
+#[must_use]
+pub fn render_ident_line(os_user: &str, version: u32, role: &str) -> Option<String> {
+    (version < KNOWS_EXPRESSIONS)
+        .then(|| format!("{IDENT_MAP} {} {}\n", quote_hba_field(os_user), quote_hba_field(role)))
+}
+
 /// A pg_hba.conf entry that is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("postgresql.pgHba[{index}].{field}: {why}; {fix}")]

@@ -18,6 +18,7 @@ pub mod quote;
 pub mod roles;
 pub mod source;
 pub mod standby_minimums;
+pub mod statements;
 pub mod time;
 pub mod timeline;
 pub mod version;

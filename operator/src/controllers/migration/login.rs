@@ -53,11 +53,7 @@ pub(super) async fn make_login(
 /// Drops the login unless a migration needs it, and says when to look again.
 pub(super) async fn take_back(context: &Context, cluster: &PostgresCluster) -> Result<Action, MigrationRoundError> {
     let again = Ok(Action::requeue(LOOK_AGAIN));
-    let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
-    let targets = context.migrations.targets(&namespace, || context.stores.clusters.all());
-    let others = targets.iter().filter_map(|target| context.stores.clusters.get(&namespace, target));
-    let parts = others.map(|other| find_part(&name, &other, &context.migrations.status(&other).unwrap_or_default()));
-    let part = parts.max().unwrap_or(Part::None);
+    let part = find_greatest_part(context, cluster);
     let is_declared = cluster.spec.roles.iter().flatten().any(|role| role.name == MIGRATION_ROLE);
     if part == Part::Running || is_declared || cluster.spec.suspend == Some(true) {
         return again;
@@ -83,6 +79,20 @@ pub(super) async fn take_back(context: &Context, cluster: &PostgresCluster) -> R
             .await;
     }
     again
+}
+
+/// Whether databases are moving to this cluster or away from it.
+pub fn takes_part_in_migration(context: &Context, cluster: &PostgresCluster) -> bool {
+    context.migrations.note_target(cluster);
+    find_greatest_part(context, cluster) == Part::Running
+}
+
+fn find_greatest_part(context: &Context, cluster: &PostgresCluster) -> Part {
+    let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
+    let targets = context.migrations.targets(&namespace, || context.stores.clusters.all());
+    let others = targets.iter().filter_map(|target| context.stores.clusters.get(&namespace, target));
+    let parts = others.map(|other| find_part(&name, &other, &context.migrations.status(&other).unwrap_or_default()));
+    parts.max().unwrap_or(Part::None)
 }
 
 /// The part that the cluster `name` has in the migration of `cluster`, which may be itself.

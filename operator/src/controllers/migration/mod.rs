@@ -21,6 +21,7 @@ use pgherd_crds::{
     },
 };
 
+pub use self::login::takes_part_in_migration;
 use self::{
     access::{Accesses, find_access},
     login::take_back,

@@ -44,7 +44,7 @@ impl MissingMemory {
 
 async fn find_missing(client: &Client, cluster: &PostgresCluster) -> Result<Vec<Problem>, kube::Error> {
     let namespace = cluster.namespace().unwrap_or_default();
-    let checks = list_sources(&cluster.spec).into_iter().map(|source| check_source(client, &namespace, source));
+    let checks = list_sources(cluster).into_iter().map(|source| check_source(client, &namespace, source));
     let mut problems: Vec<Problem> = try_join_all(checks).await?.into_iter().flatten().collect();
     if let Some(name) = cluster.spec.service_account.as_ref().and_then(|account| account.name.as_ref())
         && Api::<ServiceAccount>::namespaced(client.clone(), &namespace).get_opt(name).await?.is_none()

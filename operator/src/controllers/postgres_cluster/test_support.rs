@@ -113,6 +113,7 @@ pub(crate) fn context(client: &Client) -> Context {
         archive_looks: ArchiveLooks::default(),
         refusals: Default::default(),
         roles: Default::default(),
+        scripts: Default::default(),
         migrations: Default::default(),
     }
 }

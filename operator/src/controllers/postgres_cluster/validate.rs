@@ -16,6 +16,7 @@ mod references;
 mod restore;
 pub mod rolled;
 mod rules;
+pub mod scripts;
 pub mod sources;
 pub mod store;
 #[cfg(test)]
@@ -136,6 +137,7 @@ pub fn validate_cluster(
         external_passwords: find_external_passwords(spec),
         has_own_roles: has_owner(spec),
         roles: spec.roles.clone().unwrap_or_default(),
+        scripts: scripts::validate_scripts(spec, &mut problems),
         initdb: initdb::validate_initdb(spec, &mut problems),
         monitoring: monitoring::validate_monitoring(spec, &mut problems),
         pods: pods::validate_pods(spec, &mut problems),

@@ -16,6 +16,7 @@ use crate::{
         process::{ProcessState, StopMode},
         sql::{SUPERUSER, SqlError},
     },
+    scripts::copy::run_copy_scripts,
     steps::subscriptions::disable_subscriptions,
 };
 
@@ -51,7 +52,9 @@ pub(super) async fn run_recovery(agent: &Agent, role: Role, is_copy: bool) -> Re
         await_end(agent).await?;
     }
     let recovered = look_after(agent, &source, is_copy).await;
+    let scripts = if is_copy && recovered.is_ok() { run_copy_scripts(agent).await } else { Ok(()) };
     agent.server.postgres.stop(StopMode::Fast, Duration::from_secs(60)).await;
+    scripts?;
     Ok(recovered?)
 }
 

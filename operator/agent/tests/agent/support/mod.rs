@@ -200,6 +200,7 @@ impl Cluster {
             tls_source: self.root.path().join("certificates"),
             app: self.root.path().join("app"),
             extensions: home.join("extensions"),
+            copy_scripts: home.join("copy-scripts"),
             passwd: "/etc/passwd".into(),
             postgres_port: self.ports[pod].0,
             api_port: self.ports[pod].1,

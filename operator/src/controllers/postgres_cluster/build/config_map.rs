@@ -29,6 +29,12 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
         has_pooler: cluster.pooler.is_some(),
         external_passwords: cluster.external_passwords.clone(),
         leaving_extension_images: cluster.extensions.leaving.clone(),
+        copy_scripts: cluster
+            .scripts
+            .iter()
+            .filter(|script| script.is_for_copies())
+            .map(|script| script.plan.clone())
+            .collect(),
         max_replica_lag_ms: cluster.max_replica_lag_ms(),
         size: cluster.instance_size(),
         initdb: cluster.initdb.clone(),

@@ -123,7 +123,7 @@ impl Round<'_> {
         // Executing may have taken seconds.
         let now = context.clock.now();
         memory.availability.observe(cluster.instances, &observed, now);
-        let roles = context.roles.verdict(&cluster.uid);
+        let (roles, scripts) = (context.roles.verdict(&cluster.uid), context.scripts.verdict(&cluster.uid));
         let input = StatusInput {
             cluster,
             observed: &observed,
@@ -131,6 +131,7 @@ impl Round<'_> {
             executed: executed.as_ref().ok().and_then(Option::as_ref),
             applied: &applied,
             roles: roles.as_ref(),
+            scripts: scripts.as_ref(),
             memory: &memory.decide,
             availability: &memory.availability,
             secrets: &memory.secrets.report,

@@ -14,6 +14,7 @@ mod ready;
 mod replicas;
 mod resources;
 mod roles;
+mod scripts;
 mod slowness;
 mod stalled;
 mod volumes;
@@ -46,6 +47,7 @@ use self::{
     replicas::{find_ignored_limit, replicas_ready},
     resources::resources_requested,
     roles::{find_pending, roles_current},
+    scripts::{find_unrun, scripts_current},
     slowness::responsive,
     stalled::find_stall,
     volumes::volumes_have_room,
@@ -81,12 +83,14 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     let stalled = find_stall(input);
     let blocked = failover_blocked(input);
     let roles = roles_current(input);
+    let scripts = scripts_current(input);
     let pooler = pooler_available(input);
     let parts = Parts { stalled: stalled.as_ref(), blocked: &blocked, primary: &primary, replicas: &replicas };
     let unready = match input.cluster.instances {
         0 => stalled.clone().or_else(|| find_unended(input)),
         _ => find_unready(input, &parts)
             .or_else(|| find_pending(input, roles.as_ref()))
+            .or_else(|| find_unrun(input, scripts.as_ref()))
             .or_else(|| find_awaited(input, pooler.as_ref()))
             .or_else(|| find_unrouted(input)),
     };
@@ -127,6 +131,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     all.extend(of_problems(MONITORED, &input.applied.monitoring));
     all.extend(pooler);
     all.extend(roles);
+    all.extend(scripts);
     all.extend(schedules_healthy(input));
     all.extend(resources_requested(input));
     all

@@ -22,7 +22,7 @@ use pgherd_crds::{
 use super::availability::Availability;
 use crate::{
     clock::Now,
-    context::roles::SpecVerdict,
+    context::{roles::SpecVerdict, scripts::ScriptsVerdict},
     controllers::postgres_cluster::{
         apply::Applied,
         decide::{Action, Memory, Plan},
@@ -51,6 +51,8 @@ pub struct StatusInput<'a> {
     pub applied: &'a Applied,
     /// What came of `spec.roles`, where that is known.
     pub roles: Option<&'a SpecVerdict>,
+    /// What came of `spec.scripts`, where that is known.
+    pub scripts: Option<&'a ScriptsVerdict>,
     /// What the Secrets were like at the last look.
     pub secrets: &'a SecretsReport,
     /// Of failure detection and of the last failover.

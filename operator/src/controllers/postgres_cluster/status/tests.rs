@@ -7,6 +7,7 @@ mod outages;
 mod own_history;
 mod ready;
 mod roles;
+mod scripts;
 mod slowness;
 mod volumes;
 
@@ -21,7 +22,7 @@ use pgherd_crds::{
 };
 
 use super::*;
-use crate::context::roles::SpecVerdict;
+use crate::context::{roles::SpecVerdict, scripts::ScriptsVerdict};
 use crate::controllers::postgres_cluster::{
     apply::Applied,
     decide::{Blocked, Memory, Plan},
@@ -47,6 +48,7 @@ struct Round {
     memory: Memory,
     availability: Availability,
     roles: Option<SpecVerdict>,
+    scripts: Option<ScriptsVerdict>,
     secrets: SecretsReport,
 }
 
@@ -59,7 +61,18 @@ impl Round {
         let (plan, executed, applied) = (Plan::default(), Executed::default(), Applied::default());
         let availability = Availability::reachable("u0");
         let secrets = SecretsReport::default();
-        Self { cluster: validated(spec), observed, plan, executed, applied, memory, availability, roles: None, secrets }
+        Self {
+            cluster: validated(spec),
+            observed,
+            plan,
+            executed,
+            applied,
+            memory,
+            availability,
+            roles: None,
+            scripts: None,
+            secrets,
+        }
     }
 
     fn register(&mut self) -> &mut Register {
@@ -74,6 +87,7 @@ impl Round {
             executed: Some(&self.executed),
             applied: &self.applied,
             roles: self.roles.as_ref(),
+            scripts: self.scripts.as_ref(),
             secrets: &self.secrets,
             memory: &self.memory,
             availability: &self.availability,

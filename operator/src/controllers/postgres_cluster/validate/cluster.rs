@@ -22,7 +22,9 @@ use pgherd_crds::{
 };
 use serde_json::{Map, Value};
 
-use super::{ExtensionImages, PendingUpgrade, ValidatedMonitoring, ValidatedPooler, ValidatedUpdates};
+use super::{
+    ExtensionImages, PendingUpgrade, ValidatedMonitoring, ValidatedPooler, ValidatedUpdates, scripts::DeclaredScript,
+};
 use crate::pod::{extras::PodExtras, files::StoreSecrets};
 
 /// A cluster whose spec makes sense. Everything behind validation works on this alone.
@@ -92,6 +94,8 @@ pub struct ValidatedCluster {
     pub has_own_roles: bool,
     /// `spec.roles`.
     pub roles: Vec<ClusterRole>,
+    /// `spec.scripts`.
+    pub scripts: Vec<DeclaredScript>,
     /// The Secret that says how the application connects: that of the first role that owns a database.
     pub app_secret: Option<String>,
     /// How an empty data directory is made.

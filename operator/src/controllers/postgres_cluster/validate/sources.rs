@@ -2,11 +2,11 @@
 
 use k8s_openapi::api::core::v1::EnvVar;
 use pgherd_crds::{
-    PostgresClusterSpec,
+    PostgresCluster, PostgresClusterSpec,
     v1alpha1::{postgres_cluster::MountedFiles, shared::KeyReference},
 };
 
-use super::Problems;
+use super::{Problems, scripts::declare_scripts};
 use crate::pod::{
     extras::{key_variable, text_variable},
     files::ObjectName,
@@ -47,15 +47,21 @@ impl Source {
     }
 }
 
-/// All objects that the variables and files come from.
+/// All objects that the pods' variables and files come from. The scripts of a copy count until the copy has been made.
 #[must_use]
-pub fn list_sources(spec: &PostgresClusterSpec) -> Vec<Source> {
+pub fn list_sources(cluster: &PostgresCluster) -> Vec<Source> {
+    let spec = &cluster.spec;
+    let has_data = cluster.status.as_ref().is_some_and(|status| status.system_id.is_some());
+    let is_copied = !has_data && spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.recovery.is_some());
+    let scripts = declare_scripts(spec).into_iter().filter(|script| is_copied && script.is_for_copies());
+    let of_scripts = scripts.map(|script| Source { field: script.field, object: script.object, key: Some(script.key) });
     let of_env = spec.env.iter().flatten().enumerate().filter_map(|(index, variable)| {
         let field = format!("spec.env[{index}]");
         Source::of_key(&field, variable.secret_key_ref.as_ref(), variable.config_map_key_ref.as_ref())
     });
     let files = spec.files.iter().flatten().enumerate();
-    of_env.chain(files.filter_map(|(index, files)| Source::of_files(&format!("spec.files[{index}]"), files))).collect()
+    let of_files = files.filter_map(|(index, files)| Source::of_files(&format!("spec.files[{index}]"), files));
+    of_env.chain(of_files).chain(of_scripts).collect()
 }
 
 /// Checks a name that becomes part of the name of a volume or a container.

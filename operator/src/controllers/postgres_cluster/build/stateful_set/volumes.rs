@@ -19,6 +19,9 @@ const KEY_MODE: i32 = 0o640;
 /// The volumes with which a cluster is made from another one's data.
 const RECOVERY: [&str; 3] = [RECOVERY_STORE.credentials.0, RECOVERY_STORE.ca.0, RECOVERY_STORE.identity.0];
 
+/// The beginning of the name of a volume with a script that runs in a copy.
+const COPY_SCRIPT: &str = "copy-script-";
+
 /// All that the PostgreSQL container mounts. The StatefulSet adds the volumes of the claims.
 #[must_use]
 pub fn list_files(cluster: &ValidatedCluster) -> Files {
@@ -39,6 +42,10 @@ pub fn list_files(cluster: &ValidatedCluster) -> Files {
             files.add_store(mounts, store.secrets());
         }
     }
+    for script in cluster.scripts.iter().filter(|script| script.is_for_copies() && cluster.recovery_store.is_some()) {
+        let (name, folder) = (&script.plan.name, paths::COPY_SCRIPTS);
+        files.add_object(&format!("{COPY_SCRIPT}{name}"), &script.object, &[&script.key], &format!("{folder}/{name}"));
+    }
     files
 }
 
@@ -58,7 +65,8 @@ pub fn keep_recovery_volumes(mut built: PodSpec, live: Option<&PodSpec>) -> PodS
     };
     let Some(live) = live.filter(|live| images(live) == images(&built)) else { return built };
     let volumes = built.volumes.get_or_insert_default();
-    let is_lost = |name: &str| RECOVERY.contains(&name) && volumes.iter().all(|volume| volume.name != name);
+    let is_of_recovery = |name: &str| RECOVERY.contains(&name) || name.starts_with(COPY_SCRIPT);
+    let is_lost = |name: &str| is_of_recovery(name) && volumes.iter().all(|volume| volume.name != name);
     let lost: Vec<Volume> = live.volumes.iter().flatten().filter(|volume| is_lost(&volume.name)).cloned().collect();
     for container in &mut built.containers {
         let before = live.containers.iter().find(|before| before.name == container.name);

@@ -1,0 +1,71 @@
+//! `POST /v1/scripts`: the operator sends the scripts of `spec.scripts`, and the primary runs those that are due.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// All scripts of a cluster together have at most this many bytes, because the agent holds them in memory.
+pub const MAX_SCRIPT_BYTES: usize = 8 << 20;
+
+/// Where and when a script runs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ScriptPlan {
+    pub name: String,
+    pub database: String,
+    /// None stands for the owner of the database.
+    pub role: Option<String>,
+    pub repeat: ScriptRepeat,
+    /// It comes from a Secret, so no message may quote it.
+    pub is_secret: bool,
+}
+
+/// Whether a script runs if the database says that it has run before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ScriptRepeat {
+    Never,
+    IfChanged,
+    /// What the database says is about the cluster that it was copied from.
+    InEachCopy,
+}
+
+/// A script with its text.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Script {
+    pub plan: ScriptPlan,
+    pub text: String,
+}
+
+impl fmt::Debug for Script {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Script").field("plan", &self.plan).finish_non_exhaustive()
+    }
+}
+
+/// The scripts in their order. A request that differs from the one before stops the script that is running.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScriptsRequest {
+    pub scripts: Vec<Script>,
+}
+
+/// How far the primary is. The operator repeats its request for as long as the answer is `Running`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ScriptsReport {
+    Running {
+        name: String,
+    },
+    /// `outdated` names the scripts that run only once, and whose text has changed since they ran.
+    Done {
+        outdated: Vec<String>,
+    },
+    /// This script has changed nothing, and those after it were not tried.
+    Failed {
+        name: String,
+        why: String,
+    },
+    /// PostgreSQL stopped or did not answer, which says nothing about the script.
+    Interrupted {
+        why: String,
+    },
+}

@@ -1,0 +1,79 @@
+//! What has come of `spec.scripts`, for the clusters' status. Each database knows which scripts have run, so losing this costs only a question.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use crate::controllers::postgres_cluster::validate::scripts::DeclaredScript;
+
+/// How far the scripts of a cluster are. The texts are for people.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ScriptsState {
+    /// The primary has not answered yet.
+    Waiting(String),
+    Running(String),
+    /// They wait until a migration has ended, which can take weeks.
+    Postponed,
+    /// `outdated` names the scripts that run only once, and whose text has changed since they ran.
+    Done {
+        outdated: Vec<String>,
+    },
+    Failed(String),
+}
+
+/// It says nothing about other scripts, or about the data of another term.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ScriptsVerdict {
+    pub scripts: Vec<DeclaredScript>,
+    pub term: Option<u64>,
+    pub state: ScriptsState,
+}
+
+/// The last result of a primary.
+#[derive(Clone, Debug)]
+pub(crate) struct Answered {
+    /// Of the texts, the primary and its term.
+    pub(crate) digest: Vec<u8>,
+    pub(crate) state: ScriptsState,
+    pub(crate) at_ms: u64,
+    /// How often in a row these scripts have failed.
+    pub(crate) failures: u32,
+}
+
+/// By the cluster's UID.
+#[derive(Debug, Default)]
+pub struct ScriptsBook {
+    verdicts: Mutex<BTreeMap<String, ScriptsVerdict>>,
+    answers: Mutex<BTreeMap<String, Answered>>,
+}
+
+impl ScriptsBook {
+    #[must_use]
+    pub fn verdict(&self, uid: &str) -> Option<ScriptsVerdict> {
+        lock(&self.verdicts).get(uid).cloned()
+    }
+
+    /// True if that is new.
+    pub(crate) fn note(&self, uid: &str, verdict: ScriptsVerdict) -> bool {
+        lock(&self.verdicts).insert(uid.to_owned(), verdict.clone()) != Some(verdict)
+    }
+
+    /// The result of the very same request.
+    pub(crate) fn answered(&self, uid: &str, digest: &[u8]) -> Option<Answered> {
+        lock(&self.answers).get(uid).filter(|answered| answered.digest == digest).cloned()
+    }
+
+    pub(crate) fn note_answer(&self, uid: &str, answered: Answered) {
+        lock(&self.answers).insert(uid.to_owned(), answered);
+    }
+
+    pub(crate) fn forget(&self, uid: &str) {
+        lock(&self.verdicts).remove(uid);
+        lock(&self.answers).remove(uid);
+    }
+}
+
+fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,163 @@
+//! Has the primary run `spec.scripts`. This is apart from the clusters' own controller, so that a long script holds up no failover.
+
+mod texts;
+
+use std::{sync::Arc, time::Duration};
+
+use kube::{ResourceExt, runtime::controller::Action};
+use pgherd_core::agent_api::ScriptsReport;
+use pgherd_crds::PostgresCluster;
+use sha2::{Digest, Sha256};
+
+use self::texts::{Texts, read_texts};
+use super::{
+    control_loop::{ControlLoop, RoundError},
+    migration::takes_part_in_migration,
+    postgres_cluster::validate::scripts::{DeclaredScript, declare_scripts},
+    roles::keep::{find_primary, find_served_term},
+};
+use crate::{
+    context::{
+        Context,
+        roles::Verdict,
+        scripts::{Answered, ScriptsState, ScriptsVerdict},
+    },
+    kubernetes::{agent_client::AgentCallError, watched::Watched},
+    telemetry::error_chain,
+};
+
+const SCRIPTS: ControlLoop =
+    ControlLoop { name: "cluster-scripts", object: "cluster", concurrency: 8, retry_after: Duration::from_secs(3) };
+/// Secrets and ConfigMaps are not watched, and are read again this often.
+const LOOK_AGAIN: Duration = Duration::from_secs(10);
+const SOON: Duration = Duration::from_secs(1);
+/// A script that has failed is tried again after this many milliseconds, and then after twice as many each time.
+const FIRST_PAUSE_MS: u64 = 10_000;
+const LONGEST_PAUSE_MS: u64 = 600_000;
+
+/// A step that failed; it is tried again.
+#[derive(Debug, thiserror::Error)]
+enum ScriptsError {
+    #[error("failed to read a Secret or ConfigMap of spec.scripts")]
+    Read(#[from] kube::Error),
+    #[error("the instances run an older pgherd that does not know scripts: restart them")]
+    OldAgent,
+    #[error("failed to ask the primary")]
+    Agent(#[source] AgentCallError),
+    #[error("failed to render the request")]
+    Render(#[from] serde_json::Error),
+}
+
+impl RoundError for ScriptsError {
+    fn stage(&self) -> &'static str {
+        if matches!(self, Self::Read(_)) { "secrets" } else { "execute" }
+    }
+}
+
+pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
+    let clusters = context.stores.copies.control(context.api());
+    SCRIPTS.run(clusters, reconcile, context, shutdown).await;
+}
+
+async fn reconcile(cluster: Arc<Watched<PostgresCluster>>, context: Arc<Context>) -> Result<Action, ScriptsError> {
+    let Some(cluster) = cluster.whole() else { return Ok(Action::await_change()) };
+    let (uid, scripts) = (cluster.uid().unwrap_or_default(), declare_scripts(&cluster.spec));
+    // A script that was removed while it runs is stopped by a request without it.
+    let is_running = context.scripts.verdict(&uid).is_some_and(|known| matches!(known.state, ScriptsState::Running(_)));
+    if (scripts.is_empty() && !is_running) || cluster.metadata.deletion_timestamp.is_some() {
+        context.scripts.forget(&uid);
+        return Ok(Action::await_change());
+    }
+    if !context.leadership.holds() || cluster.spec.suspend == Some(true) || cluster.spec.instances == 0 {
+        return Ok(Action::requeue(LOOK_AGAIN));
+    }
+    let advanced = advance(&context, cluster, &scripts).await;
+    let state = advanced.as_ref().map_or_else(|error| ScriptsState::Waiting(error_chain(error)), Clone::clone);
+    let pause = if matches!(state, ScriptsState::Waiting(_) | ScriptsState::Running(_)) { SOON } else { LOOK_AGAIN };
+    if context.scripts.note(&uid, ScriptsVerdict { scripts, term: find_served_term(cluster), state }) {
+        context.stores.changes.tell(cluster.namespace().unwrap_or_default(), cluster.name_any());
+    }
+    advanced.map(|_| Action::requeue(pause))
+}
+
+async fn advance(
+    context: &Context,
+    cluster: &PostgresCluster,
+    scripts: &[DeclaredScript],
+) -> Result<ScriptsState, ScriptsError> {
+    let (uid, term) = (cluster.uid().unwrap_or_default(), find_served_term(cluster));
+    // A migration does not carry changes of the schema to the other side.
+    if takes_part_in_migration(context, cluster) {
+        return Ok(ScriptsState::Postponed);
+    }
+    let primary = find_primary(context, cluster).filter(|_| term.is_some());
+    let (Some((_, client)), Some((pod_uid, address))) = (context.agents.known(&uid), primary) else {
+        return Ok(ScriptsState::Waiting("the cluster has no primary at the moment".to_owned()));
+    };
+    if !are_roles_applied(context, cluster, term) {
+        return Ok(ScriptsState::Waiting("spec.roles is applied first".to_owned()));
+    }
+    let texts = read_texts(&context.client, &cluster.namespace().unwrap_or_default(), scripts).await?;
+    let digest = Sha256::digest(serde_json::to_vec(&(&texts.request, &texts.unreadable, pod_uid, term))?).to_vec();
+    let (now_ms, before) = (context.clock.now().monotonic_ms, context.scripts.answered(&uid, &digest));
+    if let Some(before) = before.as_ref().filter(|before| still_holds(before, now_ms)) {
+        return Ok(before.state.clone());
+    }
+    let report = client.run_scripts(&address, &texts.request).await.map_err(|error| match error {
+        AgentCallError::Refused { status: 404, .. } => ScriptsError::OldAgent,
+        error => ScriptsError::Agent(error),
+    })?;
+    let state = judge(report, texts, scripts);
+    let failures = before.map_or(0, |before| before.failures) + u32::from(matches!(state, ScriptsState::Failed(_)));
+    context.scripts.note_answer(&uid, Answered { digest, state: state.clone(), at_ms: now_ms, failures });
+    Ok(state)
+}
+
+fn are_roles_applied(context: &Context, cluster: &PostgresCluster, term: Option<u64>) -> bool {
+    let roles = cluster.spec.roles.as_deref().unwrap_or_default();
+    let found = context.roles.verdict(&cluster.uid().unwrap_or_default());
+    roles.is_empty()
+        || found.is_some_and(|found| {
+            found.roles == roles && found.term == term && matches!(found.verdict, Verdict::Done(_))
+        })
+}
+
+/// Whether the primary need not be asked again. A failure may have a passing cause, but each attempt takes the script's locks again.
+fn still_holds(answered: &Answered, now_ms: u64) -> bool {
+    let pause_ms = FIRST_PAUSE_MS.saturating_mul(2_u64.saturating_pow(answered.failures.saturating_sub(1)));
+    match answered.state {
+        ScriptsState::Done { .. } => true,
+        ScriptsState::Failed(_) => now_ms.saturating_sub(answered.at_ms) < pause_ms.min(LONGEST_PAUSE_MS),
+        ScriptsState::Waiting(_) | ScriptsState::Running(_) | ScriptsState::Postponed => false,
+    }
+}
+
+fn judge(report: ScriptsReport, texts: Texts, scripts: &[DeclaredScript]) -> ScriptsState {
+    let entry = |name: &str| {
+        let field =
+            scripts.iter().find(|script| script.plan.name == name).map_or("spec.scripts", |script| &script.field);
+        format!("{field} ({name})")
+    };
+    match report {
+        ScriptsReport::Running { name } => ScriptsState::Running(entry(&name)),
+        ScriptsReport::Interrupted { why } => ScriptsState::Waiting(why),
+        ScriptsReport::Failed { name, why } => ScriptsState::Failed(format!("{}: {why}", entry(&name))),
+        ScriptsReport::Done { outdated } => {
+            texts.unreadable.map_or(ScriptsState::Done { outdated }, ScriptsState::Failed)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_script_is_tried_again_after_pauses_that_grow_up_to_ten_minutes() {
+        for (failures, pause_ms) in [(1, 10_000), (2, 20_000), (6, 320_000), (7, 600_000), (900, 600_000)] {
+            let answered =
+                Answered { digest: Vec::new(), state: ScriptsState::Failed(String::new()), at_ms: 5, failures };
+            assert!(still_holds(&answered, pause_ms + 4) && !still_holds(&answered, pause_ms + 5), "{failures}");
+        }
+    }
+}

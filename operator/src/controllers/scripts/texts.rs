@@ -1,0 +1,54 @@
+//! Reads the texts of scripts from their Secrets and ConfigMaps.
+
+use kube::Client;
+use pgherd_core::{
+    agent_api::{MAX_SCRIPT_BYTES, Script, ScriptsRequest},
+    text_file::decode,
+};
+
+use crate::{
+    controllers::postgres_cluster::validate::scripts::DeclaredScript,
+    kubernetes::values::{Values, find_value, read_values},
+};
+
+/// The scripts up to the first one that can't be read.
+#[derive(Default)]
+pub(super) struct Texts {
+    pub(super) request: ScriptsRequest,
+    /// What is wrong with the next one, for the status.
+    pub(super) unreadable: Option<String>,
+}
+
+pub(super) async fn read_texts(
+    client: &Client,
+    namespace: &str,
+    declared: &[DeclaredScript],
+) -> Result<Texts, kube::Error> {
+    let (mut texts, mut room) = (Texts::default(), MAX_SCRIPT_BYTES);
+    for script in declared.iter().filter(|script| !script.is_for_copies()) {
+        let values = read_values(client, namespace, &script.object).await?;
+        match find_text(script, values.as_ref(), room) {
+            Ok(text) => {
+                room -= text.len();
+                texts.request.scripts.push(Script { plan: script.plan.clone(), text: text.to_owned() });
+            }
+            Err(why) => {
+                texts.unreadable = Some(format!("{} ({}): {why}", script.field, script.plan.name));
+                break;
+            }
+        }
+    }
+    Ok(texts)
+}
+
+fn find_text<'a>(script: &DeclaredScript, values: Option<&'a Values>, room: usize) -> Result<&'a str, String> {
+    let DeclaredScript { object, key, .. } = script;
+    let bytes = find_value(values, object, key).map_err(|missing| missing.to_string())?;
+    if bytes.len() > room {
+        let limit = MAX_SCRIPT_BYTES >> 20;
+        return Err(format!(
+            "the scripts together are larger than {limit} MiB: remove those that have run from the spec"
+        ));
+    }
+    decode(bytes).map_err(|error| format!("the key {key} of {object} can't be read, because {error}"))
+}
