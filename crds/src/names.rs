@@ -65,6 +65,8 @@ derived! {
     r_service => "-r";
     /// The poolers' Deployment, and all that belongs to it.
     pooler => "-pooler";
+    /// The Deployment of the replicas' poolers, and all that belongs to it.
+    replica_pooler => "-pooler-ro";
     /// ConfigMap with `instance.json`.
     config_map => "-config";
     /// Secret with the application's credentials.

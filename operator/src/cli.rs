@@ -56,6 +56,9 @@ pub enum Command {
     /// Runs PgBouncer in a pooler's pod and leads it to the primary.
     #[command(hide = true)]
     Pooler,
+    /// Reports the version of PgBouncer in a pooler's image.
+    #[command(hide = true)]
+    PoolerVersion,
     /// A container of the next major version, beside an instance that is to be upgraded.
     #[command(hide = true)]
     UpgradeHelper,
@@ -117,6 +120,7 @@ pub fn run(cli: Cli) -> Result<ExitCode, Box<dyn Error>> {
         }
         Command::ExtensionCheck => Ok(pgherd_agent::extensions::check::run()?),
         Command::Pooler => Ok(pgherd_agent::pooler::run()),
+        Command::PoolerVersion => Ok(pgherd_agent::pooler::version::run()),
         Command::UpgradeHelper => Ok(pgherd_agent::upgrade::helper::serve()?),
         Command::FormerProgram { folder, program, arguments } => {
             Ok(pgherd_agent::upgrade::former::call(&folder, &program, arguments)?)

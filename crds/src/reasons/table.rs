@@ -153,6 +153,8 @@ reasons! {
     AppSecretIncomplete | CertificateUnusable => NeedsYou, "a Secret can't be used", "`kubectl edit secret NAME`";
     UnusableCertificateAuthority => NeedsYou, "the cluster's certificate authority is damaged",
         "restore its Secret, or have pgherd create a new authority: `kubectl delete secret CLUSTER-ca CLUSTER-tls`";
+    PoolerVulnerable => Notice, "a pooler runs a PgBouncer in which a client can act as another role",
+        "set the pooler's `image` to one with PgBouncer 1.26.2 or later, or set its `mode` to `Session`";
     PoolerFailing => NeedsYou, "PgBouncer's pods don't become ready", "read their Events: `kubectl describe pod CLUSTER-pooler`";
     PoolerLoginFails => NeedsYou, "the poolers can't look up passwords, and restoring their role did not help",
         "remove the cause of PostgreSQL's error in the database `postgres`: `kubectl exec -it POD -c postgres -- psql`";

@@ -30,8 +30,10 @@ pub const RESPONSIVE: &str = "Responsive";
 pub const VOLUMES_HAVE_ROOM: &str = "VolumesHaveRoom";
 /// No volume claim of a running instance is being deleted. Only there while it is False.
 pub const VOLUMES_STAY: &str = "VolumesStay";
-/// PgBouncer takes connections. Only there with `spec.pooler`.
+/// PgBouncer takes connections. Only there with `spec.pooler` or `spec.replicaPooler`.
 pub const POOLER_AVAILABLE: &str = "PoolerAvailable";
+/// No pooler runs a PgBouncer with a known flaw that matters in its mode. A hint, and only there while it is False.
+pub const POOLER_SECURE: &str = "PoolerSecure";
 /// No part of the spec is left out or looks mistyped. Only there while it is False.
 pub const SPEC_FOLLOWED: &str = "SpecFollowed";
 /// The user's newest certificates are in use. Only there while it is False: the ones before them still serve.

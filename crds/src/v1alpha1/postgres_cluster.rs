@@ -131,9 +131,12 @@ pub struct PostgresClusterSpec {
     /// Kubernetes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub services: Option<Services>,
-    /// PgBouncer between clients and the primary. Default: none.
+    /// PgBouncer between clients and the primary, behind the Service `<cluster>-pooler`. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pooler: Option<Pooler>,
+    /// PgBouncer between readers and the replicas, behind the Service `<cluster>-pooler-ro`. Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replica_pooler: Option<Pooler>,
     /// Makes each instance serve PostgreSQL's metrics on port 9187. Default: off. The operator always serves its own
     /// metrics.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,4 +1,4 @@
-//! PgBouncer between clients and the primary.
+//! PgBouncer between clients and the instances.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::v1alpha1::shared::LocalReference;
 
-/// PgBouncer, behind the Service `<cluster>-pooler`. It leads to the primary, and has clients wait while there is none.
+/// A Deployment of PgBouncer.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!has(self.resetAfterTransaction) || (has(self.mode) && self.mode == 'Transaction')")

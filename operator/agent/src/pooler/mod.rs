@@ -1,11 +1,13 @@
 //! `pgherd pooler`: process 1 of a pooler's container. It runs PgBouncer and leads it to the primary, by what the register says. While nobody is
-//! primary, and while the role moves, clients wait instead of failing.
+//! primary, and while the role moves, clients wait instead of failing. The pooler of the replicas leads to their Service instead.
 
 pub mod console;
 mod peers;
 mod primary;
+mod replicas;
 pub(crate) mod reset;
 pub mod settings;
+pub mod version;
 
 use std::{
     fs, io,
@@ -22,7 +24,7 @@ use nix::{
     unistd::Pid,
 };
 use pgherd_core::{
-    agent_api::{PoolerConfig, PoolerPeers, paths},
+    agent_api::{PoolerConfig, PoolerPeers, PoolerTarget, paths},
     cluster::register::{Holder, Register},
 };
 use tokio::{
@@ -36,6 +38,7 @@ use self::{
     console::{await_console, await_long_clients, run_on_console},
     peers::{Relays, watch_peers},
     primary::Primary,
+    replicas::Promotions,
     settings::{Certificates, read_config, render_settings},
 };
 use crate::{
@@ -78,14 +81,16 @@ async fn serve() -> io::Result<ExitCode> {
     let pod = std::env::var("POD_NAME").map_err(|error| io::Error::other(format!("POD_NAME: {error}")))?;
     let (listed, mut peers) = watch::channel(PoolerPeers::default());
     let maps = kube::Api::namespaced(client.clone(), &config.namespace);
-    drop(tokio::spawn(watch_peers(maps, format!("{}-pooler", config.cluster), listed)));
+    let is_for_primary = config.target == PoolerTarget::Primary;
+    let own_map = format!("{}-pooler{}", config.cluster, if is_for_primary { "" } else { "-ro" });
+    drop(tokio::spawn(watch_peers(maps, own_map, listed)));
     let register = Arc::new(KubernetesRegister::new(client, &config.namespace, &config.cluster));
     let watched = Arc::clone(&register);
     drop(tokio::spawn(async move { watched.watch().await }));
     let folder = Path::new(paths::RUN).join("pooler");
     fs::create_dir_all(&folder)?;
     let mut end = pin!(await_end(signals, folder.clone()));
-    let mut relays = Relays::default();
+    let (mut relays, mut promotions) = (Relays::default(), Promotions::default());
     let mut pooler = Pooler { pod, folder, leads_to: None, written: None, child: None, pause: None };
     let (mut known, mut is_current) = (Register::default(), false);
     loop {
@@ -98,8 +103,13 @@ async fn serve() -> io::Result<ExitCode> {
                 Err(error) => tracing::warn!(error = %describe_chain(&error), "failed to read the register"),
             }
         }
-        pooler.follow(&known, &listed).await?;
-        let primary = find_leader(&known).and_then(|leader| leader.address).map(Primary::at);
+        if is_for_primary {
+            pooler.follow(&known, &listed).await?;
+        } else {
+            pooler.keep_settings(&format!("{}-ro", config.cluster), &listed).await?;
+            promotions.leave_promoted(&known, &pooler.folder).await;
+        }
+        let primary = find_leader(&known).filter(|_| is_for_primary).and_then(|leader| leader.address).map(Primary::at);
         let is_waiting = pooler.leads_to.is_none();
         tokio::select! {
             () = register.changed() => is_current = false,
@@ -161,11 +171,15 @@ impl Pooler {
             self.pause(false).await;
             return Ok(());
         }
+        self.keep_settings(&leader.pod, peers).await
+    }
+
+    /// Leads clients to `server`, with the settings and certificates that are mounted now.
+    async fn keep_settings(&mut self, server: &str, peers: &PoolerPeers) -> io::Result<()> {
         let config = read_config(Path::new(paths::POOLER_CONFIG))?;
-        let wanted =
-            (render_settings(&config, &leader.pod, &self.pod, peers, &self.folder), Certificates::read(&config)?);
-        if is_new || self.written.as_ref() != Some(&wanted) {
-            self.lead(&config, &leader.pod, wanted).await?;
+        let wanted = (render_settings(&config, server, &self.pod, peers, &self.folder), Certificates::read(&config)?);
+        if self.leads_to.as_deref() != Some(server) || self.written.as_ref() != Some(&wanted) {
+            self.lead(&config, server, wanted).await?;
         }
         Ok(())
     }
@@ -209,7 +223,10 @@ impl Pooler {
                 tracing::warn!(error = %describe_chain(&error), "failed to have clients go on");
             }
         }
-        tracing::info!(cluster = config.cluster, pod, "clients are led to the primary");
+        match config.target {
+            PoolerTarget::Primary => tracing::info!(cluster = config.cluster, pod, "clients are led to the primary"),
+            PoolerTarget::Replicas => tracing::info!(cluster = config.cluster, "clients are led to the replicas"),
+        }
         (self.leads_to, self.written) = (Some(pod.to_owned()), Some(wanted));
         Ok(())
     }

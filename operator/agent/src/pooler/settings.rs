@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use pgherd_core::agent_api::{POOLER_ROLE, POSTGRES_PORT, PoolerConfig, PoolerPeers, paths};
+use pgherd_core::agent_api::{POOLER_ROLE, POSTGRES_PORT, PoolerConfig, PoolerPeers, PoolerTarget, paths};
 
 use super::{peers::render_peers, reset::render_reset};
 use crate::{api::tls::write_private, postgres::roles::FIND_VERIFIER};
@@ -24,10 +24,19 @@ pub fn read_config(path: &Path) -> io::Result<PoolerConfig> {
     Ok(serde_json::from_str(&fs::read_to_string(path)?)?)
 }
 
-/// Renders `pgbouncer.ini` for the pooler `own_pod` of a cluster whose primary is `pod`. The operator has checked the user's settings.
+/// Renders `pgbouncer.ini` for the pooler `own_pod`. `server` is the primary's pod, or the Service of the replicas. The operator has checked the user's settings.
 #[must_use]
-pub fn render_settings(config: &PoolerConfig, pod: &str, own_pod: &str, peers: &PoolerPeers, folder: &Path) -> String {
-    let host = format!("{pod}.{}-pods.{}.svc", config.cluster, config.namespace);
+pub fn render_settings(
+    config: &PoolerConfig,
+    server: &str,
+    own_pod: &str,
+    peers: &PoolerPeers,
+    folder: &Path,
+) -> String {
+    let host = match config.target {
+        PoolerTarget::Primary => format!("{server}.{}-pods.{}.svc", config.cluster, config.namespace),
+        PoolerTarget::Replicas => format!("{server}.{}.svc", config.namespace),
+    };
     let file = |name: &str| folder.join(name).display().to_string();
     let own = [
         ("listen_addr", "*".to_owned()),
@@ -67,12 +76,14 @@ pub fn render_settings(config: &PoolerConfig, pod: &str, own_pod: &str, peers: &
         ("log_connections", "0"),
         ("log_disconnections", "0"),
     ];
+    // The Service chooses a replica only for a new connection. So a new replica gets work, and one that lags loses it.
+    let of_replicas = (config.target == PoolerTarget::Replicas).then_some(("server_lifetime", "60"));
     let peers = render_peers(peers, folder);
     let mut text = format!("[databases]\n* = host={host} port={POSTGRES_PORT}\n\n{peers}\n[pgbouncer]\n");
     for (name, value) in own {
         text.push_str(&format!("{name} = {value}\n"));
     }
-    for (name, value) in usual.iter().filter(|(name, _)| !config.parameters.contains_key(*name)) {
+    for (name, value) in usual.iter().chain(&of_replicas).filter(|(name, _)| !config.parameters.contains_key(*name)) {
         text.push_str(&format!("{name} = {value}\n"));
     }
     for (name, value) in config.parameters.iter().filter(|(name, _)| *name != PEER_ID) {
@@ -126,6 +137,7 @@ mod tests {
         let config = PoolerConfig {
             cluster: "shop".into(),
             namespace: "web".into(),
+            target: PoolerTarget::Primary,
             pool_mode: "transaction".into(),
             parameters: [("default_pool_size", "25"), ("max_client_conn", "5000"), ("peer_id", "1")]
                 .map(|(name, value)| (name.into(), value.into()))
@@ -141,6 +153,12 @@ mod tests {
         assert_eq!((values("max_client_conn"), values("default_pool_size"), values("dns_max_ttl")), (1, 1, 1));
         assert!(values("peer_id") == 1 && text.contains("peer_id = 98\n"), "{text}");
         assert!(text.contains("max_client_conn = 5000\n") && text.contains("client_tls_sslmode = require\n"));
+        let config = PoolerConfig { target: PoolerTarget::Replicas, ..config };
+        let text = render_settings(&config, "shop-ro", "a", &PoolerPeers::default(), Path::new("/run/x"));
+        assert!(
+            text.contains("* = host=shop-ro.web.svc port=5432\n") && text.contains("server_lifetime = 60\n"),
+            "{text}"
+        );
     }
 
     #[test]

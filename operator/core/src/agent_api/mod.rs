@@ -28,7 +28,7 @@ pub use health::{Health, Incident, NOTICEABLE_LAG_MS, ReplayObstacle, ReplicaLag
 pub use initdb::InitdbOptions;
 pub use migration::{MigrationGoal, MigrationPhase, MigrationReport, MigrationRequest, ServerAccess};
 pub use monitoring::{METRICS_ROLE, MonitoringConfig, QueriesText};
-pub use pooler::{POOLER_ROLE, PoolerConfig, PoolerPeers};
+pub use pooler::{POOLER_ROLE, PoolerConfig, PoolerPeers, PoolerTarget, lets_clients_change_roles};
 pub use promise::{Promise, PromiseRequest, SealReport, SealRequest};
 pub use restore::{RestoreAnswer, RestoreQuestion};
 pub use scripts::{MAX_SCRIPT_BYTES, Script, ScriptPlan, ScriptRepeat, ScriptsReport, ScriptsRequest};

@@ -7,6 +7,26 @@ use serde::{Deserialize, Serialize};
 /// Role and certificate common name by which a pooler looks up what clients' passwords are checked against.
 pub const POOLER_ROLE: &str = "pgherd_pooler";
 
+/// Where a pooler leads its clients.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum PoolerTarget {
+    #[default]
+    Primary,
+    Replicas,
+}
+
+impl PoolerTarget {
+    pub const ALL: [Self; 2] = [Self::Primary, Self::Replicas];
+}
+
+/// Whether a client of this PgBouncer can run SQL as another role in mode `transaction` (CVE-2026-145683). `version` is such as `1.26.1`.
+#[must_use]
+pub fn lets_clients_change_roles(version: &str) -> bool {
+    let numbers: Vec<u32> =
+        version.split(|letter: char| !letter.is_ascii_digit()).map_while(|part| part.parse().ok()).collect();
+    numbers.as_slice() < [1, 26, 2].as_slice()
+}
+
 /// PgBouncer beside a cluster, and whom it lets in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -15,6 +35,8 @@ pub struct PoolerConfig {
     pub cluster: String,
     /// Its namespace.
     pub namespace: String,
+    #[serde(default)]
+    pub target: PoolerTarget,
     /// PgBouncer's `pool_mode`.
     pub pool_mode: String,
     /// The user's settings of PgBouncer, already validated.
@@ -79,6 +101,12 @@ impl PoolerPeers {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn versions_before_the_fix_have_the_flaw() {
+        assert!(["1.9.0", "1.19.1", "1.26", "1.26.1", "1.26.1dev"].into_iter().all(lets_clients_change_roles));
+        assert!(!["1.26.2", "1.26.10", "1.27.0", "2.0"].into_iter().any(lets_clients_change_roles));
+    }
 
     #[test]
     fn a_pooler_keeps_an_id_of_its_own_while_others_come_and_go() {

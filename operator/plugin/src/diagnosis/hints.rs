@@ -3,7 +3,7 @@
 use jiff::Zoned;
 use pgherd_crds::{
     Reason,
-    v1alpha1::conditions::{BACKUP_HEALTHY, RESOURCES_REQUESTED, SCHEDULES_HEALTHY},
+    v1alpha1::conditions::{BACKUP_HEALTHY, POOLER_SECURE, RESOURCES_REQUESTED, SCHEDULES_HEALTHY},
 };
 use serde_json::Value;
 
@@ -19,7 +19,11 @@ pub(super) fn find_hints(cluster: &Value, now: &Zoned) -> Vec<Trouble> {
         let message = format!("{}: {}", member.text("pod"), member.text("lastKill.message"));
         Some(Trouble::new(Reason::ProcessKilled.as_str(), &message, Some(at)))
     });
-    let conditions = [find_missing_store(cluster), cluster.condition(RESOURCES_REQUESTED, "False")];
+    let conditions = [
+        cluster.condition(POOLER_SECURE, "False"),
+        find_missing_store(cluster),
+        cluster.condition(RESOURCES_REQUESTED, "False"),
+    ];
     let lasting = conditions.into_iter().flatten().map(|found| Trouble { since: None, ..Trouble::of(found) });
     kills.max_by_key(|kill| kill.since).into_iter().chain(lasting).collect()
 }

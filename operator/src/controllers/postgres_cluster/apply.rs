@@ -2,13 +2,20 @@
 
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Service};
 use kube::{Api, Resource, ResourceExt, api::DeleteParams};
+use pgherd_core::agent_api::PoolerTarget;
 use pgherd_crds::{Reason, names};
 
 use super::{
-    build::{Resources, pooler::PoolerResources, pooler_peers::with_peers, services::keep_balancer_class},
+    build::{
+        Resources,
+        pooler::{PoolerResources, pooler_name},
+        pooler_peers::with_peers,
+        services::keep_balancer_class,
+    },
     deletion::await_former,
     monitoring::{MonitoringMemory, keep_monitoring},
     observe::Observed,
+    observe::pooler::list_pooler_pods,
     problem::ApplyProblem,
     sizes::{SizesMemory, apply_sizes},
     validate::ValidatedCluster,
@@ -57,7 +64,7 @@ pub async fn apply_resources(
     now: Now,
 ) -> Applied {
     // Without `..`: a kind that is built and that nobody applies must not compile.
-    let Resources { account, role, role_binding, config_map, services, budgets, network_policy, pooler, stateful_set } =
+    let Resources { account, role, role_binding, config_map, services, budgets, network_policy, poolers, stateful_set } =
         resources;
     let stores = &context.stores;
     let applier = Applier {
@@ -84,7 +91,10 @@ pub async fn apply_resources(
         round.note(applier.apply(&stores.budgets, budget, objects).await);
     }
     round.note(applier.apply(&stores.network_policies, network_policy, objects).await);
-    round.keep_pooler(&applier, cluster, pooler.as_ref(), objects).await;
+    for target in PoolerTarget::ALL {
+        let wanted = poolers.iter().find(|pooler| pooler.target == target);
+        round.keep_pooler(&applier, cluster, target, wanted, objects).await;
+    }
     // A new cluster waits for everything: its names may be taken. Later a refused Service or pooler must not hold up a new image.
     if round.applied.problems.is_empty() || (pods_can_run && cluster.status.system_id.is_some()) {
         round.note(applier.apply(&stores.stateful_sets, stateful_set, objects).await);
@@ -116,10 +126,11 @@ impl Round<'_> {
         &mut self,
         applier: &Applier<'_>,
         cluster: &ValidatedCluster,
+        target: PoolerTarget,
         wanted: Option<&PoolerResources>,
         objects: &mut AppliedObjects,
     ) {
-        let (stores, name) = (&self.context.stores, names::pooler(&cluster.name));
+        let (stores, name) = (&self.context.stores, pooler_name(&cluster.name, target));
         let live = stores.deployments.get(&cluster.namespace, &name);
         let live = live.filter(|live| is_controlled_by(&live.metadata, &cluster.uid));
         let Some(wanted) = wanted else {
@@ -135,9 +146,9 @@ impl Round<'_> {
         };
         self.note(applier.apply(&stores.deployments, &wanted.deployment, objects).await);
         let Some(owner) = live.and_then(|live| live.controller_owner_ref(&())) else { return };
-        let PoolerResources { deployment: _, account, role, role_binding, config_map, service, budget } =
+        let PoolerResources { target: _, deployment: _, account, role, role_binding, config_map, service, budget } =
             &wanted.clone().owned_by(&owner);
-        let pods = stores.pods.of_cluster(&cluster.namespace, &cluster.name);
+        let pods = list_pooler_pods(self.context, cluster, target);
         let config_map = &with_peers(config_map, stores.config_maps.get(&cluster.namespace, &name).as_deref(), &pods);
         let applier = Applier { owner_uid: &owner.uid, ..*applier };
         self.note(applier.apply(&stores.accounts, account, objects).await);

@@ -11,8 +11,8 @@ use pgherd_crds::{
     v1alpha1::{
         conditions::{
             ARCHIVING, BACKUP_HEALTHY, CERTIFICATES_CURRENT, DATA_INTACT, FAILOVER_BLOCKED, INSTANCES_CURRENT,
-            POOLER_AVAILABLE, PRIMARY_AVAILABLE, READY, RECOVERY_SKIPPED, REPLICAS_READY, SPEC_FOLLOWED, STALLED,
-            VOLUMES_HAVE_ROOM, VOLUMES_STAY,
+            POOLER_AVAILABLE, POOLER_SECURE, PRIMARY_AVAILABLE, READY, RECOVERY_SKIPPED, REPLICAS_READY,
+            SCRIPTS_CURRENT, SPEC_FOLLOWED, STALLED, VOLUMES_HAVE_ROOM, VOLUMES_STAY,
         },
         postgres_cluster::{LastFailover, MemberStatus, RestorePhase, SwitchoverPhase},
         shared::Condition,
@@ -20,7 +20,7 @@ use pgherd_crds::{
 };
 
 /// Reasons that are a warning under their own name, by condition and with the Event's action.
-const WARNINGS: [(&str, &str, &[Reason]); 9] = [
+const WARNINGS: [(&str, &str, &[Reason]); 11] = [
     (REPLICAS_READY, "Observe", &[Reason::ReplayStalled]),
     (DATA_INTACT, "Observe", &[Reason::ReplicaDamaged, Reason::PrimaryDamaged, Reason::AllInstancesDamaged]),
     (
@@ -34,6 +34,8 @@ const WARNINGS: [(&str, &str, &[Reason]); 9] = [
     (VOLUMES_HAVE_ROOM, "Observe", &[Reason::VolumeNearlyFull]),
     (BACKUP_HEALTHY, "Observe", &[Reason::BackupGone, Reason::WalMissing, Reason::EarlierDatabase]),
     (POOLER_AVAILABLE, "Observe", &[Reason::PoolerFailing, Reason::PoolerLoginFails]),
+    (POOLER_SECURE, "Observe", &[Reason::PoolerVulnerable]),
+    (SCRIPTS_CURRENT, "Apply", &[Reason::ScriptFailed]),
 ];
 
 /// An Event to publish.

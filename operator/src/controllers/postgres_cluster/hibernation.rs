@@ -20,11 +20,13 @@ pub(super) async fn end_pods(context: &Context, cluster: &ValidatedCluster, live
     if let Some(set) = live.filter(|set| set.spec.as_ref().is_some_and(|spec| spec.replicas > Some(0))) {
         scale_to_zero(context, set, &mut applied).await;
     }
-    if let Some(poolers) = context.stores.deployments.get(&cluster.namespace, &names::pooler(&cluster.name))
-        && is_controlled_by(&poolers.metadata, &cluster.uid)
-        && poolers.spec.as_ref().is_some_and(|spec| spec.replicas > Some(0))
-    {
-        scale_to_zero(context, &*poolers, &mut applied).await;
+    for name in [names::pooler(&cluster.name), names::replica_pooler(&cluster.name)] {
+        if let Some(poolers) = context.stores.deployments.get(&cluster.namespace, &name)
+            && is_controlled_by(&poolers.metadata, &cluster.uid)
+            && poolers.spec.as_ref().is_some_and(|spec| spec.replicas > Some(0))
+        {
+            scale_to_zero(context, &*poolers, &mut applied).await;
+        }
     }
     applied
 }

@@ -22,7 +22,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, ResourceRequirements};
 use kube::{Api, api::ListParams};
 use pgherd_core::{
-    agent_api::InstanceStatus,
+    agent_api::{InstanceStatus, PoolerTarget},
     cluster::{
         register::Register,
         view::{ClusterView, PodView},
@@ -36,7 +36,7 @@ use tokio::time::{Instant, timeout};
 
 pub use self::pod::{ObservedPod, PodProblem, observe_pod};
 use self::{
-    pooler::{ObservedPooler, observe_pooler},
+    pooler::{ObservedPooler, observe_poolers},
     volumes::{find_volume_change, list_growing, list_volumes},
 };
 use super::{build::stateful_set::claims::gives_wanted_volumes, validate::ValidatedCluster};
@@ -77,7 +77,7 @@ pub struct Observed {
     pub volumes: BTreeMap<String, Option<String>>,
     /// The pods with a volume that is being expanded.
     pub growing: BTreeSet<String>,
-    pub pooler: ObservedPooler,
+    pub poolers: BTreeMap<PoolerTarget, ObservedPooler>,
     /// The cluster's Backup objects.
     pub backups: Vec<Arc<Backup>>,
     /// The cluster's BackupSchedules.
@@ -211,7 +211,6 @@ pub async fn observe(
     let held = register.as_ref().is_some_and(|stored| stored.view.register.holder.is_some());
     let volumes = list_volumes(claims.iter().map(|claim| &**claim));
     let growing = list_growing(claims.iter().map(|claim| &**claim));
-    let pooler = context.stores.deployments.get(&cluster.namespace, &names::pooler(&cluster.name));
     let claims = if held { BTreeMap::new() } else { list_claims(context, cluster).await? };
     let backups = context.stores.backups.of_cluster(&cluster.namespace, &cluster.name);
     let draining = context.stores.nodes.draining();
@@ -226,7 +225,7 @@ pub async fn observe(
         claims,
         volumes,
         growing,
-        pooler: pooler.as_deref().map(observe_pooler).unwrap_or_default(),
+        poolers: observe_poolers(context, cluster),
         backups,
         schedules: context.stores.schedules.of_cluster(&cluster.namespace, &cluster.name),
         template,

@@ -137,7 +137,7 @@ pub async fn apply_secrets(
 
 /// Its certificates depend on Secrets that no agent sees.
 fn has_unmounted(cluster: &ValidatedCluster) -> bool {
-    let of_pooler = cluster.pooler.as_ref().is_some_and(|pooler| pooler.tls_secret.is_some());
+    let of_pooler = cluster.poolers.iter().any(|pooler| pooler.tls_secret.is_some());
     of_pooler || cluster.tls_secret.is_some() || cluster.client_ca_secret.is_some() || cluster.migrates_from.is_some()
 }
 

@@ -186,13 +186,13 @@ fn is_in_time(certificate: &str, now: Timestamp) -> bool {
     parsed.is_ok_and(|(_, parsed)| parsed.validity().not_after.timestamp() > now.as_second())
 }
 
-/// Every name by which clients and agents within the Kubernetes cluster reach it.
+/// Every name by which clients and agents within the Kubernetes cluster reach it. `poolers` are the names of their Services.
 #[must_use]
-pub fn server_hosts(cluster: &str, namespace: &str, domain: &str, has_pooler: bool) -> Vec<String> {
+pub fn server_hosts(cluster: &str, namespace: &str, domain: &str, poolers: &[String]) -> Vec<String> {
     let pods = names::pods_service(cluster);
     let mut hosts = vec![format!("*.{pods}.{namespace}.svc"), format!("*.{pods}.{namespace}.svc.{domain}")];
     let services = [names::rw_service(cluster), names::ro_service(cluster), names::r_service(cluster)];
-    for service in services.into_iter().chain(has_pooler.then(|| names::pooler(cluster))) {
+    for service in services.into_iter().chain(poolers.iter().cloned()) {
         for suffix in
             [String::new(), format!(".{namespace}"), format!(".{namespace}.svc"), format!(".{namespace}.svc.{domain}")]
         {
@@ -325,7 +325,7 @@ mod tests {
     }
 
     fn hosts() -> Vec<String> {
-        server_hosts("shop", "web", "cluster.local", false)
+        server_hosts("shop", "web", "cluster.local", &[])
     }
 
     fn wanted(hosts: Vec<String>) -> WantedCertificates<'static> {
@@ -407,16 +407,14 @@ mod tests {
 
     #[test]
     fn the_server_certificate_names_pods_and_services() {
-        let hosts = server_hosts("shop", "web", "cluster.local", false);
+        let hosts = server_hosts("shop", "web", "cluster.local", &[]);
         for host in ["*.shop-pods.web.svc", "shop-rw", "shop-ro.web.svc", "shop-r.web.svc.cluster.local", "localhost"] {
             assert!(hosts.iter().any(|known| known == host), "{host}");
         }
         let tls = fresh().tls;
         assert!(is_fresh(&tls, SERVER, &hosts, &tls[CA_CRT], at(0)));
         assert!(!is_fresh(&tls, SERVER, &["elsewhere".to_owned()], &tls[CA_CRT], at(0)));
-        assert!(
-            server_hosts("shop", "web", "corp.example", false).contains(&"shop-rw.web.svc.corp.example".to_owned())
-        );
+        assert!(server_hosts("shop", "web", "corp.example", &[]).contains(&"shop-rw.web.svc.corp.example".to_owned()));
     }
 
     #[test]

@@ -132,7 +132,7 @@ pub fn validate_cluster(
         tls_secret: spec.tls.as_ref().and_then(|tls| Some(tls.secret_ref.as_ref()?.name.clone())),
         client_ca_secret: spec.tls.as_ref().and_then(|tls| Some(tls.client_ca_secret_ref.as_ref()?.name.clone())),
         migrates_from: find_migration_source(cluster, &mut problems),
-        pooler: pooler::validate_pooler(spec, &mut problems),
+        poolers: pooler::validate_poolers(spec, &mut problems),
         superuser_clients: spec.roles.iter().flatten().any(|role| is_superuser(&role.name)),
         external_passwords: find_external_passwords(spec),
         has_own_roles: has_owner(spec),

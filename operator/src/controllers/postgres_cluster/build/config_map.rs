@@ -26,7 +26,7 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
         has_client_ca: cluster.client_ca_secret.is_some(),
         plain_clients: cluster.plain_clients,
         superuser_clients: cluster.superuser_clients,
-        has_pooler: cluster.pooler.is_some(),
+        has_pooler: !cluster.poolers.is_empty(),
         external_passwords: cluster.external_passwords.clone(),
         leaving_extension_images: cluster.extensions.leaving.clone(),
         copy_scripts: cluster

@@ -33,8 +33,6 @@ use crate::pod::files::Collision;
 
 /// Value of the label `app.kubernetes.io/name` on everything of a cluster.
 pub const APP_NAME: &str = "postgresql";
-/// Value of the label `app.kubernetes.io/name` on the poolers.
-pub const POOLER_APP: &str = "pgbouncer";
 
 /// What the objects depend on besides the cluster.
 #[derive(Clone, Debug)]
@@ -67,7 +65,7 @@ pub struct Resources {
     pub services: Vec<Service>,
     pub budgets: Vec<PodDisruptionBudget>,
     pub network_policy: NetworkPolicy,
-    pub pooler: Option<PoolerResources>,
+    pub poolers: Vec<PoolerResources>,
     pub stateful_set: StatefulSet,
 }
 
@@ -94,7 +92,7 @@ pub fn build_resources(input: &BuildInput<'_>) -> Result<Resources, BuildError> 
         services: services::build_services(cluster),
         budgets: pdb::build_budgets(cluster, input.protect_primary),
         network_policy: network_policy::build_network_policy(cluster, input.operator_namespace),
-        pooler: cluster.pooler.as_ref().map(build_pooler).transpose()?,
+        poolers: cluster.poolers.iter().map(build_pooler).collect::<Result<_, _>>()?,
         stateful_set: stateful_set::build_stateful_set(input)?,
     })
 }
@@ -103,14 +101,6 @@ pub fn build_resources(input: &BuildInput<'_>) -> Result<Resources, BuildError> 
 #[must_use]
 pub fn labels(cluster: &str) -> BTreeMap<String, String> {
     [(keys::MANAGED_BY, MANAGER), (keys::NAME, APP_NAME), (keys::CLUSTER, cluster)]
-        .map(|(key, value)| (key.to_owned(), value.to_owned()))
-        .into()
-}
-
-/// Labels of the poolers' pods, and what selects them.
-#[must_use]
-pub fn pooler_labels(cluster: &str) -> BTreeMap<String, String> {
-    [(keys::MANAGED_BY, MANAGER), (keys::NAME, POOLER_APP), (keys::CLUSTER, cluster)]
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
         .into()
 }

@@ -1,5 +1,7 @@
 //! PgBouncer: a Deployment, and what it needs. All of it belongs to the Deployment, so that it goes with it.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::{
     api::{
         apps::v1::{Deployment, DeploymentSpec, DeploymentStrategy, RollingUpdateDeployment},
@@ -16,11 +18,14 @@ use k8s_openapi::{
     },
 };
 use kube::{Resource, api::ObjectMeta};
-use pgherd_core::agent_api::{POSTGRES_PORT, PoolerConfig, paths};
-use pgherd_crds::{names, v1alpha1::postgres_cluster::PoolMode};
+use pgherd_core::agent_api::{POSTGRES_PORT, PoolerConfig, PoolerTarget, paths};
+use pgherd_crds::{
+    names::{self, MANAGER, keys},
+    v1alpha1::postgres_cluster::PoolMode,
+};
 
 use super::{
-    BuildError, POOLER_APP, pooler_labels, rbac,
+    BuildError, rbac,
     services::{POSTGRES_PORT_NAME, build_pooler_service},
     stateful_set::{affinity::build_pooler_affinity, build_base_pod_spec},
 };
@@ -35,11 +40,40 @@ use crate::{
 };
 
 const POOLER_JSON: &str = "pooler.json";
+const CONTAINER: &str = "pgbouncer";
+/// The init container whose termination message is the version of PgBouncer.
+pub const VERSION_CONTAINER: &str = "version";
+
+/// The name of the Deployment, and of all that belongs to it.
+#[must_use]
+pub fn pooler_name(cluster: &str, target: PoolerTarget) -> String {
+    match target {
+        PoolerTarget::Primary => names::pooler(cluster),
+        PoolerTarget::Replicas => names::replica_pooler(cluster),
+    }
+}
+
+/// The value of the label `app.kubernetes.io/name` on the pods.
+#[must_use]
+pub fn pooler_app(target: PoolerTarget) -> &'static str {
+    match target {
+        PoolerTarget::Primary => "pgbouncer",
+        PoolerTarget::Replicas => "pgbouncer-ro",
+    }
+}
+
+/// Labels of the pods, and what selects them.
+fn pooler_labels(cluster: &str, target: PoolerTarget) -> BTreeMap<String, String> {
+    [(keys::MANAGED_BY, MANAGER), (keys::NAME, pooler_app(target)), (keys::CLUSTER, cluster)]
+        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .into()
+}
 
 /// What the Deployment needs.
 #[derive(Clone, Debug)]
 #[expect(missing_docs, reason = "each field is named after its kind")]
 pub struct PoolerResources {
+    pub target: PoolerTarget,
     pub deployment: Deployment,
     pub account: ServiceAccount,
     pub role: Role,
@@ -74,10 +108,10 @@ pub fn build_pooler(
     pgherd_image: &str,
     pooler_image: &str,
 ) -> Result<PoolerResources, BuildError> {
-    let labels = pooler_labels(&cluster.name);
+    let (name, labels) = (pooler_name(&cluster.name, pooler.target), pooler_labels(&cluster.name, pooler.target));
     let selector = LabelSelector { match_labels: Some(labels.clone()), ..LabelSelector::default() };
     let metadata = || {
-        let mut metadata = super::metadata(cluster, names::pooler(&cluster.name));
+        let mut metadata = super::metadata(cluster, name.clone());
         metadata.labels = Some(labels.clone());
         inherit(&mut metadata, &cluster.pods);
         metadata
@@ -87,6 +121,7 @@ pub fn build_pooler(
     let replicas = i32::try_from(pooler.instances).ok();
     let instances = pooler.instances;
     Ok(PoolerResources {
+        target: pooler.target,
         deployment: Deployment {
             metadata: metadata(),
             spec: Some(DeploymentSpec {
@@ -113,14 +148,14 @@ pub fn build_pooler(
             automount_service_account_token: Some(false),
             ..ServiceAccount::default()
         },
-        role: rbac::build_reader_role(cluster, metadata()),
-        role_binding: rbac::build_binding(cluster, metadata(), &names::pooler(&cluster.name)),
+        role: rbac::build_reader_role(cluster, metadata(), &name),
+        role_binding: rbac::build_binding(cluster, metadata(), &name),
         config_map: ConfigMap {
             metadata: metadata(),
             data: Some([(POOLER_JSON.to_owned(), render_config(cluster, pooler)?)].into()),
             ..ConfigMap::default()
         },
-        service: build_pooler_service(cluster, labels.clone()),
+        service: build_pooler_service(cluster, name.clone(), labels.clone()),
         budget: PodDisruptionBudget {
             metadata: metadata(),
             spec: Some(PodDisruptionBudgetSpec {
@@ -143,6 +178,7 @@ fn render_config(cluster: &ValidatedCluster, pooler: &ValidatedPooler) -> Result
     let config = PoolerConfig {
         cluster: cluster.name.clone(),
         namespace: cluster.namespace.clone(),
+        target: pooler.target,
         pool_mode: pool_mode.to_owned(),
         parameters: pooler.parameters.clone(),
         skips_reset: pooler.skips_reset,
@@ -156,7 +192,7 @@ fn render_config(cluster: &ValidatedCluster, pooler: &ValidatedPooler) -> Result
 fn list_files(cluster: &ValidatedCluster, pooler: &ValidatedPooler) -> Files {
     let mut files = Files::default();
     files.add_program();
-    files.add_config_map("config", &names::pooler(&cluster.name), folder_of(paths::POOLER_CONFIG));
+    files.add_config_map("config", &pooler_name(&cluster.name, pooler.target), folder_of(paths::POOLER_CONFIG));
     let keys = ["tls.crt", "tls.key", paths::SERVER_CA, "pooler.crt", "pooler.key"];
     files.add_secret("tls", SecretFiles::required(&names::tls_secret(&cluster.name), &keys), paths::TLS);
     if let Some(secret) = &pooler.tls_secret {
@@ -174,7 +210,7 @@ fn build_pod(
     let (volumes, mounts) = list_files(cluster, pooler).finish()?;
     let resources = pooler.resources.clone();
     let container = Container {
-        name: POOLER_APP.to_owned(),
+        name: CONTAINER.to_owned(),
         image: Some(pooler.image.clone().unwrap_or_else(|| pooler_image.to_owned())),
         image_pull_policy: Some("IfNotPresent".to_owned()),
         command: Some(vec![program(), "pooler".to_owned()]),
@@ -191,13 +227,25 @@ fn build_pod(
         security_context: Some(build_container_security()),
         ..Container::default()
     };
+    let version = Container {
+        name: VERSION_CONTAINER.to_owned(),
+        command: Some(vec![program(), "pooler-version".to_owned()]),
+        env: None,
+        ports: None,
+        readiness_probe: None,
+        ..container.clone()
+    };
+    let labels = pooler_labels(&cluster.name, pooler.target);
     Ok(PodSpec {
-        service_account_name: Some(names::pooler(&cluster.name)),
-        init_containers: Some(vec![build_install_container(pgherd_image, resources, build_container_security())]),
+        service_account_name: Some(pooler_name(&cluster.name, pooler.target)),
+        init_containers: Some(vec![
+            build_install_container(pgherd_image, resources, build_container_security()),
+            version,
+        ]),
         containers: vec![container],
         volumes: Some(volumes),
-        affinity: Some(build_pooler_affinity(cluster)),
-        ..build_base_pod_spec(cluster, &pooler_labels(&cluster.name))
+        affinity: Some(build_pooler_affinity(cluster, &labels)),
+        ..build_base_pod_spec(cluster, &labels)
     })
 }
 

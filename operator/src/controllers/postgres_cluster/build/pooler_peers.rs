@@ -5,15 +5,11 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use kube::ResourceExt;
 use pgherd_core::agent_api::PoolerPeers;
-use pgherd_crds::names::keys;
 
-use super::POOLER_APP;
-
-/// The poolers' ConfigMap with the poolers among the cluster's `pods`. A pod is listed before it is ready, and until its last client has gone.
+/// The ConfigMap of a Deployment of poolers, with its `pods`. A pod is listed before it is ready, and until its last client has gone.
 #[must_use]
 pub fn with_peers(wanted: &ConfigMap, live: Option<&ConfigMap>, pods: &[Arc<Pod>]) -> ConfigMap {
-    let poolers = pods.iter().filter(|pod| pod.labels().get(keys::NAME).is_some_and(|name| name == POOLER_APP));
-    let addresses = poolers.filter_map(|pod| {
+    let addresses = pods.iter().filter_map(|pod| {
         let status =
             pod.status.as_ref().filter(|status| !matches!(status.phase.as_deref(), Some("Failed" | "Succeeded")))?;
         Some((pod.name_any(), status.pod_ip.as_ref()?.parse().ok()?))

@@ -7,7 +7,7 @@ use k8s_openapi::api::{
     rbac::v1::{PolicyRule, Role, RoleBinding, RoleRef, Subject},
 };
 use kube::api::ObjectMeta;
-use pgherd_crds::names::{instance_account, pooler};
+use pgherd_crds::names::instance_account;
 
 use super::metadata;
 use crate::controllers::postgres_cluster::validate::ValidatedCluster;
@@ -42,13 +42,13 @@ pub fn build_role(cluster: &ValidatedCluster) -> Role {
 
 /// For poolers: what the register says, and their own ConfigMap, which lists their peers.
 #[must_use]
-pub fn build_reader_role(cluster: &ValidatedCluster, metadata: ObjectMeta) -> Role {
+pub fn build_reader_role(cluster: &ValidatedCluster, metadata: ObjectMeta, config_map: &str) -> Role {
     let verbs = ["get", "list", "watch"].map(str::to_owned).to_vec();
     let rules = build_role(cluster).rules.into_iter().flatten().map(|rule| PolicyRule { verbs: verbs.clone(), ..rule });
     let peers = PolicyRule {
         api_groups: Some(vec![String::new()]),
         resources: Some(vec!["configmaps".to_owned()]),
-        resource_names: Some(vec![pooler(&cluster.name)]),
+        resource_names: Some(vec![config_map.to_owned()]),
         verbs: verbs.clone(),
         ..PolicyRule::default()
     };

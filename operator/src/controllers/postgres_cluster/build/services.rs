@@ -92,9 +92,13 @@ pub fn keep_balancer_class(service: &mut Service, live: Option<&Service>) -> Opt
 }
 
 /// It leads to the poolers.
-pub(super) fn build_pooler_service(cluster: &ValidatedCluster, labels: BTreeMap<String, String>) -> Service {
+pub(super) fn build_pooler_service(
+    cluster: &ValidatedCluster,
+    name: String,
+    labels: BTreeMap<String, String>,
+) -> Service {
     Service {
-        metadata: inherited_metadata(cluster, names::pooler(&cluster.name)),
+        metadata: inherited_metadata(cluster, name),
         spec: Some(service_spec(labels, vec![postgres_port()])),
         ..Service::default()
     }

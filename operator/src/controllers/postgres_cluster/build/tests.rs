@@ -41,7 +41,7 @@ fn the_objects_of_a_cluster_with_everything() {
 #[test]
 fn the_pods_of_a_pooler() {
     let spec = "{instances: 1, storage: {size: 1Gi}, pooler: {tlsSecretRef: {name: public}, resources: {limits: {memory: 64Mi}}}}";
-    insta::assert_yaml_snapshot!("pooler", build(spec).pooler.unwrap().deployment);
+    insta::assert_yaml_snapshot!("pooler", build(spec).poolers.remove(0).deployment);
 }
 
 #[test]

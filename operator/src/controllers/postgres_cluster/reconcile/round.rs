@@ -231,8 +231,9 @@ impl Round<'_> {
         }
         if are_assigned(context.settings.assigned_ids, live.as_deref(), cluster.status.system_id.is_some()) {
             leave_ids_out(resources.stateful_set.spec.as_mut().and_then(|set| set.template.spec.as_mut()));
-            let deployment = resources.pooler.as_mut().and_then(|pooler| pooler.deployment.spec.as_mut());
-            leave_ids_out(deployment.and_then(|deployment| deployment.template.spec.as_mut()));
+            for pooler in &mut resources.poolers {
+                leave_ids_out(pooler.deployment.spec.as_mut().and_then(|deployment| deployment.template.spec.as_mut()));
+            }
         }
         let mut applied = apply_resources(context, cluster, &resources, observed, &mut memory.apply, now).await;
         applied.writes += deliver_config(context, cluster, observed).await;

@@ -8,6 +8,7 @@ use super::{Secrets, SecretsError, Secured, data_of};
 use crate::{
     context::Context,
     controllers::postgres_cluster::{
+        build::pooler::pooler_name,
         build::secrets::{build_ca_secret, build_tls_secret},
         given_certificate::{check_client_ca, check_for_pooler, check_given, needed_hosts, serves_given},
         problem::ApplyProblem,
@@ -38,7 +39,7 @@ impl Secrets<'_> {
             cluster: &cluster.name,
             namespace: &cluster.namespace,
             server,
-            has_pooler: cluster.pooler.is_some(),
+            has_pooler: !cluster.poolers.is_empty(),
         };
         let mut planned = plan_certificates(&wanted, ca_data.as_ref(), tls_data.as_ref(), now)
             .map_err(|error| unusable_or_failed(cluster, error))?;
@@ -60,7 +61,9 @@ impl Secrets<'_> {
     ) -> Result<(ServerCertificate, Option<Unusable>), SecretsError> {
         let (context, cluster) = (self.context, self.cluster);
         let domain = &context.settings.cluster_domain;
-        let mut hosts = server_hosts(&cluster.name, &cluster.namespace, domain, cluster.pooler.is_some());
+        let poolers: Vec<String> =
+            cluster.poolers.iter().map(|pooler| pooler_name(&cluster.name, pooler.target)).collect();
+        let mut hosts = server_hosts(&cluster.name, &cluster.namespace, domain, &poolers);
         hosts.extend(cluster.alt_names.iter().cloned().chain(find_balanced_hosts(context, cluster)));
         let Some(name) = &cluster.tls_secret else {
             return Ok((self.make_certificate(tls, hosts, now).await?, None));
@@ -93,13 +96,17 @@ impl Secrets<'_> {
 
     /// Poolers that run keep the certificate that they have, so a bad one would show only at their next start.
     async fn check_pooler_certificate(&self) -> Result<Option<Unusable>, SecretsError> {
-        let Some(name) = self.cluster.pooler.as_ref().and_then(|pooler| pooler.tls_secret.as_ref()) else {
-            return Ok(None);
-        };
-        Ok(self.read_given(name).await?.and_then(|given| check_for_pooler(&given)).err().map(|why| {
-            let message = format!("the Secret {name} of spec.pooler.tlsSecretRef can't be used: {why}. No pooler can start until that is corrected");
-            Unusable { message, is_renewal: false }
-        }))
+        for pooler in &self.cluster.poolers {
+            let Some(name) = &pooler.tls_secret else { continue };
+            if let Err(why) = self.read_given(name).await?.and_then(|given| check_for_pooler(&given)) {
+                let field = pooler.field();
+                let message = format!(
+                    "the Secret {name} of {field}.tlsSecretRef can't be used: {why}. No pooler can start until that is corrected"
+                );
+                return Ok(Some(Unusable { message, is_renewal: false }));
+            }
+        }
+        Ok(None)
     }
 
     /// Clients of a cluster whose databases come here trust its CA, and know its names.
@@ -114,7 +121,7 @@ impl Secrets<'_> {
         let Some(ca) = self.read_other(&names::ca_secret(source)).await? else {
             return Ok(ServerCertificate::Made(hosts));
         };
-        hosts.extend(server_hosts(source, &cluster.namespace, domain, false));
+        hosts.extend(server_hosts(source, &cluster.namespace, domain, &[]));
         let signed = sign_by_other(&ca, tls, &cluster.name, &hosts, now).map_err(SecretsError::Certificates)?;
         Ok(ServerCertificate::Given(signed))
     }

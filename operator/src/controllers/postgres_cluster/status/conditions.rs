@@ -41,7 +41,7 @@ use self::{
     collations::collations_current,
     current::instances_current,
     damage::data_intact,
-    pooler::{find_awaited, pooler_available},
+    pooler::{find_awaited, pooler_available, pooler_secure},
     primary::primary_available,
     ready::{Parts, build_ready, find_unended, find_unready, find_unrouted},
     replicas::{find_ignored_limit, replicas_ready},
@@ -130,6 +130,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     all.extend(of_problems(SPEC_FOLLOWED, &input.applied.warnings).or_else(|| find_ignored_limit(input)));
     all.extend(of_problems(MONITORED, &input.applied.monitoring));
     all.extend(pooler);
+    all.extend(pooler_secure(input));
     all.extend(roles);
     all.extend(scripts);
     all.extend(schedules_healthy(input));

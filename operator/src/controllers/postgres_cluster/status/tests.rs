@@ -12,7 +12,7 @@ mod slowness;
 mod volumes;
 
 use pgherd_core::{
-    agent_api::{ArchiveStatus, Phase, SourceReport},
+    agent_api::{ArchiveStatus, Phase, PoolerTarget, SourceReport},
     cluster::register::{Register, VoterSet},
     postgres::timeline::TimelineId,
 };
@@ -30,6 +30,7 @@ use crate::controllers::postgres_cluster::{
     execute::Executed,
     observe::{
         Observed, PodProblem,
+        pooler::ObservedPooler,
         testing::{at, empty_agent, observed, pod, replica, settled, voters},
     },
     problem::ApplyProblem,
@@ -53,6 +54,10 @@ struct Round {
 }
 
 impl Round {
+    fn pooler(&mut self) -> &mut ObservedPooler {
+        self.observed.poolers.entry(PoolerTarget::Primary).or_default()
+    }
+
     fn new(spec: &str, observed: Observed) -> Self {
         let mut memory = Memory::default();
         if let Some(stored) = &observed.register {

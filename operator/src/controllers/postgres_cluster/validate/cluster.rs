@@ -84,8 +84,8 @@ pub struct ValidatedCluster {
     pub client_ca_secret: Option<String>,
     /// The PostgresCluster that databases come from, or came from: its clients come here.
     pub migrates_from: Option<String>,
-    /// PgBouncer, where it is wanted.
-    pub pooler: Option<ValidatedPooler>,
+    /// `spec.pooler` and `spec.replicaPooler`, where they are set.
+    pub poolers: Vec<ValidatedPooler>,
     /// `spec.roles` lets the superuser in by a password.
     pub superuser_clients: bool,
     /// Roles of `spec.roles` whose passwords something else rotates.

@@ -55,6 +55,10 @@ pub(super) fn find_tiny_sizes(spec: &PostgresClusterSpec) -> Vec<String> {
         ("walStorage.size", spec.wal_storage.as_ref().map(|storage| &storage.size)),
         ("resources.requests.memory", request(spec.resources.as_ref())),
         ("pooler.resources.requests.memory", spec.pooler.as_ref().and_then(|of| request(of.resources.as_ref()))),
+        (
+            "replicaPooler.resources.requests.memory",
+            spec.replica_pooler.as_ref().and_then(|of| request(of.resources.as_ref())),
+        ),
         ("backup.resources.requests.memory", spec.backup.as_ref().and_then(|of| request(of.resources.as_ref()))),
         // A lag of a few bytes can be meant.
         ("failover.maxLag", max_lag.filter(|text| text.ends_with('m'))),

@@ -6,10 +6,11 @@ use k8s_openapi::{
     api::core::v1::{Affinity, PodAffinityTerm, PodAntiAffinity, WeightedPodAffinityTerm},
     apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement},
 };
+use pgherd_core::agent_api::PoolerTarget;
 use pgherd_crds::names::{ROLE_PRIMARY, keys};
 
 use crate::controllers::postgres_cluster::{
-    build::{POOLER_APP, pooler_labels, selector_labels},
+    build::{pooler::pooler_app, selector_labels},
     validate::ValidatedCluster,
 };
 
@@ -22,6 +23,10 @@ pub fn build_instance_affinity(cluster: &ValidatedCluster) -> Affinity {
     let Some(mut affinity) = cluster.scheduling.affinity.clone() else {
         return build_default_affinity(&selector_labels(&cluster.name));
     };
+    // A longer list restarts the instances, so the replicas' poolers are named only where there are any.
+    let targets = cluster.poolers.iter().map(|pooler| pooler.target).filter(|target| *target != PoolerTarget::Primary);
+    let poolers: Vec<String> =
+        [PoolerTarget::Primary].into_iter().chain(targets).map(|target| pooler_app(target).to_owned()).collect();
     let apart = affinity.pod_anti_affinity.as_mut();
     let terms = apart.and_then(|apart| apart.required_during_scheduling_ignored_during_execution.as_mut());
     for selector in terms.into_iter().flatten().filter_map(|term| term.label_selector.as_mut()) {
@@ -29,7 +34,7 @@ pub fn build_instance_affinity(cluster: &ValidatedCluster) -> Affinity {
             selector.match_expressions.get_or_insert_default().push(LabelSelectorRequirement {
                 key: keys::NAME.to_owned(),
                 operator: "NotIn".to_owned(),
-                values: Some(vec![POOLER_APP.to_owned()]),
+                values: Some(poolers.clone()),
             });
         }
     }
@@ -43,8 +48,8 @@ fn has_key(selector: &LabelSelector, key: &str) -> bool {
 
 /// Poolers go where `spec.affinity` draws the instances, and avoid only each other.
 #[must_use]
-pub fn build_pooler_affinity(cluster: &ValidatedCluster) -> Affinity {
-    let Affinity { pod_anti_affinity, .. } = build_default_affinity(&pooler_labels(&cluster.name));
+pub fn build_pooler_affinity(cluster: &ValidatedCluster, labels: &BTreeMap<String, String>) -> Affinity {
+    let Affinity { pod_anti_affinity, .. } = build_default_affinity(labels);
     Affinity { pod_anti_affinity, ..cluster.scheduling.affinity.clone().unwrap_or_default() }
 }
 
@@ -87,7 +92,7 @@ mod tests {
         let mut affinity = json!({"nodeAffinity": nodes, "podAntiAffinity": {REQUIRED: terms}});
         let cluster = validated(&format!("{{instances: 3, storage: {{size: 1Gi}}, affinity: {affinity}}}"));
 
-        let of_poolers = json!(build_pooler_affinity(&cluster));
+        let of_poolers = json!(build_pooler_affinity(&cluster, &BTreeMap::new()));
         assert_eq!((&of_poolers["nodeAffinity"], of_poolers["podAntiAffinity"].get(REQUIRED)), (&nodes, None));
         affinity["podAntiAffinity"][REQUIRED][0]["labelSelector"]["matchExpressions"] =
             json!([{"key": keys::NAME, "operator": "NotIn", "values": ["pgbouncer"]}]);

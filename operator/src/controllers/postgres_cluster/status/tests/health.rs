@@ -99,7 +99,7 @@ fn checksum_failures_get_the_advice_that_fits_the_instances_that_are_left() {
 #[test]
 fn a_pooler_that_cannot_look_up_passwords_is_not_available() {
     let mut round = Round::new("{instances: 3, storage: {size: 1Gi}, pooler: {}}", settled(at(1), "1", 0));
-    round.observed.pooler.serves = true;
+    round.pooler().serves = true;
     let well = round.next();
     round.health(0).pooler_login_error = Some("permission denied".into());
     let status = round.next();

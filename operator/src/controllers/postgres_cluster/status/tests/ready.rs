@@ -36,11 +36,11 @@ fn ready_waits_until_the_nodes_know_the_primary() {
 fn ready_waits_for_the_pooler_and_a_later_failure_needs_attention() {
     let mut round = Round::new("{instances: 3, storage: {size: 10Gi}, pooler: {}}", settled(at(1), "1", 0));
     assert_eq!(next_reason(&mut round), "PoolerStarting");
-    round.observed.pooler.problem = Some("exceeded quota".into());
+    round.pooler().problem = Some("exceeded quota".into());
     assert_eq!(condition(&round.next(), "Ready").message, "Deployment shop-pooler: exceeded quota");
-    (round.observed.pooler.serves, round.observed.pooler.problem) = (true, None);
+    (round.pooler().serves, round.pooler().problem) = (true, None);
     assert_eq!(next_reason(&mut round), "Ready");
-    round.observed.pooler.serves = false;
+    round.pooler().serves = false;
     let status = round.next();
     assert_eq!((value(&status, "Ready").0, status.attention.as_deref()), ("True", Some("PoolerFailing")));
 }
@@ -115,5 +115,19 @@ fn the_time_without_a_backup_counts_from_the_first_status_with_a_store() {
         let mut round = Round::new(spec, settled(at(1), "1", 0));
         let [_, status] = [round.next(), round.next()];
         assert_eq!(sample::build_sample(round.input(&round.observed), &status).without_backup_since, since);
+    }
+}
+
+#[test]
+fn a_pgbouncer_with_the_known_flaw_is_named_only_in_mode_transaction_and_the_cluster_stays_ready() {
+    for (mode, version, is_named) in
+        [("Transaction", "1.26.1", true), ("Transaction", "1.26.2", false), ("Session", "1.26.1", false)]
+    {
+        let spec = format!("{{instances: 3, storage: {{size: 10Gi}}, pooler: {{mode: {mode}}}}}");
+        let mut round = Round::new(&spec, settled(at(1), "1", 0));
+        *round.pooler() = ObservedPooler { serves: true, problem: None, versions: [version.to_owned()].into() };
+        round.next();
+        let status = round.next();
+        assert_eq!((status.condition("PoolerSecure").is_some(), value(&status, "Ready").0), (is_named, "True"));
     }
 }
