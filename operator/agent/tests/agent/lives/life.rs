@@ -217,7 +217,9 @@ impl<'a> Life<'a> {
         let ids = self.store.list_dirs(&format!("{}/base/", self.site.location().root())).await.unwrap();
         // An id ends with the two halves of the backup's start.
         let start = |id: &String| id.split('-').skip(2).fold(0, |lsn, half| (lsn << 32) + hex(half));
-        let oldest = ids.iter().map(start).min().unwrap();
+        let oldest = ids.iter().map(start).min();
+        let oldest =
+            oldest.unwrap_or_else(|| panic!("the store has no backup, but the status shows {:?}", self.window));
         for key in self.list_place().await {
             let Some(name) = key.rsplit('/').next().and_then(|name| name.strip_suffix(".zst")) else { continue };
             if key.contains("/wal/") && name.len() == 24 {

@@ -24,7 +24,7 @@ const AT_ONCE: usize = 4;
 const MUTANTS: [(Mutant, u64, &str); 5] = [
     (Mutant::NewestTimeline, 4, "goes back"),
     (Mutant::HistoriesOnce, 13, ".history"),
-    (Mutant::WindowKept, 5, "not possible"),
+    (Mutant::WindowKept, 5, "the store has no backup"),
     (Mutant::TimeToPostgres, 5, "invalid database"),
     (Mutant::PresentTimeline, 4, "left == right"),
 ];
