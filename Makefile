@@ -23,10 +23,13 @@ tests_in = $(foreach d,$(1),$(patsubst $(d)/tests/%.rs,--test %,$(wildcard $(d)/
 UNIT_TESTS := --lib --bin pgherd-e2e --bin demo --bin faults --bin 'bench-*' \
   $(subst --test model,,$(call tests_in,crds operator operator/core operator/backup operator/agent operator/plugin))
 E2E_TESTS := $(call tests_in,e2e)
-# The PostgreSQL of the tests on Kubernetes: 15, 17 or 18.
+# The PostgreSQL of the tests on Kubernetes: 15, 17, 18 or 19.
 VERSION := 17
 # What e2e-versions runs.
-OF_EACH_VERSION := create:: failover_required:: backup_restore:: replica_from_backup:: restore_in_place:: incremental:: verification::
+OF_EACH_VERSION := create:: failover_required:: backup_restore:: replica_from_backup:: restore_in_place:: incremental:: verification:: \
+  scripts::
+# Tests that need the images of PostgreSQL 18 and 19.
+OF_19 := version_19::
 # Tests without a cluster that `test` leaves to `test-long`.
 SLOW := on_versity:: memory::a_hundred_thousand memory::a_gigabyte memory::an_encrypted_gigabyte memory::files_are_read lost_wal:: \
   unarchived::a_former_primary_that_follows unarchived::a_former_primary_that_is_built store_outage::a_seal what_was_acknowledged_is_in \
@@ -99,7 +102,7 @@ demo-ready:
 
 .PHONY: test-ready
 test-ready:
-	+@$(call beside,postgres former cluster-build minio,image BINS="--bins --tests")
+	+@$(call beside,postgres former pgvector cluster-build minio,image BINS="--bins --tests")
 
 .PHONY: image
 image: build ## Builds the images of pgherd and of the tests' writer into target/images.
@@ -122,14 +125,18 @@ postgres: # The image of PostgreSQL 17.
 former: # That of PostgreSQL 15, which tests upgrade from.
 	@$(STEP) "image of PostgreSQL 15" e2e/images/postgres/build.sh 15
 
+.PHONY: pgvector postgis
+pgvector postgis: # Extension images.
+	@$(STEP) "image of $@" e2e/images/extension/build.sh $@ 17
+
 .PHONY: minio
 minio: # The images of MinIO and of the tests' tools.
 	@$(STEP) "MinIO image" e2e/images/minio/build.sh
 
 .PHONY: images
-images: image postgres former minio ## Builds all images: besides, PostgreSQL 17 and 15, and MinIO.
+images: image postgres former pgvector minio ## Builds all images: besides, PostgreSQL 17 and 15, pgvector, and MinIO.
 
-LOADED = $(IMAGES)/postgres-1[57].tar $(IMAGES)/minio.tar $(IMAGES)/toolbox-17.tar $(TARGET)/images/*.tar
+LOADED = $(IMAGES)/postgres-1[57].tar $(IMAGES)/pgvector-17.tar $(IMAGES)/minio.tar $(IMAGES)/toolbox-17.tar $(TARGET)/images/*.tar
 .PHONY: load
 load: ## Brings the images to the nodes of the cluster that is up.
 	@$(STEP) "images to the nodes" e2e/cluster/load-image.sh $(LOADED)
@@ -140,6 +147,10 @@ ifneq ($(VERSION),17)
 	@$(STEP) "PostgreSQL $(VERSION) images" e2e/images/minio/build.sh $(VERSION)
 	@$(STEP) "images to the nodes" e2e/cluster/load-image.sh $(IMAGES)/postgres-$(VERSION).tar $(IMAGES)/toolbox-$(VERSION).tar
 endif
+
+.PHONY: load-postgis
+load-postgis: postgis # Only a few tests need it.
+	@$(MAKE) load LOADED=$(IMAGES)/postgis-17.tar
 
 .PHONY: store
 store: ## Starts MinIO with TLS in the cluster that is up.
@@ -283,8 +294,8 @@ TOGETHER := 3
 E2E = $(STEP) "tests on Kubernetes" $(1) env PGHERD_E2E_POSTGRES=$(VERSION) \
   cargo test $(ALL) $(E2E_TESTS) -- --ignored --test-threads=$(TOGETHER) --nocapture
 .PHONY: e2e
-e2e: build $(if $(T),,chart-check crds-e2e) version ## Runs the tests on the cluster that is up; T=name runs one, VERSION=18 (15) another PostgreSQL.
-	@$(call E2E,$(LOCAL)) $(T)
+e2e: build $(if $(T),,chart-check crds-e2e load-postgis) version ## Runs the tests on the cluster that is up; T=name runs one, VERSION=18 (15, 19) another PostgreSQL.
+	@$(call E2E,$(LOCAL)) $(or $(T),$(call skip,$(OF_19)))
 
 .PHONY: e2e-quick
 e2e-quick: chart-check
@@ -295,9 +306,9 @@ e2e-quick: chart-check
 # It needs a feature gate of the API server.
 OF_EMBEDDED := job_pods::a_container_beside
 .PHONY: e2e-rest
-e2e-rest: crds-e2e
+e2e-rest: crds-e2e load-postgis
 	@$(STEP) "the demo and a foreign cluster" $(LOCAL) e2e/foreign.sh
-	@$(call E2E,$(LOCAL)) $(call skip,$(QUICK) $(OF_EMBEDDED))
+	@$(call E2E,$(LOCAL)) $(call skip,$(QUICK) $(OF_EMBEDDED) $(OF_19))
 	@$(call E2E,$(EMBEDDED)) $(OF_EMBEDDED)
 
 .PHONY: e2e-publish
@@ -306,8 +317,13 @@ e2e-publish: release build ## Publishes the release build to a registry beside t
 	@$(STEP) "publishing to a registry with short paths" e2e/publish-short-paths.sh $(RELEASED)/pgherd
 
 .PHONY: e2e-versions
-e2e-versions: ## Runs a part of the tests with PostgreSQL 15 and 18 on the cluster that is up; T=name some.
-	@for version in 15 18; do $(MAKE) e2e VERSION=$$version T="$(or $(T),$(OF_EACH_VERSION))"; done
+e2e-versions: ## Runs a part of the tests with PostgreSQL 15, 18 and 19 on the cluster that is up; T=name some.
+	@for version in 15 18 19; do $(MAKE) e2e VERSION=$$version T="$(or $(T),$(OF_EACH_VERSION))"; done
+ifndef T
+	@e2e/images/extension/build.sh pgvector 18
+	@$(MAKE) load LOADED=$(IMAGES)/pgvector-18.tar
+	@$(MAKE) e2e VERSION=18 T="$(OF_19) extensions::a_vector"
+endif
 
 # FROM=commit names an earlier pgherd: e2e-upgrade begins with it, faults and bench-failover run it instead of this one,
 # and bench-backup runs it beside this one.

@@ -62,6 +62,8 @@ pub(super) enum Step {
     Inject(Fault),
     Heal,
     Lose(Loss),
+    /// Adds a script, files, a secret variable and, where that is possible, an extension image.
+    Add,
 }
 
 #[derive(Clone, Debug)]
@@ -131,7 +133,11 @@ impl Draw {
         if let Some(loss) = loss.filter(|_| ![main, second].contains(&Change::Restore)) {
             steps.insert(random.below(steps.len() as u64 + 1) as usize, (0, Step::Lose(loss)));
         }
-        Self { instances, steps, loss, restores_latest: random.below(3) > 0 }
+        let restores_latest = random.below(3) > 0;
+        if seed % 5 > 2 {
+            steps.insert(random.below(steps.len() as u64 + 1) as usize, (0, Step::Add));
+        }
+        Self { instances, steps, loss, restores_latest }
     }
 
     pub(super) fn has(&self, step: Step) -> bool {

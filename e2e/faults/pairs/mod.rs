@@ -4,6 +4,7 @@
 //!
 //! A seed fixes the steps and the pauses between them. It does not fix how far the cluster has come at each step.
 
+mod additions;
 mod archive;
 mod draw;
 mod outcome;

@@ -132,6 +132,7 @@ impl Trial {
                     format!("it is Ready, but {pod} differs from the spec: {change:?}")
                 })?;
             }
+            self.check_added(&pod).await?;
             let fits = !self.draw.asks(Change::Upgrade) || version == if is_upgraded { "17" } else { "15" };
             claim(fits, || format!("it is Ready, but {pod} runs PostgreSQL {version}"))?;
         }

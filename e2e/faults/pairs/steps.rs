@@ -38,6 +38,7 @@ impl Trial {
             Step::TakeBack(change) => self.take_back(change).await,
             Step::Inject(fault) => self.inject(fault).await,
             Step::Lose(loss) => self.lose_archive(loss).await,
+            Step::Add => self.add().await,
             Step::Heal => match &self.proxy {
                 Some(proxy) => proxy.heal().await,
                 None => shortages::heal(&self.cluster.namespace).await,

@@ -128,3 +128,23 @@ pub(crate) async fn wait_complaint(cluster: &Cluster, type_: &str, words: &str) 
     })
     .await
 }
+
+/// Waits until a query on the primary gives this answer. It may fail meanwhile.
+pub(crate) async fn wait_answer(cluster: &Cluster, sql: &str, expected: &str) -> Result<()> {
+    until(&format!("{sql} to give {expected}"), PATIENCE, async || {
+        let answer = async { psql(&cluster.namespace, &cluster.primary().await?, "app", sql).await };
+        Ok(match answer.await {
+            Ok(answer) if answer == expected => Look::Done(()),
+            other => Look::NotYet(format!("{other:?}")),
+        })
+    })
+    .await
+}
+
+/// Kills the primary's pod, and waits until there is a new primary and the cluster is whole again.
+pub(crate) async fn fail_over(cluster: &Cluster, instances: u32) -> Result<()> {
+    let before = cluster.status().await?;
+    kubectl(&cluster.namespace, &["delete", "pod", &cluster.primary().await?, "--grace-period=0", "--force"]).await?;
+    cluster.wait_term_after(before.term, PATIENCE).await?;
+    cluster.wait_ready(instances).await.map(drop)
+}

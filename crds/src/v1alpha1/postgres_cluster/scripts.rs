@@ -35,11 +35,14 @@ pub struct Script {
     pub secret_key_ref: Option<KeyReference>,
 }
 
-// The variants have no doc comments, so that the schema is a plain enum.
+/// When a script runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ScriptRun {
+    /// Once in the life of the database.
     #[default]
     Once,
+    /// Again whenever its text changes.
     OnChange,
+    /// In each copy, before any client can connect.
     EachCopy,
 }

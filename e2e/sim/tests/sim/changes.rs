@@ -22,6 +22,8 @@ pub(crate) enum Change {
     /// One that needs a restart.
     Parameter,
     Image(&'static str),
+    /// An extension image and a variable.
+    Additions,
 }
 
 impl Change {
@@ -32,6 +34,10 @@ impl Change {
             Self::WalVolume(class) => json!({"walStorage": {"size": "2Gi", "storageClassName": class}}),
             Self::Parameter => json!({"postgresql": {"parameters": {SHARED_BUFFERS: "256MB"}}}),
             Self::Image(image) => json!({"image": image}),
+            Self::Additions => json!({
+                "postgresql": {"extensionImages": [{"name": "vector", "image": "other/pgvector:17"}]},
+                "env": [{"name": "TZ", "value": "UTC"}],
+            }),
         }
     }
 
@@ -44,6 +50,7 @@ impl Change {
             Self::WalVolume(_) => Self::WalVolume(DEFAULT_CLASS).patch(),
             Self::Parameter => json!({"postgresql": null}),
             Self::Image(_) => json!({"image": null}),
+            Self::Additions => json!({"postgresql": {"extensionImages": null}, "env": null}),
         }
     }
 }
@@ -55,7 +62,8 @@ pub(crate) fn draw_change(random: &Random) -> Planned {
         4..8 => (Change::StorageClass("fast"), 30),
         8 => (*random.pick(&[Change::StorageClass(MISSING_CLASS), Change::WalVolume(MISSING_CLASS)]), 80),
         9..11 => (Change::WalVolume(DEFAULT_CLASS), 0),
-        11..13 => (Change::Parameter, 30),
+        11 => (Change::Parameter, 30),
+        12 => (Change::Additions, 30),
         13 => (Change::Image("other/postgres:17"), 30),
         14 => (Change::Image(MISSING_IMAGE), 80),
         _ => (Change::Image(CRASHING_IMAGE), 80),

@@ -50,7 +50,11 @@ pub(crate) fn find_outdated(world: &World, spec: &Value) -> Option<String> {
         let name = name_of(pod);
         let claim = world.api.get(CLAIMS, "web", &format!("data-{name}"))?;
         let running = world.instance_of(name).filter(|_| world.server_of(name).is_some());
+        let has = |list: &Value, name: &str| list.as_array().into_iter().flatten().any(|entry| entry["name"] == name);
+        let lacks_extension = !has(&pod["spec"]["initContainers"], "extension-vector");
         let differences = [
+            ("extension images", lacks_extension && has(&spec["postgresql"]["extensionImages"], "vector")),
+            ("variables", has(&pod["spec"]["containers"][0]["env"], "TZ") != has(&spec["env"], "TZ")),
             ("image", pod["spec"]["containers"][0]["image"] != spec["image"].as_str().unwrap_or("postgres:17")),
             ("storage class", !class.is_null() && claim["spec"]["storageClassName"] != *class),
             ("claim, which is being deleted", is_deleted(&claim)),

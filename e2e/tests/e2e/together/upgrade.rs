@@ -172,7 +172,7 @@ async fn check_replica(cluster: &Cluster, answers: &str) -> Result<()> {
 }
 
 /// The version, and that so many instances have all rows.
-async fn check(cluster: &Cluster, version: &str, instances: usize, rows: u32) -> Result<()> {
+pub(super) async fn check(cluster: &Cluster, version: &str, instances: usize, rows: u32) -> Result<()> {
     let status = cluster.status().await?;
     let found = status.version.unwrap_or_default();
     claim(found.starts_with(version), || format!("the version is {found}"))?;
@@ -187,7 +187,7 @@ async fn check(cluster: &Cluster, version: &str, instances: usize, rows: u32) ->
     Ok(())
 }
 
-async fn wait_phase(cluster: &Cluster, version: u32, phase: &str) -> Result<UpgradeStatus> {
+pub(super) async fn wait_phase(cluster: &Cluster, version: u32, phase: &str) -> Result<UpgradeStatus> {
     until(&format!("the upgrade to be {phase}"), PATIENCE, async || {
         let upgrade = cluster.status().await?.upgrade.unwrap_or_default();
         Ok(if upgrade.version == version && upgrade.phase.as_str() == phase {

@@ -72,12 +72,12 @@ async fn a_good_backup_is_verified_and_a_damaged_one_is_named() -> Result<()> {
     .await
 }
 
-async fn verify(namespace: &str, statement: &str) -> Result<()> {
+pub(super) async fn verify(namespace: &str, statement: &str) -> Result<()> {
     let more = format!("  verify:\n    every: 7d\n    sql: [\"{statement}\"]\n");
     apply(namespace, &format!("{}{more}", manifests::schedule("s", "c", NEVER))).await.map(drop)
 }
 
-async fn wait_verified(client: &Client, namespace: &str, status: &str) -> Result<Backup> {
+pub(super) async fn wait_verified(client: &Client, namespace: &str, status: &str) -> Result<Backup> {
     let api: Api<Backup> = Api::namespaced(client.clone(), namespace);
     until(&format!("the backup to be Verified={status}"), PATIENCE, async || {
         let backup = api.get("b").await?;

@@ -10,12 +10,15 @@ pub const POOLER_ROLE: &str = "pgherd_pooler";
 /// Where a pooler leads its clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum PoolerTarget {
+    /// To the primary, by what the register says.
     #[default]
     Primary,
+    /// To the Service of the replicas.
     Replicas,
 }
 
 impl PoolerTarget {
+    /// A cluster can have a pooler for each.
     pub const ALL: [Self; 2] = [Self::Primary, Self::Replicas];
 }
 
@@ -35,6 +38,7 @@ pub struct PoolerConfig {
     pub cluster: String,
     /// Its namespace.
     pub namespace: String,
+    /// Where it leads its clients.
     #[serde(default)]
     pub target: PoolerTarget,
     /// PgBouncer's `pool_mode`.

@@ -11,10 +11,13 @@ pub const MAX_SCRIPT_BYTES: usize = 8 << 20;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ScriptPlan {
+    /// The database remembers the script by this name.
     pub name: String,
+    /// The database that it runs in.
     pub database: String,
     /// None stands for the owner of the database.
     pub role: Option<String>,
+    /// When it runs again.
     pub repeat: ScriptRepeat,
     /// It comes from a Secret, so no message may quote it.
     pub is_secret: bool,
@@ -23,7 +26,9 @@ pub struct ScriptPlan {
 /// Whether a script runs if the database says that it has run before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ScriptRepeat {
+    /// It runs once.
     Never,
+    /// It runs again if its text has changed.
     IfChanged,
     /// What the database says is about the cluster that it was copied from.
     InEachCopy,
@@ -32,7 +37,9 @@ pub enum ScriptRepeat {
 /// A script with its text.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Script {
+    /// Where and when it runs.
     pub plan: ScriptPlan,
+    /// The SQL, without a byte order mark.
     pub text: String,
 }
 
@@ -45,27 +52,21 @@ impl fmt::Debug for Script {
 /// The scripts in their order. A request that differs from the one before stops the script that is running.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScriptsRequest {
+    /// Without those that run only in copies.
     pub scripts: Vec<Script>,
 }
 
 /// How far the primary is. The operator repeats its request for as long as the answer is `Running`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(missing_docs, reason = "each variant describes its fields")]
 pub enum ScriptsReport {
-    Running {
-        name: String,
-    },
+    /// This script is running.
+    Running { name: String },
     /// `outdated` names the scripts that run only once, and whose text has changed since they ran.
-    Done {
-        outdated: Vec<String>,
-    },
+    Done { outdated: Vec<String> },
     /// This script has changed nothing, and those after it were not tried.
-    Failed {
-        name: String,
-        why: String,
-    },
+    Failed { name: String, why: String },
     /// PostgreSQL stopped or did not answer, which says nothing about the script.
-    Interrupted {
-        why: String,
-    },
+    Interrupted { why: String },
 }

@@ -6,6 +6,7 @@
 pub struct Statement<'a> {
     /// The line of its first word, from 1.
     pub line: usize,
+    /// From its first word to its last.
     pub text: &'a str,
 }
 
@@ -20,14 +21,17 @@ impl Statement<'_> {
 /// Why a script is not run. No message has any of its text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ScriptFault {
+    /// Such as `COMMIT`.
     #[error(
         "line {0} begins or ends a transaction: remove it, because pgherd runs the whole script as one transaction"
     )]
     Transaction(usize),
+    /// Such as `\connect`.
     #[error(
         "line {0} has a command of psql, which begins with a backslash: remove it, because a script can only have SQL"
     )]
     PsqlCommand(usize),
+    /// The script ends inside a string, a quoted name or a comment.
     #[error("the quote or comment that begins in line {0} is never closed: close it")]
     Unclosed(usize),
 }

@@ -154,7 +154,8 @@ fn list_problems(request: &RolesRequest, report: RolesReport) -> Vec<RoleProblem
 }
 
 /// The term of the status, once its primary serves. Until then an answer may come from the data of the term before.
-pub(super) fn find_served_term(cluster: &PostgresCluster) -> Option<u64> {
+#[must_use]
+pub fn find_served_term(cluster: &PostgresCluster) -> Option<u64> {
     let status = cluster.status.as_ref()?;
     let serves = status.conditions.iter().any(|known| known.type_ == PRIMARY_AVAILABLE && known.status == "True");
     status.term.filter(|_| serves)

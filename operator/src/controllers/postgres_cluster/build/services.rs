@@ -11,7 +11,7 @@ use kube::{ResourceExt, api::ObjectMeta};
 use pgherd_core::agent_api::AGENT_PORT;
 pub use pgherd_core::agent_api::POSTGRES_PORT;
 use pgherd_crds::{
-    names::{self, ROLE_PRIMARY, ROLE_REPLICA, keys, pods_service, r_service, ro_service, rw_service},
+    names::{ROLE_PRIMARY, ROLE_REPLICA, keys, pods_service, r_service, ro_service, rw_service},
     v1alpha1::postgres_cluster::{ServiceTemplate, ServiceType, TrafficPolicy},
 };
 

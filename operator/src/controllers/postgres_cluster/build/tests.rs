@@ -18,9 +18,9 @@ fn build(spec: &str) -> Resources {
 
 #[test]
 fn the_objects_of_a_minimal_cluster() {
-    let Resources { account, role, role_binding, config_map, services, budgets, network_policy, pooler, stateful_set } =
+    let Resources { account, role, role_binding, config_map, services, budgets, network_policy, poolers, stateful_set } =
         build(MINIMAL);
-    assert!(pooler.is_none());
+    assert!(poolers.is_empty());
     insta::assert_yaml_snapshot!("account", account);
     insta::assert_yaml_snapshot!("role", role);
     insta::assert_yaml_snapshot!("role_binding", role_binding);

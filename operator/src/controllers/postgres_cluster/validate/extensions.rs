@@ -10,7 +10,7 @@ use super::{Problems, sources::check_short_name};
 use crate::pod::extensions::LIBRARY_PATH;
 
 /// The list among the [rolled fields](super::rolled).
-pub const POINTER: &str = "/postgresql/extensionImages";
+pub(super) const POINTER: &str = "/postgresql/extensionImages";
 const FIELD: &str = "spec.postgresql.extensionImages";
 /// pgherd sets these while a cluster has extension images.
 const PATH_PARAMETERS: [&str; 3] = ["dynamic_library_path", "extension_control_path", "extension_destdir"];

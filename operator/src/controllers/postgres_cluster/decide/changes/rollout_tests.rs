@@ -334,7 +334,7 @@ fn a_change_whose_pods_are_refused_is_put_back_after_a_minute_without_a_primary(
         let RolloutStatus { phase: found, message, .. } = cluster.rollout();
         assert_eq!(
             (found, message.iter().any(|said| said.contains("exceeded quota"))),
-            (phase.clone(), phase == RolloutPhase::Stopped)
+            (&phase, phase == RolloutPhase::Stopped)
         );
     }
 }

@@ -1,0 +1,66 @@
+//! A ServiceAccount, files and secret variables that the user gives to the pods.
+
+use pgherd_e2e::{
+    Result,
+    cluster::Cluster,
+    kubectl::{apply, kubectl},
+};
+use serde_json::json;
+
+use super::verification::{verify, wait_verified};
+use crate::{
+    checks::{claim, fail_over, take_backup, wait_answer, wait_complaint},
+    in_namespace, manifests,
+};
+
+const FILE: &str = "pg_read_file('/etc/pgherd/files/keys/key')";
+
+#[tokio::test]
+#[ignore = "needs a Kubernetes: make e2e"]
+async fn a_running_cluster_moves_to_an_existing_account_and_gets_files_and_variables() -> Result<()> {
+    in_namespace("e2e-given", async |client, namespace| {
+        apply(namespace, &manifests::cluster("c", 2, &manifests::backup_to_store())).await?;
+        let cluster = Cluster::new(client, namespace, "c");
+        cluster.wait_ready(2).await?;
+        let list = async |field: &str| {
+            let format = format!("-o=jsonpath={{.items[*].{field}}}");
+            kubectl(namespace, &["get", "pods", "--selector=app.kubernetes.io/name=postgresql", &format]).await
+        };
+        let pods = list("metadata.uid").await?;
+        cluster
+            .patch(json!({"spec": {
+                "serviceAccount": {"name": "database"},
+                "files": [{"name": "keys", "secretRef": {"name": "keys"}}],
+                "env": [{"name": "TOKEN", "secretKeyRef": {"name": "keys", "key": "token"}}],
+            }}))
+            .await?;
+        wait_complaint(&cluster, "Ready", "spec.serviceAccount.name: the ServiceAccount database does not exist")
+            .await?;
+        // Such an account often has no token by default.
+        let account =
+            "{apiVersion: v1, kind: ServiceAccount, metadata: {name: database}, automountServiceAccountToken: false}";
+        apply(namespace, account).await?;
+        apply(namespace, "{apiVersion: v1, kind: Secret, metadata: {name: keys}, stringData: {key: plum}}").await?;
+        wait_complaint(&cluster, "Ready", "spec.env[0].secretKeyRef: the Secret keys has no key token").await?;
+        claim(!pods.is_empty() && list("metadata.uid").await? == pods, || "a pod ended for what is missing".into())?;
+
+        kubectl(namespace, &["patch", "secret", "keys", "-p", r#"{"stringData": {"token": "a$(b)"}}"#]).await?;
+        wait_answer(&cluster, &format!("SELECT {FILE}"), "plum").await?;
+        cluster.wait_ready(2).await?;
+        let accounts = list("spec.serviceAccountName").await?;
+        claim(accounts == "database database", || format!("the pods run as {accounts}"))?;
+        fail_over(&cluster, 2).await?;
+        let token = "CREATE TEMP TABLE said (line text); COPY said FROM PROGRAM 'printenv TOKEN'; TABLE said";
+        wait_answer(&cluster, token, "a$(b)").await?;
+        take_backup(client, namespace, "b", "c").await?;
+        verify(namespace, &format!("SELECT {FILE} = 'plum'")).await?;
+        wait_verified(client, namespace, "True").await?;
+
+        kubectl(namespace, &["delete", "pgc", "c", "--cascade=foreground", "--timeout=5m"]).await?;
+        let owners =
+            kubectl(namespace, &["get", "serviceaccount", "database", "-o=jsonpath={.metadata.ownerReferences}"])
+                .await?;
+        claim(owners.is_empty(), || format!("the user's account belongs to {owners}"))
+    })
+    .await
+}
