@@ -147,7 +147,7 @@ reasons! {
     RoleRefused | RoleSecretMissing | RoleConflict | DropBlocked => NeedsYou, "a role differs from its declaration",
         "remove the obstacle or the duplicate that the message names: `kubectl describe pgc,pgr`";
     ScriptFailed => NeedsYou, "a script of `spec.scripts` has failed, and the scripts after it wait",
-        "correct the line that the message names; nothing of the script was kept, and it runs again when its text changes";
+        "correct the line that the message names, for example with `kubectl edit configmap NAME`; the script then runs again", "scripts.md#when-a-script-fails";
     ClusterMissing | ClusterNotFound | ClusterDeleted => NeedsYou, "the cluster that this object refers to does not exist",
         "compare `spec.clusterRef` with the names of the clusters: `kubectl get pgc`";
     AppSecretIncomplete | CertificateUnusable => NeedsYou, "a Secret can't be used", "`kubectl edit secret NAME`";

@@ -35,7 +35,8 @@ pub struct Script {
     pub secret_key_ref: Option<KeyReference>,
 }
 
-/// When a script runs.
+/// When a script runs: `Once`, `OnChange` (again whenever its text changes), or `EachCopy` (in a cluster that is made with
+/// `bootstrap.recovery`, before any client can connect). Default: `Once`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum ScriptRun {
     /// Once in the life of the database.

@@ -19,7 +19,8 @@ use crate::{checks::claim, in_namespace};
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn the_examples_without_backups_become_ready() -> Result<()> {
-    for name in ["smallest", "pooler", "change-capture", "code-forge", "shared-platform"] {
+    for name in ["smallest", "pooler", "change-capture", "code-forge", "shared-platform", "scripts", "existing-account"]
+    {
         in_namespace(&format!("e2e-example-{name}"), async |client, namespace| {
             start(client, namespace, &read(name)?).await
         })
@@ -35,10 +36,15 @@ async fn the_staging_copy_has_the_data_of_the_production_example() -> Result<()>
         start(client, namespace, &read("production")?).await?;
         let primary = Cluster::new(client, namespace, "shop").primary().await?;
         psql(namespace, &primary, "app", "CREATE TABLE orders AS SELECT 'from production' AS state").await?;
+        let customers = "CREATE TABLE customers AS SELECT 1 AS id, 'real@example.org' AS email, '1234' AS phone";
+        psql(namespace, &primary, "app", customers).await?;
         back_up(namespace, "shop").await?;
         start(client, namespace, &read("staging-copy")?).await?;
         let state = psql(namespace, "shop-staging-0", "app", "TABLE orders").await?;
-        claim(state == "from production", || format!("the copy has {state:?}"))
+        claim(state == "from production", || format!("the copy has {state:?}"))?;
+        start(client, namespace, &read("masked-copy")?).await?;
+        let email = psql(namespace, "shop-masked-0", "app", "SELECT email FROM customers").await?;
+        claim(email == "customer-1@example.com", || format!("the masked copy has {email:?}"))
     })
     .await
 }

@@ -4,6 +4,7 @@ use pgherd_e2e::{
     Result,
     cluster::Cluster,
     kubectl::{apply, kubectl},
+    postgres::psql,
 };
 use serde_json::json;
 
@@ -52,8 +53,11 @@ async fn a_running_cluster_moves_to_an_existing_account_and_gets_files_and_varia
         fail_over(&cluster, 2).await?;
         let token = "CREATE TEMP TABLE said (line text); COPY said FROM PROGRAM 'printenv TOKEN'; TABLE said";
         wait_answer(&cluster, token, "a$(b)").await?;
+        // The statements of a test restore don't run as the superuser.
+        let function = format!("CREATE FUNCTION read_key() RETURNS text SECURITY DEFINER RETURN {FILE}");
+        psql(namespace, &cluster.primary().await?, "app", &function).await?;
         take_backup(client, namespace, "b", "c").await?;
-        verify(namespace, &format!("SELECT {FILE} = 'plum'")).await?;
+        verify(namespace, "SELECT read_key() = 'plum'").await?;
         wait_verified(client, namespace, "True").await?;
 
         kubectl(namespace, &["delete", "pgc", "c", "--cascade=foreground", "--timeout=5m"]).await?;
