@@ -2367,7 +2367,9 @@ spec:
                       nullable: true
                       type: string
                     run:
-                      description: When a script runs.
+                      description: |-
+                        When a script runs: `Once`, `OnChange` (again whenever its text changes), or `EachCopy` (in a cluster that is made with
+                        `bootstrap.recovery`, before any client can connect). Default: `Once`.
                       enum:
                       - Once
                       - OnChange
