@@ -19,3 +19,5 @@ spec:
     parameters:
       default_pool_size: 25     # server connections for each role and database, in each pooler pod
       max_client_conn: 1000
+  replicaPooler:                # readers connect to the Service `shop-pooler-ro`
+    mode: Transaction
