@@ -74,6 +74,7 @@ fn list_secrets(cluster: &Value) -> Vec<String> {
         "tls.secretRef",
         "tls.clientCaSecretRef",
         "pooler.tlsSecretRef",
+        "replicaPooler.tlsSecretRef",
         "backup.objectStore.credentialsSecretRef",
         "backup.encryption.identitySecretRef",
     ];

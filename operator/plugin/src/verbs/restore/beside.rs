@@ -61,6 +61,12 @@ pub(super) async fn prepare(session: &Session, source: &Value, name: &str, goal:
             names::instance_account(name)
         ));
     }
+    for script in copy.items("spec.scripts") {
+        terminal::warn(&format!(
+            "The script {} will change the data of the copy, because it has run: EachCopy.",
+            script.text("name")
+        ));
+    }
     for (field, volume) in [("storage", "data"), ("walStorage", "wal")] {
         if source["spec"][field]["autoGrow"].is_null() {
             continue;
@@ -91,6 +97,12 @@ fn build_copy(source: &Value, name: &str, goal: Goal) -> Result<Value> {
     let running = source.text("status.version").split('.').next().and_then(|major| major.parse::<u32>().ok());
     if let Some(major) = running.filter(|_| spec["image"].is_null()) {
         spec["version"] = json!(major);
+    }
+    // Other scripts would change the data of the moment that was asked for.
+    let scripts: Vec<&Value> =
+        source.items("spec.scripts").iter().filter(|script| script["run"] == "EachCopy").collect();
+    if !scripts.is_empty() {
+        spec["scripts"] = json!(scripts);
     }
     spec["instances"] = json!(1);
     spec["deletionPolicy"] = json!("Delete");
@@ -203,6 +215,14 @@ mod tests {
             expected
         );
         assert_eq!(name_copy(&"a".repeat(40), now().timestamp(), &now()), "a".repeat(35) + "-0300");
+    }
+
+    #[test]
+    fn a_copy_gets_only_the_scripts_for_copies() {
+        let (mut source, mask) = (cluster(), json!({"name": "mask", "run": "EachCopy"}));
+        source["spec"]["scripts"] = json!([{"name": "seed"}, mask, {"name": "grants", "run": "OnChange"}]);
+        let copy = build_copy(&source, "copy", Goal { time: None, timeline: None }).unwrap();
+        assert_eq!(copy["spec"]["scripts"], json!([mask]));
     }
 
     #[test]
