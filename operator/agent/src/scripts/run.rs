@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use pgherd_backup::format::manifest::render_hex;
 use pgherd_core::{
     agent_api::{Script, ScriptRepeat},
     postgres::statements::{Statement, split_statements},
@@ -69,7 +70,7 @@ impl ScriptError {
 }
 
 pub(super) async fn run_script(layout: &Layout, script: &Script) -> Result<Outcome, ScriptError> {
-    let (plan, sha256) = (&script.plan, render_sha256(&script.text));
+    let (plan, sha256) = (&script.plan, render_hex(&Sha256::digest(&script.text)));
     let session = log_in(layout, plan).await?;
     let own = |error: SqlError| ScriptError::of_own_statement(&error, "do not change the table pgherd_scripts.runs");
     let notes = session.query(FIND_NOTE, &[&plan.name]).await.map_err(own)?;
@@ -96,8 +97,4 @@ async fn run_statements(session: &Session, script: &Script, statements: &[Statem
         result.map_err(|error| ScriptError::of_script(script, Some(statement), &error))?;
     }
     session.execute_within("COMMIT", UNLIMITED).await.map_err(|error| ScriptError::of_script(script, None, &error))
-}
-
-fn render_sha256(text: &str) -> String {
-    Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -13,6 +13,7 @@ use super::WalError;
 use crate::format::{
     age::{self, Recipient},
     encryption::KeyError,
+    manifest::render_hex,
 };
 
 /// No WAL file is larger when decoded: the largest segment.
@@ -79,10 +80,6 @@ pub(super) fn fits_digest(digest: &str, content: &[u8]) -> Option<bool> {
     let (salt, hex) = digest.split_once(':')?;
     let salt = parse_hex(salt).filter(|salt| salt.len() == SALT_BYTES)?;
     (hex.len() == 64).then(|| render_salted(&salt, content) == digest)
-}
-
-fn render_hex(bytes: &[u8]) -> String {
-    crate::format::manifest::render_hex(bytes)
 }
 
 fn parse_hex(text: &str) -> Option<Vec<u8>> {

@@ -180,7 +180,8 @@ pub fn is_wal(path: &str) -> bool {
 }
 
 /// Lower-case hexadecimal digits.
-pub(crate) fn render_hex(bytes: &[u8]) -> String {
+#[must_use]
+pub fn render_hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
