@@ -5,7 +5,10 @@ pub mod migrations;
 pub mod roles;
 pub mod scripts;
 
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
 
 use jiff::SignedDuration;
 use k8s_openapi::NamespaceResourceScope;
@@ -64,26 +67,30 @@ impl Context {
 /// When the archive was last looked at for a Backup, by its UID, in milliseconds of the monotonic clock; of this process alone.
 #[derive(Debug, Default)]
 pub struct ArchiveLooks {
-    by_uid: std::sync::Mutex<BTreeMap<String, u64>>,
+    by_uid: Mutex<BTreeMap<String, u64>>,
 }
 
 impl ArchiveLooks {
     /// How long ago that was; none: not yet.
     #[must_use]
     pub fn age(&self, uid: &str, now: Now) -> Option<SignedDuration> {
-        let all = self.by_uid.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let all = lock(&self.by_uid);
         let ago = now.monotonic_ms.saturating_sub(*all.get(uid)?);
         Some(SignedDuration::from_millis(i64::try_from(ago).unwrap_or(i64::MAX)))
     }
 
     /// It is looked at now.
     pub fn note(&self, uid: &str, now: Now) {
-        let mut all = self.by_uid.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut all = lock(&self.by_uid);
         all.insert(uid.to_owned(), now.monotonic_ms);
     }
 
     /// It need not be looked at any more.
     pub fn forget(&self, uid: &str) {
-        self.by_uid.lock().unwrap_or_else(std::sync::PoisonError::into_inner).remove(uid);
+        lock(&self.by_uid).remove(uid);
     }
+}
+
+fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }

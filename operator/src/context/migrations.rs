@@ -2,11 +2,13 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{Arc, Mutex, OnceLock},
 };
 
 use kube::ResourceExt;
 use pgherd_crds::{PostgresCluster, v1alpha1::postgres_cluster::MigrationStatus};
+
+use super::lock;
 
 /// Of this process alone.
 #[derive(Debug, Default)]
@@ -46,10 +48,6 @@ impl MigrationBook {
         self.searched.get_or_init(|| all().iter().for_each(|cluster| self.note_target(cluster)));
         lock(&self.targets).get(namespace).cloned().unwrap_or_default()
     }
-}
-
-fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use kube::ResourceExt;
 use pgherd_core::postgres::roles::RoleProblem;
 use pgherd_crds::{PostgresCluster, v1alpha1::role::ClusterRole};
 
+use super::lock;
 use crate::clock::Now;
 
 /// After this time, in milliseconds, the agent is asked again and a Secret looked at again: somebody may have changed them by hand.
@@ -100,10 +101,6 @@ impl RolesBook {
         let asked = Asked { primary, digest, at_ms: now.monotonic_ms, problems };
         lock(&self.asked).insert(uid.to_owned(), asked).map(|before| before.problems).unwrap_or_default()
     }
-}
-
-fn lock<T>(shared: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
 }
 
 /// The Secrets that were as they should be when they were looked at, by the cluster's namespace and name.

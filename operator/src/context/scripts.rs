@@ -1,10 +1,8 @@
 //! What has come of `spec.scripts`, for the clusters' status. Each database knows which scripts have run, so losing this costs only a question.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Mutex};
 
+use super::lock;
 use crate::controllers::postgres_cluster::validate::scripts::DeclaredScript;
 
 /// How far the scripts of a cluster are. The texts are for people.
@@ -22,7 +20,7 @@ pub enum ScriptsState {
     Failed(String),
 }
 
-/// It says nothing about other scripts, or about the data of another term.
+/// The state of exactly these scripts in this term. It says nothing about other scripts, or about the data of another term.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScriptsVerdict {
     pub scripts: Vec<DeclaredScript>,
@@ -33,7 +31,7 @@ pub struct ScriptsVerdict {
 /// The last result of a primary.
 #[derive(Clone, Debug)]
 pub(crate) struct Answered {
-    /// Of the texts, the primary and its term.
+    /// One digest of the scripts' texts, the primary's pod and its term.
     pub(crate) digest: Vec<u8>,
     pub(crate) state: ScriptsState,
     pub(crate) at_ms: u64,
@@ -41,7 +39,7 @@ pub(crate) struct Answered {
     pub(crate) failures: u32,
 }
 
-/// By the cluster's UID.
+/// The verdict and the primary's last answer for each cluster, by the cluster's UID.
 #[derive(Debug, Default)]
 pub struct ScriptsBook {
     verdicts: Mutex<BTreeMap<String, ScriptsVerdict>>,
@@ -54,12 +52,12 @@ impl ScriptsBook {
         lock(&self.verdicts).get(uid).cloned()
     }
 
-    /// True if that is new.
+    /// Returns true if the verdict differs from the previous one.
     pub(crate) fn note(&self, uid: &str, verdict: ScriptsVerdict) -> bool {
         lock(&self.verdicts).insert(uid.to_owned(), verdict.clone()) != Some(verdict)
     }
 
-    /// The result of the very same request.
+    /// Returns the primary's last answer, if that answer was for the request with this digest.
     pub(crate) fn answered(&self, uid: &str, digest: &[u8]) -> Option<Answered> {
         lock(&self.answers).get(uid).filter(|answered| answered.digest == digest).cloned()
     }
@@ -72,8 +70,4 @@ impl ScriptsBook {
         lock(&self.verdicts).remove(uid);
         lock(&self.answers).remove(uid);
     }
-}
-
-fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
