@@ -29,7 +29,7 @@ use crate::{
             build::{NewJob, begin_files, build_job, build_pod},
             create::JobError,
         },
-        postgres_cluster::validate::ValidatedStore,
+        postgres_cluster::{build::rbac::bind_accounts, validate::ValidatedStore},
     },
     kubernetes::short_hash::hex8,
     pod::{
@@ -170,9 +170,7 @@ impl Account {
     pub fn fitted_to(mut self, cluster: &PostgresClusterSpec) -> Self {
         let PodExtras { account, account_annotations: annotations, .. } = PodExtras::of(cluster);
         self.account.metadata.annotations = (!annotations.is_empty()).then_some(annotations);
-        let namespace = self.account.metadata.namespace.clone();
-        let subject = |name| Subject { kind: "ServiceAccount".to_owned(), name, namespace, ..Subject::default() };
-        self.binding.subjects.get_or_insert_default().extend(account.map(subject));
+        bind_accounts(&mut self.binding, account.iter());
         self
     }
 }
