@@ -39,8 +39,12 @@ pub fn has_owner(spec: &PostgresClusterSpec) -> bool {
 }
 
 fn owns_database(role: &ClusterRole) -> bool {
-    let owns = |database: &RoleDatabase| database.access.unwrap_or_default() == DatabaseAccess::Owner;
-    role.definition.databases.iter().flatten().any(owns)
+    find_owned_database(role).is_some()
+}
+
+fn find_owned_database(role: &ClusterRole) -> Option<&RoleDatabase> {
+    let owns = |database: &&RoleDatabase| database.access.unwrap_or_default() == DatabaseAccess::Owner;
+    role.definition.databases.iter().flatten().find(owns)
 }
 
 /// The Secret of the cluster's application: that of the first role that owns a database, else of the role `app`.
@@ -55,8 +59,7 @@ pub fn find_app_secret(cluster: &str, spec: &PostgresClusterSpec) -> Option<Stri
 /// The database of the cluster's application: the first one that a role owns, else `app`.
 #[must_use]
 pub fn find_app_database(spec: &PostgresClusterSpec) -> &str {
-    let mut databases = spec.roles.iter().flatten().flat_map(|role| role.definition.databases.iter().flatten());
-    let owned = databases.find(|database| database.access.unwrap_or_default() == DatabaseAccess::Owner);
+    let owned = spec.roles.iter().flatten().find_map(find_owned_database);
     owned.map_or(APP, |database| &database.name)
 }
 
