@@ -15,7 +15,7 @@ use crate::{
 #[derive(Default)]
 pub(super) struct Texts {
     pub(super) request: ScriptsRequest,
-    /// What is wrong with the next one, for the status.
+    /// Why the next script can't be read. The text is for the status.
     pub(super) unreadable: Option<String>,
 }
 
@@ -25,8 +25,13 @@ pub(super) async fn read_texts(
     declared: &[DeclaredScript],
 ) -> Result<Texts, kube::Error> {
     let (mut texts, mut room) = (Texts::default(), MAX_SCRIPT_BYTES);
+    // Scripts often are keys of one object, which is then read only once.
+    let (mut last_read, mut values) = (None, None);
     for script in declared.iter().filter(|script| !script.is_for_copies()) {
-        let values = read_values(client, namespace, &script.object).await?;
+        if last_read != Some(&script.object) {
+            values = read_values(client, namespace, &script.object).await?;
+            last_read = Some(&script.object);
+        }
         match find_text(script, values.as_ref(), room) {
             Ok(text) => {
                 room -= text.len();
