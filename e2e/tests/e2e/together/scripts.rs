@@ -46,8 +46,8 @@ async fn scripts_run_as_often_as_the_spec_says_across_failovers_and_copies() -> 
         wait_complaint(&cluster, "ScriptsCurrent", "line 2 begins or ends a transaction").await?;
 
         // The primary is killed in the middle of the script, which ends at once on any other instance.
-        let socket = "SELECT pg_postmaster_start_time()";
-        let started = psql(namespace, &cluster.primary().await?, "app", socket).await?;
+        let start_time = "SELECT pg_postmaster_start_time()";
+        let started = psql(namespace, &cluster.primary().await?, "app", start_time).await?;
         let slow = format!(
             "INSERT INTO runs VALUES ('grants'); SELECT pg_sleep(600) WHERE pg_postmaster_start_time() = '{started}'"
         );
