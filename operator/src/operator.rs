@@ -27,8 +27,9 @@ use tokio::{
 use crate::{
     clock::Clock,
     context::{ArchiveLooks, Context, migrations::MigrationBook, roles::RolesBook, scripts::ScriptsBook},
-    controllers::scripts,
-    controllers::{backup, backup_schedule, job::finished, migration, missing_backup, postgres_cluster, roles},
+    controllers::{
+        backup, backup_schedule, job::finished, migration, missing_backup, postgres_cluster, roles, scripts,
+    },
     kubernetes::{
         agent_client::AgentClients,
         cache::{Stores, Watches},

@@ -75,13 +75,13 @@ pub struct StoreMounts {
     pub identity: (&'static str, &'static str),
 }
 
-/// For the store that takes the cluster's own backups and WAL.
+/// The mounts for the store that takes the cluster's own backups and WAL.
 pub const OWN_STORE: StoreMounts = StoreMounts {
     credentials: ("object-store", paths::STORE),
     ca: ("object-store-ca", paths::STORE_CA),
     identity: ("encryption", paths::ENCRYPTION),
 };
-/// For the store that a new cluster is recovered from.
+/// The mounts for the store that a new cluster is recovered from.
 pub const RECOVERY_STORE: StoreMounts = StoreMounts {
     credentials: ("recovery-store", paths::RECOVERY_STORE),
     ca: ("recovery-store-ca", paths::RECOVERY_STORE_CA),

@@ -13,7 +13,7 @@ pub fn build_server_pod_security() -> PodSecurityContext {
     PodSecurityContext { fs_group_change_policy: Some("OnRootMismatch".to_owned()), ..build_pod_security(SERVER_ID) }
 }
 
-/// For the pods of Jobs.
+/// The security context for the pods of Jobs.
 #[must_use]
 pub fn build_job_pod_security() -> PodSecurityContext {
     build_pod_security(JOB_ID)

@@ -19,7 +19,7 @@ use crate::{
     postgres::{binaries::ProgramError, inherited::read_text},
 };
 
-/// In the shared folder. No image has a name with a dot.
+/// This file is in the shared folder. It can't collide with an image's folder, because no image has a dot in its name.
 const SETTINGS: &str = ".settings.conf";
 
 /// Why PostgreSQL can't use the extension images.
@@ -119,7 +119,7 @@ pub fn read_settings(root: &Path) -> String {
     read_text(&root.join(SETTINGS))
 }
 
-/// Sorted. A folder that is not there is empty.
+/// Returns the sorted paths in a folder. A folder that does not exist counts as empty.
 fn list_paths(folder: &Path) -> Vec<PathBuf> {
     let mut paths: Vec<PathBuf> =
         fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()).collect();

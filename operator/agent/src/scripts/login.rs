@@ -18,11 +18,11 @@ use crate::{
     },
 };
 
-/// For a login, and for each of pgherd's own statements.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// This timeout applies to a login, and to each of pgherd's own statements.
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// PostgreSQL has reloaded pg_ident.conf within this time.
 const RELOADED_WITHIN: Duration = Duration::from_secs(5);
-/// Everything else is as it is for any other session of the role.
+/// A script's session differs only in these settings from any other session of the role.
 const SETTINGS: [Setting; 3] = [
     ("role", "none"),
     // The script was split into statements by this rule.
@@ -42,7 +42,7 @@ const HAS_TABLE: &str = "SELECT FROM pg_class c JOIN pg_namespace n ON n.oid = c
 /// A session as the script's role, which may write to the table of the scripts that have run.
 pub(super) async fn log_in(layout: &Layout, plan: &ScriptPlan) -> Result<Session, ScriptError> {
     let refused = |fix: &'static str| move |error: SqlError| ScriptError::of_own_statement(&error, fix);
-    let superuser = Session::connect_own(layout, &plan.database, PATIENCE).await;
+    let superuser = Session::connect_own(layout, &plan.database, TIMEOUT).await;
     let superuser =
         superuser.map_err(refused("declare the database in spec.roles, or correct the script's database"))?;
     let fix_role = refused("set the script's role to a role that can log in to this database");
@@ -65,7 +65,7 @@ pub(super) async fn log_in(layout: &Layout, plan: &ScriptPlan) -> Result<Session
     Ok(session)
 }
 
-/// The outer error is not PostgreSQL's answer to the login.
+/// The outer error means that the login could not be prepared. The inner result is that of the login itself.
 async fn connect(
     layout: &Layout,
     superuser: &Session,
@@ -84,7 +84,7 @@ async fn connect(
             reloaded.map_err(|error| ScriptError::Interrupted(error.to_string()))?;
         }
         // PostgreSQL does not say when it has reloaded, so the login is tried until it works.
-        match Session::open(&config, NoTls, PATIENCE).await {
+        match Session::open(&config, NoTls, TIMEOUT).await {
             Err(_) if needs_reload && Instant::now() < deadline => sleep(Duration::from_millis(200)).await,
             session => return Ok(session),
         }

@@ -18,7 +18,7 @@ pub enum PoolerTarget {
 }
 
 impl PoolerTarget {
-    /// A cluster can have a pooler for each.
+    /// A cluster can have one pooler for each of these targets.
     pub const ALL: [Self; 2] = [Self::Primary, Self::Replicas];
 }
 

@@ -52,7 +52,7 @@ impl fmt::Debug for Script {
 /// The scripts in their order. A request that differs from the one before stops the script that is running.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScriptsRequest {
-    /// Without those that run only in copies.
+    /// The scripts to run, without those that run only in copies.
     pub scripts: Vec<Script>,
 }
 

@@ -6,7 +6,7 @@
 pub struct Statement<'a> {
     /// The line of its first word, from 1.
     pub line: usize,
-    /// From its first word to its last.
+    /// The text of the statement, from its first word to its last.
     pub text: &'a str,
 }
 
@@ -21,12 +21,12 @@ impl Statement<'_> {
 /// Why a script is not run. No message has any of its text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ScriptFault {
-    /// Such as `COMMIT`.
+    /// The script has a statement that begins or ends a transaction, such as `COMMIT`.
     #[error(
         "line {0} begins or ends a transaction: remove it, because pgherd runs the whole script as one transaction"
     )]
     Transaction(usize),
-    /// Such as `\connect`.
+    /// The script has a command of psql, such as `\connect`.
     #[error(
         "line {0} has a command of psql, which begins with a backslash: remove it, because a script can only have SQL"
     )]

@@ -39,7 +39,7 @@ pub struct ClusterMemory {
     pub slots: SlotsMemory,
     /// Of clients that were refused.
     pub refused: RefusedMemory,
-    /// Of the objects that the spec refers to.
+    /// Remembers which of the objects that the spec refers to are missing.
     pub missing: MissingMemory,
     pub secrets: SecretsMemory,
     pub rest: RestMemory,

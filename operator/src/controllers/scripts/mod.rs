@@ -122,7 +122,7 @@ fn are_roles_applied(context: &Context, cluster: &PostgresCluster, term: Option<
         })
 }
 
-/// Whether the primary need not be asked again. A failure may have a passing cause, but each attempt takes the script's locks again.
+/// Whether the primary need not be asked again. A failure may have a temporary cause, but each attempt takes the script's locks again.
 fn still_holds(answered: &Answered, now_ms: u64) -> bool {
     let pause_ms = FIRST_PAUSE_MS.saturating_mul(2_u64.saturating_pow(answered.failures.saturating_sub(1)));
     match answered.state {

@@ -25,7 +25,7 @@ pub(super) fn explain_kept(input: &StatusInput<'_>) -> Option<String> {
     })
 }
 
-/// None until the primary has looked.
+/// Returns what uses the image, or None until the primary has checked that.
 fn find_uses<'a>(input: &'a StatusInput<'_>, image: &str) -> Option<&'a [String]> {
     let primary = input.holder_status().filter(|status| status.is_primary)?;
     primary.health.extension_uses.get(image).map(Vec::as_slice)
