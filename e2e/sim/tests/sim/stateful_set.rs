@@ -90,6 +90,17 @@ fn create_claims(world: &World, templates: &[Value], pod: &str) -> bool {
     })
 }
 
+/// A simulated pod has only a part of its template. The checks also look for what the change `Additions` puts there.
+fn copy_additions(template: &Value, pod: &mut Value) {
+    let find = |list: &Value, name: &str| list.as_array()?.iter().find(|entry| entry["name"] == name).cloned();
+    if let Some(container) = find(&template["initContainers"], "extension-vector") {
+        pod["initContainers"] = json!([container]);
+    }
+    if let Some(variable) = find(&template["containers"][0]["env"], "TZ") {
+        pod["containers"][0]["env"] = json!([variable]);
+    }
+}
+
 fn create_pod(world: &Arc<World>, set: &Value, templates: &[Value], name: &str) {
     let uid = &set["metadata"]["uid"];
     if world.quota_refuses.load(Ordering::SeqCst) {
@@ -106,10 +117,11 @@ fn create_pod(world: &Arc<World>, set: &Value, templates: &[Value], name: &str) 
         |volume: &str| json!({"name": volume, "persistentVolumeClaim": {"claimName": format!("{volume}-{name}")}});
     let volumes: Vec<Value> = templates.iter().map(name_of).map(mount).collect();
     let container = json!({"name": "postgres", "image": template["spec"]["containers"][0]["image"]});
-    let pod = json!({"apiVersion": "v1", "kind": "Pod",
+    let mut pod = json!({"apiVersion": "v1", "kind": "Pod",
         "metadata": {"labels": labels, "ownerReferences": [{"apiVersion": "apps/v1", "kind": "StatefulSet",
             "name": "shop", "uid": uid, "controller": true}]},
         "spec": {"containers": [container], "volumes": volumes}, "status": {"phase": "Pending"}});
+    copy_additions(&template["spec"], &mut pod["spec"]);
     let (_, made) = world.api.edit(|objects| objects.create(key("pods", name), pod, &second()));
     let uid = made["metadata"]["uid"].as_str().unwrap_or_default().to_owned();
     note(format!("pod {name} is made ({uid})"));
