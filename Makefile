@@ -31,7 +31,7 @@ OF_EACH_VERSION := create:: failover_required:: backup_restore:: replica_from_ba
 # Tests that need the images of PostgreSQL 18 and 19.
 OF_19 := version_19::
 # Tests without a cluster that `test` leaves to `test-long`.
-SLOW := on_versity:: memory::a_hundred_thousand memory::a_gigabyte memory::an_encrypted_gigabyte memory::files_are_read lost_wal:: \
+SLOW := on_versity:: on_azurite on_google:: memory::a_hundred_thousand memory::a_gigabyte memory::an_encrypted_gigabyte memory::files_are_read lost_wal:: \
   unarchived::a_former_primary_that_follows unarchived::a_former_primary_that_is_built store_outage::a_seal what_was_acknowledged_is_in \
   slowness::a_hung_primary long_archive:: survey::tests::later_looks_at_a_long health::an_error_that_repeats
 # Those that need PostgreSQL 17.
@@ -42,7 +42,7 @@ QUICK_FAULTS := agent-stopped primary-isolated rollout
 skip = $(addprefix --skip ,$(1))
 CHARTS := charts/pgherd charts/postgres-cluster
 SCRIPTS := .ci/run crds/tests/*.sh e2e/*.sh e2e/bench/backup/*.sh e2e/bench/backup/peers/*.sh e2e/bench/defaults/*.sh \
-  e2e/bench/scale/*.sh e2e/cluster/*.sh e2e/images/*/*.sh e2e/clients/*.sh release/*.sh
+  e2e/bench/scale/*.sh e2e/cluster/*.sh e2e/images/*/*.sh e2e/clients/*.sh e2e/stores/*.sh release/*.sh
 
 .PHONY: help
 help: ## Lists the verbs.
@@ -75,7 +75,7 @@ ci: test ## The same as test: what .ci/run runs.
 # Building
 
 .PHONY: deps
-deps: test-packages stores ## Installs what `cargo test` needs (packages, PostgreSQL, two object stores), and checks for Rust.
+deps: test-packages stores ## Installs what `cargo test` needs (packages, PostgreSQL, three object stores), and checks for Rust.
 
 .PHONY: packages
 packages: # What a build needs.
@@ -214,15 +214,18 @@ unit-slow: stores ## Runs the slow ones.
 LIVES := 200
 .PHONY: lives lives-short
 lives-short: LIVES := 10
-lives: ## Draws lives of an archive, and restores what the status shows: LIVES=n of them, from FIRST=seed on.
-lives lives-short: first-store
+lives: ## Draws lives of an archive, and restores what the status shows: LIVES=n of them, from FIRST=seed on; PGHERD_TEST_STORE=azurite on Azurite.
+lives lives-short: $(if $(PGHERD_TEST_STORE),stores,first-store)
 	@$(STEP) "lives of an archive" e2e/with-postgres-17.sh env PGHERD_LIVES=$(LIVES) PGHERD_FIRST=$(FIRST) \
 	  $(CARGO_TEST) --test agent -- lives:: --nocapture
 
 .PHONY: second-store
-second-store: stores ## Runs the tests of backups, restores and the WAL archive again, on versitygw instead of MinIO.
-	@$(STEP) "backups and restores on versitygw" env PGHERD_TEST_STORE=versitygw $(CARGO_TEST) \
-	  --test streams --test verification -- --skip on_minio --skip on_versity --skip memory
+STORES := versitygw azurite google
+second-store: stores ## Runs the tests of backups, restores and the WAL archive again, on other stores than MinIO: STORES="versitygw azurite google".
+	@for store in $(STORES); do \
+	  $(STEP) "backups and restores on $$store" env PGHERD_TEST_STORE=$$store $(CARGO_TEST) \
+	    --test streams --test verification -- $(call skip,on_minio on_versity on_azurite on_google memory); \
+	done
 
 .PHONY: model
 model: ## Checks the failover protocol in every order of steps within bounds; T=deep goes further (docs/decisions.md, no. 3).
@@ -233,9 +236,10 @@ model: ## Checks the failover protocol in every order of steps within bounds; T=
 N := 20000
 .PHONY: fuzz
 fuzz: ## Feeds what comes from servers and stores, changed at random, to everything that reads it: N=cases of each property.
-	@$(STEP) "texts and histories" env PROPTEST_CASES=$(N) cargo test --locked -p pgherd-core --test props_text
-	@$(STEP) "protocol, archives, keys and names" env PROPTEST_CASES=$(N) cargo test --locked -p pgherd-backup --lib --test protocol
-	@$(STEP) "pg_controldata" env PROPTEST_CASES=$(N) cargo test --locked -p pgherd-agent --lib control
+	@$(STEP) "texts and histories" env PROPTEST_CASES=$(N) cargo test $(ALL) --test props_text
+	@$(STEP) "protocol" env PROPTEST_CASES=$(N) cargo test $(ALL) --test protocol
+	@$(STEP) "archives, keys, names and pg_controldata" env PROPTEST_CASES=$(N) cargo test $(ALL) --lib -- \
+	  catalog:: wal:: format:: replication:: restore:: local:: postgres::control::
 	@$(STEP) "captures of a real server and a real backup" env PROPTEST_CASES=$(N) cargo test $(ALL) \
 	  --test streams -- hostile mutations --nocapture
 
@@ -272,6 +276,7 @@ cluster-build: ## Builds the programs of the local Kubernetes, and starts nothin
 .PHONY: stores
 stores: # The object stores that tests without a cluster use.
 	@$(STEP) "object stores" e2e/cluster/build.sh minio mc versitygw
+	@$(STEP) "Azurite" e2e/stores/azurite.sh
 
 .PHONY: first-store
 first-store:
@@ -294,7 +299,7 @@ TOGETHER := 3
 E2E = $(STEP) "tests on Kubernetes" $(1) env PGHERD_E2E_POSTGRES=$(VERSION) \
   cargo test $(ALL) $(E2E_TESTS) -- --ignored --test-threads=$(TOGETHER) --nocapture
 .PHONY: e2e
-e2e: build $(if $(T),,chart-check crds-e2e load-postgis) version ## Runs the tests on the cluster that is up; T=name runs one, VERSION=18 (15, 19) another PostgreSQL.
+e2e: build $(if $(T),,chart-check crds-e2e load-postgis stores) version ## Runs the tests on the cluster that is up; T=name runs one, VERSION=18 (15, 19) another PostgreSQL.
 	@$(call E2E,$(LOCAL)) $(or $(T),$(call skip,$(OF_19)))
 
 .PHONY: e2e-quick
@@ -303,10 +308,10 @@ e2e-quick: chart-check
 	@$(MAKE) faults SHORT=1 T="$(QUICK_FAULTS)"
 	@$(MAKE) faults T=pairs RUNS=2
 
-# It needs a feature gate of the API server.
-OF_EMBEDDED := job_pods::a_container_beside
+# The first needs a feature gate of the API server, and the second a way from the pods to the test.
+OF_EMBEDDED := job_pods::a_container_beside azure::
 .PHONY: e2e-rest
-e2e-rest: crds-e2e load-postgis
+e2e-rest: crds-e2e load-postgis stores
 	@$(STEP) "the demo and a foreign cluster" $(LOCAL) e2e/foreign.sh
 	@$(call E2E,$(LOCAL)) $(call skip,$(QUICK) $(OF_EMBEDDED) $(OF_19))
 	@$(call E2E,$(EMBEDDED)) $(OF_EMBEDDED)

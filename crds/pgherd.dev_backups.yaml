@@ -218,7 +218,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               destination:
-                description: '`s3://bucket/key/` of its objects.'
+                description: '`s3://bucket/key/` of its objects. It begins with `az://` on Azure, and with `gs://` on Google.'
                 nullable: true
                 type: string
               duration:

@@ -42,6 +42,8 @@ tests:
       - {series: 'pgherd_failover_blocked{namespace="web",cluster="shop"}', values: '1x60'}
       - {series: 'pgherd_cluster_last_backup_timestamp_seconds{namespace="web",cluster="shop"}', values: '-129600x60'}
       - {series: 'pgherd_cluster_archive_lag_bytes{namespace="web",cluster="shop"}', values: '2147483648x60'}
+      - {series: 'pgherd_cluster_mirror_deadline_timestamp_seconds{namespace="web",cluster="shop"}', values: '600x60'}
+      - {series: 'pgherd_cluster_mirror_deadline_timestamp_seconds{namespace="web",cluster="wiki"}', values: '4500+60x60'}
       - {series: 'pgherd_instance_lag_bytes{namespace="web",cluster="shop",pod="shop-1"}', values: '2147483648x60'}
       - {series: 'pgherd_instance_lag_bytes{namespace="web",cluster="shop",pod="shop-2"}', values: '0x60'}
       - {series: 'pgherd_reconcile_failures_total{controller="postgres-cluster",stage="observe"}', values: '0+30x60'}
@@ -55,6 +57,7 @@ tests:
           - {labels: '{alertname="PostgresBackupOld", cluster="shop"}', value: 1}
           - {labels: '{alertname="PostgresClusterNotReady", cluster="shop"}', value: 1}
           - {labels: '{alertname="PostgresFailoverBlocked", cluster="shop"}', value: 1}
+          - {labels: '{alertname="PostgresMirrorBehind", cluster="shop"}', value: 1}
           - {labels: '{alertname="PostgresReplicaBehind", cluster="shop", pod="shop-1"}', value: 1}
           - {labels: '{alertname="PostgresWithoutPrimary", cluster="shop"}', value: 1}
     alert_rule_test:

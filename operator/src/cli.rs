@@ -35,6 +35,12 @@ pub enum Command {
     Prune(PruneArgs),
     /// Tries everything that pgherd needs of an object store, below the prefix, removes what it wrote, and says what works.
     CheckStore(LocationArgs),
+    /// Copies backups and WAL into a second store, in a Job by its --config.
+    #[command(hide = true)]
+    Mirror {
+        #[arg(long, value_name = "FILE")]
+        config: PathBuf,
+    },
     /// A restore_command for a data directory that was restored by hand.
     FetchWal(FetchWalArgs),
     /// PID 1 of a PostgreSQL container: starts the agent, reaps children, and kills PostgreSQL when the Lease is lost.
@@ -109,6 +115,7 @@ pub fn run(cli: Cli) -> Result<ExitCode, Box<dyn Error>> {
             Some(config) => crate::commands::prune::run(config),
             None => standalone::prune(&args),
         },
+        Command::Mirror { config } => crate::commands::mirror::run(&config),
         Command::CheckStore(args) => standalone::check_store(&args),
         Command::FetchWal(args) => Ok(standalone::fetch_wal(&args)),
         Command::Agent => Ok(pgherd_agent::supervise()),

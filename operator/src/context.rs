@@ -2,6 +2,7 @@
 //! one reconciliation. Nothing here decides.
 
 pub mod migrations;
+pub mod mirrors;
 pub mod roles;
 pub mod scripts;
 
@@ -14,7 +15,7 @@ use jiff::SignedDuration;
 use k8s_openapi::NamespaceResourceScope;
 use kube::{Api, Client, Resource};
 
-use self::{migrations::MigrationBook, roles::RolesBook, scripts::ScriptsBook};
+use self::{migrations::MigrationBook, mirrors::MirrorBook, roles::RolesBook, scripts::ScriptsBook};
 use crate::{
     clock::{Clock, Now},
     kubernetes::{agent_client::AgentClients, cache::Stores, events::Recorder, refusals::Refusals, scope::Scope},
@@ -51,6 +52,8 @@ pub struct Context {
     pub scripts: ScriptsBook,
     /// What `spec.migration` has come to.
     pub migrations: MigrationBook,
+    /// How `spec.backup.mirror` stands.
+    pub mirrors: MirrorBook,
 }
 
 impl Context {

@@ -28,7 +28,7 @@ use crate::{
     clock::Clock,
     context::{ArchiveLooks, Context, migrations::MigrationBook, roles::RolesBook, scripts::ScriptsBook},
     controllers::{
-        backup, backup_schedule, job::finished, migration, missing_backup, postgres_cluster, roles, scripts,
+        backup, backup_schedule, job::finished, migration, mirror, missing_backup, postgres_cluster, roles, scripts,
     },
     kubernetes::{
         agent_client::AgentClients,
@@ -158,6 +158,7 @@ fn start_contexts(
                 roles: RolesBook::default(),
                 scripts: ScriptsBook::default(),
                 migrations: MigrationBook::default(),
+                mirrors: Default::default(),
             };
             (Arc::new(context), watches)
         })
@@ -175,6 +176,7 @@ async fn run_controllers(context: Arc<Context>, stop: watch::Receiver<bool>) {
             backup::run(Arc::clone(&context), shutdown()),
             backup_schedule::run(Arc::clone(&context), shutdown()),
             missing_backup::run(Arc::clone(&context), shutdown()),
+            mirror::run(Arc::clone(&context), shutdown()),
             finished::run(Arc::clone(&context), shutdown()),
             roles::run(Arc::clone(&context), shutdown()),
             scripts::run(Arc::clone(&context), shutdown()),

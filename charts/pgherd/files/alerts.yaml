@@ -67,6 +67,14 @@ groups:
           summary: "{{ $value | humanize1024 }}B of WAL of {{ $labels.namespace }}/{{ $labels.cluster }} is not archived yet"
           description: "It could not be restored, and the volume fills up. The condition Archiving says why. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
           runbook_url: "docs/alerts.md#postgresarchivebehind"
+      - alert: PostgresMirrorBehind
+        expr: time() - max by (namespace, cluster) (pgherd_cluster_mirror_deadline_timestamp_seconds) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The mirror of {{ $labels.namespace }}/{{ $labels.cluster }} is behind"
+          description: "Recent changes could not be restored from the second object store. The condition MirrorCurrent says why. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
+          runbook_url: "docs/alerts.md#postgresmirrorbehind"
       - alert: PostgresReplicaBehind
         expr: max by (namespace, cluster, pod) (pgherd_instance_lag_bytes) > 1024 * 1024 * 1024
         for: 15m

@@ -5,7 +5,7 @@ const LOG: &str = "`kubectl logs POD -c postgres`";
 const OPERATOR_LOG: &str = "`kubectl logs -n pgherd-system deploy/pgherd --all-pods`";
 
 /// Name, meaning and what to type, in the chart's order.
-pub(super) const ALERTS: [(&str, &str, &str); 23] = [
+pub(super) const ALERTS: [(&str, &str, &str); 24] = [
     ("PostgresWithoutPrimary", "the cluster has taken [no writes](troubleshoot.md#no-primary) for a minute", EXPLAIN),
     ("PostgresFailoverBlocked", "[no instance may take over](troubleshoot.md#no-primary)", EXPLAIN),
     ("PostgresClusterNotReady", "the cluster has not been Ready for 15 minutes", EXPLAIN),
@@ -30,6 +30,11 @@ pub(super) const ALERTS: [(&str, &str, &str); 23] = [
         "see which backups failed: `kubectl get pgbs,pgb -o wide`",
     ),
     ("PostgresArchiveBehind", "more than 1 GiB of WAL is not archived yet", EXPLAIN),
+    (
+        "PostgresMirrorBehind",
+        "the [second object store](mirror.md#when-the-mirror-fails) is more than an hour late",
+        EXPLAIN,
+    ),
     (
         "PostgresReplicaBehind",
         "a replica is more than 1 GiB of WAL behind the primary",

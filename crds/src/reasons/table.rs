@@ -187,6 +187,11 @@ reasons! {
         "object-stores.md#try-yours";
     WrongCredentials | NoCredentials | CredentialsUnreadable | SecretNotFound | EncryptionKey => NeedsYou,
         "an access key or an encryption key is wrong or missing", "correct the Secret: `kubectl edit secret NAME`", "object-stores.md#keys";
+    CredentialsExpiring => NeedsYou, "a SAS token of an object store expires within a week, or has expired",
+        "put a new token into the key `sasToken`: `kubectl edit secret NAME`", "azure-and-google.md#an-account-key-or-a-sas-token";
+    MirrorFailing | MirrorBehind => NeedsYou, "backups and WAL don't reach the second object store",
+        "remove the cause that the message names; the Job's log has more: `kubectl logs job/NAME`", "mirror.md#when-the-mirror-fails";
+    MirrorPending => Notice, "the second object store has no backup yet", "wait for the next run of its Job: `kubectl get jobs -w`", "mirror.md";
     NoSuchBucket | StoreConfig | StoreTls | BackupMissing => NeedsYou, "the object store's settings are wrong",
         "correct `spec.backup.objectStore`: `kubectl edit pgc CLUSTER`";
     ArchiveRefused | ForeignArchive => NeedsYou, "another cluster archives its WAL under the same prefix",

@@ -206,7 +206,7 @@ pub struct BackupStatus {
     /// The backup's id in the store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
-    /// `s3://bucket/key/` of its objects.
+    /// `s3://bucket/key/` of its objects. It begins with `az://` on Azure, and with `gs://` on Google.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination: Option<String>,
     /// The database system identifier.

@@ -60,3 +60,7 @@ pub const DATA_INTACT: &str = "DataIntact";
 pub const SCHEDULES_HEALTHY: &str = "SchedulesHealthy";
 /// The instances request CPU and memory. Only there while it is False, as a hint.
 pub const RESOURCES_REQUESTED: &str = "ResourcesRequested";
+/// The second object store has what the first one has. Only there with `spec.backup.mirror`.
+pub const MIRROR_CURRENT: &str = "MirrorCurrent";
+/// No SAS token of an object store expires within a week. Only there while it is False.
+pub const CREDENTIALS_CURRENT: &str = "CredentialsCurrent";

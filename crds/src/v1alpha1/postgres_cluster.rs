@@ -4,6 +4,7 @@ mod backup_config;
 mod bootstrap;
 mod deletion;
 mod migration;
+mod mirror;
 mod monitoring;
 mod phases;
 mod pods;
@@ -28,6 +29,7 @@ pub use self::{
     },
     deletion::ClusterDeletionPolicy,
     migration::{Migration, MigrationSource, MigrationStatus, WritesGo},
+    mirror::{Mirror, MirrorStatus},
     monitoring::{Monitoring, QueriesSource},
     phases::{MemberPhase, MigrationPhase, RequestPhase, RestorePhase, RolloutPhase, SwitchoverPhase, UpgradePhase},
     pods::{EnvVariable, InheritedMetadata, MountedFiles, ServiceAccounts},

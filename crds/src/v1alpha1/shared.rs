@@ -52,18 +52,21 @@ pub struct CredentialsReference {
     pub session_token_key: Option<String>,
 }
 
-/// An S3-compatible object store.
+/// An object store: one that speaks S3, Azure Blob Storage or Google Cloud Storage.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!self.endpoint.startsWith('http://') || (has(self.allowHttp) && self.allowHttp) || self.endpoint.matches(r'^http://([-A-Za-z0-9]+|127[.][-.A-Za-z0-9]*|\\[[0:]*1\\]|[-.A-Za-z0-9]*[.]svc([.][-.A-Za-z0-9]*)?|[-.A-Za-z0-9]*[.]cluster[.]local)(:[0-9]+)?/?$')")
     .message("endpoint: http:// is not encrypted, so outside the Kubernetes cluster it needs allowHttp: true; better use https://"))]
+#[x_kube(validation = Rule::new("!has(self.azure) || !has(self.google)").message("set either azure or google, not both"))]
+#[x_kube(validation = Rule::new("!has(self.region) || !(has(self.azure) || has(self.google))").message("region is only for S3: leave it out with azure or google"))]
+#[x_kube(validation = Rule::new("!has(self.azure) || has(self.azure.clientId) != has(self.credentialsSecretRef)").message("azure needs either credentialsSecretRef, or azure.clientId with azure.tenantId, and not both"))]
 pub struct ObjectStore {
     /// The address of the store, as `https://host:port`. Put an IPv6 address in brackets. `http://` needs `allowHttp:
     /// true`, unless the host is a loopback address or a name inside Kubernetes.
     #[x_kube(validation = Rule::new("self.matches(r'^https?://([A-Za-z0-9.-]+|\\[[0-9A-Fa-f:.]+\\])(:[0-9]{1,5})?/?$')").message("endpoint must look like https://host:port, without user, path or query"))]
     #[schemars(length(max = 300))]
     pub endpoint: String,
-    /// The bucket. It must exist.
+    /// The bucket, or on Azure the container. It must exist.
     #[x_kube(validation = Rule::new("!self.contains('/')").message("bucket is a name alone: for s3://backups/team/db, write bucket: backups and prefix: team/db"))]
     #[x_kube(validation = Rule::new("self.contains('/') || self.matches('^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$')").message("bucket must have 3 to 63 characters of a-z, 0-9, '.' and '-'"))]
     pub bucket: String,
@@ -81,17 +84,47 @@ pub struct ObjectStore {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allow_http: Option<bool>,
     /// A Secret with the store's keys. Default: the role that Amazon EKS gives the pods' ServiceAccounts, by an
-    /// annotation (see `serviceAccount`) or by EKS Pod Identity. The node's role is never used.
+    /// annotation (see `serviceAccount`) or by EKS Pod Identity. The node's role is never used. On Azure it has
+    /// the key `accountKey` or `sasToken`, and on Google the key `serviceAccountKey`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials_secret_ref: Option<CredentialsReference>,
     /// Secret with the key `ca.crt`: PEM certificates to trust instead of the public ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_secret_ref: Option<LocalReference>,
     /// If true, objects are addressed as `https://host/bucket/key`. If false, as `https://bucket.host/key`, which
-    /// Alibaba Cloud OSS needs. Default: true.
+    /// Alibaba Cloud OSS needs. Default: true. With `azure` the default is false, and true puts the account into the path.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path_style: Option<bool>,
+    /// Set this if the store is Azure Blob Storage.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub azure: Option<AzureStore>,
+    /// Set this to `{}` if the store is Google Cloud Storage. Without `credentialsSecretRef`, the pods use Workload Identity.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub google: Option<GoogleStore>,
 }
+
+/// A storage account of Azure.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("has(self.clientId) == has(self.tenantId)").message("workload identity needs both clientId and tenantId"))]
+pub struct AzureStore {
+    /// The name of the storage account.
+    #[x_kube(validation = Rule::new("self.matches('^[a-z0-9]{3,24}$')").message("account must have 3 to 24 characters of a-z and 0-9"))]
+    #[schemars(length(max = 64))]
+    pub account: String,
+    /// For workload identity: the client ID of the identity that trusts the pods' ServiceAccount.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub client_id: Option<String>,
+    /// For workload identity: the ID of that identity's tenant.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub tenant_id: Option<String>,
+}
+
+/// Google Cloud Storage, which has no settings of its own.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+pub struct GoogleStore {}
 
 /// A condition in the standard form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -117,6 +117,7 @@ mod tests {
             prefix: String::new(),
             region: None,
             path_style: true,
+            cloud: None,
             credentials_dir: "/nowhere".into(),
             credential_keys: None,
             credentials_origin: None,

@@ -8,7 +8,8 @@
 //! | what is in the store? | [`catalog`]; the form of each object: [`format`](mod@format) |
 //! | how does WAL get there, and whose is it? | [`wal`] |
 //! | what is deleted? | [`prune`] |
-//! | how is PostgreSQL spoken to, and S3? | [`replication`], [`store`] |
+//! | how does a second store get all of it? | [`mirror`] |
+//! | how is PostgreSQL spoken to, and the store? | [`replication`], [`store`] |
 //! | what if the files are read without the server? | [`local`], which nothing else needs to know |
 //!
 //! Nothing in this crate knows Kubernetes, reads the environment, or keeps a secret anywhere but in the file it came from.
@@ -20,6 +21,7 @@ pub mod create;
 pub mod format;
 pub mod judge;
 pub mod local;
+pub mod mirror;
 pub mod prune;
 pub mod recovery_plan;
 pub mod replication;

@@ -1,7 +1,8 @@
-//! What runs inside Job pods, and the same by hand: `backup`, `prune` and `verification` take a Job's configuration, `standalone` takes
+//! What runs inside Job pods, and the same by hand: `backup`, `mirror`, `prune` and `verification` take a Job's configuration, `standalone` takes
 //! flags. None of it knows the controllers.
 
 pub mod backup;
+pub mod mirror;
 pub mod process;
 pub mod prune;
 pub mod standalone;

@@ -9,6 +9,7 @@ mod finalizer;
 pub mod job;
 pub mod maintenance;
 pub mod migration;
+pub mod mirror;
 pub mod missing_backup;
 pub mod postgres_cluster;
 pub mod roles;

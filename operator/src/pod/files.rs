@@ -3,12 +3,15 @@
 use std::{collections::BTreeSet, fmt};
 
 use k8s_openapi::api::core::v1::{
-    ConfigMapVolumeSource, EmptyDirVolumeSource, KeyToPath, SecretVolumeSource, Volume, VolumeMount,
+    ConfigMapVolumeSource, EmptyDirVolumeSource, KeyToPath, ProjectedVolumeSource, SecretVolumeSource,
+    ServiceAccountTokenProjection, Volume, VolumeMount, VolumeProjection,
 };
 use pgherd_core::agent_api::paths;
 
 /// The user and the group of the pod can read a Secret's files.
 const SECRET_MODE: i32 = 0o440;
+/// Microsoft Entra ID takes only tokens for this audience. The API server refuses them.
+const AZURE_AUDIENCE: &str = "api://AzureADTokenExchange";
 
 /// Collects volumes and mounts in the order in which they are added.
 #[derive(Clone, Debug, Default)]
@@ -88,11 +91,20 @@ pub const RECOVERY_STORE: StoreMounts = StoreMounts {
     identity: ("recovery-encryption", paths::RECOVERY_ENCRYPTION),
 };
 
+/// The mounts for the second store. Its Job decrypts nothing, so it never gets an identity.
+pub const MIRROR_STORE: StoreMounts = StoreMounts {
+    credentials: ("mirror-store", paths::MIRROR_STORE),
+    ca: ("mirror-store-ca", paths::MIRROR_STORE_CA),
+    ..OWN_STORE
+};
+
 /// The Secrets of an object store that a pod gets.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct StoreSecrets<'a> {
     /// None if the pod's own identity lets it into the store.
     pub credentials: Option<&'a str>,
+    /// The pod gets a token for Azure's workload identity in place of credentials.
+    pub has_azure_token: bool,
     pub ca: Option<&'a str>,
     /// What decrypts backups and WAL.
     pub identity: Option<&'a str>,
@@ -158,6 +170,10 @@ impl Files {
                 self.add_secret(volume, SecretFiles::optional(secret, keys), folder);
             }
         }
+        if secrets.has_azure_token {
+            let (volume, folder) = mounts.credentials;
+            self.add_read_only(build_azure_token(volume), folder);
+        }
     }
 
     /// The mounts so far, for a container that is added to a running pod.
@@ -179,6 +195,18 @@ impl Files {
         }
         Ok((self.volumes, self.mounts))
     }
+}
+
+/// The kubelet renews this token, so Azure's own webhook is not needed.
+fn build_azure_token(volume: &str) -> Volume {
+    let token = ServiceAccountTokenProjection {
+        audience: Some(AZURE_AUDIENCE.to_owned()),
+        expiration_seconds: Some(3600),
+        path: paths::AZURE_TOKEN.to_owned(),
+    };
+    let source = VolumeProjection { service_account_token: Some(token), ..VolumeProjection::default() };
+    let projected = ProjectedVolumeSource { default_mode: Some(SECRET_MODE), sources: Some(vec![source]) };
+    Volume { name: volume.to_owned(), projected: Some(projected), ..Volume::default() }
 }
 
 fn select_keys(keys: &[&str]) -> Option<Vec<KeyToPath>> {

@@ -38,6 +38,8 @@ pub struct ClusterSample {
     pub loss_seen_at: Option<i64>,
     /// WAL that the archive has yet to get, in bytes.
     pub archive_lag_bytes: Option<u64>,
+    /// From when on the mirror counts as behind, in seconds since the Unix epoch.
+    pub mirror_deadline: Option<i64>,
     /// By pod: how far its replay is behind the primary, in bytes. Only of those that could be asked.
     pub lag_bytes: BTreeMap<String, u64>,
     /// By replica: the age of the oldest change that it has not replayed.
@@ -77,7 +79,7 @@ impl ClusterMetrics {
 /// Name, help and value of a gauge; no value, no line.
 type Figure = (&'static str, &'static str, fn(&ClusterSample) -> Option<i64>);
 
-const FIGURES: [Figure; 9] = [
+const FIGURES: [Figure; 10] = [
     ("pgherd_cluster_ready", "1 when the cluster is Ready", |sample| Some(i64::from(sample.ready))),
     ("pgherd_cluster_primary_available", "1 when the primary takes writes", |sample| {
         Some(i64::from(sample.primary_available))
@@ -111,6 +113,11 @@ const FIGURES: [Figure; 9] = [
     ("pgherd_cluster_archive_lag_bytes", "WAL that the archive in the object store has yet to get", |sample| {
         sample.archive_lag_bytes.and_then(|lag| i64::try_from(lag).ok())
     }),
+    (
+        "pgherd_cluster_mirror_deadline_timestamp_seconds",
+        "From when on the second object store counts as behind",
+        |sample| sample.mirror_deadline,
+    ),
 ];
 
 /// The same for a gauge with one line for each pod.

@@ -74,7 +74,7 @@ async fn a_backup_comes_back_by_pgherd_and_by_hand(brand: Brand) {
     let unknown = BackupLocation { cluster: minio.location(), backup_id: String::new() };
     let said = resolve(&store, &unknown).await.unwrap_err().to_string();
     assert!(
-        said.starts_with("there is no cluster") && said.contains(&format!("s3://{}", unknown.cluster.store.bucket)),
+        said.starts_with("there is no cluster") && said.contains(&format!("://{}", unknown.cluster.store.bucket)),
         "{said}"
     );
     let (outcome, progress) = back_up(&server, minio.location()).await;

@@ -29,7 +29,7 @@ async fn the_script_for_wal_says_that_a_file_is_absent_only_when_the_store_does(
         return;
     }
     let dir = workspace();
-    let mut minio = Server::start_plain(dir.path()).await;
+    let mut minio = Server::start_s3(dir.path()).await;
     let (store, pair) = (minio.store().await, Pair::make(dir.path(), "identity"));
     let location = ClusterLocation { system_id: "7".to_owned(), ..minio.location() };
     let (script, fetched) = (dir.path().join("fetch-wal"), dir.path().join("fetched"));

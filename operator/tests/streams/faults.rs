@@ -4,7 +4,10 @@
 use std::{
     error::Error,
     fs,
-    sync::OnceLock,
+    sync::{
+        OnceLock,
+        atomic::{AtomicUsize, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -25,7 +28,7 @@ use crate::{
     postgres::workspace,
     process::connect,
     proxy::{Fault, Proxy},
-    server::Server,
+    server::{Brand, Server},
 };
 
 struct Fixture {
@@ -39,9 +42,13 @@ struct Fixture {
 
 impl Fixture {
     async fn new(megabytes: usize) -> Self {
+        Self::on(Brand::of_this_run(), megabytes).await
+    }
+
+    async fn on(brand: Brand, megabytes: usize) -> Self {
         let dir = workspace();
         let (server, minio) =
-            (FakeServer::start(dir.path(), Content::Noise, megabytes), Server::start_plain(dir.path()).await);
+            (FakeServer::start(dir.path(), Content::Noise, megabytes), Server::start_as(brand, dir.path()).await);
         let proxy = Proxy::start(&minio.config.endpoint);
         let config = StoreConfig { endpoint: proxy.endpoint.clone(), ..minio.config.clone() };
         let through = ClusterLocation { store: config, system_id: SYSTEM_ID.to_owned(), ..minio.location() };
@@ -64,7 +71,7 @@ impl Fixture {
     }
 
     /// From the request that `begins` it on every connection is closed, for longer than the client tries by itself.
-    fn go_away(&self, begins: fn(&str) -> bool) {
+    fn go_away(&self, begins: impl Fn(&str) -> bool + Send + 'static) {
         let began = OnceLock::new();
         self.proxy.inject(Fault::ResetAt(0), usize::MAX, 1, move |line| {
             if begins(line) {
@@ -96,6 +103,20 @@ impl Fixture {
     }
 }
 
+fn is_part(head: &str) -> bool {
+    head.starts_with("PUT") && (head.contains("partNumber") || head.contains("blockid="))
+}
+
+/// Applies to the third part of an upload and to every request after it.
+fn from_third_part() -> impl Fn(&str) -> bool {
+    let parts = AtomicUsize::new(0);
+    move |head| parts.fetch_add(usize::from(is_part(head)), Ordering::SeqCst) + usize::from(is_part(head)) >= 3
+}
+
+fn is_listing(head: &str) -> bool {
+    head.contains("list-type") || head.contains("comp=list")
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fault_of_the_store_ends_in_a_whole_backup_or_in_none() {
     if crate::without_real_parts() {
@@ -103,10 +124,14 @@ async fn a_fault_of_the_store_ends_in_a_whole_backup_or_in_none() {
     }
     let fixture = Fixture::new(24).await;
     let mut visible = 0;
-    let part = |line: &str| line.starts_with("PUT") && line.contains("partNumber");
-    let complete = |line: &str| line.starts_with("POST") && line.contains("uploadId");
-    let begin = |line: &str| line.starts_with("POST") && line.contains("?uploads");
-    let put = |line: &str| line.starts_with("PUT") && !line.contains("partNumber");
+    let part = |line: &str| is_part(line);
+    let complete =
+        |line: &str| (line.starts_with("POST") && line.contains("uploadId")) || line.contains("comp=blocklist");
+    // On Azure, an upload begins with its placeholder.
+    let begin = |line: &str| {
+        (line.starts_with("POST") && line.contains("?uploads")) || line.contains("x-ms-meta-pgherd_upload")
+    };
+    let put = |line: &str| line.starts_with("PUT") && !is_part(line);
     for (what, fault, times, every, applies) in [
         ("parts are told to slow down", Fault::SlowDown, 6, 1, part as fn(&str) -> bool),
         ("parts break off in the middle", Fault::ResetAt(50), 5, 2, part),
@@ -142,12 +167,7 @@ async fn credentials_that_expire_midway_fail_by_name_and_the_next_attempt_cleans
         return;
     }
     let fixture = Fixture::new(40).await;
-    let late = std::sync::atomic::AtomicUsize::new(0);
-    fixture.proxy.inject(Fault::Expired, usize::MAX, 1, move |line| {
-        let parts = line.contains("partNumber=3");
-        let seen = late.fetch_add(usize::from(parts), std::sync::atomic::Ordering::SeqCst);
-        parts || seen > 0
-    });
+    fixture.proxy.inject(Fault::Expired, usize::MAX, 1, from_third_part());
     let error = fixture.back_up(1).await.unwrap_err();
     assert!(
         matches!(&error, BackupError::Store(StoreError::WrongCredentials { code, .. }) if code == "ExpiredToken"),
@@ -173,7 +193,7 @@ async fn a_read_that_breaks_off_is_repeated_and_one_that_lies_is_found() {
         let (sender, _receiver) = watch::channel(RestoreProgress::default());
         verify_backup(&store, &location, sender, CancellationToken::new()).await
     };
-    let get = |line: &str| line.starts_with("GET") && line.contains("/base/2") && !line.contains("list-type");
+    let get = |line: &str| line.starts_with("GET") && line.contains("/base/2") && !is_listing(line);
     for (fault, times, every) in [
         (Fault::TruncateAt(50), 4, 2),
         (Fault::TruncateAt(99), 4, 2),
@@ -198,7 +218,7 @@ async fn a_store_that_is_away_for_a_while_ends_neither_a_backup_nor_a_restore() 
         return;
     }
     let fixture = Fixture::new(40).await;
-    fixture.go_away(|line| line.contains("partNumber=3"));
+    fixture.go_away(from_third_part());
     let id = fixture.back_up_with(1, LONG_PATIENCE).await.unwrap().record.id;
     assert!(fixture.proxy.heal() > 6, "the store was not away");
     fixture.assert_sound(1).await;
@@ -259,8 +279,8 @@ async fn the_archive_outlasts_a_burst_and_takes_no_fault_for_a_success_or_an_abs
     let impatient = store.with_short_patience();
     let any = |_: &str| true;
     let put = |line: &str| line.starts_with("PUT");
-    let get = |line: &str| line.starts_with("GET") && !line.contains("list-type");
-    let list = |line: &str| line.starts_with("GET") && line.contains("list-type");
+    let get = |line: &str| line.starts_with("GET") && !is_listing(line);
+    let list = |line: &str| line.starts_with("GET") && is_listing(line);
     for (number, (fault, times, applies, expected)) in [
         (Fault::SlowDown, 3, any as fn(&str) -> bool, "good"),
         (Fault::LostAnswer, 1, put, "good"),
@@ -296,7 +316,7 @@ async fn many_objects_are_deleted_by_one_request_or_else_one_by_one() {
     if crate::without_real_parts() {
         return;
     }
-    let fixture = Fixture::new(1).await;
+    let fixture = Fixture::on(Brand::of_this_run().or_minio(), 1).await;
     let store = ObjectStore::connect(&fixture.through.store).await.unwrap();
     let keys: Vec<String> = (0..5).map(|n| format!("many/{n}")).collect();
     let named = [keys.as_slice(), &["many/absent".to_owned()]].concat();

@@ -120,7 +120,7 @@ async fn a_store_that_refuses_conditions_takes_all_and_replaces_nothing() {
         return;
     }
     let dir = workspace();
-    let server = Server::start_plain(dir.path()).await;
+    let server = Server::start_s3(dir.path()).await;
     let proxy = Proxy::start(&server.config.endpoint);
     // As Backblaze B2 does.
     proxy.inject(Fault::Refuse, usize::MAX, 1, |head| head.to_lowercase().contains("\r\nif-none-match:"));

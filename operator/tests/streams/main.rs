@@ -1,12 +1,17 @@
-//! The streams of pgherd against a real PostgreSQL and real S3 servers: backup, restore, copy, WAL archive, errors.
+//! The streams of pgherd against a real PostgreSQL and real object stores: backup, restore, copy, WAL archive, errors.
 //!
 //! PostgreSQL's programs come from `PGHERD_PG_BIN` or the newest `/usr/lib/postgresql/*/bin`; MinIO and versitygw from
 //! `PGHERD_MINIO` and `PGHERD_VERSITYGW`, `~/.cache/pgherd/bin-*/` or the PATH. Without them the tests fail, unless `PGHERD_TEST_WITHOUT_POSTGRES=1`.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-/// Makes a test of each named function for each brand.
+/// Makes a test of each named function for each brand, or after `@s3` for each brand that speaks S3.
 macro_rules! on_each_server {
     ($($test:ident),+ $(,)?) => {
+        on_each_server!(@s3 $($test),+);
+        on_each_server!(@module on_azurite, Azurite, $($test),+);
+        on_each_server!(@module on_google, Google, $($test),+);
+    };
+    (@s3 $($test:ident),+) => {
         on_each_server!(@module on_minio, Minio, $($test),+);
         on_each_server!(@module on_versity, Versity, $($test),+);
     };
@@ -25,6 +30,7 @@ macro_rules! on_each_server {
 mod backups;
 mod bounded;
 mod by_hand;
+mod clouds;
 mod commands;
 mod connections;
 mod damage;
@@ -44,6 +50,7 @@ mod long_archive;
 mod meanwhile;
 mod measure;
 mod memory;
+mod mirror;
 mod mutations;
 mod objects;
 mod postgres;

@@ -154,7 +154,7 @@ async fn a_backup_goes_on_with_credentials_that_were_rotated_meanwhile() {
         return;
     }
     let dir = workspace();
-    let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
+    let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_s3(dir.path()).await);
     server.fill_with_noise(20_000);
     for user in ["old-key", "new-key"] {
         minio.add_user(user, "a-secret-of-the-test");

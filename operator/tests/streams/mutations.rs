@@ -204,6 +204,7 @@ fn location(system_id: String) -> ClusterLocation {
         prefix: String::new(),
         region: None,
         path_style: true,
+        cloud: None,
         credentials_dir: String::new(),
         credential_keys: None,
         credentials_origin: None,

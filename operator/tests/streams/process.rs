@@ -9,6 +9,7 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
+use pgherd::commands::mirror::{MirrorJobConfig, mirror};
 use pgherd_backup::{
     create::{BackupOptions, BackupOwner, BackupProgress, observe_peak_rss, run_backup},
     local::LocalOptions,
@@ -46,6 +47,7 @@ pub(crate) enum Errand {
     Verify {
         location: BackupLocation,
     },
+    Mirror(Box<MirrorJobConfig>),
     Mutate {
         captures: PathBuf,
         cases: u32,
@@ -142,6 +144,10 @@ async fn perform(errand: Errand) -> Findings {
     let record = match errand {
         Errand::Mutate { captures, cases } => {
             mutate_all(&captures, cases);
+            return findings;
+        }
+        Errand::Mirror(config) => {
+            findings.error = mirror(&config, &CancellationToken::new()).await.err().map(|error| format!("{error:?}"));
             return findings;
         }
         Errand::Backup { sockets, port, location, owner, slow, local } => {

@@ -24,7 +24,7 @@ use crate::{
 
 on_each_server!(what_is_beyond_the_retention_goes_and_what_is_in_use_stays);
 
-fn keep_last(count: u32) -> PruneOptions {
+pub(crate) fn keep_last(count: u32) -> PruneOptions {
     let policy = RetentionPolicy { keep_last: Some(count), keep_for: None };
     PruneOptions { policy, now: Timestamp::now(), ..PruneOptions::default() }
 }

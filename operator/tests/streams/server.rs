@@ -1,4 +1,4 @@
-//! Real S3 servers in a temporary directory: MinIO, and versitygw on plain files.
+//! Object stores in a temporary directory: MinIO, versitygw on plain files, Azurite, and MinIO behind a proxy that speaks as Google does.
 
 use std::{
     fs,
@@ -7,7 +7,15 @@ use std::{
 };
 
 use pgherd_backup::store::{ObjectStore, StoreError};
-use pgherd_core::backup::record::{ClusterLocation, StoreConfig};
+use pgherd_core::backup::{
+    cloud::Cloud,
+    record::{ClusterLocation, StoreConfig},
+};
+use pgherd_test_stores::{
+    Tls,
+    azurite::{self, Azurite},
+    google::{self, GoogleProxy},
+};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 
 pub(crate) const BUCKET: &str = "backups";
@@ -15,12 +23,16 @@ pub(crate) const BUCKET: &str = "backups";
 pub(crate) const DOMAIN: &str = "s3.pgherd.test";
 pub(crate) const USER: &str = "pgherd-test";
 pub(crate) const PASSWORD: &str = "pgherd-test-secret";
+/// What [`write_credentials`] makes of both for Azure and Google.
+pub(crate) const CLOUD_SECRET: &str = "pgherd-test:pgherd-test-secret";
 
 /// Which program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Brand {
     Minio,
     Versity,
+    Azurite,
+    Google,
 }
 
 /// The variable's file, or the newest program in the cache whose name begins so, or that of this name on the PATH.
@@ -43,28 +55,35 @@ fn find_program(variable: &str, name: &str) -> PathBuf {
 }
 
 impl Brand {
-    /// `PGHERD_TEST_STORE`: `minio`, as without it, or `versitygw`.
+    /// `PGHERD_TEST_STORE`: `minio`, as without it, `versitygw`, `azurite` or `google`.
     pub(crate) fn of_this_run() -> Self {
         match std::env::var("PGHERD_TEST_STORE").as_deref() {
             Err(_) | Ok("minio") => Self::Minio,
             Ok("versitygw") => Self::Versity,
-            Ok(other) => panic!("PGHERD_TEST_STORE is {other}: it must be minio or versitygw"),
+            Ok("azurite") => Self::Azurite,
+            Ok("google") => Self::Google,
+            Ok(other) => panic!("PGHERD_TEST_STORE is {other}: it must be minio, versitygw, azurite or google"),
         }
     }
 
-    /// The variable that says where its program lies.
+    /// Itself if it speaks S3, and else MinIO.
+    pub(crate) fn or_minio(self) -> Self {
+        if self == Self::Versity { self } else { Self::Minio }
+    }
+
+    /// The variable that says where the program of its S3 server lies.
     pub(crate) fn variable(self) -> &'static str {
         match self {
-            Self::Minio => "PGHERD_MINIO",
             Self::Versity => "PGHERD_VERSITYGW",
+            _ => "PGHERD_MINIO",
         }
     }
 
     /// Where it lies.
     pub(crate) fn program(self) -> PathBuf {
         let name = match self {
-            Self::Minio => "minio",
             Self::Versity => "versitygw",
+            _ => "minio",
         };
         find_program(self.variable(), name)
     }
@@ -73,7 +92,7 @@ impl Brand {
     fn spawn(self, address: &str, folder: &Path, tls: Option<&Path>, domain: Option<&str>) -> Child {
         let mut command = Command::new(self.program());
         match self {
-            Self::Minio => {
+            Self::Minio | Self::Azurite | Self::Google => {
                 command.args(["server", "--quiet", "--address", address, "--console-address", "127.0.0.1:0"]);
                 command.args(tls.map(|tls| ["--certs-dir".into(), tls.as_os_str().to_owned()]).into_iter().flatten());
                 command.envs(domain.map(|domain| ("MINIO_DOMAIN", domain)));
@@ -95,10 +114,15 @@ impl Brand {
     }
 }
 
+enum Program {
+    S3(Child),
+    Azurite(Azurite),
+}
+
 /// A server with one bucket; stopped when dropped.
 pub(crate) struct Server {
     brand: Brand,
-    child: Child,
+    program: Program,
     pub(crate) config: StoreConfig,
     folder: PathBuf,
 }
@@ -107,6 +131,11 @@ impl Server {
     /// What most tests need: without TLS, so that a proxy can stand before it, and MinIO unless `PGHERD_TEST_STORE` says otherwise.
     pub(crate) async fn start_plain(parent: &Path) -> Self {
         Self::start_with(Brand::of_this_run(), parent, None, None).await
+    }
+
+    /// The same for a test of what only S3 has.
+    pub(crate) async fn start_s3(parent: &Path) -> Self {
+        Self::start_as(Brand::of_this_run().or_minio(), parent).await
     }
 
     /// The same of a certain brand.
@@ -126,24 +155,39 @@ impl Server {
     }
 
     async fn start_with(brand: Brand, parent: &Path, tls: Option<&Path>, domain: Option<&str>) -> Self {
+        let files = tls.map(list_tls_files);
+        match brand {
+            Brand::Minio | Brand::Versity => Self::start_program(brand, parent, tls, domain).await,
+            Brand::Azurite => {
+                let folder = parent.join("store");
+                fs::create_dir_all(&folder).unwrap();
+                let server = Azurite::start(&folder, CLOUD_SECRET, files.as_ref());
+                server.create_container(BUCKET);
+                let cloud = Some(Cloud::Azure { account: azurite::ACCOUNT.to_owned(), identity: None });
+                let config = StoreConfig { cloud, ..build_config(server.endpoint.clone(), parent, tls) };
+                Self { brand, program: Program::Azurite(server), config, folder }
+            }
+            Brand::Google => {
+                let mut server = Self::start_program(brand, parent, None, None).await;
+                let minio = server.config.endpoint.trim_start_matches("http://").parse().unwrap();
+                google::open_bucket(minio, BUCKET, USER, PASSWORD);
+                let endpoint = GoogleProxy::start(minio, BUCKET, CLOUD_SECRET, files.as_ref());
+                let cloud = Some(Cloud::Google { workload_identity: false });
+                server.config = StoreConfig { cloud, ..build_config(endpoint, parent, tls) };
+                server
+            }
+        }
+    }
+
+    async fn start_program(brand: Brand, parent: &Path, tls: Option<&Path>, domain: Option<&str>) -> Self {
         let folder = parent.join("store");
         fs::create_dir_all(&folder).unwrap();
         let port = crate::postgres::free_port();
         let child = brand.spawn(&format!("127.0.0.1:{port}"), &folder, tls, domain);
         let scheme = if tls.is_some() { "https" } else { "http" };
-        let config = StoreConfig {
-            endpoint: format!("{scheme}://{}:{port}", domain.unwrap_or("127.0.0.1")),
-            bucket: BUCKET.to_owned(),
-            prefix: "pre/fix".to_owned(),
-            region: None,
-            path_style: domain.is_none(),
-            credentials_dir: write_credentials(&parent.join("credentials"), USER, PASSWORD),
-            credential_keys: None,
-            credentials_origin: None,
-            ca_file: tls.map(|tls| tls.with_extension("ca").to_str().unwrap().to_owned()),
-            encryption: None,
-        };
-        let server = Self { brand, child, config, folder };
+        let endpoint = format!("{scheme}://{}:{port}", domain.unwrap_or("127.0.0.1"));
+        let config = StoreConfig { path_style: domain.is_none(), ..build_config(endpoint, parent, tls) };
+        let server = Self { brand, program: Program::S3(child), config, folder };
         let store = server.store().await;
         crate::wait_until("the store answers", async || {
             matches!(store.probe().await, Err(StoreError::NoSuchBucket(_)))
@@ -163,24 +207,33 @@ impl Server {
         ClusterLocation { store: self.config.clone(), cluster: "shop".to_owned(), system_id: String::new() }
     }
 
-    /// Multipart uploads that are open, whatever their key: both keep a folder for each, in a folder for the key.
+    /// None for the other brands.
+    pub(crate) fn azurite(&self) -> Option<&Azurite> {
+        match &self.program {
+            Program::Azurite(server) => Some(server),
+            Program::S3(_) => None,
+        }
+    }
+
+    /// Multipart uploads that are open, whatever their key. The S3 servers keep a folder for each, in a folder for the key.
     pub(crate) fn open_uploads(&self) -> usize {
-        let all = match self.brand {
-            Brand::Minio => self.folder.join(".minio.sys/multipart"),
-            Brand::Versity => self.folder.join(BUCKET).join(".sgwtmp/multipart"),
+        let all = match (self.azurite(), self.brand) {
+            (Some(server), _) => return server.count_empty_blobs(BUCKET),
+            (None, Brand::Versity) => self.folder.join(BUCKET).join(".sgwtmp/multipart"),
+            (None, _) => self.folder.join(".minio.sys/multipart"),
         };
         let keys = fs::read_dir(all).into_iter().flatten().flatten();
         keys.map(|key| fs::read_dir(key.path()).into_iter().flatten().flatten().count()).sum()
     }
 
-    /// Lets another pair of keys do everything. Only without TLS.
+    /// Lets another pair of keys do everything. Only for S3, and without TLS.
     pub(crate) fn add_user(&self, key: &str, secret: &str) {
         match self.brand {
             Brand::Minio => {
                 let pair = ["--access-key", key, "--secret-key", secret];
                 self.administrate(&[&["user", "svcacct", "add", "store", USER][..], &pair].concat());
             }
-            Brand::Versity => {
+            _ => {
                 self.administrate(&["create-user", "--access", key, "--secret", secret, "--role", "admin"]);
             }
         }
@@ -190,7 +243,7 @@ impl Server {
     pub(crate) fn remove_user(&self, key: &str) {
         match self.brand {
             Brand::Minio => self.administrate(&["user", "svcacct", "rm", "store", key]),
-            Brand::Versity => self.administrate(&["delete-user", "--access", key]),
+            _ => self.administrate(&["delete-user", "--access", key]),
         }
     }
 
@@ -212,7 +265,7 @@ impl Server {
                 command.arg("admin");
                 command
             }
-            Brand::Versity => {
+            _ => {
                 let mut command = Command::new(self.brand.program());
                 command.args(["admin", "--access", USER, "--secret", PASSWORD, "--endpoint-url", endpoint]);
                 command
@@ -223,8 +276,13 @@ impl Server {
     }
 
     pub(crate) fn stop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        match &mut self.program {
+            Program::Azurite(server) => server.stop(),
+            Program::S3(child) => {
+                let _ = child.kill();
+                let _ = child.wait();
+            }
+        }
     }
 }
 
@@ -234,11 +292,35 @@ impl Drop for Server {
     }
 }
 
-/// Writes the files of a credentials Secret.
+fn build_config(endpoint: String, parent: &Path, tls: Option<&Path>) -> StoreConfig {
+    StoreConfig {
+        endpoint,
+        bucket: BUCKET.to_owned(),
+        prefix: "pre/fix".to_owned(),
+        region: None,
+        path_style: true,
+        cloud: None,
+        credentials_dir: write_credentials(&parent.join("credentials"), USER, PASSWORD),
+        credential_keys: None,
+        credentials_origin: None,
+        ca_file: tls.map(|tls| tls.with_extension("ca").to_str().unwrap().to_owned()),
+        encryption: None,
+    }
+}
+
+/// The files that [`write_certificates`] has written for this folder.
+pub(crate) fn list_tls_files(folder: &Path) -> Tls {
+    Tls { certificate: folder.join("public.crt"), key: folder.join("private.key"), ca: folder.with_extension("ca") }
+}
+
+/// Writes the files of a credentials Secret, for every kind of store.
 pub(crate) fn write_credentials(folder: &Path, user: &str, password: &str) -> String {
     fs::create_dir_all(folder).unwrap();
     fs::write(folder.join("accessKeyId"), user).unwrap();
     fs::write(folder.join("secretAccessKey"), format!("{password}\n")).unwrap();
+    let secret = format!("{user}:{password}");
+    fs::write(folder.join("accountKey"), azurite::render_key(&secret)).unwrap();
+    fs::write(folder.join("serviceAccountKey"), google::render_key_file(&secret)).unwrap();
     folder.to_str().unwrap().to_owned()
 }
 

@@ -23,7 +23,7 @@ const VARIABLE: &str = "PGHERD_TEST_HOSTS";
 /// Resolves, and is in no certificate.
 const UNNAMED: &str = "unnamed";
 
-on_each_server!(a_backup_a_restore_and_the_archive_find_the_bucket_in_the_host);
+on_each_server!(@s3 a_backup_a_restore_and_the_archive_find_the_bucket_in_the_host);
 
 /// Runs this test in a process of its own, for which alone the names of the store are in `/etc/hosts`: true when it has.
 fn ran_with_hosts(brand: Brand) -> bool {

@@ -42,7 +42,12 @@ async fn all_that_is_in_a_bucket_is_listed_and_what_is_damaged_is_named() {
     let server = Server::start_plain(dir.path()).await;
     let store = server.store().await;
     let anything = at(&server, "", "");
-    assert!(list(&store, &anything).await.unwrap_err().contains("no complete backup in s3://backups/pre/fix"));
+    assert!(
+        list(&store, &anything)
+            .await
+            .unwrap_err()
+            .contains(&format!("no complete backup in {}", anything.store.url("pre/fix")))
+    );
 
     put_backup(&store, &at(&server, "shop", "7"), "a", 2).await;
     put_backup(&store, &at(&server, "shop", "7"), "b", 1).await;

@@ -651,6 +651,196 @@ spec:
                     - Local
                     nullable: true
                     type: string
+                  mirror:
+                    description: 'Copies backups and WAL to a second object store. Default: no copy.'
+                    nullable: true
+                    properties:
+                      every:
+                        description: 'The pause between two runs of the Job, from 1m to 24h. Default: 15m.'
+                        maxLength: 8
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: every must be a whole number with m or h, from 1m to 24h
+                          rule: self.matches('^[1-9][0-9]{0,3}[mh]$') && duration(self) <= duration('24h')
+                      objectStore:
+                        description: The second store. It may be of another kind than the first one.
+                        properties:
+                          allowHttp:
+                            description: |-
+                              If true, `endpoint` may use `http://` with any host. Anybody on the network can then change what is sent, and
+                              read it unless `encryption` is set.
+                            nullable: true
+                            type: boolean
+                          azure:
+                            description: Set this if the store is Azure Blob Storage.
+                            nullable: true
+                            properties:
+                              account:
+                                description: The name of the storage account.
+                                maxLength: 64
+                                type: string
+                                x-kubernetes-validations:
+                                - message: account must have 3 to 24 characters of a-z and 0-9
+                                  rule: self.matches('^[a-z0-9]{3,24}$')
+                              clientId:
+                                description: 'For workload identity: the client ID of the identity that trusts the pods'' ServiceAccount.'
+                                maxLength: 253
+                                minLength: 1
+                                nullable: true
+                                type: string
+                              tenantId:
+                                description: 'For workload identity: the ID of that identity''s tenant.'
+                                maxLength: 253
+                                minLength: 1
+                                nullable: true
+                                type: string
+                            required:
+                            - account
+                            type: object
+                            x-kubernetes-validations:
+                            - message: workload identity needs both clientId and tenantId
+                              rule: has(self.clientId) == has(self.tenantId)
+                          bucket:
+                            description: The bucket, or on Azure the container. It must exist.
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'bucket is a name alone: for s3://backups/team/db, write bucket: backups and prefix: team/db'
+                              rule: '!self.contains(''/'')'
+                            - message: bucket must have 3 to 63 characters of a-z, 0-9, '.' and '-'
+                              rule: self.contains('/') || self.matches('^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$')
+                          caSecretRef:
+                            description: 'Secret with the key `ca.crt`: PEM certificates to trust instead of the public ones.'
+                            nullable: true
+                            properties:
+                              name:
+                                description: The object's name.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          credentialsSecretRef:
+                            description: |-
+                              A Secret with the store's keys. Default: the role that Amazon EKS gives the pods' ServiceAccounts, by an
+                              annotation (see `serviceAccount`) or by EKS Pod Identity. The node's role is never used. On Azure it has
+                              the key `accountKey` or `sasToken`, and on Google the key `serviceAccountKey`.
+                            nullable: true
+                            properties:
+                              accessKeyIdKey:
+                                description: |-
+                                  The Secret's key that has the access key id. Default: `accessKeyId`, `AWS_ACCESS_KEY_ID` or `ACCESS_KEY_ID`,
+                                  whichever exists.
+                                maxLength: 253
+                                minLength: 1
+                                nullable: true
+                                type: string
+                                x-kubernetes-validations:
+                                - message: 'accessKeyIdKey must be a key of the Secret: letters, digits, ''-'', ''_'' and ''.'''
+                                  rule: self.matches('^[-._a-zA-Z0-9]+$') && self != '.' && !self.startsWith('..')
+                              name:
+                                description: The Secret's name.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              secretAccessKeyKey:
+                                description: |-
+                                  The Secret's key that has the secret access key. Default: `secretAccessKey`, `AWS_SECRET_ACCESS_KEY`,
+                                  `SECRET_ACCESS_KEY` or `ACCESS_SECRET_KEY`, whichever exists.
+                                maxLength: 253
+                                minLength: 1
+                                nullable: true
+                                type: string
+                                x-kubernetes-validations:
+                                - message: 'secretAccessKeyKey must be a key of the Secret: letters, digits, ''-'', ''_'' and ''.'''
+                                  rule: self.matches('^[-._a-zA-Z0-9]+$') && self != '.' && !self.startsWith('..')
+                              sessionTokenKey:
+                                description: |-
+                                  The Secret's key that has the session token of temporary credentials. Default: `sessionToken`,
+                                  `AWS_SESSION_TOKEN` or `ACCESS_SESSION_TOKEN`, if one of them exists.
+                                maxLength: 253
+                                minLength: 1
+                                nullable: true
+                                type: string
+                                x-kubernetes-validations:
+                                - message: 'sessionTokenKey must be a key of the Secret: letters, digits, ''-'', ''_'' and ''.'''
+                                  rule: self.matches('^[-._a-zA-Z0-9]+$') && self != '.' && !self.startsWith('..')
+                            required:
+                            - name
+                            type: object
+                          endpoint:
+                            description: |-
+                              The address of the store, as `https://host:port`. Put an IPv6 address in brackets. `http://` needs `allowHttp:
+                              true`, unless the host is a loopback address or a name inside Kubernetes.
+                            maxLength: 300
+                            type: string
+                            x-kubernetes-validations:
+                            - message: endpoint must look like https://host:port, without user, path or query
+                              rule: self.matches(r'^https?://([A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?/?$')
+                          google:
+                            description: Set this to `{}` if the store is Google Cloud Storage. Without `credentialsSecretRef`, the pods use Workload Identity.
+                            nullable: true
+                            type: object
+                          pathStyle:
+                            description: |-
+                              If true, objects are addressed as `https://host/bucket/key`. If false, as `https://bucket.host/key`, which
+                              Alibaba Cloud OSS needs. Default: true. With `azure` the default is false, and true puts the account into the path.
+                            nullable: true
+                            type: boolean
+                          prefix:
+                            description: 'The text that every key begins with. A slash at its end makes no difference. Default: the namespace''s name, which keeps namespaces apart.'
+                            maxLength: 300
+                            nullable: true
+                            type: string
+                            x-kubernetes-validations:
+                            - message: prefix must be path parts of A-Z a-z 0-9 _ . = - separated by single slashes, without '.' or '..'
+                              rule: self.matches('^[A-Za-z0-9_.=-]+(/[A-Za-z0-9_.=-]+)*/?$') && !self.split('/').exists(p, p == '.' || p == '..')
+                          region:
+                            description: 'Region that requests are signed for. Default: us-east-1.'
+                            maxLength: 63
+                            minLength: 1
+                            nullable: true
+                            type: string
+                        required:
+                        - bucket
+                        - endpoint
+                        type: object
+                        x-kubernetes-validations:
+                        - message: 'endpoint: http:// is not encrypted, so outside the Kubernetes cluster it needs allowHttp: true; better use https://'
+                          rule: '!self.endpoint.startsWith(''http://'') || (has(self.allowHttp) && self.allowHttp) || self.endpoint.matches(r''^http://([-A-Za-z0-9]+|127[.][-.A-Za-z0-9]*|\[[0:]*1\]|[-.A-Za-z0-9]*[.]svc([.][-.A-Za-z0-9]*)?|[-.A-Za-z0-9]*[.]cluster[.]local)(:[0-9]+)?/?$'')'
+                        - message: set either azure or google, not both
+                          rule: '!has(self.azure) || !has(self.google)'
+                        - message: 'region is only for S3: leave it out with azure or google'
+                          rule: '!has(self.region) || !(has(self.azure) || has(self.google))'
+                        - message: azure needs either credentialsSecretRef, or azure.clientId with azure.tenantId, and not both
+                          rule: '!has(self.azure) || has(self.azure.clientId) != has(self.credentialsSecretRef)'
+                      retention:
+                        description: 'What the mirror keeps. Deletions in the first store are never copied. Default: everything.'
+                        nullable: true
+                        properties:
+                          keepFor:
+                            description: Keep what is needed to restore to any time in this window, such as 12h, 30d or 4w.
+                            maxLength: 7
+                            nullable: true
+                            type: string
+                            x-kubernetes-validations:
+                            - message: keepFor must be a whole number with h, d or w, such as 12h, 30d or 4w
+                              rule: self.matches('^[1-9][0-9]{0,5}[hdw]$')
+                          keepLast:
+                            description: Keep this many restorable backups, the newest ones.
+                            format: int64
+                            maximum: 1000.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                        type: object
+                        x-kubernetes-validations:
+                        - message: retention needs keepLast or keepFor; to keep everything, leave retention out
+                          rule: has(self.keepLast) || has(self.keepFor)
+                    required:
+                    - objectStore
+                    type: object
                   objectStore:
                     description: The object store.
                     properties:
@@ -660,8 +850,37 @@ spec:
                           read it unless `encryption` is set.
                         nullable: true
                         type: boolean
+                      azure:
+                        description: Set this if the store is Azure Blob Storage.
+                        nullable: true
+                        properties:
+                          account:
+                            description: The name of the storage account.
+                            maxLength: 64
+                            type: string
+                            x-kubernetes-validations:
+                            - message: account must have 3 to 24 characters of a-z and 0-9
+                              rule: self.matches('^[a-z0-9]{3,24}$')
+                          clientId:
+                            description: 'For workload identity: the client ID of the identity that trusts the pods'' ServiceAccount.'
+                            maxLength: 253
+                            minLength: 1
+                            nullable: true
+                            type: string
+                          tenantId:
+                            description: 'For workload identity: the ID of that identity''s tenant.'
+                            maxLength: 253
+                            minLength: 1
+                            nullable: true
+                            type: string
+                        required:
+                        - account
+                        type: object
+                        x-kubernetes-validations:
+                        - message: workload identity needs both clientId and tenantId
+                          rule: has(self.clientId) == has(self.tenantId)
                       bucket:
-                        description: The bucket. It must exist.
+                        description: The bucket, or on Azure the container. It must exist.
                         type: string
                         x-kubernetes-validations:
                         - message: 'bucket is a name alone: for s3://backups/team/db, write bucket: backups and prefix: team/db'
@@ -683,7 +902,8 @@ spec:
                       credentialsSecretRef:
                         description: |-
                           A Secret with the store's keys. Default: the role that Amazon EKS gives the pods' ServiceAccounts, by an
-                          annotation (see `serviceAccount`) or by EKS Pod Identity. The node's role is never used.
+                          annotation (see `serviceAccount`) or by EKS Pod Identity. The node's role is never used. On Azure it has
+                          the key `accountKey` or `sasToken`, and on Google the key `serviceAccountKey`.
                         nullable: true
                         properties:
                           accessKeyIdKey:
@@ -736,10 +956,14 @@ spec:
                         x-kubernetes-validations:
                         - message: endpoint must look like https://host:port, without user, path or query
                           rule: self.matches(r'^https?://([A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?/?$')
+                      google:
+                        description: Set this to `{}` if the store is Google Cloud Storage. Without `credentialsSecretRef`, the pods use Workload Identity.
+                        nullable: true
+                        type: object
                       pathStyle:
                         description: |-
                           If true, objects are addressed as `https://host/bucket/key`. If false, as `https://bucket.host/key`, which
-                          Alibaba Cloud OSS needs. Default: true.
+                          Alibaba Cloud OSS needs. Default: true. With `azure` the default is false, and true puts the account into the path.
                         nullable: true
                         type: boolean
                       prefix:
@@ -763,6 +987,12 @@ spec:
                     x-kubernetes-validations:
                     - message: 'endpoint: http:// is not encrypted, so outside the Kubernetes cluster it needs allowHttp: true; better use https://'
                       rule: '!self.endpoint.startsWith(''http://'') || (has(self.allowHttp) && self.allowHttp) || self.endpoint.matches(r''^http://([-A-Za-z0-9]+|127[.][-.A-Za-z0-9]*|\[[0:]*1\]|[-.A-Za-z0-9]*[.]svc([.][-.A-Za-z0-9]*)?|[-.A-Za-z0-9]*[.]cluster[.]local)(:[0-9]+)?/?$'')'
+                    - message: set either azure or google, not both
+                      rule: '!has(self.azure) || !has(self.google)'
+                    - message: 'region is only for S3: leave it out with azure or google'
+                      rule: '!has(self.region) || !(has(self.azure) || has(self.google))'
+                    - message: azure needs either credentialsSecretRef, or azure.clientId with azure.tenantId, and not both
+                      rule: '!has(self.azure) || has(self.azure.clientId) != has(self.credentialsSecretRef)'
                   resources:
                     description: |-
                       CPU and memory of the Jobs that make, test and delete backups. pgherd chooses the values that you leave out. The
@@ -941,8 +1171,37 @@ spec:
                                   read it unless `encryption` is set.
                                 nullable: true
                                 type: boolean
+                              azure:
+                                description: Set this if the store is Azure Blob Storage.
+                                nullable: true
+                                properties:
+                                  account:
+                                    description: The name of the storage account.
+                                    maxLength: 64
+                                    type: string
+                                    x-kubernetes-validations:
+                                    - message: account must have 3 to 24 characters of a-z and 0-9
+                                      rule: self.matches('^[a-z0-9]{3,24}$')
+                                  clientId:
+                                    description: 'For workload identity: the client ID of the identity that trusts the pods'' ServiceAccount.'
+                                    maxLength: 253
+                                    minLength: 1
+                                    nullable: true
+                                    type: string
+                                  tenantId:
+                                    description: 'For workload identity: the ID of that identity''s tenant.'
+                                    maxLength: 253
+                                    minLength: 1
+                                    nullable: true
+                                    type: string
+                                required:
+                                - account
+                                type: object
+                                x-kubernetes-validations:
+                                - message: workload identity needs both clientId and tenantId
+                                  rule: has(self.clientId) == has(self.tenantId)
                               bucket:
-                                description: The bucket. It must exist.
+                                description: The bucket, or on Azure the container. It must exist.
                                 type: string
                                 x-kubernetes-validations:
                                 - message: 'bucket is a name alone: for s3://backups/team/db, write bucket: backups and prefix: team/db'
@@ -964,7 +1223,8 @@ spec:
                               credentialsSecretRef:
                                 description: |-
                                   A Secret with the store's keys. Default: the role that Amazon EKS gives the pods' ServiceAccounts, by an
-                                  annotation (see `serviceAccount`) or by EKS Pod Identity. The node's role is never used.
+                                  annotation (see `serviceAccount`) or by EKS Pod Identity. The node's role is never used. On Azure it has
+                                  the key `accountKey` or `sasToken`, and on Google the key `serviceAccountKey`.
                                 nullable: true
                                 properties:
                                   accessKeyIdKey:
@@ -1017,10 +1277,14 @@ spec:
                                 x-kubernetes-validations:
                                 - message: endpoint must look like https://host:port, without user, path or query
                                   rule: self.matches(r'^https?://([A-Za-z0-9.-]+|\[[0-9A-Fa-f:.]+\])(:[0-9]{1,5})?/?$')
+                              google:
+                                description: Set this to `{}` if the store is Google Cloud Storage. Without `credentialsSecretRef`, the pods use Workload Identity.
+                                nullable: true
+                                type: object
                               pathStyle:
                                 description: |-
                                   If true, objects are addressed as `https://host/bucket/key`. If false, as `https://bucket.host/key`, which
-                                  Alibaba Cloud OSS needs. Default: true.
+                                  Alibaba Cloud OSS needs. Default: true. With `azure` the default is false, and true puts the account into the path.
                                 nullable: true
                                 type: boolean
                               prefix:
@@ -1044,6 +1308,12 @@ spec:
                             x-kubernetes-validations:
                             - message: 'endpoint: http:// is not encrypted, so outside the Kubernetes cluster it needs allowHttp: true; better use https://'
                               rule: '!self.endpoint.startsWith(''http://'') || (has(self.allowHttp) && self.allowHttp) || self.endpoint.matches(r''^http://([-A-Za-z0-9]+|127[.][-.A-Za-z0-9]*|\[[0:]*1\]|[-.A-Za-z0-9]*[.]svc([.][-.A-Za-z0-9]*)?|[-.A-Za-z0-9]*[.]cluster[.]local)(:[0-9]+)?/?$'')'
+                            - message: set either azure or google, not both
+                              rule: '!has(self.azure) || !has(self.google)'
+                            - message: 'region is only for S3: leave it out with azure or google'
+                              rule: '!has(self.region) || !(has(self.azure) || has(self.google))'
+                            - message: azure needs either credentialsSecretRef, or azure.clientId with azure.tenantId, and not both
+                              rule: '!has(self.azure) || has(self.azure.clientId) != has(self.credentialsSecretRef)'
                           systemId:
                             description: The database system identifier, needed if clusters of the same name share the store.
                             nullable: true
@@ -3060,6 +3330,68 @@ spec:
                     format: date-time
                     nullable: true
                     type: string
+                  mirror:
+                    description: What can be restored from `spec.backup.mirror`.
+                    nullable: true
+                    properties:
+                      backups:
+                        description: How many backups lie between these times. Absent until a run has succeeded.
+                        format: int64
+                        maximum: 4294967295.0
+                        minimum: 0.0
+                        nullable: true
+                        type: integer
+                      credentialsExpireAt:
+                        description: When the mirror's SAS token expires.
+                        nullable: true
+                        type: string
+                      deadline:
+                        description: The mirror counts as behind from this time on. Each run that leaves no gap moves it.
+                        nullable: true
+                        type: string
+                      destination:
+                        description: The cluster's folder in the mirror.
+                        nullable: true
+                        type: string
+                      earliestTime:
+                        description: The earliest time that can be restored from the mirror.
+                        nullable: true
+                        type: string
+                      error:
+                        description: Why the last run failed, or why no run can start.
+                        nullable: true
+                        type: string
+                      failures:
+                        description: How many runs in a row have failed.
+                        format: int64
+                        maximum: 4294967295.0
+                        minimum: 0.0
+                        nullable: true
+                        type: integer
+                      gapCount:
+                        description: How many WAL files are missing after the newest backup. `latestTime` lies before them.
+                        format: int64
+                        maximum: 4294967295.0
+                        minimum: 0.0
+                        nullable: true
+                        type: integer
+                      job:
+                        description: The Job of the last run.
+                        nullable: true
+                        type: string
+                      lastRunTime:
+                        description: When the last run ended.
+                        nullable: true
+                        type: string
+                      latestTime:
+                        description: The latest time that can be restored from the mirror.
+                        nullable: true
+                        type: string
+                      ranFor:
+                        description: A hash of the settings of the last run. Other settings start a run at once.
+                        nullable: true
+                        type: string
+                    type: object
                 type: object
               changes:
                 description: The planned change that runs now, and those that wait for it. Absent while none runs.

@@ -4,6 +4,7 @@ use k8s_openapi::api::core::v1::ResourceRequirements;
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
+use super::Mirror;
 use crate::v1alpha1::{
     backup::BackupMethod,
     shared::{LocalReference, ObjectStore},
@@ -35,6 +36,9 @@ pub struct BackupConfig {
     /// How data directories are read for backups; a Backup can say otherwise. Default: `Stream`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<BackupMethod>,
+    /// Copies backups and WAL to a second object store. Default: no copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mirror: Option<Mirror>,
 }
 
 /// Bounds of the level of zstd: it is 1, or the bound that keeps it away from 1.

@@ -300,6 +300,9 @@ pub struct RestorableStatus {
     /// The last error of archiving, even if archiving works again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_archive_failure: Option<ArchiveFailure>,
+    /// What can be restored from `spec.backup.mirror`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mirror: Option<super::MirrorStatus>,
 }
 
 /// An error of archiving.

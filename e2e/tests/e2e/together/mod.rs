@@ -1,5 +1,6 @@
 //! Tests that run beside each other, each in its namespace: they wait most of the time.
 
+mod azure;
 mod backup_restore;
 mod bad_input;
 mod changing_store;

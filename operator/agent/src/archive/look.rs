@@ -68,6 +68,7 @@ impl Writer {
         let store = ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?;
         let mut found = Found::default();
         found.summary.place = location.place();
+        found.summary.credentials_expire_at = store.credentials_expire_at().map(|end| end.to_string());
         if let Err(refusal) = put_back(agent, &store, location).await {
             tracing::warn!(error = refusal.text, "failed to make sure that the archive has its owner and histories");
             found.is_unfinished = true;

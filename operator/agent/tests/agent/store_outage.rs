@@ -91,6 +91,7 @@ async fn a_seal_does_not_wait_for_a_store_that_hangs_and_an_outage_is_not_asked_
         prefix: String::new(),
         region: None,
         path_style: true,
+        cloud: None,
         credentials_dir: credentials.display().to_string(),
         credential_keys: None,
         credentials_origin: None,

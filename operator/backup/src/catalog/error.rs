@@ -9,11 +9,11 @@ pub enum CatalogError {
     #[error("reading the object store")]
     Store(#[from] StoreError),
     /// No cluster of this name.
-    #[error("there is no cluster \"{cluster}\" in s3://{place}; {}", render_present(.present))]
+    #[error("there is no cluster \"{cluster}\" in {place}; {}", render_present(.present))]
     UnknownCluster {
         /// The name that was looked for.
         cluster: String,
-        /// Bucket and prefix.
+        /// The URL of the prefix.
         place: String,
         /// What is there.
         present: Vec<String>,

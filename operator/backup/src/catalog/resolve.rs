@@ -122,7 +122,7 @@ async fn explain_unknown(store: &ObjectStore, location: &ClusterLocation) -> Cat
     };
     match store.list_dirs(&prefix).await {
         Ok(present) => {
-            let place = format!("{}/{prefix}", location.store.bucket);
+            let place = location.store.url(&prefix);
             CatalogError::UnknownCluster { cluster: location.cluster.clone(), place, present }
         }
         Err(error) => error.into(),

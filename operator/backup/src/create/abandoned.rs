@@ -86,7 +86,8 @@ pub(crate) async fn remove_rest(store: &ObjectStore, prefix: &str, archives: &[S
     let marker = format!("{prefix}{MARKER_NAME}");
     let rest: Vec<String> = present.into_iter().map(|(key, _)| key).filter(|key| *key != marker).collect();
     store.delete_all(&rest).await?;
-    store.delete(&marker).await
+    store.delete(&marker).await?;
+    store.delete_folder(prefix).await
 }
 
 /// Removes backups that are neither visible nor running any more; returns their ids. A process that was killed leaves such.

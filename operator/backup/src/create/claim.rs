@@ -80,7 +80,7 @@ impl<'a> Claim<'a> {
                 // The store may answer next time; whoever takes the backup away meanwhile aborts the record's upload.
                 Err(error) => tracing::warn!(error = %error, "failed to look for the marker of the backup"),
             }
-            if begun.elapsed() >= BEGIN_ANEW_EVERY {
+            if begun.elapsed() >= BEGIN_ANEW_EVERY && self.record.lock().await.can_expire() {
                 match self.begin_anew().await {
                     Ok(true) => begun = Instant::now(),
                     Ok(false) => return BackupError::Abandoned,
@@ -118,10 +118,8 @@ impl<'a> Claim<'a> {
             return Err(BackupError::Abandoned);
         }
         let body = Bytes::from(serde_json::to_vec_pretty(record).map_err(BackupError::Record)?);
-        let mut upload = self.record.into_inner();
-        upload.push_part(body).await?;
-        upload.complete().await.map_err(|error| match error {
-            StoreError::Other { code, .. } if code == "NoSuchUpload" => BackupError::Abandoned,
+        self.record.into_inner().complete_with(body).await.map_err(|error| match error {
+            StoreError::Aborted(_) => BackupError::Abandoned,
             error => error.into(),
         })?;
         // The end of the work may have come between a begin and an abort.

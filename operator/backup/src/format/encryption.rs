@@ -265,6 +265,7 @@ mod tests {
             prefix: String::new(),
             region: None,
             path_style: true,
+            cloud: None,
             credentials_dir: String::new(),
             credential_keys: None,
             credentials_origin: None,

@@ -47,7 +47,7 @@ pub(super) async fn delete_backup(
 }
 
 /// False where the store has no room. That must not stop a deletion, which is what makes room.
-pub(super) async fn put_unless_full(store: &ObjectStore, key: &str, content: Bytes) -> Result<bool, StoreError> {
+pub(crate) async fn put_unless_full(store: &ObjectStore, key: &str, content: Bytes) -> Result<bool, StoreError> {
     match store.put(key, content).await {
         Err(error) if error.is_full() => {
             tracing::warn!(key, %error, "the store is full, so the deletion goes on without this mark");

@@ -23,11 +23,14 @@ use crate::{
     catalog::CatalogError,
     create::{SILENT_AGE, SweepScope, sweep_abandoned},
     format::names::RECORD_NAME,
+    mirror::observe_mirrored,
     recovery_plan::{Inventory, ProofError},
     restore::observe_locks,
     store::{ObjectStore, StoreError},
 };
 use backup::delete_backup;
+pub(crate) use backup::put_unless_full;
+pub(crate) use wal::parse_segment_end;
 pub use wal::{HeldWal, WalTally, measure_held_wal, measure_wal};
 use wal::{lower_floor, prune_wal};
 
@@ -131,25 +134,31 @@ pub async fn plan_prune(
     if let Some(unreadable) = inventory.found.unreadable.first() {
         return Err(unreadable.to_error().into());
     }
-    let usable = list_usable(&inventory);
+    let mut facts = list_facts(&inventory, &options.damaged)?;
     let records = inventory.found.backups;
-    let mut facts = Vec::new();
-    for record in &records {
-        let mut fact = build_fact(record)?;
-        fact.pinned = options.pinned.contains(&record.id);
-        fact.own_wal_only = options.own_wal_only.contains(&record.id);
-        fact.extra = options.extra.contains(&record.id);
-        fact.in_use = locks.contains(&record.id);
-        fact.good = usable.contains(&record.id) && !options.damaged.contains(&record.id);
-        fact.doomed = options.doomed.contains(&record.id);
-        facts.push(fact);
+    for fact in &mut facts {
+        fact.pinned = options.pinned.contains(&fact.id);
+        fact.own_wal_only = options.own_wal_only.contains(&fact.id);
+        fact.extra = options.extra.contains(&fact.id);
+        fact.in_use = locks.contains(&fact.id);
+        fact.doomed = options.doomed.contains(&fact.id);
     }
     let backups = plan_retention(&facts, &options.policy, now);
     let held = find_held(&facts, &options.policy, now);
     let mut wal = plan_wal(&facts, &backups);
     let records = records.into_iter().map(|record| (record.id.clone(), record)).collect();
     lower_floor(&mut wal, &observe_unfinished(store, location, &records).await?);
+    lower_floor(&mut wal, observe_mirrored(store, location, time).await?.as_slice());
     Ok(PrunePlan { backups, held, facts, records, wal })
+}
+
+/// What retention knows of these backups before it hears of pins and readers.
+pub(crate) fn list_facts(inventory: &Inventory, damaged: &BTreeSet<String>) -> Result<Vec<BackupFact>, PruneError> {
+    let usable = list_usable(inventory);
+    let describe = |record: &BackupRecord| {
+        Ok(BackupFact { good: usable.contains(&record.id) && !damaged.contains(&record.id), ..build_fact(record)? })
+    };
+    inventory.found.backups.iter().map(describe).collect()
 }
 
 /// Ids of the backups that a recovery along the present history could begin with. No other backup may take their place. Where the

@@ -57,7 +57,8 @@ impl Sieve {
     }
 
     fn goes(&self, key: &str) -> bool {
-        let end = parse_segment_end(&self.root, key, self.segment_bytes);
+        let path = key.strip_prefix(&self.root).and_then(|rest| rest.strip_prefix("/wal/"));
+        let end = path.and_then(|path| parse_segment_end(path, self.segment_bytes));
         end.is_some_and(|(timeline, end)| {
             let is_own = |backup: &BackupFact| {
                 backup.timeline == timeline && end > backup.start_lsn && end.0 - self.segment_bytes <= backup.stop_lsn.0
@@ -178,9 +179,8 @@ pub(super) async fn prune_wal(
     Ok(tally)
 }
 
-/// The timeline and end of the segment that an object holds, or belongs to; `None` for anything else.
-fn parse_segment_end(root: &str, key: &str, segment_bytes: u64) -> Option<(TimelineId, Lsn)> {
-    let path = key.strip_prefix(root)?.strip_prefix("/wal/")?;
+/// The timeline and end of the segment that the object at this path below `wal/` holds, or belongs to; `None` for anything else.
+pub(crate) fn parse_segment_end(path: &str, segment_bytes: u64) -> Option<(TimelineId, Lsn)> {
     let name = path.rsplit('/').next()?;
     let name = name.strip_suffix(AGE_SUFFIX).unwrap_or(name).strip_suffix(".zst")?;
     let segment = match WalName::parse(name).ok()? {
@@ -207,15 +207,15 @@ mod tests {
 
     #[test]
     fn only_segments_and_what_belongs_to_them_have_an_end() {
-        let end = |key: &str| parse_segment_end("p/c/1", key, 16 << 20);
+        let end = |key: &str| parse_segment_end(key, 16 << 20);
         let expected = Some((TimelineId(1), Lsn(4 << 24)));
-        assert_eq!(end("p/c/1/wal/00000001/00000000/000000010000000000000003.zst"), expected);
-        assert_eq!(end("p/c/1/wal/00000001/00000000/000000010000000000000003.partial.zst"), expected);
-        assert_eq!(end("p/c/1/wal/00000001/00000000/000000010000000000000003.00000028.backup.zst"), expected);
-        assert_eq!(end("p/c/1/wal/00000001/00000000/000000010000000000000003.zst.age"), expected);
-        assert_eq!(end("p/c/1/wal/00000001/00000000/000000010000000000000003.00000028.backup.zst.age"), expected);
-        assert_eq!(end("p/c/1/wal/00000001/00000000/000000010000000000000003.age"), None);
-        for other in ["p/c/1/wal/00000002.history", "p/c/2/wal/x.zst", "p/c/1/wal/00000001/00000000/notes.txt"] {
+        assert_eq!(end("00000001/00000000/000000010000000000000003.zst"), expected);
+        assert_eq!(end("00000001/00000000/000000010000000000000003.partial.zst"), expected);
+        assert_eq!(end("00000001/00000000/000000010000000000000003.00000028.backup.zst"), expected);
+        assert_eq!(end("00000001/00000000/000000010000000000000003.zst.age"), expected);
+        assert_eq!(end("00000001/00000000/000000010000000000000003.00000028.backup.zst.age"), expected);
+        assert_eq!(end("00000001/00000000/000000010000000000000003.age"), None);
+        for other in ["00000002.history", "x.zst", "00000001/00000000/notes.txt"] {
             assert_eq!(end(other), None, "{other}");
         }
     }

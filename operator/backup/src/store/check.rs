@@ -106,13 +106,21 @@ async fn try_abort(store: &ObjectStore, key: &str) -> Result<Finding, StoreError
     let is_listed = upload.is_open().await;
     // Also where the store can't list it: nothing is to be left.
     let aborted = upload.abort().await;
-    let found = claim(is_listed?, "it does not list open uploads, so what a killed backup leaves can't be found")?;
-    aborted.map(|()| found)
+    if !is_listed? {
+        return claim(false, "it does not list open uploads, so what a killed backup leaves can't be found");
+    }
+    aborted?;
+    // What keeps a backup that was taken for dead from becoming visible.
+    let upload = MultipartUpload::begin(store, key, 1).await?;
+    store.abort_stale_uploads(&[key.to_owned()]).await?;
+    let is_refused = upload.complete_with(Bytes::from_static(TEXT)).await.is_err();
+    claim(is_refused && store.head(key).await?.is_none(), "it completes an upload that was aborted")
 }
 
 async fn try_delete(store: &ObjectStore, folder: &str) -> Result<Finding, StoreError> {
     let keys: Vec<String> = store.list(folder).await?.into_iter().map(|(key, _)| key).collect();
     store.delete_all(&keys).await?;
+    store.delete_folder(folder).await?;
     if !store.list(folder).await?.is_empty() {
         return claim(false, "deleted objects are still listed");
     }

@@ -1,15 +1,8 @@
-//! From the SDK's errors to [`StoreError`]: which of credentials, bucket, network or TLS it was.
+//! From answers and failed connections to [`StoreError`]: which of credentials, bucket, network or TLS it was.
 
 use std::{error::Error, io};
 
-use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
-use aws_smithy_runtime_api::client::orchestrator::HttpResponse;
-
-use super::{
-    credentials::CredentialsFileError,
-    error::{FROZEN, FULL, StoreError},
-    identity::IdentityError,
-};
+use super::error::{FROZEN, FULL, StoreError};
 
 /// A store that speaks TLS closes a plain connection, or answers 400 without a code.
 const USE_TLS: &str = "if the store speaks TLS, write https:// in endpoint";
@@ -33,35 +26,25 @@ impl Request<'_> {
     }
 
     fn refuse_credentials(&self, code: String) -> StoreError {
-        StoreError::WrongCredentials { what: self.what(), origin: self.credentials_origin.map(str::to_owned), code }
+        StoreError::WrongCredentials {
+            what: self.what(),
+            origin: self.credentials_origin.map(str::to_owned),
+            code,
+            advice: None,
+        }
     }
 
-    fn what(&self) -> String {
+    pub(super) fn what(&self) -> String {
         format!("{} {}/{}", self.verb, self.bucket, self.key)
     }
 }
 
-/// The HTTP status of the store's answer, if it answered.
-pub(super) fn status<E>(error: &SdkError<E, HttpResponse>) -> Option<u16> {
-    error.raw_response().map(|response| response.status().as_u16())
-}
-
-/// Tells what went wrong.
-pub(super) fn classify<E>(request: Request<'_>, error: SdkError<E, HttpResponse>) -> StoreError
-where
-    E: ProvideErrorMetadata + Error + Send + Sync + 'static,
-{
-    let status = status(&error);
-    if let (SdkError::ServiceError(context), Some(status)) = (&error, status) {
-        return classify_answer(request, status, context.err());
-    }
-    if let Some(file) = find_cause::<CredentialsFileError>(&error) {
-        let source = io::Error::new(file.source.kind(), file.source.to_string());
-        return StoreError::CredentialsFile { path: file.path.clone(), source };
-    }
-    if let Some(error) = find_cause::<IdentityError>(&error) {
-        return error.clone().into();
-    }
+/// Tells why a request got no usable answer. `status` is that of an answer that could not be read.
+pub(super) fn classify_silence(
+    request: Request<'_>,
+    status: Option<u16>,
+    error: impl Error + Send + Sync + 'static,
+) -> StoreError {
     let endpoint = request.endpoint.to_owned();
     let mut reason = render_innermost(&error);
     let cause = find_cause::<rustls::Error>(&error);
@@ -78,22 +61,31 @@ where
     StoreError::Unreachable { endpoint, what: request.what(), reason, source }
 }
 
-fn classify_answer(request: Request<'_>, status: u16, error: &impl ProvideErrorMetadata) -> StoreError {
-    let code = error.code().map_or_else(|| status.to_string(), str::to_owned);
+/// Tells what a store's refusal means.
+pub(super) fn classify_answer(
+    request: Request<'_>,
+    status: u16,
+    code: Option<&str>,
+    message: Option<&str>,
+) -> StoreError {
+    let code = code.map_or_else(|| status.to_string(), str::to_owned);
     let advice = advise(&code).or((request.is_plain() && code == "400").then_some(USE_TLS));
     match code.as_str() {
-        "NoSuchBucket" => return StoreError::NoSuchBucket(request.bucket.to_owned()),
-        "NoSuchKey" => return StoreError::NoSuchObject(request.key.to_owned()),
+        "NoSuchBucket" | "ContainerNotFound" => return StoreError::NoSuchBucket(request.bucket.to_owned()),
+        "NoSuchKey" | "BlobNotFound" => return StoreError::NoSuchObject(request.key.to_owned()),
+        "NoSuchUpload" => return StoreError::Aborted(request.key.to_owned()),
         // The last is versitygw's for an unknown key, with 404.
         "InvalidAccessKeyId" | "SignatureDoesNotMatch" | "InvalidToken" | "ExpiredToken" | "XAdminUserNotFound" => {
             return request.refuse_credentials(code);
         }
+        // Azure answers so with 400.
+        "InvalidAuthenticationInfo" => return request.refuse_credentials(code),
         _ if matches!(status, 401 | 403) && advice.is_none() => {
             return request.refuse_credentials(code);
         }
         _ => {}
     }
-    let mut message: String = error.message().unwrap_or("no message").chars().take(300).collect();
+    let mut message: String = message.unwrap_or("no message").chars().take(300).collect();
     if let Some(advice) = advice {
         message.push_str("; ");
         message.push_str(advice);
@@ -108,7 +100,7 @@ fn advise(code: &str) -> Option<&'static str> {
         "RequestTimeTooSkewed" => {
             "this machine's clock and the store's differ by more than 15 minutes: set the clock (NTP)"
         }
-        FROZEN => {
+        _ if FROZEN.contains(&code) => {
             "the object was moved to an archive class: restore it there first, and take pgherd's objects out of that lifecycle rule"
         }
         "SecondLevelDomainForbidden" | "PathStyleDomainForbidden" => {
@@ -120,10 +112,19 @@ fn advise(code: &str) -> Option<&'static str> {
         _ if FULL.contains(&code) => {
             "the store has no room left for this bucket: raise its quota, or delete what is not needed"
         }
-        "RetentionPolicyNotMet" | "ObjectUnderActiveHold" => {
+        "ServerBusy" | "SlowDown" | "TooManyRequests" | "429" => {
+            "the store throttles this account, and pgherd tries again: if that lasts, lower spec.backup.maxRate, or have the account's limits raised"
+        }
+        "KeyBasedAuthenticationNotPermitted" => {
+            "the storage account accepts no account keys: use workload identity by azure.clientId and azure.tenantId"
+        }
+        "RetentionPolicyNotMet"
+        | "ObjectUnderActiveHold"
+        | "BlobImmutableDueToPolicy"
+        | "BlobImmutableDueToLegalHold" => {
             "the bucket has a retention time, before which objects can't be replaced or deleted"
         }
-        "AccountProblem" | "UserProjectAccountProblem" | "AllAccessDisabled" | "NotSignedUp" => {
+        "AccountProblem" | "UserProjectAccountProblem" | "AllAccessDisabled" | "NotSignedUp" | "AccountIsDisabled" => {
             "the account is closed or unpaid: ask the store's provider"
         }
         _ => return None,
@@ -143,12 +144,13 @@ fn advise_trust(error: &rustls::Error) -> &'static str {
     }
 }
 
-/// An answer that says nothing about the next one. The last four are of a body that was another one when it arrived, or stopped coming.
-fn may_pass(status: u16, code: &str) -> bool {
+/// An answer that says nothing about the next one. The last five are of a body that was another one when it arrived, or stopped coming.
+pub(super) fn may_pass(status: u16, code: &str) -> bool {
     let of_store =
         ["SlowDown", "SlowDownRead", "SlowDownWrite", "InternalError", "ServiceUnavailable", "OperationAborted"];
-    let of_body = ["BadDigest", "XAmzContentSHA256Mismatch", "XAmzContentChecksumMismatch", "RequestTimeout"];
-    matches!(status, 429 | 500 | 502 | 503 | 504) || of_store.contains(&code) || of_body.contains(&code)
+    let of_body =
+        ["BadDigest", "Md5Mismatch", "XAmzContentSHA256Mismatch", "XAmzContentChecksumMismatch", "RequestTimeout"];
+    matches!(status, 408 | 429 | 500 | 502 | 503 | 504) || of_store.contains(&code) || of_body.contains(&code)
 }
 
 /// Walks the causes, also through `io::Error`, whose `source()` skips the error that it wraps.
@@ -163,11 +165,11 @@ fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn
     })
 }
 
-fn find_cause<'a, T: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'a T> {
+pub(super) fn find_cause<'a, T: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'a T> {
     causes(error).find_map(|cause| cause.downcast_ref::<T>())
 }
 
-fn render_innermost(error: &(dyn Error + 'static)) -> String {
+pub(super) fn render_innermost(error: &(dyn Error + 'static)) -> String {
     let said = causes(error).last().map(ToString::to_string).unwrap_or_default();
     // rustls sends whoever reads a connection's unexpected end to its manual for programmers.
     let said = said.split_once(": https://docs.rs/").map_or(said.as_str(), |(said, _)| said);
@@ -176,8 +178,6 @@ fn render_innermost(error: &(dyn Error + 'static)) -> String {
 
 #[cfg(test)]
 mod tests {
-    use aws_sdk_s3::{error::ErrorMetadata, operation::put_object::PutObjectError};
-
     use super::*;
 
     #[test]
@@ -201,10 +201,7 @@ mod tests {
     #[test]
     fn only_refusals_that_other_keys_would_mend_are_called_wrong_credentials() {
         let request = Request { endpoint: "https://s3", bucket: "b", credentials_origin: None, verb: "PUT", key: "k" };
-        let answer = |status: u16, code: &str| {
-            let meta = ErrorMetadata::builder().code(code).message("said the store").build();
-            classify_answer(request, status, &PutObjectError::generic(meta))
-        };
+        let answer = |status: u16, code: &str| classify_answer(request, status, Some(code), Some("said the store"));
         for (status, code) in [(403, "AccessDenied"), (403, "InvalidAccessKeyId"), (401, "Unauthorized")] {
             assert!(matches!(answer(status, code), StoreError::WrongCredentials { .. }), "{code}");
         }
@@ -213,6 +210,7 @@ mod tests {
             (403, "InvalidObjectState", "archive class"),
             (403, "SecondLevelDomainForbidden", "pathStyle: false"),
             (403, "QuotaExceeded", "quota"),
+            (409, "BlobArchived", "archive class"),
             (400, "AuthorizationHeaderMalformed", "set region"),
         ] {
             let error = answer(status, code);

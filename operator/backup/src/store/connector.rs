@@ -1,4 +1,4 @@
-//! Connections to the store and to AWS: through the proxy in `HTTPS_PROXY`, or directly.
+//! Connections to the store and to the servers that give tokens: through the proxy in `HTTPS_PROXY`, or directly.
 //!
 //! A proxy may be set for other programs in the pod, and not reach a private store. So until a first answer has come, a request that the
 //! proxy fails is tried directly. The way that answered is kept.
@@ -12,18 +12,47 @@ use std::{
 use aws_smithy_http_client::{
     Connector,
     proxy::ProxyConfig,
-    tls::{self, TlsContext, rustls_provider::CryptoMode},
+    tls::{self, TlsContext, TrustStore, rustls_provider::CryptoMode},
 };
 use aws_smithy_runtime_api::client::{
     http::{HttpConnector, HttpConnectorFuture, HttpConnectorSettings, SharedHttpConnector},
     orchestrator::HttpRequest,
 };
+use jiff::{Timestamp, fmt::rfc2822::DateTimeParser};
 
-use super::{error::StoreError, trust::build_trust_store};
+use super::error::StoreError;
 
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Leaves time for the direct way within the shortest bound of a request, five seconds.
 const PROXY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How often and how long one request is tried, on every kind of store.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Limits {
+    pub(super) attempts: u32,
+    /// The timeout of one attempt.
+    pub(super) attempt: Duration,
+    /// The timeout of all attempts together.
+    pub(super) total: Duration,
+}
+
+impl Limits {
+    /// A part of 8 MiB at 100 kB/s still fits into one attempt.
+    pub(super) const USUAL: Self =
+        Self { attempts: 6, attempt: Duration::from_secs(120), total: Duration::from_secs(600) };
+    /// For a question whose answer must come soon.
+    pub(super) const SHORT: Self =
+        Self { attempts: 2, attempt: Duration::from_secs(6), total: Duration::from_secs(10) };
+    pub(super) const FIRST_PAUSE: Duration = Duration::from_millis(200);
+    pub(super) const LONGEST_PAUSE: Duration = Duration::from_secs(20);
+    /// A download that sends no byte for this long has broken off.
+    pub(super) const SILENCE: Duration = Duration::from_secs(30);
+}
+
+/// The time in a header `Date`.
+pub(super) fn parse_date(date: &str) -> Option<Timestamp> {
+    DateTimeParser::new().parse_timestamp(date).ok()
+}
 
 /// The proxy of this process, with `NO_PROXY`. Plain HTTP never takes it: a proxy would read the data, or a pod's token.
 pub(super) fn find_proxy(address: &str) -> Option<ProxyConfig> {
@@ -32,12 +61,11 @@ pub(super) fn find_proxy(address: &str) -> Option<ProxyConfig> {
     (is_set && address.starts_with("https://")).then(ProxyConfig::from_env)
 }
 
-/// Without `ca_file` it trusts the public roots.
 pub(super) fn build_connector(
-    ca_file: Option<&str>,
+    trust: TrustStore,
     proxy: Option<ProxyConfig>,
 ) -> Result<SharedHttpConnector, StoreError> {
-    let context = TlsContext::builder().with_trust_store(build_trust_store(ca_file)?).build();
+    let context = TlsContext::builder().with_trust_store(trust).build();
     let context = context.map_err(|error| StoreError::Config(error.to_string()))?;
     let build = |proxy, timeout| {
         let settings = HttpConnectorSettings::builder().connect_timeout(timeout).build();

@@ -9,8 +9,8 @@ use std::{
 /// What the SDK reported.
 pub type StoreSource = Box<dyn Error + Send + Sync>;
 
-/// The code with which S3 refuses to read an object in an archive class.
-pub(super) const FROZEN: &str = "InvalidObjectState";
+/// The codes with which S3 and Azure refuse to read an object in an archive class.
+pub(super) const FROZEN: [&str; 3] = ["InvalidObjectState", "BlobArchived", "BlobBeingRehydrated"];
 /// The codes with which stores refuse a write because a quota or their disks are full.
 pub(super) const FULL: [&str; 5] =
     ["QuotaExceeded", "XMinioAdminBucketQuotaExceeded", "XMinioStorageFull", "InsufficientStorage", "507"];
@@ -37,17 +37,24 @@ pub enum StoreError {
         passing: bool,
     },
     /// The store does not accept the credentials, or they lack a right.
-    #[error("the object store refuses the credentials{} ({code}) for {what}", origin.as_ref().map(|origin| format!(" in {origin}")).unwrap_or_default())]
+    #[error("the object store refuses the credentials{} ({code}) for {what}{}", after(" in ", origin.as_deref()), after("; ", advice.as_deref()))]
     WrongCredentials {
         what: String,
         /// Where the credentials come from, if that is known.
         origin: Option<String>,
         /// The store's code, like `InvalidAccessKeyId`, `SignatureDoesNotMatch`, `AccessDenied`.
         code: String,
+        /// What to change, where the kind of credentials tells more than the code.
+        advice: Option<String>,
     },
     /// There is no such bucket.
-    #[error("the bucket \"{0}\" does not exist")]
+    #[error(
+        "the bucket \"{0}\" does not exist: create it, or correct the field bucket, which on Azure names the container"
+    )]
     NoSuchBucket(String),
+    /// Another process has aborted the upload, or the store has forgotten it.
+    #[error("the upload of {0} was aborted")]
+    Aborted(String),
     /// The object is not there where it must be.
     #[error("the object {0} does not exist")]
     NoSuchObject(String),
@@ -88,6 +95,10 @@ pub enum StoreError {
     Damaged { key: String, problem: String },
 }
 
+fn after(separator: &str, text: Option<&str>) -> String {
+    text.map(|text| format!("{separator}{text}")).unwrap_or_default()
+}
+
 impl StoreError {
     /// The same request may succeed a little later, without anybody's doing.
     #[must_use]
@@ -107,7 +118,7 @@ impl StoreError {
     /// The object can't be read until somebody restores it from an archive class.
     #[must_use]
     pub fn is_frozen(&self) -> bool {
-        matches!(self, Self::Other { code, .. } if code == FROZEN)
+        matches!(self, Self::Other { code, .. } if FROZEN.contains(&code.as_str()))
     }
 }
 

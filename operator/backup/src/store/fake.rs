@@ -13,7 +13,7 @@ use std::{
 use jiff::{SignedDuration, Timestamp};
 use pgherd_core::backup::record::{ClusterLocation, StoreConfig};
 
-use super::{CreateOnly, ObjectStore, put::sum_up_now};
+use super::{CreateOnly, ObjectStore, md5::sum_up_now};
 
 /// So many objects are listed at once.
 const PAGE: usize = 1000;
@@ -108,6 +108,7 @@ impl FakeStore {
             prefix: String::new(),
             region: None,
             path_style: true,
+            cloud: None,
             credentials_dir: self.credentials.path().display().to_string(),
             credential_keys: None,
             credentials_origin: None,

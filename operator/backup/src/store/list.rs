@@ -1,11 +1,6 @@
-//! One page of a listing, and what it says of each object.
+//! Listings: whole, page by page, or of folders.
 
-use std::sync::atomic::Ordering;
-
-use aws_sdk_s3::types::{Object, ObjectStorageClass, OptionalObjectAttributes};
-use jiff::Timestamp;
-
-use super::{ObjectStore, StoreError, StoredObject, classify::classify};
+use super::{ObjectStore, StoreError, StoredObject};
 
 /// Which keys are listed.
 #[derive(Clone, Copy, Debug, Default)]
@@ -19,39 +14,57 @@ pub struct Listing<'a> {
 }
 
 impl ObjectStore {
+    /// Keys and sizes below a prefix, sorted by key.
+    pub async fn list(&self, prefix: &str) -> Result<Vec<(String, u64)>, StoreError> {
+        let objects = self.list_objects(prefix).await?;
+        Ok(objects.into_iter().map(|object| (object.key, object.size)).collect())
+    }
+
+    /// The objects below a prefix, sorted by key.
+    pub async fn list_objects(&self, prefix: &str) -> Result<Vec<StoredObject>, StoreError> {
+        self.retry(|| self.try_list_objects(prefix)).await
+    }
+
+    async fn try_list_objects(&self, prefix: &str) -> Result<Vec<StoredObject>, StoreError> {
+        let (mut objects, mut token) = (Vec::new(), None);
+        loop {
+            let (page, next) = self.list_objects_page(Listing { prefix, ..Listing::default() }, token).await?;
+            objects.extend(page);
+            if next.is_none() {
+                break;
+            }
+            token = next;
+        }
+        objects.sort_by(|a, b| a.key.cmp(&b.key));
+        Ok(objects)
+    }
+
+    /// Keys and sizes below a prefix, as many as the store names at once: 1,000 at most. With what leads to the next ones, if there are any.
+    pub async fn list_page(
+        &self,
+        prefix: &str,
+        token: Option<String>,
+    ) -> Result<(Vec<(String, u64)>, Option<String>), StoreError> {
+        let (page, next) = self.list_objects_page(Listing { prefix, ..Listing::default() }, token).await?;
+        Ok((page.into_iter().map(|object| (object.key, object.size)).collect(), next))
+    }
+
     /// Up to 1,000 objects, and the token of the next page if there is one.
     pub async fn list_objects_page(
         &self,
         listing: Listing<'_>,
         token: Option<String>,
     ) -> Result<(Vec<StoredObject>, Option<String>), StoreError> {
-        // S3 says which objects were restored from Glacier only when it is asked. Other stores need not know that header, so it is
-        // sent only to a bucket that has such objects.
-        let has_cold = self.habits.has_cold_objects.load(Ordering::Relaxed);
-        let page = self.request_page(listing, token.clone(), has_cold).await?;
-        if has_cold || !page.0.iter().any(|object| object.is_cold) {
-            return Ok(page);
-        }
-        self.habits.has_cold_objects.store(true, Ordering::Relaxed);
-        self.request_page(listing, token, true).await
+        let (objects, next) = self.backend.list_page(listing, token.clone()).await?;
+        // A page that leads nowhere new is the last one.
+        Ok((objects, next.filter(|next| !next.is_empty() && Some(next) != token.as_ref())))
     }
 
-    async fn request_page(
-        &self,
-        listing: Listing<'_>,
-        token: Option<String>,
-        with_restores: bool,
-    ) -> Result<(Vec<StoredObject>, Option<String>), StoreError> {
-        let request = self.client.list_objects_v2().bucket(&self.bucket).prefix(listing.prefix);
-        let request = request
-            .set_start_after(listing.after.filter(|_| token.is_none()).map(str::to_owned))
-            .set_delimiter(listing.is_shallow.then(|| "/".to_owned()))
-            .set_optional_object_attributes(with_restores.then(|| vec![OptionalObjectAttributes::RestoreStatus]))
-            .set_continuation_token(token.clone());
-        let page = request.send().await.map_err(|error| classify(self.request("LIST", listing.prefix), error))?;
-        let objects = page.contents().iter().filter_map(describe).collect();
-        // A page that leads nowhere new is the last one.
-        Ok((objects, page.next_continuation_token.filter(|next| !next.is_empty() && Some(next) != token.as_ref())))
+    /// Names of the "folders" directly below a prefix that ends with a slash (or is empty), without slashes, sorted.
+    pub async fn list_dirs(&self, prefix: &str) -> Result<Vec<String>, StoreError> {
+        let mut names = self.backend.list_dirs(prefix).await?;
+        names.sort();
+        Ok(names)
     }
 
     /// Whether the store refuses to read the object until somebody restores it from an archive class. `None` when there is no such
@@ -62,20 +75,7 @@ impl ObjectStore {
             Ok(_) | Err(StoreError::Damaged { .. }) => Ok(Some(false)),
             Err(error) if error.is_frozen() => Ok(Some(true)),
             Err(StoreError::NoSuchObject(_)) => Ok(None),
-            Err(error) => self.confirm_refusal(key, error).await.map(|()| None),
+            Err(error) => Err(error),
         }
     }
-}
-
-fn describe(object: &Object) -> Option<StoredObject> {
-    let is_archived =
-        matches!(object.storage_class(), Some(ObjectStorageClass::Glacier | ObjectStorageClass::DeepArchive));
-    let is_restored = object.restore_status().is_some_and(|status| status.restore_expiry_date().is_some());
-    Some(StoredObject {
-        key: object.key()?.to_owned(),
-        size: u64::try_from(object.size().unwrap_or(0)).unwrap_or(0),
-        modified: object.last_modified().and_then(|time| Timestamp::from_second(time.secs()).ok()),
-        etag: object.e_tag().map(str::to_owned),
-        is_cold: is_archived && !is_restored,
-    })
 }

@@ -1,12 +1,15 @@
 //! Reading objects: whole or in ranges, asked for again where the bytes break off, and never more of them than they may have.
 
-use std::{collections::HashMap, time::Duration};
+use std::{ops::Range, time::Duration};
 
-use aws_sdk_s3::operation::get_object::GetObjectOutput;
 use backon::{ExponentialBuilder, Retryable};
 use bytes::Bytes;
+use futures::TryStreamExt;
 
-use super::{ObjectStore, StoreError, StoreSource, classify::classify};
+use super::{
+    ObjectStore, StoreError, StoreSource,
+    backend::{Body, Notes},
+};
 
 /// No object that is read whole is longer: a WAL segment of 1 GiB that does not compress, encrypted, is the longest.
 pub const MAX_WHOLE_BYTES: u64 = (1 << 30) + (64 << 20);
@@ -14,9 +17,6 @@ pub const MAX_WHOLE_BYTES: u64 = (1 << 30) + (64 << 20);
 const BODY_ATTEMPTS: usize = 5;
 /// The body of one object or range must come within this time.
 const BODY_TIMEOUT: Duration = Duration::from_secs(180);
-
-/// What the store keeps beside an object.
-type Metadata = HashMap<String, String>;
 
 enum BodyError {
     Answer(StoreError),
@@ -48,10 +48,14 @@ impl ObjectStore {
         limit: u64,
         note: &str,
     ) -> Result<Option<(Bytes, Option<String>)>, StoreError> {
+        Ok(self.get_with_notes(key, limit).await?.map(|(body, mut notes)| (body, notes.remove(note))))
+    }
+
+    pub(crate) async fn get_with_notes(&self, key: &str, limit: u64) -> Result<Option<(Bytes, Notes)>, StoreError> {
         match self.read_body(key, None, limit, &Vec::new).await {
-            Ok((body, mut metadata)) => Ok(Some((body.into(), metadata.remove(note)))),
+            Ok((body, notes)) => Ok(Some((body.into(), notes))),
             Err(StoreError::NoSuchObject(_)) => Ok(None),
-            Err(error) => self.confirm_refusal(key, error).await.map(|()| None),
+            Err(error) => Err(error),
         }
     }
 
@@ -78,7 +82,7 @@ impl ObjectStore {
             return Ok(Vec::new());
         }
         // A store that takes no notice of the range sends the whole object: no more than was asked for is taken.
-        let range = format!("bytes={offset}-{}", offset.saturating_add(length - 1));
+        let range = offset..offset.saturating_add(length);
         let (body, _) = self.read_body(key, Some(range), length, &memory).await?;
         if body.len() as u64 == length {
             return Ok(body);
@@ -91,28 +95,26 @@ impl ObjectStore {
     async fn read_body(
         &self,
         key: &str,
-        range: Option<String>,
+        range: Option<Range<u64>>,
         limit: u64,
         memory: &impl Fn() -> Vec<u8>,
-    ) -> Result<(Vec<u8>, Metadata), StoreError> {
+    ) -> Result<(Vec<u8>, Notes), StoreError> {
         self.retry(|| self.try_read_body(key, range.clone(), limit, memory)).await
     }
 
     async fn try_read_body(
         &self,
         key: &str,
-        range: Option<String>,
+        range: Option<Range<u64>>,
         limit: u64,
         memory: &impl Fn() -> Vec<u8>,
-    ) -> Result<(Vec<u8>, Metadata), StoreError> {
+    ) -> Result<(Vec<u8>, Notes), StoreError> {
         let attempt = || async {
-            let request = self.client.get_object().bucket(&self.bucket).key(key).set_range(range.clone());
-            let answer =
-                request.send().await.map_err(|error| BodyError::Answer(classify(self.request("GET", key), error)))?;
+            let answer = self.backend.open(key, range.clone()).await.map_err(BodyError::Answer)?;
             collect(answer, limit, memory()).await
         };
         let pause = ExponentialBuilder::default().with_jitter().with_max_times(BODY_ATTEMPTS);
-        // The SDK retries requests, but not a body that breaks off after a good answer.
+        // A backend retries requests, but not a body that breaks off after a good answer.
         let result = attempt.retry(pause).when(|error| matches!(error, BodyError::Broken(_))).await;
         result.map_err(|error| match error {
             BodyError::Answer(error) => error,
@@ -120,8 +122,8 @@ impl ObjectStore {
                 StoreError::Damaged { key: key.to_owned(), problem: format!("more than {limit} bytes came") }
             }
             BodyError::Broken(source) => StoreError::Unreachable {
-                endpoint: self.endpoint.clone(),
-                what: format!("GET {}/{key}", self.bucket),
+                endpoint: self.bucket.endpoint.clone(),
+                what: self.bucket.request("GET", key).what(),
                 reason: "the object's bytes broke off".to_owned(),
                 source,
             },
@@ -130,17 +132,15 @@ impl ObjectStore {
 }
 
 /// Takes the body as it comes, and never more of it than was announced or is allowed, into this memory.
-async fn collect(answer: GetObjectOutput, limit: u64, mut bytes: Vec<u8>) -> Result<(Vec<u8>, Metadata), BodyError> {
-    let announced = answer.content_length().and_then(|length| u64::try_from(length).ok());
+async fn collect(answer: Body, limit: u64, mut bytes: Vec<u8>) -> Result<(Vec<u8>, Notes), BodyError> {
+    let Body { length: announced, notes, mut pieces } = answer;
     if announced.is_some_and(|length| length > limit) {
         return Err(BodyError::TooLong);
     }
-    let metadata = answer.metadata.unwrap_or_default();
-    let mut body = answer.body;
     bytes.clear();
     bytes.reserve_exact(usize::try_from(announced.unwrap_or_default()).unwrap_or_default());
     let read = async {
-        while let Some(piece) = body.try_next().await.map_err(|error| BodyError::Broken(Box::new(error)))? {
+        while let Some(piece) = pieces.try_next().await.map_err(BodyError::Broken)? {
             if (bytes.len() + piece.len()) as u64 > limit {
                 return Err(BodyError::TooLong);
             }
@@ -153,7 +153,7 @@ async fn collect(answer: GetObjectOutput, limit: u64, mut bytes: Vec<u8>) -> Res
         Some(length) if length != bytes.len() as u64 => {
             Err(BodyError::Broken("the body is shorter than announced".into()))
         }
-        _ => Ok((bytes, metadata)),
+        _ => Ok((bytes, notes)),
     }
 }
 

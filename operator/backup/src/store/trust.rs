@@ -26,13 +26,23 @@ pub(super) fn build_trust_store(ca_file: Option<&str>) -> Result<TrustStore, Sto
         Some(path) => read_private_bundle(path)?,
         None => read_public_roots(),
     };
+    Ok(collect_trust(certificates))
+}
+
+/// The public roots, and the CA file besides.
+pub(super) fn build_wide_trust_store(ca_file: Option<&str>) -> Result<TrustStore, StoreError> {
+    let private = ca_file.map(read_private_bundle).transpose()?.unwrap_or_default();
+    Ok(collect_trust([read_public_roots(), private].concat()))
+}
+
+fn collect_trust(certificates: Vec<CertificateDer<'static>>) -> TrustStore {
     let mut pem = String::new();
     for certificate in certificates {
         pem.push_str("-----BEGIN CERTIFICATE-----\n");
         pem.push_str(&BASE64_STANDARD.encode(&certificate));
         pem.push_str("\n-----END CERTIFICATE-----\n");
     }
-    Ok(TrustStore::empty().with_pem_certificate(pem))
+    TrustStore::empty().with_pem_certificate(pem)
 }
 
 fn read_private_bundle(path: &str) -> Result<Vec<CertificateDer<'static>>, StoreError> {

@@ -27,6 +27,7 @@ pub use gaps::{decide_needed, missing_segments};
 pub use history::PLACEHOLDER;
 pub use name::{WalName, segment_name, segment_names};
 pub use object::is_archived;
+pub(crate) use owner::read_owner;
 pub use owner::{
     Claimant, OWNER_NAME, Owner, OwnerError, claim_archive, find_first_timeline, find_origin, refuse_used,
     render_origin, validate_owner,

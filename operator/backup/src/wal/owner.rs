@@ -170,7 +170,7 @@ pub async fn refuse_used(store: &ObjectStore, location: &ClusterLocation) -> Res
     }
 }
 
-async fn read_owner(store: &ObjectStore, location: &ClusterLocation) -> Result<Option<Owner>, OwnerError> {
+pub(crate) async fn read_owner(store: &ObjectStore, location: &ClusterLocation) -> Result<Option<Owner>, OwnerError> {
     let key = render_key(location);
     let Some(bytes) = store.get_at_most(&key, MAX_OWNER_BYTES).await? else { return Ok(None) };
     let owner = serde_json::from_slice(&bytes);

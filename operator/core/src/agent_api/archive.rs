@@ -67,6 +67,9 @@ pub struct ArchiveLook {
     /// Only during a database's first day.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier: Option<EarlierDatabase>,
+    /// When the store's SAS token expires, RFC 3339.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub credentials_expire_at: Option<String>,
 }
 
 /// Another database that has backups under this cluster's name.

@@ -35,6 +35,12 @@ pub const COPY_SCRIPTS: &str = "/etc/pgherd/copy-scripts";
 pub const STORE: &str = "/etc/pgherd/object-store";
 /// CA bundle of the object store: `ca.crt`.
 pub const STORE_CA: &str = "/etc/pgherd/object-store-ca";
+/// The credentials of the mirror. Only its Job has them.
+pub const MIRROR_STORE: &str = "/etc/pgherd/mirror-store";
+/// `ca.crt` of the mirror.
+pub const MIRROR_STORE_CA: &str = "/etc/pgherd/mirror-store-ca";
+/// The file with a ServiceAccount's token for Azure, in the folder of a store's credentials.
+pub const AZURE_TOKEN: &str = "azure-token";
 /// The same two for the store that a new cluster is recovered from.
 pub const RECOVERY_STORE: &str = "/etc/pgherd/recovery-store";
 /// CA bundle of the recovery store.

@@ -51,7 +51,7 @@ pub struct LocalBackupOrder {
 pub fn validate_place(own: &ClusterLocation, asked: &ClusterLocation) -> Result<(), &'static str> {
     let place = |store: &StoreConfig| {
         let prefix = store.prefix.trim_matches('/').to_owned();
-        (store.endpoint.clone(), store.bucket.clone(), prefix, store.region.clone(), store.path_style)
+        (store.endpoint.clone(), store.bucket.clone(), prefix, store.region.clone(), store.path_style, store.url(""))
     };
     let recipients =
         |store: &StoreConfig| store.encryption.as_ref().map(|keys| keys.recipients.clone()).unwrap_or_default();
@@ -79,6 +79,7 @@ mod tests {
                 prefix: "p".into(),
                 region: None,
                 path_style: true,
+                cloud: None,
                 credentials_dir: "/here".into(),
                 credential_keys: None,
                 credentials_origin: None,

@@ -1,6 +1,7 @@
 //! What backups are kept, which one a replica is built from, when a schedule runs.
 
 pub mod chain;
+pub mod cloud;
 pub mod compression;
 pub mod local;
 pub mod record;

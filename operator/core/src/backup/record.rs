@@ -9,12 +9,13 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::cloud::{Cloud, render_scheme, strip_scheme};
 use crate::{
     cluster::register::{MemberId, Term},
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
 
-/// An S3-compatible store. Secrets are files: only their folder is named here.
+/// An object store. Secrets are files: only their folder is named here.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StoreConfig {
@@ -28,8 +29,11 @@ pub struct StoreConfig {
     /// Region for signing; `us-east-1` when absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
-    /// `https://host/bucket/key` instead of `https://bucket.host/key`.
+    /// `https://host/bucket/key` instead of `https://bucket.host/key`. On Azure, the account is in the path instead of the host.
     pub path_style: bool,
+    /// The cloud whose own API is used; absent for S3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cloud: Option<Cloud>,
     /// Folder with the keys, a file each, under their usual names; empty where the pod has an identity of its own.
     pub credentials_dir: String,
     /// Other names of these files.
@@ -44,6 +48,21 @@ pub struct StoreConfig {
     /// Whom what is written is encrypted for, and what opens it again; the store itself never has either.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<EncryptionConfig>,
+}
+
+impl StoreConfig {
+    /// The URL of a key for people, such as `s3://bucket/key`.
+    #[must_use]
+    pub fn url(&self, key: &str) -> String {
+        format!("{}://{}/{key}", render_scheme(self.cloud.as_ref()), self.bucket)
+    }
+
+    /// Whether both name the same prefix of the same bucket at the same address.
+    #[must_use]
+    pub fn is_same_place(&self, other: &Self) -> bool {
+        (&self.endpoint, &self.bucket) == (&other.endpoint, &other.bucket)
+            && self.prefix.trim_matches('/') == other.prefix.trim_matches('/')
+    }
 }
 
 /// Which files of a folder hold the keys of a store. One that is not named is found by its usual names.
@@ -114,7 +133,7 @@ impl ClusterLocation {
     /// `s3://bucket/key/` of all that the cluster stores.
     #[must_use]
     pub fn place(&self) -> String {
-        format!("s3://{}/{}/", self.store.bucket, self.root())
+        self.store.url(&format!("{}/", self.root()))
     }
 
     /// Key prefix of a backup's objects, with a slash at its end.
@@ -133,7 +152,13 @@ impl ClusterLocation {
     /// `s3://bucket/key/` of a backup's objects, for people.
     #[must_use]
     pub fn destination(&self, id: &str) -> String {
-        format!("s3://{}/{}", self.store.bucket, self.backup_prefix(id))
+        self.store.url(&self.backup_prefix(id))
+    }
+
+    /// Whether `destination` is that of the backup `id` here.
+    #[must_use]
+    pub fn is_destination(&self, id: &str, destination: &str) -> bool {
+        strip_scheme(destination) == strip_scheme(&self.destination(id))
     }
 
     /// Key of a WAL file that was archived plain: a segment (also `.partial` and `.backup`) or a `.history`.

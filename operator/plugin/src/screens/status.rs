@@ -27,9 +27,11 @@ pub(crate) fn status(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
         lines.extend(abridge(&text, style.width).iter().map(|line| style.paint_trouble(line, trouble)));
     }
     lines.extend(members::draw(cluster, style.width));
-    for (label, fact) in
-        [("restorable", describe_window(cluster, style)), ("failover", failovers::summarise(cluster, style))]
-    {
+    for (label, fact) in [
+        ("restorable", describe_window(cluster, style)),
+        ("mirror", describe_mirror(cluster, style)),
+        ("failover", failovers::summarise(cluster, style)),
+    ] {
         lines.extend(fact.iter().flat_map(|fact| wrap(fact, &format!("{label:12}"), &" ".repeat(12), style.width)));
     }
     // The verdict already says that there are no backups.
@@ -75,6 +77,12 @@ fn describe_window(cluster: &Value, style: &Style) -> Option<String> {
     parts.extend(cluster.condition(ARCHIVING, "False").map(|_| "NOTHING SINCE".to_owned()));
     parts.extend(window.number("gapCount").filter(|gaps| *gaps > 0).map(|gaps| format!("{gaps} WAL file(s) missing")));
     Some(parts.join(", "))
+}
+
+fn describe_mirror(cluster: &Value, style: &Style) -> Option<String> {
+    let mirror = Some(cluster.at("status.backup.mirror")).filter(|mirror| !mirror.is_null())?;
+    let window = mirror.time("earliestTime").zip(mirror.time("latestTime"));
+    Some(window.map_or("nothing yet".to_owned(), |(earliest, latest)| time::window(earliest, latest, &style.now)))
 }
 
 fn find_next(diagnosis: &Diagnosis<'_>) -> Option<String> {

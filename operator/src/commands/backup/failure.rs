@@ -72,6 +72,7 @@ mod tests {
     #[test]
     fn what_only_the_user_can_change_is_not_tried_again() {
         let credentials = StoreError::WrongCredentials {
+            advice: None,
             what: "HeadBucket".to_owned(),
             origin: None,
             code: "AccessDenied".to_owned(),

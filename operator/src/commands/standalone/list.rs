@@ -62,7 +62,7 @@ pub async fn list_into(
         listed.unreadable += found.unreadable.len();
     }
     if listed == Listed::default() {
-        let root = format!("s3://{}/{}", location.store.bucket, location.store.prefix);
+        let root = location.store.url(&location.store.prefix);
         return Err(CatalogError::NoBackup { root, id: String::new() }.into());
     }
     Ok(listed)

@@ -14,9 +14,12 @@ use pgherd_backup::{
     store::ObjectStore,
 };
 use pgherd_core::{
-    agent_api::RecoveryTarget,
-    backup::record::BackupLocation,
-    postgres::{conf::render_recovery, quote::quote_conf_value, timeline::TimelineId},
+    backup::cloud::Cloud,
+    {
+        agent_api::RecoveryTarget,
+        backup::record::BackupLocation,
+        postgres::{conf::render_recovery, quote::quote_conf_value, timeline::TimelineId},
+    },
 };
 
 /// Name of the file in the data directory that `pgherd fetch-wal` reads.
@@ -46,7 +49,13 @@ pub(super) fn write_recovery(data: &Path, plan: Option<&ProvenRecovery>) -> Resu
     let mut location = plan.location.clone();
     // PostgreSQL runs the command in the data directory.
     let absolute = |path: &str| fs::canonicalize(path).map(|path| path.display().to_string());
-    location.cluster.store.credentials_dir = absolute(&location.cluster.store.credentials_dir)?;
+    if !location.cluster.store.credentials_dir.is_empty() {
+        location.cluster.store.credentials_dir = absolute(&location.cluster.store.credentials_dir)?;
+    }
+    if let Some(Cloud::Azure { identity: Some(identity), .. }) = &mut location.cluster.store.cloud {
+        // The kubelet renews a token by changing a link, so the path must keep that link.
+        identity.token_file = std::path::absolute(&identity.token_file)?.display().to_string();
+    }
     location.cluster.store.ca_file = location.cluster.store.ca_file.as_deref().map(absolute).transpose()?;
     if let Some(encryption) = &mut location.cluster.store.encryption {
         encryption.identity_file = encryption.identity_file.as_deref().map(absolute).transpose()?;

@@ -126,8 +126,10 @@ impl Round<'_> {
         let system_id = status.and_then(|status| status.system_id.clone()).unwrap_or_default();
         let location = ClusterLocation { store: store.config.clone(), cluster: name.clone(), system_id };
         let id = status.and_then(|status| status.id.as_deref()).unwrap_or_default();
-        let expected = location.destination(id);
-        if status.and_then(|status| status.destination.as_ref()).is_some_and(|found| *found != expected) {
+        if status
+            .and_then(|status| status.destination.as_ref())
+            .is_some_and(|found| !location.is_destination(id, found))
+        {
             return Err(format!("the PostgresCluster {name} has another object store now"));
         }
         Ok(location)

@@ -77,7 +77,7 @@ impl Round<'_> {
             true => format!("has the agent of {source_pod} read its files"),
             false => format!("reads {source_pod}"),
         };
-        let note = format!("attempt {attempt} {source} and writes to s3://{}", store.config.bucket);
+        let note = format!("attempt {attempt} {source} and writes to {}", store.config.url("").trim_end_matches('/'));
         self.event_of(&format!("Attempt{attempt}"), EventType::Normal, "BackupStarted", &note).await;
         Ok(Action::requeue(WATCH_START))
     }

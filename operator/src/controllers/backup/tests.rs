@@ -41,6 +41,7 @@ pub(crate) fn location() -> ClusterLocation {
             prefix: "prod".to_owned(),
             region: None,
             path_style: true,
+            cloud: None,
             credentials_dir: paths::STORE.to_owned(),
             credential_keys: None,
             credentials_origin: None,

@@ -1,7 +1,10 @@
 //! What the primary's verdict means for the status of a complete Backup. Pure.
 
 use jiff::Timestamp;
-use pgherd_core::agent_api::{ArchiveBarrier, BackupCheck, BackupVerdict};
+use pgherd_core::{
+    agent_api::{ArchiveBarrier, BackupCheck, BackupVerdict},
+    backup::cloud::is_below,
+};
 use pgherd_crds::{BackupStatus, Reason, v1alpha1::conditions::READY};
 
 use super::status::{Report, build_status, is_good};
@@ -18,7 +21,7 @@ pub(super) fn is_open(status: &BackupStatus) -> bool {
 
 /// The verdict on one Backup, or why there is none.
 pub(super) fn find_verdict(check: &BackupCheck, status: &BackupStatus) -> Result<BackupVerdict, String> {
-    if !status.destination.as_ref().is_some_and(|destination| destination.starts_with(&check.place)) {
+    if !status.destination.as_ref().is_some_and(|destination| is_below(destination, &check.place)) {
         return Err(format!("the cluster archives to {}", check.place));
     }
     let verdict = status.id.as_ref().and_then(|id| check.verdicts.get(id)).cloned();

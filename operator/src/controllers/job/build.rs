@@ -36,6 +36,9 @@ const KEEP: [(&str, &str); 2] =
 /// A Job that Velero restored would run again, with what it was told long ago.
 const NOT_COPIED: (&str, &str) = ("velero.io/exclude-from-backup", "true");
 
+/// These variables of `spec.env` name the proxy of a store, and the servers that give tokens for it.
+const STORE_VARIABLES: [&str; 4] = ["HTTPS_PROXY", "NO_PROXY", "AZURE_AUTHORITY_HOST", "GCE_METADATA_HOST"];
+
 /// What a Job is made from.
 #[derive(Clone, Debug)]
 pub struct NewJob<'a, Config> {
@@ -124,7 +127,7 @@ pub fn build_pod<Config>(input: &NewJob<'_, Config>, files: Files) -> Result<Pod
             "--config".to_owned(),
             format!("{}/{}", kind.config_dir, kind.config_file),
         ]),
-        env: build_proxy_env(&PodExtras::of(cluster)),
+        env: build_store_env(&PodExtras::of(cluster)),
         termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
         resources: Some(build_resources(kind.needs, cluster)),
         security_context: Some(build_job_container_security()),
@@ -153,9 +156,9 @@ pub fn build_pod<Config>(input: &NewJob<'_, Config>, files: Files) -> Result<Pod
 }
 
 /// A Job reaches the store the way the instances do.
-fn build_proxy_env(extras: &PodExtras) -> Option<Vec<EnvVar>> {
-    let is_of_proxy = |variable: &&EnvVar| matches!(variable.name.to_uppercase().as_str(), "HTTPS_PROXY" | "NO_PROXY");
-    Some(extras.env.iter().filter(is_of_proxy).cloned().collect::<Vec<_>>()).filter(|env| !env.is_empty())
+fn build_store_env(extras: &PodExtras) -> Option<Vec<EnvVar>> {
+    let is_of_store = |variable: &&EnvVar| STORE_VARIABLES.contains(&variable.name.to_uppercase().as_str());
+    Some(extras.env.iter().filter(is_of_store).cloned().collect::<Vec<_>>()).filter(|env| !env.is_empty())
 }
 
 #[cfg(test)]

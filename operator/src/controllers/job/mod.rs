@@ -60,8 +60,16 @@ pub const DELETION: JobKind = JobKind { app: "pgherd-deletion", deadline_seconds
 /// Restores a backup and looks whether it is good.
 pub const VERIFICATION: JobKind =
     JobKind { app: "pgherd-verification", command: "verify", deadline_seconds: 24 * HOUR, ..RETENTION };
+/// Copies backups and WAL into the second store. It holds a WAL file in memory whole, and that can have 1 GiB.
+pub const MIRROR: JobKind = JobKind {
+    app: "pgherd-mirror",
+    command: "mirror",
+    deadline_seconds: 48 * HOUR,
+    needs: Needs { max_memory: "1536Mi", ..BACKUP.needs },
+    ..RETENTION
+};
 
-const KINDS: [JobKind; 4] = [BACKUP, RETENTION, DELETION, VERIFICATION];
+const KINDS: [JobKind; 5] = [BACKUP, RETENTION, DELETION, VERIFICATION, MIRROR];
 
 /// What a Job of this kind was told.
 pub fn parse_config<Config: DeserializeOwned>(kind: JobKind, job: &Job) -> Option<Config> {

@@ -169,17 +169,20 @@ impl Task for RetentionTask {
     }
 }
 
-/// The policy that the user wrote; an error names the field.
+/// The policy that the user wrote in a schedule; an error names the field.
 pub fn parse_policy(retention: Option<&Retention>) -> Result<Option<RetentionPolicy>, String> {
+    parse_retention(retention, "spec.retention")
+}
+
+/// The policy that the user wrote in `field`.
+pub fn parse_retention(retention: Option<&Retention>, field: &str) -> Result<Option<RetentionPolicy>, String> {
     let Some(Retention { keep_last, keep_for }) = retention else { return Ok(None) };
     let keep_for = keep_for.as_deref().map(parse_duration).transpose();
-    let keep_for = keep_for.map_err(|error| format!("spec.retention.keepFor: {error}"))?;
+    let keep_for = keep_for.map_err(|error| format!("{field}.keepFor: {error}"))?;
     match (keep_last, keep_for) {
-        (None, None) => {
-            Err("spec.retention needs keepLast or keepFor; to keep everything, leave spec.retention out".to_owned())
-        }
-        (Some(0), _) => Err("spec.retention.keepLast must be at least 1".to_owned()),
-        (_, Some(window)) if !window.is_positive() => Err("spec.retention.keepFor must be positive".to_owned()),
+        (None, None) => Err(format!("{field} needs keepLast or keepFor; to keep everything, leave {field} out")),
+        (Some(0), _) => Err(format!("{field}.keepLast must be at least 1")),
+        (_, Some(window)) if !window.is_positive() => Err(format!("{field}.keepFor must be positive")),
         _ => Ok(Some(RetentionPolicy { keep_last: *keep_last, keep_for })),
     }
 }

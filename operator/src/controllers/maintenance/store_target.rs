@@ -59,7 +59,7 @@ impl StoreTarget {
     pub(super) fn id_of<'a>(&self, backup: &'a Backup) -> Option<&'a str> {
         let status = backup.status.as_ref()?;
         let id = status.id.as_deref()?;
-        let is_here = status.destination.as_ref() == Some(&self.location.destination(id));
+        let is_here = status.destination.as_ref().is_some_and(|at| self.location.is_destination(id, at));
         let is_pruned = |condition: &Condition| condition.type_ == READY && condition.reason == Reason::Pruned;
         let has_data = status.phase == Some(BackupPhase::Completed) && !status.conditions.iter().any(is_pruned);
         (is_here && has_data).then_some(id)

@@ -116,7 +116,8 @@ fn is_steady(cluster: &PostgresCluster, status: &PostgresClusterStatus) -> bool 
 
 /// It is not counted yet; or it can be restored by hand only, as the next one could.
 fn is_enough(result: &BackupStatus, place: &ClusterLocation, now: Timestamp) -> bool {
-    let is_here = result.id.as_ref().is_some_and(|id| result.destination == Some(place.destination(id)));
+    let is_here =
+        result.id.as_ref().zip(result.destination.as_ref()).is_some_and(|(id, at)| place.is_destination(id, at));
     let is_new = find_completed_at(result).is_some_and(|at| now.duration_since(at).abs() < SETTLE);
     is_here && (is_new || (is_good(result) && (result.pitr_ready.is_none() || result.by_hand_reason.is_some())))
 }

@@ -7,6 +7,7 @@ pub mod attention;
 mod availability;
 pub mod backups;
 pub mod conditions;
+mod credentials;
 mod draft;
 mod extensions;
 mod failovers;
@@ -14,6 +15,7 @@ mod figures;
 mod health;
 pub mod input;
 pub mod members;
+mod mirror;
 mod overrides;
 pub mod recovery;
 pub mod restore;
@@ -93,7 +95,7 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
         earlier_failovers: failovers::earlier_failovers(&input, last_failover.as_ref()),
         last_failover,
         last_backup: backups::last_backup(&input),
-        backup: window::restorable_window(&input),
+        backup: mirror::add_mirror(window::restorable_window(&input), input.mirror),
         unhealthy_schedule: schedules::find_unhealthy(&input).map(|(name, ..)| name),
         members,
         operator: published.operator.clone(),

@@ -115,5 +115,6 @@ pub(crate) fn context(client: &Client) -> Context {
         roles: Default::default(),
         scripts: Default::default(),
         migrations: Default::default(),
+        mirrors: Default::default(),
     }
 }

@@ -2,6 +2,7 @@
 //! No client here: what the spec refers to is passed in.
 
 mod bootstrap;
+mod cloud;
 mod cluster;
 mod extensions;
 mod image;

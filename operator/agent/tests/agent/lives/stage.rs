@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use crate::support::{
     archive::CLIENT,
-    minio::{self, Minio},
+    minio::{self, ChosenStore},
     ran_as_postgres_with, write_certificates,
 };
 
@@ -71,7 +71,7 @@ pub(super) fn ran_on_stage(test: &str) -> bool {
 }
 
 pub(super) struct Stage {
-    pub(super) minio: Minio,
+    pub(super) minio: ChosenStore,
     pub(super) folder: TempDir,
     /// What archive_command and restore_command call.
     pub(super) client: PathBuf,
@@ -86,7 +86,7 @@ impl Stage {
         let template = folder.path().join("template");
         let made = Command::new("sh").args(["-c", TEMPLATE]).arg(&template).output().unwrap();
         assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
-        let mut minio = Minio::start(folder.path()).await;
+        let mut minio = ChosenStore::start(folder.path()).await;
         // Without a CA of its own, each client parses all public ones.
         write_certificates(folder.path());
         minio.config.ca_file = Some(folder.path().join("ca.crt").display().to_string());

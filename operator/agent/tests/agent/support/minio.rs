@@ -1,6 +1,7 @@
 //! A real MinIO beside the instances, run by the same user.
 
 use std::{
+    any::Any,
     fs,
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
@@ -9,7 +10,8 @@ use std::{
 };
 
 use pgherd_backup::store::ObjectStore;
-use pgherd_core::backup::record::StoreConfig;
+use pgherd_core::backup::{cloud::Cloud, record::StoreConfig};
+use pgherd_test_stores::azurite::{self, Azurite};
 use tokio::time::{Instant, sleep};
 
 use super::free_port;
@@ -50,6 +52,39 @@ pub fn share(folder: &Path) -> (&'static str, String) {
     ("PGHERD_MINIO", copy.to_str().unwrap().to_owned())
 }
 
+/// The store that `PGHERD_TEST_STORE` names: MinIO, or Azurite. The server stops when this is dropped.
+pub struct ChosenStore {
+    pub config: StoreConfig,
+    _server: Box<dyn Any + Send + Sync>,
+}
+
+impl ChosenStore {
+    pub async fn start(parent: &Path) -> Self {
+        let minio = Minio::start(parent).await;
+        let config = minio.config.clone();
+        match std::env::var("PGHERD_TEST_STORE").as_deref() {
+            Err(_) | Ok("minio") => Self { config, _server: Box::new(minio) },
+            Ok("azurite") => {
+                let folder = parent.join("azurite");
+                fs::create_dir(&folder).unwrap();
+                fs::write(Path::new(&config.credentials_dir).join("accountKey"), azurite::render_key(SECRET)).unwrap();
+                let server = Azurite::start(&folder, SECRET, None);
+                server.create_container(BUCKET);
+                let cloud = Some(Cloud::Azure { account: azurite::ACCOUNT.to_owned(), identity: None });
+                Self {
+                    config: StoreConfig { endpoint: server.endpoint.clone(), cloud, ..config },
+                    _server: Box::new(server),
+                }
+            }
+            Ok(other) => panic!("PGHERD_TEST_STORE is {other}: these tests run on minio or azurite"),
+        }
+    }
+
+    pub async fn store(&self) -> ObjectStore {
+        ObjectStore::connect(&self.config).await.unwrap()
+    }
+}
+
 /// A server with one bucket; stopped when dropped.
 pub struct Minio {
     child: Child,
@@ -87,6 +122,7 @@ impl Minio {
                 prefix: "pre".to_owned(),
                 region: None,
                 path_style: true,
+                cloud: None,
                 credentials_dir: credentials.to_str().unwrap().to_owned(),
                 credential_keys: None,
                 credentials_origin: None,

@@ -130,6 +130,7 @@ pub fn unserved_store() -> StoreConfig {
         prefix: String::new(),
         region: None,
         path_style: true,
+        cloud: None,
         credentials_dir: "/nowhere".into(),
         credential_keys: None,
         credentials_origin: None,

@@ -60,11 +60,17 @@ fn find_usable<'a>(backups: &'a [Value], cluster: &str, goal: Goal) -> Vec<&'a V
 /// None if the Backup does not say where it is.
 fn build_manifest(backup: &Value, name: &str, goal: Goal) -> Option<Value> {
     let (cluster, system_id) = (backup.text("spec.clusterRef.name"), backup.given("status.systemId")?);
-    let (bucket, key) = backup.given("status.destination")?.strip_prefix("s3://")?.split_once('/')?;
+    let (scheme, path) = backup.given("status.destination")?.split_once("://")?;
+    let (bucket, key) = path.split_once('/')?;
     let (prefix, _) = key.rsplit_once(&format!("{cluster}/{system_id}/base/"))?;
-    let store = json!({
+    let mut store = json!({
         "endpoint": "https://ENDPOINT", "bucket": bucket, "prefix": prefix.trim_end_matches('/'), "credentialsSecretRef": {"name": "SECRET"},
     });
+    match scheme {
+        "az" => store["azure"] = json!({"account": "ACCOUNT"}),
+        "gs" => store["google"] = json!({}),
+        _ => {}
+    }
     let mut recovery = json!({"from": {"cluster": cluster, "systemId": system_id, "objectStore": store}});
     goal.write_into(&mut recovery);
     let version = backup.number("status.serverVersion")? / 10_000;

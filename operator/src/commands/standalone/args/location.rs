@@ -13,6 +13,8 @@ use pgherd_core::{
 };
 use serde_json::Value;
 
+use super::cloud::CloudArgs;
+
 /// Where backups lie: a file, or all of it by flags.
 #[derive(Clone, Debug, Args)]
 pub struct LocationArgs {
@@ -34,8 +36,10 @@ pub struct LocationArgs {
     /// https://bucket.host/key instead of https://host/bucket/key.
     #[arg(long)]
     pub virtual_hosted: bool,
-    /// Folder with the files accessKeyId, secretAccessKey and optionally sessionToken.
-    #[arg(long, value_name = "DIR", required_unless_present = "location")]
+    #[command(flatten)]
+    pub cloud: CloudArgs,
+    /// Folder with the files accessKeyId, secretAccessKey and optionally sessionToken. For Azure it has accountKey or sasToken, and for Google serviceAccountKey.
+    #[arg(long, value_name = "DIR", required_unless_present_any = ["location", "azure_client_id", "google_workload_identity"])]
     pub credentials_dir: Option<String>,
     /// PEM bundle to trust instead of the public roots.
     #[arg(long, value_name = "FILE")]
@@ -90,6 +94,7 @@ impl LocationArgs {
             prefix,
             region,
             virtual_hosted,
+            cloud,
             credentials_dir,
             store_ca,
             age_recipient: _,
@@ -100,6 +105,7 @@ impl LocationArgs {
             backup_id,
         } = self.clone();
         let store = &mut location.cluster.store;
+        cloud.apply(store, credentials_dir.is_some());
         for (field, flag) in [
             (&mut store.endpoint, endpoint),
             (&mut store.bucket, bucket),
@@ -180,6 +186,7 @@ fn build_empty() -> ClusterLocation {
         prefix: String::new(),
         region: None,
         path_style: true,
+        cloud: None,
         credentials_dir: String::new(),
         credential_keys: None,
         credentials_origin: None,

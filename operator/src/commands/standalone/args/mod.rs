@@ -1,6 +1,7 @@
 //! The flags of the commands by hand. What is not given and has no default is asked for by name.
 
 mod backup;
+mod cloud;
 mod location;
 mod restore;
 mod unused;

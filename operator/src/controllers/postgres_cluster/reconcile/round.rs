@@ -124,6 +124,7 @@ impl Round<'_> {
         let now = context.clock.now();
         memory.availability.observe(cluster.instances, &observed, now);
         let (roles, scripts) = (context.roles.verdict(&cluster.uid), context.scripts.verdict(&cluster.uid));
+        let mirror = context.mirrors.status(&cluster.uid, Some(&cluster.status));
         let input = StatusInput {
             cluster,
             observed: &observed,
@@ -132,6 +133,7 @@ impl Round<'_> {
             applied: &applied,
             roles: roles.as_ref(),
             scripts: scripts.as_ref(),
+            mirror: mirror.as_ref(),
             memory: &memory.decide,
             availability: &memory.availability,
             secrets: &memory.secrets.report,

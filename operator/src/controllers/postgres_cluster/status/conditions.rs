@@ -54,8 +54,10 @@ use self::{
 };
 use super::{
     backups::backup_healthy,
+    credentials::credentials_current,
     draft::{Draft, Why, why},
     input::StatusInput,
+    mirror::mirror_current,
     recovery::recovery_skipped,
     schedules::schedules_healthy,
 };
@@ -134,6 +136,8 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     all.extend(roles);
     all.extend(scripts);
     all.extend(schedules_healthy(input));
+    all.extend(input.mirror.map(|mirror| mirror_current(mirror, input.now.wall)));
+    all.extend(credentials_current(input));
     all.extend(resources_requested(input));
     all
 }

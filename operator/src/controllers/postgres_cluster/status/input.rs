@@ -13,7 +13,8 @@ use pgherd_crds::{
     v1alpha1::{
         conditions::PRIMARY_AVAILABLE,
         postgres_cluster::{
-            MemberPhase, MemberStatus, RequestStatus, RolloutStatus, SynchronousMode, UpgradePhase, UpgradeStatus,
+            MemberPhase, MemberStatus, MirrorStatus, RequestStatus, RolloutStatus, SynchronousMode, UpgradePhase,
+            UpgradeStatus,
         },
         shared::Condition,
     },
@@ -53,6 +54,8 @@ pub struct StatusInput<'a> {
     pub roles: Option<&'a SpecVerdict>,
     /// What came of `spec.scripts`, where that is known.
     pub scripts: Option<&'a ScriptsVerdict>,
+    /// How `spec.backup.mirror` stands; none without one.
+    pub mirror: Option<&'a MirrorStatus>,
     /// What the Secrets were like at the last look.
     pub secrets: &'a SecretsReport,
     /// Of failure detection and of the last failover.

@@ -6,7 +6,7 @@ use pgherd_crds::{
     v1alpha1::conditions::{BACKUP_HEALTHY, FAILOVER_BLOCKED, PRIMARY_AVAILABLE, READY},
 };
 
-use super::{StatusInput, health::find_lag, window::archive_lag};
+use super::{StatusInput, health::find_lag, mirror::find_deadline, window::archive_lag};
 use crate::telemetry::clusters::ClusterSample;
 
 /// What the round came to.
@@ -39,6 +39,7 @@ pub fn build_sample(input: StatusInput<'_>, status: &PostgresClusterStatus) -> C
         loss_seen_at: loss.map(|_| input.now.wall.as_second()),
         attention: status.attention.iter().flat_map(|words| words.split(',')).map(str::to_owned).collect(),
         archive_lag_bytes: primary.and_then(|primary| archive_lag(&primary.archive, primary.received_lsn)),
+        mirror_deadline: input.mirror.and_then(find_deadline).map(Timestamp::as_second),
         lag_bytes: lag_bytes.unwrap_or_default(),
         lag_seconds: lags.clone().map(|(pod, lag)| (pod, lag.ms / 1_000)).collect(),
         replay_stalled: lags.map(|(pod, lag)| (pod, u64::from(lag.is_stalled))).collect(),

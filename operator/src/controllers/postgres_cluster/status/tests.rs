@@ -93,6 +93,7 @@ impl Round {
             applied: &self.applied,
             roles: self.roles.as_ref(),
             scripts: self.scripts.as_ref(),
+            mirror: None,
             secrets: &self.secrets,
             memory: &self.memory,
             availability: &self.availability,

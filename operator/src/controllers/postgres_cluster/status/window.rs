@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use jiff::{SignedDuration, Timestamp};
 use pgherd_core::{
     agent_api::{ArchiveStatus, BackupVerdict, EarlyBackup, RestorableWindow},
-    backup::record::ClusterLocation,
+    backup::{cloud::is_below, record::ClusterLocation},
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
 use pgherd_crds::{
@@ -58,10 +58,7 @@ pub(super) fn list_own<'a>(input: &'a StatusInput<'_>) -> impl Iterator<Item = (
     let history = input.holder_status().filter(|status| status.is_primary).and_then(|status| status.history.as_ref());
     let all = input.observed.backups.iter().filter_map(|backup| Some((backup, backup.status.as_ref()?)));
     all.filter(move |(_, status)| {
-        place
-            .as_ref()
-            .zip(status.destination.as_ref())
-            .is_none_or(|(place, destination)| destination.starts_with(place))
+        place.as_ref().zip(status.destination.as_ref()).is_none_or(|(place, destination)| is_below(destination, place))
             && find_stop(status).zip(history).is_none_or(|((timeline, stop), history)| history.contains(timeline, stop))
     })
 }
@@ -75,12 +72,15 @@ pub(super) fn find_reason(status: &BackupStatus) -> Option<Reason> {
     Reason::parse(&status.conditions.iter().find(|condition| condition.type_ == READY)?.reason)
 }
 
+/// Whether the backup itself is bad. That is not so if it was only deleted, or can only be restored by hand.
+pub(crate) fn is_condemned(status: &BackupStatus) -> bool {
+    let is_left_out =
+        status.by_hand_reason.is_some() || matches!(find_reason(status), Some(Reason::Pruned | Reason::BackupGone));
+    status.restorable == Some(false) && !is_left_out
+}
+
 fn list_condemned<'a>(input: &'a StatusInput<'_>) -> Condemned<'a> {
-    let bad = list_own(input).map(|(_, status)| status).filter(|status| {
-        let is_left_out =
-            status.by_hand_reason.is_some() || matches!(find_reason(status), Some(Reason::Pruned | Reason::BackupGone));
-        status.restorable == Some(false) && !is_left_out
-    });
+    let bad = list_own(input).map(|(_, status)| status).filter(|status| is_condemned(status));
     bad.filter_map(|status| Some((status.id.as_deref()?, find_stop(status)?.1))).collect()
 }
 

@@ -4,7 +4,10 @@
 use jiff::Timestamp;
 use pgherd_core::{
     agent_api::{Bootstrap, RecoveryTarget, paths},
-    backup::record::{BackupLocation, ClusterLocation, StoreConfig},
+    backup::{
+        cloud::strip_scheme,
+        record::{BackupLocation, ClusterLocation},
+    },
     postgres::{lsn::Lsn, time::parse_time, timeline::TimelineId},
 };
 use pgherd_crds::{
@@ -69,15 +72,13 @@ pub(super) fn refuse_own_path(
     problems: &mut Problems,
 ) {
     let (Some(own), Bootstrap::Recovery { from, .. }) = (own, bootstrap) else { return };
-    let place =
-        |store: &StoreConfig| (store.endpoint.clone(), store.bucket.clone(), store.prefix.trim_matches('/').to_owned());
-    if from.cluster.cluster != name || place(&from.cluster.store) != place(&own.config) {
+    if from.cluster.cluster != name || !from.cluster.store.is_same_place(&own.config) {
         return;
     }
     let message = format!(
-        "this cluster would archive to where it is recovered from, {name} in s3://{}/{}, and the cluster that wrote there may be alive: give another \
+        "this cluster would archive to where it is recovered from, {name} in {}, and the cluster that wrote there may be alive: give another \
          prefix; or, if that is not where the backups are, correct {FIELD}.from.objectStore.prefix, which is the namespace's name unless it is given",
-        own.config.bucket, own.config.prefix
+        own.config.url(&own.config.prefix)
     );
     problems.add("spec.backup.objectStore.prefix", message);
 }
@@ -198,7 +199,7 @@ fn resolve_backup(
 
 /// Bucket and prefix of `s3://<bucket>/<prefix>/<cluster>/<system id>/base/<id>/`.
 fn parse_place(destination: &str, cluster: &str, system_id: &str) -> Option<(String, String)> {
-    let (bucket, key) = destination.strip_prefix("s3://")?.split_once('/')?;
+    let (bucket, key) = strip_scheme(destination).split_once('/')?;
     let (place, _) = key.rsplit_once("/base/")?;
     let prefix = place.strip_suffix(&format!("{cluster}/{system_id}"))?;
     let whole = prefix.is_empty() || prefix.ends_with('/');

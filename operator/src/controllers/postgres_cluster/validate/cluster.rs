@@ -8,7 +8,7 @@ use k8s_openapi::{
 };
 use pgherd_core::{
     agent_api::{Bootstrap, HbaEntry, InitdbOptions, InstanceSize, Timings},
-    backup::record::StoreConfig,
+    backup::{cloud::Cloud, record::StoreConfig},
     cluster::restore::RestoreRequest,
     quantity::parse_bytes,
 };
@@ -188,6 +188,7 @@ impl ValidatedStore {
     pub fn secrets(&self) -> StoreSecrets<'_> {
         StoreSecrets {
             credentials: Some(self.credentials_secret.as_str()).filter(|secret| !secret.is_empty()),
+            has_azure_token: matches!(self.config.cloud, Some(Cloud::Azure { identity: Some(_), .. })),
             ca: self.ca_secret.as_deref(),
             identity: self.identity_secret.as_deref(),
         }

@@ -24,8 +24,9 @@ const FIELDS: [&str; 16] = [
     "/storage/storageClassName",
     "/walStorage/storageClassName",
 ];
-/// Pods mount these Secrets. A pod starts without them, so they are never put back.
-const SECRETS: [&str; 3] = [
+/// Pods mount these Secrets, and a token for Azure. A pod starts without them, so they are never put back.
+const SECRETS: [&str; 4] = [
+    "/backup/objectStore/azure/clientId",
     "/backup/objectStore/credentialsSecretRef/name",
     "/backup/objectStore/caSecretRef/name",
     "/backup/encryption/identitySecretRef/name",

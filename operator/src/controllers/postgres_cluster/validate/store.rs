@@ -3,6 +3,7 @@
 use pgherd_core::{
     agent_api::paths,
     backup::{
+        cloud::{AzureIdentity, Cloud},
         compression::choose_level,
         record::{CredentialKeys, EncryptionConfig, StoreConfig},
     },
@@ -16,7 +17,7 @@ use pgherd_crds::{
     },
 };
 
-use super::{InvalidSpec, Problems, ValidatedStore, quantities::check_resources, rules};
+use super::{InvalidSpec, Problems, ValidatedStore, cloud::check_cloud, quantities::check_resources, rules};
 
 /// Where `spec.backup` is wrong.
 const FIELD: &str = "spec.backup";
@@ -41,6 +42,25 @@ pub fn find_store(cluster: &PostgresCluster, namespace: &str) -> Result<Option<V
     let mut problems = Problems::default();
     let store = validate_own_store(backup, namespace, &mut problems);
     if problems.0.is_empty() { Ok(Some(store)) } else { Err(InvalidSpec { problems: problems.0, watchable: None }) }
+}
+
+/// The store of `spec.backup.mirror`, as its Job uses it. It is no part of the cluster's validation, because a wrong mirror must stop
+/// nothing else.
+///
+/// # Errors
+/// [`InvalidSpec`] with every field that is wrong.
+pub fn validate_mirror_store(
+    store: &ObjectStore,
+    first: &ValidatedStore,
+    namespace: &str,
+) -> Result<ValidatedStore, InvalidSpec> {
+    let (field, mut problems) = (format!("{FIELD}.mirror.objectStore"), Problems::default());
+    let folders = Folders { credentials: paths::MIRROR_STORE, ca: paths::MIRROR_STORE_CA, ..OWN };
+    let store = validate_store(store, namespace, &field, folders, &mut problems);
+    if store.config.is_same_place(&first.config) {
+        problems.add(field, format!("is the same as {FIELD}.objectStore: set another endpoint, bucket or prefix"));
+    }
+    if problems.0.is_empty() { Ok(store) } else { Err(InvalidSpec { problems: problems.0, watchable: None }) }
 }
 
 /// Where the cluster's own backups and WAL go, and how they are encrypted.
@@ -93,6 +113,7 @@ pub(super) fn validate_store(
     problems: &mut Problems,
 ) -> ValidatedStore {
     rules::check_store(store, field, problems);
+    check_cloud(store, field, problems);
     let ca_secret = store.ca_secret_ref.as_ref().map(|reference| reference.name.clone());
     let credentials = store.credentials_secret_ref.as_ref();
     ValidatedStore {
@@ -101,7 +122,8 @@ pub(super) fn validate_store(
             bucket: store.bucket.clone(),
             prefix: store.prefix.as_deref().unwrap_or(namespace).trim_end_matches('/').to_owned(),
             region: store.region.clone(),
-            path_style: store.path_style.unwrap_or(true),
+            path_style: store.path_style.unwrap_or(store.azure.is_none()),
+            cloud: find_cloud(store, folders),
             credentials_dir: credentials.map_or("", |_| folders.credentials).to_owned(),
             credential_keys: credentials.and_then(find_keys),
             credentials_origin: credentials
@@ -113,6 +135,22 @@ pub(super) fn validate_store(
         ca_secret,
         identity_secret: None,
     }
+}
+
+/// None for S3.
+fn find_cloud(store: &ObjectStore, folders: Folders) -> Option<Cloud> {
+    let Some(azure) = &store.azure else {
+        return store
+            .google
+            .as_ref()
+            .map(|_| Cloud::Google { workload_identity: store.credentials_secret_ref.is_none() });
+    };
+    let identity = azure.client_id.clone().zip(azure.tenant_id.clone()).map(|(client_id, tenant_id)| AzureIdentity {
+        client_id,
+        tenant_id,
+        token_file: format!("{}/{}", folders.credentials, paths::AZURE_TOKEN),
+    });
+    Some(Cloud::Azure { account: azure.account.clone(), identity })
 }
 
 /// None where all keys have their usual names: nothing is said of them then to whoever is older than this.
@@ -127,6 +165,8 @@ fn find_keys(reference: &CredentialsReference) -> Option<CredentialKeys> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use crate::controllers::postgres_cluster::test_support::{validate, validated};
 
     fn spec(store: &str) -> String {
@@ -150,10 +190,40 @@ mod tests {
         let named = config(
             "endpoint: 'https://s3', credentialsSecretRef: {name: minio, accessKeyIdKey: id, sessionTokenKey: t}",
         );
-        assert_eq!(named["credentialKeys"], serde_json::json!({"accessKeyId": "id", "sessionToken": "t"}));
+        assert_eq!(named["credentialKeys"], json!({"accessKeyId": "id", "sessionToken": "t"}));
         let said =
             problem("endpoint: 'https://s3', credentialsSecretRef: {name: minio, secretAccessKeyKey: ../app/password}");
         assert!(said.contains("credentialsSecretRef.secretAccessKeyKey"), "{said}");
+    }
+
+    #[test]
+    fn a_cloud_gets_an_identity_only_where_the_spec_names_no_secret() {
+        let of = |fields: &str| config(&format!("endpoint: 'https://cloud', {fields}"));
+        let secret = "credentialsSecretRef: {name: keys}";
+        let by_key = of(&format!("azure: {{account: shop}}, {secret}"));
+        assert_eq!((&by_key["cloud"], &by_key["pathStyle"]), (&json!({"azure": {"account": "shop"}}), &json!(false)));
+        let identity = json!({"clientId": "c", "tenantId": "t", "tokenFile": "/etc/pgherd/object-store/azure-token"});
+        assert_eq!(of("azure: {account: shop, clientId: c, tenantId: t}")["cloud"]["azure"]["identity"], identity);
+        assert_eq!(of(&format!("google: {{}}, {secret}"))["cloud"], json!({"google": {"workloadIdentity": false}}));
+        assert_eq!(of("google: {}")["cloud"], json!({"google": {"workloadIdentity": true}}));
+        assert_eq!(of(secret).get("cloud"), None);
+    }
+
+    #[test]
+    fn a_field_that_a_cloud_would_ignore_is_refused_by_name() {
+        for (fields, named) in [
+            ("azure: {account: shop}", "objectStore.azure: needs either credentialsSecretRef"),
+            ("azure: {account: shop, clientId: c}", "objectStore.azure: needs both clientId and tenantId"),
+            ("azure: {account: shop, clientId: c, tenantId: ../t}", "objectStore.azure.tenantId"),
+            ("azure: {account: Shop, clientId: c, tenantId: t}", "objectStore.azure.account"),
+            ("azure: {account: shop, clientId: c, tenantId: t}, google: {}", "objectStore.google"),
+            ("google: {}, region: eu", "objectStore.region"),
+            ("google: {}, pathStyle: false", "objectStore.pathStyle"),
+            ("google: {}, credentialsSecretRef: {name: keys, accessKeyIdKey: id}", "objectStore.credentialsSecretRef"),
+        ] {
+            let said = problem(&format!("endpoint: 'https://cloud', {fields}"));
+            assert!(said.contains(named), "{fields}: {said}");
+        }
     }
 
     #[test]

@@ -39,8 +39,11 @@ fn look(round: &mut Round, place: &str, newest: Option<BackupVerdict>) {
     let window = RestorableWindow { earliest_backup: "own".to_owned(), backups: 1, ..RestorableWindow::default() };
     edit_archive(round, |archive| {
         archive.window = (newest == Some(BackupVerdict::Recovers)).then_some(window);
-        archive.look =
-            Some(ArchiveLook { place: format!("s3://backups/{place}/shop/{SYSTEM}/"), newest, earlier: None });
+        archive.look = Some(ArchiveLook {
+            place: format!("s3://backups/{place}/shop/{SYSTEM}/"),
+            newest,
+            ..ArchiveLook::default()
+        });
     });
 }
 

@@ -2,8 +2,6 @@
 //! that they have changed: a request that was on its way with those of before is sent again.
 
 use std::{
-    fs, io,
-    path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
     time::Instant,
 };
@@ -16,11 +14,11 @@ use aws_smithy_runtime_api::client::{
     interceptors::context::InterceptorContext,
     retries::classifiers::{ClassifyRetry, RetryAction},
 };
-use pgherd_core::{backup::record::CredentialKeys, text_file};
+use pgherd_core::backup::record::CredentialKeys;
 
-use super::{
-    client::ATTEMPT_TIMEOUT,
-    error::{StoreError, explain_no_folder},
+use crate::store::{
+    connector::Limits,
+    secret_files::{CredentialsFileError, SecretFiles},
 };
 
 /// The usual names, in the order in which they are looked for: pgherd's own, those of an ObjectBucketClaim's Secret, and others that are
@@ -30,28 +28,11 @@ const SECRET_ACCESS_KEYS: [&str; 4] =
     ["secretAccessKey", "AWS_SECRET_ACCESS_KEY", "SECRET_ACCESS_KEY", "ACCESS_SECRET_KEY"];
 const SESSION_TOKENS: [&str; 3] = ["sessionToken", "AWS_SESSION_TOKEN", "ACCESS_SESSION_TOKEN"];
 
-/// A credentials file is missing or unreadable.
-#[derive(Debug, thiserror::Error)]
-#[error("reading {}", path.display())]
-pub(super) struct CredentialsFileError {
-    pub(super) path: PathBuf,
-    #[source]
-    pub(super) source: io::Error,
-}
-
-impl From<CredentialsFileError> for StoreError {
-    fn from(error: CredentialsFileError) -> Self {
-        Self::CredentialsFile { path: error.path, source: error.source }
-    }
-}
-
-/// A folder with a file for each key, as a Secret is mounted.
+/// The keys of S3 in a mounted Secret.
 #[derive(Clone, Debug)]
 pub(super) struct FileCredentials {
-    folder: PathBuf,
+    files: SecretFiles,
     keys: CredentialKeys,
-    /// Where the files come from, for error messages.
-    origin: Option<String>,
     last: Arc<Mutex<Option<Last>>>,
 }
 
@@ -66,12 +47,8 @@ struct Last {
 
 impl FileCredentials {
     /// `keys` names files that have none of the usual names.
-    pub(super) fn new(folder: PathBuf, keys: Option<CredentialKeys>) -> Self {
-        Self { folder, keys: keys.unwrap_or_default(), origin: None, last: Arc::default() }
-    }
-
-    pub(super) fn with_origin(self, origin: Option<String>) -> Self {
-        Self { origin, ..self }
+    pub(super) fn new(files: SecretFiles, keys: Option<CredentialKeys>) -> Self {
+        Self { files, keys: keys.unwrap_or_default(), last: Arc::default() }
     }
 
     /// Reads the files.
@@ -92,7 +69,7 @@ impl FileCredentials {
             return false;
         }
         let last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        last.as_ref().and_then(|last| last.changed_at).is_some_and(|at| at.elapsed() <= ATTEMPT_TIMEOUT)
+        last.as_ref().and_then(|last| last.changed_at).is_some_and(|at| at.elapsed() <= Limits::USUAL.attempt)
     }
 
     fn read_files(&self) -> Result<Credentials, CredentialsFileError> {
@@ -101,7 +78,7 @@ impl FileCredentials {
         let secret_key = self.read_key(secret_access_key.as_deref(), &SECRET_ACCESS_KEYS, "secretAccessKeyKey")?;
         let token = match session_token.as_deref() {
             Some(name) => Some(self.read_key(Some(name), &[], "sessionTokenKey")?),
-            None => self.find_file(&SESSION_TOKENS)?,
+            None => self.files.find(&SESSION_TOKENS)?,
         };
         Ok(Credentials::new(access_key, secret_key, token.filter(|token| !token.is_empty()), None, "files"))
     }
@@ -110,47 +87,9 @@ impl FileCredentials {
     fn read_key(&self, name: Option<&str>, usual: &[&str], field: &str) -> Result<String, CredentialsFileError> {
         let named = name.map(|name| [name]);
         let names = named.as_ref().map_or(usual, |named| named.as_slice());
-        if let Some(text) = self.find_file(names)? {
-            return Ok(text);
-        }
-        let origin = self.origin.as_deref().unwrap_or("the Secret of the store");
-        let message = explain_missing(&self.folder, origin, names, field);
-        let path = self.folder.join(names.first().copied().unwrap_or_default());
-        Err(CredentialsFileError { path, source: io::Error::new(io::ErrorKind::NotFound, message) })
+        let advice = || format!("name the right one in credentialsSecretRef.{field}");
+        self.files.find(names)?.ok_or_else(|| self.files.explain_missing(names, &advice()))
     }
-
-    /// The text of the first of these files that is there.
-    fn find_file(&self, names: &[&str]) -> Result<Option<String>, CredentialsFileError> {
-        for name in names {
-            let path = self.folder.join(name);
-            // A line end is easily added by hand; it is never part of a key.
-            let decode = |bytes: Vec<u8>| Ok(text_file::decode(&bytes).map_err(io::Error::other)?.trim().to_owned());
-            match fs::read(&path).and_then(decode) {
-                Ok(text) => return Ok(Some(text)),
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                Err(source) => return Err(CredentialsFileError { path, source }),
-            }
-        }
-        Ok(None)
-    }
-}
-
-/// Names what was looked for and what is there. An absent Secret is mounted as an empty folder.
-fn explain_missing(folder: &Path, origin: &str, names: &[&str], field: &str) -> String {
-    if let Some(why) = explain_no_folder(folder, "credentialsSecretRef") {
-        return why;
-    }
-    let files = fs::read_dir(folder).into_iter().flatten().flatten();
-    let mut there: Vec<String> = files.map(|file| file.file_name().to_string_lossy().into_owned()).collect();
-    // What a kubelet keeps beside the keys.
-    there.retain(|name| !name.starts_with(".."));
-    there.sort();
-    let names = names.join(" or ");
-    if there.is_empty() {
-        return format!("{origin} is missing or empty: it needs the key {names}");
-    }
-    let there = there.join(", ");
-    format!("{origin} has no key {names}, only {there}: name the right one in credentialsSecretRef.{field}")
 }
 
 impl ProvideCredentials for FileCredentials {
@@ -175,7 +114,10 @@ impl ClassifyRetry for FileCredentials {
 
 #[cfg(test)]
 mod tests {
+    use std::{fs, io};
+
     use super::*;
+    use crate::store::StoreError;
 
     #[test]
     fn only_other_credentials_are_a_change() {
@@ -183,7 +125,7 @@ mod tests {
         let write = |name: &str, text: &str| fs::write(folder.path().join(name), text).unwrap();
         write("accessKeyId", "a");
         write("secretAccessKey", "first");
-        let credentials = FileCredentials::new(folder.path().to_owned(), None);
+        let credentials = FileCredentials::new(SecretFiles::new(folder.path().to_owned(), None), None);
         assert!(!credentials.changed_lately(), "the first ones");
         write("secretAccessKey", "first\n");
         assert!(!credentials.changed_lately(), "a line end is no part of them");
@@ -198,7 +140,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| fs::write(folder.path().join(name), text).unwrap();
         let read = |keys: Option<CredentialKeys>| {
-            let read = FileCredentials::new(folder.path().to_owned(), keys).read();
+            let read = FileCredentials::new(SecretFiles::new(folder.path().to_owned(), None), keys).read();
             read.map(|read| {
                 let token = read.session_token().map(str::to_owned);
                 (read.access_key_id().to_owned(), read.secret_access_key().to_owned(), token)
@@ -226,11 +168,13 @@ mod tests {
     fn what_is_missing_is_told_with_what_was_looked_for() {
         let folder = tempfile::tempdir().unwrap();
         let origin = || Some("the Secret minoi".to_owned());
-        let read =
-            || FileCredentials::new(folder.path().to_owned(), None).with_origin(origin()).read().unwrap_err().source;
+        let read = || {
+            FileCredentials::new(SecretFiles::new(folder.path().to_owned(), origin()), None).read().unwrap_err().source
+        };
         assert!(read().to_string().starts_with("the Secret minoi is missing"), "{}", read());
-        let refused =
-            |origin| StoreError::WrongCredentials { what: "GET b".into(), origin, code: "403".into() }.to_string();
+        let refused = |origin| {
+            StoreError::WrongCredentials { what: "GET b".into(), origin, code: "403".into(), advice: None }.to_string()
+        };
         assert_eq!(refused(origin()), "the object store refuses the credentials in the Secret minoi (403) for GET b");
         assert_eq!(refused(None), "the object store refuses the credentials (403) for GET b");
         fs::write(folder.path().join("accessKeyId"), "a").unwrap();

@@ -1,7 +1,5 @@
 //! The S3 client: ring-only HTTPS, timeouts, retries with jitter, no checksum trailers that older stores refuse.
 
-use std::{path::PathBuf, time::Duration};
-
 use aws_credential_types::provider::SharedCredentialsProvider;
 use aws_sdk_s3::{
     Client,
@@ -15,41 +13,25 @@ use aws_sdk_s3::{
 use aws_smithy_runtime_api::client::http::http_client_fn;
 use pgherd_core::backup::record::StoreConfig;
 
-use super::{
-    connector::{CONNECT_TIMEOUT, build_connector, find_proxy},
-    credentials::FileCredentials,
-    error::StoreError,
-    pod::PodCredentials,
+use super::{credentials::FileCredentials, pod::PodCredentials};
+use crate::store::{
+    StoreError,
+    connector::{CONNECT_TIMEOUT, Limits, build_connector, find_proxy},
+    secret_files::SecretFiles,
+    trust::build_trust_store,
 };
-
-/// One attempt of one request: a part of 8 MiB at 100 kB/s still fits.
-pub(super) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(120);
-/// All attempts of one request.
-const OPERATION_TIMEOUT: Duration = Duration::from_secs(600);
-const ATTEMPTS: u32 = 6;
 
 /// Builds the client; nothing is sent.
 ///
 /// # Errors
 /// [`StoreError::Config`], [`StoreError::CredentialsFile`] and [`StoreError::NoCredentials`].
 pub(super) fn build_client(config: &StoreConfig) -> Result<Client, StoreError> {
-    validate_endpoint(&config.endpoint)?;
-    if config.bucket.is_empty() || config.bucket.contains('/') {
-        let advice = "give the name alone, without s3://, and what follows the name as the prefix";
-        return Err(StoreError::Config(format!("\"{}\" is not a bucket name: {advice}", config.bucket)));
-    }
-    let connector = build_connector(config.ca_file.as_deref(), find_proxy(&config.endpoint))?;
+    let connector = build_connector(build_trust_store(config.ca_file.as_deref())?, find_proxy(&config.endpoint))?;
     let retries = RetryConfig::standard()
-        .with_max_attempts(ATTEMPTS)
-        .with_initial_backoff(Duration::from_millis(200))
-        .with_max_backoff(Duration::from_secs(20));
-    let timeouts = TimeoutConfig::builder()
-        .connect_timeout(CONNECT_TIMEOUT)
-        .operation_attempt_timeout(ATTEMPT_TIMEOUT)
-        .operation_timeout(OPERATION_TIMEOUT)
-        .build();
-    let stalled =
-        StalledStreamProtectionConfig::enabled().upload_enabled(false).grace_period(Duration::from_secs(30)).build();
+        .with_max_attempts(Limits::USUAL.attempts)
+        .with_initial_backoff(Limits::FIRST_PAUSE)
+        .with_max_backoff(Limits::LONGEST_PAUSE);
+    let stalled = StalledStreamProtectionConfig::enabled().upload_enabled(false).grace_period(Limits::SILENCE).build();
     let settings = build_identity(config)?
         .behavior_version(BehaviorVersion::v2026_01_12())
         .endpoint_url(config.endpoint.trim_end_matches('/'))
@@ -61,7 +43,7 @@ pub(super) fn build_client(config: &StoreConfig) -> Result<Client, StoreError> {
         .retry_config(retries)
         // By default a whole process has one budget of retries, and a store that is down would spend it for all others.
         .retry_partition(RetryPartition::new(config.endpoint.clone()))
-        .timeout_config(timeouts)
+        .timeout_config(build_timeouts(Limits::USUAL))
         .stalled_stream_protection(stalled)
         .http_client(http_client_fn(move |_, _| connector.clone()))
         .build();
@@ -75,8 +57,7 @@ fn build_identity(config: &StoreConfig) -> Result<aws_sdk_s3::config::Builder, S
         let credentials = PodCredentials::find()?;
         return Ok(settings.credentials_provider(SharedCredentialsProvider::new(credentials)));
     }
-    let credentials = FileCredentials::new(PathBuf::from(&config.credentials_dir), config.credential_keys.clone())
-        .with_origin(config.credentials_origin.clone());
+    let credentials = FileCredentials::new(SecretFiles::of(config), config.credential_keys.clone());
     // Unreadable files are told at once and by name, not at the first request.
     credentials.read()?;
     let settings = settings.retry_classifier(credentials.clone());
@@ -85,36 +66,22 @@ fn build_identity(config: &StoreConfig) -> Result<aws_sdk_s3::config::Builder, S
 
 /// For a question whose answer must come soon: two attempts within ten seconds.
 pub(super) fn shorten_patience(config: aws_sdk_s3::config::Builder) -> aws_sdk_s3::config::Builder {
-    let timeouts = TimeoutConfig::builder()
-        .connect_timeout(CONNECT_TIMEOUT)
-        .operation_attempt_timeout(Duration::from_secs(6))
-        .operation_timeout(Duration::from_secs(10))
-        .build();
-    config.retry_config(RetryConfig::standard().with_max_attempts(2)).timeout_config(timeouts)
+    let retries = RetryConfig::standard().with_max_attempts(Limits::SHORT.attempts);
+    config.retry_config(retries).timeout_config(build_timeouts(Limits::SHORT))
 }
 
-fn validate_endpoint(endpoint: &str) -> Result<(), StoreError> {
-    let error = || StoreError::Config(format!("the endpoint \"{endpoint}\" is not http(s)://host[:port]"));
-    let rest = endpoint.strip_prefix("https://").or_else(|| endpoint.strip_prefix("http://")).ok_or_else(error)?;
-    let host = rest.trim_end_matches('/');
-    let plain = !host.is_empty() && !host.contains(['/', '?', '#', '@', ' ']);
-    if plain { Ok(()) } else { Err(error()) }
+fn build_timeouts(limits: Limits) -> TimeoutConfig {
+    let timeouts = TimeoutConfig::builder().connect_timeout(CONNECT_TIMEOUT);
+    timeouts.operation_attempt_timeout(limits.attempt).operation_timeout(limits.total).build()
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use aws_sdk_s3::presigning::PresigningConfig;
 
-    #[test]
-    fn an_endpoint_is_a_scheme_and_a_host() {
-        for good in ["https://minio.minio.svc:9000", "http://127.0.0.1:9000/", "https://[::1]:9000"] {
-            validate_endpoint(good).unwrap();
-        }
-        for bad in ["", "minio:9000", "s3://bucket", "https://", "https://user@host", "http://host/path"] {
-            assert!(validate_endpoint(bad).is_err(), "{bad}");
-        }
-    }
     #[tokio::test]
     async fn the_bucket_is_in_the_path_or_in_the_host_and_a_region_need_not_be_named() {
         let dir = tempfile::tempdir().unwrap();
@@ -132,6 +99,7 @@ mod tests {
                 prefix: String::new(),
                 region: region.map(str::to_owned),
                 path_style,
+                cloud: None,
                 credentials_dir: dir.path().to_str().unwrap().to_owned(),
                 credential_keys: None,
                 credentials_origin: None,

@@ -4,23 +4,21 @@ use std::sync::atomic::Ordering;
 
 use aws_sdk_s3::types::{Delete, DeletedObject, Error, ObjectIdentifier};
 
-use super::{
-    ObjectStore, StoreError,
-    classify::{classify, status},
-};
+use super::{S3, errors::status};
+use crate::store::StoreError;
 
 /// One request deletes no more objects than this.
 const BATCH: usize = 1000;
 
-impl ObjectStore {
+impl S3 {
     /// Deletes an object; one that is not there is fine.
-    pub async fn delete(&self, key: &str) -> Result<(), StoreError> {
-        match self.client.delete_object().bucket(&self.bucket).key(key).send().await {
+    pub(super) async fn delete_one(&self, key: &str) -> Result<(), StoreError> {
+        match self.client.delete_object().bucket(&self.bucket.name).key(key).send().await {
             Ok(answer) => {
                 self.note_version(answer.delete_marker(), answer.version_id());
                 Ok(())
             }
-            Err(error) => match classify(self.request("DELETE", key), error) {
+            Err(error) => match self.classify("DELETE", key, error) {
                 StoreError::NoSuchObject(_) => Ok(()),
                 error => Err(error),
             },
@@ -32,10 +30,10 @@ impl ObjectStore {
     ///
     /// # Errors
     /// [`StoreError`] of the first that could not be deleted.
-    pub async fn delete_all(&self, keys: &[String]) -> Result<(), StoreError> {
+    pub(super) async fn delete_in_batches(&self, keys: &[String]) -> Result<(), StoreError> {
         for batch in keys.chunks(BATCH) {
             for key in self.delete_batch(batch).await? {
-                self.delete(&key).await?;
+                self.delete_one(&key).await?;
             }
         }
         Ok(())
@@ -48,7 +46,7 @@ impl ObjectStore {
         let objects = keys.iter().map(name).collect::<Result<Vec<_>, _>>();
         let delete = objects.and_then(|objects| Delete::builder().set_objects(Some(objects)).build());
         let delete = delete.map_err(|error| StoreError::Config(error.to_string()))?;
-        let request = self.client.delete_objects().bucket(&self.bucket).delete(delete);
+        let request = self.client.delete_objects().bucket(&self.bucket.name).delete(delete);
         match request.send().await {
             // The answer is 200 whatever became of each object.
             Ok(answer) => {
@@ -60,14 +58,14 @@ impl ObjectStore {
             }
             // Not every store knows the request, or takes the checksum that this one has.
             Err(error) if matches!(status(&error), Some(400 | 405 | 411 | 501)) => Ok(keys.to_vec()),
-            Err(error) => Err(classify(self.request("DELETE", first), error)),
+            Err(error) => Err(self.classify("DELETE", first, error)),
         }
     }
 
     /// A marker of the version "null" took the object's place: versioning is suspended, and the object is gone.
     fn note_version(&self, is_marker: Option<bool>, marker: Option<&str>) {
         if is_marker == Some(true) && marker.is_some_and(|version| version != "null") {
-            self.habits.keeps_versions.store(true, Ordering::Relaxed);
+            self.bucket.habits.keeps_versions.store(true, Ordering::Relaxed);
         }
     }
 }

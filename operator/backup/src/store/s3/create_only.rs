@@ -6,9 +6,13 @@ use bytes::Bytes;
 use uuid::Uuid;
 
 use super::{
-    ObjectStore, PutOutcome, StoreError,
-    classify::{classify, status},
-    put::{Metadata, Payload, require_etag},
+    S3,
+    errors::status,
+    put::{Payload, require_etag},
+};
+use crate::store::{
+    CreateOnly, PutOutcome, StoreError,
+    backend::{Backend, Notes},
 };
 
 /// A store that cannot decide between two writers says so; it is asked again this often.
@@ -16,52 +20,8 @@ const CONFLICT_ATTEMPTS: usize = 5;
 /// What is written twice to find out what a store does.
 const TRIAL: &[u8] = b"Written by pgherd to find out whether this store replaces objects. It can be deleted.\n";
 
-/// What a store makes of a write with `If-None-Match: *` where there is an object of the name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CreateOnly {
-    /// It refuses the write, as it should.
-    Enforced,
-    /// It takes no notice, and replaces the object.
-    Ignored,
-    /// It does not know the header, and refuses any write that has it.
-    Refused,
-}
-
-impl CreateOnly {
-    /// What a user should know of the archive in such a store; None where all is well.
-    #[must_use]
-    pub fn describe_risk(self) -> Option<&'static str> {
-        match self {
-            Self::Enforced => None,
-            Self::Ignored | Self::Refused => Some(
-                "the object store has no create-only writes (If-None-Match): pgherd checks before and after each write, but two \
-                 primaries that archive a file of the same name at the same moment could overwrite each other's",
-            ),
-        }
-    }
-}
-
-impl ObjectStore {
-    /// Writes an object only if there is none of this name.
-    ///
-    /// A repeated attempt whose first answer was lost finds its own object: whoever must tell that apart compares.
-    pub async fn put_if_absent(&self, key: &str, body: Bytes) -> Result<PutOutcome, StoreError> {
-        self.put_if_absent_noted(key, body, None).await
-    }
-
-    /// As [`ObjectStore::put_if_absent`], with an entry (name, value) of the object's metadata, which the store keeps beside it.
-    pub async fn put_if_absent_noted(
-        &self,
-        key: &str,
-        body: Bytes,
-        note: Option<(&str, &str)>,
-    ) -> Result<PutOutcome, StoreError> {
-        let metadata = note.map(|(name, value)| Metadata::from([(name.to_owned(), value.to_owned())]));
-        let payload = Payload::new(body, metadata).await;
-        self.retry(|| self.try_put_if_absent(key, &payload)).await
-    }
-
-    async fn try_put_if_absent(&self, key: &str, payload: &Payload) -> Result<PutOutcome, StoreError> {
+impl S3 {
+    pub(super) async fn try_put_if_absent(&self, key: &str, payload: &Payload) -> Result<PutOutcome, StoreError> {
         match self.find_create_only(key).await? {
             CreateOnly::Enforced => self.put_on_condition(key, payload).await,
             CreateOnly::Ignored | CreateOnly::Refused => Box::pin(self.put_between_looks(key, payload)).await,
@@ -82,25 +42,25 @@ impl ObjectStore {
                     attempt += 1;
                     tokio::time::sleep(std::time::Duration::from_millis(50 << attempt)).await;
                 }
-                _ => return Err(classify(self.request("PUT", key), error)),
+                _ => return Err(self.classify("PUT", key, error)),
             }
         }
     }
 
     /// What is there afterwards with another ETag was written by somebody else, who came in between: the caller compares.
     async fn put_between_looks(&self, key: &str, payload: &Payload) -> Result<PutOutcome, StoreError> {
-        if self.head_once(key).await?.is_some() {
+        if self.head(key).await?.is_some() {
             return Ok(PutOutcome::Exists);
         }
         let written = self.put_once(key, payload).await?;
-        let found = self.client.head_object().bucket(&self.bucket).key(key).send().await;
-        let found = found.map_err(|error| classify(self.request("HEAD", key), error))?;
+        let found = self.client.head_object().bucket(&self.bucket.name).key(key).send().await;
+        let found = found.map_err(|error| self.classify("HEAD", key, error))?;
         Ok(if found.e_tag() == Some(written.as_str()) { PutOutcome::Created } else { PutOutcome::Exists })
     }
 
     /// What the store does, found out once. What is wrong with more than the condition is told by the write that this is for.
     async fn find_create_only(&self, key: &str) -> Result<CreateOnly, StoreError> {
-        match self.habits.create_only.get_or_try_init(|| Box::pin(self.try_create_only(key))).await {
+        match self.bucket.habits.create_only.get_or_try_init(|| Box::pin(self.try_create_only(key))).await {
             Ok(found) => Ok(*found),
             Err(error) if error.may_pass() => Err(error),
             Err(_) => Ok(CreateOnly::Enforced),
@@ -112,7 +72,7 @@ impl ObjectStore {
     async fn try_create_only(&self, key: &str) -> Result<CreateOnly, StoreError> {
         let folder = key.rfind('/').and_then(|end| key.get(..=end)).unwrap_or_default();
         let key = format!("{folder}trial-{}", Uuid::new_v4().simple());
-        let payload = Payload::new(Bytes::from_static(TRIAL), None).await;
+        let payload = Payload::new(Bytes::from_static(TRIAL), &Notes::new()).await;
         let found = match self.put_on_condition(&key, &payload).await {
             Ok(PutOutcome::Created) => match self.put_on_condition(&key, &payload).await {
                 Ok(PutOutcome::Created) => Ok(CreateOnly::Ignored),
@@ -129,7 +89,7 @@ impl ObjectStore {
             tracing::debug!(key, error = %error, "failed to remove the test object for create-only writes");
         }
         if let Some(risk) = found.as_ref().ok().and_then(|found: &CreateOnly| found.describe_risk()) {
-            tracing::warn!(endpoint = self.endpoint, bucket = self.bucket, "{risk}");
+            tracing::warn!(endpoint = self.bucket.endpoint, bucket = self.bucket.name, "{risk}");
         }
         found
     }

@@ -15,10 +15,11 @@ use aws_smithy_runtime_api::client::http::HttpConnector;
 use aws_smithy_types::byte_stream::ByteStream;
 use tokio::time::timeout;
 
-use super::{
+use super::identity::{Identity, IdentityError};
+use crate::store::{
+    StoreError,
     connector::{build_connector, find_proxy},
-    error::StoreError,
-    identity::{Identity, IdentityError},
+    trust::build_trust_store,
 };
 
 /// They are renewed so long before they end, or after three quarters of their time if that is later.
@@ -102,7 +103,8 @@ impl PodCredentials {
         let request = self.identity.build_request()?;
         // A connection once an hour is not worth keeping. It trusts the public roots: the CA of a store says nothing of AWS.
         let proxy = find_proxy(address).filter(|_| matches!(self.identity, Identity::Role { .. }));
-        let connector = build_connector(None, proxy).map_err(|error| IdentityError::lasting(error.to_string()))?;
+        let connector = build_trust_store(None).and_then(|trust| build_connector(trust, proxy));
+        let connector = connector.map_err(|error| IdentityError::lasting(error.to_string()))?;
         let answer = timeout(PATIENCE, async {
             let answer = connector.call(request).await.map_err(|error| unreachable(describe(&error)))?;
             let status = answer.status().as_u16();
@@ -141,6 +143,8 @@ mod tests {
     use aws_smithy_http_client::proxy::ProxyConfig;
     use aws_smithy_runtime_api::client::orchestrator::HttpRequest;
     use jiff::Timestamp;
+
+    use aws_smithy_http_client::tls::TrustStore;
 
     use super::*;
 
@@ -272,7 +276,8 @@ mod tests {
     #[tokio::test]
     async fn a_proxy_is_used_and_passed_by_only_if_it_never_answered() {
         let (proxy, target) = (Giver::start(vec![(201, String::new())]), Giver::start(vec![(202, String::new())]));
-        let connect = || build_connector(None, Some(ProxyConfig::all(proxy.address.as_str()).unwrap())).unwrap();
+        let connect =
+            || build_connector(TrustStore::empty(), Some(ProxyConfig::all(proxy.address.as_str()).unwrap())).unwrap();
         let (first, request) = (connect(), || HttpRequest::get(&target.address).unwrap());
         assert_eq!(first.call(request()).await.unwrap().status().as_u16(), 201);
         assert!(first.call(request()).await.is_err(), "the proxy is gone");

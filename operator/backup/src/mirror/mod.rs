@@ -1,0 +1,149 @@
+//! Copies the backups and the WAL of a cluster into a second store, the *mirror*, and applies the mirror's own retention there.
+//!
+//! Bytes and notes are copied unchanged, so no encryption identity is needed. Deletions are never copied. A run may be killed at any
+//! moment: a backup becomes visible only with its last object, and the next run keeps the objects that have arrived.
+
+mod backups;
+mod error;
+mod files;
+mod plan;
+mod progress;
+mod window;
+
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+use pgherd_core::{
+    backup::{record::ClusterLocation, retention::RetentionPolicy},
+    postgres::timeline::{TimelineHistory, TimelineId},
+};
+
+pub(crate) use self::progress::observe_mirrored;
+use self::{
+    backups::copy_chain,
+    error::{in_source, in_target},
+    files::{copy_histories, copy_missing},
+    plan::MirrorPlan,
+    progress::{Proof, prove_two_stores},
+    window::observe_window,
+};
+pub use self::{
+    error::{MirrorError, StepError},
+    window::{KnownTime, MirrorWindow},
+};
+use crate::{
+    prune::{PruneOptions, apply_prune, plan_prune},
+    recovery_plan::Inventory,
+    store::ObjectStore,
+    wal::{Claimant, claim_archive, read_owner},
+};
+
+/// A cluster's folder in one of the two stores.
+#[derive(Clone, Copy, Debug)]
+pub struct Side<'a> {
+    pub store: &'a ObjectStore,
+    pub location: &'a ClusterLocation,
+}
+
+/// What the mirror keeps.
+#[derive(Clone, Debug, Default)]
+pub struct MirrorOptions {
+    /// The mirror's retention. What it would delete is not copied in the first place.
+    pub policy: RetentionPolicy,
+    /// The ids of the backups that have failed a test restore.
+    pub damaged: BTreeSet<String>,
+    /// Tells how far encrypted WAL reaches, which can't be read here.
+    pub known_time: Option<KnownTime>,
+    pub now: Timestamp,
+}
+
+/// What a run did, and what the mirror holds afterwards.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MirrorOutcome {
+    /// The ids of the backups that were copied.
+    pub backups: Vec<String>,
+    /// How many WAL files were copied.
+    pub wal: usize,
+    /// The ids of the backups that the mirror's retention deleted.
+    pub deleted: Vec<String>,
+    /// None while the mirror has no usable backup.
+    pub window: Option<MirrorWindow>,
+}
+
+/// Copies what the mirror `target` lacks, and then deletes what is beyond its retention.
+///
+/// # Errors
+/// [`MirrorError`]. What was copied until then stays, and the next run goes on from there.
+pub async fn run_mirror(
+    source: Side<'_>,
+    target: Side<'_>,
+    options: &MirrorOptions,
+) -> Result<MirrorOutcome, MirrorError> {
+    source.store.probe().await.map_err(in_source)?;
+    target.store.probe().await.map_err(in_target)?;
+    let offered = Inventory::observe(source.store, source.location).await.map_err(in_source)?;
+    claim_mirror(source, target, &offered).await?;
+    let copied = copy_all(source, target, &offered, options).await;
+    // A mirror without room takes nothing more until its retention has run.
+    let may_prune = copied.as_ref().err().is_none_or(MirrorError::is_mirror_full);
+    let deleted = match may_prune && prove_two_stores(source, target).await? == Proof::TwoStores {
+        true => prune(target, options).await.map_err(in_target)?,
+        false => Vec::new(),
+    };
+    let mut outcome = MirrorOutcome { deleted, ..copied? };
+    outcome.window = observe_window(target, options).await.map_err(in_target)?;
+    if let Some(window) = &outcome.window {
+        progress::note_mirrored(source, window.end).await.map_err(in_source)?;
+    }
+    Ok(outcome)
+}
+
+/// The mirror gets the owner of the first store. Two copies of one database would otherwise mix their WAL there.
+async fn claim_mirror(source: Side<'_>, target: Side<'_>, offered: &Inventory) -> Result<(), MirrorError> {
+    let owner = read_owner(source.store, source.location).await.map_err(in_source)?;
+    let owner = owner.ok_or_else(|| MirrorError::NoArchive(source.location.place()))?;
+    // Without a backup there is no history to compare, and the origin alone decides.
+    let history = offered.find_history(None).unwrap_or_else(|_| TimelineHistory::root(TimelineId(1)));
+    let origin = owner.origin.as_deref();
+    let claimant = Claimant { origin, history: &history, cluster: &owner.cluster, was_owner: false, wal: None };
+    claim_archive(target.store, target.location, &claimant).await.map_err(in_target)
+}
+
+/// The newest data comes first: the WAL after the mirror's backups, and then each missing backup with the WAL after it.
+async fn copy_all(
+    source: Side<'_>,
+    target: Side<'_>,
+    offered: &Inventory,
+    options: &MirrorOptions,
+) -> Result<MirrorOutcome, MirrorError> {
+    copy_histories(source, target).await?;
+    let present = Inventory::observe(target.store, target.location).await.map_err(in_target)?;
+    let (mut plan, mut outcome) = (MirrorPlan::decide(offered, &present, options)?, MirrorOutcome::default());
+    outcome.wal += copy_missing(source, target, "wal/", plan.select_wal()).await?;
+    while let Some(chain) = plan.next_chain() {
+        let Some(hold) = copy_chain(source, target, &chain).await? else { continue };
+        plan.note_copied(&chain);
+        outcome.backups.extend(chain.iter().map(|backup| backup.id.clone()));
+        let copied = copy_missing(source, target, "wal/", plan.select_wal()).await;
+        hold.release().await;
+        outcome.wal += copied?;
+    }
+    // The primary may have changed during a long copy, and WAL without its history is of no use.
+    copy_histories(source, target).await?;
+    outcome.wal += copy_missing(source, target, "divergent/", |_| true).await?;
+    Ok(outcome)
+}
+
+async fn prune(Side { store, location }: Side<'_>, options: &MirrorOptions) -> Result<Vec<String>, StepError> {
+    let MirrorOptions { policy, damaged, now, .. } = options.clone();
+    let options = PruneOptions { policy, damaged, now, ..PruneOptions::default() };
+    let plan = plan_prune(store, location, &options).await?;
+    Ok(apply_prune(store, location, &options, &plan).await?.backups)
+}
+
+impl Side<'_> {
+    /// The key of a path below the cluster's folder.
+    fn key(&self, path: &str) -> String {
+        format!("{}/{path}", self.location.root())
+    }
+}

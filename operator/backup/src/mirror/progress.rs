@@ -1,0 +1,79 @@
+//! `mirrored.json` in the first store says how far the mirror has the WAL, so that retention leaves the rest for the next run.
+//! Otherwise a short retention would tear a gap into the mirror after each backup.
+
+use bytes::Bytes;
+use jiff::{SignedDuration, Timestamp};
+use pgherd_core::{
+    backup::record::ClusterLocation,
+    postgres::{lsn::Lsn, timeline::TimelineId},
+};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{MirrorError, Side, StepError, in_source, in_target};
+use crate::{
+    prune::put_unless_full,
+    store::{ObjectStore, StoreError},
+};
+
+const NAME: &str = "mirrored.json";
+/// The object with which a run tells the two stores apart.
+const PROBE_NAME: &str = "mirror-probe";
+const MAX_BYTES: u64 = 64 << 10;
+/// Retention ignores an older note. A mirror that fails, or that was removed, must not fill the first store.
+const HOLDS_FOR: SignedDuration = SignedDuration::from_hours(72);
+
+#[derive(Serialize, Deserialize)]
+struct Mirrored {
+    timeline: TimelineId,
+    lsn: Lsn,
+}
+
+pub(super) async fn note_mirrored(source: Side<'_>, (timeline, lsn): (TimelineId, Lsn)) -> Result<(), StepError> {
+    let note = serde_json::to_vec(&Mirrored { timeline, lsn })?;
+    put_unless_full(source.store, &source.key(NAME), note.into()).await?;
+    Ok(())
+}
+
+/// The position from which a mirror still needs the WAL of this store. `now` is by the store's clock.
+pub(crate) async fn observe_mirrored(
+    store: &ObjectStore,
+    location: &ClusterLocation,
+    now: Timestamp,
+) -> Result<Option<(TimelineId, Lsn)>, StoreError> {
+    let key = Side { store, location }.key(NAME);
+    let listed = store.list_objects(&key).await?.into_iter().find(|object| object.key == key);
+    if listed.and_then(|object| object.modified).is_none_or(|written| now.duration_since(written) > HOLDS_FOR) {
+        return Ok(None);
+    }
+    let Some(bytes) = store.get_at_most(&key, MAX_BYTES).await? else { return Ok(None) };
+    let note =
+        serde_json::from_slice(&bytes).inspect_err(|error| tracing::warn!(key, %error, "a damaged note is ignored"));
+    Ok(note.ok().map(|Mirrored { timeline, lsn }| (timeline, lsn)))
+}
+
+/// Whether the mirror's retention may delete anything.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Proof {
+    TwoStores,
+    /// Both stores are full, so nothing could be tried.
+    Unknown,
+}
+
+/// One bucket can have two addresses. The mirror's retention would then delete the first store's backups, also the pinned ones.
+pub(super) async fn prove_two_stores(source: Side<'_>, target: Side<'_>) -> Result<Proof, MirrorError> {
+    let token = Bytes::from(Uuid::new_v4().to_string());
+    let as_source: fn(StoreError) -> MirrorError = in_source;
+    let as_target: fn(StoreError) -> MirrorError = in_target;
+    // A full mirror needs its retention most, so the other direction is tried as well.
+    for (writer, in_writer, reader, in_reader) in
+        [(target, as_target, source, as_source), (source, as_source, target, as_target)]
+    {
+        if put_unless_full(writer.store, &writer.key(PROBE_NAME), token.clone()).await.map_err(in_writer)? {
+            let seen = reader.store.get_at_most(&reader.key(PROBE_NAME), MAX_BYTES).await.map_err(in_reader)?;
+            writer.store.delete(&writer.key(PROBE_NAME)).await.map_err(in_writer)?;
+            return if seen == Some(token) { Err(MirrorError::SameStore) } else { Ok(Proof::TwoStores) };
+        }
+    }
+    Ok(Proof::Unknown)
+}

@@ -1,0 +1,102 @@
+//! What can be restored from the mirror alone, as the recovery planner finds it. It only reads.
+
+use jiff::Timestamp;
+use pgherd_core::{
+    agent_api::BackupVerdict,
+    backup::record::BackupRecord,
+    postgres::{
+        lsn::Lsn,
+        timeline::{TimelineHistory, TimelineId},
+    },
+};
+use serde::{Deserialize, Serialize};
+
+use super::{MirrorOptions, Side};
+use crate::{
+    recovery_plan::{Inventory, ProofError, Reach, observe_last_time},
+    survey::{Archiver, Survey},
+    wal::WalError,
+};
+
+/// A time that the primary has read in its archived WAL, with the position of the last record there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownTime {
+    pub time: Timestamp,
+    pub timeline: TimelineId,
+    pub lsn: Lsn,
+}
+
+/// Every time from `earliest` to `latest` can be restored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MirrorWindow {
+    /// RFC 3339.
+    pub earliest: String,
+    /// RFC 3339.
+    pub latest: String,
+    /// How many backups lie within the window.
+    pub backups: usize,
+    /// How many WAL files are missing after the newest backup. The window ends before the first of them.
+    pub gaps: usize,
+    /// The WAL is needed from here on to extend the window.
+    pub(super) end: (TimelineId, Lsn),
+}
+
+/// None if the mirror has no usable backup.
+pub(super) async fn observe_window(
+    mirror: Side<'_>,
+    options: &MirrorOptions,
+) -> Result<Option<MirrorWindow>, ProofError> {
+    let inventory = Inventory::observe(mirror.store, mirror.location).await?;
+    if inventory.found.backups.is_empty() {
+        return Ok(None);
+    }
+    let history = inventory.find_history(None)?;
+    let sound = inventory.found.backups.iter().filter(|backup| !options.damaged.contains(&backup.id));
+    let mut usable: Vec<(&BackupRecord, Reach)> =
+        sound.filter_map(|backup| Some((backup, inventory.reach(backup, history.timeline).ok()?))).collect();
+    let Some((newest, reach)) = usable.last() else { return Ok(None) };
+    let (gaps, end, segment_bytes) =
+        (reach.gap_count, (history.timeline_at(reach.end), reach.end), newest.wal_segment_bytes);
+    let ends = usable.iter().filter(|(backup, reach)| reach.end > backup.stop_lsn).map(|(_, reach)| reach.end);
+    // The survey also knows which objects a lifecycle rule has moved to an archive class.
+    let archiver = Archiver { history: &history, archived: ends.max().unwrap_or_default(), segment_bytes };
+    let verdicts = Survey::default().judge(mirror.store, mirror.location, archiver).await?.verdicts;
+    let has =
+        |backup: &BackupRecord, wanted| verdicts.iter().any(|(id, verdict)| *id == backup.id && *verdict == wanted);
+    // A backup whose WAL has not been archived yet leads only to its own end.
+    let pending = usable.iter().rfind(|(backup, _)| has(backup, BackupVerdict::WalPending)).cloned();
+    usable.retain(|(backup, _)| has(backup, BackupVerdict::Recovers));
+    let (Some((first, _)), Some((last, reach))) =
+        (usable.first().or(pending.as_ref()), usable.last().or(pending.as_ref()))
+    else {
+        return Ok(None);
+    };
+    let latest = observe_latest(mirror, (last, reach), &history, options.known_time).await?;
+    Ok(Some(MirrorWindow {
+        earliest: first.stopped_at.clone(),
+        latest: latest.map_or_else(|| last.stopped_at.clone(), |time| time.to_string()),
+        backups: usable.len().max(1),
+        gaps,
+        end,
+    }))
+}
+
+/// The last time after the end of this backup that a recovery reaches.
+async fn observe_latest(
+    mirror: Side<'_>,
+    (backup, reach): (&BackupRecord, &Reach),
+    history: &TimelineHistory,
+    known: Option<KnownTime>,
+) -> Result<Option<Timestamp>, ProofError> {
+    match observe_last_time(mirror.store, mirror.location, backup, reach).await {
+        Err(ProofError::Wal(WalError::Key(_))) => {
+            let is_covered = |known: &KnownTime| {
+                known.timeline == history.timeline
+                    && (backup.stop_lsn..reach.end).contains(&known.lsn)
+                    && backup.stopped_at.parse().is_ok_and(|stopped: Timestamp| known.time > stopped)
+            };
+            Ok(known.filter(is_covered).map(|known| known.time))
+        }
+        read => read,
+    }
+}

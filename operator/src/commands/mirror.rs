@@ -1,0 +1,132 @@
+//! `pgherd mirror --config FILE`: copies backups and WAL into the second store, in a Job's pod. It ends with its outcome in the
+//! termination message, and talks only to the two stores.
+
+use std::{collections::BTreeSet, error::Error, path::Path, process::ExitCode};
+
+use jiff::Timestamp;
+use pgherd_backup::{
+    mirror::{KnownTime, MirrorError, MirrorOptions, Side, StepError, run_mirror},
+    store::{LONG_PATIENCE, ObjectStore},
+};
+use pgherd_core::backup::record::{ClusterLocation, StoreConfig};
+use serde::{Deserialize, Serialize};
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    backup::config::read_config,
+    process::{build_runtime, cancel_on_signal},
+    prune::config::PolicyConfig,
+    termination::{ERROR_CHARS, render_message, write_message},
+};
+use crate::telemetry::{error_chain, logs};
+
+/// What one run is told. It names no secret, only the folders in which secrets are mounted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MirrorJobConfig {
+    /// The cluster's folder in the first store.
+    pub location: ClusterLocation,
+    pub mirror: StoreConfig,
+    /// Without a retention, the mirror keeps everything.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub policy: Option<PolicyConfig>,
+    /// The ids of the backups that were found unusable.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub damaged: BTreeSet<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub known_time: Option<KnownTime>,
+    /// The controller's hash of the settings, which it reads back when the Job has ended.
+    #[serde(default)]
+    pub ran_for: String,
+}
+
+impl MirrorJobConfig {
+    /// The cluster's folder in the mirror.
+    #[must_use]
+    pub fn target(&self) -> ClusterLocation {
+        ClusterLocation { store: self.mirror.clone(), ..self.location.clone() }
+    }
+}
+
+/// How a run ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "outcome", rename_all = "camelCase")]
+pub enum MirrorJobOutcome {
+    Completed(MirrorSummary),
+    /// The next run goes on with what was copied.
+    Failed {
+        error: String,
+    },
+}
+
+/// What the mirror holds after a run. Times are in RFC 3339.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct MirrorSummary {
+    pub earliest_time: Option<String>,
+    pub latest_time: Option<String>,
+    pub backups: u32,
+    pub gaps: u32,
+    pub credentials_expire_at: Option<Timestamp>,
+}
+
+/// Runs to the end. The exit code says whether everything was done.
+///
+/// # Errors
+/// If no runtime can be made.
+pub fn run(config_file: &Path) -> Result<ExitCode, Box<dyn Error>> {
+    logs::start();
+    let ended = build_runtime()?.block_on(async {
+        let config: MirrorJobConfig = read_config(config_file).map_err(|error| error_chain(&error))?;
+        let cancel = CancellationToken::new();
+        cancel_on_signal(&cancel);
+        tokio::select! {
+            () = cancel.cancelled() => Err("it was cancelled".to_owned()),
+            done = Box::pin(mirror(&config, &cancel)) => done.map_err(|error| error_chain(&error)),
+        }
+    });
+    let (outcome, code) = match ended {
+        Ok(summary) => (MirrorJobOutcome::Completed(summary), ExitCode::SUCCESS),
+        Err(error) => {
+            tracing::error!(error, "mirroring failed");
+            (MirrorJobOutcome::Failed { error: error.chars().take(ERROR_CHARS).collect() }, ExitCode::FAILURE)
+        }
+    };
+    write_message(&render_message(&outcome));
+    Ok(code)
+}
+
+/// One run.
+///
+/// # Errors
+/// [`MirrorError`], which names the store.
+pub async fn mirror(config: &MirrorJobConfig, cancel: &CancellationToken) -> Result<MirrorSummary, MirrorError> {
+    let connect = async |store| {
+        let store = ObjectStore::connect(store).await.map_err(|error| Box::new(StepError::from(error)))?;
+        Ok(store.with_long_patience(LONG_PATIENCE, cancel))
+    };
+    let first = connect(&config.location.store).await.map_err(MirrorError::Source)?;
+    let (second, location) = (connect(&config.mirror).await.map_err(MirrorError::Target)?, config.target());
+    let options = MirrorOptions {
+        policy: config.policy.map(Into::into).unwrap_or_default(),
+        damaged: config.damaged.clone(),
+        known_time: config.known_time,
+        now: Timestamp::now(),
+    };
+    let (source, target) =
+        (Side { store: &first, location: &config.location }, Side { store: &second, location: &location });
+    let done = run_mirror(source, target, &options).await?;
+    tracing::info!(backups = ?done.backups, wal = done.wal, deleted = ?done.deleted, "mirrored");
+    let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
+    let summary = MirrorSummary { credentials_expire_at: second.credentials_expire_at(), ..MirrorSummary::default() };
+    Ok(match done.window {
+        Some(window) => MirrorSummary {
+            earliest_time: Some(window.earliest),
+            latest_time: Some(window.latest),
+            backups: count(window.backups),
+            gaps: count(window.gaps),
+            ..summary
+        },
+        None => summary,
+    })
+}
