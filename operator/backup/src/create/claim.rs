@@ -27,9 +27,6 @@ use crate::{
     store::{MultipartUpload, ObjectStore, PutOutcome, StoreError},
 };
 
-/// A running backup writes its marker anew this often.
-const RENEW_EVERY: Duration = Duration::from_secs(60);
-
 /// MinIO removes uploads that were begun more than 24 hours ago, whatever was sent since (`stale_uploads_expiry` of its `api` settings);
 /// it looks for them every 6 hours. Other stores have such rules if somebody made them, in days.
 const BEGIN_ANEW_EVERY: Duration = Duration::from_secs(6 * 3600);
@@ -69,7 +66,7 @@ impl<'a> Claim<'a> {
     pub(super) async fn renew(&self) -> BackupError {
         let mut begun = Instant::now();
         loop {
-            tokio::time::sleep(RENEW_EVERY).await;
+            tokio::time::sleep(Marker::RENEW_EVERY).await;
             match self.observe_mine().await {
                 Ok(false) => return BackupError::Abandoned,
                 Ok(true) => {

@@ -1,8 +1,12 @@
 //! `inprogress.json`: says that a backup is being made or deleted, by whom, and by its age in the store whether that process lives.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use jiff::Timestamp;
+use pgherd_core::backup::record::BackupRecord;
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 use super::BackupOwner;
 
@@ -28,6 +32,21 @@ pub(crate) struct Marker {
 }
 
 impl Marker {
+    /// Whoever writes a backup's objects writes its marker anew this often.
+    pub(crate) const RENEW_EVERY: Duration = Duration::from_secs(60);
+
+    /// Makes the marker for copying or deleting a backup that is complete.
+    pub(crate) fn of(record: &BackupRecord) -> Self {
+        Self {
+            id: record.id.clone(),
+            started_at: Timestamp::now(),
+            archives: record.archives.iter().map(|archive| archive.name.clone()).collect(),
+            run: Uuid::new_v4().simple().to_string(),
+            owner: None,
+            deleting: false,
+        }
+    }
+
     pub(crate) fn encode(&self) -> Result<Bytes, serde_json::Error> {
         serde_json::to_vec(self).map(Bytes::from)
     }

@@ -18,7 +18,7 @@ use super::BackupOptions;
 use crate::format::frames::{self, FrameError, FramePool};
 
 /// Smallest part that S3 takes.
-const MIN_PART_BYTES: usize = 5 << 20;
+pub(crate) const MIN_PART_BYTES: usize = 5 << 20;
 
 impl BackupOptions {
     /// Size of a part.

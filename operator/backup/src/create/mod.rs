@@ -43,6 +43,7 @@ pub use abandoned::{SILENT_AGE, SweepScope, sweep_abandoned};
 pub(crate) use begin::BackupIdentity;
 pub use error::BackupError;
 pub(crate) use marker::{MAX_MARKER_BYTES, Marker};
+pub(crate) use memory::MIN_PART_BYTES;
 pub use memory::observe_peak_rss;
 pub use parent::{BackupKind, IncrementalOptions};
 pub use run::run_backup;

@@ -1,29 +1,24 @@
 //! Copies backups, each with its record last.
 
-use std::{collections::BTreeMap, convert::Infallible, time::Duration};
+use std::{collections::BTreeMap, convert::Infallible};
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use jiff::Timestamp;
 use pgherd_core::backup::record::{BackupLocation, BackupRecord};
-use uuid::Uuid;
 
 use super::{MirrorError, Side, files::copy_whole, in_source, in_target};
 use crate::{
     catalog::read_record,
-    create::Marker,
+    create::{MIN_PART_BYTES, Marker, OBJECT_PARTS},
     format::names::{MARKER_NAME, OWN_WAL_NAME, RECORD_NAME},
     restore::{BackupHold, RestoreError},
     store::MultipartUpload,
 };
 
-/// The smallest part that S3 takes. An object of at most this size is copied in one piece.
-const PART_BYTES: u64 = 5 << 20;
-/// Some stores accept no more parts.
-const MAX_PARTS: u64 = 1_000;
+/// An object of at most this size is copied in one piece.
+const PART_BYTES: u64 = MIN_PART_BYTES as u64;
 /// This many parts are read at a time, and as many are written.
 const CONCURRENT: usize = 3;
-const RENEW_EVERY: Duration = Duration::from_secs(60);
 
 /// Copies a chain, parents first. The hold that it returns keeps the first store's retention from deleting the WAL after the chain.
 /// None if that retention was faster.
@@ -53,15 +48,8 @@ pub(super) async fn copy_chain(
 async fn copy_backup(source: Side<'_>, target: Side<'_>, backup: &BackupRecord) -> Result<(), MirrorError> {
     tracing::info!(id = backup.id, bytes = backup.stored_bytes, "copying a backup to the mirror");
     let folder = format!("base/{}/", backup.id);
-    let marker = Marker {
-        id: backup.id.clone(),
-        started_at: Timestamp::now(),
-        archives: backup.archives.iter().map(|archive| archive.name.clone()).collect(),
-        run: Uuid::new_v4().simple().to_string(),
-        owner: None,
-        deleting: false,
-    };
-    let (key, marker) = (target.key(&format!("{folder}{MARKER_NAME}")), marker.encode().map_err(in_target)?);
+    let (key, marker) =
+        (target.key(&format!("{folder}{MARKER_NAME}")), Marker::of(backup).encode().map_err(in_target)?);
     target.store.put(&key, marker.clone()).await.map_err(in_target)?;
     tokio::select! {
         copied = copy_data(source, target, &folder) => copied?,
@@ -73,7 +61,7 @@ async fn copy_backup(source: Side<'_>, target: Side<'_>, backup: &BackupRecord) 
 
 async fn renew(target: Side<'_>, key: &str, marker: Bytes) -> Infallible {
     loop {
-        tokio::time::sleep(RENEW_EVERY).await;
+        tokio::time::sleep(Marker::RENEW_EVERY).await;
         if let Err(error) = target.store.put(key, marker.clone()).await {
             tracing::warn!(%error, "failed to renew the marker of a backup in the mirror");
         }
@@ -103,7 +91,7 @@ async fn copy_in_parts(source: Side<'_>, target: Side<'_>, path: &str, size: u64
     // A run that was killed has left its upload open.
     target.store.abort_stale_uploads(std::slice::from_ref(&to)).await.map_err(in_target)?;
     let mut upload = MultipartUpload::begin(target.store, &to, CONCURRENT).await.map_err(in_target)?;
-    let part_bytes = PART_BYTES.max(size.div_ceil(MAX_PARTS));
+    let part_bytes = PART_BYTES.max(size.div_ceil(OBJECT_PARTS));
     let copied = async {
         let offsets = stream::iter(0..size.div_ceil(part_bytes)).map(|number| number * part_bytes);
         let reads = offsets.map(|offset| source.store.get_range(&from, offset, part_bytes.min(size - offset)));

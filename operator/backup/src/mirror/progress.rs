@@ -42,7 +42,7 @@ pub(crate) async fn observe_mirrored(
     now: Timestamp,
 ) -> Result<Option<(TimelineId, Lsn)>, StoreError> {
     let key = Side { store, location }.key(NAME);
-    let listed = store.list_objects(&key).await?.into_iter().find(|object| object.key == key);
+    let listed = store.find_listed(&key).await?;
     if listed.and_then(|object| object.modified).is_none_or(|written| now.duration_since(written) > HOLDS_FOR) {
         return Ok(None);
     }
@@ -76,4 +76,22 @@ pub(super) async fn prove_two_stores(source: Side<'_>, target: Side<'_>) -> Resu
         }
     }
     Ok(Proof::Unknown)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::fake::FakeStore;
+
+    #[tokio::test]
+    async fn the_note_of_a_mirror_that_has_stopped_holds_wal_for_three_days_and_no_longer() {
+        let fake = FakeStore::start();
+        let (store, location) = (fake.connect().await, fake.location());
+        let end = (TimelineId(2), Lsn(7 << 24));
+        note_mirrored(Side { store: &store, location: &location }, end).await.unwrap();
+        for (hours, expected) in [(0, Some(end)), (71, Some(end)), (73, None)] {
+            let now = Timestamp::now() + SignedDuration::from_hours(hours);
+            assert_eq!(observe_mirrored(&store, &location, now).await.unwrap(), expected, "after {hours} hours");
+        }
+    }
 }

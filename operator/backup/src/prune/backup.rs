@@ -1,9 +1,7 @@
 //! Deletes one backup, unless somebody has begun to use it.
 
 use bytes::Bytes;
-use jiff::Timestamp;
 use pgherd_core::backup::record::{BackupRecord, ClusterLocation};
-use uuid::Uuid;
 
 use super::{PruneError, PrunePlan};
 use crate::{
@@ -23,15 +21,7 @@ pub(super) async fn delete_backup(
     record: &BackupRecord,
 ) -> Result<bool, PruneError> {
     let prefix = location.backup_prefix(&record.id);
-    let archives: Vec<String> = record.archives.iter().map(|archive| archive.name.clone()).collect();
-    let marker = Marker {
-        id: record.id.clone(),
-        started_at: Timestamp::now(),
-        archives: archives.clone(),
-        run: Uuid::new_v4().simple().to_string(),
-        owner: None,
-        deleting: true,
-    };
+    let marker = Marker { deleting: true, ..Marker::of(record) };
     let marker_key = format!("{prefix}{MARKER_NAME}");
     put_unless_full(store, &marker_key, marker.encode().map_err(PruneError::Mark)?).await?;
     // In this order: a child holds a lock on its parent until its own record is there.
@@ -42,7 +32,7 @@ pub(super) async fn delete_backup(
         return Ok(false);
     }
     store.delete(&format!("{prefix}{RECORD_NAME}")).await?;
-    remove_rest(store, &prefix, &archives).await?;
+    remove_rest(store, &prefix, &marker.archives).await?;
     Ok(true)
 }
 
@@ -50,7 +40,7 @@ pub(super) async fn delete_backup(
 pub(crate) async fn put_unless_full(store: &ObjectStore, key: &str, content: Bytes) -> Result<bool, StoreError> {
     match store.put(key, content).await {
         Err(error) if error.is_full() => {
-            tracing::warn!(key, %error, "the store is full, so the deletion goes on without this mark");
+            tracing::warn!(key, %error, "the store is full, so this small object is not written");
             Ok(false)
         }
         written => written.map(|()| true),

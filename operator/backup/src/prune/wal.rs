@@ -220,6 +220,21 @@ mod tests {
         }
     }
 
+    #[test]
+    fn the_wal_of_another_folder_is_never_deleted() {
+        let floor = [(TimelineId(1), Lsn(9 << 24))].into();
+        let sieve = Sieve {
+            root: "p/shop/7".to_owned(),
+            segment_bytes: 16 << 20,
+            wal: WalPlan { floor, ..WalPlan::default() },
+        };
+        let goes = |folder: &str| sieve.goes(&format!("{folder}/00000001/00000000/000000010000000000000003.zst"));
+        assert!(goes("p/shop/7/wal"));
+        for other in ["p/shop/77/wal", "p/shop/8/wal", "p/shop/7/divergent", "q/p/shop/7/wal"] {
+            assert!(!goes(other), "{other}");
+        }
+    }
+
     #[tokio::test]
     async fn a_long_archive_goes_page_by_page_up_to_what_a_backup_needs() {
         const SEGMENT: u64 = 16 << 20;

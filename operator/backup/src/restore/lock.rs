@@ -84,8 +84,7 @@ impl RestoreLock {
 /// Whether somebody is about to delete the backup.
 pub(crate) async fn observe_deletion(store: &ObjectStore, location: &BackupLocation) -> Result<bool, StoreError> {
     let key = format!("{}{MARKER_NAME}", location.cluster.backup_prefix(&location.backup_id));
-    let found = store.list_objects(&key).await?.into_iter().find(|object| object.key == key);
-    let Some(found) = found else { return Ok(false) };
+    let Some(found) = store.find_listed(&key).await? else { return Ok(false) };
     // Where the store does not say what time it is, the reader's own clock does: at worst it says later that the backup is gone.
     let now = store.observe_time().await.unwrap_or_else(|_| Timestamp::now());
     if !is_fresh(found.modified, now) {

@@ -25,6 +25,11 @@ impl ObjectStore {
         self.retry(|| self.try_list_objects(prefix)).await
     }
 
+    /// The object with exactly this key, as a listing shows it: with the time at which it was written.
+    pub(crate) async fn find_listed(&self, key: &str) -> Result<Option<StoredObject>, StoreError> {
+        Ok(self.list_objects(key).await?.into_iter().find(|object| object.key == key))
+    }
+
     async fn try_list_objects(&self, prefix: &str) -> Result<Vec<StoredObject>, StoreError> {
         let (mut objects, mut token) = (Vec::new(), None);
         loop {

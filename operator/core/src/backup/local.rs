@@ -49,15 +49,12 @@ pub struct LocalBackupOrder {
 /// # Errors
 /// What differs, in words.
 pub fn validate_place(own: &ClusterLocation, asked: &ClusterLocation) -> Result<(), &'static str> {
-    let place = |store: &StoreConfig| {
-        let prefix = store.prefix.trim_matches('/').to_owned();
-        (store.endpoint.clone(), store.bucket.clone(), prefix, store.region.clone(), store.path_style, store.url(""))
-    };
+    let access = |store: &StoreConfig| (store.region.clone(), store.path_style, store.url(""));
     let recipients =
         |store: &StoreConfig| store.encryption.as_ref().map(|keys| keys.recipients.clone()).unwrap_or_default();
     if own.cluster != asked.cluster || own.system_id != asked.system_id {
         Err("it is another cluster, or another database system")
-    } else if place(&own.store) != place(&asked.store) {
+    } else if !own.store.is_same_place(&asked.store) || access(&own.store) != access(&asked.store) {
         Err("its object store is another one; a change of spec.backup may not have reached it yet")
     } else if recipients(&own.store) != recipients(&asked.store) {
         Err("it encrypts for other recipients; a change of spec.backup may not have reached it yet")

@@ -14,12 +14,9 @@ use pgherd_backup::{
     store::ObjectStore,
 };
 use pgherd_core::{
-    backup::cloud::Cloud,
-    {
-        agent_api::RecoveryTarget,
-        backup::record::BackupLocation,
-        postgres::{conf::render_recovery, quote::quote_conf_value, timeline::TimelineId},
-    },
+    agent_api::RecoveryTarget,
+    backup::{cloud::Cloud, record::BackupLocation},
+    postgres::{conf::render_recovery, quote::quote_conf_value, timeline::TimelineId},
 };
 
 /// Name of the file in the data directory that `pgherd fetch-wal` reads.
