@@ -58,6 +58,7 @@ pub struct CredentialsReference {
 #[x_kube(validation = Rule::new("!self.endpoint.startsWith('http://') || (has(self.allowHttp) && self.allowHttp) || self.endpoint.matches(r'^http://([-A-Za-z0-9]+|127[.][-.A-Za-z0-9]*|\\[[0:]*1\\]|[-.A-Za-z0-9]*[.]svc([.][-.A-Za-z0-9]*)?|[-.A-Za-z0-9]*[.]cluster[.]local)(:[0-9]+)?/?$')")
     .message("endpoint: http:// is not encrypted, so outside the Kubernetes cluster it needs allowHttp: true; better use https://"))]
 #[x_kube(validation = Rule::new("!has(self.azure) || !has(self.google)").message("set either azure or google, not both"))]
+#[x_kube(validation = Rule::new("has(self.google) || !self.bucket.contains('_')").message("bucket may contain '_' only with google"))]
 #[x_kube(validation = Rule::new("!has(self.region) || !(has(self.azure) || has(self.google))").message("region is only for S3: leave it out with azure or google"))]
 #[x_kube(validation = Rule::new("!has(self.azure) || has(self.azure.clientId) != has(self.credentialsSecretRef)").message("azure needs either credentialsSecretRef, or azure.clientId with azure.tenantId, and not both"))]
 pub struct ObjectStore {
@@ -68,7 +69,7 @@ pub struct ObjectStore {
     pub endpoint: String,
     /// The bucket, or on Azure the container. It must exist.
     #[x_kube(validation = Rule::new("!self.contains('/')").message("bucket is a name alone: for s3://backups/team/db, write bucket: backups and prefix: team/db"))]
-    #[x_kube(validation = Rule::new("self.contains('/') || self.matches('^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$')").message("bucket must have 3 to 63 characters of a-z, 0-9, '.' and '-'"))]
+    #[x_kube(validation = Rule::new("self.contains('/') || self.matches('^[a-z0-9][a-z0-9._-]{1,61}[a-z0-9]$')").message("bucket must have 3 to 63 characters of a-z, 0-9, '.' and '-', and with google also '_'"))]
     pub bucket: String,
     /// The text that every key begins with. A slash at its end makes no difference. Default: the namespace's name, which keeps namespaces apart.
     #[x_kube(validation = Rule::new("self.matches('^[A-Za-z0-9_.=-]+(/[A-Za-z0-9_.=-]+)*/?$') && !self.split('/').exists(p, p == '.' || p == '..')").message("prefix must be path parts of A-Z a-z 0-9 _ . = - separated by single slashes, without '.' or '..'"))]

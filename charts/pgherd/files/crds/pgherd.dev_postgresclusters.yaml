@@ -707,8 +707,8 @@ spec:
                             x-kubernetes-validations:
                             - message: 'bucket is a name alone: for s3://backups/team/db, write bucket: backups and prefix: team/db'
                               rule: '!self.contains(''/'')'
-                            - message: bucket must have 3 to 63 characters of a-z, 0-9, '.' and '-'
-                              rule: self.contains('/') || self.matches('^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$')
+                            - message: bucket must have 3 to 63 characters of a-z, 0-9, '.' and '-', and with google also '_'
+                              rule: self.contains('/') || self.matches('^[a-z0-9][a-z0-9._-]{1,61}[a-z0-9]$')
                           caSecretRef:
                             description: 'Secret with the key `ca.crt`: PEM certificates to trust instead of the public ones.'
                             nullable: true
@@ -811,6 +811,8 @@ spec:
                           rule: '!self.endpoint.startsWith(''http://'') || (has(self.allowHttp) && self.allowHttp) || self.endpoint.matches(r''^http://([-A-Za-z0-9]+|127[.][-.A-Za-z0-9]*|\[[0:]*1\]|[-.A-Za-z0-9]*[.]svc([.][-.A-Za-z0-9]*)?|[-.A-Za-z0-9]*[.]cluster[.]local)(:[0-9]+)?/?$'')'
                         - message: set either azure or google, not both
                           rule: '!has(self.azure) || !has(self.google)'
+                        - message: bucket may contain '_' only with google
+                          rule: has(self.google) || !self.bucket.contains('_')
                         - message: 'region is only for S3: leave it out with azure or google'
                           rule: '!has(self.region) || !(has(self.azure) || has(self.google))'
                         - message: azure needs either credentialsSecretRef, or azure.clientId with azure.tenantId, and not both
@@ -885,8 +887,8 @@ spec:
                         x-kubernetes-validations:
                         - message: 'bucket is a name alone: for s3://backups/team/db, write bucket: backups and prefix: team/db'
                           rule: '!self.contains(''/'')'
-                        - message: bucket must have 3 to 63 characters of a-z, 0-9, '.' and '-'
-                          rule: self.contains('/') || self.matches('^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$')
+                        - message: bucket must have 3 to 63 characters of a-z, 0-9, '.' and '-', and with google also '_'
+                          rule: self.contains('/') || self.matches('^[a-z0-9][a-z0-9._-]{1,61}[a-z0-9]$')
                       caSecretRef:
                         description: 'Secret with the key `ca.crt`: PEM certificates to trust instead of the public ones.'
                         nullable: true
@@ -989,6 +991,8 @@ spec:
                       rule: '!self.endpoint.startsWith(''http://'') || (has(self.allowHttp) && self.allowHttp) || self.endpoint.matches(r''^http://([-A-Za-z0-9]+|127[.][-.A-Za-z0-9]*|\[[0:]*1\]|[-.A-Za-z0-9]*[.]svc([.][-.A-Za-z0-9]*)?|[-.A-Za-z0-9]*[.]cluster[.]local)(:[0-9]+)?/?$'')'
                     - message: set either azure or google, not both
                       rule: '!has(self.azure) || !has(self.google)'
+                    - message: bucket may contain '_' only with google
+                      rule: has(self.google) || !self.bucket.contains('_')
                     - message: 'region is only for S3: leave it out with azure or google'
                       rule: '!has(self.region) || !(has(self.azure) || has(self.google))'
                     - message: azure needs either credentialsSecretRef, or azure.clientId with azure.tenantId, and not both
@@ -1206,8 +1210,8 @@ spec:
                                 x-kubernetes-validations:
                                 - message: 'bucket is a name alone: for s3://backups/team/db, write bucket: backups and prefix: team/db'
                                   rule: '!self.contains(''/'')'
-                                - message: bucket must have 3 to 63 characters of a-z, 0-9, '.' and '-'
-                                  rule: self.contains('/') || self.matches('^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$')
+                                - message: bucket must have 3 to 63 characters of a-z, 0-9, '.' and '-', and with google also '_'
+                                  rule: self.contains('/') || self.matches('^[a-z0-9][a-z0-9._-]{1,61}[a-z0-9]$')
                               caSecretRef:
                                 description: 'Secret with the key `ca.crt`: PEM certificates to trust instead of the public ones.'
                                 nullable: true
@@ -1310,6 +1314,8 @@ spec:
                               rule: '!self.endpoint.startsWith(''http://'') || (has(self.allowHttp) && self.allowHttp) || self.endpoint.matches(r''^http://([-A-Za-z0-9]+|127[.][-.A-Za-z0-9]*|\[[0:]*1\]|[-.A-Za-z0-9]*[.]svc([.][-.A-Za-z0-9]*)?|[-.A-Za-z0-9]*[.]cluster[.]local)(:[0-9]+)?/?$'')'
                             - message: set either azure or google, not both
                               rule: '!has(self.azure) || !has(self.google)'
+                            - message: bucket may contain '_' only with google
+                              rule: has(self.google) || !self.bucket.contains('_')
                             - message: 'region is only for S3: leave it out with azure or google'
                               rule: '!has(self.region) || !(has(self.azure) || has(self.google))'
                             - message: azure needs either credentialsSecretRef, or azure.clientId with azure.tenantId, and not both

@@ -44,7 +44,8 @@ pub(super) fn check_store(store: &ObjectStore, field: &str, problems: &mut Probl
     check_endpoint(store, &format!("{field}.endpoint"), problems);
     let bucket = &store.bucket;
     let edge = |c: Option<char>| c.is_some_and(|c| LOWER.contains(c) || DIGITS.contains(c));
-    let inner = |c: char| LOWER.contains(c) || DIGITS.contains(c) || c == '.' || c == '-';
+    let signs = if store.google.is_some() { ".-_" } else { ".-" };
+    let inner = |c: char| LOWER.contains(c) || DIGITS.contains(c) || signs.contains(c);
     if bucket.contains('/') {
         let message = "is a name alone: for s3://backups/team/db, write bucket: backups and prefix: team/db";
         problems.add(format!("{field}.bucket"), message);
@@ -53,7 +54,8 @@ pub(super) fn check_store(store: &ObjectStore, field: &str, problems: &mut Probl
         || !edge(bucket.chars().next())
         || !edge(bucket.chars().last())
     {
-        problems.add(format!("{field}.bucket"), "must have 3 to 63 characters of a-z, 0-9, '.' and '-'");
+        let message = "must have 3 to 63 characters of a-z, 0-9, '.' and '-', and with google also '_'";
+        problems.add(format!("{field}.bucket"), message);
     }
     if let Some(prefix) = &store.prefix {
         let allowed = |c: char| c.is_ascii_alphanumeric() || "_.=-".contains(c);

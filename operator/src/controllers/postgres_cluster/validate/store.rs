@@ -210,6 +210,14 @@ mod tests {
     }
 
     #[test]
+    fn only_a_bucket_of_google_may_have_an_underscore() {
+        let with = |store: &str| validate(&spec(store).replace("backups", "shop_backups"));
+        assert!(with("endpoint: 'https://cloud', google: {}").is_ok());
+        let said = with("endpoint: 'https://s3'").unwrap_err().to_string();
+        assert!(said.starts_with("spec.backup.objectStore.bucket: "), "{said}");
+    }
+
+    #[test]
     fn a_field_that_a_cloud_would_ignore_is_refused_by_name() {
         for (fields, named) in [
             ("azure: {account: shop}", "objectStore.azure: needs either credentialsSecretRef"),
