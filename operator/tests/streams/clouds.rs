@@ -25,8 +25,8 @@ use crate::{
 };
 
 // S3 has another fence. On MinIO, an abort that meets a part on its way can fail (minio/minio#21456).
-on_each_server!(@module on_azurite, Azurite, a_completion_and_an_abort_never_both_take_effect, a_throttled_store_is_named_with_the_remedy);
-on_each_server!(@module on_google, Google, a_completion_and_an_abort_never_both_take_effect, a_throttled_store_is_named_with_the_remedy);
+on_each_server!(@module on_azurite, Azurite, a_completion_and_an_abort_never_both_take_effect, a_throttled_store_is_named_with_the_remedy, a_rate_limit_ends_neither_a_backup_nor_retention, a_key_in_a_wrong_form_is_explained_and_never_shown);
+on_each_server!(@module on_google, Google, a_completion_and_an_abort_never_both_take_effect, a_throttled_store_is_named_with_the_remedy, a_rate_limit_ends_neither_a_backup_nor_retention, a_key_in_a_wrong_form_is_explained_and_never_shown);
 
 /// Tokens last this many seconds, and a backup several times as long.
 const TOKEN_SECONDS: i64 = 3;
@@ -62,6 +62,48 @@ async fn a_throttled_store_is_named_with_the_remedy(brand: Brand) {
     let config = StoreConfig { endpoint: proxy.endpoint.clone(), ..server.config.clone() };
     let error = ObjectStore::connect(&config).await.unwrap().probe().await.unwrap_err();
     assert!(error.may_pass() && error.to_string().contains("spec.backup.maxRate"), "{error}");
+}
+
+async fn a_rate_limit_ends_neither_a_backup_nor_retention(brand: Brand) {
+    let dir = workspace();
+    let (postgres, server) = (Postgres::create(dir.path(), "primary", 1), Server::start_as(brand, dir.path()).await);
+    let (proxy, mut location) = (Proxy::start(&server.config.endpoint), server.location());
+    location.store.endpoint.clone_from(&proxy.endpoint);
+    let store = ObjectStore::connect(&location.store).await.unwrap();
+    let older = take(&postgres, &store, &mut location).await.0;
+
+    proxy.inject(Fault::TooManyRequests, 6, 2, |head| head.starts_with("PUT") || head.starts_with("POST"));
+    take(&postgres, &store, &mut location).await;
+    assert_eq!(proxy.heal(), 6);
+    proxy.inject(Fault::TooManyRequests, 3, 2, |head| head.starts_with("DELETE"));
+    let options = keep_last(1);
+    let plan = plan_prune(&store, &location, &options).await.unwrap();
+    assert_eq!(apply_prune(&store, &location, &options, &plan).await.unwrap().backups, std::slice::from_ref(&older));
+    assert_eq!((proxy.heal(), store.list(&location.backup_prefix(&older)).await.unwrap()), (3, vec![]));
+}
+
+async fn a_key_in_a_wrong_form_is_explained_and_never_shown(brand: Brand) {
+    let dir = workspace();
+    let server = Server::start_as(brand, dir.path()).await;
+    let connection_string = "DefaultEndpointsProtocol=https;AccountName=shop;AccountKey=c2VjcmV0";
+    let cases = match brand {
+        Brand::Google => [
+            ("serviceAccountKey", r#"{"private_key": "c2VjcmV0"}"#, "the whole JSON file"),
+            ("key.txt", "c2VjcmV0", "serviceAccountKey"),
+        ],
+        _ => [
+            ("accountKey", connection_string, "not the connection string"),
+            ("CONNECTION_STRING", connection_string, "accountKey"),
+        ],
+    };
+    for (name, text, advice) in cases {
+        let folder = dir.path().join(name);
+        fs::create_dir(&folder).unwrap();
+        fs::write(folder.join(name), text).unwrap();
+        let config = StoreConfig { credentials_dir: folder.display().to_string(), ..server.config.clone() };
+        let said = chain(&ObjectStore::connect(&config).await.unwrap_err());
+        assert!(said.contains(advice) && !said.contains("c2VjcmV0"), "{name}: {said}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -206,4 +248,21 @@ async fn on_google_the_metadata_server_is_asked_only_for_workload_identity() {
     assert_eq!(tokens.issued(), 0);
     back_up_slowly(dir.path(), |flags| run(&[flags, &["--google-workload-identity"]].concat()));
     assert!(tokens.issued() > 2, "{} tokens", tokens.issued());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn on_google_a_request_for_a_token_that_breaks_or_hangs_is_repeated() {
+    if without_real_parts() {
+        return;
+    }
+    let dir = workspace();
+    let (server, tokens) =
+        (Server::start(Brand::Google, dir.path()).await, TokenServer::start_google(CLOUD_SECRET, 60));
+    let proxy = Proxy::start(&tokens.address.to_string());
+    let variable = ("GCE_METADATA_HOST", proxy.endpoint.trim_start_matches("http://"));
+    for (fault, times) in [(Fault::ResetAt(0), 3), (Fault::LostAnswer, 3), (Fault::SlowDown, 3), (Fault::Stall, 1)] {
+        proxy.inject(fault, times, 1, |_| true);
+        let listed = run(&server, variable, &["list-backups", "--google", "--google-workload-identity"]);
+        assert_eq!((listed.succeeded, proxy.heal()), (true, times), "{fault:?}: {listed:?}");
+    }
 }

@@ -189,6 +189,21 @@ async fn a_mirror_is_refused_if_it_is_the_first_store_or_belongs_to_another_clus
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_mirror_may_be_another_prefix_of_the_first_store_s_bucket() {
+    if without_real_parts() {
+        return;
+    }
+    let mut stage = Stage::new(Brand::Minio).await;
+    let made = [stage.back_up().await, stage.back_up().await];
+    let first = &stage.site.location.store;
+    let beside = StoreConfig { prefix: format!("{}-mirror", first.prefix), ..first.clone() };
+    let config = MirrorJobConfig { mirror: beside, ..stage.config(Some(1)) };
+    assert_eq!(run(&config).await.unwrap().backups, 1);
+    assert_eq!(ids(&stage.site.store, &config.target()).await, made[1..]);
+    assert_eq!(ids(&stage.site.store, &stage.site.location).await, made);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn encrypted_backups_are_mirrored_without_their_identity_and_a_lost_object_is_copied_again() {
     if without_real_parts() {
         return;

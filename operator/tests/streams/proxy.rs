@@ -12,6 +12,8 @@ use std::{
 pub(crate) enum Fault {
     /// 503 with `SlowDown`.
     SlowDown,
+    /// 429, with which Google limits how often an object is written.
+    TooManyRequests,
     /// 403 with `ExpiredToken`.
     Expired,
     /// So many hundredths of the request's body reach the store, then both connections are reset.
@@ -150,6 +152,10 @@ fn converse(
         Some(Fault::SlowDown) => {
             io::copy(&mut body, &mut io::sink())?;
             return answer(&mut client, "503 Service Unavailable", "SlowDown");
+        }
+        Some(Fault::TooManyRequests) => {
+            io::copy(&mut body, &mut io::sink())?;
+            return answer(&mut client, "429 Too Many Requests", "TooManyRequests");
         }
         Some(Fault::Expired) => {
             io::copy(&mut body, &mut io::sink())?;
