@@ -51,7 +51,9 @@ pub(super) fn classify_silence(
     let tls = cause.is_some() || reason.contains("certificate");
     reason.push_str(cause.map(advise_trust).unwrap_or_default());
     let is_reset = find_cause::<io::Error>(&error).is_some_and(|error| error.kind() == io::ErrorKind::ConnectionReset);
-    if request.is_plain() && (is_reset || status == Some(400) || reason.contains("connection closed")) {
+    // Some servers close the connection, and others answer with a TLS alert, which is no HTTP.
+    let is_no_http = ["connection closed", "invalid HTTP version"].iter().any(|words| reason.contains(words));
+    if request.is_plain() && (is_reset || status == Some(400) || is_no_http) {
         reason.push_str(&format!("; {USE_TLS}"));
     }
     let source = Box::new(error);
