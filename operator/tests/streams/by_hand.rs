@@ -67,6 +67,15 @@ async fn the_script_for_wal_says_that_a_file_is_absent_only_when_the_store_does(
     store.put(&location.wal_key("000000010000000000000006"), "damaged".into()).await.unwrap();
     assert_eq!(fetch("000000010000000000000006"), 255, "there is one, and it can't be read");
 
+    // The pages on Azure and Google use the script on a downloaded copy. There, `mc` takes a missing folder for an error.
+    let copy = dir.path().join("downloaded");
+    run(minio.mc().arg("mirror").arg(&wal).arg(&copy));
+    fs::write(&script, take_script(copy.to_str().unwrap(), pair.file.to_str().unwrap())).unwrap();
+    for (name, code) in [(SEGMENT, 0), (later, 0), ("000000010000000000000004", 1), ("000000020000000100000001", 1)] {
+        assert_eq!(fetch(name), code, "{name} in the downloaded copy");
+    }
+
+    fs::write(&script, take_script(&wal, pair.file.to_str().unwrap())).unwrap();
     minio.stop();
     for name in [SEGMENT, "000000010000000000000004", history] {
         assert_eq!(fetch(name), 255, "{name}: the store is away");
