@@ -78,6 +78,15 @@ fn known_message() -> impl Strategy<Value = Vec<u8>> {
     (prop::sample::select(b"CdcHDENKRSTZ".to_vec()), body).prop_map(|(tag, body)| message(tag, &body))
 }
 
+/// Repeats a drawn pattern. Drawing each of 100,000 bytes would make `make fuzz` take most of an hour.
+fn long_body() -> impl Strategy<Value = Vec<u8>> {
+    (prop::collection::vec(any::<u8>(), 1..200), 0usize..100_000).prop_map(|(pattern, length)| {
+        let mut body = pattern.repeat(length.div_ceil(pattern.len()));
+        body.truncate(length);
+        body
+    })
+}
+
 proptest! {
     #[test]
     fn arbitrary_bytes_end_in_an_error_and_never_in_a_panic(
@@ -100,7 +109,7 @@ proptest! {
     }
 
     #[test]
-    fn copy_data_comes_through_unchanged(bodies in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..100_000), 0..6), cut in 1usize..70_000) {
+    fn copy_data_comes_through_unchanged(bodies in prop::collection::vec(long_body(), 0..6), cut in 1usize..70_000) {
         let bytes: Vec<u8> = bodies.iter().flat_map(|body| message(b'd', body)).collect();
         let (seen, end) = read_all(bytes, vec![cut]);
         let expected: Vec<_> = bodies.iter().map(|body| format!("{:?}", bytes::Bytes::copy_from_slice(body))).collect();
