@@ -152,7 +152,7 @@ async fn on_azurite_retention_works_among_folders_and_with_rights_below_the_pref
         (Postgres::create(dir.path(), "primary", 1), Server::start_as(Brand::Azurite, dir.path()).await);
     // A SAS token can be limited to a folder.
     let proxy = Proxy::start(&server.config.endpoint);
-    proxy.inject(Fault::Expired, usize::MAX, 1, |head| !head.replace("%2F", "/").contains("pre/fix/"));
+    proxy.inject(Fault::Expired, usize::MAX, 1, |head| !head.contains("pre/fix/"));
     let mut location = server.location();
     location.store.endpoint.clone_from(&proxy.endpoint);
     let store = ObjectStore::connect(&location.store).await.unwrap();
@@ -263,6 +263,8 @@ async fn on_google_a_request_for_a_token_that_breaks_or_hangs_is_repeated() {
     for (fault, times) in [(Fault::ResetAt(0), 3), (Fault::LostAnswer, 3), (Fault::SlowDown, 3), (Fault::Stall, 1)] {
         proxy.inject(fault, times, 1, |_| true);
         let listed = run(&server, variable, &["list-backups", "--google", "--google-workload-identity"]);
-        assert_eq!((listed.succeeded, proxy.heal()), (true, times), "{fault:?}: {listed:?}");
+        // Only a request with a token can find out that the bucket is empty.
+        assert!(listed.errors.contains("nothing is there"), "{fault:?}: {listed:?}");
+        assert_eq!(proxy.heal(), times, "{fault:?}");
     }
 }

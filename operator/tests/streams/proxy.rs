@@ -7,6 +7,8 @@ use std::{
     time::Duration,
 };
 
+use percent_encoding::percent_decode_str;
+
 /// What is done to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
@@ -120,7 +122,8 @@ fn converse(
         .filter_map(|line| line.split_once(':'))
         .find(|(name, _)| name.eq_ignore_ascii_case("content-length"))
         .map_or(0, |(_, value)| value.trim().parse::<u64>().unwrap());
-    let fault = decide_fault(rules, &text);
+    // The client for Google encodes every slash and dot of a key.
+    let fault = decide_fault(rules, &percent_decode_str(&text).decode_utf8_lossy());
     if fault.is_some() {
         *hits.lock().unwrap() += 1;
     }

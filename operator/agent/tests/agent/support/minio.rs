@@ -60,19 +60,21 @@ pub struct ChosenStore {
 
 impl ChosenStore {
     pub async fn start(parent: &Path) -> Self {
-        let minio = Minio::start(parent).await;
-        let config = minio.config.clone();
         match std::env::var("PGHERD_TEST_STORE").as_deref() {
-            Err(_) | Ok("minio") => Self { config, _server: Box::new(minio) },
+            Err(_) | Ok("minio") => {
+                let minio = Minio::start(parent).await;
+                Self { config: minio.config.clone(), _server: Box::new(minio) }
+            }
             Ok("azurite") => {
-                let folder = parent.join("azurite");
+                let (folder, credentials) = (parent.join("azurite"), parent.join("credentials"));
                 fs::create_dir(&folder).unwrap();
-                fs::write(Path::new(&config.credentials_dir).join("accountKey"), azurite::render_key(SECRET)).unwrap();
+                fs::create_dir(&credentials).unwrap();
+                fs::write(credentials.join("accountKey"), azurite::render_key(SECRET)).unwrap();
                 let server = Azurite::start(&folder, SECRET, None);
                 server.create_container(BUCKET);
                 let cloud = Some(Cloud::Azure { account: azurite::ACCOUNT.to_owned(), identity: None });
                 Self {
-                    config: StoreConfig { endpoint: server.endpoint.clone(), cloud, ..config },
+                    config: StoreConfig { cloud, ..build_config(server.endpoint.clone(), &credentials) },
                     _server: Box::new(server),
                 }
             }
@@ -82,6 +84,22 @@ impl ChosenStore {
 
     pub async fn store(&self) -> ObjectStore {
         ObjectStore::connect(&self.config).await.unwrap()
+    }
+}
+
+fn build_config(endpoint: String, credentials: &Path) -> StoreConfig {
+    StoreConfig {
+        endpoint,
+        bucket: BUCKET.to_owned(),
+        prefix: "pre".to_owned(),
+        region: None,
+        path_style: true,
+        cloud: None,
+        credentials_dir: credentials.to_str().unwrap().to_owned(),
+        credential_keys: None,
+        credentials_origin: None,
+        ca_file: None,
+        encryption: None,
     }
 }
 
@@ -116,19 +134,7 @@ impl Minio {
         loop {
             let address = format!("127.0.0.1:{}", free_port());
             let child = spawn(&folder, &address);
-            let config = StoreConfig {
-                endpoint: format!("http://{address}"),
-                bucket: BUCKET.to_owned(),
-                prefix: "pre".to_owned(),
-                region: None,
-                path_style: true,
-                cloud: None,
-                credentials_dir: credentials.to_str().unwrap().to_owned(),
-                credential_keys: None,
-                credentials_origin: None,
-                ca_file: None,
-                encryption: None,
-            };
+            let config = build_config(format!("http://{address}"), &credentials);
             let mut minio = Self { child, folder: folder.clone(), address, config };
             // Another process may have taken the port meanwhile.
             if minio.wait_up().await {
