@@ -308,8 +308,8 @@ e2e-quick: chart-check
 	@$(MAKE) faults SHORT=1 T="$(QUICK_FAULTS)"
 	@$(MAKE) faults T=pairs RUNS=2
 
-# The first needs a feature gate of the API server, and the second a way from the pods to the test.
-OF_EMBEDDED := job_pods::a_container_beside azure::
+# The first needs a feature gate of the API server, and the others a way from the pods to the test.
+OF_EMBEDDED := job_pods::a_container_beside azure:: google::
 .PHONY: e2e-rest
 e2e-rest: crds-e2e load-postgis stores
 	@$(STEP) "the demo and a foreign cluster" $(LOCAL) e2e/foreign.sh

@@ -2,9 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    fs,
     io::Write,
-    net::SocketAddr,
     process::{Command, Stdio},
     sync::Mutex,
 };
@@ -13,7 +11,6 @@ use jiff::Timestamp;
 use pgherd_crds::v1alpha1::postgres_cluster::MirrorStatus;
 use pgherd_e2e::{
     Result,
-    certificates::put_certificate,
     cluster::{Cluster, PATIENCE},
     kubectl::{apply, kubectl},
     postgres::psql,
@@ -21,18 +18,17 @@ use pgherd_e2e::{
     wait::{Look, until},
 };
 use pgherd_test_stores::{
-    Tls,
     azurite::{ACCOUNT, Azurite, render_key},
     tokens::{CLIENT_ID, TENANT_ID, TokenServer},
 };
 use serde_json::{Value, json};
-use tempfile::TempDir;
-use tokio::{
-    net::{TcpStream, UnixListener},
-    process::Child,
-};
-use tokio_util::task::AbortOnDropHandle;
 
+use super::{
+    incremental::{SUMMARIES, take_incremental},
+    outside::{Outside, restore_with_the_plugin},
+    plugin::call::Plugin,
+    verification::{verify, wait_verified},
+};
 use crate::{
     checks::{DIGEST, NOW, archive_segment, claim, fail_over, fill, take_backup, wait_complaint},
     in_namespace, manifests,
@@ -43,67 +39,34 @@ const SECRET: &str = "the-key-of-the-test";
 const TOKEN_SECONDS: i64 = 8;
 
 struct Azure {
-    /// The control plane's address, at which the pods reach the relays.
-    host: String,
-    port: u16,
-    tls: Tls,
-    relays: Vec<(Child, AbortOnDropHandle<()>)>,
+    // The server must stop before its folder is deleted.
     _azurite: Azurite,
-    folder: TempDir,
+    outside: Outside,
+    port: u16,
 }
 
 impl Azure {
-    /// Also creates the container `backups`, and the Secret `azure-ca`. Each test has a `port` of its own.
+    /// Also creates the container `backups`. Each test has a `port` of its own.
     async fn start(cluster: &Cluster, port: u16) -> Result<Self> {
-        let host = kubectl("default", &["get", "endpointslice/kubernetes", "-o=jsonpath={.endpoints[0].addresses[0]}"])
-            .await?;
-        put_certificate(&cluster.client, &cluster.namespace, "azure-ca", &[host.clone(), "127.0.0.1".to_owned()])
-            .await?;
-        let folder = tempfile::tempdir()?;
-        let [certificate, key, ca] = ["tls.crt", "tls.key", "ca.crt"].map(|name| folder.path().join(name));
-        for (name, file) in [("tls.crt", &certificate), ("tls.key", &key), ("ca.crt", &ca)] {
-            let template = format!("-o=go-template={{{{index .data \"{name}\" | base64decode}}}}");
-            fs::write(file, kubectl(&cluster.namespace, &["get", "secret/azure-ca", &template]).await? + "\n")?;
-        }
-        let tls = Tls { certificate, key, ca };
-        let azurite = Azurite::start(folder.path(), SECRET, Some(&tls));
+        let mut outside = Outside::prepare(cluster).await?;
+        let azurite = Azurite::start(outside.folder.path(), SECRET, Some(&outside.tls));
         azurite.create_container("backups");
-        let address = azurite.endpoint.trim_start_matches("https://").parse()?;
-        let mut azure = Self { host, port, tls, relays: Vec::new(), _azurite: azurite, folder };
-        azure.relay(port, address)?;
-        Ok(azure)
-    }
-
-    /// Leads a port of the control plane to an address on loopback. A unix socket crosses from one network namespace to the other.
-    fn relay(&mut self, port: u16, to: SocketAddr) -> Result<()> {
-        let socket = self.folder.path().join(port.to_string());
-        let forwarding = tokio::spawn(forward(UnixListener::bind(&socket)?, to));
-        let mut socat = tokio::process::Command::new("ip");
-        socat.args([
-            "netns",
-            "exec",
-            "kcp",
-            "socat",
-            &format!("TCP-LISTEN:{port},bind={},fork,reuseaddr,nodelay,backlog=64", self.host),
-        ]);
-        socat.arg(format!("UNIX-CONNECT:{}", socket.display())).kill_on_drop(true);
-        self.relays.push((socat.spawn()?, AbortOnDropHandle::new(forwarding)));
-        Ok(())
+        outside.relay(port, azurite.endpoint.trim_start_matches("https://").parse()?)?;
+        Ok(Self { _azurite: azurite, outside, port })
     }
 
     /// The field `objectStore`, without credentials.
     fn store(&self) -> Value {
-        let endpoint = format!("https://{}:{}", self.host, self.port);
-        json!({"endpoint": endpoint, "bucket": "backups", "pathStyle": true, "azure": {"account": ACCOUNT}, "caSecretRef": {"name": "azure-ca"}})
+        let mut store = self.outside.store(self.port);
+        (store["pathStyle"], store["azure"]) = (json!(true), json!({"account": ACCOUNT}));
+        store
     }
-}
 
-async fn forward(listener: UnixListener, to: SocketAddr) {
-    while let Ok((mut client, _)) = listener.accept().await {
-        // The test kills pods, whose connections then break.
-        tokio::spawn(
-            async move { tokio::io::copy_bidirectional(&mut client, &mut TcpStream::connect(to).await?).await },
-        );
+    /// The same, with the Secret that [`put_key`] writes.
+    fn store_with_key(&self) -> Value {
+        let mut store = self.store();
+        store["credentialsSecretRef"] = json!({"name": "azure"});
+        store
     }
 }
 
@@ -138,22 +101,24 @@ async fn with_workload_identity_a_cluster_is_backed_up_fails_over_and_is_restore
         let cluster = Cluster::new(client, namespace, "c");
         let mut azure = Azure::start(&cluster, 10_000).await?;
         let (trusted, reviewed) = (format!("system:serviceaccount:{namespace}:database"), Mutex::new(BTreeMap::new()));
-        let tokens = TokenServer::start_azure("127.0.0.1:0", &azure.tls, TOKEN_SECONDS, move |token| {
+        let tokens = TokenServer::start_azure("127.0.0.1:0", &azure.outside.tls, TOKEN_SECONDS, move |token| {
             let Ok(mut reviewed) = reviewed.lock() else { return false };
             reviewed.entry(token.to_owned()).or_insert_with(|| review(token)).as_ref() == Some(&trusted)
         });
-        azure.relay(10_001, tokens.address)?;
+        azure.outside.relay(10_001, tokens.address)?;
         let mut store = azure.store();
         store["azure"] = json!({"account": ACCOUNT, "clientId": CLIENT_ID, "tenantId": TENANT_ID});
         kubectl(namespace, &["create", "serviceaccount", "database"]).await?;
-        let identity = format!("  serviceAccount: {{name: database}}\n  env: [{{name: AZURE_AUTHORITY_HOST, value: 'https://{}:10001'}}]\n", azure.host);
+        let identity = format!("  serviceAccount: {{name: database}}\n  env: [{{name: AZURE_AUTHORITY_HOST, value: 'https://{}:10001'}}]\n", azure.outside.host);
         let more = format!("{identity}{}  backup: {{objectStore: {store}, maxRate: 2Mi}}\n", manifests::REQUIRED);
         apply(namespace, &manifests::cluster("c", 3, &more)).await?;
         cluster.wait_ready(3).await?;
         psql(namespace, &cluster.primary().await?, "app", &fill(50_000)).await?;
-        let backup = take_backup(client, namespace, "first", "c").await?.status.unwrap_or_default();
+        let backup = take_backup(client, namespace, "b", "c").await?.status.unwrap_or_default();
         claim(backup.bytes_done > Some(2 * TOKEN_SECONDS * (2 << 20)), || format!("one token was enough for {backup:?}"))?;
         claim(backup.destination.as_ref().is_some_and(|at| at.starts_with("az://backups/")), || format!("{backup:?}"))?;
+        verify(namespace, "select count(*) = 50000 from goods").await?;
+        wait_verified(client, namespace, "True").await?;
 
         fail_over(&cluster, 3).await?;
         let primary = cluster.primary().await?;
@@ -162,7 +127,8 @@ async fn with_workload_identity_a_cluster_is_backed_up_fails_over_and_is_restore
         let between = psql(namespace, &primary, "app", NOW).await?;
         psql(namespace, &primary, "app", "CREATE TABLE later ()").await?;
         archive_segment(namespace, &primary).await?;
-        restore_to(&between, &store, &cluster, &identity, &expected).await
+        restore_to(&between, &store, &cluster, &identity, &expected).await?;
+        restore_with_the_plugin(&cluster, &between, &expected).await
     })
     .await
 }
@@ -188,8 +154,7 @@ async fn a_failing_mirror_delays_nothing_and_a_working_one_replaces_the_lost_fir
     in_namespace("e2e-mirror", async |client, namespace| {
         let cluster = Cluster::new(client, namespace, "c");
         let azure = Azure::start(&cluster, 10_002).await?;
-        let mut second = azure.store();
-        second["credentialsSecretRef"] = json!({"name": "azure"});
+        let second = azure.store_with_key();
         put_key(namespace, "a wrong key").await?;
         let more = format!("{}    mirror: {{objectStore: {second}, every: 1m}}\n", manifests::backup_to_store());
         apply(namespace, &manifests::cluster("c", 2, &more)).await?;
@@ -221,6 +186,49 @@ async fn a_failing_mirror_delays_nothing_and_a_working_one_replaces_the_lost_fir
         kubectl(namespace, &["delete", "pgc/c", "pgb/first", "--timeout=120s"]).await?;
         store::forget(&format!("{namespace}/")).await?;
         restore_to(&mirror.latest_time.unwrap_or_default(), &second, &cluster, "", &expected).await
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a Kubernetes: make e2e"]
+async fn a_mirror_that_is_added_later_follows_incremental_backups_a_restore_in_place_and_hibernation() -> Result<()> {
+    in_namespace("e2e-mirror-later", async |client, namespace| {
+        let cluster = Cluster::new(client, namespace, "c");
+        let second = Azure::start(&cluster, 10_003).await?;
+        apply(namespace, &manifests::cluster("c", 1, &format!("{SUMMARIES}{}", manifests::backup_to_store()))).await?;
+        cluster.wait_ready(1).await?;
+        take_backup(client, namespace, "first", "c").await?;
+        psql(namespace, "c-0", "app", &fill(10_000)).await?;
+        let expected = psql(namespace, "c-0", "app", DIGEST).await?;
+
+        // Backups and restores don't depend on a mirror that fails.
+        put_key(namespace, "a wrong key").await?;
+        cluster
+            .patch(json!({"spec": {"backup": {"mirror": {"objectStore": second.store_with_key(), "every": "1m"}}}}))
+            .await?;
+        wait_complaint(&cluster, "MirrorCurrent", "credentialsSecretRef").await?;
+        let incremental = take_incremental(client, namespace, "second").await?;
+        claim(incremental.parent.is_some(), || format!("the backup is not incremental: {incremental:?}"))?;
+        psql(namespace, "c-0", "app", "CREATE TABLE earlier ()").await?;
+        let between = psql(namespace, "c-0", "app", NOW).await?;
+        psql(namespace, "c-0", "app", "CREATE TABLE later ()").await?;
+        archive_segment(namespace, "c-0").await?;
+        let plugin = Plugin::with_role(namespace, "edit").await?;
+        plugin.expect(&format!("restore c --to {between} --in-place --confirm c"), 0, "has what was committed").await?;
+
+        cluster.wait_ready(1).await?;
+        let restored = psql(namespace, "c-0", "app", NOW).await?.parse()?;
+        psql(namespace, "c-0", "app", "CREATE TABLE beyond ()").await?;
+        cluster.scale(0).await?;
+        cluster.wait_hibernated().await?;
+        put_key(namespace, SECRET).await?;
+        let mirror = wait_mirrored(&cluster, restored).await?;
+        claim(mirror.backups >= Some(2), || format!("the mirror lacks a backup: {mirror:?}"))?;
+
+        kubectl(namespace, &["delete", "pgc/c", "--timeout=120s"]).await?;
+        store::forget(&format!("{namespace}/")).await?;
+        restore_to(&mirror.latest_time.unwrap_or_default(), &second.store_with_key(), &cluster, "", &expected).await
     })
     .await
 }

@@ -29,7 +29,7 @@ const SHRINK_AND_GROW: &str = "DELETE FROM shrink WHERE id > 50; VACUUM (TRUNCAT
 const SHRUNK_DIGEST: &str = "SELECT count(*) || ' ' || sum(hashtext(id::text || name)::bigint) FROM shrink";
 
 /// The part of a spec that has PostgreSQL note what changes.
-const SUMMARIES: &str = "  postgresql: {parameters: {summarize_wal: \"on\"}}\n";
+pub(super) const SUMMARIES: &str = "  postgresql: {parameters: {summarize_wal: \"on\"}}\n";
 
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
@@ -136,7 +136,7 @@ async fn shrink_and_grow(namespace: &str) -> Result<()> {
     Ok(())
 }
 
-async fn take_incremental(client: &Client, namespace: &str, name: &str) -> Result<BackupStatus> {
+pub(super) async fn take_incremental(client: &Client, namespace: &str, name: &str) -> Result<BackupStatus> {
     let yaml = manifests::backup(name, "c").replace("spec: {", "spec: {incremental: {}, ");
     apply(namespace, &yaml).await?;
     let api: Api<Backup> = Api::namespaced(client.clone(), namespace);
