@@ -5,6 +5,7 @@
 #![forbid(unsafe_code)]
 
 mod archiving;
+mod azurite;
 mod compare;
 mod copy;
 mod figures;
@@ -24,7 +25,7 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use figures::{Figures, Machine, Run, SetFigures};
 use link::Link;
-use peers::{NOT_MEASURED, PEERS, PGHERD, Peer};
+use peers::{NOT_MEASURED, PEERS, PGHERD, PGHERD_AZURITE, Peer};
 use pgherd_e2e::Result;
 use place::{Place, Side};
 use servers::Server;
@@ -145,6 +146,10 @@ async fn run(args: &RunArgs) -> Result<()> {
     figures.versions.insert("postgres", place.run(Side::Other, &["postgres", "--version"]).await?);
     figures.versions.insert("minio", place.run(Side::Other, &["minio", "--version"]).await?);
     let _store = servers::start_store(&place).await?;
+    let _azurite = match here.iter().any(|peer| peer.name == PGHERD_AZURITE) {
+        true => Some(azurite::start(&place).await?),
+        false => None,
+    };
     for set in &args.data {
         measure_set(&place, args, *set, &here, &mut figures).await?;
     }

@@ -3,6 +3,7 @@
 use pgherd_e2e::Result;
 
 use crate::{
+    azurite,
     meter::{Cost, measure},
     place::{Place, Side},
 };
@@ -48,11 +49,14 @@ const fn loaded(peer: Peer, limit: &'static str) -> Peer {
 pub(crate) const PGHERD: &str = "pgherd";
 /// The same, by another way to read.
 pub(crate) const PGHERD_LOCAL: &str = "pgherd-local";
+/// This is the only peer that does not use MinIO.
+pub(crate) const PGHERD_AZURITE: &str = "pgherd-azurite";
 
 /// In the order in which they take turns; pgherd is first, since a ceiling takes the size of its backup.
-pub(crate) const PEERS: [Peer; 16] = [
+pub(crate) const PEERS: [Peer; 17] = [
     loaded(streaming(peer(PGHERD, "pgherd")), "the server (MAX_RATE)"),
     loaded(peer(PGHERD_LOCAL, "pgherd"), "itself, while it reads"),
+    streaming(peer(PGHERD_AZURITE, "pgherd")),
     streaming(peer("earlier", "pgherd-earlier")),
     peer("earlier-local", "pgherd-earlier"),
     streaming(peer("basebackup-gzip", "pg_basebackup")),
@@ -70,7 +74,8 @@ pub(crate) const PEERS: [Peer; 16] = [
 ];
 
 /// Whose times are divided by whose, where both were measured.
-pub(crate) const COMPARED: [(&str, &str); 7] = [
+pub(crate) const COMPARED: [(&str, &str); 8] = [
+    (PGHERD_AZURITE, PGHERD),
     (PGHERD, "pgbackrest"),
     (PGHERD, "basebackup-server-zstd"),
     (PGHERD, "earlier"),
@@ -114,6 +119,9 @@ impl Peer {
 
     /// Bytes that it has in the store.
     pub(crate) async fn stored_bytes(&self, place: &Place) -> Result<u64> {
+        if self.name == PGHERD_AZURITE {
+            return azurite::stored_bytes(place).await;
+        }
         let folder = format!("store/backups/{}/", self.name);
         let text = mc(place, &["du", "--json", &folder]).await?;
         let answer: serde_json::Value = serde_json::from_str(text.lines().last().unwrap_or_default())?;
@@ -122,6 +130,9 @@ impl Peer {
 
     /// Deletes what it has in the store.
     pub(crate) async fn forget(&self, place: &Place) -> Result<()> {
+        if self.name == PGHERD_AZURITE {
+            return azurite::forget(place).await;
+        }
         mc(place, &["rm", "--recursive", "--force", "--quiet", &format!("store/backups/{}/", self.name)])
             .await
             .map(drop)

@@ -115,6 +115,11 @@ impl Place {
         command
     }
 
+    /// Counts the CPU time of a process that runs outside the root file system for this side.
+    pub(crate) fn charge(&self, side: Side, process_id: u32) -> Result<()> {
+        Ok(fs::write(self.groups.join(side.name()).join("cgroup.procs"), process_id.to_string())?)
+    }
+
     /// Runs a program to its end and returns what it printed.
     pub(crate) async fn run(&self, side: Side, program: &[&str]) -> Result<String> {
         let output = self.command(side, program).stderr(Stdio::piped()).output().await?;

@@ -55,14 +55,14 @@ inside() {
 
 random() { head -c "$1" /dev/urandom | od -An -tx1 | tr -d ' \n'; }
 
-# A private CA, and one certificate for MinIO and PostgreSQL.
+# A private CA, and one certificate for the stores and PostgreSQL.
 certificates() {
   (
     cd "$WORK/tls"
     openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 30 -subj /CN=bench-ca -keyout ca.key -out ca.crt
     openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=store -keyout private.key -out tls.csr
     openssl x509 -req -in tls.csr -CA ca.crt -CAkey ca.key -CAcreateserial -days 30 -out public.crt \
-      -extfile <(printf 'subjectAltName=DNS:store,DNS:instance\nextendedKeyUsage=serverAuth\n')
+      -extfile <(printf 'subjectAltName=DNS:store,DNS:instance,IP:127.0.0.1,IP:10.0.1.1\nextendedKeyUsage=serverAuth\n')
   ) 2>"$WORK/log/openssl.log" || die "making the servers' certificate failed: $(cat "$WORK/log/openssl.log")"
 }
 
@@ -86,6 +86,12 @@ END
  "credentialsDir": "/work/keys", "caFile": "/work/tls/ca.crt"}, "cluster": "bench", "systemId": "", "backupId": ""}
 END
   done
+  printf %s "$secret" | base64 >"$WORK/keys/accountKey"
+  cat >"$WORK/keys/pgherd-azurite.json" <<END
+{"store": {"endpoint": "https://store:10000", "bucket": "backups", "prefix": "pgherd", "pathStyle": true,
+ "cloud": {"azure": {"account": "pgherdtest"}}, "credentialsDir": "/work/keys", "caFile": "/work/tls/ca.crt"},
+ "cluster": "bench", "systemId": "", "backupId": ""}
+END
   cat >"$WORK/keys/pgbackrest.conf" <<END
 [global]
 repo1-type=s3
@@ -118,7 +124,7 @@ END
 }
 
 prepare() {
-  mkdir -p "$WORK"/{bin,home,keys,lock,log,mc/certs/CAs,run,spool,store,tls}
+  mkdir -p "$WORK"/{azurite,bin,home,keys,lock,log,mc/certs/CAs,run,spool,store,tls}
   install -m 0755 "$1" "$WORK/bin/bench-backup"
   # As e2e/images/pgherd/build.sh packs it.
   strip --strip-debug -o "$WORK/bin/pgherd" "$2"

@@ -101,6 +101,11 @@ impl Azurite {
         listing.matches("<Content-Length>0</Content-Length>").count()
     }
 
+    #[must_use]
+    pub fn process_id(&self) -> u32 {
+        self.child.id()
+    }
+
     pub fn stop(&mut self) {
         // It may have been stopped before.
         let _ = self.child.kill();
