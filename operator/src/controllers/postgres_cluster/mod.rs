@@ -61,6 +61,7 @@ use pgherd_crds::{
 };
 use tracing::Instrument;
 
+pub use self::queue::decide_head_start;
 use self::{
     memory::Memories,
     queue::{RoundQueue, is_urgent},
