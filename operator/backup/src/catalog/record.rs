@@ -56,10 +56,12 @@ pub fn parse_record(bytes: &[u8], location: &ClusterLocation, id: &str) -> Resul
         return Err(format!("the backup is encrypted by {method}, which this version does not read"));
     }
     let record: BackupRecord = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-    let found = checksum_of(serde_json::from_slice(bytes).map_err(|error| error.to_string())?);
+    let json: serde_json::Value = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
     // Every record that names its index's checksum has one of its own.
     let is_due = record.checksum.is_some() || record.index_sha256.is_some();
-    if is_due && record.checksum.as_ref() != Some(&found) {
+    if !is_due {
+        refuse_unknown_fields(&json, &record)?;
+    } else if record.checksum != Some(checksum_of(json)) {
         return Err("it does not match its own checksum".to_owned());
     }
     if record.parent.is_some() != (record.format == INCREMENTAL_FORMAT) {
@@ -73,6 +75,16 @@ pub fn parse_record(bytes: &[u8], location: &ClusterLocation, id: &str) -> Resul
     }
     validate_values(&record)?;
     Ok(record)
+}
+
+/// Every version that adds a field also writes a checksum. An unknown field in a record without one may be the checksum, with a damaged name.
+fn refuse_unknown_fields(json: &serde_json::Value, record: &BackupRecord) -> Result<(), String> {
+    let known = serde_json::to_value(record).map_err(|error| error.to_string())?;
+    let mut fields = json.as_object().into_iter().flatten();
+    match fields.find(|(name, value)| !value.is_null() && known.get(name).is_none()) {
+        Some((name, _)) => Err(format!("it has no checksum, but the unknown field \"{name:.80}\"")),
+        None => Ok(()),
+    }
 }
 
 /// A checksum is no defence against somebody who means it: what is counted with later must be such as a backup can have.
@@ -186,6 +198,13 @@ mod tests {
             flipped[at] ^= 1 << bit;
             assert!(parse_record(&flipped, &location(), "a").is_err(), "bit {bit} of byte {at}");
         }
+    }
+
+    #[test]
+    fn damaged_names_do_not_turn_a_record_into_one_without_a_checksum() {
+        let damaged = render_good().replace("checksum", "che ksum").replace("indexSha256", "index ha256");
+        let problem = parse_record(damaged.as_bytes(), &location(), "a").unwrap_err();
+        assert!(problem.contains("no checksum, but the unknown field"), "{problem}");
     }
 
     proptest! {
