@@ -234,12 +234,15 @@ model: ## Checks the failover protocol in every order of steps within bounds; T=
 
 # How often each property is tried.
 N := 20000
+# These write large amounts of valid data and read it back. They try no damaged input, and N cases of them would take an hour.
+ROUND_TRIPS := copy_data_comes_through any_input_comes_back any_run_of_chunks whatever_the_pieces files_come_back chunks_put_together \
+  an_archive_comes_back the_parts_of_a_file
 .PHONY: fuzz
 fuzz: ## Feeds what comes from servers and stores, changed at random, to everything that reads it: N=cases of each property.
 	@$(STEP) "texts and histories" env PROPTEST_CASES=$(N) cargo test $(ALL) --test props_text
-	@$(STEP) "protocol" env PROPTEST_CASES=$(N) cargo test $(ALL) --test protocol
+	@$(STEP) "protocol" env PROPTEST_CASES=$(N) cargo test $(ALL) --test protocol -- $(call skip,$(ROUND_TRIPS))
 	@$(STEP) "archives, keys, names and pg_controldata" env PROPTEST_CASES=$(N) cargo test $(ALL) --lib -- \
-	  catalog:: wal:: format:: replication:: restore:: local:: postgres::control::
+	  catalog:: wal:: format:: replication:: restore:: local:: postgres::control:: $(call skip,$(ROUND_TRIPS))
 	@$(STEP) "captures of a real server and a real backup" env PROPTEST_CASES=$(N) cargo test $(ALL) \
 	  --test streams -- hostile mutations --nocapture
 
