@@ -68,7 +68,7 @@ fn render_levels(levels: &Levels) -> Vec<String> {
 fn render_set(set: &SetFigures) -> Vec<String> {
     let mut lines = vec![
         format!("\nData \"{}\": {:.0} MB in {} files. Link: {}.\n", set.set, megabytes(set.bytes), set.files, set.link),
-        "| | backup s | MB/s | CPU s of tool + PostgreSQL + MinIO | peak MB | CPU s of the instance | MB sent by it | \
+        "| | backup s | MB/s | CPU s of tool + PostgreSQL + store | peak MB | CPU s of the instance | MB sent by it | \
          stored MB | restore s | with sync | MB/s | CPU s | peak MB | checked |"
             .to_owned(),
         "|---|---|---|---|---|---|---|---|---|---|---|---|---|---|".to_owned(),
