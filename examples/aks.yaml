@@ -1,6 +1,6 @@
 # Azure Kubernetes Service: backups to Blob Storage through workload identity instead of keys.
 # Replace the account, the container and the two IDs. The identity needs a federated credential for the ServiceAccount `database`,
-# as docs/azure-and-google.md#workload-identity-on-azure describes. This file has not been run on Azure.
+# as docs/object-stores.md#workload-identity-on-azure describes. This file has not been run on Azure.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
