@@ -44,8 +44,9 @@ use crate::{
     telemetry::{logs, metrics::Metrics},
 };
 
-/// How long a reconcile that has begun may go on after the signal: less than the kubelet waits before it kills.
-const LAST_ROUNDS: Duration = Duration::from_secs(10);
+/// How long a reconcile that has begun may go on after the signal. After a forced deletion the kubelet kills within two seconds, and the
+/// Lease must be released by then. The next leader goes on from the register.
+const LAST_ROUNDS: Duration = Duration::from_millis(500);
 
 /// Why it does not run any more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,9 +108,15 @@ async fn run_async(settings: Settings) -> Result<End, Box<dyn Error>> {
     let identity = format!("{}/{}", settings.pod_name, uuid::Uuid::new_v4());
     tracing::info!(identity, namespaces = ?settings.namespaces, "waiting to lead");
     let mut elector = Elector::new(client, &settings.pod_namespace, &settings.leader_lease, identity, leadership);
-    tokio::select! {
-        () = elector.acquire() => {}
-        () = stopped(&mut stop) => return Ok(End::Stopped),
+    let leads = tokio::select! {
+        biased;
+        () = stopped(&mut stop) => false,
+        () = elector.acquire() => true,
+    };
+    if !leads {
+        // Its last request may have taken the Lease.
+        elector.release().await;
+        return Ok(End::Stopped);
     }
     metrics.leader.set(1);
     tracing::info!("leading");
