@@ -221,6 +221,10 @@ fn restore_changed(
         RestorePhase::Restoring => {
             Some((EventType::Normal, "Restoring", format!("restore {id}: {pod} restores backup {backup}")))
         }
+        // A completed restore has a message only if the spec no longer asked for it.
+        RestorePhase::Completed if now.message.is_some() => {
+            Some((EventType::Warning, "RestoreNotCancelled", format!("restore {id}: {said}")))
+        }
         RestorePhase::Completed => {
             let (timeline, lsn) = (now.timeline.unwrap_or_default(), now.lsn.as_deref().unwrap_or_default());
             let note = format!("restore {id}: {pod} serves what was restored, on timeline {timeline} from {lsn} on");

@@ -8,7 +8,7 @@ use pgherd_core::{
         force::parse_force,
         in_place::{InPlacePhase, InPlaceStep},
         register::{Register, RestoreMark},
-        restore::{RestoreInput, RestoreRequest, decide_restore, decide_rolling_back},
+        restore::{RestoreInput, RestoreRequest, decide_restore, decide_rolling_back, is_restoring},
         rollback::Rollback,
     },
     quantity::render_bytes,
@@ -76,6 +76,9 @@ fn find_ended<'a>(cluster: &'a ValidatedCluster, id: &str) -> Option<&'a Restore
 /// For the status; times and what was reached are added there.
 fn describe(input: &PlanInput<'_>, step: &InPlaceStep, answer: Option<&RestoreAnswer>) -> Option<RestoreStatus> {
     let wanted = input.cluster.restore.as_ref().map(|request| request.id.as_str());
+    if let Some(status) = describe_cancelled_too_late(input, wanted) {
+        return Some(status);
+    }
     let published = input.cluster.status.restore.as_ref().filter(|known| Some(known.id.as_str()) == wanted);
     let refusal =
         published.filter(|known| known.phase == RestorePhase::Refused).and_then(|known| known.message.as_ref());
@@ -126,6 +129,20 @@ fn describe(input: &PlanInput<'_>, step: &InPlaceStep, answer: Option<&RestoreAn
         pod: pod.map(|holder| holder.pod.clone()),
         ..RestoreStatus::default()
     })
+}
+
+/// A restore whose data serves although the spec no longer asks for it. It is shown before anything else until the status has called it
+/// complete, and its backup has been made.
+fn describe_cancelled_too_late(input: &PlanInput<'_>, wanted: Option<&str>) -> Option<RestoreStatus> {
+    let register = input.view.register;
+    let mark = register.restore.as_ref().filter(|mark| Some(mark.id.as_str()) != wanted && mark.order.is_some())?;
+    let is_reported = find_ended(input.cluster, &mark.id).is_some() && name_backup(input).is_none();
+    if is_restoring(register) || is_reported {
+        return None;
+    }
+    let message = "the restore was cancelled too late, so the cluster has the restored data. To undo it, restore again to a time just \
+                   before it began";
+    Some(RestoreStatus { message: Some(message.to_owned()), ..describe_ended(input, &mark.id)? })
 }
 
 fn name_phase(phase: StepPhase) -> RestorePhase {

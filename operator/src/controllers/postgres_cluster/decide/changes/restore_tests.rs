@@ -131,6 +131,28 @@ fn what_was_restored_is_written_down_and_backed_up() {
 }
 
 #[test]
+fn a_restore_that_is_cancelled_too_late_is_shown_as_completed_and_is_backed_up() {
+    let mut register = restoring();
+    register.holder.as_mut().unwrap().member = held_by_0(voters(&[], 1)).holder.unwrap().member;
+    let seen = observed(at(1), &register, "1", vec![pod(0, None, Some(empty_agent(0)))]);
+    for instead in ["", "restore: {id: two}"] {
+        let mut cluster = validated(&SPEC.replace("restore: {id: one}", instead));
+        let show = |cluster: &ValidatedCluster| decide(cluster, &seen, &mut Memory::default(), at(1)).changes.restore;
+        let shown = show(&cluster).unwrap();
+        assert_eq!((shown.id.as_str(), &shown.phase), ("one", &RestorePhase::Completed));
+        assert!(shown.message.as_ref().unwrap().contains("cancelled too late"), "{shown:?}");
+
+        cluster.status.restore = Some(shown.clone());
+        let input = PlanInput { cluster: &cluster, observed: &seen, view: &seen.view().unwrap(), now: at(1) };
+        assert_eq!(name_backup(&input).as_deref(), Some("shop-restored-2"));
+        assert_eq!(show(&cluster), Some(shown.clone()), "it stays until the status names its backup");
+
+        cluster.status.restore = Some(RestoreStatus { backup: Some("shop-restored-2".into()), ..shown });
+        assert_eq!(show(&cluster).map(|next| next.id), (!instead.is_empty()).then(|| "two".to_owned()));
+    }
+}
+
+#[test]
 fn an_id_that_the_status_calls_complete_is_not_carried_out_by_a_register_that_forgot_it() {
     let mut cluster = validated(SPEC);
     let done = RestoreStatus { id: "one".into(), phase: "Completed".into(), ..RestoreStatus::default() };
