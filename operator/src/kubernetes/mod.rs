@@ -10,6 +10,7 @@ pub mod events;
 pub mod kept;
 pub mod nodes;
 pub mod owner;
+pub mod primary;
 pub mod refusals;
 pub mod register;
 pub mod resources;

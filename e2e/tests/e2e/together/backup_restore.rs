@@ -41,6 +41,7 @@ async fn a_backup_is_restored_by_hand_by_its_object_and_from_the_bucket_alone() 
         restore_by_hand(namespace, &backup, &expected).await?;
         let more = manifests::recovery_from_object("by-hand");
         check_recovered(&Cluster::new(client, namespace, "from-object"), &more, &expected).await?;
+        check_newest_commit(&cluster).await?;
         take_backup(client, namespace, "later", "c").await?;
         // The bucket is all that is left.
         kubectl(namespace, &["delete", "pgc/c", "pgb/by-hand", "pgb/later", "--timeout=120s"]).await?;
@@ -49,6 +50,19 @@ async fn a_backup_is_restored_by_hand_by_its_object_and_from_the_bucket_alone() 
         check_recovered(&Cluster::new(client, namespace, "from-bucket"), &more, &expected).await
     })
     .await
+}
+
+/// A copy of a source that serves has a commit that was still in the source's open WAL segment. The target lies after the last commit.
+async fn check_newest_commit(source: &Cluster) -> Result<()> {
+    let (namespace, primary) = (&source.namespace, source.primary().await?);
+    psql(namespace, &primary, "app", "CREATE TABLE newest AS SELECT 3 AS id").await?;
+    let now = psql(namespace, &primary, "app", NOW).await?;
+    let more = format!("{}      target: {{time: \"{now}\"}}\n", manifests::recovery_from_bucket(&source.name));
+    apply(namespace, &manifests::cluster("to-now", 1, &more)).await?;
+    Cluster::new(&source.client, namespace, "to-now").wait_ready(1).await?;
+    let found = psql(namespace, "to-now-0", "app", "TABLE newest").await?;
+    claim(found == "3", || format!("the copy has {found:?} instead of the source's newest row"))?;
+    kubectl(namespace, &["delete", "pgc/to-now", "--wait=false"]).await.map(drop)
 }
 
 /// The newest backup is from after that time. A time before all backups is refused, and one that is never reached leads to no cluster: both

@@ -5,6 +5,7 @@ mod deleted;
 mod in_place;
 
 use jiff::{Timestamp, Zoned, tz::TimeZone};
+use pgherd_crds::v1alpha1::conditions::{ARCHIVING, PRIMARY_AVAILABLE};
 use serde_json::Value;
 
 use super::require_store;
@@ -28,6 +29,9 @@ pub(crate) async fn run(session: &Session, call: &Restore) -> Result<i32> {
         outcome => outcome?,
     };
     require_store(&cluster)?;
+    if call.to.trim().eq_ignore_ascii_case("now") {
+        require_newest_commits(&cluster)?;
+    }
     let introduction = introduce(&cluster, goal, &now)?;
     if !change.dry_run {
         introduction.iter().try_for_each(|line| session.say(line))?;
@@ -53,6 +57,16 @@ pub(crate) async fn run(session: &Session, call: &Restore) -> Result<i32> {
         "2" => in_place::run(session, change, &cluster, goal).await,
         _ => Err(terminal::declined()),
     }
+}
+
+/// The operator has a primary archive its newest WAL before a restore. Without that, the archive may end long before now.
+fn require_newest_commits(cluster: &Value) -> Result<()> {
+    let why = match (cluster.condition(PRIMARY_AVAILABLE, "True"), cluster.condition(ARCHIVING, "False")) {
+        (Some(_), None) => return Ok(()),
+        (None, _) => "has no primary that could archive its newest commits",
+        (_, Some(_)) => "can't archive its newest commits",
+    };
+    Err(Error::Refused(format!("{} {why}. To restore all that the archive has, use --to latest.", cluster.name())))
 }
 
 /// Says what can be restored, and how the time was understood. The operator judges the window's end, which moves.
@@ -110,7 +124,7 @@ fn describe_result(cluster: &Value, request: &str, result: &str, now: &Zoned) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::screens::tests::{cluster, now};
+    use crate::screens::tests::{cluster, now, set};
 
     #[test]
     fn the_target_is_shown_in_both_zones_and_refused_before_the_first_backup() {
@@ -133,6 +147,15 @@ mod tests {
             describe_result(&cluster, "spec.restore", "status.restore", &now()),
             "old has all that was archived on timeline 1; its last commit is from 2026-12-18 02:50:52.5 CET. Note: d is invalid"
         );
+    }
+
+    #[test]
+    fn now_is_refused_unless_the_source_can_archive_its_newest_commits() {
+        require_newest_commits(&cluster()).unwrap();
+        for condition in ["PrimaryAvailable=False Hibernated", "Archiving=False ArchiveFailing"] {
+            let refusal = require_newest_commits(&set(cluster(), condition, 1, "")).unwrap_err().to_string();
+            assert!(refusal.ends_with("use --to latest."), "{refusal}");
+        }
     }
 
     #[test]

@@ -4,6 +4,7 @@
 
 mod changes;
 pub mod claim;
+mod copy_source;
 pub mod force;
 mod in_place;
 mod pin;
@@ -173,7 +174,12 @@ impl Round<'_> {
         match &plan.action {
             Action::Nothing => Ok(()),
             Action::CreateRegister => self.create_register().await,
-            Action::Change { register, kind } => self.change(register, *kind).await,
+            Action::Change { register, kind } => {
+                if *kind == ChangeKind::Bootstrap {
+                    self.archive_source().await;
+                }
+                self.change(register, *kind).await
+            }
             Action::Failover(step) => {
                 let lease = self.observed.register.as_ref().map(|stored| stored.view.clone());
                 self.fail_over(step.clone(), lease, memory).await

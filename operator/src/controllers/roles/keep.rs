@@ -3,11 +3,7 @@
 
 use kube::{Resource, ResourceExt};
 use pgherd_core::postgres::roles::{Lack, RoleProblem, RolesReport, RolesRequest};
-use pgherd_crds::{
-    PostgresCluster,
-    names::{ROLE_PRIMARY, keys},
-    v1alpha1::conditions::PRIMARY_AVAILABLE,
-};
+use pgherd_crds::{PostgresCluster, v1alpha1::conditions::PRIMARY_AVAILABLE};
 use sha2::{Digest, Sha256};
 
 use super::passwords::{Password, PasswordError, Secrets};
@@ -163,14 +159,7 @@ pub fn find_served_term(cluster: &PostgresCluster) -> Option<u64> {
 
 /// The pod that clients are led to: its UID, and where its agent is.
 pub fn find_primary(context: &Context, cluster: &PostgresCluster) -> Option<(String, AgentAddress)> {
-    let (name, namespace) = (cluster.name_any(), cluster.namespace()?);
-    let pods = context.stores.pods.of_cluster(&namespace, &name);
-    // The watch of pods may be behind the status, or ahead of it.
-    let holder = cluster.status.as_ref()?.primary.as_ref()?;
-    let pod = pods.iter().find(|pod| pod.name_any() == *holder)?;
-    pod.labels().get(keys::ROLE).filter(|role| *role == ROLE_PRIMARY)?;
-    let ip = pod.status.as_ref()?.pod_ip.as_ref()?.parse().ok()?;
-    Some((pod.uid()?, AgentAddress::new(&name, &namespace, &pod.name_any(), ip)))
+    crate::kubernetes::primary::find_primary(&context.stores, cluster)
 }
 
 #[cfg(test)]
