@@ -30,6 +30,7 @@ pub mod metrics;
 pub mod migration;
 pub mod pooler;
 pub mod postgres;
+pub mod postmaster_watch;
 pub mod retries;
 pub mod run;
 pub mod sampling;

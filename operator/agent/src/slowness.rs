@@ -60,9 +60,13 @@ impl Watch {
             self.disk_was_slow_at = now;
         }
         let silent_since = |expected_from: Boottime| vitals.answer.at().max(expected_from).max(self.disk_was_slow_at);
+        let expected_from = observe_expected_from(agent);
+        let connection = expected_from.zip(vitals.connection_waits_since());
         let silences = Silences {
             disk_ms,
-            postgres_ms: observe_expected_from(agent).map_or(0, |from| now.millis_since(silent_since(from))),
+            postgres_ms: expected_from.map_or(0, |from| now.millis_since(silent_since(from))),
+            connection_ms: connection
+                .map_or(0, |(from, since)| now.millis_since(since.max(from).max(self.disk_was_slow_at))),
             wal_ms: now.millis_since(vitals.wal.at()),
             is_starting: !agent.server.has_answered(),
         };
@@ -128,7 +132,7 @@ async fn give_up_if_confirmed(agent: &Agent) {
 pub async fn stop_if_hung(agent: &Agent) -> bool {
     let is_due = is_hung(agent.board.status().slowness, agent.config().timings.stall_ms) && agent.server.has_answered();
     if is_due {
-        stop_now(agent, "PostgreSQL has neither answered nor written WAL for minutes, so it is restarted").await;
+        stop_now(agent, "PostgreSQL has hung for minutes, so it is restarted").await;
         agent.wake.notify_one();
     }
     is_due

@@ -29,4 +29,17 @@ pub struct Vitals {
     pub answer: LastTime,
     /// PostgreSQL was seen to have written WAL.
     pub wal: LastTime,
+    /// A new connection to the postmaster was begun.
+    pub connection_begun: LastTime,
+    /// That connection got an answer or an error.
+    pub connection_ended: LastTime,
+}
+
+impl Vitals {
+    /// Since when a new connection has been waiting for the postmaster.
+    #[must_use]
+    pub fn connection_waits_since(&self) -> Option<Boottime> {
+        let begun = self.connection_begun.at();
+        (begun > self.connection_ended.at()).then_some(begun)
+    }
 }

@@ -19,14 +19,23 @@ fn a_primary_that_still_writes_wal_is_slow_but_not_stalled() {
     assert_eq!(find_stall(busy), None);
     assert!(!is_hung(busy, 10_000));
     assert_eq!(
-        find_slowness(&Silences { disk_ms: 2_999, postgres_ms: 2_999, wal_ms: 60_000, is_starting: false }),
+        find_slowness(&Silences { disk_ms: 2_999, postgres_ms: 2_999, wal_ms: 60_000, ..Silences::default() }),
         None
     );
 }
 
 #[test]
+fn a_postmaster_that_accepts_no_connection_is_stalled_unless_the_whole_server_is_busy() {
+    let hung = Silences { connection_ms: 4_000, wal_ms: 0, ..Silences::default() };
+    let stall = PrimaryStall { part: SlowPart::Postgres, ms: 4_000, is_confirmed: false };
+    assert_eq!(find_stall(find_slowness(&hung)), Some(stall), "although open sessions write WAL");
+    assert_eq!(find_stall(find_slowness(&Silences { postgres_ms: 4_000, ..hung })), None);
+    assert_eq!(find_slowness(&Silences { connection_ms: 2_999, ..hung }), None);
+}
+
+#[test]
 fn only_a_server_that_has_answered_before_and_has_a_healthy_disk_is_restarted() {
-    let silent = Silences { disk_ms: 0, postgres_ms: 300_000, wal_ms: 300_000, is_starting: false };
+    let silent = Silences { disk_ms: 0, postgres_ms: 300_000, wal_ms: 300_000, ..Silences::default() };
     assert!(is_hung(find_slowness(&silent), 10_000));
     assert!(!is_hung(find_slowness(&silent), 600_000), "the user tolerates longer stalls");
     for spared in [
@@ -98,7 +107,8 @@ fn a_replica_that_is_slow_or_has_only_just_recovered_is_no_successor() {
 
 #[test]
 fn a_replica_beyond_max_lag_is_no_successor() {
-    let rules = |max_lag| ElectionRules { last: Position::end(Lsn(0x200)), max_lag: Some(max_lag) };
+    let rules =
+        |max_lag| ElectionRules { last: Position::end(Lsn(0x200)), max_lag: Some(max_lag), ..ElectionRules::default() };
     assert_eq!(Case { rules: rules(0x100), ..Case::new(1, 0) }.decide(), Some(StallVerdict::GiveUp));
     assert_eq!(Case { rules: rules(0xFF), ..Case::new(1, 0) }.decide(), Some(StallVerdict::NoSuccessor));
 }

@@ -9,7 +9,7 @@ use pgherd_agent::{
         keep::{keep_renewing, renew},
         store::MemoryRegister,
     },
-    postgres::stray,
+    postgres::{sql::Session, stray},
     run::assemble,
     status_board::Board,
 };
@@ -77,6 +77,50 @@ async fn a_hung_primary_keeps_its_lease_and_is_killed_only_when_the_operator_con
         .await;
     first.terminate().await;
     second.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_postmaster_that_accepts_no_connection_is_a_stall_and_too_many_clients_are_none() {
+    if ran_as_postgres("slowness::a_postmaster_that_accepts_no_connection_is_a_stall_and_too_many_clients_are_none") {
+        return;
+    }
+    let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
+    cluster.register.edit(|register| register.quorum.acks = 0);
+    let primary = bring_up(&cluster, 1).await.remove(0);
+    let (layout, vitals) = (&primary.agent.layout, &primary.agent.server.vitals);
+    let stall = || cluster.register.view().register.stall;
+    let writer = session(&primary, "app").await;
+    writer.execute("CREATE TABLE public.t (n int)").await.unwrap();
+
+    let mut crowd = Vec::new();
+    let refusal = loop {
+        match Session::connect_own(layout, "app", PATIENCE).await {
+            Ok(client) => crowd.push(client),
+            Err(error) => break error.to_string(),
+        }
+    };
+    assert!(refusal.contains("too many clients"), "{refusal}");
+    let full_at = Boottime::now();
+    let has_answered = || vitals.connection_begun.at() > full_at && vitals.connection_waits_since().is_none();
+    wait_until("the full server answered a new connection", has_answered).await;
+    assert_eq!(stall(), None);
+    drop(crowd);
+
+    let postmaster = stray::postmaster(&layout.pgdata).unwrap();
+    kill(postmaster, Signal::SIGSTOP).unwrap();
+    let writing = async {
+        loop {
+            writer.execute("INSERT INTO public.t VALUES (1)").await.unwrap();
+        }
+    };
+    tokio::select! {
+        () = wait_until("a stall was reported", || stall().is_some()) => {}
+        () = writing => {}
+    }
+    assert_eq!(stall().map(|stall| stall.part), Some(SlowPart::Postgres));
+    kill(postmaster, Signal::SIGCONT).unwrap();
+    wait_until("the stall was taken back", || stall().is_none()).await;
+    primary.terminate().await;
 }
 
 async fn refuses_clients(instance: &Instance) -> bool {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub enum SlowPart {
     /// A volume has not completed the agent's test write.
     Disk,
-    /// PostgreSQL has not answered the agent's query.
+    /// PostgreSQL has not answered the agent's query, or its new connection.
     Postgres,
     /// A primary that was started again has not finished its crash recovery in the time that it is given.
     Recovery,
@@ -19,7 +19,7 @@ impl fmt::Display for SlowPart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Disk => "its disk does not complete writes",
-            Self::Postgres => "its PostgreSQL does not answer queries",
+            Self::Postgres => "its PostgreSQL does not answer queries or new connections",
             Self::Recovery => "its crash recovery takes long",
         })
     }
@@ -33,7 +33,8 @@ pub struct Slowness {
     pub part: SlowPart,
     /// For how many milliseconds that part has not responded.
     pub silent_ms: u64,
-    /// For how many of those milliseconds no WAL was written either. While WAL is written, clients still commit.
+    /// For how many of those milliseconds no WAL was written either. While WAL is written, clients still commit. If only new
+    /// connections get no answer, all of those milliseconds count.
     pub stalled_ms: u64,
 }
 

@@ -28,6 +28,8 @@ pub struct Silences {
     pub disk_ms: u64,
     /// Since PostgreSQL answered; 0 while no answer is expected.
     pub postgres_ms: u64,
+    /// Since a new connection was opened that the postmaster has not answered; 0 while there is none.
+    pub connection_ms: u64,
     /// Since WAL was written.
     pub wal_ms: u64,
     /// PostgreSQL has been started and has not answered yet.
@@ -39,8 +41,12 @@ pub struct Silences {
 pub fn find_slowness(silences: &Silences) -> Option<Slowness> {
     let server = if silences.is_starting { SlowPart::Recovery } else { SlowPart::Postgres };
     let parts = [(SlowPart::Disk, silences.disk_ms), (server, silences.postgres_ms)];
-    let (part, silent_ms) = parts.into_iter().find(|(_, silent_ms)| *silent_ms >= SLOW_MS)?;
-    Some(Slowness { part, silent_ms, stalled_ms: silent_ms.min(silences.wal_ms) })
+    if let Some((part, silent_ms)) = parts.into_iter().find(|(_, silent_ms)| *silent_ms >= SLOW_MS) {
+        return Some(Slowness { part, silent_ms, stalled_ms: silent_ms.min(silences.wal_ms) });
+    }
+    // An open session gets its answers, so the server is not merely busy. Such sessions may write WAL, but no other client can connect.
+    let silent_ms = silences.connection_ms;
+    (silent_ms >= SLOW_MS).then_some(Slowness { part: SlowPart::Postgres, silent_ms, stalled_ms: silent_ms })
 }
 
 /// What a holder with this slowness writes into the register. A primary that still writes WAL is not stalled.
@@ -123,7 +129,8 @@ pub fn register_stall_answered(register: &Register, is_confirmed: bool, lease_ag
 
 fn is_healthy_replica(register: &Register, status: &InstanceStatus) -> bool {
     let is_standby = matches!(status.phase, Phase::Replica | Phase::Sealed) && status.postgres_up;
-    is_standby && status.slowness.is_none() && status.system_id == register.system_id
+    let is_current = status.system_id == register.system_id;
+    is_standby && status.slowness.is_none() && is_current
 }
 
 fn is_within_lag(status: &InstanceStatus, rules: ElectionRules) -> bool {

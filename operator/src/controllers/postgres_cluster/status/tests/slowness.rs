@@ -32,7 +32,10 @@ fn a_primary_that_commits_is_available_although_it_does_not_answer_its_agent() {
     slow_down(&mut round, 0, SlowPart::Postgres, 0);
     let status = round.next();
     assert_eq!(value(&status, "PrimaryAvailable"), ("True", "Serving"));
-    assert_eq!(condition(&status, "Responsive").message, "shop-0 is slow: its PostgreSQL does not answer queries");
+    assert_eq!(
+        condition(&status, "Responsive").message,
+        "shop-0 is slow: its PostgreSQL does not answer queries or new connections"
+    );
     assert_eq!(status.attention.as_deref().and_then(|words| words.split(',').next()), Some("SlowPostgres"));
 }
 
