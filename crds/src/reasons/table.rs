@@ -52,6 +52,12 @@ reasons! {
     FailoverBlocked | QuorumMissing => NeedsYou, "too few instances answer for a safe failover",
         "bring back the missing instances. If they are lost for good, force a failover: `kubectl pgherd move CLUSTER POD --force`",
         "troubleshoot.md#no-primary";
+    FormerPrimaryAwaited => Passing, "the failover waits for the former primary, which has the newest commits",
+        "wait, or find out why its pod is down: `kubectl describe pod POD`. To give those commits up, force a failover: `kubectl pgherd move CLUSTER POD --force`",
+        "failures.md#what-you-can-lose";
+    RestoreWouldBeUndone => NeedsYou, "only instances with the data from before a restore in place answer",
+        "bring back the restored primary, starting with why its pod is down: `kubectl describe pod POD`. A forced failover undoes the restore",
+        "troubleshoot.md#no-primary";
     NobodyAnswers => NeedsYou, "no instance is able to take over as primary",
         "bring an instance back, starting with why its pod is down: `kubectl describe pod POD`";
     ChosenInVain => NeedsYou, "the elected instance has not become the primary",

@@ -36,6 +36,7 @@ impl Board {
             postgres_up: false,
             slowness: None,
             refuses_clients: false,
+            is_ending: false,
             is_primary: false,
             term: Term(0),
             sealed_term: Term(0),

@@ -287,7 +287,11 @@ fn chosen_in_vain(quorum: VoterSet) -> (Register, SealReport, SealReport) {
 
 #[test]
 fn without_a_promise_who_was_chosen_in_vain_is_chosen_again_only_where_nobody_else_answers() {
-    let rules = ElectionRules { last: Position { flushed: Lsn(1001), limit: Lsn(101_000) }, max_lag: Some(50) };
+    let rules = ElectionRules {
+        last: Position { flushed: Lsn(1001), limit: Lsn(101_000) },
+        max_lag: Some(50),
+        ..ElectionRules::default()
+    };
     let choose = |register: &Register, reports: &[SealReport]| match elect(register, reports, rules) {
         Election::Winner { winner, possible_loss_bytes, .. } => (winner.pod, possible_loss_bytes),
         Election::Blocked { why, .. } => panic!("{why}"),
@@ -331,7 +335,11 @@ fn replayed_counts_where_a_restarted_replica_forgot_what_it_received() {
 #[test]
 fn without_a_promise_the_furthest_member_wins_within_the_lag_bound() {
     let off = register(set(&[], 0));
-    let rules = ElectionRules { last: Position { flushed: Lsn(2000), limit: Lsn(101_600) }, max_lag: Some(500) };
+    let rules = ElectionRules {
+        last: Position { flushed: Lsn(2000), limit: Lsn(101_600) },
+        max_lag: Some(500),
+        ..ElectionRules::default()
+    };
     match elect(&off, &[report(1, 1600), report(2, 1400)], rules) {
         Election::Winner { winner, possible_loss_bytes, .. } => {
             assert_eq!((winner.pod.as_str(), possible_loss_bytes), ("shop-1", 100_000))
@@ -361,7 +369,7 @@ fn after_a_clean_stop_one_voter_that_has_the_last_record_is_enough() {
         blocked(&stopped, &[unproven]);
     }
     // The position beside the register proves nothing: commits may have followed the last renewal.
-    let rules = ElectionRules { last: Position::end(Lsn(1000)), max_lag: None };
+    let rules = ElectionRules { last: Position::end(Lsn(1000)), max_lag: None, ..ElectionRules::default() };
     assert!(matches!(elect(&crashed, &[report(2, 1120)], rules), Election::Blocked { .. }));
     assert_eq!(register_claimed(&stopped, "shop-2", "uid-2", &member(2)).shutdown_lsn, None);
 }

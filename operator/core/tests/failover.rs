@@ -8,7 +8,7 @@ use pgherd_core::{
         InstanceStatus, Phase, Promise, Receiver, SealReport, SlowPart, Slowness, Standby, Timings, UpstreamSilence,
     },
     cluster::{
-        election::ElectionRules,
+        election::{ElectionRules, Obstacle},
         failover::{FailoverInput, Step, decide_step},
         observation::Observation,
         promotions::register_promoted,
@@ -131,6 +131,7 @@ impl Scene {
             timings: &Timings::default(),
             delay_ms: self.delay_ms,
             rules: ElectionRules::default(),
+            waited_ms: 0,
         })
     }
 }
@@ -391,7 +392,7 @@ fn nobody_is_sealed_while_those_who_answer_are_too_few_to_elect_anybody() {
     for released in [false, true] {
         scene.register.released = released;
         scene.lease_ms = if released { 1_000 } else { 60_000 };
-        let Step::Stranded { missing, unproven: true, why, .. } = scene.step(None) else {
+        let Step::Stranded { missing, obstacle: Obstacle::QuorumMissing, why, .. } = scene.step(None) else {
             panic!("{:?}", scene.step(None))
         };
         assert_eq!(missing.iter().map(|voter| voter.pod.as_str()).collect::<Vec<_>>(), ["c-2"]);

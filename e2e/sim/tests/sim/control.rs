@@ -180,7 +180,8 @@ fn schedule(world: &World, pod: &Value, ordinal: u32) -> Option<Value> {
     if !pod["spec"]["nodeName"].is_null() {
         return None;
     }
-    if is_cordoned(world, ordinal) || world.lacks_nodes.load(Ordering::SeqCst) || !bind_claims(world, pod) {
+    let lacks_node = world.lacks_nodes.load(Ordering::SeqCst) || world.away.lock().unwrap().contains(&ordinal);
+    if is_cordoned(world, ordinal) || lacks_node || !bind_claims(world, pod) {
         let condition =
             json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no node fits"});
         return Some(json!({"phase": "Pending", "conditions": [condition]}));

@@ -15,7 +15,7 @@ use crate::{
     control::{cordon, delete_pod, evict, force_delete_pod, wipe},
     operators::Operator,
     random::Random,
-    restores::restore_spec,
+    restores::{completing_restore_spec, restore_spec},
     run::Mode,
     scope::{API, CLIENTS, NODES, Node, OPERATORS, hold_clock_back, node_of},
     slowness::set_slowness,
@@ -36,6 +36,8 @@ pub(crate) enum Fault {
     KillPostmaster(Whom),
     KillContainer(Whom),
     DeletePod(Whom),
+    /// The pod is deleted, and its successor finds no node until the fault is over.
+    Away(Whom),
     ForceDelete(Whom),
     Freeze(Whom),
     /// The node's CLOCK_BOOTTIME stands still as well: a virtual machine that was paused from outside.
@@ -106,6 +108,8 @@ pub(crate) enum Fault {
     FailingRestore {
         is_withdrawn: bool,
     },
+    /// A user restores the cluster in place to the moment at which the faults began.
+    Restore,
     /// No fault: a user changes the spec.
     Change(Change),
     /// The same, taken back when its time is over.
@@ -211,6 +215,7 @@ impl Targets {
             Fault::KillPostmaster(whom)
             | Fault::KillContainer(whom)
             | Fault::DeletePod(whom)
+            | Fault::Away(whom)
             | Fault::ForceDelete(whom)
             | Fault::Freeze(whom)
             | Fault::FreezeWithClock(whom)
@@ -339,6 +344,11 @@ impl Targets {
             }
             Fault::DamagedRegister => edit_seal_term(world, 1),
             Fault::FailingRestore { .. } => set_spec(world, json!({"spec": {"restore": restore_spec()}})),
+            Fault::Restore => set_spec(world, json!({"spec": {"restore": completing_restore_spec()}})),
+            Fault::Away(_) => {
+                world.away.lock().unwrap().push(ordinal);
+                delete_pod(world, &format!("shop-{ordinal}"));
+            }
             Fault::DeleteClaim(_) => delete_claim(world, ordinal),
             Fault::DeleteAllClaims => (0..self.instances).for_each(|ordinal| delete_claim(world, ordinal)),
             _ => panic!("no user does {fault:?}"),
@@ -401,6 +411,7 @@ impl Targets {
             Fault::Quota => world.quota_refuses.store(false, Ordering::SeqCst),
             Fault::ChangeAndUndo(change) => set_spec(world, json!({"spec": change.undo(self.instances)})),
             Fault::Drain(_) => cordon(world, ordinal, false),
+            Fault::Away(_) => world.away.lock().unwrap().retain(|away| *away != ordinal),
             Fault::FailingRestore { is_withdrawn: true } => set_spec(world, json!({"spec": {"restore": null}})),
             Fault::ReplayStands => _ = world.server_of(&format!("shop-{ordinal}")).map(|it| it.block_replay(false)),
             Fault::StoreRefuses => world.archive.refuses.store(false, Ordering::SeqCst),

@@ -45,6 +45,7 @@ use crate::{
     mutants::{Mutant, Unsealed, forget_promises},
     peers::Peers,
     postgres::Postgres,
+    restores::complete_restores,
     scope::{Scope, node_of},
     server::Server,
     slowness::{fence_when_slow, keep_proving_the_disk, note_end},
@@ -64,7 +65,7 @@ pub(crate) struct Instance {
     pub(crate) ip: IpAddr,
     pub(crate) scope: Arc<Scope>,
     pub(crate) agent: Arc<Agent>,
-    volume: Arc<Volume>,
+    pub(crate) volume: Arc<Volume>,
     server: Arc<Server>,
     ended: watch::Sender<Option<u8>>,
 }
@@ -150,6 +151,7 @@ impl Instance {
         scope.spawn(async move { keep_counting(&counting).await });
         if agent.config().store.is_some() {
             scope.spawn(keep_archiving(Arc::clone(&instance)));
+            scope.spawn(complete_restores(Arc::clone(&instance)));
         }
         if !world.mutant.keeps_promises() {
             scope.spawn(forget_promises(agent));

@@ -10,6 +10,7 @@ mod checks;
 mod claims;
 mod control;
 mod data;
+mod departures;
 mod faults;
 mod instance;
 mod mutants;

@@ -21,7 +21,7 @@ use pgherd_agent::{
 use pgherd_core::{
     agent_api::SealReport,
     cluster::{
-        register::{LeaseView, Position, Register, Term},
+        register::{LSN_ANNOTATION, LeaseView, Position, Register, Term},
         rollout::{
             Instance,
             InstanceState::{Broken, Busy},
@@ -34,7 +34,7 @@ use tokio::time::sleep;
 
 use crate::{
     control::{key, second},
-    restores::drop_rollback,
+    restores::{drop_completed_restore, drop_rollback, edit_register},
     stateful_set::{CLAIMS, claims_of},
     world::World,
 };
@@ -71,6 +71,10 @@ pub(crate) enum Mutant {
     NoRollback,
     /// The operator does not learn how far a replica's replay is behind.
     IgnoresReplay,
+    /// The Lease says neither that the primary has stopped nor how far it has come, so that every end looks like a lost node.
+    HidesOrderlyEnd,
+    /// The register forgets a restore in place once it is complete, and nothing waits for the restored primary.
+    ForgetsRestore,
 }
 
 impl Mutant {
@@ -95,6 +99,12 @@ impl Mutant {
         if self == Self::NoRollback {
             drop_rollback(&mut sent);
         }
+        if self == Self::ForgetsRestore {
+            drop_completed_restore(&mut sent);
+        }
+        if matches!(self, Self::HidesOrderlyEnd | Self::ForgetsRestore) {
+            hide_orderly_end(&mut sent);
+        }
         let conditions = sent.pointer_mut("/status/conditions").and_then(Value::as_array_mut).into_iter().flatten();
         for said in conditions.filter(|said| self == Self::HidesWaitingCommits && said["reason"] == "CommitsWait") {
             if said["type"] == "PrimaryAvailable" {
@@ -102,6 +112,13 @@ impl Mutant {
             }
         }
         sent
+    }
+}
+
+fn hide_orderly_end(sent: &mut Value) {
+    edit_register(sent, |register| (register["released"], register["shutdownLsn"]) = (json!(false), Value::Null));
+    if let Some(position) = sent.pointer_mut("/metadata/annotations").and_then(|all| all.get_mut(LSN_ANNOTATION)) {
+        *position = json!("0/0");
     }
 }
 

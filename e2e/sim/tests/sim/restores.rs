@@ -1,14 +1,27 @@
 //! Restores in place that pass their check and then fail. The check's answer is made up here. Everything after it is the operator's and
 //! the agent's own code, which fails when it opens the store. The data from before must serve again, whatever else breaks at any step.
+//!
+//! One restore completes: for that one, the download and the recovery are restated here.
 
-use pgherd_core::cluster::{register::REGISTER_ANNOTATION, rollback::FAILING_MS};
+use std::{sync::Arc, time::Duration};
+
+use pgherd_agent::{local_state::LocalState, steps::data_dir};
+use pgherd_core::cluster::{
+    register::{REGISTER_ANNOTATION, Register},
+    rollback::{FAILING_MS, register_committed},
+};
 use serde_json::{Value, json};
+use tokio::time::sleep;
 
 use crate::{
     changes_tests::{assert_found, find_line, has, play},
+    data::DataDir,
     faults::{Fault, Whom},
+    instance::Instance,
     mutants::Mutant,
     run::Report,
+    trace::note,
+    world::{SYSTEM_ID, World},
 };
 
 const BACKUP: &str = "20260523T020304Z-00000001-0-3000028";
@@ -19,6 +32,59 @@ pub(crate) fn restore_spec() -> Value {
     json!({"id": "first", "backupId": BACKUP})
 }
 
+/// The id of the restore that completes.
+const COMPLETING: &str = "completing";
+
+/// `spec.restore` for that one.
+pub(crate) fn completing_restore_spec() -> Value {
+    json!({"id": COMPLETING, "backupId": BACKUP})
+}
+
+/// Keeps the primary's data as it is now.
+pub(crate) fn take_backup(world: &World) {
+    let primary = world.routed().first().and_then(|pod| world.server_of(pod));
+    *world.backup.lock().unwrap() = primary.map(|primary| primary.with(|data| DataDir::copied(data)));
+}
+
+/// Fills the data directory once the agent's own attempt has set the former data aside and has failed at the store.
+pub(crate) async fn complete_restores(instance: Arc<Instance>) {
+    let (agent, world) = (&instance.agent, &instance.world);
+    let is_due = |register: &Register| {
+        let is_asked = register.restore.as_ref().is_some_and(|mark| mark.id == COMPLETING);
+        let is_ours = register.restore_of_term().is_some() && agent.lease.still_holds(register, register.term);
+        is_asked && is_ours && agent.layout.building_marker().exists()
+    };
+    loop {
+        sleep(Duration::from_secs(1)).await;
+        if !agent.lease.known().is_some_and(|register| is_due(&register)) {
+            continue;
+        }
+        let _acting = agent.acting.lock().await;
+        let Ok(seen) = agent.lease.refresh().await else { continue };
+        let Some(committed) = register_committed(&seen.lease.register).filter(is_due) else { continue };
+        let term = committed.term;
+        if agent.lease.store.replace(seen.lease.version, committed, None).await.is_err() {
+            continue;
+        }
+        let mut data = world.backup.lock().unwrap().clone().unwrap();
+        discard_all_but(world, &data);
+        data.switch_timeline(world.next_number());
+        instance.volume.put(data);
+        let local =
+            LocalState { term, was_primary: true, promoted_term: term, ..LocalState::new((agent.name_member)()) };
+        data_dir::complete(agent, &local, SYSTEM_ID).unwrap();
+        note("the restore is complete");
+        agent.wake.notify_one();
+    }
+}
+
+fn discard_all_but(world: &World, restored: &DataDir) {
+    let (kept, mut ledger) = (restored.ids(), world.ledger.lock().unwrap());
+    ledger.discarded = ledger.acknowledged.keys().filter(|id| !kept.contains(id)).copied().collect();
+    ledger.acknowledged.retain(|id, _| kept.contains(id));
+    ledger.seen.retain(|id| kept.contains(id));
+}
+
 /// What every agent answers when it is asked whether a restore can be done.
 pub(crate) fn possible() -> Value {
     json!({"possible": {"backup_id": BACKUP, "timeline": 1}})
@@ -26,13 +92,30 @@ pub(crate) fn possible() -> Value {
 
 /// Takes the way back out of a Lease that is being written.
 pub(crate) fn drop_rollback(sent: &mut Value) {
+    edit_register(sent, |register| {
+        if let Some(mark) = register.get_mut("restore").and_then(Value::as_object_mut) {
+            mark.remove("rollback");
+        }
+    });
+}
+
+/// Takes a restore out of a Lease that is being written, once the restored data has served.
+pub(crate) fn drop_completed_restore(sent: &mut Value) {
+    edit_register(sent, |register| {
+        let has_served = register["holder"]["member"].is_string() && register["restore"]["order"]["term"].is_u64();
+        if has_served {
+            register["restore"] = json!({"id": COMPLETING});
+        }
+    });
+}
+
+/// Changes the register in a request's body, if it has one.
+pub(crate) fn edit_register(sent: &mut Value, edit: impl FnOnce(&mut Value)) {
     let Some(text) = sent.pointer_mut("/metadata/annotations").and_then(|all| all.get_mut(REGISTER_ANNOTATION)) else {
         return;
     };
     let mut register: Value = serde_json::from_str(text.as_str().unwrap()).unwrap();
-    if let Some(mark) = register.get_mut("restore").and_then(Value::as_object_mut) {
-        mark.remove("rollback");
-    }
+    edit(&mut register);
     *text = json!(register.to_string());
 }
 

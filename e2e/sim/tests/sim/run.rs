@@ -17,11 +17,13 @@ use crate::{
     checks,
     claims::follow_advice,
     control::create_nodes,
+    departures::{check_promise, draw_departures, draw_missed_restore},
     faults::{Fault, Planned, Targets, draw},
     instance::forget_members,
     mutants::{Mutant, replace_unguarded},
     operators::Operator,
     random::Random,
+    restores::take_backup,
     scope::{elapsed, start_clocks, stop_clocks},
     slowness::{check_ends, draw_slowness},
     stateful_set::run_stateful_sets,
@@ -59,6 +61,10 @@ impl Scenario {
     /// Drawn from the seed: what [`Self::draw`] gives, sometimes with slowness on top of it, and sometimes slowness alone.
     pub(crate) fn of(seed: u64) -> Self {
         let (mut scenario, random) = (Self::draw(seed), Random::new(seed ^ 0x510E));
+        if seed % 8 == 6 {
+            // A slow instance would excuse the loss that these draws look for.
+            return scenario;
+        }
         let is_alone = random.percent(8);
         if is_alone {
             scenario.faults.clear();
@@ -68,7 +74,8 @@ impl Scenario {
     }
 
     /// Two faults, or up to three changes with a fault and perhaps a shortage. Every eighth seed puts a volume at risk,
-    /// and another eighth stop the replay of a replica or begin a restore that fails.
+    /// and another eighth stop the replay of a replica or begin a restore that fails. In a third eighth, pods leave and come back while
+    /// commits wait for no replica.
     fn draw(seed: u64) -> Self {
         let random = Random::new(seed ^ 0xFA17);
         let mode = match random.between(0, 100) {
@@ -83,6 +90,11 @@ impl Scenario {
             let lasts = Duration::from_secs(random.between(30, 180));
             let faults = vec![Planned { fault, at: Duration::ZERO, lasts }, draw(&random, mode)];
             return Self { mode, acks, ..Self::new(seed, Mutant::None, faults) };
+        }
+        if seed % 8 == 6 {
+            let (mode, instances) = (*random.pick(&[Mode::Off, Mode::Off, Mode::Preferred]), *random.pick(&[2, 3]));
+            let faults = if seed % 32 == 14 { draw_missed_restore(&random) } else { draw_departures(&random) };
+            return Self { mode, instances, ..Self::new(seed, Mutant::None, faults) };
         }
         let risks_volumes = seed.is_multiple_of(8);
         if !risks_volumes && random.percent(30) {
@@ -181,6 +193,7 @@ async fn play(world: &Arc<World>, scenario: &Scenario) {
     workload::start(world);
     sleep(Duration::from_secs(3)).await;
     world.ledger.lock().unwrap().longest_gap = Duration::ZERO;
+    take_backup(world);
     tokio::spawn(watch_copies(Arc::clone(world)));
     tokio::spawn(watch_wellness(Arc::clone(world)));
     tokio::spawn(watch_conditions(Arc::clone(world)));
@@ -193,6 +206,7 @@ async fn play(world: &Arc<World>, scenario: &Scenario) {
     follow_advice(world).await;
     note("all faults are healed");
     checks::after_healing(world).await;
+    check_promise(world, &scenario.faults);
     check_ends(world, &scenario.faults, begun_at);
     world.stopping.store(true, Ordering::SeqCst);
 }
@@ -208,8 +222,9 @@ fn create_cluster(world: &World, scenario: &Scenario) {
     let size = *world.random.pick(&["10Gi", "20Gi"]);
     let mut cluster = json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": {},
         "spec": {"instances": scenario.instances, "storage": {"size": size}, "synchronous": synchronous}});
-    if scenario.faults.iter().any(|planned| matches!(planned.fault, Fault::StoreRefuses | Fault::FailingRestore { .. }))
-    {
+    let needs_store =
+        |it: &Planned| matches!(it.fault, Fault::StoreRefuses | Fault::FailingRestore { .. } | Fault::Restore);
+    if scenario.faults.iter().any(needs_store) {
         cluster["spec"]["backup"] = backup_spec();
     }
     let key = ("postgresclusters".to_owned(), "web".to_owned(), "shop".to_owned());

@@ -20,6 +20,7 @@ use tokio::time::Instant;
 use crate::{
     api::Api,
     archive::Archive,
+    data::DataDir,
     instance::Instance,
     mutants::Mutant,
     net::Net,
@@ -53,6 +54,8 @@ pub(crate) struct Ledger {
     pub(crate) unknown: BTreeSet<u64>,
     /// What readers saw.
     pub(crate) seen: BTreeSet<u64>,
+    /// What a restore in place has discarded. It counts neither as acknowledged nor as seen any more.
+    pub(crate) discarded: BTreeSet<u64>,
     pub(crate) last_acknowledged_at: Duration,
     pub(crate) longest_gap: Duration,
 }
@@ -83,6 +86,10 @@ pub(crate) struct World {
     pub(crate) two_leaders: AtomicBool,
     /// New pods find no node.
     pub(crate) lacks_nodes: AtomicBool,
+    /// The new pods of these ordinals find no node.
+    pub(crate) away: Mutex<Vec<u32>>,
+    /// What a restore in place returns to.
+    pub(crate) backup: Mutex<Option<DataDir>>,
     /// A quota refuses new pods.
     pub(crate) quota_refuses: AtomicBool,
     /// A server that was just promoted is too busy for a new session, until `busy_until`.
@@ -119,6 +126,8 @@ impl World {
             instances: Mutex::default(),
             two_leaders: AtomicBool::new(false),
             lacks_nodes: AtomicBool::new(false),
+            away: Mutex::default(),
+            backup: Mutex::default(),
             quota_refuses: AtomicBool::new(false),
             is_overloaded: AtomicBool::new(false),
             busy_until: Mutex::new(Instant::now()),

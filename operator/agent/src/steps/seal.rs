@@ -80,6 +80,10 @@ pub async fn promise(agent: &Agent, term: Term) -> Result<Option<LocalState>, St
 pub async fn seal(agent: &Agent, term: Term) -> Result<SealReport, SealError> {
     let deadline = Instant::now() + BOUND;
     let busy = |_| SealError::Busy(format!("{:?}", agent.board.status().phase));
+    // A member that reported now could win the election, and would be gone before its promotion.
+    if agent.shutdown.is_cancelled() {
+        return Err(SealError::Busy("its pod is ending".to_owned()));
+    }
     agent.needed.notify_waiters();
     let _acting = tokio::time::timeout(BUSY, agent.acting.lock()).await.map_err(busy)?;
     let action = |error: StepError| SealError::Action(describe_chain(&error));

@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
-use pgherd_core::{agent_api::Phase, cluster::register::Term, postgres::lsn::Lsn};
+use pgherd_core::{
+    agent_api::Phase,
+    cluster::register::{Register, Term},
+    postgres::lsn::Lsn,
+};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::{
@@ -155,6 +159,7 @@ fn is_spared(agent: &Agent) -> bool {
 /// Until the nodes lead to the successor they lead to this pod, and a pod that is there refuses a client at once. One that is gone
 /// does not answer, and the client tries again after a second.
 pub async fn shut_down(agent: &Agent) {
+    agent.board.update(|status| status.is_ending = true);
     let tenure = *agent.lease.tenure.borrow();
     let last = agent.board.status().history.zip(agent.server.sample().map(|sample| sample.segment_bytes));
     let is_open = agent.server.admission.is_open(agent.server.postgres.generation());
@@ -162,8 +167,13 @@ pub async fn shut_down(agent: &Agent) {
         prepare_stop(agent, LAST_CHECKPOINT).await;
     }
     let control = stop_cleanly(agent, "shutting down").await;
-    if let Some(tenure) = tenure
-        && let Err(error) = agent.lease.release(tenure.term, control.as_ref().and_then(find_shutdown)).await
+    // A term that this pod was given and has not begun yet is released too, so that the next election knows that the pod was ended.
+    let given = agent
+        .lease
+        .known()
+        .filter(|register| agent.lease.still_holds(register, register.term) && is_promotion(register));
+    if let Some(term) = tenure.map(|tenure| tenure.term).or(given.map(|register| register.term))
+        && let Err(error) = agent.lease.release(term, control.as_ref().and_then(find_shutdown)).await
     {
         tracing::warn!(error = %error, "failed to release the Lease; a failover has to wait until it expires");
     }
@@ -177,6 +187,11 @@ pub async fn shut_down(agent: &Agent) {
     if tenure.is_some() && is_spared(agent) {
         sleep_until(gone_at).await;
     }
+}
+
+/// The term begins with a data directory that exists, and not with a restore or an upgrade.
+fn is_promotion(register: &Register) -> bool {
+    register.holder.as_ref().is_some_and(|holder| holder.member.is_some()) && register.upgrade_of_term().is_none()
 }
 
 /// What would take its time during the stop is done while clients are served: a checkpoint, which may go on if it takes longer, and most of what is left of

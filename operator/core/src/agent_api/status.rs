@@ -199,6 +199,9 @@ pub struct InstanceStatus {
     /// On a replica: it was the primary a moment ago, and refuses clients until no node leads to it as the primary.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub refuses_clients: bool,
+    /// The agent was told to end. It neither seals nor takes up a term any more.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_ending: bool,
     /// Not in recovery: it takes writes.
     pub is_primary: bool,
     /// The highest term that this data directory has followed or led.

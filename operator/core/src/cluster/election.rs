@@ -10,6 +10,7 @@ use std::{cmp::Reverse, collections::BTreeMap};
 use crate::{
     agent_api::SealReport,
     cluster::{
+        discarded::CompletedRestore,
         divergence::sort,
         promotions::came_to_nothing,
         quorum::{Unproven, find_unproven},
@@ -30,6 +31,21 @@ pub struct ElectionRules {
     pub last: Position,
     /// `failover.maxLag` in bytes: nobody further behind `last.flushed` is promoted without a quorum. None for no bound.
     pub max_lag: Option<u64>,
+    /// The holder has had no real chance to become primary in its term, so it is not passed over for that.
+    pub is_holder_excused: bool,
+}
+
+/// Why nobody is promoted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// No other member answers.
+    NobodyAnswers,
+    /// Those that answer can't prove that they have every acknowledged commit, or are further behind than the user allows.
+    QuorumMissing,
+    /// The former primary has commits that the others lack, or may have some, and is expected back.
+    FormerPrimaryAwaited,
+    /// Those that answer hold the data from before a restore in place.
+    RestoreWouldBeUndone,
 }
 
 /// The outcome of an election.
@@ -46,6 +62,8 @@ pub enum Election {
     },
     /// Nobody may be promoted now.
     Blocked {
+        /// The cause.
+        obstacle: Obstacle,
         /// Registered voters that did not seal.
         missing: Vec<Voter>,
         /// One sentence: what is missing, and what would help.
@@ -61,18 +79,18 @@ pub enum Election {
 /// N must hold for the committed and for the pending set, unless the former holder answered: it has everything, and it
 /// wins where the voters alone can't prove that they have. A pending set with W = 0 promises nothing and needs no proof.
 /// Without a promise everyone who answered may stand, as long as the furthest is within `rules.max_lag`; a holder whose claim
-/// came to nothing stands only where nobody else does.
+/// came to nothing without an excuse stands only where nobody else does.
 ///
-/// Who may be on a branch that was left counts as if it had not answered.
+/// Who may be on a branch that was left, or has missed a restore in place, counts as if it had not answered.
 #[must_use]
 pub fn elect(register: &Register, reports: &[SealReport], rules: ElectionRules) -> Election {
-    let ballot = Ballot::count(register, reports);
+    let ballot = Ballot::count(register, reports, rules.is_holder_excused);
     let winner = if register.quorum.acks > 0 { ballot.with_quorum() } else { ballot.without_quorum(rules) };
     match winner {
         Ok(winner) => {
             // A pending set with W = 0 is applied by the primary before it is committed: then commits waited for nobody.
             let promised = register.quorum.acks > 0 && register.quorum_to_apply().acks > 0;
-            let has_everything = promised || (ballot.is_holder(winner) && !ballot.is_idle(winner));
+            let has_everything = promised || ballot.has_all_of_holder(winner, rules.last);
             let loss = if has_everything { 0 } else { estimate_loss(register, rules.last, winner.reach()) };
             Election::Winner {
                 winner: winner.clone(),
@@ -80,7 +98,13 @@ pub fn elect(register: &Register, reports: &[SealReport], rules: ElectionRules) 
                 possible_loss_bytes: loss,
             }
         }
-        Err(why) => Election::Blocked { missing: ballot.missing(), why, candidates: ballot.verdicts(None) },
+        Err(why) => {
+            let (obstacle, why) = match ballot.why_restore_blocks() {
+                Some(why) => (Obstacle::RestoreWouldBeUndone, why),
+                None => (Obstacle::QuorumMissing, why),
+            };
+            Election::Blocked { obstacle, missing: ballot.missing(), why, candidates: ballot.verdicts(None) }
+        }
     }
 }
 
@@ -93,10 +117,13 @@ struct Ballot<'a> {
     unsealed: Vec<&'a SealReport>,
     /// Reports of members that may be on a branch that was left.
     doubtful: Vec<&'a SealReport>,
+    /// Reports of members that have missed a restore in place, each with that restore.
+    discarded: Vec<(&'a SealReport, CompletedRestore)>,
+    is_holder_excused: bool,
 }
 
 impl<'a> Ballot<'a> {
-    fn count(register: &'a Register, reports: &'a [SealReport]) -> Self {
+    fn count(register: &'a Register, reports: &'a [SealReport], is_holder_excused: bool) -> Self {
         let (sealed, mut unsealed): (Vec<_>, Vec<_>) =
             reports.iter().partition(|report| report.sealed_term == register.seal_term);
         let mut by_member: BTreeMap<&MemberId, &SealReport> = BTreeMap::new();
@@ -109,8 +136,14 @@ impl<'a> Ballot<'a> {
         let mut ranked: Vec<_> = by_member.into_values().map(|report| (rank(register, report), report)).collect();
         ranked.sort_by(|a, b| b.0.cmp(&a.0));
         unsealed.sort_by(|a, b| a.pod.cmp(&b.pod));
-        let sealed = ranked.into_iter().map(|(_, report)| report).collect();
-        Self { register, sealed, unsealed, doubtful: Vec::new() }.without_doubtful()
+        let (mut sealed, mut discarded) = (Vec::new(), Vec::new());
+        for (_, report) in ranked {
+            match register.find_missed_restore(&report.member, report.term, Some(report.history.timeline)) {
+                Some(restore) => discarded.push((report, restore)),
+                None => sealed.push(report),
+            }
+        }
+        Self { register, sealed, unsealed, doubtful: Vec::new(), discarded, is_holder_excused }.without_doubtful()
     }
 
     /// Found among those that may stand without the holder, which never needs them for its own proof.
@@ -134,7 +167,9 @@ impl<'a> Ballot<'a> {
         if let (Some(unproven), None) = (unproven, holder) {
             return Err(self.why_unproven(unproven));
         }
-        let voters_prove = unproven.is_none();
+        // Once the holder has applied a set with W = 0, it alone has its newest commits, whatever the voters prove.
+        let voters_prove = unproven.is_none()
+            && (self.register.every_commit_waits() || holder.is_some_and(|holder| self.is_idle(holder)));
         // The holder has failed at its duty: it is taken back only if nobody else can prove that nothing is missing.
         let all = self.sealed.iter().copied().filter(|report| self.stands(report));
         let mut standing: Vec<_> = all.clone().filter(|report| !(voters_prove && self.is_holder(report))).collect();
@@ -181,9 +216,25 @@ impl<'a> Ballot<'a> {
         self.register.is_holder(&report.member)
     }
 
-    /// It is the holder, and did not become primary in its term.
+    /// It is the holder, and has failed to become primary in its term.
     fn is_idle(&self, report: &SealReport) -> bool {
-        came_to_nothing(self.register, &report.member, report.history.timeline)
+        !self.is_holder_excused && came_to_nothing(self.register, &report.member, report.history.timeline)
+    }
+
+    /// The holder has answered, has every commit of the cluster, and has none that the winner lacks.
+    fn has_all_of_holder(&self, winner: &SealReport, last: Position) -> bool {
+        let Some(holder) = self.sealed.iter().find(|report| self.is_holder(report)) else { return false };
+        // A holder that has never led may itself lack commits of the primary before it.
+        let has_led = !came_to_nothing(self.register, &holder.member, holder.history.timeline);
+        let is_complete = has_led || (self.is_holder_excused && holder.reach() >= last.limit);
+        is_complete && matches!(compare(holder, winner), Relation::Same | Relation::Behind { .. })
+    }
+
+    /// Says so if all members that have answered have missed a restore in place.
+    fn why_restore_blocks(&self) -> Option<String> {
+        let (_, restore) = self.discarded.first()?;
+        let pods: Vec<&str> = self.discarded.iter().map(|(report, _)| report.pod.as_str()).collect();
+        self.sealed.is_empty().then(|| restore.explain_wait(self.register, &pods))
     }
 
     fn is_target(&self, report: &SealReport) -> bool {
@@ -242,15 +293,19 @@ impl<'a> Ballot<'a> {
             (*report, format!("promised term {} instead of {}", report.sealed_term, self.register.seal_term))
         });
         let doubtful = self.doubtful.iter().map(|report| (*report, why_doubtful(report)));
-        let mute = |voter: &Voter| self.unsealed.iter().chain(&self.doubtful).all(|r| r.member != voter.member);
-        let silent = self.missing().into_iter().filter(mute);
-        let silent = silent.map(|voter| {
+        let discarded = self.discarded.iter();
+        let discarded = discarded
+            .map(|(report, restore)| (*report, format!("has the data from before the restore {}", restore.id)));
+        let uncounted: Vec<_> = doubtful.chain(discarded).chain(unsealed).collect();
+        let mute = |voter: &Voter| uncounted.iter().all(|(report, _)| report.member != voter.member);
+        let silent: Vec<Voter> = self.missing().into_iter().filter(mute).collect();
+        let silent = silent.into_iter().map(|voter| {
             let copied = self.sealed.iter().any(|report| report.pod == voter.pod);
             let why =
                 if copied { "its registered data directory was replaced by a new copy" } else { "did not answer" };
             CandidateVerdict { pod: voter.pod, timeline: None, lsn: None, why: why.to_owned() }
         });
-        let answered = sealed.chain(doubtful).chain(unsealed).map(|(report, why)| CandidateVerdict {
+        let answered = sealed.chain(uncounted).map(|(report, why)| CandidateVerdict {
             pod: report.pod.clone(),
             timeline: Some(report.history.timeline),
             lsn: Some(report.reach()),
@@ -278,11 +333,17 @@ impl<'a> Ballot<'a> {
         }
         if report == winner {
             let alone = self.sealed.iter().filter(|other| self.stands(other)).count() == 1;
-            return if alone { "the only candidate that answered" } else { "furthest ahead" }.to_owned();
+            let is_passed = self.sealed.iter().any(|other| matches!(compare(other, winner), Relation::Ahead { .. }));
+            let why = match (alone, is_passed) {
+                (true, _) => "the only candidate that answered",
+                (false, true) => "the most advanced of those that can be chosen",
+                (false, false) => "furthest ahead",
+            };
+            return why.to_owned();
         }
-        match report.history.compare(report.reach(), &winner.history, winner.reach()) {
+        match compare(report, winner) {
             Relation::Ahead { bytes } | Relation::Behind { bytes }
-                if self.is_holder(report) && self.register.quorum.acks > 0 =>
+                if self.is_holder(report) && self.register.every_commit_waits() =>
             {
                 format!("the former primary, {} apart; the voters can decide without it", render_bytes(bytes))
             }
@@ -312,6 +373,10 @@ fn rank<'a>(register: &Register, report: &'a SealReport) -> Rank<'a> {
     let target = register.handover.as_ref().and_then(|handover| handover.target.as_deref());
     let preferred = target == Some(report.pod.as_str());
     (report.history.timeline, report.reach(), !holder, preferred, Reverse(pod_order(&report.pod)))
+}
+
+fn compare(report: &SealReport, other: &SealReport) -> Relation {
+    report.history.compare(report.reach(), &other.history, other.reach())
 }
 
 fn why_doubtful(report: &SealReport) -> String {

@@ -2,6 +2,7 @@
 //! that the steps write are made in [`super::transitions`].
 
 use super::{
+    former_primary::{Undecided, is_holder_excused},
     observation::Observation,
     suspicion::{Suspicion, SuspicionReason, decide_suspicion},
     view::ClusterView,
@@ -9,7 +10,7 @@ use super::{
 use crate::{
     agent_api::{SealReport, Timings},
     cluster::{
-        election::{Election, ElectionRules, elect, pod_order},
+        election::{Election, ElectionRules, Obstacle, elect, pod_order},
         promotions::promote,
         register::{CandidateVerdict, MemberId, Promotion, Term, Voter},
     },
@@ -30,6 +31,8 @@ pub struct FailoverInput<'a> {
     pub delay_ms: u64,
     /// For an election without a quorum.
     pub rules: ElectionRules,
+    /// For how many milliseconds no primary has served in this term while another member has answered.
+    pub waited_ms: u64,
 }
 
 /// One step. After any that writes, the caller reads everything anew.
@@ -48,8 +51,8 @@ pub enum Step {
     Stranded {
         /// Registered voters that don't answer.
         missing: Vec<Voter>,
-        /// Others answer, too few to prove that nothing acknowledged is missing: somebody may force a promotion.
-        unproven: bool,
+        /// The cause. Unless nobody answers, somebody may force a promotion.
+        obstacle: Obstacle,
         /// One sentence.
         why: String,
         /// As for [`Step::Wait`].
@@ -90,6 +93,8 @@ pub enum Step {
     },
     /// Nobody may be promoted: condition `FailoverBlocked`. Seal again after a while.
     Blocked {
+        /// The cause.
+        obstacle: Obstacle,
         /// Registered voters that did not seal.
         missing: Vec<Voter>,
         /// One sentence.
@@ -125,8 +130,8 @@ pub fn decide_step(input: &FailoverInput<'_>) -> Step {
         Suspicion::RestartHolder { pod, pod_uid, reason } => Step::Regrant { pod, pod_uid, reason },
         // Whoever serves is not worth a word before it is suspected: a renewal may just be late.
         _ if input.view.admitting_primary().is_some() => Step::Nothing,
-        Suspicion::Stranded { why, missing, unproven, recheck_after_ms } => {
-            Step::Stranded { missing, unproven, why, recheck_after_ms }
+        Suspicion::Stranded { why, missing, obstacle, recheck_after_ms } => {
+            Step::Stranded { missing, obstacle, why, recheck_after_ms }
         }
         Suspicion::Watching { why, recheck_after_ms } => Step::Wait { why, recheck_after_ms },
         Suspicion::None => Step::Nothing,
@@ -143,21 +148,31 @@ fn decide_sealed(input: &FailoverInput<'_>) -> Step {
         None if !members.is_empty() => return Step::CollectSeals { term: register.seal_term, pods: members },
         seals => seals.unwrap_or_default(),
     };
-    match elect(register, seals, input.rules) {
-        Election::Winner { winner, candidates, possible_loss_bytes } => match pods.get(winner.pod.as_str()) {
-            Some(view) => Step::Claim {
-                promotion: promote(register.seal_term, &winner),
-                pod: winner.pod,
-                pod_uid: view.uid.to_owned(),
-                member: winner.member,
-                candidates,
-                possible_loss_bytes,
-            },
-            None => Step::Wait {
-                why: format!("{} has won the election, but its pod does not exist any more", winner.pod),
-                recheck_after_ms: Some(input.timings.renew_ms),
-            },
+    let rules = ElectionRules { is_holder_excused: is_holder_excused(input.view), ..input.rules };
+    let (winner, candidates, possible_loss_bytes) = match elect(register, seals, rules) {
+        Election::Winner { winner, candidates, possible_loss_bytes } => (winner, candidates, possible_loss_bytes),
+        Election::Blocked { obstacle, missing, why, candidates } => {
+            return Step::Blocked { obstacle, missing, why, candidates };
+        }
+    };
+    let (view, last, waited_ms) = (input.view, rules.last.flushed, input.waited_ms);
+    if let Some(why) = (Undecided { view, reports: seals, winner: &winner, last, waited_ms }).find_reason_to_wait() {
+        let holder = register.holder.iter();
+        let missing = holder.filter_map(|it| Some(Voter { member: it.member.clone()?, pod: it.pod.clone() })).collect();
+        return Step::Blocked { obstacle: Obstacle::FormerPrimaryAwaited, missing, why, candidates };
+    }
+    match pods.get(winner.pod.as_str()) {
+        Some(view) => Step::Claim {
+            promotion: promote(register.seal_term, &winner),
+            pod: winner.pod,
+            pod_uid: view.uid.to_owned(),
+            member: winner.member,
+            candidates,
+            possible_loss_bytes,
         },
-        Election::Blocked { missing, why, candidates } => Step::Blocked { missing, why, candidates },
+        None => Step::Wait {
+            why: format!("{} has won the election, but its pod does not exist any more", winner.pod),
+            recheck_after_ms: Some(input.timings.renew_ms),
+        },
     }
 }

@@ -3,11 +3,13 @@
 
 pub mod admission;
 pub mod changes;
+pub mod discarded;
 mod divergence;
 pub mod election;
 pub mod failover;
 pub mod failsafe;
 pub mod force;
+pub mod former_primary;
 pub mod in_place;
 pub mod lag;
 pub mod observation;

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     agent_api::{RecoveryTarget, SlowPart},
-    cluster::rollback::Rollback,
+    cluster::{discarded::CompletedRestore, rollback::Rollback},
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
 
@@ -161,6 +161,9 @@ pub struct Register {
     /// The last restore in place that was asked for. Stays for ever, so that none is carried out twice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreMark>,
+    /// The restore in place that was completed before that one. It still counts if that one is rolled back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier_restore: Option<CompletedRestore>,
     /// The last major upgrade in place that was begun.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upgrade: Option<UpgradeMark>,

@@ -129,7 +129,7 @@ pub fn register_stall_answered(register: &Register, is_confirmed: bool, lease_ag
 
 fn is_healthy_replica(register: &Register, status: &InstanceStatus) -> bool {
     let is_standby = matches!(status.phase, Phase::Replica | Phase::Sealed) && status.postgres_up;
-    let is_current = status.system_id == register.system_id;
+    let is_current = status.system_id == register.system_id && register.find_restore_missed_by(status).is_none();
     is_standby && status.slowness.is_none() && is_current
 }
 

@@ -11,7 +11,7 @@ use super::{
 use crate::{
     agent_api::{InstanceStatus, Promise, Timings},
     cluster::{
-        election::pod_order,
+        election::{Obstacle, pod_order},
         failsafe::is_promised,
         register::{Holder, Voter},
     },
@@ -63,8 +63,8 @@ pub enum Suspicion {
         why: String,
         /// Registered voters that don't answer.
         missing: Vec<Voter>,
-        /// Other members answer, too few to prove that nothing acknowledged is missing.
-        unproven: bool,
+        /// The cause.
+        obstacle: Obstacle,
         /// As above.
         recheck_after_ms: Option<u64>,
     },
@@ -215,9 +215,21 @@ impl HolderWatch<'_> {
         streaming.map(|receiver| self.timings.silence_ms.saturating_sub(receiver.silent_ms)).max().unwrap_or(0)
     }
 
-    /// Another data directory answers.
+    /// Another data directory answers, and no restore in place has discarded it.
     fn others_exist(&self) -> bool {
-        self.view.others().any(|status| status.member.is_some() && status.member != self.holder.member)
+        let is_current = |status: &InstanceStatus| self.view.register.find_restore_missed_by(status).is_none();
+        self.view
+            .others()
+            .any(|status| status.member.is_some() && status.member != self.holder.member && is_current(status))
+    }
+
+    /// Says so if other data directories answer that a restore in place has discarded.
+    fn why_restore_blocks(&self) -> Option<String> {
+        let register = self.view.register;
+        let missed = |status: &'_ InstanceStatus| register.find_restore_missed_by(status);
+        let restore = self.view.others().find_map(missed)?;
+        let pods: Vec<&str> = self.view.others().filter(|it| missed(it).is_some()).map(|it| it.pod.as_str()).collect();
+        Some(restore.explain_wait(register, &pods))
     }
 
     /// Those who answer could elect somebody: without a quorum anybody, with one the former holder, or enough voters without it.
@@ -255,12 +267,16 @@ impl HolderWatch<'_> {
     /// Where nobody else is there or was ever a voter, there is no failover that could be missed.
     fn stranded(&self, why: String, recheck_after_ms: Option<u64>) -> Suspicion {
         let (missing, unproven) = (self.missing(), self.others_exist());
+        if !unproven && let Some(why) = self.why_restore_blocks() {
+            return Suspicion::Stranded { why, missing, obstacle: Obstacle::RestoreWouldBeUndone, recheck_after_ms };
+        }
         if missing.is_empty() && !unproven {
             return Suspicion::Watching { why, recheck_after_ms };
         }
         let pods: Vec<&str> = missing.iter().map(|voter| voter.pod.as_str()).collect();
         let why = if pods.is_empty() { why } else { format!("{why}, or for {}", pods.join(", ")) };
-        Suspicion::Stranded { why, missing, unproven, recheck_after_ms }
+        let obstacle = if unproven { Obstacle::QuorumMissing } else { Obstacle::NobodyAnswers };
+        Suspicion::Stranded { why, missing, obstacle, recheck_after_ms }
     }
 
     /// Registered voters beside the holder that don't answer. Each pod once, in order.
@@ -275,13 +291,15 @@ impl HolderWatch<'_> {
         missing
     }
 
-    /// The pod whose agent answers with the holder's data directory (or has none yet, while bootstrapping).
+    /// The pod whose agent answers with the holder's data directory (or has none yet, while bootstrapping). A pod that is ending
+    /// could not take the role up.
     fn carrier(&self) -> Option<(&str, PodView<'_>)> {
         let carries = |status: &InstanceStatus| match &self.holder.member {
             Some(member) => status.member.as_ref() == Some(member),
             None => status.pod == self.holder.pod,
         };
-        let found = self.view.pods.iter().filter(|(_, view)| view.status.is_some_and(carries));
+        let found =
+            self.view.pods.iter().filter(|(_, view)| view.status.is_some_and(|it| carries(it) && !it.is_ending));
         found.min_by_key(|(pod, _)| pod_order(pod)).map(|(pod, view)| (*pod, *view))
     }
 

@@ -116,6 +116,7 @@ fn step(register: &Register, pods: &Pods, seals: Option<&[SealReport]>) -> Step 
         timings: &Timings::default(),
         delay_ms: 0,
         rules: ElectionRules::default(),
+        waited_ms: u64::MAX,
     })
 }
 

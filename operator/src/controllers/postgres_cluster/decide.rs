@@ -14,10 +14,9 @@ mod stall;
 use pgherd_core::{
     agent_api::{Phase, SealReport},
     cluster::{
-        election::ElectionRules,
+        election::{ElectionRules, Obstacle},
         failover::{FailoverInput, Step, decide_step},
         force::parse_force,
-        observation::Observation,
         register::{LeaseView, Register},
         suspicion::SuspicionReason,
         transitions::register_regranted,
@@ -93,12 +92,14 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
         }
         return plan;
     }
-    let step = decide_failover_step(cluster, lease, observed, observation, None);
+    let step = decide_failover_step(cluster, lease, observed, memory, None);
     let step = match step {
         Step::Nothing | Step::Wait { .. } if promotion_failed(&view, memory, now) => {
             begin_election(&lease.register, PROMOTION_MS)
         }
-        Step::Stranded { unproven: true, .. } if is_forced(cluster, &lease.register) => {
+        Step::Stranded { obstacle, .. }
+            if obstacle != Obstacle::NobodyAnswers && is_forced(cluster, &lease.register) =>
+        {
             begin_election(&lease.register, observation.lease_unchanged_ms())
         }
         step => step,
@@ -115,17 +116,23 @@ pub fn decide_failover_step(
     cluster: &ValidatedCluster,
     lease: &LeaseView,
     observed: &Observed,
-    observation: &Observation,
+    memory: &Memory,
     seals: Option<&[SealReport]>,
 ) -> Step {
+    let Some(observation) = &memory.observation else { return Step::Nothing };
     decide_step(&FailoverInput {
         view: &observed.view_over(&lease.register),
         observation,
         seals,
         timings: &cluster.timings,
         delay_ms: cluster.failover_delay_ms,
-        rules: ElectionRules { last: lease.position, max_lag: cluster.failover_max_lag },
+        rules: build_rules(cluster, lease),
+        waited_ms: memory.leaderless_since_ms.map_or(0, |since_ms| observation.now_ms.saturating_sub(since_ms)),
     })
+}
+
+fn build_rules(cluster: &ValidatedCluster, lease: &LeaseView) -> ElectionRules {
+    ElectionRules { last: lease.position, max_lag: cluster.failover_max_lag, ..ElectionRules::default() }
 }
 
 fn plan_step(input: &PlanInput<'_>, step: Step, plan: &mut Plan) {
@@ -145,9 +152,8 @@ fn plan_step(input: &PlanInput<'_>, step: Step, plan: &mut Plan) {
             let register = Box::new(register_regranted(input.view.register, &pod, &pod_uid));
             plan.action = Action::Change { register, kind: ChangeKind::Regrant };
         }
-        Step::Stranded { missing, unproven, why, recheck_after_ms } => {
-            let reason = if unproven { Reason::QuorumMissing } else { Reason::NobodyAnswers };
-            plan.blocked = Some(Blocked::new(reason, missing, why.clone(), Vec::new()));
+        Step::Stranded { missing, obstacle, why, recheck_after_ms } => {
+            plan.blocked = Some(Blocked::new(obstacle, missing, why.clone(), Vec::new()));
             plan_wait(observed, why, recheck_after_ms, plan);
             settle::decide_settle(input, plan);
         }

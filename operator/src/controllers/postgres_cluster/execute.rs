@@ -30,10 +30,7 @@ use pgherd_core::{
         register::{LeaseView, Register},
     },
 };
-use pgherd_crds::{
-    Reason,
-    v1alpha1::postgres_cluster::{RequestStatus, SwitchoverStatus},
-};
+use pgherd_crds::v1alpha1::postgres_cluster::{RequestStatus, SwitchoverStatus};
 use tokio::time::timeout;
 
 use super::{
@@ -281,11 +278,11 @@ impl Round<'_> {
                     });
                     return self.claim(&seen, winner, memory).await;
                 }
-                Step::Blocked { missing, why, candidates } => {
+                Step::Blocked { obstacle, missing, why, candidates } => {
                     if let Some(winner) = self.grant_force(&seen, &sealed, &candidates).await {
                         return self.claim(&seen, winner, memory).await;
                     }
-                    self.done.blocked = Some(Blocked::new(Reason::QuorumMissing, missing, why, candidates));
+                    self.done.blocked = Some(Blocked::new(obstacle, missing, why, candidates));
                     self.done.requeue_after_ms = POLL_MS;
                     return Ok(());
                 }

@@ -1,6 +1,7 @@
 //! What a round is to do.
 
 use pgherd_core::cluster::{
+    election::Obstacle,
     failover::Step,
     register::{CandidateVerdict, Register, Voter},
     slowness::StallVerdict,
@@ -99,11 +100,17 @@ pub struct Blocked {
 
 impl Blocked {
     pub(in crate::controllers::postgres_cluster) fn new(
-        reason: Reason,
+        obstacle: Obstacle,
         missing: Vec<Voter>,
         why: String,
         candidates: Vec<CandidateVerdict>,
     ) -> Self {
+        let reason = match obstacle {
+            Obstacle::NobodyAnswers => Reason::NobodyAnswers,
+            Obstacle::QuorumMissing => Reason::QuorumMissing,
+            Obstacle::FormerPrimaryAwaited => Reason::FormerPrimaryAwaited,
+            Obstacle::RestoreWouldBeUndone => Reason::RestoreWouldBeUndone,
+        };
         Self { reason, missing: missing.into_iter().map(|voter| voter.pod).collect(), why, candidates }
     }
 }

@@ -1,14 +1,13 @@
 //! The operator's answer to a primary that reports a stall: it confirms the stall only if a healthy replica can take over.
 
 use pgherd_core::cluster::{
-    election::ElectionRules,
     observation::Observation,
     register::LeaseView,
     slowness::{StallInput, StallVerdict, decide_stall, register_stall_answered},
 };
 use pgherd_crds::v1alpha1::postgres_cluster::SynchronousMode;
 
-use super::{Action, ChangeKind, Plan, PlanInput, SOONEST_MS, is_forced};
+use super::{Action, ChangeKind, Plan, PlanInput, SOONEST_MS, build_rules, is_forced};
 
 /// Plans the answer, unless the round already replaces the holder for another reason.
 pub(super) fn plan_stall(input: &PlanInput<'_>, lease: &LeaseView, observation: &Observation, plan: &mut Plan) {
@@ -23,7 +22,7 @@ pub(super) fn plan_stall(input: &PlanInput<'_>, lease: &LeaseView, observation: 
         lease_age_ms,
         timeout_ms: cluster.timings.stall_ms,
         required_acks: if cluster.synchronous_mode == SynchronousMode::Required { cluster.acks } else { 0 },
-        rules: ElectionRules { last: lease.position, max_lag: cluster.failover_max_lag },
+        rules: build_rules(cluster, lease),
     });
     let Some(verdict) = verdict.filter(|_| !is_replaced) else { return };
     plan.stall_verdict = Some(verdict);

@@ -151,7 +151,7 @@ fn step_with(seen: &Observed, seals: &[SealReport]) -> Step {
     let mut memory = Memory::default();
     let lease = &seen.register.as_ref().unwrap().view;
     memory.observe(lease, seen, at(1));
-    decide_failover_step(&validated(REQUIRED), lease, seen, memory.observation.as_ref().unwrap(), Some(seals))
+    decide_failover_step(&validated(REQUIRED), lease, seen, &memory, Some(seals))
 }
 
 #[test]

@@ -189,13 +189,14 @@ fn claimed_register(register: &Register, winner: &Winner, address: Option<IpAddr
         None => (note.kind, note.reason),
         Some(_) => (FailoverKind::Forced, format!("{}; {FORCED}", note.reason)),
     };
+    let is_same_pod = register.holder.as_ref().is_some_and(|holder| holder.pod_uid == winner.pod_uid);
     let note = FailoverNote {
         kind,
         reason,
         claimed_at_ms: Some(now_ms),
         candidates: winner.candidates.iter().take(NOTED_CANDIDATES).cloned().collect(),
         possible_loss_bytes: Some(winner.possible_loss_bytes),
-        again: came_to_nothing(register, &winner.member, winner.promotion.parent_timeline),
+        again: is_same_pod && came_to_nothing(register, &winner.member, winner.promotion.parent_timeline),
         ..note
     };
     let holder = claimed.holder.clone().map(|holder| Holder { address, ..holder });

@@ -39,10 +39,11 @@ impl Round<'_> {
             return None;
         }
         let possible_loss_bytes = estimate_loss(&seen.register, seen.position, report.reach());
-        let note = format!(
-            "{} is promoted by force after term {}: if the missing voters alone have an acknowledged commit, it is lost",
-            report.pod, seen.register.term
-        );
+        let cost = match seen.register.find_missed_restore(&report.member, report.term, Some(report.history.timeline)) {
+            Some(restore) => format!("the restore {} is undone, and what was committed since then is lost", restore.id),
+            None => "if the missing voters alone have an acknowledged commit, it is lost".to_owned(),
+        };
+        let note = format!("{} is promoted by force after term {}: {cost}", report.pod, seen.register.term);
         tracing::warn!(cluster = self.cluster.name, note, "a promotion is forced");
         self.tell(EventType::Warning, "PromotionForced", note);
         let promotion = promote(seen.register.seal_term, &report);

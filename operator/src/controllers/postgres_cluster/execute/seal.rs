@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use futures::{StreamExt, stream::FuturesUnordered};
 use kube::runtime::events::EventType;
 use pgherd_core::{
-    agent_api::{SealReport, SealRequest},
+    agent_api::{Phase, SealReport, SealRequest},
     cluster::{
         failover::Step,
         force::is_chosen_in_vain,
@@ -35,8 +35,8 @@ const SEALS_WITHIN: Duration = Duration::from_secs(12);
 /// Once a quorum has promised: how long the rest has to show that it is further ahead. Nothing acknowledged depends on
 /// it; it spares those that are ahead by what nobody was promised from being rewound.
 const GRACE: Duration = Duration::from_millis(250);
-/// Without a quorum every member that answers counts: above all the old primary, which has everything but may have to
-/// recover first. Who is known to be ahead of those that have answered, and has yet to replay, is waited for to the end.
+/// Without a quorum every member that answers counts. Who may be ahead of those that have answered, and has yet to replay, is waited
+/// for to the end.
 const GRACE_WITHOUT_QUORUM: Duration = Duration::from_secs(2);
 /// With a quorum the old primary is asked only if the voters have not decided by then: starting it costs time that the
 /// others need.
@@ -145,7 +145,7 @@ impl Round<'_> {
             let grace = if by_quorum { GRACE } else { GRACE_WITHOUT_QUORUM };
             let grace_ends = *grace_ends.get_or_insert_with(|| Instant::now() + grace);
             let best = reports.iter().find(|report| report.pod == *pod);
-            let is_worth_it = !by_quorum && best.is_some_and(|best| others.any(|pod| self.was_ahead(pod, best)));
+            let is_worth_it = !by_quorum && best.is_some_and(|best| others.any(|pod| self.may_be_ahead(pod, best)));
             // After a clean stop the first voter that answers could win, but a switchover has named another.
             let target = seen.register.handover.as_ref().and_then(|handover| handover.target.as_ref());
             let awaits_target = by_quorum && target.is_some_and(|target| waiting.contains(target));
@@ -165,11 +165,13 @@ impl Round<'_> {
         }
     }
 
-    /// When it was last asked, this pod had WAL that the other one does not have.
-    fn was_ahead(&self, pod: &str, of: &SealReport) -> bool {
+    /// When it was last asked, this pod had WAL that the other one does not have, or it had just started and could not tell yet.
+    fn may_be_ahead(&self, pod: &str, of: &SealReport) -> bool {
         let Some(status) = self.observed.pod(pod).and_then(ObservedPod::status) else { return false };
         let timeline = status.history.as_ref().map(|history| history.timeline);
-        (timeline, status.received_lsn.max(status.replayed_lsn)) > (Some(of.history.timeline), of.reach())
+        let is_starting = timeline.is_none() && status.phase != Phase::Failed && status.slowness.is_none();
+        is_starting
+            || (timeline, status.received_lsn.max(status.replayed_lsn)) > (Some(of.history.timeline), of.reach())
     }
 
     fn step_with(&self, seen: &LeaseView, reports: &[SealReport], memory: &Memory) -> Step {
@@ -177,12 +179,7 @@ impl Round<'_> {
     }
 
     pub(super) fn next_step(&self, lease: Option<&LeaseView>, reports: Option<&[SealReport]>, memory: &Memory) -> Step {
-        match (lease, memory.observation.as_ref()) {
-            (Some(lease), Some(observation)) => {
-                decide_failover_step(self.cluster, lease, self.observed, observation, reports)
-            }
-            _ => Step::Nothing,
-        }
+        lease.map_or(Step::Nothing, |lease| decide_failover_step(self.cluster, lease, self.observed, memory, reports))
     }
 }
 

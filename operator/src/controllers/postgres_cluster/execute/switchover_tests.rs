@@ -14,7 +14,7 @@ use pgherd_core::{
     },
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
-use pgherd_crds::names::keys;
+use pgherd_crds::{Reason, names::keys};
 
 use super::{
     tests::{Api, REQUIRED, at_address, client, see},

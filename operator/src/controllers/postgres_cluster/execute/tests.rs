@@ -80,7 +80,11 @@ impl Api {
 
     /// The holder has stopped, as its agent would write it.
     pub(super) fn release(&mut self) {
-        let register = Register { released: true, ..self.register() };
+        let mut register = Register { released: true, ..self.register() };
+        if !register.every_commit_waits() {
+            // Only the record of a clean stop lets such an election do without the holder. Every replica here has that record.
+            register.shutdown_lsn = Some(Lsn(0x2FF_FF88));
+        }
         self.version += 1;
         if let Some(lease) = &mut self.lease {
             lease["metadata"]["resourceVersion"] = json!(self.version.to_string());
@@ -183,6 +187,11 @@ pub(super) fn client(api: &Arc<Mutex<Api>>) -> Client {
 
 /// The agent of an ordinal at 127.77.`net`.`ordinal`: seals with this LSN, and is promoted as soon as the register says so.
 async fn serve_agent(pki: &Pki, api: &Arc<Mutex<Api>>, net: u8, ordinal: u32, lsn: u64) {
+    serve_slowly(pki, api, (net, ordinal), lsn, Duration::ZERO).await;
+}
+
+/// The same, but its seal takes `delay`. It stops waiting once somebody else has been chosen.
+async fn serve_slowly(pki: &Pki, api: &Arc<Mutex<Api>>, (net, ordinal): (u8, u32), lsn: u64, delay: Duration) {
     let api = Arc::clone(api);
     let name = format!("shop-{ordinal}.shop-pods.web.svc");
     let address = Ipv4Addr::new(127, 77, net, ordinal as u8 + 1);
@@ -196,24 +205,16 @@ async fn serve_agent(pki: &Pki, api: &Arc<Mutex<Api>>, net: u8, ordinal: u32, ls
             }
             (200, serde_json::to_string(&status).unwrap())
         }
-        "/v1/seal" => (200, serde_json::to_string(&sealed(ordinal, lsn)).unwrap()),
+        "/v1/seal" => {
+            let asked = std::time::Instant::now();
+            while asked.elapsed() < delay && api.lock().unwrap().register().is_sealing() {
+                std::thread::sleep(Duration::from_millis(20));
+            }
+            (200, serde_json::to_string(&sealed(ordinal, lsn)).unwrap())
+        }
         _ => (204, String::new()),
     };
     pki.serve_on(&name, (address, AGENT_PORT), answer).await;
-}
-
-/// As [`serve_agent`], but it takes its time to seal, and reports more than the others.
-async fn serve_slowly(pki: &Pki, net: u8, ordinal: u32, delay: Duration) {
-    let address = Ipv4Addr::new(127, 77, net, ordinal as u8 + 1);
-    let answer = move |path: &str| match path {
-        "/v1/seal" => {
-            std::thread::sleep(delay);
-            (200, serde_json::to_string(&sealed(ordinal, 0x300_0900)).unwrap())
-        }
-        "/v1/status" => (200, serde_json::to_string(&replica(ordinal)).unwrap()),
-        _ => (204, String::new()),
-    };
-    pki.serve_on(&format!("shop-{ordinal}.shop-pods.web.svc"), (address, AGENT_PORT), answer).await;
 }
 
 pub(super) fn at_address(net: u8, mut pod: ObservedPod) -> ObservedPod {
@@ -313,9 +314,9 @@ async fn without_a_quorum_a_replica_that_is_ahead_is_waited_for_until_it_has_rep
     let sealing = Register { seal_term: Term(2), ..held_by_0(voters(&[1, 2], 0)) };
     let api = Api::with(&sealing);
     // Longer than anybody is waited for who has nothing that the others don't have.
-    for (net, seconds, ahead, winner) in [(4, 4, true, "shop-2"), (5, 6, false, "shop-1")] {
+    for (net, seconds, ahead, winner) in [(4, 3, true, "shop-2"), (5, 6, false, "shop-1")] {
         serve_agent(&pki, &api, net, 1, 0x300_0000).await;
-        serve_slowly(&pki, net, 2, Duration::from_secs(seconds)).await;
+        serve_slowly(&pki, &api, (net, 2), 0x300_0900, Duration::from_secs(seconds)).await;
         api.lock().unwrap().lease = Api::with(&sealing).lock().unwrap().lease.clone();
         let client = client(&api);
         let (context, cluster) = (context(&client), validated("{instances: 3, storage: {size: 10Gi}}"));

@@ -60,6 +60,7 @@ pub(crate) fn empty_agent(ordinal: u32) -> InstanceStatus {
     InstanceStatus {
         slowness: None,
         refuses_clients: false,
+        is_ending: false,
         pod: pod_name(ordinal),
         pod_uid: format!("u{ordinal}"),
         boot_nonce: "n".into(),

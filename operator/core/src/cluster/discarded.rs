@@ -1,0 +1,83 @@
+//! Which members hold data that a restore in place has discarded (I16). Pure.
+//!
+//! A member stores a term only after it has compared its WAL with that term's primary, and has been rewound if the two differ. So a
+//! member that has not followed the restore's term, or a later one, still has the data from before the restore.
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    register::{MemberId, Register, Term},
+    restore::is_restoring,
+};
+use crate::{agent_api::InstanceStatus, postgres::timeline::TimelineId};
+
+/// A restore in place whose data has served.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CompletedRestore {
+    /// `spec.restore.id`.
+    pub id: String,
+    /// The term that began with the restored data.
+    pub term: Term,
+    /// The restored data has a timeline above this one.
+    pub left_timeline: TimelineId,
+}
+
+impl Register {
+    /// The newest restore in place whose data has served.
+    #[must_use]
+    pub fn completed_restore(&self) -> Option<CompletedRestore> {
+        self.marked_restore().or_else(|| self.earlier_restore.clone())
+    }
+
+    fn marked_restore(&self) -> Option<CompletedRestore> {
+        if is_restoring(self) {
+            return None;
+        }
+        let mark = self.restore.as_ref()?;
+        let order = mark.order.as_ref()?;
+        let term = order.term?;
+        let promotion = self.promotions.iter().find(|promotion| promotion.term == term);
+        let left_timeline = promotion.map_or(order.timeline, |promotion| promotion.parent_timeline);
+        Some(CompletedRestore { id: mark.id.clone(), term, left_timeline })
+    }
+
+    /// The restore that promoting this member would undo. `term` is the highest one that the member has followed or led.
+    #[must_use]
+    pub fn find_missed_restore(
+        &self,
+        member: &MemberId,
+        term: Term,
+        timeline: Option<TimelineId>,
+    ) -> Option<CompletedRestore> {
+        // A holder from before the restore was promoted by force.
+        if self.is_holder(member) {
+            return None;
+        }
+        self.completed_restore().filter(|restore| match term {
+            // A new copy has followed nobody yet, so only its timeline shows where it comes from.
+            Term(0) => timeline <= Some(restore.left_timeline),
+            term => term < restore.term,
+        })
+    }
+
+    /// The same for the member that an agent reports.
+    #[must_use]
+    pub fn find_restore_missed_by(&self, status: &InstanceStatus) -> Option<CompletedRestore> {
+        let timeline = status.history.as_ref().map(|history| history.timeline);
+        self.find_missed_restore(status.member.as_ref()?, status.term, timeline)
+    }
+}
+
+impl CompletedRestore {
+    /// Says why none of `pods` is promoted, and whom the cluster waits for.
+    pub(super) fn explain_wait(&self, register: &Register, pods: &[&str]) -> String {
+        let primary = register.holder.as_ref().map_or("the primary", |holder| holder.pod.as_str());
+        format!(
+            "a failover would undo the restore {}, because only instances with the data from before it answer ({}). The cluster waits \
+             for {primary}, which has the restored data",
+            self.id,
+            pods.join(", ")
+        )
+    }
+}

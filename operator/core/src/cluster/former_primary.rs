@@ -1,0 +1,81 @@
+//! What an election owes to the former primary while commits wait for no replica (I15). It may be the only instance that has the newest
+//! commits, so the election waits for it for a bounded time, and passes over it only if it has tried to serve and has failed. Pure.
+//!
+//! A primary that has only fallen silent is never waited for: its node may be lost, and writes must go on.
+
+use super::{register::Register, view::ClusterView};
+use crate::{
+    agent_api::{InstanceStatus, Phase, SealReport, SlowPart},
+    postgres::lsn::Lsn,
+};
+
+/// An election waits for so many milliseconds if its winner is known to lack WAL of the former primary.
+pub const CERTAIN_LOSS_WAIT_MS: u64 = 300_000;
+/// An election waits for so many milliseconds if nobody can know that, because the former primary did not stop cleanly.
+pub const POSSIBLE_LOSS_WAIT_MS: u64 = 60_000;
+/// PostgreSQL can't be expected to recover on a volume with fewer free bytes. These are two WAL segments of the default size.
+const RECOVERY_BYTES: u64 = 32 << 20;
+
+/// An election that has a winner among those that have answered so far.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Undecided<'a> {
+    pub(super) view: &'a ClusterView<'a>,
+    pub(super) reports: &'a [SealReport],
+    pub(super) winner: &'a SealReport,
+    /// The last position that a primary wrote beside the register.
+    pub(super) last: Lsn,
+    /// For how many milliseconds another instance could have been promoted.
+    pub(super) waited_ms: u64,
+}
+
+impl Undecided<'_> {
+    /// Says why the winner is not promoted yet. None if it is.
+    pub(super) fn find_reason_to_wait(&self) -> Option<String> {
+        let (register, winner) = (self.view.register, self.winner);
+        let holder = register.holder.as_ref().filter(|holder| holder.member.is_some())?;
+        let is_sealed = |report: &SealReport| report.sealed_term == register.seal_term;
+        let has_reported = self.reports.iter().any(|report| register.is_holder(&report.member) && is_sealed(report));
+        let is_complete = register.reaches_shutdown(winner.term, winner.history.timeline, winner.reach());
+        if register.every_commit_waits() || has_reported || is_complete {
+            return None;
+        }
+        let answer = self.view.pods.get(holder.pod.as_str()).and_then(|pod| pod.status);
+        if !can_return(register, answer) {
+            return None;
+        }
+        let is_on_other_timeline = register.timeline.is_some_and(|timeline| timeline != winner.history.timeline);
+        let is_behind = is_on_other_timeline || winner.reach() < self.last;
+        let is_deleted = self.view.holder_pod().is_none();
+        let is_expected = answer.is_some() || register.released || (is_deleted && is_behind);
+        let (bound_ms, lacks, bound) = if is_behind {
+            (CERTAIN_LOSS_WAIT_MS, "lacks", "five minutes")
+        } else {
+            (POSSIBLE_LOSS_WAIT_MS, "may lack", "one minute")
+        };
+        (is_expected && self.waited_ms < bound_ms).then(|| {
+            let (candidate, former) = (&winner.pod, &holder.pod);
+            format!("{candidate} {lacks} the newest commits of the former primary {former}, so the failover waits up to {bound} for {former}")
+        })
+    }
+}
+
+/// Nothing shows that the former primary's data is gone, or that PostgreSQL can't start on it.
+fn can_return(register: &Register, answer: Option<&InstanceStatus>) -> bool {
+    if register.stall.is_some_and(|stall| stall.part != SlowPart::Postgres) {
+        return false;
+    }
+    let Some(status) = answer else { return true };
+    let has_other_data = status.has_no_data || status.member.as_ref().is_some_and(|member| !register.is_holder(member));
+    let has_slow_disk = status.slowness.is_some_and(|slowness| slowness.part == SlowPart::Disk);
+    let is_full = status.wal_volume.or(status.volume).is_some_and(|room| room.free < RECOVERY_BYTES);
+    !has_other_data && !has_slow_disk && !is_full && status.phase != Phase::Failed
+}
+
+/// If the holder has not become primary in its term, that is no failure of its own. Either its pod was deleted, or it has not begun the
+/// term yet, for example because its crash recovery took long. The second excuse holds only once.
+pub(super) fn is_holder_excused(view: &ClusterView<'_>) -> bool {
+    let register = view.register;
+    let has_begun = register.holder.as_ref().is_some_and(|holder| !holder.boot_nonce.is_empty());
+    let had_second_chance = register.failover.as_ref().is_some_and(|note| note.again);
+    view.holder_pod().is_none() || !(has_begun || had_second_chance)
+}
