@@ -1,6 +1,8 @@
 //! Faults of the operator: killed over and over while it has work to do, and two of them that don't know of each other. Numbers
 //! 45, 46.
 
+use std::time::Duration;
+
 use pgherd_e2e::{
     Result,
     cluster::OPERATOR_NAMESPACE,
@@ -17,6 +19,22 @@ pub(crate) async fn killed_in_a_loop(scene: &Scene) -> Result<()> {
     let killed = operators::kill_after_each(&[0, 2_700, 4_100, 2_000, 3_400, 1_300].repeat(3)).await;
     drop(scene.container(&scene.primary()?).map(|container| container.set_frozen(false)));
     scene.note(format!("{} operators killed", killed?));
+    operators::wait_available().await?;
+    scene.writer.wait_progress(50).await.map(drop)
+}
+
+/// The kubelet kills such a pod two seconds after its signal. A leader that has not released its Lease by then keeps the next pods from
+/// leading for longer than they live.
+pub(crate) async fn deleted_in_a_loop(scene: &Scene) -> Result<()> {
+    let mut rounds = tokio::time::interval(Duration::from_secs(5));
+    for round in 1..=6 {
+        rounds.tick().await;
+        let delete = ["delete", "pods", "-l", "app.kubernetes.io/name=pgherd", "--grace-period=0", "--force"];
+        kubectl(OPERATOR_NAMESPACE, &delete).await?;
+        if round == 3 {
+            kubectl(scene.namespace(), &["delete", "pod", &scene.primary()?, "--wait=false"]).await?;
+        }
+    }
     operators::wait_available().await?;
     scene.writer.wait_progress(50).await.map(drop)
 }

@@ -69,6 +69,14 @@ pub(crate) async fn postgres_stopped(scene: &Scene) -> Result<()> {
     scene.writer.wait_progress(50).await.map(drop)
 }
 
+/// Open sessions keep committing, but no client can connect.
+pub(crate) async fn postmaster_stopped(scene: &Scene) -> Result<()> {
+    scene.primary_container()?.signal("STOP", &[Kind::Postmaster]).await?;
+    scene.cluster.wait_condition("Responsive", "False").await?;
+    scene.wait_failover().await?;
+    scene.writer.wait_progress(50).await.map(drop)
+}
+
 /// Two percent of a processor for a minute: whatever comes of it, two must not write at once.
 pub(crate) async fn starved(scene: &Scene) -> Result<()> {
     let container = scene.primary_container()?;

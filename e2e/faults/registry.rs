@@ -5,9 +5,9 @@ use futures::future::BoxFuture;
 use pgherd_e2e::Result;
 
 use crate::{
-    archive, backups, clients, control_plane, former_primary, hibernations, membership, migrations, mode::Mode,
-    network, node_faults, operator, pods, processes, recoveries, register, rollouts, scene::Scene, shortages, slowness,
-    succession, upgrades, volumes,
+    archive, backups, clients, control_plane, departures, former_primary, hibernations, membership, migrations,
+    mode::Mode, network, node_faults, operator, pods, processes, recoveries, register, rollouts, scene::Scene,
+    shortages, slowness, succession, upgrades, volumes,
 };
 
 /// Does something to a cluster, undoes it, and claims what the fault alone can claim.
@@ -47,6 +47,7 @@ impl Fault {
             // It lasts as long as the cut.
             ("41", _) if self.name.starts_with("isolated") => None,
             ("41" | "10", false) => Some(10_000),
+            ("45", _) if self.name.contains("deleted") => Some(10_000),
             ("44", _) if self.name.ends_with("-dies") => Some(20_000),
             ("44", _) => Some(3_000),
             ("2" | "3" | "4" | "6" | "7" | "8" | "10" | "34" | "35" | "41", _) => Some(20_000),
@@ -62,6 +63,11 @@ impl Fault {
         self.name == "replica-promoted-by-hand"
     }
 
+    /// Every instance ends in an orderly way and comes back, so even mode `Off` must lose nothing.
+    pub(crate) fn must_lose_nothing(&self) -> bool {
+        self.number == "64"
+    }
+
     /// The fault removes the cluster, so that there is nothing to check after it.
     pub(crate) fn leaves_nothing(&self) -> bool {
         self.name == "cluster-deleted"
@@ -75,6 +81,7 @@ macro_rules! faults {
     (@ short $inject:path) => { faults!(@@ Mode::Required, true, $inject) };
     (@ required $inject:path) => { faults!(@@ Mode::Required, false, $inject) };
     (@ off $inject:path) => { faults!(@@ Mode::Off, false, $inject) };
+    (@ short_off $inject:path) => { faults!(@@ Mode::Off, true, $inject) };
     (@ disk $inject:path) => { faults!(@@ Mode::OwnDisk, false, $inject) };
     (@ backed $inject:path) => { faults!(@@ Mode::Backed, false, $inject) };
     (@ former $inject:path) => { faults!(@@ Mode::Former, false, $inject) };
@@ -103,6 +110,7 @@ fn faults_of_primaries() -> Vec<Fault> {
         "3" "agent-stopped" "SIGSTOP of the primary's agent alone" short (processes::agent_stopped);
         "3" "agent-stopped-off" "the same in mode Off" off (processes::agent_stopped);
         "4" "postgres-stopped" "SIGSTOP of the primary's postmaster and its sessions" required (processes::postgres_stopped);
+        "4" "postmaster-stopped" "SIGSTOP of the primary's postmaster alone, while its sessions go on" required (processes::postmaster_stopped);
         "5" "pod-deleted" "the primary's pod is deleted" short (pods::deleted);
         "5" "pod-deleted-by-force" "the primary's pod is deleted without grace" required (pods::deleted_by_force);
         "6" "pod-twin" "the pod is forgotten while its container hangs, and a twin starts" required (pods::twin);
@@ -158,7 +166,7 @@ fn faults_of_decisions() -> Vec<Fault> {
     }
 }
 
-/// Numbers 31 to 46, and 56 to 63: disks, processors, clocks, networks, clients, changes.
+/// Numbers 31 to 46, and 56 to 64: disks, processors, clocks, networks, clients, changes.
 #[rustfmt::skip]
 fn faults_of_surroundings() -> Vec<Fault> {
     faults! {
@@ -198,6 +206,7 @@ fn faults_of_surroundings() -> Vec<Fault> {
         "44" "switchover-target-dies" "the target of a switchover dies midway" required (membership::switchover_target_dies);
         "44" "node-drained" "the primary's node is drained" required (membership::drained);
         "45" "operator-killed-in-a-loop" "all operators are killed every few seconds while the primary hangs" required (operator::killed_in_a_loop);
+        "45" "operator-deleted-in-a-loop" "all operators' pods are deleted by force every 5 s, and the primary's pod once" required (operator::deleted_in_a_loop);
         "46" "two-operators" "a second operator that knows nothing of the first" required (operator::two);
         "57" "rollout" "instances restart for a change of the spec" short (rollouts::alone);
         "57" "rollout-operators-killed" "the same while all operators are killed every few seconds" required (rollouts::operators_killed);
@@ -222,6 +231,8 @@ fn faults_of_surroundings() -> Vec<Fault> {
         "62" "slow-all-starved" "every instance is busy, and has 15 % of a processor" required (slowness::all_starved);
         "62" "slow-all-disks" "the disks of all instances stand still for 25 s" disk (slowness::all_disks_stall);
         "63" "former-primary-read" "a client on the primary's node reads through -rw while that node is cut off and healed" short (former_primary::read_on_healed_node);
+        "64" "pods-deleted-in-turn-off" "all pods are deleted, the primary's last" short_off (departures::primary_last);
+        "64" "pods-deleted-in-every-order-off" "all pods are deleted in each order, and at once" off (departures::every_order);
         "56" "cluster-deleted" "the cluster is deleted during a failover" required (membership::deleted_in_failover);
     }
 }
@@ -268,7 +279,7 @@ mod tests {
     fn every_number_of_the_list_is_there_and_every_name_is_used_once() {
         let all = all();
         let numbers: BTreeSet<u32> = all.iter().filter_map(|fault| fault.number.parse().ok()).collect();
-        assert_eq!(numbers, (1..=53).chain(56..=63).collect());
+        assert_eq!(numbers, (1..=53).chain(56..=64).collect());
         let names: BTreeSet<&str> = all.iter().map(|fault| fault.name).collect();
         assert_eq!(names.len(), all.len());
     }

@@ -211,7 +211,7 @@ async fn check(scene: &Scene, mode: Mode, fault: &Fault, result: &mut FaultResul
     );
     settled?;
     claim(overlap == 0 || fault.may_overlap(), || format!("two instances took writes at once for {overlap} ms"))?;
-    check_promises(scene, mode, &verified, &promised).await
+    check_promises(scene, mode == Mode::Off && !fault.must_lose_nothing(), &verified, &promised).await
 }
 
 /// Writes go on, the cluster is Ready and every replica streams.
@@ -230,7 +230,7 @@ async fn settle(scene: &Scene, instances: u32) -> Result<()> {
 
 async fn check_promises(
     scene: &Scene,
-    mode: Mode,
+    may_lose: bool,
     verified: &Verification,
     promised: &BTreeSet<(String, i64)>,
 ) -> Result<()> {
@@ -242,12 +242,12 @@ async fn check_promises(
     let missing = promised.iter().filter(|(pod, row)| !there.contains(format!("{pod} {row}").as_str())).count();
     let gone =
         verified.lost + verified.vanished + verified.lists.lost + verified.lists.vanished + verified.lists.forked;
-    if mode == Mode::Off {
+    if may_lose {
         let bytes = scene.cluster.status().await?.last_failover.map_or(0, |failover| failover.possible_loss_bytes);
         scene.note(format!("{gone} promises and {missing} probes gone, up to {bytes} bytes of WAL reported"));
         return claim(gone == 0 || bytes > 0, || format!("{gone} promises are gone, and no loss was reported"));
     }
-    claim(gone == 0, || format!("lost although mode is Required: {verified:?}"))?;
+    claim(gone == 0, || format!("commits are lost that had to be kept: {verified:?}"))?;
     claim(missing == 0, || format!("{missing} rows that were acknowledged to clients of single pods are missing"))?;
     if scene.backed.is_some() { object_store::check(scene).await } else { Ok(()) }
 }
