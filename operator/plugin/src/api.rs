@@ -3,9 +3,11 @@
 use std::{fmt::Display, pin::pin, time::Duration};
 
 use futures::AsyncReadExt;
+use jiff::{Timestamp, fmt::rfc2822::DateTimeParser};
 use kube::{
     Client, Config,
     api::{GetParams, ListParams, LogParams, Patch, PatchParams, PostParams},
+    client::Body,
     config::{KubeConfigOptions, Kubeconfig},
     core::Request,
 };
@@ -79,6 +81,14 @@ impl Api {
             },
             outcome => outcome,
         }
+    }
+
+    /// The API server's time, in whole seconds. This machine's own clock may be wrong.
+    pub(crate) async fn time(&self) -> Result<Option<Timestamp>> {
+        let request = Request::new("").get("version", &GetParams::default())?;
+        let answer = self.finish("get", Kind("", "version"), self.client.send(request.map(Body::from))).await?;
+        let date = answer.headers().get(http::header::DATE);
+        Ok(date.and_then(|date| DateTimeParser::new().parse_timestamp(date.as_bytes()).ok()))
     }
 
     pub(crate) async fn list(&self, kind: Kind, selection: &ListParams) -> Result<Vec<Value>> {

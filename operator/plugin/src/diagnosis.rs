@@ -96,6 +96,17 @@ pub(crate) struct Diagnosis<'a> {
     pub troubles: Vec<Trouble>,
     /// What is worth knowing besides.
     pub hints: Vec<Trouble>,
+    /// Why the status may be out of date.
+    pub doubt: Option<Doubt>,
+}
+
+/// Why a status without troubles does not show that all is well. It changes no exit code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Doubt {
+    /// The status is about an earlier spec.
+    UnreadSpec,
+    /// The primary has missed a renewal of its Lease. The operator waits some seconds before it reports that.
+    SilentPrimary,
 }
 
 impl<'a> Diagnosis<'a> {
@@ -122,7 +133,13 @@ impl<'a> Diagnosis<'a> {
         for hint in &mut hints {
             hint.advice = Some(advise(cluster, &hint.reason, &hint.message));
         }
-        Self { cluster, state, since, troubles, hints }
+        let doubt = is_unread(cluster).then_some(Doubt::UnreadSpec);
+        Self { cluster, state, since, troubles, hints, doubt }
+    }
+
+    /// Takes into account what the cluster's Lease shows.
+    pub(crate) fn with_silent_primary(self, is_silent: bool) -> Self {
+        Self { doubt: is_silent.then_some(Doubt::SilentPrimary).or(self.doubt), ..self }
     }
 
     pub(crate) fn needs_you(&self) -> bool {
@@ -175,11 +192,14 @@ fn find_outage_start(cluster: &Value, state: State) -> Option<Timestamp> {
 fn find_neglect(cluster: &Value, operator_is_away: bool, now: &Zoned) -> Option<Trouble> {
     let edits = cluster.items("metadata.managedFields").iter().filter(|entry| entry["subresource"] != "status");
     let edited = edits.filter_map(|entry| entry.time("time")).max();
-    let is_unread = cluster.number("status.observedGeneration") < cluster.number("metadata.generation")
-        && cluster.at("metadata.deletionTimestamp").is_null()
-        && edited.is_some_and(|edited| age(edited, now) >= SHORT_PATIENCE);
+    let is_neglected = is_unread(cluster) && edited.is_some_and(|edited| age(edited, now) >= SHORT_PATIENCE);
     let message = "no operator answers: no failover will happen, and this status may be old";
-    (operator_is_away || is_unread).then(|| Trouble::new(NO_OPERATOR, message, None))
+    (operator_is_away || is_neglected).then(|| Trouble::new(NO_OPERATOR, message, None))
+}
+
+fn is_unread(cluster: &Value) -> bool {
+    cluster.number("status.observedGeneration") < cluster.number("metadata.generation")
+        && cluster.at("metadata.deletionTimestamp").is_null()
 }
 
 /// Why clients can't write.

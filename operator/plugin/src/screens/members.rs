@@ -15,6 +15,8 @@ pub(super) fn draw(cluster: &Value, width: Option<usize>) -> Vec<String> {
         let member = cluster.member(&pod);
         let state = match member.text("phase") {
             "" => "no pod",
+            // An instance that is cut off may not know yet that it has a successor.
+            "Primary" if cluster.given("status.primary").is_some_and(|primary| primary != pod) => "replaced",
             "Primary" | "Replica" if member["role"] != "unknown" => member.text("role"),
             phase => phase,
         };

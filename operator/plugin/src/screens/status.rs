@@ -10,7 +10,7 @@ use super::{
     style::{Style, mark},
 };
 use crate::{
-    diagnosis::{Diagnosis, State, describe_missing_backups},
+    diagnosis::{Diagnosis, Doubt, State, describe_missing_backups},
     json::Fields,
     time,
 };
@@ -51,12 +51,19 @@ pub(super) fn draw_verdict(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<Stri
         State::New => format!("has no database yet{ready}"),
         State::NoWrites => format!("TAKES NO WRITES{since}{ready}"),
         State::CommitsWait => format!("HOLDS UP COMMITS{since}{ready}"),
+        State::Writes if diagnosis.doubt == Some(Doubt::SilentPrimary) => {
+            format!("took writes until a moment ago{ready}")
+        }
         State::Writes => format!("takes writes{ready}"),
     };
     let verdict = match diagnosis.state {
         _ if diagnosis.needs_you() => "Needs you.",
         State::Stopped if diagnosis.is_well() => "",
-        State::Writes if diagnosis.is_well() => describe_missing_backups(diagnosis.cluster).unwrap_or("All is well."),
+        State::Writes if diagnosis.is_well() => match diagnosis.doubt {
+            Some(Doubt::SilentPrimary) => "Its primary is silent.",
+            Some(Doubt::UnreadSpec) => "Its last change has not been read yet.",
+            None => describe_missing_backups(diagnosis.cluster).unwrap_or("All is well."),
+        },
         _ => "Goes on by itself.",
     };
     let state = format!("{} {state}.", diagnosis.cluster.name());

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use crate::{
     api::{CLUSTERS, LEASES},
-    diagnosis::Diagnosis,
+    diagnosis::{Diagnosis, State, find_state},
     error::{DONE, Error, Result},
     json::Fields,
     screens::{self, Style},
@@ -24,6 +24,10 @@ const LEASE: &str = "status.operator.lease";
 const FRESH: i64 = 15;
 /// An operator renews its Lease within this time.
 const RENEWAL: Duration = Duration::from_secs(3);
+/// A primary renews the cluster's Lease every two seconds. After this many seconds it has missed a renewal.
+const SILENT_AFTER: i64 = 3;
+/// A renewal that is only slow arrives within this time.
+const SLOW_RENEWAL: Duration = Duration::from_millis(700);
 
 pub(crate) async fn list(session: &Session, all_namespaces: bool) -> Result<i32> {
     let (here, all) = (&session.api.namespace, ListParams::default());
@@ -58,8 +62,9 @@ pub(crate) async fn list(session: &Session, all_namespaces: bool) -> Result<i32>
 
 pub(crate) async fn one(session: &Session, name: &str, draw: fn(&Diagnosis<'_>, &Style) -> Vec<String>) -> Result<i32> {
     let (cluster, is_away) = observe(session, name).await?;
+    let is_silent = is_primary_silent(session, &cluster).await?;
     let style = session.style();
-    let diagnosis = Diagnosis::new(&cluster, is_away, &style.now);
+    let diagnosis = Diagnosis::new(&cluster, is_away, &style.now).with_silent_primary(is_silent);
     terminal::print(&match session.wants_json {
         true => format!("{:#}", screens::summary(&diagnosis, &style)),
         false => draw(&diagnosis, &style).join("\n"),
@@ -72,12 +77,17 @@ pub(crate) async fn watch(session: &Session, name: &str) -> Result<i32> {
     let (begun, mut shown) = (session.style(), String::new());
     let watching = async {
         loop {
-            let observed = observe(session, name).await;
+            let observed = async {
+                let (cluster, is_away) = observe(session, name).await?;
+                let is_silent = is_primary_silent(session, &cluster).await?;
+                Ok::<_, Error>((cluster, is_away, is_silent))
+            };
+            let observed = observed.await;
             let style = session.style();
             let redraws = style.width.is_some() && !session.wants_json;
             let (content, screen) = match &observed {
-                Ok((cluster, is_away)) => {
-                    let diagnosis = Diagnosis::new(cluster, *is_away, &style.now);
+                Ok((cluster, is_away, is_silent)) => {
+                    let diagnosis = Diagnosis::new(cluster, *is_away, &style.now).with_silent_primary(*is_silent);
                     let draw = |style: &Style| match session.wants_json {
                         true => screens::summary(&diagnosis, style).to_string(),
                         false => screens::status(&diagnosis, style).join("\n"),
@@ -109,6 +119,24 @@ pub(super) async fn observe(session: &Session, name: &str) -> Result<(Value, boo
     let cluster = session.api.get(CLUSTERS, name).await?;
     let is_away = is_operator_away(session, cluster.text(LEASE)).await?;
     Ok((cluster, is_away))
+}
+
+/// Whether the status says that the cluster takes writes, although its Lease is not renewed. False for a user who may not read Leases.
+async fn is_primary_silent(session: &Session, cluster: &Value) -> Result<bool> {
+    if find_state(cluster) != State::Writes {
+        return Ok(false);
+    }
+    let read_renewal = async || match session.api.get(LEASES, cluster.name()).await {
+        Err(Error::Forbidden(_) | Error::NotFound(_)) => Ok(None),
+        outcome => outcome.map(|lease| lease.time("spec.renewTime")),
+    };
+    // The time is read first, so that a slow answer can't make the renewal look older.
+    let Some((now, renewed)) = session.api.time().await?.zip(read_renewal().await?) else { return Ok(false) };
+    if now.duration_since(renewed).as_secs() < SILENT_AFTER {
+        return Ok(false);
+    }
+    sleep(SLOW_RENEWAL).await;
+    Ok(read_renewal().await? == Some(renewed))
 }
 
 /// False also where that can't be known: the role `view` may not read Leases.

@@ -107,3 +107,24 @@ fn a_replica_goes_on_by_itself_for_as_long_as_it_advances() {
     assert_eq!(judge_after(200, json!({"phase": "Waiting"})), "3 !NotStreaming");
     assert_eq!(judge_after(200, json!({"phase": "Starting"})), "0 ~NotStreaming", "a crash recovery has no measure");
 }
+
+#[test]
+fn only_the_instance_that_the_status_names_is_shown_as_the_primary() {
+    for role in ["primary", "unknown"] {
+        let lines = draw(status, &with_replica(cluster(), &json!({"phase": "Primary", "role": role})));
+        assert_eq!(lines[1..3], ["  old-0  primary   kn3", "  old-1  replaced  kn1"]);
+    }
+}
+
+#[test]
+fn a_status_that_may_be_out_of_date_does_not_say_that_all_is_well() {
+    let mut cluster = cluster();
+    let silent = diagnose(&cluster).with_silent_primary(true);
+    assert_eq!(
+        status(&silent, &style(None))[0],
+        "old took writes until a moment ago, 2/2 ready. Its primary is silent."
+    );
+    assert_eq!(silent.exit_code(), 0);
+    cluster["metadata"]["generation"] = json!(99);
+    assert_eq!(draw(status, &cluster)[0], "old takes writes, 2/2 ready. Its last change has not been read yet.");
+}

@@ -24,9 +24,8 @@ fn build_member(input: &StatusInput<'_>, pod: &ObservedPod) -> MemberStatus {
     let Some(status) = pod.status() else {
         return build_silent(input, pod, before);
     };
-    let holds = input.observed.holder_pod().is_some_and(|holder| holder.uid == pod.uid);
     let role = match status.phase {
-        _ if holds && status.is_primary => ROLE_PRIMARY,
+        _ if is_holder(input, pod) && status.is_primary => ROLE_PRIMARY,
         Phase::Replica => ROLE_REPLICA,
         _ => "unknown",
     };
@@ -58,7 +57,12 @@ fn build_member(input: &StatusInput<'_>, pod: &ObservedPod) -> MemberStatus {
 
 /// A pod whose agent does not answer: as before for a moment, then what is known without it.
 fn build_silent(input: &StatusInput<'_>, pod: &ObservedPod, before: Option<&MemberStatus>) -> MemberStatus {
-    if let Some(before) = before.filter(|_| input.is_briefly_silent(pod)) {
+    // A failover can end within that moment, and the list must never have two primaries.
+    let is_deposed = before.is_some_and(|before| before.role == ROLE_PRIMARY) && !is_holder(input, pod);
+    if let Some(before) = before
+        && input.is_briefly_silent(pod)
+        && !is_deposed
+    {
         return MemberStatus { node: pod.node.clone(), ..before.clone() };
     }
     let (phase, message) = match (&pod.problem, pod.ip) {
@@ -100,6 +104,10 @@ fn name_phase(phase: Phase) -> Reason {
         Phase::Stopped => Reason::Stopped,
         Phase::Failed => Reason::Failed,
     }
+}
+
+fn is_holder(input: &StatusInput<'_>, pod: &ObservedPod) -> bool {
+    input.observed.holder_pod().is_some_and(|holder| holder.uid == pod.uid)
 }
 
 fn is_voter(input: &StatusInput<'_>, member: Option<&str>) -> bool {

@@ -83,3 +83,17 @@ fn a_hibernated_cluster_whose_spec_was_corrected_needs_no_attention() {
         assert_eq!(round.next().attention.as_deref(), attention);
     }
 }
+
+#[test]
+fn a_silent_primary_loses_its_role_in_the_status_as_soon_as_it_has_a_successor() {
+    let mut round = Round::new(REQUIRED, settled(at(1), "1", 1));
+    let roles = |status: PostgresClusterStatus| Vec::from_iter(status.members.into_iter().map(|member| member.role));
+    round.next();
+    let mut successor = round.observed.pods[0].answer.take().unwrap();
+    assert_eq!(roles(round.next()), ["primary", "replica", "replica"], "one missed answer changes nothing");
+    (successor.pod, successor.pod_uid) = ("shop-1".into(), "u1".into());
+    round.observed.pods[1].answer = Some(successor);
+    let holder = round.register().holder.as_mut().unwrap();
+    (holder.pod, holder.pod_uid) = ("shop-1".into(), "u1".into());
+    assert_eq!(roles(round.next()), ["unknown", "primary", "replica"]);
+}
