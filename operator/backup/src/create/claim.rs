@@ -57,6 +57,7 @@ impl<'a> Claim<'a> {
         {
             return Err(BackupError::IdTaken(marker.id));
         }
+        store.validate_overwrite(&key, body.clone()).await?;
         let record_key = format!("{prefix}{RECORD_NAME}");
         let record = Mutex::new(MultipartUpload::begin(store, &record_key, 1).await?);
         Ok(Self { store, key, marker, body, record_key, record, begun_anew: AtomicBool::new(false) })

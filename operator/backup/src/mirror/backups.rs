@@ -51,6 +51,7 @@ async fn copy_backup(source: Side<'_>, target: Side<'_>, backup: &BackupRecord) 
     let (key, marker) =
         (target.key(&format!("{folder}{MARKER_NAME}")), Marker::of(backup).encode().map_err(in_target)?);
     target.store.put(&key, marker.clone()).await.map_err(in_target)?;
+    target.store.validate_overwrite(&key, marker.clone()).await.map_err(in_target)?;
     tokio::select! {
         copied = copy_data(source, target, &folder) => copied?,
         never = renew(target, &key, marker) => match never {},

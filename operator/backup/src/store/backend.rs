@@ -38,6 +38,16 @@ pub(super) trait Backend: Debug + Send + Sync {
 
     fn credentials_expire_at(&self) -> Option<Timestamp>;
 
+    /// Gets the token of a cloud identity, without a request to the store. A backend that needs none, or waits for it by itself, does nothing.
+    async fn fetch_token(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    /// An upload writes its key twice, so the bucket must allow overwrites.
+    fn overwrites_to_upload(&self) -> bool {
+        false
+    }
+
     /// Lists one key below the bucket's prefix, within ten seconds.
     async fn probe(&self) -> Result<(), StoreError>;
 

@@ -124,7 +124,7 @@ fn advise(code: &str) -> Option<&'static str> {
         | "ObjectUnderActiveHold"
         | "BlobImmutableDueToPolicy"
         | "BlobImmutableDueToLegalHold" => {
-            "the bucket has a retention time, before which objects can't be replaced or deleted"
+            "the bucket forbids replacing and deleting objects, and every backup to Azure or Google needs both: use a bucket without a retention policy, an immutability policy or a hold"
         }
         "AccountProblem" | "UserProjectAccountProblem" | "AllAccessDisabled" | "NotSignedUp" | "AccountIsDisabled" => {
             "the account is closed or unpaid: ask the store's provider"

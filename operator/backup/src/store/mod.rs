@@ -27,6 +27,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use pgherd_core::backup::record::StoreConfig;
+use tokio_util::sync::CancellationToken;
 
 use backend::{Backend, Bucket};
 pub use check::{Finding, Tried, check_store};
@@ -37,7 +38,7 @@ pub use multipart::MultipartUpload;
 pub use part_buffers::{PartBuffer, PartBuffers};
 pub use read::MAX_WHOLE_BYTES;
 pub use retry::LONG_PATIENCE;
-use retry::Patience;
+use retry::{FIRST_TOKEN_PATIENCE, Patience};
 
 /// Whether a create-only write wrote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,11 +99,14 @@ impl ObjectStore {
         &self.bucket.name
     }
 
-    /// Asks for one key below the prefix: the bucket exists and the credentials are good. Answers within ten seconds.
+    /// Asks for one key below the prefix: the bucket exists and the credentials are good. Every Job begins with this, so it first
+    /// waits up to a minute for the token of a cloud identity. The store has ten seconds.
     ///
     /// # Errors
     /// [`StoreError`] tells wrong credentials, a missing bucket, an unreachable store and a TLS failure apart.
     pub async fn probe(&self) -> Result<(), StoreError> {
+        let patient = self.with_long_patience(FIRST_TOKEN_PATIENCE, &CancellationToken::new());
+        patient.retry(|| self.backend.fetch_token()).await?;
         self.backend.probe().await
     }
 

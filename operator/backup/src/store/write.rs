@@ -10,6 +10,12 @@ impl ObjectStore {
         self.retry(|| self.backend.put(key, body.clone())).await
     }
 
+    /// Writes an object again that the caller has just written. So a bucket that forbids overwrites refuses a backup before its data is
+    /// uploaded, and not at its last object. It sends no request to a store that uploads without an overwrite.
+    pub(crate) async fn validate_overwrite(&self, key: &str, body: Bytes) -> Result<(), StoreError> {
+        if self.backend.overwrites_to_upload() { self.put(key, body).await } else { Ok(()) }
+    }
+
     /// Writes an object only if there is none of this name.
     ///
     /// A repeated attempt whose first answer was lost finds its own object: whoever must tell that apart compares.

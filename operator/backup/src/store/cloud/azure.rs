@@ -150,10 +150,12 @@ fn parse_sas(text: &str) -> Option<Vec<(String, String)>> {
     split_sas(query).ok().filter(|fields| fields.iter().any(|(name, _)| name == "sig"))
 }
 
-/// A token that refers to a stored access policy may have no end of its own.
+/// A user delegation SAS also ends with its key (`ske`). A token that refers to a stored access policy may have no end of its own.
 fn parse_expiry(fields: &[(String, String)]) -> Option<Timestamp> {
-    let (_, end) = fields.iter().find(|(name, _)| name == "se")?;
-    end.parse().ok().or_else(|| Some(end.parse::<Date>().ok()?.to_zoned(TimeZone::UTC).ok()?.timestamp()))
+    let parse = |end: &str| {
+        end.parse().ok().or_else(|| Some(end.parse::<Date>().ok()?.to_zoned(TimeZone::UTC).ok()?.timestamp()))
+    };
+    fields.iter().filter(|(name, _)| name == "se" || name == "ske").filter_map(|(_, end)| parse(end)).min()
 }
 
 /// Exchanges the token of a Kubernetes ServiceAccount for one of Microsoft Entra ID.
@@ -200,6 +202,11 @@ impl WorkloadIdentity {
         };
         Ok(Self { account: account.to_owned(), identity: identity.clone(), authority, provider })
     }
+
+    async fn get_token(&self) -> Result<Arc<AzureCredential>, Failure> {
+        let advice = "check azure.clientId and azure.tenantId, and that the identity has a federated credential for this pod's ServiceAccount";
+        self.provider.get_credential().await.map_err(|error| Failure::of_token(&self.authority, advice, &error))
+    }
 }
 
 fn validate_token_file(path: &str) -> Result<(), StoreError> {
@@ -214,11 +221,13 @@ fn validate_token_file(path: &str) -> Result<(), StoreError> {
 #[async_trait]
 impl Signer for WorkloadIdentity {
     async fn sign(&self, request: &mut HttpRequest) -> Result<u64, Failure> {
-        let advice = "check azure.clientId and azure.tenantId, and that the identity has a federated credential for this pod's ServiceAccount";
-        let credential = self.provider.get_credential().await;
-        let credential = credential.map_err(|error| Failure::of_token(&self.authority, advice, &error))?;
+        let credential = self.get_token().await?;
         authorize(&credential, &self.account, request)?;
         Ok(if let AzureCredential::BearerToken(token) = &*credential { fingerprint(token) } else { 0 })
+    }
+
+    async fn fetch_token(&self) -> Result<(), Failure> {
+        self.get_token().await.map(drop)
     }
 
     fn advise(&self) -> String {
@@ -237,6 +246,8 @@ mod tests {
         for text in [
             "sv=2022-11-02&se=2027-01-31T00%3A00%3A00Z&sig=a%2Bb%3D",
             "?se=2027-01-31T00:00Z&sig=a",
+            "se=2027-06-01&ske=2027-01-31T00:00:00Z&sig=a",
+            "se=2027-01-31&ske=2027-02-03T00:00:00Z&sig=a",
             "https://shop.blob.core.windows.net/backups?se=2027-01-31&sig=a",
         ] {
             assert_eq!(end(text).as_deref(), Some("2027-01-31T00:00:00Z"), "{text}");

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use http::{HeaderValue, Uri, header::AUTHORIZATION, uri::Authority};
 use object_store::{
     client::HttpRequest,
-    gcp::{GcpCredentialProvider, GoogleCloudStorageBuilder},
+    gcp::{GcpCredential, GcpCredentialProvider, GoogleCloudStorageBuilder},
 };
 use pgherd_core::backup::record::StoreConfig;
 
@@ -169,15 +169,23 @@ impl WorkloadIdentity {
         };
         Ok(Self { server, provider: Arc::clone(provider) })
     }
+
+    async fn get_token(&self) -> Result<Arc<GcpCredential>, Failure> {
+        let advice =
+            "turn on Workload Identity for the cluster and its node pool, or name a key file in credentialsSecretRef";
+        let failed = |error| Failure::of_token(&format!("the metadata server {}", self.server), advice, &error);
+        self.provider.get_credential().await.map_err(failed)
+    }
 }
 
 #[async_trait]
 impl Signer for WorkloadIdentity {
     async fn sign(&self, request: &mut HttpRequest) -> Result<u64, Failure> {
-        let advice =
-            "turn on Workload Identity for the cluster and its node pool, or name a key file in credentialsSecretRef";
-        let failed = |error| Failure::of_token(&format!("the metadata server {}", self.server), advice, &error);
-        authorize(&self.provider.get_credential().await.map_err(failed)?.bearer, request)
+        authorize(&self.get_token().await?.bearer, request)
+    }
+
+    async fn fetch_token(&self) -> Result<(), Failure> {
+        self.get_token().await.map(drop)
     }
 
     fn advise(&self) -> String {

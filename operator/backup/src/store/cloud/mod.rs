@@ -71,6 +71,15 @@ pub(super) struct CloudStore {
     is_azure: bool,
 }
 
+/// What became of one write.
+enum Written {
+    Version(UpdateVersion),
+    /// The store says that the write's condition does not hold.
+    Conflict,
+    /// The status 412. Google also gives it where a rule of the bucket refuses the write, and only its message tells which.
+    PreconditionFailed(object_store::Error),
+}
+
 impl CloudStore {
     pub(super) fn connect(config: &StoreConfig, cloud: &Cloud, bucket: &Arc<Bucket>) -> Result<Self, StoreError> {
         if config.region.is_some() || config.credential_keys.is_some() {
@@ -136,6 +145,23 @@ impl CloudStore {
         notes: &Notes,
         mode: PutMode,
     ) -> Result<Option<UpdateVersion>, StoreError> {
+        let is_create = mode == PutMode::Create;
+        // An object that was in the way may be deleted before it is looked for, so only a second refusal without an object is an error.
+        let mut may_repeat = true;
+        loop {
+            match self.write_once(key, body.clone(), notes, mode.clone()).await? {
+                Written::Version(version) => return Ok(Some(version)),
+                Written::PreconditionFailed(error) if is_create && self.head_any(key).await?.is_none() => {
+                    if !std::mem::take(&mut may_repeat) {
+                        return Err(self.classify("PUT", key, error));
+                    }
+                }
+                Written::PreconditionFailed(_) | Written::Conflict => return Ok(None),
+            }
+        }
+    }
+
+    async fn write_once(&self, key: &str, body: Bytes, notes: &Notes, mode: PutMode) -> Result<Written, StoreError> {
         // The names of Azure's metadata can't have hyphens.
         let rename =
             |(name, value): (&String, &String)| (Attribute::Metadata(name.replace('-', "_").into()), value.clone());
@@ -146,13 +172,15 @@ impl CloudStore {
                 if self.is_azure && written.version.is_some() {
                     self.bucket.habits.keeps_versions.store(true, Ordering::Relaxed);
                 }
-                Ok(Some(written.into()))
+                Ok(Written::Version(written.into()))
             }
-            Err(error) if is_conditional && find_status(&error) == Some(412) => Ok(None),
+            Err(error) if is_conditional && find_status(&error) == Some(412) => Ok(Written::PreconditionFailed(error)),
             Err(error) => match self.classify("PUT", key, error) {
                 // Azure answers so where the condition asks for no blob, or for a blob that has been deleted.
-                StoreError::Other { code, .. } if is_conditional && code == "BlobAlreadyExists" => Ok(None),
-                StoreError::NoSuchObject(_) if is_conditional => Ok(None),
+                StoreError::Other { code, .. } if is_conditional && code == "BlobAlreadyExists" => {
+                    Ok(Written::Conflict)
+                }
+                StoreError::NoSuchObject(_) if is_conditional => Ok(Written::Conflict),
                 error => Err(error),
             },
         }
@@ -175,6 +203,14 @@ impl Backend for CloudStore {
 
     fn credentials_expire_at(&self) -> Option<Timestamp> {
         self.signer.expires_at()
+    }
+
+    async fn fetch_token(&self) -> Result<(), StoreError> {
+        self.signer.fetch_token().await.map_err(|failure| self.explain("LIST", &self.bucket.prefix, &failure))
+    }
+
+    fn overwrites_to_upload(&self) -> bool {
+        true
     }
 
     async fn probe(&self) -> Result<(), StoreError> {

@@ -38,6 +38,11 @@ pub(super) trait Signer: Debug + Send + Sync {
     /// Returns the [`fingerprint`] of the credentials that it used.
     async fn sign(&self, request: &mut HttpRequest) -> Result<u64, Failure>;
 
+    /// Gets the token that [`Signer::sign`] will use, if a server gives it.
+    async fn fetch_token(&self) -> Result<(), Failure> {
+        Ok(())
+    }
+
     /// What to change when the store refuses them.
     fn advise(&self) -> String;
 
