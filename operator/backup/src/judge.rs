@@ -31,6 +31,8 @@ pub struct Judgement {
     pub awaited: Option<Lsn>,
     /// Ids of the backups whose later WAL retention deletes on request.
     pub own_wal_only: BTreeSet<String>,
+    /// Ids of the backups that no window counts, whatever their verdict is: they have tablespaces, or have failed a test restore.
+    pub left_out: BTreeSet<String>,
 }
 
 /// What is known of backups besides the inventory.
@@ -40,6 +42,8 @@ pub(crate) struct Exceptions {
     pub(crate) frozen: BTreeMap<String, String>,
     /// Ids of the backups whose later WAL retention deletes on request. What they lack is no gap of the archive.
     pub(crate) own_wal_only: BTreeSet<String>,
+    /// Ids of the backups that have failed a test restore.
+    pub(crate) damaged: BTreeSet<String>,
 }
 
 /// Judges a place for the cluster that writes `history`. All WAL before `archived` was archived before the inventory was made, so what
@@ -58,7 +62,10 @@ pub(crate) fn judge_with(
 ) -> Judgement {
     let judge_one = |backup| (backup, judge_backup(inventory, exceptions, backup, history, archived));
     let judged: Vec<_> = inventory.found.backups.iter().map(judge_one).collect();
-    let window = build_window(&judged, exceptions, archived);
+    let is_left_out =
+        |backup: &&BackupRecord| exceptions.damaged.contains(&backup.id) || list_tablespaces(backup).next().is_some();
+    let left_out = inventory.found.backups.iter().filter(is_left_out).map(|backup| backup.id.clone()).collect();
+    let window = build_window(&judged, exceptions, &left_out, archived);
     let awaited =
         judged.iter().find(|(_, verdict)| *verdict == BackupVerdict::WalPending).map(|(backup, _)| backup.stop_lsn);
     let unreadable = inventory.found.unreadable.iter();
@@ -69,6 +76,7 @@ pub(crate) fn judge_with(
         window,
         awaited,
         own_wal_only: exceptions.own_wal_only.clone(),
+        left_out,
     }
 }
 
@@ -111,11 +119,12 @@ fn judge_backup(
 fn build_window(
     judged: &[(&BackupRecord, BackupVerdict)],
     exceptions: &Exceptions,
+    left_out: &BTreeSet<String>,
     archived: Lsn,
 ) -> Option<RestorableWindow> {
     let recovering =
         judged.iter().filter(|(_, verdict)| *verdict == BackupVerdict::Recovers).map(|(backup, _)| *backup);
-    let good: Vec<_> = recovering.filter(|backup| list_tablespaces(backup).next().is_none()).collect();
+    let good: Vec<_> = recovering.filter(|backup| !left_out.contains(&backup.id)).collect();
     let (oldest, next) = good.split_first()?;
     let describe = |backup: &&BackupRecord| EarlyBackup {
         id: backup.id.clone(),

@@ -228,3 +228,15 @@ async fn encrypted_backups_are_mirrored_without_their_identity_and_a_lost_object
     assert_eq!(latest, known.time.to_string());
     assert_eq!(stage.restore_without_first_store(&latest).await, expected);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_window_leaves_out_a_backup_with_tablespaces_as_that_of_the_first_store_does() {
+    if without_real_parts() {
+        return;
+    }
+    let mut stage = Stage::new(Brand::Minio).await;
+    stage.server.make_tablespace(stage.site.dir.path());
+    stage.back_up().await;
+    let summary = run(&stage.config(None)).await.unwrap();
+    assert_eq!((summary.backups, summary.earliest_time, stage.mirrored().await.len()), (0, None, 1));
+}

@@ -52,7 +52,7 @@ pub(super) async fn observe_window(
     }
     let history = inventory.find_history(None)?;
     let sound = inventory.found.backups.iter().filter(|backup| !options.damaged.contains(&backup.id));
-    let mut usable: Vec<(&BackupRecord, Reach)> =
+    let usable: Vec<(&BackupRecord, Reach)> =
         sound.filter_map(|backup| Some((backup, inventory.reach(backup, history.timeline).ok()?))).collect();
     let Some((newest, reach)) = usable.last() else { return Ok(None) };
     let (gaps, end, segment_bytes) =
@@ -60,25 +60,19 @@ pub(super) async fn observe_window(
     let ends = usable.iter().filter(|(backup, reach)| reach.end > backup.stop_lsn).map(|(_, reach)| reach.end);
     // The survey also knows which objects a lifecycle rule has moved to an archive class.
     let archiver = Archiver { history: &history, archived: ends.max().unwrap_or_default(), segment_bytes };
-    let verdicts = Survey::default().judge(mirror.store, mirror.location, archiver).await?.verdicts;
-    let has =
-        |backup: &BackupRecord, wanted| verdicts.iter().any(|(id, verdict)| *id == backup.id && *verdict == wanted);
-    // A backup whose WAL has not been archived yet leads only to its own end.
-    let pending = usable.iter().rfind(|(backup, _)| has(backup, BackupVerdict::WalPending)).cloned();
-    usable.retain(|(backup, _)| has(backup, BackupVerdict::Recovers));
-    let (Some((first, _)), Some((last, reach))) =
-        (usable.first().or(pending.as_ref()), usable.last().or(pending.as_ref()))
-    else {
-        return Ok(None);
-    };
+    let judgement = Survey::without(options.damaged.clone()).judge(mirror.store, mirror.location, archiver).await?;
+    // Without a window, a backup whose WAL has not been archived yet still leads to its own end.
+    let wanted = if judgement.window.is_some() { BackupVerdict::Recovers } else { BackupVerdict::WalPending };
+    let counts =
+        |id: &String| !judgement.left_out.contains(id) && judgement.verdicts.contains(&(id.clone(), wanted.clone()));
+    let Some((last, reach)) = usable.iter().rfind(|(backup, _)| counts(&backup.id)) else { return Ok(None) };
     let latest = observe_latest(mirror, (last, reach), &history, options.known_time).await?;
-    Ok(Some(MirrorWindow {
-        earliest: first.stopped_at.clone(),
-        latest: latest.map_or_else(|| last.stopped_at.clone(), |time| time.to_string()),
-        backups: usable.len().max(1),
-        gaps,
-        end,
-    }))
+    let latest = latest.map_or_else(|| last.stopped_at.clone(), |time| time.to_string());
+    let (earliest, backups) = match judgement.window {
+        Some(window) => (window.earliest_time, window.backups as usize),
+        None => (last.stopped_at.clone(), 1),
+    };
+    Ok(Some(MirrorWindow { earliest, latest, backups, gaps, end }))
 }
 
 /// The last time after the end of this backup that a recovery reaches.

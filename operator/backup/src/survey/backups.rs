@@ -89,6 +89,7 @@ impl KnownBackups {
         Exceptions {
             frozen: self.folders.iter().filter_map(|(id, folder)| Some((id.clone(), folder.frozen.clone()?))).collect(),
             own_wal_only: released.map(|(id, _)| id.clone()).collect(),
+            ..Exceptions::default()
         }
     }
 }

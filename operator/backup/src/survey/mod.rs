@@ -24,7 +24,7 @@ use self::{
     segments::{KnownSegments, Place, Position, find_position, parse_position},
 };
 use crate::{
-    judge::{Judgement, judge_with},
+    judge::{Exceptions, Judgement, judge_with},
     recovery_plan::{Inventory, ProofError},
     store::{Listing, ObjectStore, StoreError, StoredObject},
     wal::{WalError, WalName},
@@ -48,9 +48,15 @@ pub struct Survey {
     /// The history files that the inventory has read, and the oldest timeline that was of interest then.
     histories: Option<(Vec<StoredObject>, Option<TimelineId>)>,
     inventory: Inventory,
+    damaged: BTreeSet<String>,
 }
 
 impl Survey {
+    /// A survey whose window leaves out these backups, which have failed a test restore.
+    pub(crate) fn without(damaged: BTreeSet<String>) -> Self {
+        Self { damaged, ..Self::default() }
+    }
+
     /// Looks at the place and judges it. After a call that failed or was cancelled, the next one continues its listing.
     pub async fn judge(
         &mut self,
@@ -66,7 +72,7 @@ impl Survey {
         let newest = self.inventory.found.backups.last();
         let newest = newest.map_or(end, |backup| find_position(backup.timeline, backup.stop_lsn, segment_bytes));
         self.segments.update(place, end, newest).await.map_err(WalError::Store)?;
-        let exceptions = self.backups.exceptions();
+        let exceptions = Exceptions { damaged: self.damaged.clone(), ..self.backups.exceptions() };
         loop {
             self.inventory.replace_segments(self.segments.readable(segment_bytes));
             let judgement = judge_with(&self.inventory, &exceptions, history, archived);
