@@ -15,7 +15,11 @@ use crate::{
     causes::describe_chain,
     clock::Boottime,
     error::StepError,
-    lease::{holding::LeaseError, keep::renew, store::RegisterError},
+    lease::{
+        holding::LeaseError,
+        keep::renew,
+        store::{RegisterError, RegisterStore},
+    },
     postgres::process::StopMode,
 };
 
@@ -74,14 +78,27 @@ pub(super) async fn await_withdrawal(agent: &Agent, term: Term) {
 /// Changes the register by a compare-and-swap while this pod holds `term`. It outlasts an outage of the API server.
 async fn amend(agent: &Agent, term: Term, change: impl Fn(&Register) -> Option<Register>) -> Result<(), LeaseError> {
     let lease = &agent.lease;
+    amend_once(&*lease.store, term, |register| lease.still_holds(register, term), change).await
+}
+
+/// A write whose answer was lost may have taken effect. It is not made again then, because a setback must count only once.
+async fn amend_once(
+    store: &dyn RegisterStore,
+    term: Term,
+    holds: impl Fn(&Register) -> bool,
+    change: impl Fn(&Register) -> Option<Register>,
+) -> Result<(), LeaseError> {
+    let mut sent: Option<Register> = None;
     loop {
         let write = async {
-            let seen = lease.refresh().await?.lease;
-            if !lease.still_holds(&seen.register, term) {
+            let seen = store.read().await?;
+            if !holds(&seen.register) {
                 return Err(LeaseError::Lost(term));
             }
-            if let Some(next) = change(&seen.register) {
-                lease.store.replace(seen.version, next, None).await?;
+            let has_arrived = sent.as_ref().is_some_and(|sent| sent.restore == seen.register.restore);
+            if !has_arrived && let Some(next) = change(&seen.register) {
+                sent = Some(next.clone());
+                store.replace(seen.version, next, None).await?;
             }
             Ok(())
         };
@@ -89,6 +106,67 @@ async fn amend(agent: &Agent, term: Term, change: impl Fn(&Register) -> Option<R
             Err(LeaseError::Register(RegisterError::Conflict)) => {}
             Err(LeaseError::Register(RegisterError::Unreachable(_))) => sleep(RETRY).await,
             outcome => return outcome,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    };
+
+    use futures::future::BoxFuture;
+    use pgherd_core::cluster::register::{LeaseView, Position, RestoreMark};
+
+    use super::*;
+    use crate::lease::store::MemoryRegister;
+
+    /// The first write gets no answer.
+    struct Lossy {
+        register: Arc<MemoryRegister>,
+        first_write_arrives: bool,
+        has_failed: AtomicBool,
+    }
+
+    impl RegisterStore for Lossy {
+        fn read(&self) -> BoxFuture<'_, Result<LeaseView, RegisterError>> {
+            self.register.read()
+        }
+
+        fn replace(
+            &self,
+            version: String,
+            next: Register,
+            at: Option<Position>,
+        ) -> BoxFuture<'_, Result<LeaseView, RegisterError>> {
+            Box::pin(async move {
+                if self.has_failed.swap(true, Ordering::SeqCst) {
+                    return self.register.replace(version, next, at).await;
+                }
+                if self.first_write_arrives {
+                    self.register.replace(version, next, at).await?;
+                }
+                Err(RegisterError::Unreachable("no answer".into()))
+            })
+        }
+
+        fn changed(&self) -> BoxFuture<'_, ()> {
+            self.register.changed()
+        }
+    }
+
+    #[tokio::test]
+    async fn a_change_is_made_exactly_once_whether_the_request_or_its_answer_is_lost() {
+        let count = |register: &Register| {
+            let id = register.restore.as_ref().map(|mark| mark.id.clone()).unwrap_or_default() + "+";
+            Some(Register { restore: Some(RestoreMark { id, order: None, rollback: None }), ..register.clone() })
+        };
+        for first_write_arrives in [true, false] {
+            let store = Lossy { register: Arc::default(), first_write_arrives, has_failed: AtomicBool::new(false) };
+            amend_once(&store, Term(1), |_| true, count).await.unwrap();
+            assert_eq!(store.register.view().register.restore.unwrap().id, "+", "{first_write_arrives}");
         }
     }
 }
