@@ -108,6 +108,12 @@ pub(super) fn refuse(known: Option<MirrorStatus>, problem: String, now: Timestam
     MirrorStatus { error: Some(problem), deadline, ran_for: None, ..known }
 }
 
+/// The status while a run's pod works. What kept it from starting is over; the error of a failed run stays until a run succeeds.
+pub(super) fn note_running(known: MirrorStatus) -> MirrorStatus {
+    let is_of_failed_run = known.ran_for.is_some();
+    if is_of_failed_run { known } else { MirrorStatus { error: None, ..known } }
+}
+
 /// Whether a run is to start now.
 pub(super) fn is_due(cluster: &PostgresCluster, settings: &Settings, status: &MirrorStatus, now: Timestamp) -> bool {
     let Some(of_cluster) = &cluster.status else { return false };

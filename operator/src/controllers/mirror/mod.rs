@@ -17,7 +17,7 @@ use kube::{Resource, ResourceExt};
 use pgherd_crds::{PostgresCluster, names::keys, v1alpha1::postgres_cluster::MirrorStatus};
 
 use self::{
-    decide::{Settings, begin_status, conclude, is_due, refuse},
+    decide::{Settings, begin_status, conclude, is_due, note_running, refuse},
     job::{build_config, build_mirror_job},
 };
 use super::job::{
@@ -109,7 +109,7 @@ async fn advance(
     .await?;
     if let Some(run) = &run {
         return Ok(match &run.state {
-            RunState::Active(None) => (status, Pace::Watch),
+            RunState::Active(None) => (note_running(status), Pace::Watch),
             RunState::Active(Some(trouble)) => (refuse(Some(status), trouble.clone(), now), Pace::Watch),
             RunState::Ended { at, outcome } => (conclude(status, settings, run, *at, outcome), Pace::Idle),
         });

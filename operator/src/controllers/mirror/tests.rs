@@ -152,3 +152,13 @@ fn the_job_gets_the_credentials_of_both_stores_and_no_encryption_identity() {
         (&json!("shop-instance"), &json!(false))
     );
 }
+
+#[test]
+fn the_error_of_a_waiting_pod_ends_when_it_runs_and_that_of_a_failed_run_does_not() {
+    let mut stage = Stage::new();
+    stage.end_run(5, completed(0));
+    let waiting = refuse(Some(stage.status.clone()), "no node has room".into(), at(20));
+    assert_eq!(note_running(waiting).error, None);
+    stage.end_run(25, MirrorJobOutcome::Failed { error: "refused".into() });
+    assert_eq!(note_running(stage.status).error.as_deref(), Some("refused"));
+}
