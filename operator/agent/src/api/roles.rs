@@ -132,9 +132,15 @@ struct Sessions<'a> {
 
 impl Sessions<'_> {
     async fn open(&self, database: &str) -> Result<Session, SqlError> {
-        let session = Session::connect_own(&self.agent.layout, database, PATIENCE).await?;
-        session.execute("SET synchronous_commit = local").await?;
-        Ok(session)
+        self.open_as(database, None).await
+    }
+
+    /// A session that has run no statement yet. With a `role`, its statements have only that role's rights.
+    async fn open_as(&self, database: &str, role: Option<&str>) -> Result<Session, SqlError> {
+        let layout = &self.agent.layout;
+        let settings: Vec<_> =
+            [("synchronous_commit", "local")].into_iter().chain(role.map(|role| ("role", role))).collect();
+        Session::connect_with(&layout.socket_dir, layout.postgres_port, database, &settings, PATIENCE).await
     }
 }
 

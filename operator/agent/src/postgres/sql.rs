@@ -74,9 +74,21 @@ impl Session {
 
     /// Connects to `database`; the connection and every statement on it may take up to `patience`.
     pub async fn connect(socket_dir: &Path, port: u16, database: &str, patience: Duration) -> Result<Self, SqlError> {
+        Self::connect_with(socket_dir, port, database, &[], patience).await
+    }
+
+    /// The same with more settings. They are part of the connection, so the session has run no statement yet.
+    pub async fn connect_with(
+        socket_dir: &Path,
+        port: u16,
+        database: &str,
+        more: &[(&str, &str)],
+        patience: Duration,
+    ) -> Result<Self, SqlError> {
         let mut config = tokio_postgres::Config::new();
         config.host_path(socket_dir).port(port).user(SUPERUSER).dbname(database).application_name("pgherd");
-        config.options(render_options(&settings_of_superuser(socket_dir, port))).connect_timeout(patience);
+        let settings = [settings_of_superuser(socket_dir, port).as_slice(), more].concat();
+        config.options(render_options(&settings)).connect_timeout(patience);
         Self::open(&config, NoTls, patience).await
     }
 

@@ -60,8 +60,11 @@ fn observe_major(folder: &Path, port: u16) -> Option<u32> {
 
 /// The settings as the `options` of a connection; spaces and backslashes are escaped.
 #[must_use]
-pub fn render_options(settings: &[Setting]) -> String {
-    let escape = |value: &str| value.replace('\\', "\\\\").replace(' ', "\\ ");
+pub fn render_options(settings: &[(&str, &str)]) -> String {
+    let escape = |value: &str| -> String {
+        let mark = |letter: char| (letter == '\\' || letter.is_whitespace()).then_some('\\');
+        value.chars().flat_map(|letter| mark(letter).into_iter().chain([letter])).collect()
+    };
     let options: Vec<String> = settings.iter().map(|(name, value)| format!("-c{name}={}", escape(value))).collect();
     options.join(" ")
 }

@@ -119,8 +119,8 @@ async fn fill_database(
         }
     }
     for extension in &database.extensions {
-        match make_extension(&session, role, extension, sessions).await {
-            // The session is still busy with it.
+        match make_extension(&session, role, &database.name, extension, sessions).await {
+            // The server may still be busy with it.
             Err(Refusal::Sql(SqlError::Timeout)) => return Err(SqlError::Timeout),
             made => refusals.extend(made.err()),
         }
@@ -132,6 +132,7 @@ async fn fill_database(
 async fn make_extension(
     session: &Session,
     role: &WantedRole,
+    database: &str,
     extension: &WantedExtension,
     sessions: &Sessions<'_>,
 ) -> Result<(), Refusal> {
@@ -153,10 +154,7 @@ async fn make_extension(
             extension.name
         )));
     }
-    if role.ordinary {
-        session.execute(&format!("SET ROLE {}", quote_identifier(&role.name))).await?;
-    }
-    let made = session.execute(&statement).await;
-    session.execute("RESET ROLE").await?;
-    Ok(made?)
+    // TimescaleDB can be updated only by the first statement of a session, because any other one loads its old library.
+    let fresh = sessions.open_as(database, role.ordinary.then_some(role.name.as_str())).await?;
+    Ok(fresh.execute(&statement).await?)
 }

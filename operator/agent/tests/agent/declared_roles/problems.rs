@@ -75,3 +75,48 @@ async fn check_other_owner(primary: &Instance) {
     assert_eq!(apply_spec(&primary.agent, declared).await.problems, []);
     inside.execute("SET ROLE app; DROP TABLE public.t").await.unwrap();
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_extension_is_updated_in_another_session_than_the_one_that_read_the_catalog() {
+    if ran_as_postgres(
+        "declared_roles::problems::an_extension_is_updated_in_another_session_than_the_one_that_read_the_catalog",
+    ) {
+        return;
+    }
+    let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
+    let primary = bring_up(&cluster, 1).await.pop().unwrap();
+    let with_version = |version: &str| {
+        let extensions =
+            vec![WantedExtension { name: "citext".into(), version: Some(version.into()), ..Default::default() }];
+        let databases = vec![WantedDatabase { extensions, ..database("wiki", Access::Owner) }];
+        vec![WantedRole { ordinary: true, databases, ..role("wiki") }]
+    };
+    assert_eq!(apply(&primary.agent, with_version("1.4")).await, []);
+    // The lock holds the update until the sessions have been looked at.
+    let locker = run(&primary, "wiki", "BEGIN; LOCK pg_extension IN EXCLUSIVE MODE").await;
+    let look = async {
+        let observer = session(&primary, "postgres").await;
+        let count = async |statement: &str| {
+            ask(
+                &observer,
+                &format!(
+                    "SELECT count(*)::text FROM pg_stat_activity WHERE datname = 'wiki' AND query LIKE '{statement}'"
+                ),
+            )
+            .await
+        };
+        let deadline = Instant::now() + PATIENCE;
+        while count("ALTER EXTENSION%").await == "0" {
+            assert!(Instant::now() < deadline, "no update has begun");
+            sleep(Duration::from_millis(50)).await;
+        }
+        let readers = count("%pg_available_extension_versions%").await;
+        locker.execute("COMMIT").await.unwrap();
+        readers
+    };
+    let (problems, readers) = tokio::join!(apply(&primary.agent, with_version("1.6")), look);
+    assert_eq!((problems, readers.as_str()), (vec![], "1"));
+    let state = "SELECT extversion || ' ' || extowner::regrole FROM pg_extension WHERE extname = 'citext'";
+    assert_eq!(ask(&locker, state).await, "1.6 wiki");
+    primary.terminate().await;
+}
