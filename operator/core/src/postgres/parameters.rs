@@ -150,8 +150,7 @@ pub(super) fn check_parameter(name: &str, value: &str) -> Result<(), ParameterEr
     if value.contains('\0') || value.len() > 8192 {
         return Err(refusal(name, "its value is longer than 8192 bytes or holds a NUL".to_owned(), "shorten it"));
     }
-    let hides_warnings = ["error", "log", "fatal", "panic"];
-    if lower == "log_min_messages" && hides_warnings.contains(&value.trim().to_ascii_lowercase().as_str()) {
+    if lower == "log_min_messages" && hides_warnings_of_sessions(value) {
         let why = "pgherd counts cancelled synchronous waits, which are warnings in the log".to_owned();
         return Err(refusal(name, why, "set it to warning or below"));
     }
@@ -164,6 +163,17 @@ pub(super) fn check_parameter(name: &str, value: &str) -> Result<(), ParameterEr
         ));
     }
     Ok(())
+}
+
+/// From PostgreSQL 19 on, `log_min_messages` is a list of a default level and of `type:level` for types of processes.
+fn hides_warnings_of_sessions(value: &str) -> bool {
+    let value = value.to_ascii_lowercase();
+    let entries = value.split(',').map(|entry| entry.trim().trim_matches('"'));
+    let of_sessions =
+        entries.clone().filter_map(|entry| entry.split_once(':')).find(|(type_, _)| type_.trim() == "backend");
+    let level =
+        of_sessions.map(|(_, level)| level.trim()).or_else(|| entries.clone().find(|entry| !entry.contains(':')));
+    matches!(level, Some("error" | "log" | "fatal" | "panic"))
 }
 
 /// `work_mem`, or `extension.setting`.
@@ -287,5 +297,18 @@ mod tests {
         assert_eq!(validate_parameters(&parameters(&[("wal_level", "logical")])), Ok(()));
         let errors = validate_parameters(&parameters(&[("wal_level", "minimal")])).unwrap_err();
         assert!(errors[0].to_string().contains("write replica, or logical"), "{}", errors[0]);
+    }
+
+    #[test]
+    fn a_list_of_log_levels_must_leave_the_warnings_of_sessions_visible() {
+        for (value, is_accepted) in [
+            ("error, walsender:debug1, autovacuum:debug1", false),
+            ("walsender:debug1,LOG", false),
+            ("warning, backend:error", false),
+            ("warning, autovacuum:error", true),
+            ("error, backend:warning", true),
+        ] {
+            assert_eq!(check_parameter("log_min_messages", value).is_ok(), is_accepted, "{value}");
+        }
     }
 }
