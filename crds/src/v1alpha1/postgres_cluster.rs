@@ -35,7 +35,7 @@ pub use self::{
     pods::{EnvVariable, InheritedMetadata, MountedFiles, ServiceAccounts},
     pooler::{PoolMode, Pooler},
     postgresql::{ExtensionImage, HbaMethod, HbaRule, Postgresql, Tls, TlsMode},
-    scripts::{Script, ScriptRun},
+    scripts::{Script, ScriptRun, ScriptStatus},
     services::{ServiceTemplate, ServiceType, Services, TrafficPolicy},
     status::{
         ArchiveFailure, ChangesStatus, DivergentStatus, EarlierFailover, EffectiveValues, ElectionStatus,

@@ -15,11 +15,13 @@ pub struct Script {
     #[x_kube(validation = Rule::new("self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')").message("name must have small letters, digits and '-'"))]
     #[schemars(length(min = 1, max = 40))]
     pub name: String,
-    /// The database to run it in. Default: the first database that a role of `spec.roles` owns, or else `app`.
+    /// The database to run it in. Default: the first database that a role of `spec.roles` owns, or else `app`. Once the script was
+    /// tried, it stays with that database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub database: Option<String>,
-    /// The role that the script logs in as. `postgres` is the superuser. Default: the owner of the database.
+    /// The role that the script logs in as. `postgres` is the superuser. Default: the role that owned the database when the script first
+    /// ran.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub role: Option<String>,
@@ -46,4 +48,13 @@ pub enum ScriptRun {
     OnChange,
     /// In each copy, before any client can connect.
     EachCopy,
+}
+
+/// Where a script runs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ScriptStatus {
+    /// The script's name.
+    pub name: String,
+    /// Its database. Only the script's own field `database` changes it.
+    pub database: String,
 }
