@@ -97,10 +97,16 @@ reasons! {
         "read the pod's Events: `kubectl describe pod POD`";
     PodRefused | ApplyFailed | PodMonitorFailed => NeedsYou, "Kubernetes refuses an object that pgherd needs",
         "check the namespace's admission policies and quotas: `kubectl describe quota,limitrange`";
+    AccountMissing => NeedsYou, "the pods' ServiceAccount was deleted, so the API server refuses the instances",
+        "create the account again, with its annotations: `kubectl create serviceaccount NAME`";
+    AccountReplaced => Passing, "the pods' ServiceAccount was created again, and pgherd replaces the pods",
+        "delete the pods that the message names, if pgherd does not: `kubectl delete pod POD`";
+    StorageClassMissing => NeedsYou, "a pod gets no volume, because its storage class does not exist",
+        "choose a class from `kubectl get storageclass`, and correct the field: `kubectl edit pgc CLUSTER`";
     VolumeNearlyFull => NeedsYou, "a volume is nearly full, and writes will fail soon",
         "raise `spec.storage.size` or `spec.walStorage.size`: `kubectl edit pgc CLUSTER`", "troubleshoot.md#a-disk-is-full";
     VolumeExpansionRefused | VolumesLarger => NeedsYou, "the volumes can't be changed to the requested size",
-        "set the size back, or choose another storage class: `kubectl edit pgc CLUSTER`", "operate.md#volumes";
+        "set the size back, or choose another storage class: `kubectl edit pgc CLUSTER`", "volumes.md#grow-a-volume";
     ClaimDeleted => NeedsYou, "the primary's volume claim is being deleted, and its data goes when the pod ends",
         "do not delete the pod. Add an instance, which then takes over: `kubectl scale pgc CLUSTER --replicas=N`", "volumes.md";
     ReplicaClaimDeleted => NeedsYou, "a replica's volume claim is being deleted, and its volume goes when the pod ends",
@@ -180,7 +186,8 @@ reasons! {
         "restart them now: `kubectl annotate pgc CLUSTER pgherd.dev/restart=now`";
     ScheduleSuspended => Notice, "every BackupSchedule of the cluster is suspended", "remove its `spec.suspend`: `kubectl edit pgbs NAME`";
     EarlierDatabase => NeedsYou, "the cluster started empty, and the object store has backups of an earlier database with its name",
-        "to get that data back, recover a cluster from the `systemId` in the message", "restore.md#from-a-bucket-alone";
+        "to get that data back, recover a cluster from the `systemId` in the message. Otherwise wait for a day, or dismiss this: `kubectl annotate pgc CLUSTER pgherd.dev/earlier-database=dismiss`",
+        "restore.md#from-a-bucket-alone";
     Copied => Notice, "a Backup object was created again without its status, and pgherd does not repeat the backup",
         "find its data with `pgherd list-backups`, and delete the Backup";
     BackupFailed | NotRestorable => NeedsYou, "the newest backup failed or can't be restored",
@@ -188,13 +195,19 @@ reasons! {
     BackupGone | WalMissing | WalDamaged | Damaged | DoesNotStart | ParentUnusable => NeedsYou,
         "backups or WAL in the object store are missing or damaged",
         "check the bucket's lifecycle rules, and make a new backup: `kubectl pgherd backup CLUSTER`";
-    ArchiveFailing | NotArchiving | WindowUnknown | WalNotArchived | ArchiveUnreadable | StoreUnreachable | StoreFailed => NeedsYou,
+    ArchiveFailing | NotArchiving | WindowUnknown | WalNotArchived | ArchiveUnreadable | StoreFailed => NeedsYou,
         "requests to the object store fail, so WAL fills the volumes", "repair the object store or its Secret, and test it with `pgherd check-store`",
         "object-stores.md#try-yours";
-    WrongCredentials | NoCredentials | CredentialsUnreadable | SecretNotFound | EncryptionKey => NeedsYou,
+    StoreUnreachable => NeedsYou, "the object store does not answer",
+        "bring the store back, or correct `spec.backup.objectStore.endpoint`: `kubectl edit pgc CLUSTER`", "object-stores.md#try-yours";
+    SecretNotFound => NeedsYou, "a Secret of the object store does not exist",
+        "create the Secret that the message names, or correct its name: `kubectl edit pgc CLUSTER`", "object-stores.md#keys";
+    NoCredentials => NeedsYou, "the spec names no keys for the object store, and the pods get no token of a cloud identity",
+        "set up the identity as the message says, or set `credentialsSecretRef`: `kubectl edit pgc CLUSTER`", "object-stores.md#keys";
+    WrongCredentials | CredentialsUnreadable | EncryptionKey => NeedsYou,
         "an access key or an encryption key is wrong or missing", "correct the Secret: `kubectl edit secret NAME`", "object-stores.md#keys";
     CredentialsExpiring => NeedsYou, "a SAS token of an object store expires within a week, or has expired",
-        "put a new token into the key `sasToken`: `kubectl edit secret NAME`", "azure-and-google.md#an-account-key-or-a-sas-token";
+        "put a new token into the key `sasToken`: `kubectl edit secret NAME`", "object-stores.md#an-account-key-or-a-sas-token";
     MirrorFailing | MirrorBehind => NeedsYou, "backups and WAL don't reach the second object store",
         "remove the cause that the message names; the Job's log has more: `kubectl logs job/NAME`", "mirror.md#when-the-mirror-fails";
     MirrorPending => Notice, "the second object store has no backup yet", "wait for the next run of its Job: `kubectl get jobs -w`", "mirror.md";
