@@ -4,6 +4,7 @@ use pgherd_e2e::{
     Result,
     cluster::{Cluster, PATIENCE},
     kubectl::{apply, kubectl},
+    postgres::psql,
     toolbox::Toolbox,
     wait::{Look, until},
 };
@@ -49,6 +50,49 @@ async fn readers_leave_a_replica_that_was_promoted() -> Result<()> {
         cluster.patch(json!({"spec": {"replicaPooler": null}})).await?;
         kubectl(namespace, &["wait", "deployment/c-pooler-ro", "--for=delete", "--timeout=5m"]).await?;
         wait_recovery("pooler", "f").await
+    })
+    .await
+}
+
+/// Cancels sixteen queries as Ctrl-C does, and prints how many of them ended for that.
+const CANCEL: &str = r#"
+export PGPASSWORD=$(cat /etc/app/password)
+for _ in $(seq 16); do
+  timeout -s INT 2 psql -X -h c-pooler-ro -U app -c 'SELECT pg_sleep(5)' app 2>&1 || true
+done | grep -c 'due to user request'
+"#;
+
+#[tokio::test]
+#[ignore = "needs a Kubernetes: make e2e"]
+async fn cancel_requests_arrive_and_readers_leave_a_replica_that_is_behind() -> Result<()> {
+    in_namespace("e2e-replica-pooler-lag", async |client, namespace| {
+        // With this lifetime, only pgherd can end the pooled connections.
+        let more = "  services: {maxReplicaLag: 10s}\n  replicaPooler: {instances: 2, mode: Transaction, parameters: {server_lifetime: 3600}}\n";
+        apply(namespace, &manifests::cluster("c", 3, more)).await?;
+        let cluster = Cluster::new(client, namespace, "c");
+        cluster.wait_ready(3).await?;
+        let toolbox = Toolbox::start(namespace, "c").await?;
+        until("each pooler to keep to a replica of its own", PATIENCE, async || {
+            let logs = kubectl(namespace, &["logs", "-l", "app.kubernetes.io/name=pgbouncer-ro", "-c", "pgbouncer", "--tail=-1"]).await?;
+            Ok(if ["\"c-1\"", "\"c-2\""].iter().all(|pod| logs.contains(pod)) { Look::Done(()) } else { Look::NotYet(logs) })
+        })
+        .await?;
+        let cancelled = toolbox.bash(CANCEL).await?;
+        claim(cancelled.trim() == "16", || format!("{cancelled} of 16 queries were cancelled"))?;
+
+        // Without a serving replica, the poolers must give no old rows either.
+        for (replica, expected) in [("c-1", "f"), ("c-2", "refused")] {
+            psql(namespace, replica, "postgres", "SELECT pg_wal_replay_pause()").await?;
+            psql(namespace, "c-0", "app", "CREATE TABLE IF NOT EXISTS marks (); INSERT INTO marks DEFAULT VALUES").await?;
+            let script = "export PGPASSWORD=$(cat /etc/app/password); for _ in $(seq 8); do \
+                timeout 3 psql -XAt -h c-pooler-ro -U app -c 'SELECT pg_is_wal_replay_paused()' app 2>/dev/null || echo refused; done | sort -u";
+            until(&format!("readers to leave {replica}"), PATIENCE, async || {
+                let answers = toolbox.bash(script).await?;
+                Ok(if answers.trim() == expected { Look::Done(()) } else { Look::NotYet(answers) })
+            })
+            .await?;
+        }
+        Ok(())
     })
     .await
 }

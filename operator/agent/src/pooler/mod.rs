@@ -1,5 +1,5 @@
 //! `pgherd pooler`: process 1 of a pooler's container. It runs PgBouncer and leads it to the primary, by what the register says. While nobody is
-//! primary, and while the role moves, clients wait instead of failing. The pooler of the replicas leads to their Service instead.
+//! primary, and while the role moves, clients wait instead of failing. The pooler of the replicas leads to those instead.
 
 pub mod console;
 mod peers;
@@ -37,9 +37,9 @@ use tokio::{
 use self::{
     console::{await_console, await_long_clients, run_on_console},
     peers::{Relays, watch_peers},
-    primary::Primary,
-    replicas::Promotions,
-    settings::{Certificates, read_config, render_settings},
+    primary::Instance,
+    replicas::Replicas,
+    settings::{Certificates, name_replica_service, read_config, render_settings},
 };
 use crate::{
     causes::describe_chain,
@@ -90,7 +90,7 @@ async fn serve() -> io::Result<ExitCode> {
     let folder = Path::new(paths::RUN).join("pooler");
     fs::create_dir_all(&folder)?;
     let mut end = pin!(await_end(signals, folder.clone()));
-    let (mut relays, mut promotions) = (Relays::default(), Promotions::default());
+    let (mut relays, mut replicas) = (Relays::default(), Replicas::default());
     let mut pooler = Pooler { pod, folder, leads_to: None, written: None, child: None, pause: None };
     let (mut known, mut is_current) = (Register::default(), false);
     loop {
@@ -106,18 +106,23 @@ async fn serve() -> io::Result<ExitCode> {
         if is_for_primary {
             pooler.follow(&known, &listed).await?;
         } else {
-            pooler.keep_settings(&format!("{}-ro", config.cluster), &listed).await?;
-            promotions.leave_promoted(&known, &pooler.folder).await;
+            let server = replicas
+                .choose(&known, &listed, &pooler.pod)
+                .map_or_else(|| name_replica_service(&config), str::to_owned);
+            pooler.keep_settings(&server, &listed).await?;
+            replicas.leave_former(&known, &pooler.folder).await;
         }
-        let primary = find_leader(&known).filter(|_| is_for_primary).and_then(|leader| leader.address).map(Primary::at);
+        let primary =
+            find_leader(&known).filter(|_| is_for_primary).and_then(|leader| leader.address).map(Instance::at);
         let is_waiting = pooler.leads_to.is_none();
         tokio::select! {
             () = register.changed() => is_current = false,
             Ok(()) = peers.changed() => {}
             () = sleep(LOOK_EVERY) => {}
-            Some(()) = OptionFuture::from(primary.map(Primary::await_admission)), if is_waiting => {}
+            () = replicas.await_change(&known, &config), if !is_for_primary => {}
+            Some(()) = OptionFuture::from(primary.map(Instance::await_admission)), if is_waiting => {}
             // The register tells of a crash only later, and PgBouncer turns clients away unless it is paused.
-            Some(()) = OptionFuture::from(primary.map(Primary::await_crash)), if !is_waiting => pooler.pause(false).await,
+            Some(()) = OptionFuture::from(primary.map(Instance::await_crash)), if !is_waiting => pooler.pause(false).await,
             () = &mut end => return pooler.end().await,
             code = pooler.ended() => {
                 tracing::error!(?code, "PgBouncer ended");
@@ -166,7 +171,7 @@ impl Pooler {
         let is_new = self.leads_to.as_ref() != Some(&leader.pod);
         // Where it is not known yet, PgBouncer finds out.
         if let Some(address) = leader.address.filter(|_| is_new)
-            && !Primary::at(address).admits_clients().await
+            && !Instance::at(address).admits_clients().await
         {
             self.pause(false).await;
             return Ok(());
@@ -225,7 +230,9 @@ impl Pooler {
         }
         match config.target {
             PoolerTarget::Primary => tracing::info!(cluster = config.cluster, pod, "clients are led to the primary"),
-            PoolerTarget::Replicas => tracing::info!(cluster = config.cluster, "clients are led to the replicas"),
+            PoolerTarget::Replicas => {
+                tracing::info!(cluster = config.cluster, server = pod, "clients are led to the replicas")
+            }
         }
         (self.leads_to, self.written) = (Some(pod.to_owned()), Some(wanted));
         Ok(())

@@ -1,4 +1,4 @@
-//! Asks the instance that the register names whether it takes clients.
+//! Asks an instance that the register names whether it takes clients.
 
 use std::{
     io,
@@ -15,16 +15,18 @@ use tokio::{
 
 /// An answer takes no longer.
 const ANSWER_WITHIN: Duration = Duration::from_millis(500);
+/// A replica has as long as for the kubelet's probe: leaving one that is only busy would move its load to the others.
+const REPLICA_ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 /// A primary that serves is asked this often.
 const WATCH_EVERY: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Copy)]
-pub(super) struct Primary {
+pub(super) struct Instance {
     probes: SocketAddr,
     postgres: SocketAddr,
 }
 
-impl Primary {
+impl Instance {
     pub(super) fn at(address: IpAddr) -> Self {
         Self { probes: (address, PROBE_PORT).into(), postgres: (address, POSTGRES_PORT).into() }
     }
@@ -48,14 +50,24 @@ impl Primary {
     }
 
     pub(super) async fn admits_clients(self) -> bool {
+        self.is_ready("/readyz?role=primary", ANSWER_WITHIN).await
+    }
+
+    pub(super) async fn serves_readers(self) -> bool {
+        self.is_ready("/readyz", REPLICA_ANSWERS_WITHIN).await
+    }
+
+    async fn is_ready(self, path: &str, patience: Duration) -> bool {
         let ask = async {
             let mut stream = TcpStream::connect(self.probes).await?;
-            stream.write_all(b"GET /readyz?role=primary HTTP/1.1\r\nHost: pooler\r\nConnection: close\r\n\r\n").await?;
+            stream
+                .write_all(format!("GET {path} HTTP/1.1\r\nHost: pooler\r\nConnection: close\r\n\r\n").as_bytes())
+                .await?;
             let mut answer = [0; 12];
             stream.read_exact(&mut answer).await?;
             Ok::<bool, io::Error>(answer.ends_with(b" 200"))
         };
-        matches!(timeout(ANSWER_WITHIN, ask).await, Ok(Ok(true)))
+        matches!(timeout(patience, ask).await, Ok(Ok(true)))
     }
 }
 
@@ -70,7 +82,7 @@ mod tests {
         let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let postgres = TcpSocket::new_v4().unwrap();
         postgres.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-        let primary = Primary { probes: silent.local_addr().unwrap(), postgres: postgres.local_addr().unwrap() };
+        let primary = Instance { probes: silent.local_addr().unwrap(), postgres: postgres.local_addr().unwrap() };
         assert!(primary.is_down().await);
         let _listening = postgres.listen(1).unwrap();
         assert!(!primary.is_down().await);

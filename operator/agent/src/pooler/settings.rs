@@ -24,7 +24,15 @@ pub fn read_config(path: &Path) -> io::Result<PoolerConfig> {
     Ok(serde_json::from_str(&fs::read_to_string(path)?)?)
 }
 
-/// Renders `pgbouncer.ini` for the pooler `own_pod`. `server` is the primary's pod, or the Service of the replicas. The operator has checked the user's settings.
+pub(super) fn name_replica_service(config: &PoolerConfig) -> String {
+    format!("{}-ro", config.cluster)
+}
+
+pub(super) fn render_pod_host(config: &PoolerConfig, pod: &str) -> String {
+    format!("{pod}.{}-pods.{}.svc", config.cluster, config.namespace)
+}
+
+/// Renders `pgbouncer.ini` for the pooler `own_pod`. `server` is an instance's pod, or the Service of the replicas. The operator has checked the user's settings.
 #[must_use]
 pub fn render_settings(
     config: &PoolerConfig,
@@ -33,10 +41,8 @@ pub fn render_settings(
     peers: &PoolerPeers,
     folder: &Path,
 ) -> String {
-    let host = match config.target {
-        PoolerTarget::Primary => format!("{server}.{}-pods.{}.svc", config.cluster, config.namespace),
-        PoolerTarget::Replicas => format!("{server}.{}.svc", config.namespace),
-    };
+    let is_service = server == name_replica_service(config);
+    let host = if is_service { format!("{server}.{}.svc", config.namespace) } else { render_pod_host(config, server) };
     let file = |name: &str| folder.join(name).display().to_string();
     let own = [
         ("listen_addr", "*".to_owned()),

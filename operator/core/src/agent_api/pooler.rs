@@ -96,6 +96,11 @@ impl PoolerPeers {
         (first..=Self::LAST_ID).chain(1..first).find(|id| self.0.values().all(|peer| peer.id != *id)).unwrap_or(first)
     }
 
+    /// The poolers' pods, in the order of their names.
+    pub fn pods(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(String::as_str)
+    }
+
     /// The address of each ID.
     pub fn addresses(&self) -> impl Iterator<Item = (u32, IpAddr)> {
         self.0.values().map(|peer| (peer.id, peer.address))
