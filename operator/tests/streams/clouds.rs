@@ -1,5 +1,7 @@
 //! What only Azure and Google have: their kinds of credentials, and the fence that is made of conditional writes.
 
+mod rules;
+
 use std::{fs, path::Path, process::Command};
 
 use bytes::Bytes;

@@ -34,6 +34,8 @@ pub(crate) enum Fault {
     Stall,
     /// 501 with `NotImplemented`.
     Refuse,
+    /// This status with this code; the store is not asked.
+    Answer(&'static str, &'static str),
     /// 200 and bytes without end.
     Endless,
 }
@@ -144,6 +146,10 @@ fn converse(
         Some(Fault::Refuse) => {
             io::copy(&mut body, &mut io::sink())?;
             return answer(&mut client, "501 Not Implemented", "NotImplemented");
+        }
+        Some(Fault::Answer(status, code)) => {
+            io::copy(&mut body, &mut io::sink())?;
+            return answer(&mut client, status, code);
         }
         Some(Fault::Endless) => {
             client.write_all(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n")?;
