@@ -4,12 +4,15 @@
 //! A push is done when the store acknowledged it; a file is absent only when the store said so. No object is ever
 //! overwritten or deleted here.
 
+mod blocks;
 mod body;
+mod cursor;
 mod error;
 mod event;
 mod fetch;
 mod gaps;
 mod history;
+mod image;
 mod name;
 mod object;
 mod owner;
@@ -19,12 +22,15 @@ mod segment;
 mod succession;
 mod timeline_switch;
 
+pub use blocks::{Block, RecordHeader, RelationFile, WholeRecord};
+pub use cursor::Cursor;
 pub use error::WalError;
 pub use event::{Event, EventKind, last_time};
 pub use fetch::{FetchOutcome, PARTIAL_PREFIX, fetch, fetch_along, place, read};
 pub(crate) use gaps::Files;
 pub use gaps::{decide_needed, missing_segments};
 pub use history::PLACEHOLDER;
+pub use image::PAGE_BYTES;
 pub use name::{WalName, segment_name, segment_names};
 pub use object::is_archived;
 pub(crate) use owner::read_owner;
@@ -36,3 +42,5 @@ pub use push::{PushOutcome, push, push_divergent};
 pub use records::{Record, RecordReader, last_record};
 pub use succession::OwnWal;
 pub use timeline_switch::cut_at_switch;
+#[cfg(test)]
+pub(crate) use {blocks::tests::build_record, records::tests::segment_with};

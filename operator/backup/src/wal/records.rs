@@ -14,7 +14,7 @@ pub(super) const RECORD_BYTES: usize = 24;
 const PAGE_BYTES: std::ops::RangeInclusive<usize> = 1 << 10..=64 << 10;
 /// Records begin at multiples of it (`MAXALIGN`).
 const ALIGNMENT: usize = 8;
-/// So much of a record is kept: enough for its headers, and for a checkpoint or a restore point.
+/// By default so much of a record is kept: enough for its headers, and for a checkpoint or a restore point.
 const HEAD_BYTES: usize = 128;
 
 /// A record that was read to its end.
@@ -26,15 +26,36 @@ pub struct Record<'a> {
 }
 
 /// Reads consecutive segments. A record that goes on in the next segment comes with that one.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct RecordReader {
     begin: u64,
     head: Vec<u8>,
+    /// The most bytes that `head` gets.
+    head_bytes: usize,
     /// Bytes that the open record lacks; 0 when none is open.
     rest: usize,
+    pages_end: Lsn,
+}
+
+impl Default for RecordReader {
+    fn default() -> Self {
+        Self::keeping(HEAD_BYTES)
+    }
 }
 
 impl RecordReader {
+    /// A reader that keeps up to `head_bytes` of each record.
+    #[must_use]
+    pub fn keeping(head_bytes: usize) -> Self {
+        Self { begin: 0, head: Vec::new(), head_bytes, rest: 0, pages_end: Lsn::ZERO }
+    }
+
+    /// The end of the last page that had a valid header.
+    #[must_use]
+    pub fn pages_end(&self) -> Lsn {
+        self.pages_end
+    }
+
     /// Visits each record that ends in the segment at `begin`, except one whose start this reader has not seen.
     pub fn read(&mut self, segment: &[u8], begin: Lsn, mut visit: impl FnMut(Record<'_>)) {
         let page_bytes = u32_at(segment, 36).and_then(|bytes| usize::try_from(bytes).ok());
@@ -44,6 +65,7 @@ impl RecordReader {
         for (number, page) in segment.chunks_exact(page_bytes).enumerate() {
             let address = begin.0.saturating_add((number * page_bytes) as u64);
             let Some((header, rest)) = parse_page_header(page, address) else { break };
+            self.pages_end = Lsn(address.saturating_add(page_bytes as u64));
             if rest > 0 && rest == self.rest {
                 self.take(page, header, &mut visit);
             } else {
@@ -63,7 +85,7 @@ impl RecordReader {
     /// Adds what the page has of the open record.
     fn take(&mut self, page: &[u8], at: usize, visit: &mut impl FnMut(Record<'_>)) {
         let here = self.rest.min(page.len() - at);
-        self.head.extend_from_slice(&page[at..at + here.min(HEAD_BYTES - self.head.len())]);
+        self.head.extend_from_slice(&page[at..at + here.min(self.head_bytes - self.head.len())]);
         self.rest -= here;
         if self.rest == 0 {
             visit(Record { begin: Lsn(self.begin), head: &self.head });
