@@ -7,6 +7,7 @@
 //! | what does the status call restorable? | [`judge`], which asks [`recovery_plan`]; [`survey`] keeps that cheap |
 //! | what is in the store? | [`catalog`]; the form of each object: [`format`](mod@format) |
 //! | how does WAL get there, and whose is it? | [`wal`] |
+//! | which tables were dropped, and where must a recovery stop to have them? | [`losses`] |
 //! | what is deleted? | [`prune`] |
 //! | how does a second store get all of it? | [`mirror`] |
 //! | how is PostgreSQL spoken to, and the store? | [`replication`], [`store`] |
@@ -21,6 +22,7 @@ pub mod create;
 pub mod format;
 pub mod judge;
 pub mod local;
+pub mod losses;
 pub mod mirror;
 pub mod prune;
 pub mod recovery_plan;

@@ -28,6 +28,7 @@ use pgherd_core::{
     },
 };
 
+pub(crate) use self::stop::read_ahead;
 use self::{
     choice::{choose, refuse_tablespaces, validate_readable, validate_room},
     prepare::Additions,

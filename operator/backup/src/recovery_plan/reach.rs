@@ -57,9 +57,9 @@ impl Segments {
 
 /// An archived segment, as far as it counts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Piece {
-    pub(super) name: String,
-    pub(super) span: Range<Lsn>,
+pub(crate) struct Piece {
+    pub(crate) name: String,
+    pub(crate) span: Range<Lsn>,
 }
 
 /// The WAL behind one backup, along one history.

@@ -1,7 +1,7 @@
 //! Reads the archived WAL to prove that a recovery gets to its target. PostgreSQL finds out only after the whole restore ("recovery ended
 //! before configured recovery target was reached"). Only a few segments are in memory at a time.
 
-use futures::{StreamExt, stream};
+use futures::{Stream, StreamExt, stream};
 use jiff::Timestamp;
 use pgherd_core::{
     backup::record::{BackupRecord, ClusterLocation},
@@ -122,20 +122,13 @@ impl Archive<'_> {
             }
         };
         let progress = self.log.begin((numbers.end - numbers.start).saturating_mul(bytes));
-        // Each read is a task, so that it goes on while a segment is searched.
-        let reads = stream::iter(numbers).map(|number| {
-            let (store, location, piece) = (store.clone(), self.location.clone(), self.reach.piece(number));
-            AbortOnDropHandle::new(tokio::spawn(async move {
-                (read_piece(&store, &location, &piece).await, piece.span.start)
-            }))
-        });
-        let (mut search, mut reads) = (Search::new(goal, from), reads.buffered(requests));
+        let (mut search, mut reads) =
+            (Search::new(goal, from), read_ahead(&store, self.location, self.reach, from, requests));
         while !search.is_over()
-            && let Some(read) = reads.next().await
+            && let Some((piece, segment)) = reads.next().await
         {
-            let (segment, begin) = read.map_err(WalError::from)?;
             let segment = segment?;
-            search = spawn_blocking(move || search.read(&segment, begin)).await.map_err(WalError::from)?;
+            search = spawn_blocking(move || search.read(&segment, piece.span.start)).await.map_err(WalError::from)?;
             progress.advance(bytes);
         }
         Ok(search.found())
@@ -189,6 +182,23 @@ fn find_last_time(segment: &[u8], begin: Lsn) -> (Option<Timestamp>, bool) {
         }
     });
     (last, is_final)
+}
+
+/// The segments from the one that holds `from` to the end of the reach, in their order. Up to `requests` of them are read at a time.
+pub(crate) fn read_ahead<'a>(
+    store: &'a ObjectStore,
+    location: &'a ClusterLocation,
+    reach: &'a Reach,
+    from: Lsn,
+    requests: usize,
+) -> impl Stream<Item = (Piece, Result<Vec<u8>, ProofError>)> + Send + Unpin + 'a {
+    let reads = stream::iter(reach.numbers(from)).map(move |number| {
+        let (store, location, piece) = (store.clone(), location.clone(), reach.piece(number));
+        // Each read is a task, so that it goes on while a segment is searched.
+        let task = AbortOnDropHandle::new(tokio::spawn(async move { read_piece(&store, &location, &piece).await }));
+        async move { (reach.piece(number), task.await.unwrap_or_else(|error| Err(WalError::from(error).into()))) }
+    });
+    reads.buffered(requests)
 }
 
 /// A whole segment, with zeros behind the part that counts.

@@ -34,6 +34,10 @@ pub struct VersionLayout {
     pub checkpoint: CheckpointLayout,
     /// The bytes in the control file from `floatFormat` to `xlog_seg_size`.
     pub segment_size_after: usize,
+    /// The size of an entry in a commit record's list of dropped statistics (`xl_xact_stats_item`).
+    pub dropped_statistics_bytes: usize,
+    /// Where `relpersistence` is among the columns of a row of `pg_class`, in bytes.
+    pub relation_persistence_at: usize,
     /// The default of `max_locks_per_transaction`.
     pub default_locks: u64,
     /// A logical slot works with `wal_level = replica`.
@@ -51,6 +55,8 @@ const FROM_15: VersionLayout = VersionLayout {
     control_versions: &[1300, 1700],
     checkpoint: CheckpointLayout { bytes: 88, timeline_at: 8, next_transaction_at: 24, time_at: 64 },
     segment_size_after: 20,
+    dropped_statistics_bytes: 12,
+    relation_persistence_at: 114,
     default_locks: 64,
     decodes_at_replica_level: false,
     copy_errors_column: "sync_error_count",
@@ -58,8 +64,14 @@ const FROM_15: VersionLayout = VersionLayout {
     removed_parameters: &[],
 };
 
-const FROM_18: VersionLayout =
-    VersionLayout { first_major: 18, control_versions: &[1800], has_extension_path: true, ..FROM_15 };
+const FROM_18: VersionLayout = VersionLayout {
+    first_major: 18,
+    control_versions: &[1800],
+    dropped_statistics_bytes: 16,
+    relation_persistence_at: 118,
+    has_extension_path: true,
+    ..FROM_15
+};
 
 const FROM_19: VersionLayout = VersionLayout {
     first_major: 19,

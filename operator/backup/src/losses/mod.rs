@@ -1,0 +1,54 @@
+//! Finds in the WAL what was dropped, truncated, or deleted and updated in bulk, and where a recovery must stop to still have it.
+//!
+//! A commit record says which tables, databases and files its transaction has removed, but only by their numbers. The names come from
+//! the WAL too, because it holds an image of each page of the catalogs before it holds any later change of that page.
+//!
+//! [`LossSearch`] is pure, and [`list_losses`] feeds it from the archive. Nothing here writes to the store.
+
+mod archive;
+mod catalog;
+mod commit;
+mod rows;
+mod search;
+mod transactions;
+
+use jiff::Timestamp;
+use pgherd_core::postgres::lsn::Lsn;
+use serde::Serialize;
+
+pub use self::{
+    archive::{Gap, GapCause, LossError, LossList, LossQuestion, list_losses},
+    search::{Findings, Flaw, LossSearch, Wanted},
+};
+
+/// `FirstNormalObjectId`. Objects and files with a lower number are PostgreSQL's own.
+const FIRST_USER_OID: u32 = 16_384;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub enum LossKind {
+    DatabaseDropped,
+    Dropped,
+    Truncated,
+    Deleted,
+    Updated,
+}
+
+/// What one committed transaction did to one table or database. A name is None if the WAL that was read does not have it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Loss {
+    /// A recovery with this `target.lsn` has the data from right before the loss.
+    pub lsn: Lsn,
+    /// The time of the commit.
+    pub time: Timestamp,
+    pub kind: LossKind,
+    pub database_oid: u32,
+    pub database: Option<String>,
+    pub schema_oid: Option<u32>,
+    pub schema: Option<String>,
+    pub table: Option<String>,
+    /// The table's `relfilenode`, where rows were deleted or updated.
+    pub file: Option<u32>,
+    /// The exact number of deleted or updated rows. For a dropped or truncated table it is PostgreSQL's last estimate, if there is one.
+    pub rows: Option<u64>,
+}

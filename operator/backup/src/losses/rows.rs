@@ -1,0 +1,124 @@
+//! Reads the rows of a page (`bufpage.h`, `htup_details.h`), and the columns of the three catalogs that hold names. These columns have
+//! fixed sizes and are never null, so each has a fixed offset. Bytes that don't fit the layout give None.
+
+use pgherd_core::postgres::version::VersionLayout;
+
+use super::FIRST_USER_OID;
+use crate::wal::{Cursor, PAGE_BYTES};
+
+const PAGE_HEADER_BYTES: usize = 24;
+/// `LP_NORMAL`: the item of a page points to a row.
+const IN_USE: u32 = 1;
+/// `SizeofHeapTupleHeader`.
+const ROW_HEADER_BYTES: usize = 23;
+/// In `t_infomask`: the transaction that deleted or replaced the row was rolled back.
+const END_IS_INVALID: u16 = 0x0800;
+/// `NAMEDATALEN`.
+const NAME_BYTES: usize = 64;
+/// The `datconnlimit` with which `DROP DATABASE` marks a database.
+const INVALID_DATABASE: i32 = -2;
+
+/// A version of a row in the image of a page.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct StoredRow<'a> {
+    /// Its place on the page, from 1 on.
+    pub(super) item: u16,
+    pub(super) column_count: u16,
+    /// No transaction has deleted or replaced it.
+    pub(super) is_current: bool,
+    pub(super) columns: &'a [u8],
+}
+
+/// The rows of a table's page. None for a page of an index, which keeps data of its own at its end.
+pub(super) fn list_rows(page: &[u8]) -> Option<Vec<StoredRow<'_>>> {
+    let mut header = Cursor::at(page, 12);
+    let (items_end, _, special_at) = (header.u16()?, header.u16()?, header.u16()?);
+    if usize::from(special_at) != PAGE_BYTES {
+        return None;
+    }
+    let (pointers, _) = page.get(PAGE_HEADER_BYTES..items_end.into())?.as_chunks();
+    let rows = (1..).zip(pointers).filter_map(|(item, pointer)| read_row(page, item, u32::from_le_bytes(*pointer)));
+    Some(rows.collect())
+}
+
+fn read_row(page: &[u8], item: u16, pointer: u32) -> Option<StoredRow<'_>> {
+    let (at, state, bytes) = (pointer & 0x7FFF, (pointer >> 15) & 3, pointer >> 17);
+    if state != IN_USE {
+        return None;
+    }
+    let row = Cursor::at(page, usize::try_from(at).ok()?).take(usize::try_from(bytes).ok()?)?;
+    let (ended_by, mut header) = (Cursor::at(row, 4).u32()?, Cursor::at(row, 18));
+    let (column_count, flags, columns_at) = (header.u16()? & 0x07FF, header.u16()?, header.u8()?);
+    let is_current = ended_by == 0 || flags & END_IS_INVALID != 0;
+    Some(StoredRow { item, column_count, is_current, columns: row.get(columns_at.into()..)? })
+}
+
+/// The columns of a row as the record of an insert or an update has it: behind an `xl_heap_header` and the bitmap of nulls.
+pub(super) fn read_logged_columns(mut logged: Cursor<'_>) -> Option<&[u8]> {
+    logged.take(4)?;
+    let columns_at = usize::from(logged.u8()?);
+    logged.take(columns_at.checked_sub(ROW_HEADER_BYTES)?)?;
+    Some(logged.0)
+}
+
+/// The OID and the name with which a row of each of the three catalogs begins.
+pub(super) fn read_name(columns: &[u8]) -> Option<(u32, String)> {
+    let mut cursor = Cursor(columns);
+    let (oid, padded) = (cursor.u32()?, cursor.take(NAME_BYTES)?);
+    let (name, padding) = padded.split_at(padded.iter().position(|byte| *byte == 0)?);
+    let is_name = !name.is_empty() && padding.iter().all(|byte| *byte == 0);
+    is_name.then(|| (oid, String::from_utf8_lossy(name).into_owned()))
+}
+
+/// Whether `DROP DATABASE` has marked this row of `pg_database`.
+pub(super) fn is_invalid_database(columns: &[u8]) -> bool {
+    Cursor::at(columns, 80).u32().map(u32::cast_signed) == Some(INVALID_DATABASE)
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RelationKind {
+    /// A user's table whose rows are in the WAL.
+    Table,
+    /// It has rows, but users don't lose them: a catalog, the TOAST table of long values, or a materialized view.
+    Internal,
+    /// The helper into which `VACUUM FULL` or `ALTER TABLE` copies a table. The two swap their files, and the helper is dropped.
+    Rewrite,
+    /// An index, a view, a sequence, or a temporary or unlogged table.
+    Other,
+}
+
+/// A row of `pg_class`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Relation {
+    pub(super) oid: u32,
+    pub(super) name: String,
+    pub(super) schema: u32,
+    pub(super) file: u32,
+    pub(super) tablespace: u32,
+    /// The estimate of the last `ANALYZE` or `VACUUM`. None if that found no rows, because the table may have been filled since.
+    pub(super) rows: Option<u64>,
+    pub(super) kind: RelationKind,
+}
+
+impl Relation {
+    pub(super) fn parse(columns: &[u8], layout: &VersionLayout) -> Option<Self> {
+        let (oid, name) = read_name(columns)?;
+        let number = |at| Cursor::at(columns, at).u32();
+        let mut later = Cursor::at(columns, layout.relation_persistence_at);
+        let (persistence, kind) = (later.u8()?, later.u8()?);
+        later.take(10)?;
+        let (replica_identity, _, rewritten_table) = (later.u8()?, later.u8()?, later.u32()?);
+        if !b"put".contains(&persistence) || !kind.is_ascii_alphabetic() || !b"dnfi".contains(&replica_identity) {
+            return None;
+        }
+        let kind = match (persistence, kind) {
+            _ if rewritten_table != 0 => RelationKind::Rewrite,
+            (b'p', b'r' | b'p') if oid >= FIRST_USER_OID => RelationKind::Table,
+            (b'p', b'r' | b't' | b'm') => RelationKind::Internal,
+            _ => RelationKind::Other,
+        };
+        let estimate = f32::from_bits(number(100)?);
+        let rows = (estimate >= 1.0).then_some(estimate as u64);
+        Some(Self { oid, name, schema: number(68)?, file: number(88)?, tablespace: number(92)?, rows, kind })
+    }
+}
