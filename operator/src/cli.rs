@@ -5,7 +5,9 @@ use std::{error::Error, path::PathBuf, process::ExitCode};
 use clap::{Parser, Subcommand};
 
 use crate::{
-    commands::standalone::{self, BackupArgs, FetchWalArgs, LocationArgs, PruneArgs, RestoreArgs, VerifyArgs},
+    commands::standalone::{
+        self, BackupArgs, FetchWalArgs, LocationArgs, LossesArgs, PruneArgs, RestoreArgs, VerifyArgs,
+    },
     settings::OperatorArgs,
 };
 
@@ -31,6 +33,8 @@ pub enum Command {
     Verify(VerifyArgs),
     /// Lists the backups in the store, one JSON object a line: of a cluster, or without --cluster of all clusters below the prefix.
     ListBackups(LocationArgs),
+    /// Lists what was dropped, truncated, or deleted and updated in bulk, one JSON object a line. It reads the WAL archive.
+    ListLosses(LossesArgs),
     /// Says which backups and WAL are beyond the retention; with --apply, or in a Job by its --config, it deletes them.
     Prune(PruneArgs),
     /// Tries everything that pgherd needs of an object store, below the prefix, removes what it wrote, and says what works.
@@ -111,6 +115,7 @@ pub fn run(cli: Cli) -> Result<ExitCode, Box<dyn Error>> {
             None => standalone::verify(&args),
         },
         Command::ListBackups(args) => standalone::list(&args),
+        Command::ListLosses(args) => standalone::list_losses(&args),
         Command::Prune(args) => match &args.config {
             Some(config) => crate::commands::prune::run(config),
             None => standalone::prune(&args),

@@ -47,6 +47,7 @@ mod limits;
 mod local;
 mod local_failures;
 mod long_archive;
+mod losses;
 mod meanwhile;
 mod measure;
 mod memory;

@@ -123,7 +123,7 @@ async fn await_second_after(server: &Postgres, time: &str) {
 }
 
 /// Begins a timeline in the middle of a segment, as a failover does.
-fn fail_over(server: &mut Postgres) {
+pub(crate) fn fail_over(server: &mut Postgres) {
     server.stop("immediate");
     fs::write(server.data.join("standby.signal"), "").unwrap();
     server.start("");

@@ -4,6 +4,7 @@
 mod args;
 mod check;
 mod list;
+mod losses;
 mod prune;
 mod recovery;
 mod trial;
@@ -29,9 +30,10 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use args::Unused;
-pub use args::{BackupArgs, FetchWalArgs, LocationArgs, PruneArgs, RestoreArgs, VerifyArgs};
+pub use args::{BackupArgs, FetchWalArgs, LocationArgs, LossesArgs, PruneArgs, RestoreArgs, VerifyArgs};
 pub use check::check_store;
 pub use list::{Listed, list, list_into};
+pub use losses::list_losses;
 pub use prune::prune;
 
 use super::process::{build_runtime, cancel_on_signal};

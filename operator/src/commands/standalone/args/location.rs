@@ -82,10 +82,14 @@ impl LocationArgs {
     /// # Errors
     /// When the file cannot be read or is not a location.
     pub fn read_open(&self) -> Result<BackupLocation, Box<dyn Error>> {
-        let mut location = match &self.location {
+        self.lay_over(match &self.location {
             Some(path) => read_file(path)?,
             None => BackupLocation { cluster: build_empty(), backup_id: String::new() },
-        };
+        })
+    }
+
+    /// Replaces each part of `location` for which there is a flag.
+    pub(super) fn lay_over(&self, mut location: BackupLocation) -> Result<BackupLocation, Box<dyn Error>> {
         // Without `..`, so that a new flag can't be forgotten here.
         let Self {
             location: _,
@@ -153,7 +157,7 @@ impl LocationArgs {
     }
 }
 
-fn read_text(path: &Path) -> Result<String, String> {
+pub(super) fn read_text(path: &Path) -> Result<String, String> {
     let read = || -> Result<String, Box<dyn Error>> { Ok(text_file::decode(&std::fs::read(path)?)?.to_owned()) };
     read().map_err(|error| format!("reading {}: {error}", path.display()))
 }

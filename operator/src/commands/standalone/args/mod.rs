@@ -3,6 +3,7 @@
 mod backup;
 mod cloud;
 mod location;
+mod losses;
 mod restore;
 mod unused;
 
@@ -13,6 +14,7 @@ use pgherd_core::postgres::lsn::Lsn;
 
 pub use backup::BackupArgs;
 pub use location::LocationArgs;
+pub use losses::LossesArgs;
 pub use restore::RestoreArgs;
 pub(super) use unused::Unused;
 

@@ -1,0 +1,84 @@
+//! The flags of `pgherd list-losses`.
+
+use std::{error::Error, path::Path};
+
+use clap::Args;
+use jiff::{Span, Timestamp, tz::TimeZone};
+use pgherd_core::{
+    agent_api::{InstanceConfig, paths},
+    backup::record::{BackupLocation, ClusterLocation},
+    postgres::time::parse_time,
+};
+
+use super::{LocationArgs, location::read_text};
+
+/// Flags of `pgherd list-losses`.
+#[derive(Clone, Debug, Args)]
+#[command(
+    mut_arg("endpoint", |flag| flag.required_unless_present("instance")),
+    mut_arg("bucket", |flag| flag.required_unless_present("instance")),
+    mut_arg("credentials_dir", |flag| flag.required_unless_present("instance"))
+)]
+pub struct LossesArgs {
+    /// Where the archive is.
+    #[command(flatten)]
+    pub location: LocationArgs,
+    /// In an instance's pod: use that instance's store and keys, and run at the lowest priority.
+    #[arg(long, conflicts_with = "location")]
+    pub instance: bool,
+    /// How far back to look: a duration such as 90m or 7d, or a time such as 2026-11-22T02:00:00Z.
+    #[arg(long, value_name = "TIME", default_value = "24h", value_parser = |text: &str| parse_since(text, Timestamp::now()))]
+    pub since: Timestamp,
+    /// List a transaction that deletes or updates at least so many rows of one table.
+    #[arg(long, value_name = "NUMBER", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..))]
+    pub min_rows: u64,
+    /// The number of the timeline whose history is searched; the newest one when absent.
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
+    pub timeline: Option<u32>,
+}
+
+impl LossesArgs {
+    /// The archive. Its system id may be left open.
+    pub(crate) fn read_location(&self) -> Result<ClusterLocation, Box<dyn Error>> {
+        if !self.instance {
+            return Ok(self.location.read()?.cluster);
+        }
+        let text = read_text(Path::new(paths::CONFIG))?;
+        let config: InstanceConfig =
+            serde_json::from_str(&text).map_err(|error| format!("reading {}: {error}", paths::CONFIG))?;
+        let store = config.store.ok_or("this instance has no object store: set spec.backup.objectStore")?;
+        let cluster = ClusterLocation { store, cluster: config.cluster, system_id: String::new() };
+        Ok(self.location.lay_over(BackupLocation { cluster, backup_id: String::new() })?.cluster)
+    }
+}
+
+fn parse_since(text: &str, now: Timestamp) -> Result<Timestamp, &'static str> {
+    let ago = || Some(now.to_zoned(TimeZone::UTC).checked_sub(text.parse::<Span>().ok()?.abs()).ok()?.timestamp());
+    match parse_time(text).or_else(ago) {
+        Some(since) if since > now => Err("that time is in the future"),
+        since => since.ok_or("write a duration such as 90m or 7d, or a time such as 2026-11-22T02:00:00Z"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+    use crate::cli::Cli;
+
+    #[test]
+    fn since_is_a_duration_or_a_time_in_the_past() {
+        let parse = |text| parse_since(text, "2026-11-22T12:00:00Z".parse().unwrap()).map(|since| since.to_string());
+        assert_eq!(parse("7d").unwrap(), "2026-11-15T12:00:00Z");
+        assert_eq!(parse("2026-11-22 02:00:00+01").unwrap(), "2026-11-22T01:00:00Z");
+        assert!(parse("2027-01-01T00:00:00Z").is_err() && parse("yesterday").is_err());
+    }
+
+    #[test]
+    fn the_store_is_given_by_flags_or_by_the_instance() {
+        let is_valid = |flags: &[&str]| Cli::try_parse_from([&["pgherd", "list-losses"][..], flags].concat()).is_ok();
+        assert!(is_valid(&["--instance", "--system-id=7"]) && is_valid(&["--location=l.json"]));
+        assert!(!is_valid(&[]) && !is_valid(&["--instance", "--location=l.json"]));
+    }
+}

@@ -1,0 +1,69 @@
+//! `pgherd list-losses`: what was dropped, truncated, or deleted and updated in bulk. `kubectl pgherd look` runs it in an instance, so
+//! the names in its output never change.
+
+use std::{
+    io::{BufWriter, Write},
+    process::ExitCode,
+};
+
+use pgherd_backup::{
+    catalog::resolve_system,
+    losses::{self, Loss, LossList, LossQuestion},
+    store::ObjectStore,
+};
+use pgherd_core::postgres::timeline::TimelineId;
+use serde::Serialize;
+use serde_json::json;
+
+use super::{LossesArgs, Outcome, Unused};
+use crate::{commands::process::build_runtime, telemetry::error_chain};
+
+/// The lowest priority, so that the search gives way to PostgreSQL.
+const NICENESS: i32 = 19;
+
+/// The line of one loss.
+#[derive(Serialize)]
+struct Entry<'a> {
+    id: String,
+    timeline: TimelineId,
+    #[serde(flatten)]
+    loss: &'a Loss,
+}
+
+/// Prints one JSON object for each loss, and then one that says which times the list covers. It ends with 1 if the list has a gap.
+///
+/// # Errors
+/// What failed, for standard error.
+pub fn list_losses(args: &LossesArgs) -> Outcome {
+    args.location.warn_of("list-losses", &[Unused::BackupId, Unused::Recipients]);
+    let location = args.read_location()?;
+    if args.instance {
+        // Only threads that start later inherit the priority.
+        rustix::process::setpriority_process(None, NICENESS)?;
+    }
+    let question = LossQuestion { since: args.since, min_rows: args.min_rows, timeline: args.timeline.map(TimelineId) };
+    build_runtime()?.block_on(async {
+        let store = ObjectStore::connect(&location.store).await?;
+        let location = resolve_system(&store, &location).await?;
+        print(&losses::list_losses(&store, &location, question).await?)
+    })
+}
+
+fn print(list: &LossList) -> Outcome {
+    let mut out = BufWriter::new(std::io::stdout().lock());
+    for loss in &list.losses {
+        let timeline = list.history.timeline_at(loss.lsn);
+        let entry = Entry { id: format!("{}:{}", timeline.0, loss.lsn), timeline, loss };
+        writeln!(out, "{}", serde_json::to_string(&entry)?)?;
+    }
+    let mut gaps = Vec::new();
+    for gap in &list.gaps {
+        let cause = error_chain(&gap.cause);
+        eprintln!("pgherd: the list is incomplete after {}: {cause}", gap.from);
+        gaps.push(json!({"from": gap.from, "to": gap.to, "cause": cause}));
+    }
+    let covered = json!({"from": list.from, "to": list.to, "endLsn": list.end, "gaps": gaps});
+    writeln!(out, "{}", json!({"covered": covered}))?;
+    out.flush()?;
+    Ok(if list.gaps.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
