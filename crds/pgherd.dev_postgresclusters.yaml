@@ -1337,6 +1337,17 @@ spec:
                           rule: '!has(self.archive) || !(has(self.cluster) || has(self.systemId) || has(self.backupId) || has(self.encryption))'
                         - message: 'encryption goes with objectStore: with backupRef the identity of the Backup''s cluster is used'
                           rule: '!has(self.encryption) || has(self.objectStore)'
+                      keepFor:
+                        description: |-
+                          The operator deletes the cluster with its volumes this long after its recovery has completed: from 10m to 24h. It can only
+                          be set when the cluster is created. It needs `deletionPolicy: Delete`, and no `backup`. To keep the copy after all, remove
+                          `bootstrap`. Default: the cluster stays.
+                        maxLength: 5
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: keepFor must be a whole number with m or h, from 10m to 24h
+                          rule: self.matches('^[1-9][0-9]{0,3}[mh]$') && duration(self) >= duration('10m') && duration(self) <= duration('24h')
                       target:
                         description: 'Where to stop. Default: at the end of the archive.'
                         nullable: true
@@ -3252,6 +3263,12 @@ spec:
               rule: '!has(self.restore) || has(self.backup)'
             - message: 'walStorage cannot be removed: the instances have their WAL there; for a cluster without it restore a backup into a new one'
               rule: '!has(oldSelf.walStorage) || has(self.walStorage)'
+            - message: 'bootstrap.recovery.keepFor can only be set when the cluster is created: the operator deletes a cluster that has it'
+              rule: '!(has(self.bootstrap) && has(self.bootstrap.recovery) && has(self.bootstrap.recovery.keepFor)) || (has(oldSelf.bootstrap) && has(oldSelf.bootstrap.recovery) && has(oldSelf.bootstrap.recovery.keepFor))'
+            - message: 'bootstrap.recovery.keepFor needs deletionPolicy: Delete. To keep the copy, remove bootstrap'
+              rule: '!(has(self.bootstrap) && has(self.bootstrap.recovery) && has(self.bootstrap.recovery.keepFor)) || (has(self.deletionPolicy) && self.deletionPolicy == ''Delete'')'
+            - message: bootstrap.recovery.keepFor cannot be combined with backup. To keep the copy, remove bootstrap
+              rule: '!(has(self.bootstrap) && has(self.bootstrap.recovery) && has(self.bootstrap.recovery.keepFor)) || !has(self.backup)'
           status:
             default:
               observedGeneration: -1

@@ -1,14 +1,14 @@
 {{- /*
 What the operator may do where PostgresClusters are. It must itself hold what it grants: the Role of the instances
-(leases) and of the backup Jobs (backups, backups/status). It deletes nothing but old Backups, PodMonitors, pods that restart, and StatefulSets
+(leases) and of the backup Jobs (backups, backups/status). It deletes nothing but old Backups, expired copies, PodMonitors, pods that restart, and StatefulSets
 and claims that it replaces: what belongs to a cluster goes with it, by owner references. On OpenShift only those who may delete an object may change its owner references.
 */ -}}
 {{- define "pgherd.rules" -}}
 {{- $owners := ternary ", delete" "" (or .Values.rbac.ownerReferencesEnforced (eq (include "pgherd.assignedIds" .) "true")) -}}
-# Patch: a request by annotation is removed once it was taken up.
+# Patch: a request by annotation is removed once it was taken up. Delete: a restored copy goes when its keepFor is over.
 - apiGroups: [pgherd.dev]
   resources: [postgresclusters]
-  verbs: [get, list, watch, patch]
+  verbs: [get, list, watch, patch, delete]
 - apiGroups: [pgherd.dev]
   resources: [backupschedules]
   verbs: [get, list, watch]

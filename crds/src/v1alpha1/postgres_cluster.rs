@@ -89,6 +89,12 @@ use super::{role::ClusterRole, shared::LocalReference};
     .message("restore needs backup.objectStore, which the cluster is restored from"))]
 #[x_kube(validation = Rule::new("!has(oldSelf.walStorage) || has(self.walStorage)")
     .message("walStorage cannot be removed: the instances have their WAL there; for a cluster without it restore a backup into a new one"))]
+#[x_kube(validation = Rule::new("!(has(self.bootstrap) && has(self.bootstrap.recovery) && has(self.bootstrap.recovery.keepFor)) || (has(oldSelf.bootstrap) && has(oldSelf.bootstrap.recovery) && has(oldSelf.bootstrap.recovery.keepFor))")
+    .message("bootstrap.recovery.keepFor can only be set when the cluster is created: the operator deletes a cluster that has it"))]
+#[x_kube(validation = Rule::new("!(has(self.bootstrap) && has(self.bootstrap.recovery) && has(self.bootstrap.recovery.keepFor)) || (has(self.deletionPolicy) && self.deletionPolicy == 'Delete')")
+    .message("bootstrap.recovery.keepFor needs deletionPolicy: Delete. To keep the copy, remove bootstrap"))]
+#[x_kube(validation = Rule::new("!(has(self.bootstrap) && has(self.bootstrap.recovery) && has(self.bootstrap.recovery.keepFor)) || !has(self.backup)")
+    .message("bootstrap.recovery.keepFor cannot be combined with backup. To keep the copy, remove bootstrap"))]
 pub struct PostgresClusterSpec {
     /// The major version of PostgreSQL. The operator chooses the image for it. Default: 17, or the version of the
     /// Backup that the cluster is restored from.

@@ -4,6 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::PostgresClusterSpec;
 use crate::v1alpha1::shared::{LocalReference, ObjectStore};
 
 /// Where the data of a new cluster comes from.
@@ -75,6 +76,21 @@ pub struct Recovery {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub timeline: Option<u32>,
+    /// The operator deletes the cluster with its volumes this long after its recovery has completed: from 10m to 24h. It can only
+    /// be set when the cluster is created. It needs `deletionPolicy: Delete`, and no `backup`. To keep the copy after all, remove
+    /// `bootstrap`. Default: the cluster stays.
+    #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]{0,3}[mh]$') && duration(self) >= duration('10m') && duration(self) <= duration('24h')").message("keepFor must be a whole number with m or h, from 10m to 24h"))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 5))]
+    pub keep_for: Option<String>,
+}
+
+impl PostgresClusterSpec {
+    /// `bootstrap.recovery.keepFor`.
+    #[must_use]
+    pub fn keep_for(&self) -> Option<&str> {
+        self.bootstrap.as_ref()?.recovery.as_ref()?.keep_for.as_deref()
+    }
 }
 
 /// Restore a running cluster in place. The primary serves until it is clear that the restore can be done; then it stops, its data

@@ -7,6 +7,7 @@ pub mod deletion;
 pub mod deliver_config;
 pub mod events;
 pub mod execute;
+mod expiry;
 pub mod given_certificate;
 pub mod guard;
 pub mod hibernation;
@@ -63,6 +64,7 @@ use tracing::Instrument;
 
 pub use self::queue::decide_head_start;
 use self::{
+    expiry::delete_if_expired,
     memory::Memories,
     queue::{RoundQueue, is_urgent},
     reconcile::{ReconcileError, reconcile, retry_delay},
@@ -186,6 +188,10 @@ async fn reconcile_measured(
         cluster = cluster.name_any(),
         generation = cluster.metadata.generation,
     );
+    // A spec that can be read only in part is no reason to delete anything.
+    if unread.is_empty() && delete_if_expired(context, &cluster).instrument(span.clone()).await {
+        return Ok(Action::await_change());
+    }
     let started = Instant::now();
     let sender = shared.wake.clone();
     // Nobody receives once the controller has ended.

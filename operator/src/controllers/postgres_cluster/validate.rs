@@ -7,6 +7,7 @@ mod cluster;
 mod extensions;
 mod image;
 mod initdb;
+mod keep_for;
 mod monitoring;
 mod pods;
 mod pooler;
@@ -88,8 +89,7 @@ pub fn validate_cluster(
     let (failover_delay_ms, failover_max_lag) = validate_failover(spec, &mut problems);
     let (parameters, hba) = postgresql::validate_postgresql(spec, &mut problems);
     let storage = validate_storage("spec.storage", &spec.storage, &mut problems);
-    let wal_storage = spec.wal_storage.as_ref();
-    let wal_storage = wal_storage.map(|storage| validate_storage("spec.walStorage", storage, &mut problems));
+    let wal_storage = spec.wal_storage.as_ref().map(|wal| validate_storage("spec.walStorage", wal, &mut problems));
     let image = image::choose_image(cluster, references, images, &mut problems);
     let store = spec.backup.as_ref().map(|backup| validate_own_store(backup, &namespace, &mut problems));
     let (bootstrap, recovery_store) = bootstrap::validate_bootstrap(cluster, &namespace, references, &mut problems);
@@ -124,6 +124,7 @@ pub fn validate_cluster(
         replica_source: spec.replica_source.unwrap_or_default(),
         bootstrap,
         kept_claims: references.kept_claims.clone(),
+        expires: keep_for::validate_keep_for(spec, &mut problems),
         restore: restore::validate_restore(spec, &mut problems),
         parameters,
         hba,

@@ -1,8 +1,10 @@
-//! NetworkPolicy: who may reach the instances. Egress is left alone, because the object store can be anywhere.
+//! NetworkPolicy: who may reach the instances. Egress is left alone, because the object store can be anywhere. The exception is a copy
+//! that expires, which must not reach the servers of its source's foreign tables.
 
 use k8s_openapi::{
     api::networking::v1::{
-        NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort, NetworkPolicySpec,
+        NetworkPolicy, NetworkPolicyEgressRule, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
+        NetworkPolicySpec,
     },
     apimachinery::pkg::{apis::meta::v1::LabelSelector, util::intstr::IntOrString},
 };
@@ -30,18 +32,32 @@ pub fn build_network_policy(cluster: &ValidatedCluster, operator_namespace: &str
     let metrics = cluster.monitoring.is_some().then_some(METRICS_PORT);
     let open = [POSTGRES_PORT, PROBE_PORT, MESH_PORT].into_iter().chain(metrics).map(port).collect();
     let jobs = peer([(keys::NAME, BACKUP_APP)].into_iter(), None);
+    let egress = cluster.expires.then(|| forbid_other_servers(own.clone()));
+    let policy_types =
+        std::iter::once("Ingress").chain(cluster.expires.then_some("Egress")).map(String::from).collect();
     NetworkPolicy {
         metadata: metadata(cluster, names::network_policy(&cluster.name)),
         spec: Some(NetworkPolicySpec {
             pod_selector: Some(selector(&cluster.name)),
-            policy_types: Some(vec!["Ingress".to_owned()]),
+            policy_types: Some(policy_types),
             ingress: Some(vec![
                 NetworkPolicyIngressRule { ports: Some(open), from: None },
                 NetworkPolicyIngressRule { ports: Some(vec![port(AGENT_PORT)]), from: Some(vec![own, jobs, operator]) },
             ]),
-            ..NetworkPolicySpec::default()
+            egress,
         }),
     }
+}
+
+/// A NetworkPolicy can only allow, so this allows every port but PostgreSQL's, and that one within the cluster.
+fn forbid_other_servers(own: NetworkPolicyPeer) -> Vec<NetworkPolicyEgressRule> {
+    let range = |first, last: u16| NetworkPolicyPort { end_port: Some(last.into()), ..port(first) };
+    let udp = NetworkPolicyPort { protocol: Some("UDP".to_owned()), ..NetworkPolicyPort::default() };
+    let others = vec![range(1, POSTGRES_PORT - 1), range(POSTGRES_PORT + 1, u16::MAX), udp];
+    vec![
+        NetworkPolicyEgressRule { ports: Some(others), to: None },
+        NetworkPolicyEgressRule { ports: Some(vec![port(POSTGRES_PORT)]), to: Some(vec![own]) },
+    ]
 }
 
 fn peer<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>, namespaces: Option<LabelSelector>) -> NetworkPolicyPeer {
@@ -65,6 +81,21 @@ fn port(number: u16) -> NetworkPolicyPort {
 mod tests {
     use super::*;
     use crate::controllers::postgres_cluster::test_support::validated;
+
+    #[test]
+    fn only_a_copy_that_expires_is_kept_from_other_servers() {
+        let mut cluster = validated("{instances: 1, storage: {size: 1Gi}}");
+        let policy =
+            |cluster: &ValidatedCluster| serde_json::json!(build_network_policy(cluster, "pgherd-system").spec);
+        assert!(policy(&cluster)["egress"].is_null());
+        cluster.expires = true;
+        let expected = serde_json::json!([
+            {"ports": [{"protocol": "TCP", "port": 1, "endPort": 5431}, {"protocol": "TCP", "port": 5433, "endPort": 65535}, {"protocol": "UDP"}]},
+            {"ports": [{"protocol": "TCP", "port": 5432}], "to": [{"podSelector": {"matchLabels": {keys::CLUSTER: cluster.name}}}]},
+        ]);
+        assert_eq!(policy(&cluster)["egress"], expected);
+        assert_eq!(policy(&cluster)["policyTypes"], serde_json::json!(["Ingress", "Egress"]));
+    }
 
     #[test]
     fn the_port_of_the_metrics_is_open_only_where_they_are_asked_for() {

@@ -66,6 +66,8 @@ pub struct ValidatedCluster {
     pub bootstrap: Bootstrap,
     /// Volume claims that are older than the cluster, by name: what they hold, it goes on with.
     pub kept_claims: Vec<String>,
+    /// It is a copy that has `bootstrap.recovery.keepFor`.
+    pub expires: bool,
     /// `spec.restore`: the restore in place that is asked for, or was.
     pub restore: Option<RestoreRequest>,
     /// PostgreSQL parameters.
