@@ -31,6 +31,11 @@ pub enum ScriptFault {
         "line {0} has a command of psql, which begins with a backslash: remove it, because a script can only have SQL"
     )]
     PsqlCommand(usize),
+    /// The script has a `COPY` whose rows come from the client or go to it.
+    #[error(
+        "line {0} has a COPY with stdin or stdout, which a script can't use: write INSERT statements, or load the file as a dump with psql"
+    )]
+    Copy(usize),
     /// The script ends inside a string, a quoted name or a comment.
     #[error("the quote or comment that begins in line {0} is never closed: close it")]
     Unclosed(usize),
@@ -83,6 +88,8 @@ struct OpenStatement {
     depth: usize,
     /// It has reached the body of a function that is written `BEGIN ATOMIC … END`.
     is_in_body: bool,
+    /// It has words such as `FROM STDIN` outside all parentheses.
+    names_client: bool,
 }
 
 impl OpenStatement {
@@ -96,6 +103,9 @@ impl OpenStatement {
             "(" => self.depth += 1,
             ")" => self.depth = self.depth.saturating_sub(1),
             "ATOMIC" if self.previous == "BEGIN" && self.depth == 0 => (self.is_in_body, self.depth) = (true, 1),
+            "STDIN" | "STDOUT" if self.depth == 0 && matches!(self.previous.as_str(), "FROM" | "TO") => {
+                self.names_client = true;
+            }
             "CASE" if is_keyword => self.depth += 1,
             "END" if is_keyword => self.depth = self.depth.saturating_sub(1),
             _ => {}
@@ -115,6 +125,7 @@ impl OpenStatement {
             ["BEGIN" | "START" | "COMMIT" | "END" | "ABORT" | "ROLLBACK", ..] | ["PREPARE", "TRANSACTION", ""] => {
                 return Err(ScriptFault::Transaction(line));
             }
+            ["COPY", ..] if self.names_client => return Err(ScriptFault::Copy(line)),
             _ => {}
         }
         Ok(script.get(start..self.end).map(|text| Statement { line, text }))
@@ -227,6 +238,18 @@ mod tests {
         assert_eq!(split_statements("\n\\connect other"), Err(ScriptFault::PsqlCommand(2)));
         for unclosed in ["'a", "\"a", r"E'a\'", "$a$ b $$", "/* /* */"] {
             assert_eq!(split_statements(&format!("SELECT\n{unclosed}")), Err(ScriptFault::Unclosed(2)), "{unclosed}");
+        }
+    }
+
+    #[test]
+    fn copy_is_refused_only_where_it_needs_a_client() {
+        for copy in ["COPY t (a) FROM stdin;\nO'Brien\n\\.", "copy (TABLE t) to /* the client */ STDOUT (FORMAT csv)"] {
+            assert_eq!(split_statements(&format!("SELECT 1;\n{copy}")), Err(ScriptFault::Copy(2)), "{copy}");
+        }
+        for allowed in
+            ["COPY t FROM '/etc/pgherd/files/rows/stdin'", "COPY (SELECT FROM stdin) TO '/tmp/t'", "SELECT FROM stdin"]
+        {
+            assert_eq!(split(allowed), [(1, allowed)]);
         }
     }
 }
