@@ -68,6 +68,7 @@ impl Configuration {
                 Self { is_standby: true, upstream, names, admits: *admits_clients }
             }
             Role::Recovery { .. } => Self { is_standby: true, ..Self::default() },
+            Role::Masking => Self::default(),
         }
     }
 }

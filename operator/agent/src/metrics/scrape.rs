@@ -68,7 +68,9 @@ impl Scraper {
     async fn run_queries(&self, memory: &mut Memory, until: Instant, metrics: &mut Exposition) -> bool {
         let config = self.agent.config();
         let (Some(monitoring), Some(sample)) = (&config.monitoring, self.agent.server.sample()) else { return true };
+        // A copy that is still being made has data that its scripts are yet to mask.
         if monitoring.queries.is_empty()
+            || self.agent.layout.building_marker().exists()
             || matches!(self.agent.server.role(), Some(Role::Standby { upstream: None, .. }))
         {
             return true;

@@ -67,6 +67,8 @@ pub enum Role {
         /// Whose history it follows; None for the newest one there is.
         timeline: Option<TimelineId>,
     },
+    /// It has recovered a copy, and the agent masks the data. Nobody else can connect, and nothing is archived.
+    Masking,
 }
 
 impl Role {
@@ -111,6 +113,7 @@ fn build_conf_input(
     let restore = |wanted: bool| if wanted { restore_command(layout) } else { String::new() };
     let (standby, names) = match role {
         Role::Primary { synchronous_standby_names, .. } => (None, synchronous_standby_names.clone()),
+        Role::Masking => (None, String::new()),
         Role::Standby { upstream: None, promotion, .. } => {
             let conf = StandbyConf { is_about_to_end: promotion.is_some(), ..StandbyConf::default() };
             (Some(conf), render_names(promotion.as_ref()))
@@ -215,7 +218,7 @@ pub fn admit_local_role(layout: &Layout, role: &str) -> Result<bool, ConfigError
 fn admits_clients(role: &Role) -> bool {
     match role {
         Role::Primary { admits_clients, .. } | Role::Standby { admits_clients, .. } => *admits_clients,
-        Role::Recovery { .. } => true,
+        Role::Recovery { .. } | Role::Masking => true,
     }
 }
 
@@ -240,7 +243,7 @@ pub fn apply_start_config(layout: &Layout, config: &InstanceConfig, role: &Role,
     apply_config(layout, config, role, pod)?;
     forget_altered_settings(layout)?;
     let wanted = match role {
-        Role::Primary { .. } => None,
+        Role::Primary { .. } | Role::Masking => None,
         Role::Standby { .. } => Some("standby.signal"),
         Role::Recovery { .. } => Some("recovery.signal"),
     };

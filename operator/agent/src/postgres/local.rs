@@ -105,6 +105,7 @@ impl LocalPostgres {
             // Transactions that are prepared, or may be in WAL that is yet to be replayed, need as many places as they were prepared with.
             Role::Primary { .. } if is_prepared() => minimums.prepared_above_configured(&config.parameters, major),
             Role::Primary { .. } => Vec::new(),
+            Role::Masking => return Ok(list_masking_options(major)),
             // A parameter that was lowered holds for standbys only once the primary runs with it.
             Role::Standby { .. } | Role::Recovery { .. } => minimums.above_configured(&config.parameters, major),
         };
@@ -119,6 +120,26 @@ impl LocalPostgres {
         options.append(&mut more);
         Ok(options)
     }
+}
+
+/// The WAL of masking is deleted afterwards, so the server writes as little of it as it can. No subscription and no autovacuum may touch
+/// the data meanwhile.
+fn list_masking_options(major: u32) -> Vec<String> {
+    let mut options = vec![
+        "listen_addresses=",
+        "archive_mode=off",
+        "wal_level=minimal",
+        "max_wal_senders=0",
+        "max_logical_replication_workers=0",
+        "autovacuum=off",
+    ];
+    match major {
+        // A higher value would make VACUUM FULL keep the old rows.
+        ..=15 => options.push("vacuum_defer_cleanup_age=0"),
+        16 => {}
+        17.. => options.push("summarize_wal=off"),
+    }
+    options.into_iter().map(str::to_owned).collect()
 }
 
 #[async_trait]
