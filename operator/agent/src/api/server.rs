@@ -26,8 +26,8 @@ use nix::sys::socket::{setsockopt, sockopt};
 use pgherd_core::{
     agent_api::{
         AgentError, ArchiveBarrier, BackupCheck, HEARTBEAT, InstanceStatus, MAX_SCRIPT_BYTES, MigrationReport,
-        MigrationRequest, OPERATOR_CN, PromiseRequest, REPLICATION_ROLE, RestoreAnswer, RestoreQuestion, ScriptsReport,
-        ScriptsRequest, SealRequest, UpgradeAnswer, UpgradeQuestion,
+        MigrationRequest, OPERATOR_CN, PromiseRequest, REPLICATION_ROLE, RestoreAnswer, RestoreQuestion, ScriptRecord,
+        ScriptsReport, ScriptsRequest, SealRequest, UpgradeAnswer, UpgradeQuestion,
     },
     backup::local::{LOCAL_BACKUP_PATH, LocalBackupRequest},
     cluster::failsafe::PeerPromise,
@@ -157,6 +157,7 @@ pub fn build_router(agent: Arc<Agent>, client: String) -> Router {
         .route("/v1/roles", post(post_roles))
         // JSON needs up to six bytes for a character.
         .route("/v1/scripts", post(post_scripts).layer(DefaultBodyLimit::max(6 * MAX_SCRIPT_BYTES)))
+        .route("/v1/script-records", post(post_script_records))
         .route(LOCAL_BACKUP_PATH, post(post_backup))
         .layer(Extension(ClientName(client)))
         .with_state(agent)
@@ -293,6 +294,14 @@ async fn post_scripts(
 ) -> Result<Json<ScriptsReport>, Refusal> {
     check_operator(&client)?;
     Ok(Json(scripts::answer(&agent, request).await))
+}
+
+async fn post_script_records(
+    State(agent): State<Arc<Agent>>,
+    Extension(client): Extension<ClientName>,
+) -> Result<Json<Vec<ScriptRecord>>, Refusal> {
+    check_operator(&client)?;
+    scripts::list_records(&agent).await.map(Json).map_err(|error| Refusal(StatusCode::CONFLICT, error.to_string()))
 }
 
 async fn post_migration(

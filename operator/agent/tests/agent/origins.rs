@@ -51,7 +51,7 @@ async fn switch_wal(instance: &Instance) -> String {
 }
 
 /// Writes a segment and waits until the archive has it.
-async fn write_and_archive(instance: &Instance) {
+pub(crate) async fn write_and_archive(instance: &Instance) {
     let segment = switch_wal(instance).await;
     let done = |status: &InstanceStatus| status.archive.last_archived.as_ref().is_some_and(|last| *last >= segment);
     let status = wait_for(instance, "archived", done).await;

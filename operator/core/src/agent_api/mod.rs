@@ -31,7 +31,7 @@ pub use monitoring::{METRICS_ROLE, MonitoringConfig, QueriesText};
 pub use pooler::{POOLER_ROLE, PoolerConfig, PoolerPeers, PoolerTarget, lets_clients_change_roles};
 pub use promise::{Promise, PromiseRequest, SealReport, SealRequest};
 pub use restore::{RestoreAnswer, RestoreQuestion};
-pub use scripts::{MAX_SCRIPT_BYTES, Script, ScriptPlan, ScriptRepeat, ScriptsReport, ScriptsRequest};
+pub use scripts::{MAX_SCRIPT_BYTES, Script, ScriptPlan, ScriptRecord, ScriptRepeat, ScriptsReport, ScriptsRequest};
 pub use slowness::{SlowPart, Slowness};
 pub use status::{
     AppliedQuorum, CopyProgress, DivergentTail, InstanceStatus, Phase, PlainRefusals, Receiver, SourceReport, Standby,

@@ -15,7 +15,7 @@ pub struct ScriptPlan {
     pub name: String,
     /// The database that it runs in.
     pub database: String,
-    /// None stands for the owner of the database.
+    /// None stands for the role that owned the database when the script first ran.
     pub role: Option<String>,
     /// When it runs again.
     pub repeat: ScriptRepeat,
@@ -56,6 +56,20 @@ pub struct ScriptsRequest {
     pub scripts: Vec<Script>,
 }
 
+/// `POST /v1/script-records` lists these: a database says that a script has run in it. Agents of 0.4.0 don't know that path.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ScriptRecord {
+    /// The script's name.
+    pub name: String,
+    /// The database that has the record.
+    pub database: String,
+    /// The checksum of the text that ran last, in hexadecimal.
+    pub sha256: String,
+    /// The script ran in a copy, and that copy opened only after the old values were erased.
+    pub is_erased: bool,
+}
+
 /// How far the primary is. The operator repeats its request for as long as the answer is `Running`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -67,6 +81,6 @@ pub enum ScriptsReport {
     Done { outdated: Vec<String> },
     /// This script has changed nothing, and those after it were not tried.
     Failed { name: String, why: String },
-    /// PostgreSQL stopped or did not answer, which says nothing about the script.
+    /// PostgreSQL stopped or did not answer. After two interruptions of one text, the answer is `Failed`.
     Interrupted { why: String },
 }

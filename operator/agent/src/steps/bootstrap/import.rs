@@ -38,7 +38,7 @@ pub(super) async fn import(
     let system_id = agent.server.postgres.control().await?.system_id;
     Box::pin(origin::refuse_used_archive(agent, &system_id, None)).await?;
     let role = Role::Recovery { target, archived: false, timeline: None };
-    let Recovered { disabled, differences } = run_recovery(agent, role, true).await?;
+    let Recovered { disabled, differences, last_transaction } = run_recovery(agent, role, true).await?;
     let checked = if outcome.verified { "checked against its manifest" } else { "without a manifest to check against" };
     Ok(SourceReport {
         source: "import".to_owned(),
@@ -46,7 +46,7 @@ pub(super) async fn import(
         reason: format!("import of the archive {key}, {checked}{}", render_disabled(&disabled)),
         differences,
         copy_bytes: Some(outcome.bytes),
-        last_transaction: agent.server.postgres.log().last_transaction(),
+        last_transaction,
         ..SourceReport::default()
     })
 }

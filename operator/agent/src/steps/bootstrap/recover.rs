@@ -103,7 +103,7 @@ impl Recovery<'_> {
         let history = Some(plan.history.clone());
         agent.archive.set_recovery_source(Some(RecoverySource { location: location.cluster.clone(), history }));
         let role = Role::Recovery { target: plan.target.clone(), archived: true, timeline: Some(plan.timeline) };
-        let Recovered { disabled, mut differences } =
+        let Recovered { disabled, mut differences, last_transaction } =
             self.unless_cancelled(run_recovery(agent, role, self.is_copy())).await?;
         differences.extend(plan.warning.clone());
         hold.release().await;
@@ -119,7 +119,7 @@ impl Recovery<'_> {
             reason: reason + &render_disabled(&disabled),
             differences,
             copy_bytes: Some(outcome.bytes),
-            last_transaction: last_commit.or_else(|| agent.server.postgres.log().last_transaction()),
+            last_transaction: last_commit.or(last_transaction),
             ..SourceReport::default()
         })
     }

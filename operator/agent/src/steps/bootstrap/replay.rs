@@ -16,7 +16,7 @@ use crate::{
         process::{ProcessState, StopMode},
         sql::{SUPERUSER, SqlError},
     },
-    scripts::copy::run_copy_scripts,
+    scripts::copy::mask_copy,
     steps::subscriptions::disable_subscriptions,
 };
 
@@ -27,6 +27,8 @@ pub(super) struct Recovered {
     pub(super) disabled: Vec<String>,
     /// What is other than where it came from.
     pub(super) differences: Vec<String>,
+    /// The commit time of the last transaction that was replayed, as PostgreSQL has logged it.
+    pub(super) last_transaction: Option<String>,
 }
 
 /// Runs the server until it has promoted itself at the target, then stops it. Nobody can connect from outside.
@@ -51,11 +53,19 @@ pub(super) async fn run_recovery(agent: &Agent, role: Role, is_copy: bool) -> Re
         agent.server.postgres.resume_recovery(&role).await?;
         await_end(agent).await?;
     }
-    let recovered = look_after(agent, &source, is_copy).await;
-    let scripts = if is_copy && recovered.is_ok() { run_copy_scripts(agent).await } else { Ok(()) };
+    let recovered = finish(agent, &source, is_copy).await;
     agent.server.postgres.stop(StopMode::Fast, Duration::from_secs(60)).await;
-    scripts?;
-    Ok(recovered?)
+    recovered
+}
+
+async fn finish(agent: &Agent, source: &SourceFiles, is_copy: bool) -> Result<Recovered, StepError> {
+    let mut recovered = look_after(agent, source, is_copy).await?;
+    // Masking restarts the server, and with it the log.
+    recovered.last_transaction = agent.server.postgres.log().last_transaction();
+    if is_copy && !agent.config().copy_scripts.is_empty() {
+        recovered.differences.extend(mask_copy(agent).await?);
+    }
+    Ok(recovered)
 }
 
 async fn look_after(agent: &Agent, source: &SourceFiles, is_copy: bool) -> Result<Recovered, SqlError> {
@@ -69,7 +79,7 @@ async fn look_after(agent: &Agent, source: &SourceFiles, is_copy: bool) -> Resul
         tracing::warn!(error = %error, "failed to compare the settings with those of the server that the data came from");
         Vec::new()
     });
-    Ok(Recovered { disabled, differences: [followed, differences].concat() })
+    Ok(Recovered { disabled, differences: [followed, differences].concat(), last_transaction: None })
 }
 
 async fn await_end(agent: &Agent) -> Result<(), StepError> {
