@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::{ConfigMapKeySelector, EnvVar, EnvVarSource, Obj
 use kube::api::ObjectMeta;
 use pgherd_core::agent_api::paths;
 
-use super::files::{Files, ObjectName};
+use super::files::{FileKind, Files, ObjectName};
 
 /// What the pods carry besides PostgreSQL.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -17,19 +17,27 @@ pub struct PodExtras {
     pub annotations: BTreeMap<String, String>,
     /// `spec.env`, in its order.
     pub env: Vec<EnvVar>,
-    /// The folders of `spec.files`, by name.
-    pub files: Vec<(String, ObjectName)>,
+    /// The folders of `spec.files`.
+    pub files: Vec<UserFolder>,
     /// The user's ServiceAccount, which takes the place of pgherd's own.
     pub account: Option<String>,
     /// Annotations of the ServiceAccounts.
     pub account_annotations: BTreeMap<String, String>,
 }
 
+/// An entry of `spec.files`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UserFolder {
+    pub name: String,
+    pub object: ObjectName,
+    pub kind: FileKind,
+}
+
 impl PodExtras {
     /// Mounts `spec.files`.
     pub fn add_files(&self, files: &mut Files) {
-        for (name, object) in &self.files {
-            files.add_object(&format!("files-{name}"), object, &[], &format!("{}/{name}", paths::FILES));
+        for UserFolder { name, object, kind } in &self.files {
+            files.add_object(&format!("files-{name}"), object, &[], *kind, &format!("{}/{name}", paths::FILES));
         }
     }
 }

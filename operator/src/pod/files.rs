@@ -10,6 +10,8 @@ use pgherd_core::agent_api::paths;
 
 /// The user and the group of the pod can read a Secret's files.
 const SECRET_MODE: i32 = 0o440;
+/// The user and the group of the pod can read and run a program.
+const PROGRAM_MODE: i32 = 0o550;
 /// Microsoft Entra ID takes only tokens for this audience. The API server refuses them.
 const AZURE_AUDIENCE: &str = "api://AzureADTokenExchange";
 
@@ -43,6 +45,13 @@ impl fmt::Display for ObjectName {
             Self::ConfigMap(name) => write!(formatter, "the ConfigMap {name}"),
         }
     }
+}
+
+/// Whether the files of a user's object can be run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FileKind {
+    Data,
+    Program,
 }
 
 /// How a Secret is mounted.
@@ -144,12 +153,16 @@ impl Files {
     }
 
     /// These keys of the user's object, or all if there are none. A pod starts also if the object was deleted.
-    pub fn add_object(&mut self, volume: &str, object: &ObjectName, keys: &[&str], folder: &str) {
+    pub fn add_object(&mut self, volume: &str, object: &ObjectName, keys: &[&str], kind: FileKind, folder: &str) {
+        let mode = (kind == FileKind::Program).then_some(PROGRAM_MODE);
         match object {
-            ObjectName::Secret(name) => self.add_secret(volume, SecretFiles::optional(name, keys), folder),
+            ObjectName::Secret(name) => {
+                let files = SecretFiles { mode: mode.unwrap_or(SECRET_MODE), ..SecretFiles::optional(name, keys) };
+                self.add_secret(volume, files, folder);
+            }
             ObjectName::ConfigMap(name) => {
                 let (name, items) = (name.clone(), select_keys(keys));
-                let source = ConfigMapVolumeSource { name, items, optional: Some(true), default_mode: None };
+                let source = ConfigMapVolumeSource { name, items, optional: Some(true), default_mode: mode };
                 self.add_read_only(
                     Volume { name: volume.to_owned(), config_map: Some(source), ..Volume::default() },
                     folder,

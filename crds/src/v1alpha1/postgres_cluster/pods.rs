@@ -77,4 +77,7 @@ pub struct MountedFiles {
     /// The ConfigMap with the files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config_map_ref: Option<LocalReference>,
+    /// PostgreSQL may run the files as programs. Default: false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub executable: Option<bool>,
 }

@@ -8,8 +8,8 @@ use pgherd_crds::{
 
 use super::{Problems, scripts::declare_scripts};
 use crate::pod::{
-    extras::{key_variable, text_variable},
-    files::ObjectName,
+    extras::{UserFolder, key_variable, text_variable},
+    files::{FileKind, ObjectName},
 };
 
 /// The longest name that is made part of the name of a volume or a container.
@@ -75,13 +75,14 @@ pub(super) fn check_short_name(field: &str, name: &str, problems: &mut Problems)
     is_good
 }
 
-pub(super) fn check_files(spec: &PostgresClusterSpec, problems: &mut Problems) -> Vec<(String, ObjectName)> {
+pub(super) fn check_files(spec: &PostgresClusterSpec, problems: &mut Problems) -> Vec<UserFolder> {
     let mut folders = Vec::new();
     for (index, files) in spec.files.iter().flatten().enumerate() {
         let field = format!("spec.files[{index}]");
         match Source::of_files(&field, files) {
             Some(source) if check_short_name(&field, &files.name, problems) => {
-                folders.push((files.name.clone(), source.object))
+                let kind = if files.executable == Some(true) { FileKind::Program } else { FileKind::Data };
+                folders.push(UserFolder { name: files.name.clone(), object: source.object, kind });
             }
             Some(_) => {}
             None => problems.add(field, "needs exactly one of secretRef and configMapRef"),

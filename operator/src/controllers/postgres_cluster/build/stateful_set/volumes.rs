@@ -8,7 +8,7 @@ use crate::{
     controllers::postgres_cluster::validate::ValidatedCluster,
     pod::{
         claims::VolumeKind,
-        files::{Files, OWN_STORE, RECOVERY_STORE, SecretFiles, folder_of, mount},
+        files::{FileKind, Files, OWN_STORE, RECOVERY_STORE, SecretFiles, folder_of, mount},
         server::ScratchFolder,
     },
 };
@@ -44,7 +44,13 @@ pub fn list_files(cluster: &ValidatedCluster) -> Files {
     }
     for script in cluster.scripts.iter().filter(|script| script.is_for_copies() && cluster.recovery_store.is_some()) {
         let (name, folder) = (&script.plan.name, paths::COPY_SCRIPTS);
-        files.add_object(&format!("{COPY_SCRIPT}{name}"), &script.object, &[&script.key], &format!("{folder}/{name}"));
+        files.add_object(
+            &format!("{COPY_SCRIPT}{name}"),
+            &script.object,
+            &[&script.key],
+            FileKind::Data,
+            &format!("{folder}/{name}"),
+        );
     }
     files
 }
