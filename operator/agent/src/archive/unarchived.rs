@@ -21,7 +21,10 @@ use crate::{
     agent::Agent,
     archive::{kept, left_over::keep_counting, owner::claim_own, shared::own_location},
     causes::describe_chain,
-    postgres::wal_dir::{list, parse_segment_name},
+    postgres::{
+        inherited::read_text,
+        wal_dir::{list, parse_segment_name},
+    },
 };
 
 /// How often an instance looks whether anything is left over.
@@ -154,9 +157,13 @@ async fn bring_one(agent: &Agent, store: &ObjectStore, location: &ClusterLocatio
     Ok(())
 }
 
-/// Complete segments of `history` before `upto`, oldest first.
+/// Complete segments of `history` before `upto`, oldest first. A copy leaves out the timelines of its source, which none of its backups needs.
 fn observe_segments(pgdata: &Path, history: &TimelineHistory, upto: Lsn, segment_bytes: u64) -> Vec<String> {
-    list(&pgdata.join("pg_wal")).into_iter().filter(|name| is_on(history, upto, name, segment_bytes)).collect()
+    let pg_wal = pgdata.join("pg_wal");
+    let text = read_text(&pg_wal.join(format!("{}.history", history.timeline)));
+    let first = wal::find_origin(&text).map(|_| wal::find_first_timeline(&text, history.timeline));
+    let is_own = |name: &str| parse_segment_name(name, segment_bytes).map(|(timeline, _)| timeline) >= first;
+    list(&pg_wal).into_iter().filter(|name| is_own(name) && is_on(history, upto, name, segment_bytes)).collect()
 }
 
 /// A segment that is complete on the timeline it is named after, before that was left. Timeline and position must fit
@@ -217,6 +224,21 @@ mod tests {
         assert!(!is("000000020000000000000002"), "before its timeline began");
         assert!(!is("000000020000000000000005"), "not complete yet");
         assert!(!is("000000030000000000000004") && !is("00000002.history"));
+    }
+
+    #[test]
+    fn a_copy_brings_no_segment_of_its_source() {
+        let pgdata = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| fs::write(pgdata.path().join("pg_wal").join(name), text).unwrap();
+        fs::create_dir(pgdata.path().join("pg_wal")).unwrap();
+        let segments = ["000000010000000000000002", "000000020000000000000003"];
+        segments.iter().for_each(|name| write(name, ""));
+        for (origin, brought) in [(String::new(), &segments[..]), (wal::render_origin(), &segments[1..])] {
+            let text = format!("1\t0/3000100\trestore\n{origin}2\t0/5000100\tfailover\n");
+            write("00000003.history", &text);
+            let history = TimelineHistory::parse(TimelineId(3), &text).unwrap();
+            assert_eq!(observe_segments(pgdata.path(), &history, Lsn(0x500_0100), SEGMENT), brought);
+        }
     }
 
     #[test]
