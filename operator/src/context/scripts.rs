@@ -16,9 +16,24 @@ pub enum ScriptsState {
     /// `outdated` names the scripts that run only once, and whose text has changed since they ran.
     Done {
         outdated: Vec<String>,
+        masking: Masking,
     },
     Failed(String),
 }
+
+/// The scripts with `run: EachCopy` whose promise the data does not keep.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Masking {
+    /// They have never run on this data.
+    pub unrun: Vec<String>,
+    /// Another text of theirs has run.
+    pub changed: Vec<String>,
+    /// They ran under a release that left the old values in statistics, files and WAL.
+    pub unerased: Vec<String>,
+}
+
+/// The database that each script stays with, by the script's name.
+pub type ScriptDatabases = BTreeMap<String, String>;
 
 /// The state of exactly these scripts in this term. It says nothing about other scripts, or about the data of another term.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,6 +41,7 @@ pub struct ScriptsVerdict {
     pub scripts: Vec<DeclaredScript>,
     pub term: Option<u64>,
     pub state: ScriptsState,
+    pub databases: ScriptDatabases,
 }
 
 /// The last result of a primary.

@@ -19,8 +19,8 @@ use pgherd_agent::api::client::{Connection, describe_refusal, read_answer};
 use pgherd_core::{
     agent_api::{
         AGENT_PORT, ArchiveBarrier, BackupCheck, HEARTBEAT, InstanceStatus, MigrationReport, MigrationRequest,
-        RestoreAnswer, RestoreQuestion, ScriptsReport, ScriptsRequest, SealReport, SealRequest, UpgradeAnswer,
-        UpgradeQuestion, WalSpan,
+        RestoreAnswer, RestoreQuestion, ScriptRecord, ScriptsReport, ScriptsRequest, SealReport, SealRequest,
+        UpgradeAnswer, UpgradeQuestion, WalSpan,
     },
     postgres::roles::{RolesReport, RolesRequest},
 };
@@ -287,6 +287,11 @@ impl AgentClient {
         request: &ScriptsRequest,
     ) -> Result<ScriptsReport, AgentCallError> {
         self.call(agent, Method::POST, "/v1/scripts", render_body(agent, request)?, SCRIPTS_TIMEOUT).await
+    }
+
+    /// `POST /v1/script-records`: which scripts have run in which database. The primary opens each database for that.
+    pub async fn list_script_records(&self, agent: &AgentAddress) -> Result<Vec<ScriptRecord>, AgentCallError> {
+        self.call(agent, Method::POST, "/v1/script-records", Bytes::new(), ROLES_TIMEOUT).await
     }
 
     /// `POST /v1/roles`, within five minutes: databases are copied, and extensions run their scripts.

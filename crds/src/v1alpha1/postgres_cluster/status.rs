@@ -11,8 +11,8 @@ pub use self::{
     members::{DivergentStatus, MemberIncident, MemberProgress, MemberSource, MemberStatus, VolumeUsage},
 };
 use super::{
-    ClusterDeletionPolicy, MigrationStatus, ReplicaSource, RequestPhase, RestorePhase, RolloutStatus, SwitchoverPhase,
-    SynchronousMode, UpgradeStatus,
+    ClusterDeletionPolicy, MigrationStatus, ReplicaSource, RequestPhase, RestorePhase, RolloutStatus, ScriptStatus,
+    SwitchoverPhase, SynchronousMode, UpgradeStatus,
 };
 use crate::v1alpha1::shared::Condition;
 
@@ -105,6 +105,9 @@ pub struct PostgresClusterStatus {
     /// The progress of `spec.migration`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<MigrationStatus>,
+    /// The database that each script of `spec.scripts` stays with.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub scripts: Vec<ScriptStatus>,
     /// The state of each instance.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<MemberStatus>,

@@ -35,7 +35,7 @@ const WARNINGS: [(&str, &str, &[Reason]); 11] = [
     (BACKUP_HEALTHY, "Observe", &[Reason::BackupGone, Reason::WalMissing, Reason::EarlierDatabase]),
     (POOLER_AVAILABLE, "Observe", &[Reason::PoolerFailing, Reason::PoolerLoginFails]),
     (POOLER_SECURE, "Observe", &[Reason::PoolerVulnerable]),
-    (SCRIPTS_CURRENT, "Apply", &[Reason::ScriptFailed]),
+    (SCRIPTS_CURRENT, "Apply", &[Reason::ScriptFailed, Reason::CopyNotMasked, Reason::OldValuesRemain]),
 ];
 
 /// An Event to publish.

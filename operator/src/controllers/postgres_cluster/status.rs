@@ -21,6 +21,7 @@ pub mod recovery;
 pub mod restore;
 pub mod sample;
 mod schedules;
+mod scripts;
 pub mod switchover;
 pub mod window;
 mod writer;
@@ -90,6 +91,7 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
         earlier_restore,
         upgrade: restore::build_upgrade(&input),
         migration: published.migration.clone(),
+        scripts: scripts::build_scripts(&input),
         requests: requests(&input),
         election: failovers::build_election(&input, is_blocked),
         earlier_failovers: failovers::earlier_failovers(&input, last_failover.as_ref()),

@@ -1,15 +1,21 @@
 //! Has the primary run `spec.scripts`. This is apart from the clusters' own controller, so that a long script holds up no failover.
 
+mod databases;
+mod masking;
 mod texts;
 
 use std::{sync::Arc, time::Duration};
 
 use kube::{ResourceExt, runtime::controller::Action};
-use pgherd_core::agent_api::ScriptsReport;
+use pgherd_core::agent_api::{ScriptRecord, ScriptsReport};
 use pgherd_crds::PostgresCluster;
 use sha2::{Digest, Sha256};
 
-use self::texts::{Texts, read_texts};
+use self::{
+    databases::{is_default_safe, is_unplaced, place_scripts, recall_databases},
+    masking::judge_masking,
+    texts::read_texts,
+};
 use super::{
     control_loop::{ControlLoop, RoundError},
     migration::takes_part_in_migration,
@@ -20,9 +26,12 @@ use crate::{
     context::{
         Context,
         roles::Verdict,
-        scripts::{Answered, ScriptsState, ScriptsVerdict},
+        scripts::{Answered, ScriptDatabases, ScriptsState, ScriptsVerdict},
     },
-    kubernetes::{agent_client::AgentCallError, watched::Watched},
+    kubernetes::{
+        agent_client::{AgentAddress, AgentCallError, AgentClient},
+        watched::Watched,
+    },
     telemetry::error_chain,
 };
 
@@ -42,6 +51,10 @@ enum ScriptsError {
     Read(#[from] kube::Error),
     #[error("the instances run an older pgherd that does not know scripts: restart them")]
     OldAgent,
+    #[error(
+        "the instances run an older pgherd that can't say where a script has run: restart them, or set each script's database"
+    )]
+    UnknownDatabases,
     #[error("failed to ask the primary")]
     Agent(#[source] AgentCallError),
     #[error("failed to render the request")]
@@ -63,7 +76,8 @@ async fn reconcile(cluster: Arc<Watched<PostgresCluster>>, context: Arc<Context>
     let Some(cluster) = cluster.whole() else { return Ok(Action::await_change()) };
     let (uid, scripts) = (cluster.uid().unwrap_or_default(), declare_scripts(&cluster.spec));
     // A script that was removed while it runs is stopped by a request without it.
-    let is_running = context.scripts.verdict(&uid).is_some_and(|known| matches!(known.state, ScriptsState::Running(_)));
+    let known = context.scripts.verdict(&uid);
+    let is_running = known.as_ref().is_some_and(|known| matches!(known.state, ScriptsState::Running(_)));
     if (scripts.is_empty() && !is_running) || cluster.metadata.deletion_timestamp.is_some() {
         context.scripts.forget(&uid);
         return Ok(Action::await_change());
@@ -71,19 +85,22 @@ async fn reconcile(cluster: Arc<Watched<PostgresCluster>>, context: Arc<Context>
     if !context.leadership.holds() || cluster.spec.suspend == Some(true) || cluster.spec.instances == 0 {
         return Ok(Action::requeue(LOOK_AGAIN));
     }
-    let advanced = advance(&context, cluster, &scripts).await;
+    let mut databases = recall_databases(&scripts, known.as_ref(), cluster.status.as_ref());
+    let advanced = advance(&context, cluster, &scripts, &mut databases).await;
     let state = advanced.as_ref().map_or_else(|error| ScriptsState::Waiting(error_chain(error)), Clone::clone);
     let pause = if matches!(state, ScriptsState::Waiting(_) | ScriptsState::Running(_)) { SOON } else { LOOK_AGAIN };
-    if context.scripts.note(&uid, ScriptsVerdict { scripts, term: find_served_term(cluster), state }) {
+    if context.scripts.note(&uid, ScriptsVerdict { scripts, term: find_served_term(cluster), state, databases }) {
         context.stores.changes.tell(cluster.namespace().unwrap_or_default(), cluster.name_any());
     }
     advanced.map(|_| Action::requeue(pause))
 }
 
+/// Each script that is sent to the primary gets an entry in `databases`, whatever the answer is.
 async fn advance(
     context: &Context,
     cluster: &PostgresCluster,
     scripts: &[DeclaredScript],
+    databases: &mut ScriptDatabases,
 ) -> Result<ScriptsState, ScriptsError> {
     let (uid, term) = (cluster.uid().unwrap_or_default(), find_served_term(cluster));
     // A migration does not carry changes of the schema to the other side.
@@ -97,8 +114,17 @@ async fn advance(
     if !are_roles_applied(context, cluster, term) {
         return Ok(ScriptsState::Waiting("spec.roles is applied first".to_owned()));
     }
-    let texts = read_texts(&context.client, &cluster.namespace().unwrap_or_default(), scripts).await?;
-    let digest = Sha256::digest(serde_json::to_vec(&(&texts.request, &texts.unreadable, pod_uid, term))?).to_vec();
+    let mut texts = read_texts(&context.client, &cluster.namespace().unwrap_or_default(), scripts).await?;
+    let mut records = Vec::new();
+    if is_unplaced(&texts.request, scripts, databases) {
+        match list_records(&client, &address).await? {
+            Some(found) => records = found,
+            None if is_default_safe(cluster, databases) => {}
+            None => return Err(ScriptsError::UnknownDatabases),
+        }
+    }
+    place_scripts(&mut texts.request, scripts, &records, databases);
+    let digest = Sha256::digest(serde_json::to_vec(&(&texts, pod_uid, term))?).to_vec();
     let (now_ms, before) = (context.clock.now().monotonic_ms, context.scripts.answered(&uid, &digest));
     if let Some(before) = before.as_ref().filter(|before| still_holds(before, now_ms)) {
         return Ok(before.state.clone());
@@ -107,10 +133,31 @@ async fn advance(
         AgentCallError::Refused { status: 404, .. } => ScriptsError::OldAgent,
         error => ScriptsError::Agent(error),
     })?;
-    let state = judge(report, texts, scripts);
+    let entry = |name: &str| describe_entry(name, scripts, databases);
+    let state = match (report, texts.unreadable) {
+        (ScriptsReport::Running { name }, _) => ScriptsState::Running(entry(&name)),
+        (ScriptsReport::Interrupted { why }, _) => ScriptsState::Waiting(why),
+        (ScriptsReport::Failed { name, why }, _) => ScriptsState::Failed(format!("{}: {why}", entry(&name))),
+        (ScriptsReport::Done { .. }, Some(unreadable)) => ScriptsState::Failed(unreadable),
+        (ScriptsReport::Done { outdated }, None) => {
+            let records = list_records(&client, &address).await?;
+            ScriptsState::Done {
+                outdated,
+                masking: judge_masking(&cluster.spec, scripts, &texts.of_copies, records.as_deref()),
+            }
+        }
+    };
     let failures = before.map_or(0, |before| before.failures) + u32::from(matches!(state, ScriptsState::Failed(_)));
     context.scripts.note_answer(&uid, Answered { digest, state: state.clone(), at_ms: now_ms, failures });
     Ok(state)
+}
+
+/// None if the agent is too old to list them.
+async fn list_records(client: &AgentClient, primary: &AgentAddress) -> Result<Option<Vec<ScriptRecord>>, ScriptsError> {
+    match client.list_script_records(primary).await {
+        Err(AgentCallError::Refused { status: 404, .. }) => Ok(None),
+        records => records.map(Some).map_err(ScriptsError::Agent),
+    }
 }
 
 fn are_roles_applied(context: &Context, cluster: &PostgresCluster, term: Option<u64>) -> bool {
@@ -132,19 +179,16 @@ fn still_holds(answered: &Answered, now_ms: u64) -> bool {
     }
 }
 
-fn judge(report: ScriptsReport, texts: Texts, scripts: &[DeclaredScript]) -> ScriptsState {
-    let entry = |name: &str| {
-        let field =
-            scripts.iter().find(|script| script.plan.name == name).map_or("spec.scripts", |script| &script.field);
-        format!("{field} ({name})")
+/// Names a script in a message, with its database if the spec suggests another one.
+fn describe_entry(name: &str, scripts: &[DeclaredScript], databases: &ScriptDatabases) -> String {
+    let Some(script) = scripts.iter().find(|script| script.plan.name == name) else {
+        return format!("spec.scripts ({name})");
     };
-    match report {
-        ScriptsReport::Running { name } => ScriptsState::Running(entry(&name)),
-        ScriptsReport::Interrupted { why } => ScriptsState::Waiting(why),
-        ScriptsReport::Failed { name, why } => ScriptsState::Failed(format!("{}: {why}", entry(&name))),
-        ScriptsReport::Done { outdated } => {
-            texts.unreadable.map_or(ScriptsState::Done { outdated }, ScriptsState::Failed)
+    match databases.get(name) {
+        Some(database) if *database != script.plan.database => {
+            format!("{} ({name}, which stays with the database {database})", script.field)
         }
+        _ => format!("{} ({name})", script.field),
     }
 }
 

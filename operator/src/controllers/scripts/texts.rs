@@ -1,10 +1,14 @@
 //! Reads the texts of scripts from their Secrets and ConfigMaps.
 
+use std::collections::BTreeMap;
+
 use kube::Client;
+use pgherd_agent::scripts::hash_text;
 use pgherd_core::{
     agent_api::{MAX_SCRIPT_BYTES, Script, ScriptsRequest},
     text_file::decode,
 };
+use serde::Serialize;
 
 use crate::{
     controllers::postgres_cluster::validate::scripts::DeclaredScript,
@@ -12,11 +16,13 @@ use crate::{
 };
 
 /// The scripts up to the first one that can't be read.
-#[derive(Default)]
+#[derive(Default, Serialize)]
 pub(super) struct Texts {
     pub(super) request: ScriptsRequest,
     /// Why the next script can't be read. The text is for the status.
     pub(super) unreadable: Option<String>,
+    /// The checksums of the scripts with `run: EachCopy`, by name. A copy does not need them any more, so they may be missing.
+    pub(super) of_copies: BTreeMap<String, String>,
 }
 
 pub(super) async fn read_texts(
@@ -27,10 +33,16 @@ pub(super) async fn read_texts(
     let (mut texts, mut room) = (Texts::default(), MAX_SCRIPT_BYTES);
     // Scripts often are keys of one object, which is then read only once.
     let (mut last_read, mut values) = (None, None);
-    for script in declared.iter().filter(|script| !script.is_for_copies()) {
+    for script in declared {
         if last_read != Some(&script.object) {
             values = read_values(client, namespace, &script.object).await?;
             last_read = Some(&script.object);
+        }
+        if script.is_for_copies() {
+            if let Ok(text) = find_text(script, values.as_ref(), MAX_SCRIPT_BYTES) {
+                texts.of_copies.insert(script.plan.name.clone(), hash_text(text));
+            }
+            continue;
         }
         match find_text(script, values.as_ref(), room) {
             Ok(text) => {

@@ -6,8 +6,8 @@ use pgherd_crds::{
         conditions::{
             ACCESSIBLE, ARCHIVING, BACKUP_HEALTHY, CERTIFICATES_CURRENT, CHANGES_PROCEED, COLLATIONS_CURRENT,
             CREDENTIALS_CURRENT, DATA_INTACT, INSTANCES_CURRENT, MIRROR_CURRENT, MONITORED, POOLER_AVAILABLE,
-            PRIMARY_AVAILABLE, READY, RESPONSIVE, ROLES_CURRENT, SCHEDULES_HEALTHY, SPEC_FOLLOWED, STALLED, SUSPENDED,
-            VOLUMES_HAVE_ROOM, VOLUMES_STAY,
+            PRIMARY_AVAILABLE, READY, RESPONSIVE, ROLES_CURRENT, SCHEDULES_HEALTHY, SCRIPTS_CURRENT, SPEC_FOLLOWED,
+            STALLED, SUSPENDED, VOLUMES_HAVE_ROOM, VOLUMES_STAY,
         },
         shared::Condition,
     },
@@ -44,8 +44,9 @@ pub(super) fn build_attention(conditions: &[Condition]) -> Option<String> {
         (PRIMARY_AVAILABLE, "False") => {
             [Reason::CommitsWait, Reason::PrimaryUnavailable, Reason::PrimaryStalled].iter().any(|it| is.reason == *it)
         }
+        (SCRIPTS_CURRENT, "False") => is.reason == Reason::CopyNotMasked,
         (type_, "False") => BESIDE_READY.contains(&type_),
-        _ => is.reason == Reason::EarlierDatabase,
+        _ => [Reason::EarlierDatabase, Reason::OldValuesRemain].iter().any(|it| is.reason == *it),
     };
     let mut reasons: Vec<&str> = Vec::new();
     for reason in conditions.iter().filter(is_shown).map(|condition| condition.reason.as_str()) {

@@ -13,6 +13,8 @@ use crate::{controllers::declared_roles::find_app_database, pod::files::ObjectNa
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeclaredScript {
     pub plan: ScriptPlan,
+    /// The spec names the database. Otherwise `plan.database` is only the default for a script that has never run.
+    pub names_database: bool,
     /// The entry in the spec, such as `spec.scripts[0]`.
     pub field: String,
     pub object: ObjectName,
@@ -44,7 +46,13 @@ pub fn declare_scripts(spec: &PostgresClusterSpec) -> Vec<DeclaredScript> {
             },
             is_secret: script.secret_key_ref.is_some(),
         };
-        Some(DeclaredScript { plan, field, object: source.object, key: source.key? })
+        Some(DeclaredScript {
+            plan,
+            names_database: script.database.is_some(),
+            field,
+            object: source.object,
+            key: source.key?,
+        })
     });
     scripts.collect()
 }
