@@ -2,9 +2,10 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::Cluster,
+    cluster::{Cluster, PATIENCE},
     kubectl::{apply, kubectl},
     postgres::psql,
+    wait::{Look, until},
 };
 use serde_json::{Value, json};
 
@@ -27,6 +28,15 @@ async fn put_scripts(namespace: &str, data: Value) -> Result<()> {
     kubectl(namespace, &["patch", "configmap", "sql", "--type=merge", "-p", &json!({"data": data}).to_string()])
         .await
         .map(drop)
+}
+
+/// The status follows a moment after a script's changes can be read.
+async fn wait_remark(cluster: &Cluster, words: &str) -> Result<String> {
+    until(&format!("ScriptsCurrent to say {words}"), PATIENCE, async || {
+        let (_, said) = cluster.wait_condition("ScriptsCurrent", "True").await?;
+        Ok(if said.contains(words) { Look::Done(said) } else { Look::NotYet(said) })
+    })
+    .await
 }
 
 #[tokio::test]
@@ -60,12 +70,14 @@ async fn scripts_run_as_often_as_the_spec_says_across_failovers_and_copies() -> 
             .await?;
         wait_answer(&cluster, RUNS, "grants:app grants2:app seed:app").await?;
         cluster.wait_ready(3).await?;
-        let (_, said) = cluster.wait_condition("ScriptsCurrent", "True").await?;
-        claim(said.contains("seed has changed since it ran") && said.contains("mask runs only"), || said.clone())?;
+        let said = wait_remark(&cluster, "seed has changed since it ran").await?;
+        claim(said.contains("mask runs only"), || said.clone())?;
 
         check_secret_script(&cluster).await?;
         take_backup(client, namespace, "b", "c").await?;
-        check_copy(&Cluster::new(client, namespace, "copy")).await?;
+        let copy = Cluster::new(client, namespace, "copy");
+        check_copy(&copy).await?;
+        check_old_volumes(&copy).await?;
         wait_answer(&cluster, "TABLE people", "größe@example.com").await
     })
     .await
@@ -104,5 +116,51 @@ async fn check_copy(copy: &Cluster) -> Result<()> {
         let found = psql(namespace, pod, "app", &format!("TABLE people; {RUNS}")).await?;
         claim(found == "masked\ngrants:app grants2:app mask:postgres seed:app", || format!("{pod} has {found}"))?;
     }
-    Ok(())
+    let (reason, said) = copy.wait_condition("ScriptsCurrent", "True").await?;
+    claim(reason == "Current", || said)
+}
+
+/// The copy is applied again with another script, and finds its old volumes.
+async fn check_old_volumes(copy: &Cluster) -> Result<()> {
+    let namespace = &copy.namespace;
+    copy.patch(json!({"spec": {"deletionPolicy": "Retain"}})).await?;
+    kubectl(namespace, &["delete", "pgc", "copy", "--cascade=foreground"]).await?;
+    let scripts = SCRIPTS.replace("name: mask", "name: mask-more");
+    apply(namespace, &manifests::cluster("copy", 2, &(manifests::recovery_from_object("b") + &scripts))).await?;
+    wait_complaint(copy, "Ready", "the data is not masked by mask-more").await.map(drop)
+}
+
+#[tokio::test]
+#[ignore = "needs a Kubernetes: make e2e"]
+async fn a_script_neither_moves_to_another_database_nor_crashes_one_primary_after_the_other() -> Result<()> {
+    in_namespace("e2e-scripts-harm", async |client, namespace| {
+        let role = |name: &str| json!({"name": name, "databases": [{"name": name}]});
+        let schema = json!({"name": "schema", "configMapKeyRef": {"name": "sql", "key": "schema"}});
+        let more = format!(
+            "  roles: {}\n  scripts: [{schema}]\n  files: [{{name: bin, executable: true, configMapRef: {{name: sql}}}}]\n",
+            json!([role("app"), role("wiki")])
+        );
+        kubectl(namespace, &["create", "configmap", "sql"]).await?;
+        let texts = json!({
+            "schema": "DROP TABLE IF EXISTS users; CREATE TABLE users (name text)",
+            "kill": "#!/bin/sh\nkill -9 $PPID\n",
+            "crash": "COPY (SELECT) TO PROGRAM 'exec /etc/pgherd/files/bin/kill'",
+        });
+        put_scripts(namespace, texts).await?;
+        apply(namespace, &manifests::cluster("c", 2, &more)).await?;
+        let cluster = Cluster::new(client, namespace, "c");
+        cluster.wait_ready(2).await?;
+        psql(namespace, &cluster.primary().await?, "wiki", "CREATE TABLE users AS SELECT 'kept'").await?;
+
+        let crash = json!({"name": "crash", "role": "postgres", "configMapKeyRef": {"name": "sql", "key": "crash"}});
+        cluster.patch(json!({"spec": {"roles": [role("wiki"), role("app")], "scripts": [schema, crash]}})).await?;
+        wait_complaint(&cluster, "Ready", "spec.scripts[1] (crash): it was interrupted twice").await?;
+        put_scripts(namespace, json!({"crash": "SELECT 1"})).await?;
+        cluster.wait_ready(2).await?;
+        let (_, said) = cluster.wait_condition("ScriptsCurrent", "True").await?;
+        claim(said == "schema stays with the database app", || said.clone())?;
+        let users = psql(namespace, &cluster.primary().await?, "wiki", "TABLE users").await?;
+        claim(users == "kept", || format!("the wiki has the users {users:?}"))
+    })
+    .await
 }
