@@ -24,6 +24,11 @@ pub enum UpgradeError {
     LogicalSlots(String),
     #[error("PostgreSQL {major} has no parameter {name} ({advice}): remove it from spec.postgresql.parameters")]
     RemovedParameter { major: u32, name: &'static str, advice: &'static str },
+    #[error(
+        "PostgreSQL {0} can't turn standard_conforming_strings off, so backslashes in string literals would change their meaning: have \
+         your applications write E'…' for those, and then remove the parameter from spec.postgresql.parameters"
+    )]
+    OldStringSyntax(u32),
     #[error("PostgreSQL failed to {action}: {why}")]
     Server { action: &'static str, why: String },
     #[error("the container with the next version still works on the data")]

@@ -10,7 +10,7 @@ use std::{
 
 use pgherd_core::{
     cluster::register::{MemberId, Term},
-    postgres::{conf_file::merge_conf, version::VersionLayout},
+    postgres::{amount::is_same_value, conf_file::merge_conf, version::VersionLayout},
 };
 
 use super::{
@@ -119,12 +119,7 @@ impl Upgrade {
     /// pgherd must know the next version, and that version must know the user's parameters.
     async fn validate_next_version(&self) -> Result<(), UpgradeError> {
         let Some(major) = self.binaries.observe_major().await? else { return Ok(()) };
-        let layout = VersionLayout::of(major).map_err(ProgramError::UnknownVersion)?;
-        let settings = merge_conf(&[&read_text(&self.volume.data.join("postgresql.conf"))]);
-        match layout.removed_parameters.iter().find(|(name, _)| settings.contains_key(*name)) {
-            Some(&(name, advice)) => Err(UpgradeError::RemovedParameter { major, name, advice }),
-            None => Ok(()),
-        }
+        validate_settings(major, &read_text(&self.volume.data.join("postgresql.conf")))
     }
 
     fn validate_slots(&self) -> Result<(), UpgradeError> {
@@ -201,4 +196,39 @@ fn option(name: &str, value: &Path) -> OsString {
     let mut option = OsString::from(format!("--{name}="));
     option.push(value);
     option
+}
+
+/// From this major version on, `standard_conforming_strings` is always on.
+const ONLY_STANDARD_STRINGS: u32 = 19;
+
+/// Whether this major version takes the settings in the text of a `postgresql.conf`.
+fn validate_settings(major: u32, conf: &str) -> Result<(), UpgradeError> {
+    let (layout, settings) = (VersionLayout::of(major).map_err(ProgramError::UnknownVersion)?, merge_conf(&[conf]));
+    if let Some(&(name, advice)) = layout.removed_parameters.iter().find(|(name, _)| settings.contains_key(*name)) {
+        return Err(UpgradeError::RemovedParameter { major, name, advice });
+    }
+    let uses_old_syntax =
+        settings.get("standard_conforming_strings").is_some_and(|value| is_same_value(value, "off", None));
+    if uses_old_syntax && major >= ONLY_STANDARD_STRINGS {
+        return Err(UpgradeError::OldStringSyntax(major));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn settings_that_postgresql_19_does_not_take_are_refused_before_the_upgrade() {
+        for conf in ["standard_conforming_strings = off", "standard_conforming_strings = 'false'", "io_workers = 3"] {
+            assert!(validate_settings(18, conf).is_ok(), "{conf}");
+            let said = validate_settings(19, conf).unwrap_err().to_string();
+            assert!(
+                said.contains(conf.split(' ').next().unwrap()) && said.contains("spec.postgresql.parameters"),
+                "{said}"
+            );
+        }
+        assert!(validate_settings(19, "standard_conforming_strings = on").is_ok());
+    }
 }
