@@ -1,19 +1,20 @@
 //! What every reconciler gets: the client, the settings, the stores, the clock and the memories that outlive
 //! one reconciliation. Nothing here decides.
 
+pub mod book;
 pub mod migrations;
 pub mod mirrors;
 pub mod roles;
 pub mod scripts;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
 use jiff::SignedDuration;
 use k8s_openapi::NamespaceResourceScope;
-use kube::{Api, Client, Resource};
+use kube::{Api, Client, Resource, ResourceExt};
 
 use self::{migrations::MigrationBook, mirrors::MirrorBook, roles::RolesBook, scripts::ScriptsBook};
 use crate::{
@@ -64,6 +65,15 @@ impl Context {
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
     {
         self.scope.api(&self.client)
+    }
+
+    /// Drops what the books hold of all clusters but these. An ordinary deletion gives no controller a last round.
+    pub(crate) fn retain_clusters(&self, uids: &BTreeSet<String>) {
+        let of_roles = self.stores.postgres_roles.all().into_iter().filter_map(|role| role.uid());
+        self.roles.retain(&of_roles.chain(uids.iter().cloned()).collect());
+        self.migrations.clusters.retain(uids);
+        self.mirrors.retain(uids);
+        self.scripts.retain(uids);
     }
 }
 

@@ -1,22 +1,27 @@
 //! What migrations have come to, for the clusters' status. Losing it costs a question.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, OnceLock},
+    collections::BTreeSet,
+    sync::{Arc, OnceLock},
 };
 
 use kube::ResourceExt;
 use pgherd_crds::{PostgresCluster, v1alpha1::postgres_cluster::MigrationStatus};
 
-use super::lock;
+use super::book::Book;
 
-/// Of this process alone.
+/// What is known of a cluster that has or had `spec.migration`.
+#[derive(Debug, Default)]
+pub(super) struct Migration {
+    status: Option<MigrationStatus>,
+    /// The cluster's namespace and name.
+    target: Option<(String, String)>,
+}
+
+/// The book of migrations, and whether all clusters have been searched for them.
 #[derive(Debug, Default)]
 pub struct MigrationBook {
-    /// By the cluster's UID.
-    statuses: Mutex<BTreeMap<String, MigrationStatus>>,
-    /// By namespace, the clusters that have or had `spec.migration`.
-    targets: Mutex<BTreeMap<String, BTreeSet<String>>>,
+    pub(super) clusters: Book<Migration>,
     searched: OnceLock<()>,
 }
 
@@ -24,29 +29,27 @@ impl MigrationBook {
     /// What is known, or was published.
     #[must_use]
     pub fn status(&self, cluster: &PostgresCluster) -> Option<MigrationStatus> {
-        let known = lock(&self.statuses).get(&cluster.uid().unwrap_or_default()).cloned();
+        let known = self.clusters.read(&cluster.uid().unwrap_or_default(), |known| known.status.clone());
         known.or_else(|| cluster.status.as_ref()?.migration.clone())
     }
 
     pub(crate) fn note(&self, uid: &str, status: MigrationStatus) {
-        lock(&self.statuses).insert(uid.to_owned(), status);
-    }
-
-    pub(crate) fn forget(&self, uid: &str) {
-        lock(&self.statuses).remove(uid);
+        self.clusters.update(uid, |known| known.status = Some(status));
     }
 
     /// Remembers the cluster if it has or had a migration.
     pub(crate) fn note_target(&self, cluster: &PostgresCluster) {
         if cluster.spec.migration.is_some() || self.status(cluster).is_some() {
-            lock(&self.targets).entry(cluster.namespace().unwrap_or_default()).or_default().insert(cluster.name_any());
+            let target = Some((cluster.namespace().unwrap_or_default(), cluster.name_any()));
+            self.clusters.update(&cluster.uid().unwrap_or_default(), |known| known.target = target);
         }
     }
 
     /// Names of those in the namespace; some may be gone. `all` clusters are searched once, since a source's first round can precede its target's.
     pub(crate) fn targets(&self, namespace: &str, all: impl FnOnce() -> Vec<Arc<PostgresCluster>>) -> BTreeSet<String> {
         self.searched.get_or_init(|| all().iter().for_each(|cluster| self.note_target(cluster)));
-        lock(&self.targets).get(namespace).cloned().unwrap_or_default()
+        let targets = self.clusters.collect(|known| known.target.clone()).into_iter();
+        targets.filter(|(own, _)| own == namespace).map(|(_, name)| name).collect()
     }
 }
 
@@ -58,7 +61,7 @@ mod tests {
 
     fn cluster(name: &str, source: Option<&str>) -> Arc<PostgresCluster> {
         let migration = source.map(|source| json!({"from": {"clusterRef": {"name": source}}}));
-        let cluster = json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": {"name": name, "namespace": "web"},
+        let cluster = json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": {"name": name, "namespace": "web", "uid": name},
             "spec": {"instances": 1, "storage": {"size": "1Gi"}, "migration": migration}});
         Arc::new(serde_json::from_value(cluster).unwrap())
     }

@@ -1,8 +1,8 @@
 //! What has come of `spec.scripts`, for the clusters' status. Each database knows which scripts have run, so losing this costs only a question.
 
-use std::{collections::BTreeMap, sync::Mutex};
+use std::collections::BTreeMap;
 
-use super::lock;
+use super::book::Book;
 use crate::controllers::postgres_cluster::validate::scripts::DeclaredScript;
 
 /// How far the scripts of a cluster are. The texts are for people.
@@ -55,35 +55,32 @@ pub(crate) struct Answered {
     pub(crate) failures: u32,
 }
 
-/// The verdict and the primary's last answer for each cluster, by the cluster's UID.
+/// The verdict on the scripts of one cluster, and its primary's last answer.
 #[derive(Debug, Default)]
-pub struct ScriptsBook {
-    verdicts: Mutex<BTreeMap<String, ScriptsVerdict>>,
-    answers: Mutex<BTreeMap<String, Answered>>,
+pub struct Scripts {
+    verdict: Option<ScriptsVerdict>,
+    answered: Option<Answered>,
 }
+
+pub type ScriptsBook = Book<Scripts>;
 
 impl ScriptsBook {
     #[must_use]
     pub fn verdict(&self, uid: &str) -> Option<ScriptsVerdict> {
-        lock(&self.verdicts).get(uid).cloned()
+        self.read(uid, |known| known.verdict.clone())
     }
 
     /// Returns true if the verdict differs from the previous one.
     pub(crate) fn note(&self, uid: &str, verdict: ScriptsVerdict) -> bool {
-        lock(&self.verdicts).insert(uid.to_owned(), verdict.clone()) != Some(verdict)
+        self.update(uid, |known| known.verdict.replace(verdict) != known.verdict)
     }
 
     /// Returns the primary's last answer, if that answer was for the request with this digest.
     pub(crate) fn answered(&self, uid: &str, digest: &[u8]) -> Option<Answered> {
-        lock(&self.answers).get(uid).filter(|answered| answered.digest == digest).cloned()
+        self.read(uid, |known| known.answered.clone()).filter(|answered| answered.digest == digest)
     }
 
     pub(crate) fn note_answer(&self, uid: &str, answered: Answered) {
-        lock(&self.answers).insert(uid.to_owned(), answered);
-    }
-
-    pub(crate) fn forget(&self, uid: &str) {
-        lock(&self.verdicts).remove(uid);
-        lock(&self.answers).remove(uid);
+        self.update(uid, |known| known.answered = Some(answered));
     }
 }

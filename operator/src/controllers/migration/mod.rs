@@ -82,8 +82,6 @@ async fn reconcile(
     context.migrations.note_target(cluster);
     let known = context.migrations.status(cluster).unwrap_or_default();
     if cluster.metadata.deletion_timestamp.is_some() {
-        context.migrations.forget(&uid);
-        context.roles.forget(&login::key(cluster));
         return Ok(Action::await_change());
     }
     if !context.leadership.holds() || cluster.spec.suspend == Some(true) || cluster.spec.instances == 0 {

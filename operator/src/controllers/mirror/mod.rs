@@ -6,11 +6,7 @@ mod job;
 #[cfg(test)]
 mod tests;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use jiff::Timestamp;
 use kube::{Resource, ResourceExt};
@@ -37,8 +33,6 @@ pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
     let rounds = async {
         loop {
             let clusters = context.stores.clusters.all();
-            let uids: BTreeSet<&str> = clusters.iter().filter_map(|cluster| cluster.metadata.uid.as_deref()).collect();
-            context.mirrors.retain(|uid| uids.contains(uid));
             let now_ms = context.clock.now().monotonic_ms;
             pauses.retain(|_, until_ms| *until_ms > now_ms);
             for cluster in &clusters {

@@ -225,6 +225,7 @@ async fn forget_deleted(Shared { context, memories, clusters, .. }: &Shared) {
         let uids: BTreeSet<String> = clusters.state().iter().filter_map(|cluster| cluster.uid()).collect();
         memories.retain(&uids);
         context.agents.retain(&uids);
+        context.retain_clusters(&uids);
         context.metrics.clusters.retain(context.scope.namespace(), &uids);
         context
             .stores

@@ -71,7 +71,7 @@ fn find_cluster(cluster: &PostgresCluster) -> Option<OwnerReference> {
 pub(super) async fn keep_owners(context: &Context, cluster: &PostgresCluster) {
     let name = cluster.name_any();
     let roles = context.stores.postgres_roles.of_cluster(&cluster.namespace().unwrap_or_default(), &name);
-    let (book, now) = (&context.roles.owners, context.clock.now());
+    let (book, now) = (&context.roles, context.clock.now());
     let mut kept = Vec::new();
     for (secret, owner) in plan_all(cluster, roles.iter().map(|role| &**role)) {
         let owner_uid = owner.as_ref().map(|owner| owner.uid.clone());
@@ -81,7 +81,7 @@ pub(super) async fn keep_owners(context: &Context, cluster: &PostgresCluster) {
         match settle(context, cluster, &secret, owner.as_ref()).await {
             Ok(None) => {}
             Ok(Some(found)) => {
-                book.note(cluster, &secret, owner_uid, now);
+                book.note_owner(cluster, &secret, owner_uid, now);
                 let made = |meta: &ObjectMeta| meta.creation_timestamp.as_ref().map(|time| time.0);
                 if made(&found) < made(&cluster.metadata) {
                     kept.push(secret);
