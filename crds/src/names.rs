@@ -23,6 +23,8 @@ pub mod keys {
     pub const REBUILD: &str = "pgherd.dev/rebuild";
     /// Annotation on a PostgresCluster: `accept` gives up the way back from a major upgrade. Removed likewise.
     pub const UPGRADE: &str = "pgherd.dev/upgrade";
+    /// Annotation on a PostgresCluster: `dismiss` ends the report of an earlier database in the object store. It stays on the object.
+    pub const EARLIER_DATABASE: &str = "pgherd.dev/earlier-database";
     /// Annotation on a finished Backup: its name and status as JSON, for copies that lose the status.
     pub const RESULT: &str = "pgherd.dev/result";
     /// Annotation on a PostgresCluster: `now` restarts all instances, one by one and the primary last. Removed likewise. On pods: when that was asked for.

@@ -42,6 +42,8 @@ pub const CERTIFICATES_CURRENT: &str = "CertificatesCurrent";
 pub const MONITORED: &str = "Monitored";
 /// WAL reaches the object store.
 pub const ARCHIVING: &str = "Archiving";
+/// Only there, and False, while the primary's requests to the object store fail. Its reason names the cause.
+pub const STORE_USABLE: &str = "StoreUsable";
 /// The last backup is restorable.
 pub const BACKUP_HEALTHY: &str = "BackupHealthy";
 /// `spec.suspend` is set.

@@ -1,5 +1,5 @@
 //! Why Kubernetes makes no pod of a Job or a StatefulSet: a quota, a limit range, pod security, a policy. Only the Events of the one
-//! that was to have the pod tell. They are read while a pod is missing, and seldom.
+//! that was to have the pod tell. They are read while a pod is missing, and seldom. The same holds for a claim that gets no volume.
 
 use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 
@@ -60,13 +60,22 @@ impl Refusals {
 
     /// Why this object, a pod of which is missing now, gets none.
     pub async fn explain(&self, client: &Client, now: Now, object: &ObjectMeta) -> Option<String> {
+        self.read_newest(client, now, object, "FailedCreate").await
+    }
+
+    /// Why this claim, which has no volume now, gets none.
+    pub async fn explain_claim(&self, client: &Client, now: Now, claim: &ObjectMeta) -> Option<String> {
+        self.read_newest(client, now, claim, "ProvisioningFailed").await
+    }
+
+    async fn read_newest(&self, client: &Client, now: Now, object: &ObjectMeta, reason: &str) -> Option<String> {
         let (namespace, name, uid) = (object.namespace.as_ref()?, object.name.as_ref()?, object.uid.as_ref()?);
         let (known, due) = self.ask(uid, now);
         if !due {
             return known;
         }
         let api: Api<Event> = Api::namespaced(client.clone(), namespace);
-        let params = ListParams::default().fields(&format!("involvedObject.uid={uid},reason=FailedCreate"));
+        let params = ListParams::default().fields(&format!("involvedObject.uid={uid},reason={reason}"));
         let said = match timeout(PATIENCE, api.list(&params)).await {
             Ok(Ok(events)) => find_newest(&events.items).map(|message| render_refusal(message, name)),
             Ok(Err(error)) => {

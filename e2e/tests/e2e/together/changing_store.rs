@@ -53,7 +53,9 @@ async fn backups_that_are_gone_and_those_of_an_earlier_database_are_in_attention
         apply(namespace, &manifest).await?;
         wait_status(namespace, "pgc/app", "attention", "EarlierDatabase").await?;
         let (_, message) = app.wait_condition("BackupHealthy", "False").await?;
-        claim(message.contains(&earlier), || message.clone())
+        claim(message.contains(&earlier), || message.clone())?;
+        kubectl(namespace, &["annotate", "pgc/app", "pgherd.dev/earlier-database=dismiss"]).await?;
+        wait_status(namespace, "pgc/app", "attention", "NoBackup").await
     })
     .await
 }

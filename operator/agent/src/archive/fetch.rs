@@ -50,12 +50,12 @@ pub(super) async fn fetch_for_standby(agent: &Agent, shared: &Shared, name: &str
     }
     let proven = async {
         let store = connect(&shared.cached, &location.store).await?;
-        validate_own(agent, &store.with_short_patience(), &location).await.map_err(|refusal| refusal.text)
+        validate_own(agent, &store.with_short_patience(), &location).await
     };
-    if let Err(error) = proven.await {
+    if let Err(refusal) = proven.await {
         *shared.failed_at.lock().await = Some(Instant::now());
         *shared.cached.lock().await = None;
-        return Answer::Failed(error);
+        return Answer::Failed(refusal.text);
     }
     // It follows nobody whom it has not met: what that primary's history left behind is not for it, whatever the archive has.
     let history = if is_rewind { None } else { agent.server.upstream_history() };
@@ -82,7 +82,7 @@ async fn fetch(
     let RecoverySource { location, history } = source;
     let store = match connect(&shared.cached, &location.store).await {
         Ok(store) => Arc::new(patience(&store)),
-        Err(error) => return Answer::Failed(error),
+        Err(refusal) => return Answer::Failed(refusal.text),
     };
     let begun = shared.downloads.lock().await.take(name);
     let goes_on = begun.is_some();

@@ -1,7 +1,5 @@
 //! One look of the primary at its place in the store: it puts back what it can, then has the rest judged.
 
-use std::time::Duration;
-
 use jiff::Timestamp;
 use pgherd_backup::{
     catalog::find_earlier,
@@ -20,12 +18,11 @@ use super::{
     owner::validate_own,
     put_back::put_back,
     shared::{observe_archived, own_location},
+    state::Refusal,
     unarchived::bring_again,
 };
 use crate::{agent::Agent, causes::describe_chain, postgres::probe::Sample, status::observe_history};
 
-/// For so long after its initdb a database is told of an earlier one.
-const YOUNG: Duration = Duration::from_secs(24 * 3600);
 /// So many of the newest segments are searched for a time. The last may have none, or only that of a checkpoint's start.
 const SEARCHED: u64 = 3;
 
@@ -63,9 +60,9 @@ impl Writer {
         })
     }
 
-    pub(super) async fn look(&self, agent: &Agent, survey: &mut Survey) -> Result<Found, String> {
+    pub(super) async fn look(&self, agent: &Agent, survey: &mut Survey) -> Result<Found, Refusal> {
         let location = &self.location;
-        let store = ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?;
+        let store = ObjectStore::connect(&location.store).await.map_err(|error| Refusal::of(&error))?;
         let mut found = Found::default();
         found.summary.place = location.place();
         found.summary.credentials_expire_at = store.credentials_expire_at().map(|end| end.to_string());
@@ -75,7 +72,7 @@ impl Writer {
             match validate_own(agent, &store, location).await {
                 // Nothing of another cluster's archive can be restored here.
                 Err(refusal) if refusal.lasting => return Ok(found),
-                proven => proven.map_err(|refusal| refusal.text)?,
+                proven => proven?,
             }
         }
         found.judgement = self.judge(&store, survey).await?;
@@ -89,15 +86,13 @@ impl Writer {
         Ok(found)
     }
 
-    async fn judge(&self, store: &ObjectStore, survey: &mut Survey) -> Result<Judgement, String> {
+    async fn judge(&self, store: &ObjectStore, survey: &mut Survey) -> Result<Judgement, Refusal> {
         let archiver = Archiver { history: &self.history, archived: self.archived, segment_bytes: self.segment_bytes };
-        survey.judge(store, &self.location, archiver).await.map_err(|error| describe_chain(&error))
+        survey.judge(store, &self.location, archiver).await.map_err(|error| Refusal::of(&error))
     }
 
     async fn find_earlier(&self, store: &ObjectStore) -> Option<EarlierDatabase> {
-        // The upper half of a system identifier is the second of its initdb.
-        let made = self.location.system_id.parse::<u64>().ok()? >> 32;
-        if Timestamp::now().as_second().unsigned_abs() > made + YOUNG.as_secs() {
+        if Timestamp::now() > EarlierDatabase::reported_until(&self.location.system_id)? {
             return None;
         }
         let found = find_earlier(store, &self.location, self.server_version).await.inspect_err(|error| {

@@ -4,6 +4,7 @@ mod ahead;
 pub mod barrier;
 pub mod client;
 pub mod diverged;
+mod fault;
 mod fetch;
 pub mod kept;
 pub mod left_over;

@@ -28,7 +28,7 @@ pub const VALID: Duration = Duration::from_secs(30);
 pub async fn claim_own(agent: &Agent, store: &ObjectStore, location: &ClusterLocation) -> Result<(), Refusal> {
     // A copy gets its own origin last. Until then it would take the place in the name of its source, and be refused there ever after.
     if agent.layout.building_marker().exists() {
-        return Err(Refusal { text: "the data directory is still being made".to_owned(), lasting: false });
+        return Err(Refusal::passing("the data directory is still being made"));
     }
     Box::pin(prove(agent, store, location, true)).await
 }
@@ -52,7 +52,7 @@ pub async fn validate_own(agent: &Agent, store: &ObjectStore, location: &Cluster
 async fn prove(agent: &Agent, store: &ObjectStore, location: &ClusterLocation, claims: bool) -> Result<(), Refusal> {
     let Some(history) = agent.board.status().history else {
         // A standby that has yet to say where it is asks for what its own data needs.
-        let unknown = || Refusal { text: "the timeline is not known yet".to_owned(), lasting: false };
+        let unknown = || Refusal::passing("the timeline is not known yet");
         return if claims { Err(unknown()) } else { Ok(()) };
     };
     let Some(text) = read_history(agent, history.timeline) else { return Ok(()) };
@@ -102,8 +102,11 @@ async fn sample_primary(agent: &Agent) -> Option<Sample> {
 /// In words that help.
 #[must_use]
 pub fn refuse(error: &OwnerError) -> Refusal {
-    let (text, lasting) = (describe_chain(error), error.is_refusal());
-    Refusal { text: if lasting { format!("{text}: {REMEDY}") } else { text }, lasting }
+    if error.is_refusal() {
+        Refusal::lasting(format!("{}: {REMEDY}", describe_chain(error)))
+    } else {
+        Refusal::of(error)
+    }
 }
 
 /// The text of a timeline's history, which names its origin; None where the file is not here.

@@ -17,7 +17,6 @@ use super::{
 };
 use crate::{
     agent::Agent,
-    causes::describe_chain,
     postgres::{
         config::Role,
         wal_dir::{list, parse_segment_name},
@@ -42,12 +41,10 @@ pub(super) async fn await_turn(agent: &Agent) -> Result<(), String> {
 /// Archives one file, and begins with those that PostgreSQL will ask for next. Only the one that was asked for is answered
 /// for.
 pub(super) async fn archive(agent: &Agent, shared: &Shared, path: &str, name: &str) -> Result<(), Refusal> {
-    let passing = |text: String| Refusal { text, lasting: false };
-    let location = own_location(agent).ok_or_else(|| {
-        passing("no object store is configured, or the system identifier is not known yet".to_owned())
-    })?;
-    let store = connect(&shared.cached, &location.store).await.map_err(passing)?;
-    let file = resolve(agent, path).ok_or_else(|| passing(format!("{path} is not in pg_wal")))?;
+    let location = own_location(agent)
+        .ok_or_else(|| Refusal::passing("no object store is configured, or the system identifier is not known yet"))?;
+    let store = connect(&shared.cached, &location.store).await?;
+    let file = resolve(agent, path).ok_or_else(|| Refusal::passing(format!("{path} is not in pg_wal")))?;
     if let Err(refusal) = claim_own(agent, &store, &location).await {
         shared.uploads.lock().await.forget();
         return Err(refusal);
@@ -56,7 +53,7 @@ pub(super) async fn archive(agent: &Agent, shared: &Shared, path: &str, name: &s
         && (&known.location, known.name.as_str()) == (&location, name)
         && known.at.elapsed() < VALID
     {
-        return Err(Refusal { text: known.text.clone(), lasting: true });
+        return Err(Refusal::lasting(known.text.clone()));
     }
     let begun = shared.uploads.lock().await.take(name);
     begin_next(agent, shared, &store, &location, name).await;
@@ -71,24 +68,23 @@ pub(super) async fn archive(agent: &Agent, shared: &Shared, path: &str, name: &s
             tracing::warn!(key, "the archive has another version of this incomplete segment; this one is not archived");
             Ok(())
         }
-        Err(error) => {
-            let lasting = matches!(error, WalError::WalConflict { .. });
-            Err(refuse(shared, location, name, describe_chain(&error), lasting).await)
-        }
+        Err(error) => Err(refuse(shared, location, name, error).await),
     }
 }
 
-async fn refuse(shared: &Shared, location: ClusterLocation, name: &str, mut text: String, lasting: bool) -> Refusal {
-    tracing::warn!(file = name, error = %text, "archiving failed; PostgreSQL tries again");
+async fn refuse(shared: &Shared, location: ClusterLocation, name: &str, error: WalError) -> Refusal {
+    let refusal = Refusal::of(&error);
+    tracing::warn!(file = name, error = %refusal.text, "archiving failed; PostgreSQL tries again");
     // The next try reads the credentials anew.
     *shared.cached.lock().await = None;
     shared.uploads.lock().await.forget();
-    if lasting {
-        text = format!("{text}. Another cluster seems to archive there: {REMEDY}");
-        let conflict = Conflict { location, name: name.to_owned(), text: text.clone(), at: Instant::now() };
-        *shared.conflict.lock().await = Some(conflict);
+    if !matches!(error, WalError::WalConflict { .. }) {
+        return refusal;
     }
-    Refusal { text, lasting }
+    let text = format!("{}. Another cluster seems to archive there: {REMEDY}", refusal.text);
+    let conflict = Conflict { location, name: name.to_owned(), text: text.clone(), at: Instant::now() };
+    *shared.conflict.lock().await = Some(conflict);
+    Refusal::lasting(text)
 }
 
 /// A standby that is being promoted leads its term already, and its first file is the new timeline's history.
@@ -150,9 +146,11 @@ pub(super) fn note(agent: &Agent, name: &str, outcome: Result<&(), &Refusal>) {
             status.archive.last_archived_lsn = end.or(status.archive.last_archived_lsn);
             status.archive.last_archived_at_ms = Some(jiff::Timestamp::now().as_millisecond());
             (status.archive.last_error, status.archive.refused) = (None, false);
+            status.archive.last_fault = None;
         }
         Err(refusal) => {
             (status.archive.last_error, status.archive.refused) = (Some(refusal.text.clone()), refusal.lasting);
+            status.archive.last_fault = refusal.fault;
             status.archive.last_failed_at_ms = Some(jiff::Timestamp::now().as_millisecond());
         }
     });

@@ -8,17 +8,16 @@ use pgherd_backup::{
 use pgherd_core::backup::record::ClusterLocation;
 
 use super::{owner::claim_again, push::await_turn, state::Refusal};
-use crate::{agent::Agent, causes::describe_chain};
+use crate::agent::Agent;
 
 /// Has the primary write those that are missing.
 ///
 /// # Errors
 /// [`Refusal`]; a lasting one where the place is another cluster's.
 pub async fn put_back(agent: &Agent, store: &ObjectStore, location: &ClusterLocation) -> Result<(), Refusal> {
-    let passing = |text| Refusal { text, lasting: false };
-    await_turn(agent).await.map_err(passing)?;
+    await_turn(agent).await.map_err(Refusal::passing)?;
     claim_again(agent, store, location).await?;
-    Box::pin(put_histories(agent, store, location)).await.map_err(|error| passing(describe_chain(&error)))
+    Box::pin(put_histories(agent, store, location)).await.map_err(|error| Refusal::of(&error))
 }
 
 async fn put_histories(agent: &Agent, store: &ObjectStore, location: &ClusterLocation) -> Result<(), WalError> {

@@ -15,10 +15,9 @@ use pgherd_core::{
 };
 use tokio::{sync::Mutex, time::Instant};
 
-use super::{ahead::Ahead, kept};
+use super::{ahead::Ahead, kept, state::Refusal};
 use crate::{
     agent::Agent,
-    causes::describe_chain,
     postgres::{probe::Sample, wal_dir::parse_segment_name},
 };
 
@@ -80,14 +79,14 @@ pub(super) fn observe_archived(pgdata: &Path, sample: &Sample) -> Lsn {
     Lsn(waiting.map(|(_, number)| number).fold(sample.received.0 / bytes, u64::min) * bytes)
 }
 
-pub(super) async fn connect(cached: &Cached, config: &StoreConfig) -> Result<Arc<ObjectStore>, String> {
+pub(super) async fn connect(cached: &Cached, config: &StoreConfig) -> Result<Arc<ObjectStore>, Refusal> {
     let mut cached = cached.lock().await;
     if let Some((of, store)) = cached.as_ref()
         && of == config
     {
         return Ok(Arc::clone(store));
     }
-    let store = Arc::new(ObjectStore::connect(config).await.map_err(|error| describe_chain(&error))?);
+    let store = Arc::new(ObjectStore::connect(config).await.map_err(|error| Refusal::of(&error))?);
     *cached = Some((config.clone(), Arc::clone(&store)));
     Ok(store)
 }

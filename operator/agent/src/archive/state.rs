@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeSet,
+    error::Error,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
@@ -9,7 +10,7 @@ use jiff::Timestamp;
 use pgherd_backup::{restore::BackupHold, survey::Survey};
 use pgherd_core::{
     agent_api::{BackupCheck, RestoreAnswer, RestoreQuestion},
-    backup::record::ClusterLocation,
+    backup::{fault::StoreFault, record::ClusterLocation},
     postgres::{
         lsn::Lsn,
         timeline::{TimelineHistory, TimelineId},
@@ -17,7 +18,8 @@ use pgherd_core::{
 };
 use tokio::{sync::Semaphore, time::Instant};
 
-use crate::inquiry::Inquiry;
+use super::fault::find_fault;
+use crate::{causes::describe_chain, inquiry::Inquiry};
 
 /// The archive that a recovery reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +36,25 @@ pub struct Refusal {
     pub text: String,
     /// It stays so until somebody changes something.
     pub lasting: bool,
+    /// The cause, if a request to the store has failed.
+    pub fault: Option<StoreFault>,
+}
+
+impl Refusal {
+    /// For a reason that ends by itself, and that is not the store's.
+    pub(super) fn passing(text: impl Into<String>) -> Self {
+        Self { text: text.into(), lasting: false, fault: None }
+    }
+
+    /// For an error after which the next attempt may succeed.
+    pub(super) fn of(error: &(dyn Error + 'static)) -> Self {
+        Self { text: describe_chain(error), lasting: false, fault: find_fault(error) }
+    }
+
+    /// For an archive that is another cluster's.
+    pub(super) fn lasting(text: String) -> Self {
+        Self { text, lasting: true, fault: None }
+    }
 }
 
 /// What was found out last about whose the archive is.

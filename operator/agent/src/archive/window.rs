@@ -3,7 +3,10 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use pgherd_core::agent_api::{ArchiveStatus, BackupCheck, RestorableWindow, WindowEnd};
+use pgherd_core::{
+    agent_api::{ArchiveStatus, BackupCheck, RestorableWindow, WindowEnd},
+    backup::fault::StoreFault,
+};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
@@ -76,9 +79,10 @@ fn forget(agent: &Agent, looks: &mut Looks) {
     agent.board.update(|status| {
         let archive = &mut status.archive;
         (archive.window, archive.look, archive.window_error, archive.first_look_error) = (None, None, None, None);
+        archive.look_fault = None;
         // It would be taken for news at the next promotion.
         if !status.is_primary {
-            (archive.last_error, archive.refused) = (None, false);
+            (archive.last_error, archive.last_fault, archive.refused) = (None, None, false);
         }
     });
 }
@@ -95,13 +99,17 @@ async fn look_if_due(agent: &Agent, looks: &mut Looks, writer: &Writer) {
     }
     let age = looks.seen.get_or_insert_with(Instant::now).elapsed();
     let listed = looks.survey.progress().unwrap_or(0);
-    let mut found = match timeout(PATIENCE, Box::pin(writer.look(agent, &mut looks.survey))).await {
-        Ok(found) => found,
+    let (fault, mut found) = match timeout(PATIENCE, Box::pin(writer.look(agent, &mut looks.survey))).await {
+        Ok(Ok(found)) => (None, Ok(found)),
+        Ok(Err(refusal)) => (refusal.fault, Err(refusal.text)),
         Err(_) if looks.survey.progress() > Some(listed) => {
             looks.answer = Some(Err("the archive is large, and is still being listed".to_owned()));
             return;
         }
-        Err(_) => Err(format!("the object store did not answer within {} s", PATIENCE.as_secs())),
+        Err(_) => (
+            Some(StoreFault::Unreachable),
+            Err(format!("the object store did not answer within {} s", PATIENCE.as_secs())),
+        ),
     };
     match &mut found {
         Ok(found) => {
@@ -118,7 +126,10 @@ async fn look_if_due(agent: &Agent, looks: &mut Looks, writer: &Writer) {
         place: found.summary.place,
         verdicts: found.judgement.verdicts.into_iter().collect(),
     }));
-    agent.board.update(|status| show(&mut status.archive, found, age, looks.has_worked));
+    agent.board.update(|status| {
+        status.archive.look_fault = fault;
+        show(&mut status.archive, found, age, looks.has_worked);
+    });
 }
 
 /// A gap may close by itself, as a former primary brings its WAL. One that stays must not cost listings for ever.

@@ -79,7 +79,10 @@ pub enum ProofError {
         timeline: TimelineId,
     },
     /// It is too new.
-    #[error("backupId: the backup {id} ended at {stop_lsn} ({stopped_at}), after the target; choose an older one")]
+    #[error(
+        "the backup {id} ended after the target. The earliest time that it can restore is {stopped_at}, at {stop_lsn}: set a later \
+         target, or choose an older one"
+    )]
     AfterTarget {
         /// The backup.
         id: String,

@@ -56,11 +56,11 @@ pub(super) fn classify_silence(
     if request.is_plain() && (is_reset || status == Some(400) || is_no_http) {
         reason.push_str(&format!("; {USE_TLS}"));
     }
-    let source = Box::new(error);
+    let details = Box::new(error);
     if tls {
-        return StoreError::Tls { endpoint, reason, source };
+        return StoreError::Tls { endpoint, reason, details };
     }
-    StoreError::Unreachable { endpoint, what: request.what(), reason, source }
+    StoreError::Unreachable { endpoint, what: request.what(), reason, details }
 }
 
 /// Tells what a store's refusal means.

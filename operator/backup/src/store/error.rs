@@ -1,10 +1,8 @@
 //! Errors of the object store, told apart so that a condition can name the cause.
 
-use std::{
-    error::Error,
-    io,
-    path::{Path, PathBuf},
-};
+use std::{error::Error, io, path::PathBuf};
+
+use pgherd_core::backup::fault::StoreFault;
 
 /// What the SDK reported.
 pub type StoreSource = Box<dyn Error + Send + Sync>;
@@ -25,6 +23,8 @@ pub enum StoreError {
     #[error("reading the credentials file {}", path.display())]
     CredentialsFile {
         path: PathBuf,
+        /// The folder has no file at all, which is how a missing Secret is mounted.
+        is_empty: bool,
         #[source]
         source: io::Error,
     },
@@ -65,9 +65,8 @@ pub enum StoreError {
         what: String,
         /// The innermost cause, in short.
         reason: String,
-        /// What the SDK reported.
-        #[source]
-        source: StoreSource,
+        /// What the SDK reported. It is not the error's source, because its own layers tell a reader nothing.
+        details: StoreSource,
     },
     /// The TLS handshake failed: unknown CA, wrong name, expired.
     #[error("TLS with the object store at {endpoint} failed: {reason}")]
@@ -75,9 +74,8 @@ pub enum StoreError {
         endpoint: String,
         /// The innermost cause, in short.
         reason: String,
-        /// What the SDK reported.
-        #[source]
-        source: StoreSource,
+        /// What the SDK reported. It is not the error's source, because its own layers tell a reader nothing.
+        details: StoreSource,
     },
     /// Anything else that the store answered.
     #[error("the object store answered {what} with {code}: {message}")]
@@ -109,6 +107,21 @@ impl StoreError {
         )
     }
 
+    /// The kind of cause, by which a status chooses its advice.
+    #[must_use]
+    pub fn fault(&self) -> StoreFault {
+        match self {
+            Self::CredentialsFile { is_empty: true, .. } => StoreFault::NoSecret,
+            Self::CredentialsFile { .. } | Self::WrongCredentials { .. } => StoreFault::Credentials,
+            Self::NoCredentials { .. } => StoreFault::NoIdentity,
+            Self::NoSuchBucket(_) => StoreFault::NoBucket,
+            Self::Config(_) => StoreFault::Settings,
+            Self::Tls { .. } => StoreFault::Tls,
+            Self::Unreachable { .. } => StoreFault::Unreachable,
+            Self::Aborted(_) | Self::NoSuchObject(_) | Self::Other { .. } | Self::Damaged { .. } => StoreFault::Other,
+        }
+    }
+
     /// The store has no room for what was to be written.
     #[must_use]
     pub fn is_full(&self) -> bool {
@@ -120,14 +133,4 @@ impl StoreError {
     pub fn is_frozen(&self) -> bool {
         matches!(self, Self::Other { code, .. } if FROZEN.contains(&code.as_str()))
     }
-}
-
-/// What helps where the folder of a Secret is absent: a missing Secret is mounted as an empty one. None where the folder is there.
-pub(super) fn explain_no_folder(folder: &Path, field: &str) -> Option<String> {
-    (!folder.exists()).then(|| {
-        format!(
-            "this pod is older than {field} and has no folder {}. It gets the Secret when it restarts; to have that at once, annotate the PostgresCluster with pgherd.dev/restart=now",
-            folder.display()
-        )
-    })
 }

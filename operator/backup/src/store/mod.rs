@@ -14,6 +14,7 @@ pub(crate) mod fake;
 mod habits;
 mod list;
 mod md5;
+mod mounts;
 mod multipart;
 mod part_buffers;
 mod read;

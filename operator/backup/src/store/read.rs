@@ -121,11 +121,11 @@ impl ObjectStore {
             BodyError::TooLong => {
                 StoreError::Damaged { key: key.to_owned(), problem: format!("more than {limit} bytes came") }
             }
-            BodyError::Broken(source) => StoreError::Unreachable {
+            BodyError::Broken(details) => StoreError::Unreachable {
                 endpoint: self.bucket.endpoint.clone(),
                 what: self.bucket.request("GET", key).what(),
-                reason: "the object's bytes broke off".to_owned(),
-                source,
+                reason: format!("the object's bytes broke off: {}", super::classify::render_innermost(&*details)),
+                details,
             },
         })
     }

@@ -4,20 +4,25 @@ use std::{fs, io, path::PathBuf};
 
 use pgherd_core::{backup::record::StoreConfig, text_file};
 
-use super::error::{StoreError, explain_no_folder};
+use super::{
+    error::StoreError,
+    mounts::{explain_no_folder, is_mounted, render_absolute},
+};
 
 /// A credentials file is missing or unreadable.
 #[derive(Debug, thiserror::Error)]
 #[error("reading {}", path.display())]
 pub(super) struct CredentialsFileError {
     pub(super) path: PathBuf,
+    /// The folder has no file at all.
+    is_empty: bool,
     #[source]
     pub(super) source: io::Error,
 }
 
 impl From<CredentialsFileError> for StoreError {
     fn from(error: CredentialsFileError) -> Self {
-        Self::CredentialsFile { path: error.path, source: error.source }
+        Self::CredentialsFile { path: error.path, is_empty: error.is_empty, source: error.source }
     }
 }
 
@@ -25,7 +30,7 @@ impl CredentialsFileError {
     /// For an error that a library has wrapped, and only lends.
     pub(super) fn to_store_error(&self) -> StoreError {
         let source = io::Error::new(self.source.kind(), self.source.to_string());
-        StoreError::CredentialsFile { path: self.path.clone(), source }
+        StoreError::CredentialsFile { path: self.path.clone(), is_empty: self.is_empty, source }
     }
 }
 
@@ -55,7 +60,7 @@ impl SecretFiles {
             match fs::read(&path).and_then(decode) {
                 Ok(text) => return Ok(Some(text)),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                Err(source) => return Err(CredentialsFileError { path, source }),
+                Err(source) => return Err(CredentialsFileError { path, is_empty: false, source }),
             }
         }
         Ok(None)
@@ -69,22 +74,30 @@ impl SecretFiles {
         there.retain(|name| !name.starts_with(".."));
         there.sort();
         let (origin, wanted) = (self.origin(), names.join(" or "));
-        let message = match explain_no_folder(&self.folder, "credentialsSecretRef") {
-            Some(why) => why,
-            None if there.is_empty() => format!("{origin} is missing or empty: it needs the key {wanted}"),
-            None => format!("{origin} has no key {wanted}, only {}: {advice}", there.join(", ")),
+        let message = match there.as_slice() {
+            _ if !self.folder.exists() => explain_no_folder(&self.folder, "credentialsSecretRef"),
+            [] => format!("{origin} is missing or empty: it needs the key {wanted}"),
+            _ => format!("{origin} has no key {wanted}, only {}: {advice}", there.join(", ")),
         };
         let path = self.folder.join(names.first().copied().unwrap_or_default());
-        CredentialsFileError { path, source: io::Error::new(io::ErrorKind::NotFound, message) }
+        CredentialsFileError {
+            path,
+            is_empty: there.is_empty(),
+            source: io::Error::new(io::ErrorKind::NotFound, message),
+        }
     }
 
     /// For a file whose text is unusable. `problem` follows the Secret's name, and must not quote the text.
     pub(super) fn refuse(&self, problem: &str) -> CredentialsFileError {
         let source = io::Error::new(io::ErrorKind::InvalidData, format!("{} {problem}", self.origin()));
-        CredentialsFileError { path: self.folder.clone(), source }
+        CredentialsFileError { path: self.folder.clone(), is_empty: false, source }
     }
 
-    fn origin(&self) -> &str {
-        self.origin.as_deref().unwrap_or("the Secret of the store")
+    fn origin(&self) -> String {
+        match &self.origin {
+            Some(origin) => origin.clone(),
+            None if is_mounted(&self.folder) => "the Secret of the store".to_owned(),
+            None => format!("the folder {}", render_absolute(&self.folder)),
+        }
     }
 }

@@ -11,7 +11,10 @@ use rustls::{
     pki_types::{CertificateDer, pem::PemObject},
 };
 
-use super::error::{StoreError, explain_no_folder};
+use super::{
+    error::StoreError,
+    mounts::{explain_no_folder, is_mounted, render_absolute},
+};
 
 /// Where images keep their public roots.
 const SYSTEM_BUNDLES: [&str; 3] =
@@ -68,11 +71,17 @@ fn explain_unread(path: &str, error: &io::Error) -> String {
     if error.kind() != io::ErrorKind::NotFound {
         return format!("reading the CA file {path}: {error}");
     }
-    let of_folder = Path::new(path).parent().and_then(|folder| explain_no_folder(folder, "caSecretRef"));
-    let why = of_folder.unwrap_or_else(|| {
-        "in a cluster, the Secret that caSecretRef names is missing or has no key ca.crt".to_owned()
-    });
-    format!("the CA file {path} does not exist: {why}")
+    let path = Path::new(path);
+    explain_missing(path, path.parent().is_some_and(Path::exists))
+}
+
+fn explain_missing(path: &Path, has_folder: bool) -> String {
+    let missing = format!("the CA file {} does not exist", render_absolute(path));
+    match path.parent() {
+        _ if !is_mounted(path) => missing,
+        Some(folder) if !has_folder => format!("{missing}: {}", explain_no_folder(folder, "caSecretRef")),
+        _ => format!("{missing}: the Secret that caSecretRef names is missing or has no key ca.crt"),
+    }
 }
 
 fn read_public_roots() -> Vec<CertificateDer<'static>> {
@@ -106,10 +115,9 @@ mod tests {
 
     #[test]
     fn a_secret_that_lacks_the_ca_is_told_from_a_pod_that_lacks_the_secret() {
-        let dir = tempfile::tempdir().unwrap();
-        let told = |path: &str| build_trust_store(dir.path().join(path).to_str()).unwrap_err().to_string();
-        assert!(told("ca.crt").contains("the Secret that caSecretRef names is missing or has no key ca.crt"));
-        let older = told("object-store-ca/ca.crt");
+        let told = |has_folder| explain_missing(Path::new("/etc/pgherd/object-store-ca/ca.crt"), has_folder);
+        assert!(told(true).contains("the Secret that caSecretRef names is missing or has no key ca.crt"));
+        let older = told(false);
         assert!(older.contains("older than caSecretRef") && older.contains("pgherd.dev/restart=now"), "{older}");
     }
 

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    backup::fault::StoreFault,
     cluster::register::Term,
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
@@ -25,6 +27,9 @@ pub struct ArchiveStatus {
     /// Why the last attempt failed; none once one has succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_error: Option<String>,
+    /// The cause of `last_error`. None from agents up to 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_fault: Option<StoreFault>,
     /// That failure stays until somebody changes something: the archive is another cluster's, or has another file of that name.
     #[serde(default)]
     pub refused: bool,
@@ -53,6 +58,9 @@ pub struct ArchiveStatus {
     /// Why the store could not be looked through, where that has not worked since this instance became the primary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_look_error: Option<String>,
+    /// The cause of `window_error` and `first_look_error`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub look_fault: Option<StoreFault>,
 }
 
 /// A look at the store, also one that found nothing.
@@ -80,6 +88,16 @@ pub struct EarlierDatabase {
     pub system_id: String,
     /// When its newest backup ended, RFC 3339.
     pub last_backup: String,
+}
+
+impl EarlierDatabase {
+    /// Until when a new database with this system identifier is told of an earlier one: for a day after its initdb.
+    #[must_use]
+    pub fn reported_until(system_id: &str) -> Option<Timestamp> {
+        // The upper half of a system identifier is the second of its initdb.
+        let made = i64::try_from(system_id.parse::<u64>().ok()? >> 32).ok()?;
+        Timestamp::from_second(made + 24 * 3600).ok()
+    }
 }
 
 /// How far a backup can be recovered with what the store holds.

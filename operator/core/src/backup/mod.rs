@@ -3,6 +3,7 @@
 pub mod chain;
 pub mod cloud;
 pub mod compression;
+pub mod fault;
 pub mod local;
 pub mod record;
 pub mod replica_source;

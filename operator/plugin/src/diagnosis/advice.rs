@@ -1,6 +1,10 @@
 //! What to type about a trouble: the help of its [`Reason`], with this cluster's names filled in.
 
-use pgherd_crds::{Reason, names, reasons::Urgency, v1alpha1::conditions::FAILOVER_BLOCKED};
+use pgherd_crds::{
+    Reason, names,
+    reasons::{Help, Urgency},
+    v1alpha1::conditions::{FAILOVER_BLOCKED, STORE_USABLE},
+};
 use serde_json::Value;
 
 use crate::{error::FIND_OPERATOR, json::Fields};
@@ -11,8 +15,18 @@ pub(super) const NO_OPERATOR: &str = "NoOperator";
 /// The primary can't be rebuilt, since there is no other instance to copy from.
 const PRIMARY_FAILED: &str = "read its log: `kubectl logs POD -c postgres`; if its data is lost, restore a backup: \
     `kubectl pgherd restore CLUSTER --to TIME`";
+/// Before there is a database, nothing can be rebuilt or restored.
+const FIRST_START_FAILED: &str =
+    "correct what the message names: `kubectl edit pgc CLUSTER`; the log has more: `kubectl logs POD -c postgres`";
+/// An error that repeats on the primary is rarely a loss of data.
+const PRIMARY_REPEATS: &str = "remove the cause that its log shows: `kubectl logs POD -c postgres`";
 /// A replay stands still although no client is in its way.
 const NO_BLOCKER: &str = "remove the cause that the message names, or restart the replica: `kubectl delete pod POD`";
+/// The store refuses pods that have no Secret to correct.
+const IDENTITY_REFUSED: &str =
+    "give the pods' cloud identity the rights on the bucket, or name another identity: `kubectl edit pgc CLUSTER`";
+/// Work has lasted too long for the advice to wait.
+const HELD_UP: &str = "see what holds it up: `kubectl describe pod POD`";
 
 /// A placeholder stays where the status does not tell the name.
 pub(super) fn advise(cluster: &Value, word: &str, message: &str) -> String {
@@ -22,39 +36,73 @@ pub(super) fn advise(cluster: &Value, word: &str, message: &str) -> String {
         _ => word,
     };
     let reason = Reason::parse(word).unwrap_or(Reason::Stalled);
+    if let Some(cause) = find_store_cause(cluster, reason) {
+        return advise_on_store(cluster, cause).replace("CLUSTER", cluster.name());
+    }
     let pod = match reason {
         // The message names the missing pods. Promoting any but the one furthest ahead loses more.
         Reason::FailoverBlocked | Reason::QuorumMissing => cluster.at("status.election.answered")[0].given("pod"),
         _ => find_named_pod(cluster, message),
     };
-    let secret = cluster.given("spec.backup.objectStore.credentialsSecretRef.name");
-    if let Some(secret) = secret.filter(|_| reason == Reason::ArchiveFailing) {
-        return format!(
-            "repair the object store, or create or correct its Secret; no restart is needed: `kubectl edit secret {secret}`"
-        );
-    }
     let blocker = pod.and_then(|pod| cluster.member(pod).number("blockingPid"));
-    let action = match reason.help().action {
-        _ if reason == Reason::InstanceFailed && pod.is_some() && pod == cluster.given("status.primary") => {
-            PRIMARY_FAILED
-        }
-        _ if reason == Reason::ReplayStalled && blocker.is_none() => NO_BLOCKER,
-        // It has lasted too long for that.
-        action
-            if action.starts_with("wait") && matches!(reason.help().urgency, Urgency::Passing | Urgency::Lengthy) =>
-        {
-            "see what holds it up: `kubectl describe pod POD`"
-        }
-        action => action,
-    };
     let secrets = list_secrets(cluster);
     let secret = split_names(message).find(|word| secrets.iter().any(|known| known == word));
-    action
+    let account = cluster.given("spec.serviceAccount.name").unwrap_or("NAME");
+    // A guess will do for a command that only reads.
+    let suspect = pod.or_else(|| find_unready_pod(cluster)).unwrap_or("POD");
+    choose_action(cluster, reason, pod, blocker.is_some())
         .replace("secret NAME", &format!("secret {}", secret.unwrap_or("NAME")))
+        .replace("serviceaccount NAME", &format!("serviceaccount {account}"))
         .replace("pgbs NAME", &format!("pgbs {}", cluster.given("status.unhealthySchedule").unwrap_or("NAME")))
         .replace("PID", &blocker.map_or("PID".to_owned(), |pid| pid.to_string()))
         .replace("CLUSTER", cluster.name())
+        .replace("describe pod POD", &format!("describe pod {suspect}"))
+        .replace("logs POD", &format!("logs {suspect}"))
         .replace("POD", pod.unwrap_or("POD"))
+}
+
+/// The action of the reason's help, unless the cluster's state rules it out.
+fn choose_action(cluster: &Value, reason: Reason, pod: Option<&str>, has_blocker: bool) -> String {
+    let Help { action, urgency, .. } = reason.help();
+    let is_primary = pod.is_some() && pod == cluster.given("status.primary");
+    let has_data = cluster.given("status.systemId").is_some();
+    let action = match reason {
+        Reason::InstanceFailed | Reason::CrashLoopBackOff | Reason::ErrorRepeats if !has_data => {
+            return match cluster.given("spec.bootstrap.recovery.from.backupRef.name") {
+                Some(backup) => format!("the cluster is recovered from the Backup {backup}; {FIRST_START_FAILED}"),
+                None => FIRST_START_FAILED.to_owned(),
+            };
+        }
+        Reason::InstanceFailed | Reason::CrashLoopBackOff if is_primary => PRIMARY_FAILED,
+        Reason::ErrorRepeats if is_primary => PRIMARY_REPEATS,
+        Reason::ReplayStalled if !has_blocker => NO_BLOCKER,
+        _ if action.starts_with("wait") && matches!(urgency, Urgency::Passing | Urgency::Lengthy) => HELD_UP,
+        _ => action,
+    };
+    action.to_owned()
+}
+
+/// Why requests to the object store fail, for a trouble that only says that they do. Releases up to 0.4.0 do not report the cause.
+fn find_store_cause(cluster: &Value, reason: Reason) -> Option<Reason> {
+    let is_of_store = matches!(reason, Reason::ArchiveFailing | Reason::NotArchiving | Reason::WindowUnknown);
+    if is_of_store { Reason::parse(cluster.condition(STORE_USABLE, "False")?.text("reason")) } else { None }
+}
+
+fn advise_on_store(cluster: &Value, cause: Reason) -> String {
+    match (cause, cluster.given("spec.backup.objectStore.credentialsSecretRef.name")) {
+        (Reason::WrongCredentials, Some(secret)) => {
+            format!(
+                "correct the keys, or their rights on the bucket; no restart is needed: `kubectl edit secret {secret}`"
+            )
+        }
+        (Reason::WrongCredentials, None) => IDENTITY_REFUSED.to_owned(),
+        _ => cause.help().action.to_owned(),
+    }
+}
+
+fn find_unready_pod(cluster: &Value) -> Option<&str> {
+    let mut members = cluster.items("status.members").iter();
+    members.find(|member| !matches!(member.text("phase"), "Primary" | "Replica"))?.given("pod")
 }
 
 /// The first of the cluster's pods that the message mentions, in whatever words.

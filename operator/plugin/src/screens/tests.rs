@@ -1,5 +1,6 @@
 //! Screens of a real object, changed into each state.
 
+mod advice;
 mod health;
 
 use jiff::{SignedDuration, Zoned};
@@ -103,11 +104,6 @@ fn advice_names_the_secret_or_pod_of_the_message() {
     };
     assert_eq!(advice("CertificateUnusable", "the Secret own has no key"), "  do: kubectl edit secret own -n prod");
     assert_eq!(advice("StartError", "old-1: no such file"), "  do: kubectl describe pod old-1 -n prod");
-    let mut mistyped = cluster();
-    mistyped["spec"]["backup"] = json!({"objectStore": {"credentialsSecretRef": {"name": "minoi"}}});
-    let message = "the Secret minoi of spec.backup.objectStore.credentialsSecretRef is missing or empty";
-    let advice = draw(explain, &set(mistyped, "Stalled=True ArchiveFailing", 5, message)).concat();
-    assert!(advice.contains("kubectl edit secret minoi"), "{advice}");
 }
 
 #[test]

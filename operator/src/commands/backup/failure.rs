@@ -47,12 +47,7 @@ pub fn describe_store_failure(error: &StoreError) -> BackupFailure {
         StoreError::Unreachable { .. } => (Reason::StoreUnreachable, true),
         _ => (Reason::StoreFailed, true),
     };
-    // These two have the innermost cause in their text; the chain between would only repeat it.
-    let text = match error {
-        StoreError::Tls { .. } | StoreError::Unreachable { .. } => error.to_string(),
-        _ => error_chain(error),
-    };
-    BackupFailure { reason: reason.to_string(), error: text, retry }
+    BackupFailure { reason: reason.to_string(), error: error_chain(error), retry }
 }
 
 fn name_source_error(error: &ReplicationError) -> Reason {
@@ -95,7 +90,7 @@ mod tests {
             endpoint: "https://minio:9000".to_owned(),
             what: "HeadBucket".to_owned(),
             reason: "connection refused".to_owned(),
-            source: "dispatch failure".into(),
+            details: "dispatch failure".into(),
         };
         let failure = describe_failure(&BackupError::Store(unreachable));
         assert_eq!((failure.reason.as_str(), failure.retry), ("StoreUnreachable", true));

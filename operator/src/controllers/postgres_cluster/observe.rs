@@ -4,6 +4,7 @@
 pub mod outdated;
 pub mod pod;
 pub mod pooler;
+pub mod storage_class;
 #[cfg(test)]
 pub(crate) mod testing;
 #[cfg(test)]
@@ -37,6 +38,7 @@ use tokio::time::{Instant, timeout};
 pub use self::pod::{ObservedPod, PodProblem, observe_pod};
 use self::{
     pooler::{ObservedPooler, observe_poolers},
+    storage_class::{MissingClass, find_missing_class},
     volumes::{find_volume_change, list_growing, list_volumes},
 };
 use super::{build::stateful_set::claims::gives_wanted_volumes, validate::ValidatedCluster};
@@ -86,6 +88,8 @@ pub struct Observed {
     pub template: ObservedTemplate,
     /// Why Kubernetes makes no pod for an instance that has none.
     pub refusal: Option<String>,
+    /// The storage class for which a pod waits, if it does not exist.
+    pub missing_class: Option<MissingClass>,
     /// Nodes that are cordoned or being drained; None when the operator can't read nodes.
     pub draining: Option<BTreeSet<String>>,
 }
@@ -194,9 +198,10 @@ pub async fn observe(
     let client = context.agents.of(&cluster.uid, identity).map_err(ObserveError::AgentClient)?;
     let claims = context.stores.claims.of_cluster(&cluster.namespace, &cluster.name);
     let mut pods = observe_pods(context, cluster, &claims);
-    let (register, refusal, statuses) = tokio::join!(
+    let (register, refusal, missing_class, statuses) = tokio::join!(
         read_register(context, cluster, watched),
         find_refusal(context, cluster, pods.len()),
+        find_missing_class(context, &pods, &claims),
         ask_all(&client, cluster, &pods),
     );
     let (register, register_problem, read_at_ms) = register?;
@@ -230,6 +235,7 @@ pub async fn observe(
         schedules: context.stores.schedules.of_cluster(&cluster.namespace, &cluster.name),
         template,
         refusal,
+        missing_class,
         draining,
     })
 }

@@ -3,6 +3,7 @@
 use std::{
     collections::HashMap,
     env,
+    path::Path,
     sync::{Arc, LazyLock, Mutex, PoisonError},
 };
 
@@ -25,6 +26,7 @@ use super::{
 use crate::store::{
     StoreError,
     connector::{Limits, build_connector, find_proxy},
+    mounts::{is_mounted, render_absolute},
     secret_files::{CredentialsFileError, SecretFiles},
     trust::build_wide_trust_store,
 };
@@ -211,11 +213,11 @@ impl WorkloadIdentity {
 
 fn validate_token_file(path: &str) -> Result<(), StoreError> {
     let Err(error) = std::fs::File::open(path) else { return Ok(()) };
-    let why = format!("{error}; a pod that is older than this field gets the token when it restarts");
-    Err(StoreError::NoCredentials {
-        reason: format!("the token {path} for azure.clientId can't be read: {why}"),
-        passing: false,
-    })
+    let path = Path::new(path);
+    let advice =
+        if is_mounted(path) { "; a pod that is older than this field gets the token when it restarts" } else { "" };
+    let reason = format!("the token {} for azure.clientId can't be read: {error}{advice}", render_absolute(path));
+    Err(StoreError::NoCredentials { reason, passing: false })
 }
 
 #[async_trait]

@@ -11,7 +11,10 @@ use pgherd_core::{
 };
 use pgherd_crds::{Reason, names};
 
-use super::{Action, ChangeKind, Plan, Stall, changes::restore::ignored};
+use super::{
+    Action, ChangeKind, Plan, Stall,
+    changes::{PlannedAction, PodRestart, restore::ignored},
+};
 use crate::controllers::postgres_cluster::{observe::Observed, validate::ValidatedCluster};
 
 /// Fills in who begins.
@@ -62,8 +65,29 @@ fn plan_first_holder(cluster: &ValidatedCluster, observed: &Observed, register: 
             let register = Box::new(Register { restore: ignored(cluster), ..first });
             plan.action = Action::Change { register, kind: ChangeKind::Bootstrap };
         }
-        None => plan.note = Some("waiting for the first instance to start".to_owned()),
+        None => {
+            plan.note = Some("waiting for the first instance to start".to_owned());
+            plan.action = replace_unbound_claims(observed).map_or(Action::Nothing, Action::Planned);
+        }
     }
+}
+
+/// No rollout runs before there is a primary. So claims that never got a volume are replaced here, once the spec names another class.
+fn replace_unbound_claims(observed: &Observed) -> Option<PlannedAction> {
+    let template = &observed.template;
+    template.revision.as_ref()?;
+    let restart = observed.pods.iter().filter(|pod| pod.is_unschedulable() && !pod.terminating).find_map(|pod| {
+        let claims = pod.volume_change.as_ref()?.replaced.clone();
+        (!claims.is_empty() && !pod.loses_volume()).then(|| PodRestart {
+            pod: pod.name.clone(),
+            uid: pod.uid.clone(),
+            claims,
+        })
+    })?;
+    Some(match template.gives_wanted_volumes {
+        true => PlannedAction::Restart(restart),
+        false => PlannedAction::ReplaceStatefulSet { uid: template.uid.clone() },
+    })
 }
 
 /// A spec that is refused begins no database: the one that was valid a moment ago is not what is wanted.

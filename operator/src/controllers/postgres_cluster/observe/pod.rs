@@ -29,6 +29,9 @@ const SET_POD_LABEL: &str = "statefulset.kubernetes.io/pod-name";
 /// Messages of the kubelet and the scheduler are cut here: some repeat whole manifests.
 const MAX_MESSAGE_CHARS: usize = 400;
 
+/// The scheduler's words for a pod that waits for a volume.
+pub(super) const UNBOUND_CLAIMS: &str = "unbound immediate PersistentVolumeClaims";
+
 /// A container that ends sooner after its start has not served.
 const SHORT_LIFE: SignedDuration = SignedDuration::from_secs(30);
 
@@ -287,7 +290,7 @@ fn hint_at_claims(pod: &Pod, message: Option<&str>) -> String {
     let volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
     let claims = volumes.filter_map(|volume| Some(volume.persistent_volume_claim.as_ref()?.claim_name.as_str()));
     let claims: Vec<&str> = claims.collect();
-    let waits = message.is_some_and(|message| message.contains("unbound immediate PersistentVolumeClaims"));
+    let waits = message.is_some_and(|message| message.contains(UNBOUND_CLAIMS));
     if claims.is_empty() || !waits {
         return String::new();
     }

@@ -4,6 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 use pgherd_core::agent_api::{ArchiveLook, BackupVerdict, EarlierDatabase};
 use pgherd_crds::{
     Backup, Reason,
+    names::keys,
     reasons::Urgency,
     v1alpha1::{
         backup::BackupPhase,
@@ -24,6 +25,8 @@ use super::{
 const HICCUP: SignedDuration = SignedDuration::from_mins(10);
 /// A cluster may wait so long for its first scheduled backup before somebody should make one.
 const FIRST_BACKUP_WITHIN: SignedDuration = SignedDuration::from_hours(25);
+/// The value of [`keys::EARLIER_DATABASE`].
+const DISMISS: &str = "dismiss";
 /// Reasons that only a look at the store gives or ends.
 const OF_A_LOOK: [Reason; 3] = [Reason::BackupGone, Reason::WalMissing, Reason::EarlierDatabase];
 
@@ -64,7 +67,9 @@ pub(super) fn backup_healthy(input: &StatusInput<'_>) -> Draft {
         return draft("False", Reason::NotArchiving, format!("new changes can't be restored: {why}"));
     }
     let look = find_look(input);
-    let is_of_a_look = |reason: &str| Reason::parse(reason).is_some_and(|reason| OF_A_LOOK.contains(&reason));
+    let is_dismissed = input.earlier_database == Some(DISMISS);
+    let lasts = |reason: Reason| OF_A_LOOK.contains(&reason) && !(is_dismissed && reason == Reason::EarlierDatabase);
+    let is_of_a_look = |reason: &str| Reason::parse(reason).is_some_and(lasts);
     if let Some(known) = input.published(BACKUP_HEALTHY).filter(|known| look.is_none() && is_of_a_look(&known.reason)) {
         return Draft::kept(known);
     }
@@ -72,12 +77,12 @@ pub(super) fn backup_healthy(input: &StatusInput<'_>) -> Draft {
         return draft("False", reason, message);
     }
     let has_window = restorable_window(input).is_some_and(|window| window.earliest_backup.is_some());
-    if let Some(EarlierDatabase { system_id, last_backup }) = look.and_then(|look| look.earlier.as_ref()) {
-        let message = format!(
-            "this database is new, and the object store holds backups of an earlier one of this name, the newest of \
-             {last_backup}; to get that data back, create a cluster by spec.bootstrap.recovery with systemId \"{system_id}\""
+    if !is_dismissed && let Some(earlier) = look.and_then(|look| look.earlier.as_ref()) {
+        return draft(
+            if has_window { "True" } else { "False" },
+            Reason::EarlierDatabase,
+            describe_earlier(input, earlier),
         );
-        return draft(if has_window { "True" } else { "False" }, Reason::EarlierDatabase, message);
     }
     if has_window {
         return draft("True", Reason::Restorable, "status.backup shows what can be restored".to_owned());
@@ -92,6 +97,25 @@ pub(super) fn backup_healthy(input: &StatusInput<'_>) -> Draft {
         Some(coming) => draft("False", Reason::FirstBackupPending, format!("{}; {coming}", explain_none(input))),
         None => draft("False", Reason::NoBackup, explain_none(input)),
     }
+}
+
+fn describe_earlier(input: &StatusInput<'_>, EarlierDatabase { system_id, last_backup }: &EarlierDatabase) -> String {
+    let own = input.observed.register().and_then(|register| register.system_id.as_deref());
+    let end = own
+        .and_then(EarlierDatabase::reported_until)
+        .map_or("within a day".to_owned(), |end| format!("at about {end}"));
+    let mut message = format!(
+        "this database is new, and the object store holds backups of an earlier one of this name, the newest of {last_backup}. To get \
+         that data back, create a cluster by spec.bootstrap.recovery with systemId \"{system_id}\". If you wanted an empty database, do \
+         nothing: this report ends {end}"
+    );
+    if let Some(value) = input.earlier_database {
+        message.push_str(&format!(
+            ". The annotation {} is {value:?}, but its only value is {DISMISS}",
+            keys::EARLIER_DATABASE
+        ));
+    }
+    message
 }
 
 /// Why the first backup will be there without anybody's help.
@@ -170,7 +194,8 @@ fn explain_none(input: &StatusInput<'_>) -> String {
     match input.observed.backups.iter().filter(|backup| backup.status.is_some()).count() - list_own(input).count() {
         0 => "there is no backup yet".to_owned(),
         others => format!(
-            "there is no backup yet in the present object store and history; {others} are from another store or history"
+            "there is no backup of the present data in this object store yet; {others} Backup(s) are in another store, or of data that a \
+             restore or a new cluster has replaced"
         ),
     }
 }

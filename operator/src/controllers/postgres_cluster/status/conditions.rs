@@ -35,7 +35,7 @@ use pgherd_crds::{
 pub(super) use self::archiving::is_archiving_pending;
 use self::{
     access::{accessible, certificates_current},
-    archiving::archiving,
+    archiving::{archiving, store_usable},
     blocked::failover_blocked,
     changes::changes_proceed,
     collations::collations_current,
@@ -137,6 +137,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     all.extend(scripts);
     all.extend(schedules_healthy(input));
     all.extend(input.mirror.map(|mirror| mirror_current(mirror, input.now.wall)));
+    all.extend(store_usable(input));
     all.extend(credentials_current(input));
     all.extend(resources_requested(input));
     all

@@ -56,6 +56,8 @@ pub struct StatusInput<'a> {
     pub scripts: Option<&'a ScriptsVerdict>,
     /// How `spec.backup.mirror` stands; none without one.
     pub mirror: Option<&'a MirrorStatus>,
+    /// The annotation `pgherd.dev/earlier-database`.
+    pub earlier_database: Option<&'a str>,
     /// What the Secrets were like at the last look.
     pub secrets: &'a SecretsReport,
     /// Of failure detection and of the last failover.

@@ -94,6 +94,7 @@ impl Round {
             roles: self.roles.as_ref(),
             scripts: self.scripts.as_ref(),
             mirror: None,
+            earlier_database: None,
             secrets: &self.secrets,
             memory: &self.memory,
             availability: &self.availability,

@@ -1,8 +1,12 @@
 //! Whether WAL reaches the object store.
 
+use pgherd_core::{agent_api::ArchiveStatus, backup::fault::StoreFault};
 use pgherd_crds::{
     Reason,
-    v1alpha1::{conditions::ARCHIVING, postgres_cluster::RolloutPhase},
+    v1alpha1::{
+        conditions::{ARCHIVING, STORE_USABLE},
+        postgres_cluster::RolloutPhase,
+    },
 };
 
 use super::{Draft, StatusInput};
@@ -49,6 +53,12 @@ pub(super) fn archiving(input: &StatusInput<'_>) -> Draft {
     }
     if let Some(error) = error {
         let mut message = format!("WAL is not archived: {error}");
+        // An agent knows only the CA's file.
+        if matches!(find_fault(archive), Some(StoreFault::Settings | StoreFault::Tls))
+            && let Some(secret) = input.cluster.store.as_ref().and_then(|store| store.ca_secret.as_ref())
+        {
+            message.push_str(&format!("; spec.backup.objectStore.caSecretRef names the Secret {secret}"));
+        }
         if !keepers.is_empty() {
             message.push_str(&format!("; keep the volumes of {keepers}: they hold WAL that is not archived yet"));
         }
@@ -74,4 +84,43 @@ pub(super) fn archiving(input: &StatusInput<'_>) -> Draft {
     }
     let reason = if archive.window_error.is_some() { Reason::WindowUnknown } else { Reason::Archiving };
     Draft::new(ARCHIVING, "True", reason, message)
+}
+
+/// The cause behind `ArchiveFailing`, `NotArchiving` and `WindowUnknown`, by which the plugin chooses its advice.
+pub(super) fn store_usable(input: &StatusInput<'_>) -> Option<Draft> {
+    if input.cluster.store.is_none() || is_archiving_pending(input) {
+        return None;
+    }
+    let Some(primary) = input.holder_status().filter(|status| status.is_primary) else {
+        return input.published(STORE_USABLE).map(Draft::kept);
+    };
+    let reason = name_fault(find_fault(&primary.archive)?);
+    Some(Draft::new(
+        STORE_USABLE,
+        "False",
+        reason,
+        "requests to the object store fail; the condition Archiving has the error",
+    ))
+}
+
+/// The cause of the error that the conditions show.
+fn find_fault(archive: &ArchiveStatus) -> Option<StoreFault> {
+    match (&archive.last_error, archive.first_look_error.as_ref().or(archive.window_error.as_ref())) {
+        (Some(_), _) => archive.last_fault,
+        (None, Some(_)) => archive.look_fault,
+        (None, None) => None,
+    }
+}
+
+fn name_fault(fault: StoreFault) -> Reason {
+    match fault {
+        StoreFault::NoSecret => Reason::SecretNotFound,
+        StoreFault::Credentials => Reason::WrongCredentials,
+        StoreFault::NoIdentity => Reason::NoCredentials,
+        StoreFault::NoBucket => Reason::NoSuchBucket,
+        StoreFault::Settings => Reason::StoreConfig,
+        StoreFault::Tls => Reason::StoreTls,
+        StoreFault::Unreachable => Reason::StoreUnreachable,
+        StoreFault::Other => Reason::StoreFailed,
+    }
 }

@@ -7,7 +7,7 @@ use pgherd_crds::{
 };
 
 use super::{StatusInput, Why, said, why};
-use crate::controllers::postgres_cluster::observe::ObservedPod;
+use crate::controllers::postgres_cluster::observe::{ObservedPod, storage_class::MissingClass};
 
 /// Reasons of pods that don't pass by themselves.
 const PERMANENT: [Reason; 5] = [
@@ -33,6 +33,13 @@ pub(super) fn find_stall(input: &StatusInput<'_>) -> Option<Why> {
     }
     if let Some(refusal) = &input.observed.refusal {
         return Some(why(Reason::PodRefused, format!("Kubernetes refuses the pod of an instance: {refusal}")));
+    }
+    if let Some(MissingClass { name, volume }) = &input.observed.missing_class {
+        let field = volume.field();
+        let message = format!(
+            "{field}.storageClassName: the StorageClass {name} does not exist: correct the name, or create the class"
+        );
+        return Some(why(Reason::StorageClassMissing, message));
     }
     input.observed.pods.iter().find_map(|pod| {
         let failed = pod.status().filter(|status| status.phase == Phase::Failed);

@@ -101,7 +101,7 @@ fn a_backup_of_another_place_or_history_makes_no_cluster_healthy() {
     assert_eq!(healthy(&round), said("False", "NoBackup", None));
     round.observed.backups = vec![backup("elsewhere", 5, "web-before", 1), backup("left", 6, "web", 2)];
     assert_eq!(healthy(&round), said("False", "NoBackup", None));
-    assert!(condition(&round.status(), "BackupHealthy").message.contains("2 are from another store"));
+    assert!(condition(&round.status(), "BackupHealthy").message.contains("2 Backup(s) are in another store"));
     round.observed.backups.push(backup("own", 4, "web", 1));
     look(&mut round, "web", Some(BackupVerdict::Recovers));
     assert_eq!(healthy(&round), said("True", "Restorable", Some("own")));
@@ -183,4 +183,20 @@ fn a_recovery_that_was_carried_out_is_no_reason_to_speak_of_volumes() {
         status.source = None;
     }
     assert_eq!(value(&round.next(), "Ready"), ("True", "Ready"), "the agent was restarted");
+}
+
+#[test]
+fn the_report_of_an_earlier_database_says_when_it_ends_and_can_be_dismissed() {
+    let mut round = round();
+    look(&mut round, "web", Some(BackupVerdict::Recovers));
+    let earlier = EarlierDatabase { system_id: "42".to_owned(), last_backup: "2026-11-21T02:00:00Z".to_owned() };
+    edit_archive(&mut round, |archive| archive.look.as_mut().unwrap().earlier = Some(earlier));
+    let annotate = |earlier_database: Option<&str>| {
+        let status = build_status(StatusInput { earlier_database, ..round.input(&round.observed) });
+        (condition(&status, "BackupHealthy").message.clone(), status.attention)
+    };
+    let (message, _) = annotate(None);
+    assert!(message.ends_with("do nothing: this report ends at about 2023-11-12T00:48:18Z"), "{message}");
+    assert!(annotate(Some("yes")).0.ends_with("its only value is dismiss"));
+    assert_eq!(annotate(Some("dismiss")).1, None);
 }

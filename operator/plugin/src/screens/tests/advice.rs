@@ -1,0 +1,53 @@
+//! The line `do:` leads to the cure.
+
+use super::*;
+
+fn advise(cluster: &Value) -> String {
+    summary(&diagnose(cluster), &style(None)).at("troubles")[0].text("do").to_owned()
+}
+
+#[test]
+fn only_refused_keys_lead_to_the_secret_and_every_other_fault_of_the_store_leads_to_the_spec() {
+    let failing = |condition: &str, cause: &str| {
+        let mut cluster =
+            set(set(cluster(), condition, 5, "the Secret minio"), &format!("StoreUsable=False {cause}"), 5, "");
+        cluster["spec"]["backup"] = json!({"objectStore": {"credentialsSecretRef": {"name": "minio"}}});
+        cluster
+    };
+    for condition in ["Archiving=False ArchiveFailing", "BackupHealthy=False NotArchiving"] {
+        assert!(advise(&failing(condition, "WrongCredentials")).ends_with("kubectl edit secret minio -n prod"));
+        for cause in ["SecretNotFound", "NoSuchBucket", "StoreTls", "StoreConfig", "StoreUnreachable", "NoCredentials"]
+        {
+            assert!(advise(&failing(condition, cause)).ends_with("kubectl edit pgc old -n prod"), "{cause}");
+        }
+        assert!(advise(&failing(condition, "Unheard")).contains("check-store"), "the cause is not known");
+    }
+    let mut by_identity = failing("Archiving=False ArchiveFailing", "WrongCredentials");
+    by_identity["spec"]["backup"] = json!({});
+    assert!(advise(&by_identity).contains("cloud identity"));
+}
+
+#[test]
+fn a_recovery_that_cannot_begin_leads_to_the_spec_and_names_its_backup() {
+    let new = with(outage("Bootstrapping", 5), json!({"systemId": null, "primary": null}));
+    let mut early = set(new, "Stalled=True InstanceFailed", 5, "old-0: the backup ended after the target");
+    early["spec"]["bootstrap"] = json!({"recovery": {"from": {"backupRef": {"name": "nightly"}}}});
+    let said = explain(&diagnose(&early), &style(None)).concat();
+    assert!(said.contains("the Backup nightly") && said.contains("kubectl edit pgc old"), "{said}");
+    assert!(!said.contains("rebuild"), "{said}");
+}
+
+#[test]
+fn the_primary_is_never_to_be_rebuilt_whatever_its_failure_is_called() {
+    for reason in ["InstanceFailed", "CrashLoopBackOff", "ErrorRepeats"] {
+        let advice = |pod| advise(&set(cluster(), &format!("Stalled=True {reason}"), 5, &format!("{pod}: it fails")));
+        assert!(advice("old-1").contains("rebuild") && !advice("old-0").contains("rebuild"), "{reason}");
+    }
+}
+
+#[test]
+fn a_command_that_only_reads_gets_the_pod_that_is_not_ready() {
+    let members = json!([{"pod": "old-0", "phase": "Primary"}, {"pod": "old-1", "phase": "Unschedulable"}]);
+    let waiting = with(set(cluster(), "Ready=False Updating", 900, "no name"), json!({"members": members}));
+    assert!(advise(&waiting).ends_with("kubectl describe pod old-1 -n prod"));
+}
