@@ -299,6 +299,12 @@ fn carry_out(world: &World, caller: &Caller, parts: &http::request::Parts, path:
     }
     let before = objects.version;
     let answer = match (&parts.method, &path.name) {
+        // As with `watch.namespaces`. So a storage class that gives no volume reaches the rollout, which must undo the change.
+        (&Method::GET, _) if path.plural == "storageclasses" => refusal(403, "Forbidden"),
+        // The operator restarts no pod without the Secrets of the object store.
+        (&Method::GET, Some(name)) if path.plural == "secrets" && name.starts_with("store") => {
+            (200, json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "data": {"ca.crt": ""}}))
+        }
         (&Method::GET, Some(name)) => match objects.live.get(&path.key(name)) {
             Some(object) => (200, object.clone()),
             None => refusal(404, "NotFound"),

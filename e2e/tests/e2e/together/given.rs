@@ -2,9 +2,10 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::Cluster,
+    cluster::{Cluster, PATIENCE},
     kubectl::{apply, kubectl},
     postgres::psql,
+    wait::{Look, until},
 };
 use serde_json::json;
 
@@ -65,6 +66,38 @@ async fn a_running_cluster_moves_to_an_existing_account_and_gets_files_and_varia
             kubectl(namespace, &["get", "serviceaccount", "database", "-o=jsonpath={.metadata.ownerReferences}"])
                 .await?;
         claim(owners.is_empty(), || format!("the user's account belongs to {owners}"))
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "needs a Kubernetes: make e2e"]
+async fn pods_whose_account_was_created_again_are_replaced_without_a_loss() -> Result<()> {
+    in_namespace("e2e-account-replaced", async |client, namespace| {
+        kubectl(namespace, &["create", "serviceaccount", "database"]).await?;
+        apply(namespace, &manifests::cluster("c", 2, "  serviceAccount: {name: database}\n")).await?;
+        let cluster = Cluster::new(client, namespace, "c");
+        cluster.wait_ready(2).await?;
+        psql(namespace, &cluster.primary().await?, "app", "CREATE TABLE orders AS SELECT generate_series(1, 1000)")
+            .await?;
+
+        for is_missed in [false, true] {
+            let before = cluster.status().await?;
+            kubectl(namespace, &["delete", "serviceaccount", "database"]).await?;
+            if is_missed {
+                let (reason, message) = cluster.wait_condition("Stalled", "True").await?;
+                claim(reason == "AccountMissing" && message.contains("ServiceAccount database"), || message.clone())?;
+            }
+            kubectl(namespace, &["create", "serviceaccount", "database"]).await?;
+            until("a new pod to begin a term", PATIENCE, async || {
+                let term = cluster.status().await?.term;
+                Ok(if term > before.term { Look::Done(()) } else { Look::NotYet(format!("{term:?}")) })
+            })
+            .await?;
+            cluster.wait_ready(2).await?;
+            wait_answer(&cluster, "SELECT count(*) FROM orders", "1000").await?;
+        }
+        Ok(())
     })
     .await
 }

@@ -34,6 +34,7 @@ mod scale;
 mod scripts;
 mod subscription;
 mod tablespaces;
+mod typos;
 mod upgrade;
 mod upkeep;
 mod verification;

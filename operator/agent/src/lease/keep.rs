@@ -33,7 +33,9 @@ const LOOK_UP_EVERY: Duration = Duration::from_secs(30);
 pub async fn watch_register(agent: Arc<Agent>) {
     let lease = &agent.lease;
     loop {
-        match lease.refresh().await {
+        let read = lease.refresh().await;
+        agent.board.update(|status| status.health.is_token_refused = matches!(read, Err(RegisterError::Unauthorized)));
+        match read {
             Ok(_) => {
                 lease.set_read_error(None);
                 lease.store.changed().await;

@@ -37,6 +37,9 @@ pub enum RegisterError {
     /// The API server answered and refused; not an outage.
     #[error("the API server refused: {0}")]
     Refused(String),
+    /// The pod's token is not valid.
+    #[error("the API server does not accept this pod's token; its ServiceAccount may have been deleted")]
+    Unauthorized,
     /// No answer in time, or none that means anything; whether a write took effect is unknown.
     #[error("the API server can't be reached: {0}")]
     Unreachable(#[source] Box<dyn Error + Send + Sync>),
@@ -61,6 +64,7 @@ impl From<kube::Error> for RegisterError {
             kube::Error::Api(status) => match status.code {
                 409 => Self::Conflict,
                 404 => Self::NotFound,
+                401 => Self::Unauthorized,
                 400..500 if status.code != 429 => Self::Refused(status.message.clone()),
                 _ => Self::Unreachable(status.message.clone().into()),
             },

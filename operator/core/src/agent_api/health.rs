@@ -25,6 +25,9 @@ pub struct Health {
     /// On a primary: for each extension image that is to be removed, what still uses it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub extension_uses: BTreeMap<String, Vec<String>>,
+    /// The API server does not accept the pod's token, as after its ServiceAccount was deleted.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_token_refused: bool,
     /// An error that the agent has met at every attempt for a minute or more.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repeated_error: Option<String>,

@@ -35,6 +35,8 @@ pub struct ClusterMemory {
     pub replace: ReplaceMemory,
     /// When Kubernetes last tried to make a pod that is refused.
     pub pod_refused_ms: Option<u64>,
+    /// Since when the API server refuses the token of a pod.
+    pub token_refused_ms: Option<u64>,
     /// Of logical replication slots.
     pub slots: SlotsMemory,
     /// Of clients that were refused.

@@ -1,67 +1,123 @@
-//! Checks that the Secrets, ConfigMaps and the ServiceAccount that pods need exist, before any pod restarts for them.
+//! Checks that the objects that a new pod needs exist, before any pod restarts for a change of the spec. It only reads.
 
-use std::time::Duration;
+mod needed;
+#[cfg(test)]
+mod tests;
+
+use std::{fmt::Debug, time::Duration};
 
 use futures::future::try_join_all;
-use k8s_openapi::api::core::v1::ServiceAccount;
+use k8s_openapi::api::{core::v1::ServiceAccount, scheduling::v1::PriorityClass, storage::v1::StorageClass};
 use kube::{Api, Client, ResourceExt};
-use pgherd_crds::PostgresCluster;
+use pgherd_crds::{PostgresCluster, v1alpha1::conditions::PRIMARY_AVAILABLE};
+use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
-use super::validate::{
-    Problem,
-    sources::{Source, list_sources},
-};
+use self::needed::{Needed, Object, find_outdated, list_needed};
+use super::validate::Problem;
 use crate::{
+    clock::Now,
     kubernetes::values::{Missing, find_value, read_values},
     telemetry::error_chain,
 };
 
 /// A failover may be waiting behind this check.
 const TIMEOUT: Duration = Duration::from_secs(1);
+/// A rollout can wait for days, and an object can be deleted meanwhile. So the check is repeated after this many milliseconds.
+const REPEAT_MS: u64 = 5_000;
 
-/// The result of the last check. A generation of the spec is not checked again once all was found.
+/// The result of the last check that the API server answered.
 #[derive(Debug, Default)]
 pub struct MissingMemory {
     generation: Option<i64>,
+    needed: Vec<Needed>,
+    at_ms: u64,
     problems: Vec<Problem>,
 }
 
+/// What is known of the objects that a new pod needs.
+#[derive(Debug)]
+pub struct Presence {
+    /// One for each object that is missing.
+    pub problems: Vec<Problem>,
+    /// All objects of the present spec were found. False also if the API server has not answered yet.
+    pub is_complete: bool,
+}
+
 impl MissingMemory {
-    /// What the spec refers to and the namespace lacks. While the API server does not answer, the last result holds.
-    pub async fn observe(&mut self, client: &Client, cluster: &PostgresCluster) -> Vec<Problem> {
-        if self.generation == cluster.metadata.generation && self.problems.is_empty() {
-            return Vec::new();
+    /// Asks the API server if the last result may be out of date. While it does not answer, the last problems hold.
+    pub async fn observe(&mut self, client: &Client, cluster: &PostgresCluster, now: Now) -> Presence {
+        let (generation, needed) = (cluster.metadata.generation, list_needed(cluster));
+        let mut is_known = self.generation == generation && self.needed == needed;
+        if !is_known || !self.problems.is_empty() || self.is_repeated(cluster, now) {
+            match timeout(TIMEOUT, find_missing(client, cluster, &needed)).await {
+                Ok(Ok(problems)) => {
+                    *self = Self { generation, needed, at_ms: now.monotonic_ms, problems };
+                    is_known = true;
+                }
+                Ok(Err(error)) => {
+                    tracing::warn!(error = error_chain(&error), "failed to check what the spec refers to")
+                }
+                Err(_) => tracing::warn!("the API server did not say in time whether the objects in the spec exist"),
+            }
         }
-        match timeout(TIMEOUT, find_missing(client, cluster)).await {
-            Ok(Ok(problems)) => *self = Self { generation: cluster.metadata.generation, problems },
-            Ok(Err(error)) => tracing::warn!(error = error_chain(&error), "failed to check what the spec refers to"),
-            Err(_) => tracing::warn!("the API server did not say in time whether the objects in the spec exist"),
-        }
-        self.problems.clone()
+        Presence { problems: self.problems.clone(), is_complete: is_known && self.problems.is_empty() }
+    }
+
+    /// A change that has already stopped the primary must go on, so the check is repeated only while the primary serves.
+    fn is_repeated(&self, cluster: &PostgresCluster, now: Now) -> bool {
+        let serves = cluster.status.as_ref().is_some_and(|status| status.is_true(PRIMARY_AVAILABLE));
+        serves && now.monotonic_ms.saturating_sub(self.at_ms) >= REPEAT_MS && find_outdated(cluster).is_some()
     }
 }
 
-async fn find_missing(client: &Client, cluster: &PostgresCluster) -> Result<Vec<Problem>, kube::Error> {
+async fn find_missing(
+    client: &Client,
+    cluster: &PostgresCluster,
+    needed: &[Needed],
+) -> Result<Vec<Problem>, kube::Error> {
     let namespace = cluster.namespace().unwrap_or_default();
-    let checks = list_sources(cluster).into_iter().map(|source| check_source(client, &namespace, source));
-    let mut problems: Vec<Problem> = try_join_all(checks).await?.into_iter().flatten().collect();
-    if let Some(name) = cluster.spec.service_account.as_ref().and_then(|account| account.name.as_ref())
-        && Api::<ServiceAccount>::namespaced(client.clone(), &namespace).get_opt(name).await?.is_none()
-    {
-        let message =
-            format!("the ServiceAccount {name} does not exist in this namespace: create it, or correct the name");
-        problems.push(Problem { field: "spec.serviceAccount.name".to_owned(), message, passing: false });
-    }
-    Ok(problems)
+    let messages =
+        try_join_all(needed.iter().map(|needed| explain_missing(client, &namespace, &needed.object))).await?;
+    let problems = needed.iter().zip(messages).filter_map(|(needed, message)| {
+        Some(Problem { field: needed.field.clone(), message: message?, passing: false })
+    });
+    Ok(problems.collect())
 }
 
-async fn check_source(client: &Client, namespace: &str, source: Source) -> Result<Option<Problem>, kube::Error> {
-    let Source { field, object, key } = source;
-    let values = read_values(client, namespace, &object).await?;
-    let missing = match key {
-        Some(key) => find_value(values.as_ref(), &object, &key).err(),
-        None => values.is_none().then_some(Missing::Object(object)),
-    };
-    Ok(missing.map(|missing| Problem { field, message: missing.to_string(), passing: false }))
+/// None if the object exists.
+async fn explain_missing(client: &Client, namespace: &str, object: &Object) -> Result<Option<String>, kube::Error> {
+    Ok(match object {
+        Object::Values(object, key) => {
+            let values = read_values(client, namespace, object).await?;
+            let missing = match key {
+                Some(key) => find_value(values.as_ref(), object, key).err(),
+                None => values.is_none().then(|| Missing::Object(object.clone())),
+            };
+            missing.map(|missing| missing.to_string())
+        }
+        Object::ServiceAccount(name) => {
+            let account = Api::<ServiceAccount>::namespaced(client.clone(), namespace).get_opt(name).await?;
+            account.is_none().then(|| {
+                format!("the ServiceAccount {name} does not exist in this namespace: create it, or correct the name")
+            })
+        }
+        Object::PriorityClass(name) => is_absent(Api::<PriorityClass>::all(client.clone()), name)
+            .await?
+            .then(|| format!("the PriorityClass {name} does not exist: create it, or correct the name")),
+        Object::StorageClass(name) => is_absent(Api::<StorageClass>::all(client.clone()), name).await?.then(|| {
+            format!(
+                "the StorageClass {name} does not exist: correct the name, or create the class. For volumes that you make by hand, its \
+                 provisioner is kubernetes.io/no-provisioner"
+            )
+        }),
+    })
+}
+
+/// An operator that watches only some namespaces may not read classes. It goes on, and undoes the change if a pod does not start.
+async fn is_absent<K: Clone + Debug + DeserializeOwned>(api: Api<K>, name: &str) -> Result<bool, kube::Error> {
+    match api.get_opt(name).await {
+        Err(kube::Error::Api(status)) if status.is_forbidden() => Ok(false),
+        found => Ok(found?.is_none()),
+    }
 }

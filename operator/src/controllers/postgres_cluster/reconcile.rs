@@ -121,7 +121,8 @@ async fn follow_spec(
 ) -> Result<Outcome, ReconcileError> {
     let references = observe_references(context, cluster);
     let followed = put_back(cluster);
-    unread.extend(memory.missing.observe(&context.client, cluster).await);
+    let presence = memory.missing.observe(&context.client, &followed, now).await;
+    unread.extend(presence.problems);
     let is_put_back = matches!(followed, Cow::Owned(_));
     let validated = validate_cluster(&followed, &references, &context.settings.postgres_images);
     let validated = validated.map(|cluster| ValidatedCluster { is_put_back, ..cluster });
@@ -160,6 +161,7 @@ async fn follow_spec(
         identity: &identity,
         problem: problem.as_ref(),
         may_apply,
+        may_restart: presence.is_complete,
         now,
     };
     let mut outcome = round.run(watched, memory).await?;

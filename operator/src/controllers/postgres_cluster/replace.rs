@@ -2,6 +2,8 @@
 //! template leaves all pods alone. The other kind runs out of memory at each start: files in /dev/shm count as memory and last as long as
 //! the pod.
 
+pub(super) mod accounts;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
@@ -85,10 +87,15 @@ pub(super) async fn replace_pods(
 
 /// The pod runs out of memory before its agent answers, and a new pod would bring no change that the user holds back.
 fn needs_empty_memory(cluster: &ValidatedCluster, observed: &Observed, pod: &ObservedPod) -> bool {
+    pod.starts_out_of_memory && pod.answer.is_none() && !pod.terminating && !is_held_back(cluster, observed, pod)
+}
+
+/// A new pod would bring a change that the user holds back.
+fn is_held_back(cluster: &ValidatedCluster, observed: &Observed, pod: &ObservedPod) -> bool {
     let is_by_hand = cluster.updates.strategy == UpdateStrategy::OnDelete && pod.revision != observed.template.revision;
     // The way back from an upgrade needs the old image.
     let is_kept = observed.register().and_then(|register| register.kept()).is_some_and(|kept| kept.pod == pod.name);
-    pod.starts_out_of_memory && pod.answer.is_none() && !pod.terminating && !is_by_hand && !is_kept
+    is_by_hand || is_kept
 }
 
 /// What keeps the pod from running, if it was made from another template than the present one and none of its containers (but those that

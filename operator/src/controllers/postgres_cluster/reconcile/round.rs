@@ -3,7 +3,7 @@
 use std::{pin::pin, time::Duration};
 
 use kube::ResourceExt;
-use pgherd_crds::{PostgresCluster, PostgresClusterStatus, Reason};
+use pgherd_crds::{PostgresCluster, PostgresClusterStatus, Reason, names::keys};
 use tokio::time::timeout;
 
 use super::{ROUND, ReconcileError};
@@ -38,7 +38,7 @@ use crate::{
         problem::ApplyProblem,
         refused_clients::tell_refused_clients,
         refused_pods::retry_refused_pods,
-        replace::replace_pods,
+        replace::{accounts::replace_locked_out_pods, replace_pods},
         rest::Rest,
         status::{
             StatusInput, StatusWriter, build_outage_status, build_stalled_status, build_status, sample::build_sample,
@@ -73,6 +73,8 @@ pub(super) struct Round<'a> {
     /// What is wrong with the spec or with a Secret.
     pub(super) problem: Option<&'a ApplyProblem>,
     pub(super) may_apply: bool,
+    /// All objects that a new pod needs are known to exist.
+    pub(super) may_restart: bool,
     pub(super) now: Now,
 }
 
@@ -112,6 +114,9 @@ impl Round<'_> {
             hold_back_first(&mut plan);
             plan.keep_stateful_set();
         }
+        if !self.may_restart {
+            plan.keep_pods();
+        }
         let executed: Result<Option<Executed>, ExecuteError> =
             if cluster.suspended { Ok(None) } else { self.execute(&plan, &observed, memory).await.map(Some) };
         let applied = self.apply(&plan, &observed, memory).await?;
@@ -134,6 +139,7 @@ impl Round<'_> {
             roles: roles.as_ref(),
             scripts: scripts.as_ref(),
             mirror: mirror.as_ref(),
+            earlier_database: self.object.annotations().get(keys::EARLIER_DATABASE).map(|value| value.trim()),
             memory: &memory.decide,
             availability: &memory.availability,
             secrets: &memory.secrets.report,
@@ -190,7 +196,8 @@ impl Round<'_> {
         if cluster.suspended || !self.may_apply {
             return Ok(Applied::default());
         }
-        if let Err(why) = (Guard { context, cluster, observed }).validate_replicas(plan.replicas).await {
+        let guard = Guard { context, cluster, observed };
+        if let Err(why) = guard.validate_replicas(plan.replicas).await {
             let message = format!("the instances are not scaled down yet: {}", error_chain(&why));
             return Ok(Applied { problems: vec![ApplyProblem::new(why.reason(), message)], ..Applied::default() });
         }
@@ -240,6 +247,7 @@ impl Round<'_> {
         let mut applied = apply_resources(context, cluster, &resources, observed, &mut memory.apply, now).await;
         applied.writes += deliver_config(context, cluster, observed).await;
         applied.writes += replace_pods(context, cluster, observed, &mut memory.replace, now).await;
+        replace_locked_out_pods(guard, &mut memory.token_refused_ms, &mut applied, now).await;
         retry_refused_pods(context, cluster, observed, &mut memory.pod_refused_ms, now).await;
         Ok(applied)
     }

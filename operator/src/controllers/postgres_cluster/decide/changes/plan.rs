@@ -59,4 +59,11 @@ impl Plan {
             self.action = Action::Nothing;
         }
     }
+
+    /// For a round in which a new pod may lack an object that the spec names.
+    pub fn keep_pods(&mut self) {
+        if matches!(self.action, Action::Planned(PlannedAction::Restart(_))) {
+            self.action = Action::Nothing;
+        }
+    }
 }
