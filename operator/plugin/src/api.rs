@@ -6,7 +6,7 @@ use futures::AsyncReadExt;
 use jiff::{Timestamp, fmt::rfc2822::DateTimeParser};
 use kube::{
     Client, Config,
-    api::{GetParams, ListParams, LogParams, Patch, PatchParams, PostParams},
+    api::{DeleteParams, GetParams, ListParams, LogParams, Patch, PatchParams, PostParams, Preconditions},
     client::Body,
     config::{KubeConfigOptions, Kubeconfig},
     core::Request,
@@ -106,6 +106,14 @@ impl Api {
         patch["metadata"]["resourceVersion"] = cluster.at("metadata.resourceVersion").clone();
         let options = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
         self.send("patch", CLUSTERS, self.path(CLUSTERS).patch(cluster.name(), &options, &Patch::Merge(patch))?).await
+    }
+
+    /// Fails with [`Error::Conflict`] if the object has changed since it was read.
+    pub(crate) async fn delete(&self, kind: Kind, object: &Value) -> Result<()> {
+        let [uid, resource_version] =
+            ["metadata.uid", "metadata.resourceVersion"].map(|path| Some(object.text(path).to_owned()));
+        let options = DeleteParams::default().preconditions(Preconditions { uid, resource_version });
+        self.send("delete", kind, self.path(kind).delete(object.name(), &options)?).await.map(drop)
     }
 
     /// A log is in the database's encoding, which need not be UTF-8.

@@ -1,9 +1,13 @@
 //! The command line. A verb or flag that was released stays.
 
+mod look;
+
 use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use jiff::SignedDuration;
+
+pub(crate) use self::look::{Before, Look};
 
 const EXIT_CODES: &str = "Exit codes: 0 all is well, or done; 1 error; 2 wrong call; 3 needs you;
 4 no writes, or commits wait; 5 refused; 6 --timeout is over; 130 Ctrl-C";
@@ -125,6 +129,8 @@ pub(crate) enum Verb {
     },
     /// Get back the data of an earlier time, in a new cluster or in place
     Restore(Restore),
+    /// Find a dropped table, look at it, and take it back
+    Look(Look),
     /// Install tab completion beside this program
     Completion,
     // People try the following verbs, which other plugins have.
@@ -196,7 +202,7 @@ pub(crate) struct Change {
 pub(crate) struct Restore {
     #[command(flatten)]
     pub change: Change,
-    /// latest, 10:21 (the last one), "5 minutes ago", "2026-11-22 10:21:30 UTC", or RFC 3339
+    /// latest, 10:21 (the last one), "5 minutes ago", "2026-11-22 10:21:30 UTC", RFC 3339, or an id from look --dropped
     #[arg(long, value_name = "TIME")]
     pub to: String,
     /// Follow this timeline [default: the one that was being written at TIME]

@@ -1,11 +1,13 @@
-//! `kubectl pgherd`. It reads statuses and asks the operator for changes. It never reads a Secret and deletes no object.
+//! `kubectl pgherd`. It reads statuses and asks the operator for changes. It never reads a Secret, and deletes nothing but the copy that `look` makes.
 //!
 //! `diagnosis` judges a cluster and `screens` draws it; both are pure. `verbs` talks to the API server and the user.
 
 mod api;
 mod cli;
 mod diagnosis;
+mod entry_id;
 mod error;
+mod exec;
 mod json;
 mod request;
 mod screens;
@@ -23,7 +25,7 @@ use self::{
     cli::{Cli, Verb},
     error::{Error, Result},
     session::Session,
-    verbs::{backup, completion, move_primary, psql, rebuild, report, restore, show},
+    verbs::{backup, completion, look, move_primary, psql, rebuild, report, restore, show},
 };
 
 /// Runs the command line of this process, and returns its exit code.
@@ -88,6 +90,7 @@ async fn dispatch(cli: &Cli, slot: &mut Option<Session>) -> Result<i32> {
             rebuild::run(session.await?, change, pod, *delete_volumes).await
         }
         Some(Verb::Restore(call)) => restore::run(session.await?, call).await,
+        Some(Verb::Look(call)) => look::run(session.await?, call).await,
         Some(Verb::List { all_namespaces }) => show::list(session.await?, cli.all_namespaces || *all_namespaces).await,
         Some(Verb::Version) => terminal::print(Cli::command().render_version().trim_end()).map(|()| error::DONE),
         Some(Verb::Restart(words)) => Err(Error::WrongCall(words.hint_at_restart())),

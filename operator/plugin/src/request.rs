@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::{
+    entry_id::{EntryId, Position},
     error::{Error, Result},
     json::Fields,
 };
@@ -14,19 +15,27 @@ pub(crate) enum Request {
     Restore { id: String, goal: Goal },
 }
 
-/// What a restore is to reach.
-#[derive(Clone, Copy, Debug)]
+/// What a restore is to reach: a time, a position, or with neither the end of the archive.
+#[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Goal {
-    /// None for the end of the archive.
     pub time: Option<Timestamp>,
+    pub position: Option<Position>,
     pub timeline: Option<u32>,
 }
 
 impl Goal {
+    /// The moment right before an entry of `look --dropped`.
+    pub(crate) fn before(id: EntryId) -> Self {
+        Self { time: None, position: Some(id.position), timeline: Some(id.timeline) }
+    }
+
     /// Adds `target` and `timeline` to `spec.restore` or `spec.bootstrap.recovery`.
     pub(crate) fn write_into(self, request: &mut Value) {
         if let Some(time) = self.time {
             request["target"]["time"] = json!(time.to_string());
+        }
+        if let Some(position) = self.position {
+            request["target"]["lsn"] = json!(position.to_string());
         }
         if let Some(timeline) = self.timeline {
             request["timeline"] = json!(timeline);
@@ -62,7 +71,7 @@ impl Request {
                 };
                 let mut restore = cleared("spec.restore");
                 restore["id"] = json!(id);
-                if goal.time.is_some() {
+                if goal.time.is_some() || goal.position.is_some() {
                     restore["target"] = cleared("spec.restore.target");
                 }
                 goal.write_into(&mut restore);
@@ -99,7 +108,7 @@ mod tests {
     use super::*;
 
     fn restore() -> Request {
-        Request::Restore { id: "new".into(), goal: Goal { time: Some(Timestamp::UNIX_EPOCH), timeline: None } }
+        Request::Restore { id: "new".into(), goal: Goal { time: Some(Timestamp::UNIX_EPOCH), ..Goal::default() } }
     }
 
     #[test]
@@ -107,11 +116,20 @@ mod tests {
         let cluster = json!({"spec": {"restore": {"id": "old", "timeline": 1, "target": {"lsn": "0/1"}}}});
         let expected = json!({"id": "new", "timeline": null, "target": {"lsn": null, "time": "1970-01-01T00:00:00Z"}});
         assert_eq!(restore().build_patch(&cluster).at("spec.restore"), &expected);
-        let latest = Request::Restore { id: "new".into(), goal: Goal { time: None, timeline: Some(2) } };
+        let latest =
+            Request::Restore { id: "new".into(), goal: Goal { time: None, timeline: Some(2), position: None } };
         assert_eq!(
             latest.build_patch(&cluster).at("spec.restore"),
             &json!({"id": "new", "timeline": 2, "target": null})
         );
+    }
+
+    #[test]
+    fn the_id_of_an_entry_replaces_an_earlier_time_with_its_position_and_timeline() {
+        let cluster = json!({"spec": {"restore": {"id": "old", "target": {"time": "1970-01-01T00:00:00Z"}}}});
+        let request = Request::Restore { id: "new".into(), goal: Goal::before("2:0/E02858".parse().unwrap()) };
+        let expected = json!({"id": "new", "timeline": 2, "target": {"lsn": "0/E02858", "time": null}});
+        assert_eq!(request.build_patch(&cluster).at("spec.restore"), &expected);
     }
 
     #[test]

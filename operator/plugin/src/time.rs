@@ -56,13 +56,19 @@ pub(crate) fn span(seconds: i64) -> String {
 
 /// Reads the value of `--to`. It never guesses between two moments.
 pub(crate) fn parse_target(text: &str, now: &Zoned) -> Result<Timestamp> {
-    let wrong = |why: &str| Error::WrongCall(format!("--to {text:?} {why}"));
+    parse_moment("--to", "latest, ", text, now)
+}
+
+/// Reads the time that a flag was given. `others` is what else the flag takes, as the beginning of a list.
+pub(crate) fn parse_moment(flag: &str, others: &str, text: &str, now: &Zoned) -> Result<Timestamp> {
+    let wrong = |why: &str| Error::WrongCall(format!("{flag} {text:?} {why}"));
     let text = text.trim();
     let ago = || now.checked_add(text.parse::<Span>().ok().filter(|_| text.ends_with(" ago"))?).ok();
-    let target = match text.parse::<Timestamp>().ok().or_else(|| Some(ago()?.timestamp())) {
-        Some(target) => target,
-        None => parse_clock(text, now).map_err(|why| wrong(&why))?,
-    };
+    let target =
+        match text.parse::<Timestamp>().ok().or_else(|| Timestamp::from_second(ago()?.timestamp().as_second()).ok()) {
+            Some(target) => target,
+            None => parse_clock(text, others, now).map_err(|why| wrong(&why))?,
+        };
     if target > now.timestamp() {
         Err(wrong(&format!("is in the future: {}.", in_full(target, now))))
     } else {
@@ -71,8 +77,8 @@ pub(crate) fn parse_target(text: &str, now: &Zoned) -> Result<Timestamp> {
 }
 
 /// A time of day with or without a date and a zone. The error completes a sentence about the text.
-fn parse_clock(text: &str, now: &Zoned) -> std::result::Result<Timestamp, String> {
-    let unread = || "is not a time. Write latest, 10:21, \"2026-11-22 10:21:30\" or 2026-11-22T09:21:30Z.".to_owned();
+fn parse_clock(text: &str, others: &str, now: &Zoned) -> std::result::Result<Timestamp, String> {
+    let unread = || format!("is not a time. Write {others}10:21, \"2026-11-22 10:21:30\" or 2026-11-22T09:21:30Z.");
     // A zone begins with the first sign or letter behind the first colon.
     let colon = text.find(':').ok_or_else(unread)?;
     let start = text[colon..].find(|c: char| c.is_alphabetic() || "+-".contains(c)).map_or(text.len(), |at| colon + at);

@@ -3,6 +3,7 @@
 mod annotation;
 pub(crate) mod backup;
 pub(crate) mod completion;
+pub(crate) mod look;
 pub(crate) mod move_primary;
 pub(crate) mod psql;
 pub(crate) mod rebuild;

@@ -2,6 +2,7 @@
 
 mod away;
 pub(super) mod call;
+mod look;
 mod report;
 
 use pgherd_e2e::{

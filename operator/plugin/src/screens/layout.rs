@@ -30,7 +30,7 @@ pub(super) fn abridge(text: &str, width: Option<usize>) -> Vec<String> {
 }
 
 /// Aligned columns, a line for each row. A long line loses its end.
-pub(super) fn table(rows: &[Vec<String>], width: Option<usize>) -> Vec<String> {
+pub(crate) fn table(rows: &[Vec<String>], width: Option<usize>) -> Vec<String> {
     let widest = |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max();
     let widths: Vec<usize> = (0..).map_while(widest).collect();
     let align = |row: &Vec<String>| {

@@ -1,4 +1,4 @@
-//! `psql`: runs it in an instance through `kubectl exec`, which handles the terminal on every platform.
+//! `psql`: runs it in an instance, with the user's terminal.
 
 use std::{io, process::Command};
 
@@ -6,8 +6,9 @@ use serde_json::Value;
 
 use super::require_instance;
 use crate::{
-    api::{CLUSTERS, Kind},
+    api::CLUSTERS,
     error::{Error, Result},
+    exec::{EXEC, Instance, failed_to_run, name_database},
     json::Fields,
     session::Session,
     terminal,
@@ -19,15 +20,11 @@ pub(crate) async fn run(session: &Session, name: &str, pod: Option<&str>, argume
     let no_primary = || Error::Failed(format!("{name} has no primary. Name an instance behind the cluster."));
     let pod = pod.or(cluster.given("status.primary")).ok_or_else(no_primary)?;
     require_instance(&cluster, pod)?;
-    session.api.require("create", Kind("v1", "pods/exec"), pod).await?;
-    let mut kubectl = Command::new("kubectl");
-    kubectl.arg("exec").args(session.connection.to_arguments());
-    kubectl.args(session.connection.request_timeout.map(|limit| format!("--request-timeout={}ms", limit.as_millis())));
-    kubectl.arg(if terminal::can_ask() && terminal::width().is_some() { "-it" } else { "-i" });
-    kubectl
-        .args([pod, "-c", "postgres", "--", "psql", "-U", "postgres", "-d", &name_database(&cluster)])
-        .args(arguments);
-    hand_over(kubectl).map_err(|error| Error::Io("run kubectl".to_owned(), error))
+    session.api.require("create", EXEC, pod).await?;
+    let input = if terminal::can_ask() && terminal::width().is_some() { "-it" } else { "-i" };
+    let mut kubectl = Instance { session, pod }.build_command(&[input]);
+    kubectl.args(["psql", "-U", "postgres", "-d", &name_database(find_database(&cluster))]).args(arguments);
+    hand_over(kubectl).map_err(failed_to_run)
 }
 
 /// From here on signals are for kubectl and psql.
@@ -42,12 +39,11 @@ fn hand_over(mut kubectl: Command) -> io::Result<i32> {
     Ok(kubectl.status()?.code().unwrap_or(1))
 }
 
-/// The first database that a role owns, as a connection string: psql would misread a bare name with `=` in it.
-fn name_database(cluster: &Value) -> String {
+/// The application's database, which is the first one that a role owns.
+pub(super) fn find_database(cluster: &Value) -> &str {
     let mut databases = cluster.items("spec.roles").iter().flat_map(|role| role.items("databases"));
     let owned = databases.find(|database| matches!(database.text("access"), "" | "Owner"));
-    let name = owned.map_or("app", |database| database.text("name"));
-    format!("dbname='{}'", name.replace('\\', r"\\").replace('\'', r"\'"))
+    owned.map_or("app", |database| database.text("name"))
 }
 
 #[cfg(test)]
@@ -58,8 +54,8 @@ mod tests {
 
     #[test]
     fn the_database_is_the_first_that_a_role_owns() {
-        assert_eq!(name_database(&Value::Null), "dbname='app'");
+        assert_eq!(name_database(find_database(&Value::Null)), "dbname='app'");
         let roles = json!([{"databases": [{"name": "a", "access": "ReadOnly"}]}, {"databases": [{"name": "it's=b"}]}]);
-        assert_eq!(name_database(&json!({"spec": {"roles": roles}})), r"dbname='it\'s=b'");
+        assert_eq!(name_database(find_database(&json!({"spec": {"roles": roles}}))), r"dbname='it\'s=b'");
     }
 }

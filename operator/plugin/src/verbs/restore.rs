@@ -1,6 +1,6 @@
 //! `restore`: checks the time, and lets the user choose between a new cluster and the same one.
 
-mod beside;
+pub(super) mod beside;
 mod deleted;
 mod in_place;
 
@@ -12,6 +12,7 @@ use super::require_store;
 use crate::{
     api::CLUSTERS,
     cli::Restore,
+    entry_id::EntryId,
     error::{Error, Result},
     json::Fields,
     request::Goal,
@@ -21,9 +22,7 @@ use crate::{
 
 pub(crate) async fn run(session: &Session, call: &Restore) -> Result<i32> {
     let (change, now) = (&call.change, session.now());
-    let is_latest = ["latest", "now"].contains(&call.to.trim().to_lowercase().as_str());
-    let time = if is_latest { None } else { Some(time::parse_target(&call.to, &now)?) };
-    let goal = Goal { time, timeline: call.timeline };
+    let goal = parse_goal(call, &now)?;
     let cluster = match session.api.get(CLUSTERS, &change.name).await {
         Err(Error::NotFound(why)) => return Err(deleted::explain(session, call, goal, why).await),
         outcome => outcome?,
@@ -39,8 +38,10 @@ pub(crate) async fn run(session: &Session, call: &Restore) -> Result<i32> {
     if call.in_place {
         return in_place::run(session, change, &cluster, goal).await;
     }
-    let name =
-        call.into.clone().unwrap_or_else(|| beside::name_copy(&change.name, time.unwrap_or(now.timestamp()), &now));
+    let name = call
+        .into
+        .clone()
+        .unwrap_or_else(|| beside::name_copy(&change.name, goal.time.unwrap_or(now.timestamp()), &now));
     let copy = beside::prepare(session, &cluster, &name, goal).await?;
     if change.dry_run {
         return session.print_object(&copy);
@@ -69,6 +70,18 @@ fn require_newest_commits(cluster: &Value) -> Result<()> {
     Err(Error::Refused(format!("{} {why}. To restore all that the archive has, use --to latest.", cluster.name())))
 }
 
+fn parse_goal(call: &Restore, now: &Zoned) -> Result<Goal> {
+    match (call.to.parse::<EntryId>(), call.timeline) {
+        (Ok(id), None) => Ok(Goal::before(id)),
+        (Ok(id), Some(_)) => Err(Error::WrongCall(format!("The id {id} has its own timeline. Leave out --timeline."))),
+        (Err(_), timeline) => {
+            let is_latest = ["latest", "now"].contains(&call.to.trim().to_lowercase().as_str());
+            let time = if is_latest { None } else { Some(time::parse_target(&call.to, now)?) };
+            Ok(Goal { time, position: None, timeline })
+        }
+    }
+}
+
 /// Says what can be restored, and how the time was understood. The operator judges the window's end, which moves.
 fn introduce(cluster: &Value, goal: Goal, now: &Zoned) -> Result<Vec<String>> {
     let (name, window) = (cluster.name(), cluster.at("status.backup"));
@@ -90,10 +103,15 @@ fn introduce(cluster: &Value, goal: Goal, now: &Zoned) -> Result<Vec<String>> {
         }
         let latest = window.time("latestTime").unwrap_or(earliest).max(earliest);
         let window = time::window(earliest, latest, now);
-        lines.push(format!("{name} can go back to any moment from {window}, perhaps later."));
+        lines.push(format!(
+            "{name} can go back to any moment from {window}, and to later ones once their WAL is archived."
+        ));
     }
     let Some(target) = goal.time else {
-        lines.push("The target is the end of the archive.".to_owned());
+        lines.push(match goal.position {
+            Some(position) => format!("The target is the WAL position {position}."),
+            None => "The target is the end of the archive.".to_owned(),
+        });
         return Ok(lines);
     };
     let (local, utc) = (time::second(target, now), time::second(target, &now.with_time_zone(TimeZone::UTC)));
@@ -107,9 +125,10 @@ fn introduce(cluster: &Value, goal: Goal, now: &Zoned) -> Result<Vec<String>> {
 /// The line that ends a restore. `request` is the path of the part of the spec that asked for it, and `result` that of its status.
 fn describe_result(cluster: &Value, request: &str, result: &str, now: &Zoned) -> String {
     let (name, result) = (cluster.name(), cluster.at(result));
-    let mut text = match cluster.at(request).time("target.time") {
-        Some(target) => format!("{name} has what was committed by {}", time::second(target, now)),
-        None => format!("{name} has all that was archived"),
+    let mut text = match (cluster.at(request).time("target.time"), cluster.at(request).given("target.lsn")) {
+        (Some(target), _) => format!("{name} has what was committed by {}", time::second(target, now)),
+        (None, Some(position)) => format!("{name} has what was committed up to {position}"),
+        (None, None) => format!("{name} has all that was archived"),
     };
     text.extend(result.number("sourceTimeline").map(|timeline| format!(" on timeline {timeline}")));
     text.extend(
@@ -129,7 +148,7 @@ mod tests {
     #[test]
     fn the_target_is_shown_in_both_zones_and_refused_before_the_first_backup() {
         let introduce =
-            |target: &str| introduce(&cluster(), Goal { time: target.parse().ok(), timeline: None }, &now());
+            |target: &str| introduce(&cluster(), Goal { time: target.parse().ok(), ..Goal::default() }, &now());
         assert_eq!(introduce("2026-12-18T01:50:00Z").unwrap()[1], "02:50:00 in Europe/Berlin is 01:50:00 UTC.");
         assert_eq!(introduce("latest").unwrap()[1], "The target is the end of the archive.");
         let refusal = introduce("2026-12-17T09:21:00Z").unwrap_err().to_string();
@@ -161,7 +180,7 @@ mod tests {
     #[test]
     fn a_cluster_without_a_backup_gets_no_copy() {
         let cluster = serde_json::json!({"metadata": {"name": "one"}, "status": {"backup": {"backups": 0}}});
-        let refusal = introduce(&cluster, Goal { time: None, timeline: None }, &now()).unwrap_err();
+        let refusal = introduce(&cluster, Goal::default(), &now()).unwrap_err();
         assert_eq!(refusal.to_string(), "Refused: one has no backup, so there is nothing to restore.");
     }
 }

@@ -51,7 +51,7 @@ pub(super) fn name_copy(source: &str, target: Timestamp, now: &Zoned) -> String 
 }
 
 /// The new object, with volumes as large as those of the source have grown.
-pub(super) async fn prepare(session: &Session, source: &Value, name: &str, goal: Goal) -> Result<Value> {
+pub(crate) async fn prepare(session: &Session, source: &Value, name: &str, goal: Goal) -> Result<Value> {
     let mut copy = build_copy(source, name, goal)?;
     if source.at("spec.backup.objectStore.credentialsSecretRef").is_null()
         && source.given("spec.serviceAccount.name").is_none()
@@ -121,7 +121,7 @@ pub(super) async fn run(session: &Session, source: &str, copy: &Value) -> Result
         Err(error) => return Err(error),
     }
     let mut copy = copy.clone();
-    let is_fresh = wait::limit(session, refuse_old_claims(session, name)).await?;
+    let is_fresh = wait::limit(session, refuse_old_claims(session, name, "Choose another name with --into")).await?;
     if let Some(spec) = copy["spec"].as_object_mut().filter(|_| !is_fresh) {
         // Volumes that might be somebody else's must not go with the copy.
         spec.remove("deletionPolicy");
@@ -145,7 +145,8 @@ pub(super) async fn run(session: &Session, source: &str, copy: &Value) -> Result
 }
 
 /// A cluster that finds claims of its name serves their data instead of recovering. False if the user may not look for them.
-async fn refuse_old_claims(session: &Session, name: &str) -> Result<bool> {
+/// `instead` is what the user can do if the data is to stay.
+pub(crate) async fn refuse_old_claims(session: &Session, name: &str, instead: &str) -> Result<bool> {
     let began = Instant::now();
     loop {
         let claims = match session.api.list(CLAIMS, &ListParams::default()).await {
@@ -162,7 +163,7 @@ async fn refuse_old_claims(session: &Session, name: &str) -> Result<bool> {
         if !old.iter().all(is_going) || began.elapsed() > DELETION_PATIENCE {
             let old = old.iter().map(|claim| claim.name()).collect::<Vec<_>>().join(" ");
             return Err(Error::Refused(format!(
-                "an earlier cluster {name} has left volumes, whose data the copy would get. Choose another name with --into, or delete that data: {}",
+                "an earlier cluster {name} has left volumes, whose data the copy would get. {instead}, or delete that data: {}",
                 session.style().command(&format!("kubectl delete pvc {old}"))
             )));
         }
@@ -178,7 +179,7 @@ pub(super) fn find_old_claims<'a>(claims: &'a [Value], cluster: &str) -> Vec<&'a
     claims.iter().filter(is_old).collect()
 }
 
-fn judge(copy: &Value, now: &Zoned) -> std::result::Result<Step, String> {
+pub(crate) fn judge(copy: &Value, now: &Zoned) -> std::result::Result<Step, String> {
     // On the volumes of an earlier copy it becomes Ready with that copy's data.
     if let Some(obstacle) = [RECOVERY_SKIPPED, STALLED].iter().find_map(|type_| copy.condition(type_, "True")) {
         return Err(obstacle.text("message").to_owned());
@@ -211,7 +212,8 @@ mod tests {
             "bootstrap": {"recovery": {"from": from, "target": {"time": "1970-01-01T00:00:00Z"}, "timeline": 2}},
         });
         assert_eq!(
-            build_copy(&source, "copy", Goal { time: Some(Timestamp::UNIX_EPOCH), timeline: Some(2) }).unwrap()["spec"],
+            build_copy(&source, "copy", Goal { time: Some(Timestamp::UNIX_EPOCH), timeline: Some(2), position: None })
+                .unwrap()["spec"],
             expected
         );
         assert_eq!(name_copy(&"a".repeat(40), now().timestamp(), &now()), "a".repeat(35) + "-0300");
@@ -221,7 +223,7 @@ mod tests {
     fn a_copy_gets_only_the_scripts_for_copies() {
         let (mut source, mask) = (cluster(), json!({"name": "mask", "run": "EachCopy"}));
         source["spec"]["scripts"] = json!([{"name": "seed"}, mask, {"name": "grants", "run": "OnChange"}]);
-        let copy = build_copy(&source, "copy", Goal { time: None, timeline: None }).unwrap();
+        let copy = build_copy(&source, "copy", Goal::default()).unwrap();
         assert_eq!(copy["spec"]["scripts"], json!([mask]));
     }
 

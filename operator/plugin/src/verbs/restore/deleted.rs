@@ -40,7 +40,7 @@ pub(super) async fn explain(session: &Session, call: &Restore, goal: Goal, why: 
     let names: Vec<&str> = usable.iter().take(NAMED).map(|backup| backup.name()).collect();
     Error::NotFound(format!(
         "{text}\nThese Backups of {name} are left: {}. The manifest above restores from their bucket. Replace the words in capitals, \
-         add the roles and the encryption that {name} had, and apply it. See \"From a bucket alone\" in docs/restore.md.",
+         add the roles, the encryption and the store's caSecretRef that {name} had, and apply it. See \"From a bucket alone\" in docs/restore.md.",
         names.join(", ")
     ))
 }
@@ -94,7 +94,7 @@ mod tests {
     #[test]
     fn the_manifest_leads_to_the_database_that_existed_at_the_target() {
         let backups = [backup("shop", 10, "7"), backup("blog", 11, "8"), backup("shop", 12, "9")];
-        let goal = Goal { time: "2026-12-26T11:30:00Z".parse().ok(), timeline: None };
+        let goal = Goal { time: "2026-12-26T11:30:00Z".parse().ok(), ..Goal::default() };
         assert_eq!(find_usable(&backups, "shop", Goal { time: None, ..goal }), [&backups[2], &backups[0]]);
         let manifest = build_manifest(find_usable(&backups, "shop", goal)[0], "copy", goal).unwrap();
         let from = manifest.at("spec.bootstrap.recovery.from");

@@ -38,10 +38,15 @@ pub(super) async fn run(session: &Session, change: &Change, cluster: &Value, goa
         )));
     }
     session.api.require("patch", CLUSTERS, name).await?;
-    let effect = match (goal.time, goal.timeline) {
-        (Some(target), _) => format!("{name} stops, and LOSES what was written after {}.", time::second(target, &now)),
-        (None, Some(timeline)) => format!("{name} stops, and LOSES what is not on the history of timeline {timeline}."),
-        (None, None) => format!("{name} stops, and LOSES what is not in the archive."),
+    let effect = match (goal.time, goal.position, goal.timeline) {
+        (Some(target), ..) => format!("{name} stops, and LOSES what was written after {}.", time::second(target, &now)),
+        (None, Some(position), _) => {
+            format!("{name} stops, and LOSES what was committed after the WAL position {position}.")
+        }
+        (None, None, Some(timeline)) => {
+            format!("{name} stops, and LOSES what is not on the history of timeline {timeline}.")
+        }
+        (None, None, None) => format!("{name} stops, and LOSES what is not in the archive."),
     };
     terminal::confirm_loss(change, &effect).await?;
     session.submit(cluster, &request).await?;

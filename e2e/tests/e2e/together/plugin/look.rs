@@ -1,0 +1,135 @@
+//! `kubectl pgherd look`: a dropped table is found, looked at, and taken back.
+
+use pgherd_e2e::{
+    Result,
+    cluster::{Cluster, PATIENCE},
+    kubectl::{apply, kubectl, run},
+    postgres::psql,
+    wait::{Look, until},
+};
+use serde_json::Value;
+
+use super::call::Plugin;
+use crate::{checks::claim, in_namespace, manifests};
+
+const TABLE: &str = r#""Ann's ""Big"" Orders""#;
+
+const CREATE: &str = r#"SET ROLE app;
+    CREATE TYPE state AS ENUM ('new', 'paid');
+    CREATE FUNCTION is_valid(int) RETURNS bool LANGUAGE sql AS 'SELECT true';
+    CREATE TABLE customers AS SELECT generate_series(1, 2000) AS id;
+    ALTER TABLE customers ADD PRIMARY KEY (id);
+    CREATE TABLE "Ann's ""Big"" Orders" (id serial PRIMARY KEY, customer int REFERENCES customers, state state);
+    INSERT INTO "Ann's ""Big"" Orders" (customer, state) SELECT 1, 'paid' FROM generate_series(1, 3000);
+    ALTER TABLE customers ADD CHECK (is_valid(id));
+    ANALYZE"#;
+
+#[tokio::test]
+#[ignore = "needs a Kubernetes: make e2e"]
+async fn a_dropped_table_is_found_and_taken_back() -> Result<()> {
+    in_namespace("e2e-plugin-look", async |client, namespace| {
+        apply(namespace, &manifests::cluster("c", 2, &manifests::backup_to_store())).await?;
+        let (view, edit) = (Plugin::with_role(namespace, "view").await?, Plugin::with_role(namespace, "edit").await?);
+        let cluster = Cluster::new(client, namespace, "c");
+        cluster.wait_ready(2).await?;
+        ask(&cluster, CREATE).await?;
+        edit.expect("backup c", 0, "is restorable").await?;
+        edit.expect("look c", 0, "No loss was found").await?;
+        view.expect("look c", 1, "You may not create pods/exec").await?;
+        ask(&cluster, &format!("DROP TABLE {TABLE}; DROP TYPE state; DELETE FROM customers WHERE id > 500")).await?;
+
+        edit.expect("look c --dropped", 0, &format!("public.{TABLE} was dropped with about 3,000 rows")).await?;
+        edit.expect("look c --since 1h", 0, "app       public.customers had 1,500 rows deleted").await?;
+        let list = look(namespace, &["--dropped"]).await?;
+        let id = list["losses"][0]["id"].as_str().ok_or("the list has no id")?;
+        edit.expect(&format!("restore c --to {id} --dry-run"), 0, id.split_once(':').ok_or("no timeline")?.1).await?;
+        edit.expect("look c --take customers", 5, "there is no c-look").await?;
+
+        opens_the_moment(&edit, namespace, id, list["losses"][0]["time"].as_str().ok_or("the list has no time")?)
+            .await?;
+        takes_the_table(&cluster).await?;
+        a_take_that_is_cut_off_leaves_nothing(&cluster, &edit).await?;
+        deletes_only_its_own_copy(&cluster, &edit).await
+    })
+    .await
+}
+
+async fn ask(cluster: &Cluster, sql: &str) -> Result<String> {
+    psql(&cluster.namespace, &cluster.primary().await?, "app", sql).await
+}
+
+async fn await_answer(cluster: &Cluster, sql: &str, expected: &str) -> Result<()> {
+    until(sql, PATIENCE, async || {
+        let answer = ask(cluster, sql).await?;
+        Ok(if answer == expected { Look::Done(()) } else { Look::NotYet(answer) })
+    })
+    .await
+}
+
+/// Runs `look c -o json`, with arguments that may have spaces.
+async fn look(namespace: &str, flags: &[&str]) -> Result<Value> {
+    let arguments = [&["pgherd", "look", "c", "-n", namespace, "-o", "json"], flags].concat();
+    Ok(serde_json::from_str(&run("kubectl", &arguments, None).await?)?)
+}
+
+async fn opens_the_moment(edit: &Plugin, namespace: &str, id: &str, time: &str) -> Result<()> {
+    let count = "-Atc SELECT\t'rows:'||count(*)\tFROM\tcustomers";
+    edit.expect(&format!("look c --before {id} -- {count}"), 0, "rows:2000").await?;
+    let before = look(namespace, &["--before", id]).await?;
+    edit.expect("look c --before last -- -c TRUNCATE\tcustomers\tCASCADE", 1, "read-only transaction").await?;
+    edit.expect(&format!("look c --at {time}"), 2, "shows another moment").await?;
+    let after = look(namespace, &["--before", id]).await?;
+    claim(before["expiresAt"].is_string() && before == after, || format!("the look was {before}, and is {after}"))
+}
+
+async fn takes_the_table(cluster: &Cluster) -> Result<()> {
+    let taken = look(&cluster.namespace, &["--take", r#"Ann's "Big" Orders"#, "--yes"]).await?;
+    claim(taken["table"] == format!("restored.{TABLE}") && taken["rows"] == 3000, || taken.to_string())?;
+    let statements: Vec<&str> =
+        taken["statements"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    ask(cluster, &format!("SET ROLE app; {}", statements.join("\n"))).await?;
+    let facts = format!(
+        "INSERT INTO {TABLE} (state) VALUES ('new') RETURNING id > 3000, (SELECT count(*) FROM {TABLE}), \
+         (SELECT string_agg(contype::text, '' ORDER BY contype) FROM pg_constraint WHERE conrelid = $${TABLE}$$::regclass AND contype <> 'n'), \
+         (SELECT relowner::regrole FROM pg_class WHERE oid = $${TABLE}$$::regclass)"
+    );
+    let facts = ask(cluster, &facts).await?;
+    claim(facts == "t|3000|fp|app", || format!("the sequence, the rows, the keys or the owner are wrong: {facts}"))
+}
+
+/// The table's check holds pg_restore up, after the whole dump has left the copy.
+async fn a_take_that_is_cut_off_leaves_nothing(cluster: &Cluster, edit: &Plugin) -> Result<()> {
+    let check = |body: &str| format!("CREATE OR REPLACE FUNCTION is_valid(int) RETURNS bool LANGUAGE sql AS '{body}'");
+    let sessions = "SELECT count(*) FROM pg_stat_activity WHERE application_name LIKE 'pgherd_take%'";
+    ask(cluster, &check("SELECT true FROM pg_sleep(3600)")).await?;
+    edit.expect("look c --take customers", 2, "add --yes").await?;
+    let call = edit.start("look c --take customers --yes")?;
+    await_answer(cluster, &format!("{sessions} AND wait_event = 'PgSleep'"), "1").await?;
+    call.interrupt("Interrupted").await?;
+    await_answer(cluster, sessions, "0").await?;
+
+    ask(cluster, &check("SELECT false")).await?;
+    edit.expect("look c --take customers --yes", 1, "violates check constraint").await?;
+    let schemas = ask(cluster, "SELECT count(*) FROM pg_namespace WHERE nspname LIKE 'restored%'").await?;
+    claim(schemas == "0", || format!("the takes have left {schemas} schemas"))?;
+
+    ask(cluster, &check("SELECT true")).await?;
+    edit.expect("look c --take public.customers --from c-look --yes", 0, "public.customers exists too").await?;
+    let rows = ask(cluster, "SELECT count(*), (SELECT count(*) FROM restored_2.customers) FROM customers").await?;
+    claim(rows == "500|2000", || format!("the table and the taken one have {rows} rows"))
+}
+
+async fn deletes_only_its_own_copy(cluster: &Cluster, edit: &Plugin) -> Result<()> {
+    let namespace = &cluster.namespace;
+    edit.expect("look c --take customers --from c --yes", 5, "no restored copy").await?;
+    edit.expect("look c --end", 0, "c-look is deleted").await?;
+    edit.expect("look c --end", 0, "There is no c-look").await?;
+    apply(namespace, &manifests::cluster("c-look", 0, "  suspend: true\n")).await?;
+    edit.expect("look c --end", 5, "look leaves it alone").await?;
+    let expire = r#"{"spec": {"deletionPolicy": "Delete", "bootstrap": {"recovery": {"keepFor": "10m", "from": {"backupRef": {"name": "b"}}}}}}"#;
+    let refusal = kubectl(namespace, &["patch", "pgc/c-look", "--type=merge", "-p", expire])
+        .await
+        .err()
+        .ok_or("keepFor was added")?;
+    claim(refusal.to_string().contains("keepFor can only be set when the cluster is created"), || refusal.to_string())
+}

@@ -1,0 +1,60 @@
+//! The id of an entry in the list of `look --dropped`, such as `1:0/E02858`. It is a timeline and the WAL position at which a recovery
+//! stops right before the loss, so it stays valid without being stored anywhere.
+
+use std::{fmt, str::FromStr};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct EntryId {
+    pub timeline: u32,
+    pub position: Position,
+}
+
+/// A WAL position, which PostgreSQL writes as two hexadecimal halves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Position(u32, u32);
+
+impl Position {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let (high, low) = text.split_once('/')?;
+        Some(Self(u32::from_str_radix(high, 16).ok()?, u32::from_str_radix(low, 16).ok()?))
+    }
+}
+
+impl fmt::Display for Position {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:X}/{:X}", self.0, self.1)
+    }
+}
+
+impl FromStr for EntryId {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let parse = || {
+            let (timeline, position) = text.trim().split_once(':')?;
+            let timeline = timeline.parse::<std::num::NonZeroU32>().ok()?.get();
+            Some(Self { timeline, position: Position::parse(position)? })
+        };
+        parse().ok_or("give a whole id as --dropped lists it, such as 1:0/E02858")
+    }
+}
+
+impl fmt::Display for EntryId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.timeline, self.position)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_id_needs_its_timeline_and_no_time_is_taken_for_one() {
+        assert_eq!("12:1a/00e02858".parse::<EntryId>().unwrap().to_string(), "12:1A/E02858");
+        for text in ["0/E02858", "0:0/E02858", "1:0/", "1:0/100000000", "10:21", "10:21:30", "latest"] {
+            assert!(text.parse::<EntryId>().is_err(), "{text}");
+        }
+        assert!(Position::parse("1/0") > Position::parse("0/FFFFFFFF"));
+    }
+}

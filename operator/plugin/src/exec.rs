@@ -1,0 +1,90 @@
+//! Runs programs in an instance through `kubectl exec`, which knows every way to reach a pod and handles the terminal on every platform.
+//! No shell is involved, and SQL gets the users' text only as variables of psql.
+
+use std::process::{Command, Output, Stdio};
+
+use serde_json::Value;
+use tokio::io::AsyncWriteExt;
+
+use crate::{
+    api::Kind,
+    error::{Error, Result},
+    session::Session,
+};
+
+pub(crate) const EXEC: Kind = Kind("v1", "pods/exec");
+
+/// What the plugin's own SQL runs with, whatever the users have set for the database.
+const SETTINGS: &str = "-csearch_path=pg_catalog -cdefault_transaction_read_only=off -cstatement_timeout=0 \
+    -cidle_session_timeout=0 -clock_timeout=10s -cclient_min_messages=error";
+
+/// The container of PostgreSQL in one pod.
+#[derive(Clone, Copy)]
+pub(crate) struct Instance<'a> {
+    pub session: &'a Session,
+    pub pod: &'a str,
+}
+
+impl Instance<'_> {
+    /// The program and its arguments are still to be added. `flags` are for `kubectl exec`.
+    pub(crate) fn build_command(&self, flags: &[&str]) -> Command {
+        let connection = &self.session.connection;
+        let mut kubectl = Command::new("kubectl");
+        kubectl.arg("exec").args(connection.to_arguments());
+        kubectl.args(connection.request_timeout.map(|limit| format!("--request-timeout={}ms", limit.as_millis())));
+        kubectl.args(flags).args([self.pod, "-c", "postgres", "--"]);
+        kubectl
+    }
+
+    /// Starts a program whose output is captured. Dropping the child ends kubectl, and with it the program's input.
+    pub(crate) fn start(&self, program: &[&str], input: Option<Stdio>) -> Result<tokio::process::Child> {
+        let mut kubectl =
+            tokio::process::Command::from(self.build_command(if input.is_some() { &["-i"] } else { &[] }));
+        kubectl.args(program).stdin(input.unwrap_or_else(Stdio::null)).stdout(Stdio::piped()).stderr(Stdio::piped());
+        kubectl.kill_on_drop(true).spawn().map_err(failed_to_run)
+    }
+
+    /// Runs a script as the superuser. It must print one JSON value.
+    pub(crate) async fn query(&self, database: &str, script: &str, variables: &[(&str, &str)]) -> Result<Value> {
+        let connection = name_own_connection(database);
+        let variables: Vec<String> = variables.iter().map(|(name, value)| format!("--set={name}={value}")).collect();
+        let mut program = vec!["psql", "-qAtX", "--set=ON_ERROR_STOP=1", "-d", &connection];
+        program.extend(variables.iter().map(String::as_str));
+        let mut psql = self.start(&program, Some(Stdio::piped()))?;
+        let input = psql.stdin.take();
+        let send = async move {
+            match input {
+                Some(mut input) => input.write_all(script.as_bytes()).await,
+                None => Ok(()),
+            }
+        };
+        let (sent, output) = tokio::join!(send, psql.wait_with_output());
+        let output = output.map_err(failed_to_run)?;
+        if !output.status.success() {
+            return Err(Error::Failed(format!("psql has failed in {}: {}", self.pod, describe_failure(&output))));
+        }
+        sent.map_err(failed_to_run)?;
+        serde_json::from_slice(&output.stdout)
+            .map_err(|error| Error::Failed(format!("The answer of psql in {} can't be read: {error}", self.pod)))
+    }
+}
+
+/// The connection string for the plugin's own SQL.
+pub(crate) fn name_own_connection(database: &str) -> String {
+    format!("{} user=postgres client_encoding=UTF8 options='{SETTINGS}'", name_database(database))
+}
+
+pub(crate) fn failed_to_run(error: std::io::Error) -> Error {
+    Error::Io("run kubectl".to_owned(), error)
+}
+
+/// What the program or kubectl has said against it.
+pub(crate) fn describe_failure(output: &Output) -> String {
+    let said = String::from_utf8_lossy(&output.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
+    if said.is_empty() { format!("kubectl ended with {}", output.status) } else { said }
+}
+
+/// A database as a connection string: PostgreSQL's programs would misread a bare name with `=` in it.
+pub(crate) fn name_database(name: &str) -> String {
+    format!("dbname='{}'", name.replace('\\', r"\\").replace('\'', r"\'"))
+}

@@ -1,0 +1,126 @@
+//! `look`: lists what was dropped, opens the database as it was right before that, and takes a table back from there.
+//!
+//! A look is an ordinary restored copy, `NAME-look`, that the operator deletes after two hours.
+
+mod list;
+mod open;
+mod take;
+
+use super::psql;
+use crate::{
+    api::CLUSTERS,
+    cli::{Before, Change, Look},
+    error::{Error, Result},
+    exec::name_database,
+    request::Goal,
+    session::Session,
+    terminal, time, wait,
+};
+
+/// The databases that accept connections, as a JSON object with their OIDs as keys.
+const DATABASES: &str = include_str!("look/databases.sql");
+
+pub(crate) async fn run(session: &Session, call: &Look) -> Result<i32> {
+    refuse_unused_flags(call, session.wants_json)?;
+    if call.end {
+        return open::end(session, &call.name).await;
+    }
+    let cluster = session.api.get(CLUSTERS, &call.name).await?;
+    let mut database = call.database.clone();
+    let goal = match (call.before, &call.at) {
+        (Some(Before::Entry(id)), _) => Some(Goal::before(id)),
+        (Some(Before::LastEntry), _) => {
+            let (id, its_database) = wait::limit(session, list::find_last(session, call, &cluster)).await?;
+            database = database.or(its_database);
+            Some(Goal::before(id))
+        }
+        (None, Some(at)) => {
+            Some(Goal { time: Some(time::parse_moment("--at", "", at, &session.now())?), ..Goal::default() })
+        }
+        (None, None) => None,
+    };
+    let look = match goal {
+        Some(goal) => Some(open::open(session, call, &cluster, goal).await?),
+        None => None,
+    };
+    match (&call.take, look) {
+        (Some(table), look) => take::run(session, call, &cluster, look, table, database.as_deref()).await,
+        (None, Some(look)) if session.wants_json => session.print_object(&open::summarize(&look)),
+        (None, Some(_)) => {
+            let database = database.iter().flat_map(|database| ["-d".to_owned(), name_database(database)]);
+            let arguments: Vec<String> = database.chain(call.arguments.iter().cloned()).collect();
+            psql::run(session, &open::name_look(&call.name), None, &arguments).await
+        }
+        (None, None) => wait::limit(session, list::run(session, call, &cluster)).await,
+    }
+}
+
+/// Some flags have an effect only together with others.
+fn refuse_unused_flags(call: &Look, wants_json: bool) -> Result<()> {
+    let (opens, takes) = (call.before.is_some() || call.at.is_some(), call.take.is_some());
+    let searches = call.before == Some(Before::LastEntry) || !(opens || takes || call.end);
+    let problem = if !searches && (call.since.is_some() || call.min_rows.is_some()) {
+        "--since and --min-rows go only with --dropped or --before last."
+    } else if call.database.is_some() && !opens && !takes {
+        "--database goes only with --before, --at or --take."
+    } else if !call.arguments.is_empty() && (!opens || takes || wants_json) {
+        "Arguments for psql go only with --before or --at, and without --take and -o."
+    } else {
+        return Ok(());
+    };
+    Err(Error::WrongCall(problem.to_owned()))
+}
+
+async fn confirm(call: &Look, effect: &str) -> Result<()> {
+    terminal::confirm(&Change { name: call.name.clone(), yes: call.yes, confirm: None, dry_run: false }, effect).await
+}
+
+/// Such as `1 row` or `3,000 rows`.
+fn count_rows(count: i64) -> String {
+    let mut digits = count.to_string();
+    for at in (1..digits.len()).rev().skip(2).step_by(3) {
+        digits.insert(at, ',');
+    }
+    format!("{digits} {}", if count == 1 { "row" } else { "rows" })
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+    use crate::cli::{Cli, Verb};
+
+    #[test]
+    fn a_flag_that_would_have_no_effect_is_refused() {
+        let is_valid = |flags: &str| {
+            let cli = Cli::try_parse_from(["pgherd", "look", "shop"].into_iter().chain(flags.split_whitespace()));
+            matches!(cli, Ok(Cli { verb: Some(Verb::Look(call)), output, .. }) if refuse_unused_flags(&call, output.is_some()).is_ok())
+        };
+        for flags in [
+            "",
+            "--dropped --since 7d",
+            "--before last --min-rows 5 --take t",
+            "--at 10:21 -d x -- -l",
+            "--take t --from c",
+        ] {
+            assert!(is_valid(flags), "{flags}");
+        }
+        for flags in [
+            "--before 0/8",
+            "--before 1:0/8 --since 1h",
+            "-d x",
+            "--end --take t",
+            "--from c",
+            "--take t -- -l",
+            "--at 10:21 -o json -- -l",
+        ] {
+            assert!(!is_valid(flags), "{flags}");
+        }
+    }
+
+    #[test]
+    fn thousands_are_separated() {
+        assert_eq!([1, 999, 3000, 1_234_567].map(count_rows), ["1 row", "999 rows", "3,000 rows", "1,234,567 rows"]);
+    }
+}

@@ -1,0 +1,179 @@
+//! `look --before`, `--at` and `--end`: makes and deletes the copy `NAME-look`. It deletes no cluster but an expiring copy of NAME.
+
+use jiff::{SignedDuration, Timestamp};
+use serde_json::{Value, json};
+
+use super::confirm;
+use crate::{
+    api::CLUSTERS,
+    cli::Look,
+    error::{DONE, Error, Result},
+    json::Fields,
+    request::Goal,
+    session::Session,
+    terminal, time,
+    verbs::{require_store, restore::beside},
+    wait,
+};
+
+const KEEP_FOR: &str = "2h";
+const RECOVERY: &str = "spec.bootstrap.recovery";
+/// How often the deletion is tried while the look's status keeps changing.
+const TRIES: usize = 8;
+
+/// A cluster's name has at most 40 characters.
+pub(super) fn name_look(source: &str) -> String {
+    format!("{source:.35}-look")
+}
+
+/// Returns the look once it is ready. A look at the same moment is used again.
+pub(super) async fn open(session: &Session, call: &Look, source: &Value, goal: Goal) -> Result<Value> {
+    require_store(source)?;
+    let name = name_look(source.name());
+    let mut unmasked = source.clone();
+    unmasked["spec"]["scripts"] = Value::Null;
+    let wanted = build_look(beside::prepare(session, &unmasked, &name, goal).await?);
+    if source.items("spec.scripts").iter().any(|script| script["run"] == "EachCopy") {
+        terminal::warn(&format!("{name} is not masked: the scripts with run: EachCopy don't run in a look."));
+    }
+    let existing = find(session, source.name()).await?;
+    if !existing.as_ref().is_some_and(|look| shows_same_moment(look, &wanted)) {
+        session.api.require("create", CLUSTERS, "").await?;
+        if existing.is_some() {
+            confirm(call, &format!("{name} shows another moment, and will be replaced.")).await?;
+            delete(session, source.name()).await?;
+        }
+        create(session, &wanted).await?;
+    }
+    session.note_begun(&name, &format!("kubectl pgherd status {name}"));
+    let end = session.style().command(&format!("kubectl pgherd look {} --end", source.name()));
+    let judge = async |look: &Value| {
+        beside::judge(look, &session.now())
+            .map_err(|why| Error::Refused(format!("{why}. {name} keeps trying. To delete it: {end}")))
+    };
+    let look = wait::follow(session, CLUSTERS, &name, judge).await?;
+    if let Some(expiry) = find_expiry(&look) {
+        session.say(&format!(
+            "{name} will be deleted at {}. To delete it earlier: {end}",
+            time::minute(expiry, &session.now())
+        ))?;
+    }
+    Ok(look)
+}
+
+pub(super) async fn end(session: &Session, source: &str) -> Result<i32> {
+    let (name, was_there) = (name_look(source), delete(session, source).await?);
+    session.say(&if was_there {
+        format!("{name} is deleted with its volume.")
+    } else {
+        format!("There is no {name}.")
+    })?;
+    if session.wants_json { session.print_object(&json!({"name": name, "deleted": was_there})) } else { Ok(DONE) }
+}
+
+pub(super) fn summarize(look: &Value) -> Value {
+    json!({"name": look.name(), "expiresAt": find_expiry(look).map(|expiry| expiry.to_string())})
+}
+
+/// The look at `source`. Another cluster with that name is refused.
+pub(super) async fn find(session: &Session, source: &str) -> Result<Option<Value>> {
+    match session.api.get(CLUSTERS, &name_look(source)).await {
+        Ok(look) if is_look_at(&look, source) => Ok(Some(look)),
+        Ok(other) => Err(Error::Refused(format!(
+            "{} is no copy of {source} that expires, so look leaves it alone. Delete it yourself, or use restore and --take with --from.",
+            other.name()
+        ))),
+        Err(Error::NotFound(_)) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+async fn create(session: &Session, look: &Value) -> Result<()> {
+    let name = look.name();
+    if !wait::limit(session, beside::refuse_old_claims(session, name, "Use restore with --into")).await? {
+        return Err(Error::Forbidden(format!("list persistentvolumeclaims, which shows that {name} gets new volumes")));
+    }
+    let created = session.api.create(CLUSTERS, look).await?;
+    if created.at(RECOVERY).given("keepFor").is_none() {
+        let delete = session.style().command(&format!("kubectl delete pgc {name}"));
+        terminal::warn(&format!(
+            "{name} won't expire, because the operator is older than 0.5.0. Delete it yourself: {delete}"
+        ));
+    }
+    Ok(())
+}
+
+/// False if there was no look.
+async fn delete(session: &Session, source: &str) -> Result<bool> {
+    for _ in 0..TRIES {
+        let Some(look) = find(session, source).await? else { return Ok(false) };
+        match session.api.delete(CLUSTERS, &look).await {
+            Err(Error::Conflict(_)) => {}
+            outcome => return outcome.map(|()| true),
+        }
+    }
+    Err(Error::Conflict(format!("{} keeps changing. Try again.", name_look(source))))
+}
+
+/// Makes a copy expire, and keeps it from changing by itself or by mistake.
+fn build_look(mut copy: Value) -> Value {
+    copy["spec"]["bootstrap"]["recovery"]["keepFor"] = json!(KEEP_FOR);
+    let mut parameters = copy.at("spec.postgresql.parameters").as_object().cloned().unwrap_or_default();
+    parameters.retain(|name, _| !name.eq_ignore_ascii_case("default_transaction_read_only"));
+    parameters.insert("default_transaction_read_only".to_owned(), json!("on"));
+    for (_, libraries) in
+        parameters.iter_mut().filter(|(name, _)| name.eq_ignore_ascii_case("shared_preload_libraries"))
+    {
+        // Its jobs would run a second time.
+        let others = libraries
+            .as_str()
+            .unwrap_or_default()
+            .split(',')
+            .filter(|name| name.trim().trim_end_matches(".so") != "pg_cron");
+        *libraries = json!(others.collect::<Vec<_>>().join(","));
+    }
+    copy["spec"]["postgresql"]["parameters"] = Value::Object(parameters);
+    copy
+}
+
+fn is_look_at(cluster: &Value, source: &str) -> bool {
+    cluster.at(RECOVERY).given("keepFor").is_some() && cluster.at(RECOVERY).text("from.cluster") == source
+}
+
+fn shows_same_moment(look: &Value, wanted: &Value) -> bool {
+    ["from.systemId", "timeline", "target"]
+        .iter()
+        .all(|path| look.at(RECOVERY).at(path) == wanted.at(RECOVERY).at(path))
+}
+
+fn find_expiry(look: &Value) -> Option<Timestamp> {
+    let keep_for: SignedDuration = look.at(RECOVERY).given("keepFor")?.parse().ok()?;
+    look.time("status.recovery.completedAt")?.checked_add(keep_for).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn copy(lsn: &str) -> Value {
+        json!({"spec": {"bootstrap": {"recovery": {"from": {"cluster": "shop"}, "timeline": 1, "target": {"lsn": lsn}}}}})
+    }
+
+    #[test]
+    fn a_look_is_read_only_and_runs_no_cron_jobs() {
+        let mut copy = copy("0/8");
+        copy["spec"]["postgresql"]["parameters"] = json!({"shared_preload_libraries": "vector, pg_cron.so", "Default_Transaction_Read_Only": "off", "work_mem": "8MB"});
+        let expected =
+            json!({"shared_preload_libraries": "vector", "default_transaction_read_only": "on", "work_mem": "8MB"});
+        assert_eq!(build_look(copy).at("spec.postgresql.parameters"), &expected);
+    }
+
+    #[test]
+    fn only_an_expiring_copy_of_the_same_cluster_counts_as_its_look() {
+        let mut look = build_look(copy("0/8"));
+        assert!(is_look_at(&look, "shop") && !is_look_at(&look, "blog") && !is_look_at(&copy("0/8"), "shop"));
+        assert!(shows_same_moment(&look, &copy("0/8")) && !shows_same_moment(&look, &copy("0/10")));
+        look["status"]["recovery"]["completedAt"] = json!("2026-12-18T01:50:00Z");
+        assert_eq!(summarize(&look)["expiresAt"], "2026-12-18T03:50:00Z");
+    }
+}
