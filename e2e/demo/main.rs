@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 
 mod failover;
+mod look;
 mod report;
 mod steps;
 

@@ -13,7 +13,7 @@ use pgherd_e2e::{
     writer::WriterPod,
 };
 
-use crate::{failover, report::Report};
+use crate::{failover, look, report::Report};
 
 /// Where the demo's objects are.
 pub(crate) const NAMESPACE: &str = "demo";
@@ -44,7 +44,13 @@ pub(crate) async fn run(client: &Client, report: &mut Report) -> Result<()> {
     let verified = report.step("every acknowledged row is there", check_ledger(&writer)).await?;
     report.rows.acknowledged = verified.acknowledged;
     report.rows.lost = verified.lost;
-    report.step("a second cluster is restored from the backup and compared", restore(&shop, &writer, &backup)).await?;
+    // The look of the next step is a restore too, and runs meanwhile.
+    let restored =
+        report.step("a second cluster is restored from the backup and compared", restore(&shop, &writer, &backup));
+    tokio::try_join!(restored, look::drop_table_and_look(&shop))?;
+    report
+        .step("a table that was dropped meanwhile is found in the WAL, and taken back", look::take_back(&shop))
+        .await?;
     report.step("kubectl pgherd says how things are, and what happened", show_plugin()).await
 }
 
