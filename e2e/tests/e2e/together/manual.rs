@@ -6,7 +6,6 @@ mod shell;
 
 use std::{collections::BTreeMap, fs};
 
-use kube::Client;
 use pgherd_e2e::{
     Result,
     cluster::Cluster,
@@ -19,10 +18,7 @@ use self::{
     pages::{Command, Manual},
     shell::{Shell, Tried},
 };
-use crate::{
-    checks::{archive_segment, claim},
-    in_namespace,
-};
+use crate::{checks::claim, in_namespace};
 
 const TUTORIAL: &str = "docs/tutorial.md";
 
@@ -40,7 +36,7 @@ async fn the_commands_and_manifests_of_the_manual_work() -> Result<()> {
         let (lessons, cleanup) = tutorial.split_at(cleanup.ok_or("the tutorial deletes no cluster")?);
         // A fresh clone has no such folder if CARGO_TARGET_DIR names another one.
         fs::create_dir_all(root().join("target"))?;
-        let mut reader = Reader { client, shell: Shell::open(namespace).await?, transcript: String::new() };
+        let mut reader = Reader { shell: Shell::open(namespace).await?, transcript: String::new() };
         reader.follow(lessons).await?;
         let status = Cluster::new(client, namespace, "shop").status().await?;
         claim(status.last_failover.is_some(), || "the tutorial caused no failover".to_owned())?;
@@ -108,7 +104,6 @@ fn is_installed(api_version: &str) -> bool {
 }
 
 struct Reader<'a> {
-    client: &'a Client,
     shell: Shell<'a>,
     /// The tutorial's commands with what they printed, for refreshing the page.
     transcript: String,
@@ -116,16 +111,12 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     async fn follow(&mut self, commands: &[&Command]) -> Result<()> {
-        let namespace = self.shell.namespace;
         for Command { text, output: shown, .. } in commands {
             claim(!text.starts_with("make "), || format!("{text} would change the cluster: mark it as not run"))?;
             let printed = self.shell.run(text).await?;
             self.transcript += &format!("$ {text}\n{printed}");
             fs::write(root().join("target/tutorial.txt"), &self.transcript)?;
-            if text.contains("pg_switch_wal") {
-                // A person needs longer to type the next command than the upload takes.
-                archive_segment(namespace, &Cluster::new(self.client, namespace, "shop").primary().await?).await?;
-            } else if text.contains(" psql ") {
+            if text.contains(" psql ") {
                 let is_as_shown = printed.split_whitespace().eq(shown.split_whitespace());
                 claim(is_as_shown, || format!("{text} printed\n{printed}\nbut the tutorial shows\n{shown}"))?;
             }
