@@ -14,6 +14,8 @@ const HEADER: &str = "# Generated from crds/src by `make crds`. Do not edit.\n";
 const ONE: [&str; 3] = ["items", "additionalProperties", "not"];
 /// Keys under which a schema holds a list of schemas.
 const MANY: [&str; 3] = ["allOf", "anyOf", "oneOf"];
+/// Fields whose types are those of a pod's spec.
+const OF_KUBERNETES: [&str; 4] = ["affinity", "resources", "tolerations", "topologySpreadConstraints"];
 
 /// A manifest could not be rendered.
 #[derive(Debug, thiserror::Error)]
@@ -68,6 +70,7 @@ pub fn build_published(definition: &CustomResourceDefinition) -> Result<Value, M
         visit_schemas(schema, &mut |node| {
             node.remove("default");
             add_resource_rules(node);
+            remove_kubernetes_texts(node);
             // Kubernetes knows int32 and int64, holds numbers to their range, and warns of any other format. What the type can't hold must
             // be refused all the same: nobody could read the object.
             let largest = match node.get("format").and_then(Value::as_str) {
@@ -88,6 +91,18 @@ pub fn build_published(definition: &CustomResourceDefinition) -> Result<Value, M
         }
     }
     Ok(value)
+}
+
+/// Kubernetes describes the insides of these fields itself, and its texts would take more than a quarter of [`MAX_BYTES`].
+fn remove_kubernetes_texts(node: &mut serde_json::Map<String, Value>) {
+    for name in OF_KUBERNETES {
+        let Some(field) = node.get_mut("properties").and_then(|fields| fields.get_mut(name)) else { continue };
+        let own = field.get("description").cloned();
+        visit_schemas(field, &mut |inner| drop(inner.remove("description")));
+        if let Some(own) = own {
+            field["description"] = own;
+        }
+    }
 }
 
 /// Kubernetes' own type for requests and limits takes any text. Other resources than these two are left to the operator: the API server

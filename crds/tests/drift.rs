@@ -25,6 +25,16 @@ fn plain_kubectl_apply_has_room_for_its_copy() {
 }
 
 #[test]
+fn a_field_with_a_type_of_kubernetes_keeps_only_its_own_description() {
+    let cluster = pgherd_crds::all().into_iter().find(|definition| definition.spec.names.kind == "PostgresCluster");
+    let published = build_published(&cluster.unwrap()).unwrap();
+    let affinity =
+        published.pointer("/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/affinity").unwrap();
+    assert!(affinity["description"].is_string());
+    assert_eq!(affinity.to_string().matches("\"description\"").count(), 1);
+}
+
+#[test]
 fn the_only_default_says_that_the_operator_has_not_seen_the_object() {
     for definition in pgherd_crds::all() {
         let mut published = build_published(&definition).unwrap();
