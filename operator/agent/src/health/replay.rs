@@ -64,7 +64,7 @@ impl LagWatch {
 fn find_primary_position(agent: &Agent) -> Option<Lsn> {
     let seen = agent.lease.register.borrow();
     let register = &seen.as_ref()?.lease.register;
-    let serves = register.timeline.is_some() && !register.is_sealing() && !register.released;
+    let serves = register.timeline.is_some() && !register.state().is_term_over();
     agent.lease.store.watched_position().filter(|_| serves)
 }
 

@@ -170,7 +170,7 @@ impl Lease {
         let fence_ms = self.config.borrow().timings.fence_ms;
         self.register.borrow().as_ref().is_some_and(|seen| {
             let register = &seen.lease.register;
-            let is_led = !register.released && !register.is_sealing();
+            let is_led = !register.state().is_term_over();
             let renewed_at = match self.store.watched() {
                 Some((version, at)) if version == seen.lease.version => at.min(seen.unchanged_since),
                 Some((_, at)) => at.max(seen.unchanged_since),
@@ -193,7 +193,7 @@ impl Lease {
             .holder
             .as_ref()
             .is_some_and(|holder| holder.pod == self.identity.pod && holder.pod_uid == self.identity.pod_uid);
-        is_mine && register.term == term && !register.is_sealing() && !register.released
+        is_mine && register.term == term && !register.state().is_term_over()
     }
 
     /// From now on this agent leads `term`, and renews.

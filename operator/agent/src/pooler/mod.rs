@@ -143,7 +143,7 @@ async fn await_end(mut signals: EndSignals, folder: PathBuf) {
 
 /// The instance that clients are to be led to, once it lets them in.
 fn find_leader(register: &Register) -> Option<&Holder> {
-    let is_leading = !register.released && !register.is_sealing() && register.handover.is_none();
+    let is_leading = !register.state().is_moving();
     register.holder.as_ref().filter(|_| is_leading)
 }
 

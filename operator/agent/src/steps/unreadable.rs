@@ -75,7 +75,7 @@ fn observe_damage(agent: &Agent) -> Option<&'static str> {
 fn find_primary<'a>(agent: &Agent, register: &'a Register, local: &LocalState) -> Result<&'a str, &'static str> {
     let pod = &agent.identity.pod;
     let holder = register.holder.as_ref().filter(|holder| holder.pod != *pod);
-    let serves = !register.is_sealing() && !register.released && local.term.max(local.sealed_term) <= register.term;
+    let serves = !register.state().is_term_over() && local.term.max(local.sealed_term) <= register.term;
     let holder = holder.filter(|_| serves).ok_or("no other instance is the primary")?;
     if agent.layout.replaced_record().exists() {
         return Err("it was rebuilt less than an hour ago");

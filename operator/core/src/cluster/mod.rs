@@ -23,6 +23,7 @@ pub mod restore;
 pub mod rollback;
 pub mod rollout;
 pub mod slowness;
+pub mod state;
 pub mod suspicion;
 pub mod switchover;
 pub mod transitions;

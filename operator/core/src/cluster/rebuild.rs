@@ -97,7 +97,7 @@ fn find_primary<'a>(view: &ClusterView<'a>) -> Result<&'a InstanceStatus, Rebuil
     let register = view.register;
     let holder =
         register.holder.as_ref().ok_or_else(|| RebuildError::NoPrimary("the cluster has none yet".to_owned()))?;
-    if register.is_sealing() || register.released || register.handover.is_some() {
+    if register.state().is_moving() {
         return Err(RebuildError::NoPrimary(format!("the primary role is moving away from {}", holder.pod)));
     }
     view.admitting_primary().ok_or_else(|| RebuildError::NoPrimary(format!("{} does not serve", holder.pod)))

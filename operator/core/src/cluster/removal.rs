@@ -51,7 +51,7 @@ pub fn decide_removal(register: &Register, serving: Option<&str>, pod: &str) -> 
     if register.released || serving != Some(holder.pod.as_str()) {
         return Err(RemovalError::NoPrimary);
     }
-    if register.is_sealing() || register.handover.is_some() {
+    if register.state().is_moving() {
         return Err(RemovalError::Moving);
     }
     Ok(())

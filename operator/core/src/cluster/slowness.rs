@@ -97,7 +97,7 @@ pub enum StallVerdict {
 #[must_use]
 pub fn decide_stall(input: &StallInput<'_>) -> Option<StallVerdict> {
     let (view, register) = (input.view, input.view.register);
-    let stall = register.stall.filter(|_| !register.released && !register.is_sealing())?;
+    let stall = register.stall.filter(|_| !register.state().is_term_over())?;
     let stalled_ms = stall.ms.saturating_add(input.lease_age_ms);
     let can_succeed = |status: &InstanceStatus| is_healthy_replica(register, status);
     let healthy: Vec<&InstanceStatus> = view.others().filter(|status| can_succeed(status)).collect();

@@ -109,7 +109,7 @@ pub fn decide_switchover(input: &SwitchoverInput<'_>) -> SwitchoverVerdict {
     let Some(holder) = &register.holder else {
         return SwitchoverVerdict::Refuse { why: "the cluster has no primary yet".to_owned() };
     };
-    if register.is_sealing() || register.released {
+    if register.state().is_term_over() {
         return SwitchoverVerdict::Refuse { why: format!("a failover is under way: {} is being replaced", holder.pod) };
     }
     let outcome = match input.view.admitting_primary() {

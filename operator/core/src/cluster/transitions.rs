@@ -7,6 +7,7 @@ use crate::{
         promotions::{present_promotion, register_promoted, remembered},
         quorum::{Quorums, after_promotion, initial_quorum},
         register::{Handover, Holder, MemberId, Promotion, Register, RestoreMark, RestoreOrder, Term, Voter, VoterSet},
+        state::RoleState,
     },
 };
 
@@ -147,7 +148,7 @@ fn mark(id: &str, order: &RestoreOrder, term: Option<Term>) -> RestoreMark {
 /// The register in which the holder is asked to stop and release. None when it can't be asked now.
 #[must_use]
 pub fn register_handed_over(register: &Register, target: Option<&str>, reason: &str) -> Option<Register> {
-    let busy = register.is_sealing() || register.released || register.handover.is_some() || register.holder.is_none();
+    let busy = register.state() != RoleState::Held;
     let handover = Handover { target: target.map(str::to_owned), reason: reason.to_owned() };
     (!busy).then(|| Register { handover: Some(handover), ..register.clone() })
 }
@@ -155,7 +156,7 @@ pub fn register_handed_over(register: &Register, target: Option<&str>, reason: &
 /// The register in which the holder goes on after all. None when it has released already, or was not asked.
 #[must_use]
 pub fn register_handover_withdrawn(register: &Register) -> Option<Register> {
-    let open = register.handover.is_some() && !register.released && !register.is_sealing();
+    let open = register.state() == RoleState::HandingOver;
     open.then(|| Register { handover: None, ..register.clone() })
 }
 

@@ -51,7 +51,7 @@ impl<'a> ClusterView<'a> {
         let (register, status) = (self.register, self.holder_pod()?.status?);
         let same_system = register.system_id.is_none() || register.system_id == status.system_id;
         let serves = status.is_primary && status.postgres_up && status.term == register.term && same_system;
-        (serves && !register.is_sealing() && !register.released).then_some(status)
+        (serves && !register.state().is_term_over()).then_some(status)
     }
 
     /// The same, once it lets clients in too: only then may anything lead to it.

@@ -56,6 +56,7 @@ use kube::{
         watcher::Event,
     },
 };
+use pgherd_core::cluster::state::RoleState;
 use pgherd_crds::{
     PostgresCluster,
     names::{MANAGER, keys},
@@ -146,8 +147,7 @@ fn note_lease(changes: &Changes, event: Event<Lease>, at_ms: u64) -> Option<Clus
     lease.metadata.managed_fields = None;
     let (name, namespace) = (lease.name_any(), lease.namespace()?);
     let stored = parse_lease(lease).ok().filter(|_| exists);
-    let is_released =
-        stored.as_ref().is_some_and(|stored| stored.view.register.released && !stored.view.register.is_sealing());
+    let is_released = stored.as_ref().is_some_and(|stored| stored.view.register.state() == RoleState::Released);
     let released = is_released.then(|| ObjectRef::new(&name).within(&namespace));
     changes.tell_lease(namespace, name, stored.map(|stored| Renewal { stored, at_ms }));
     released

@@ -70,7 +70,7 @@ pub fn decide_head_start(clusters: usize) -> Duration {
 /// Whether a cluster may need a failover. This compares the clocks of two machines, so it only orders the rounds, and decides nothing.
 pub(super) fn is_urgent(register: &Register, renewed_at: Option<Timestamp>, now: Timestamp) -> bool {
     let is_late = renewed_at.is_some_and(|at| now.duration_since(at) > LATE_AFTER);
-    is_late || register.released || register.is_sealing() || register.handover.is_some()
+    is_late || register.state().is_moving()
 }
 
 #[cfg(test)]

@@ -76,7 +76,7 @@ fn decide_role(observed: &Observed, pod: &ObservedPod) -> Option<&'static str> {
     let holds = observed.holder_pod().is_some_and(|holder| holder.uid == pod.uid);
     if holds {
         // An agent that does not answer the operator is no reason to unroute: its Lease says whether it serves.
-        let in_force = register.is_some_and(|register| !register.is_sealing() && !register.released);
+        let in_force = register.is_some_and(|register| !register.state().is_term_over());
         let serves = observed.admitting_primary().is_some();
         let keeps = pod.role.as_deref() == Some(ROLE_PRIMARY) && in_force;
         return (serves || keeps).then_some(ROLE_PRIMARY);

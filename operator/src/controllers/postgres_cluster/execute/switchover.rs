@@ -86,7 +86,7 @@ impl Round<'_> {
         while Instant::now() < deadline {
             if let Ok(Ok(Some(stored))) = timeout(READ_WITHIN, registers.read(&self.cluster.name)).await {
                 let register = &stored.view.register;
-                if register.released || register.is_sealing() {
+                if register.state().is_term_over() {
                     return self.replace_released(stored, memory).await;
                 }
                 if register.handover.is_none() {

@@ -93,7 +93,7 @@ impl StatusInput<'_> {
     /// The holder of the current term takes writes, also from clients, and `<cluster>-rw` leads to it.
     pub(super) fn primary_available(&self) -> bool {
         let (Some(register), Some(pod)) = (self.observed.register(), self.observed.holder_pod()) else { return false };
-        let in_force = !register.is_sealing() && !register.released && self.lease_is_fresh();
+        let in_force = !register.state().is_term_over() && self.lease_is_fresh();
         if !in_force || pod.role.as_deref() != Some(ROLE_PRIMARY) {
             return false;
         }

@@ -85,8 +85,7 @@ pub(super) fn plan_switchover(input: &PlanInput<'_>, memory: &mut ChangesMemory,
     }
     let answer = answer_force(input, plan);
     plan.changes.answers.extend(answer);
-    let busy =
-        input.view.register.handover.is_some() || input.view.register.is_sealing() || input.view.register.released;
+    let busy = input.view.register.state().is_moving();
     if busy {
         plan.changes.answers.extend(answer_while_busy(input));
     }
