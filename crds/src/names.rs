@@ -19,6 +19,8 @@ pub mod keys {
     pub const SWITCHOVER: &str = "pgherd.dev/switchover";
     /// Annotation on a PostgresCluster: `POD@TERM`, promote this pod although no quorum can be had. Removed likewise.
     pub const FORCE_PROMOTE: &str = "pgherd.dev/force-promote";
+    /// Annotation of a Backup that the operator made by itself. Its value says why.
+    pub const MADE_BECAUSE: &str = "pgherd.dev/made-because";
     /// Annotation on a PostgresCluster: build this replica anew. Removed likewise.
     pub const REBUILD: &str = "pgherd.dev/rebuild";
     /// Annotation on a PostgresCluster: `accept` gives up the way back from a major upgrade. Removed likewise.

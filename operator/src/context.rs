@@ -2,6 +2,7 @@
 //! one reconciliation. Nothing here decides.
 
 pub mod book;
+pub mod declared_script;
 pub mod migrations;
 pub mod mirrors;
 pub mod roles;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::book::Book;
-use crate::controllers::postgres_cluster::validate::scripts::DeclaredScript;
+use super::declared_script::DeclaredScript;
 
 /// How far the scripts of a cluster are. The texts are for people.
 #[derive(Clone, Debug, PartialEq, Eq)]

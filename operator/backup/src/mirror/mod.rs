@@ -18,7 +18,6 @@ use pgherd_core::{
     postgres::timeline::{TimelineHistory, TimelineId},
 };
 
-pub(crate) use self::progress::observe_mirrored;
 use self::{
     backups::copy_chain,
     error::{in_source, in_target},

@@ -1,55 +1,23 @@
-//! `mirrored.json` in the first store says how far the mirror has the WAL, so that retention leaves the rest for the next run.
-//! Otherwise a short retention would tear a gap into the mirror after each backup.
+//! What a run of the mirror writes into the first store: how far it has the WAL, and a probe that tells the two stores apart.
 
 use bytes::Bytes;
-use jiff::{SignedDuration, Timestamp};
-use pgherd_core::{
-    backup::record::ClusterLocation,
-    postgres::{lsn::Lsn, timeline::TimelineId},
-};
-use serde::{Deserialize, Serialize};
+use pgherd_core::postgres::{lsn::Lsn, timeline::TimelineId};
 use uuid::Uuid;
 
 use super::{MirrorError, Side, StepError, in_source, in_target};
 use crate::{
-    prune::put_unless_full,
-    store::{ObjectStore, StoreError},
+    prune::{mirrored::Mirrored, put_unless_full},
+    store::StoreError,
 };
 
-const NAME: &str = "mirrored.json";
 /// The object with which a run tells the two stores apart.
 const PROBE_NAME: &str = "mirror-probe";
 const MAX_BYTES: u64 = 64 << 10;
-/// Retention ignores an older note. A mirror that fails, or that was removed, must not fill the first store.
-const HOLDS_FOR: SignedDuration = SignedDuration::from_hours(72);
-
-#[derive(Serialize, Deserialize)]
-struct Mirrored {
-    timeline: TimelineId,
-    lsn: Lsn,
-}
 
 pub(super) async fn note_mirrored(source: Side<'_>, (timeline, lsn): (TimelineId, Lsn)) -> Result<(), StepError> {
     let note = serde_json::to_vec(&Mirrored { timeline, lsn })?;
-    put_unless_full(source.store, &source.key(NAME), note.into()).await?;
+    put_unless_full(source.store, &Mirrored::key(source.location), note.into()).await?;
     Ok(())
-}
-
-/// The position from which a mirror still needs the WAL of this store. `now` is by the store's clock.
-pub(crate) async fn observe_mirrored(
-    store: &ObjectStore,
-    location: &ClusterLocation,
-    now: Timestamp,
-) -> Result<Option<(TimelineId, Lsn)>, StoreError> {
-    let key = Side { store, location }.key(NAME);
-    let listed = store.find_listed(&key).await?;
-    if listed.and_then(|object| object.modified).is_none_or(|written| now.duration_since(written) > HOLDS_FOR) {
-        return Ok(None);
-    }
-    let Some(bytes) = store.get_at_most(&key, MAX_BYTES).await? else { return Ok(None) };
-    let note =
-        serde_json::from_slice(&bytes).inspect_err(|error| tracing::warn!(key, %error, "a damaged note is ignored"));
-    Ok(note.ok().map(|Mirrored { timeline, lsn }| (timeline, lsn)))
 }
 
 /// Whether the mirror's retention may delete anything.
@@ -80,8 +48,10 @@ pub(super) async fn prove_two_stores(source: Side<'_>, target: Side<'_>) -> Resu
 
 #[cfg(test)]
 mod tests {
+    use jiff::{SignedDuration, Timestamp};
+
     use super::*;
-    use crate::store::fake::FakeStore;
+    use crate::{prune::mirrored::observe_mirrored, store::fake::FakeStore};
 
     #[tokio::test]
     async fn the_note_of_a_mirror_that_has_stopped_holds_wal_for_three_days_and_no_longer() {

@@ -4,6 +4,7 @@
 //! deletes nothing. What it plans is a list; what it deletes becomes invisible before the first of its data goes.
 
 mod backup;
+pub(crate) mod mirrored;
 mod wal;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +24,6 @@ use crate::{
     catalog::CatalogError,
     create::{SILENT_AGE, SweepScope, sweep_abandoned},
     format::names::RECORD_NAME,
-    mirror::observe_mirrored,
     recovery_plan::{Inventory, ProofError},
     restore::observe_locks,
     store::{ObjectStore, StoreError},
@@ -148,7 +148,7 @@ pub async fn plan_prune(
     let mut wal = plan_wal(&facts, &backups);
     let records = records.into_iter().map(|record| (record.id.clone(), record)).collect();
     lower_floor(&mut wal, &observe_unfinished(store, location, &records).await?);
-    lower_floor(&mut wal, observe_mirrored(store, location, time).await?.as_slice());
+    lower_floor(&mut wal, mirrored::observe_mirrored(store, location, time).await?.as_slice());
     Ok(PrunePlan { backups, held, facts, records, wal })
 }
 

@@ -9,7 +9,6 @@ use pgherd_crds::{
 };
 
 use super::retention::parse_policy;
-use crate::controllers::missing_backup::MADE_BECAUSE;
 
 /// It was made after a restore or an upgrade, or because the store held no good backup. Both the label and the name must say so: a user's
 /// manifest may be a copy of such a Backup, and a user who removes the label keeps the backup.
@@ -21,7 +20,7 @@ pub(super) fn is_extra(backup: &Backup) -> bool {
         let number = name.strip_prefix(cluster.as_str()).and_then(|rest| rest.strip_prefix(infix));
         number.is_some_and(|number| number.parse::<u64>().is_ok())
     };
-    let was_missing = backup.annotations().contains_key(MADE_BECAUSE) && is_named("-");
+    let was_missing = backup.annotations().contains_key(keys::MADE_BECAUSE) && is_named("-");
     is_managed
         && !labels.contains_key(keys::SCHEDULE)
         && (is_named("-restored-") || is_named("-postgresql-") || was_missing)

@@ -26,8 +26,6 @@ use crate::controllers::{
     postgres_cluster::validate::store::find_store,
 };
 
-/// Annotation on the Backups that are made here.
-pub(crate) const MADE_BECAUSE: &str = "pgherd.dev/made-because";
 /// Minutes from the end of one try to the next. The last one repeats.
 const PAUSES: [i64; 6] = [0, 2, 10, 60, 240, 720];
 /// After so long without a try the pauses begin again. A backup that is good for a moment does not reset them: it may be lost each time.
@@ -52,7 +50,7 @@ pub(super) fn has_no_backup(cluster: &PostgresCluster) -> bool {
 /// It was made here and failed, and no schedule's history limit removes it.
 pub(super) fn is_failed_try(backup: &Backup) -> bool {
     let has_failed = backup.status.as_ref().is_some_and(|status| status.phase == Some(BackupPhase::Failed));
-    has_failed && backup.annotations().contains_key(MADE_BECAUSE) && !backup.labels().contains_key(keys::SCHEDULE)
+    has_failed && backup.annotations().contains_key(keys::MADE_BECAUSE) && !backup.labels().contains_key(keys::SCHEDULE)
 }
 
 /// The Backup to make, which is counted in `tries`.
@@ -149,6 +147,6 @@ fn build_backup(cluster: &PostgresCluster, schedule: Option<&BackupSchedule>, no
     let labels = [(keys::MANAGED_BY, names::MANAGER.to_owned()), (keys::CLUSTER, name)];
     let labels = labels.into_iter().chain(schedule_name.map(|name| (keys::SCHEDULE, name)));
     backup.labels_mut().extend(labels.map(|(key, value)| (key.to_owned(), value)));
-    backup.annotations_mut().insert(MADE_BECAUSE.to_owned(), "the object store held no good backup".to_owned());
+    backup.annotations_mut().insert(keys::MADE_BECAUSE.to_owned(), "the object store held no good backup".to_owned());
     backup
 }

@@ -14,7 +14,6 @@ use std::{
 use kube::{Api, Resource, ResourceExt, api::PostParams, runtime::events::EventType};
 use pgherd_crds::{Backup, PostgresCluster};
 
-pub(crate) use self::decide::MADE_BECAUSE;
 use self::decide::{Tries, decide, has_no_backup, is_failed_try};
 use super::maintenance::delete_backup;
 use crate::{context::Context, telemetry::error_chain};

@@ -6,9 +6,9 @@
 use pgherd_core::agent_api::{ScriptRecord, ScriptsRequest};
 use pgherd_crds::{PostgresCluster, PostgresClusterStatus, v1alpha1::conditions::SCRIPTS_CURRENT};
 
-use crate::{
-    context::scripts::{ScriptDatabases, ScriptsVerdict},
-    controllers::postgres_cluster::validate::scripts::DeclaredScript,
+use crate::context::{
+    declared_script::DeclaredScript,
+    scripts::{ScriptDatabases, ScriptsVerdict},
 };
 
 /// What is known of the scripts that are still in the spec. The operator's memory is ahead of the status.

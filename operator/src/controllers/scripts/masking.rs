@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use pgherd_core::agent_api::ScriptRecord;
 use pgherd_crds::PostgresClusterSpec;
 
-use crate::{context::scripts::Masking, controllers::postgres_cluster::validate::scripts::DeclaredScript};
+use crate::context::{declared_script::DeclaredScript, scripts::Masking};
 
 /// `checksums` are those of the scripts' present texts. `records` is None if the primary's agent is of 0.4.0. That release erased no old values.
 pub(super) fn judge_masking(

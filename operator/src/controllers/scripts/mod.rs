@@ -19,10 +19,11 @@ use self::{
 use super::{
     control_loop::{ControlLoop, RoundError},
     migration::takes_part_in_migration,
-    postgres_cluster::validate::scripts::{DeclaredScript, declare_scripts},
+    postgres_cluster::validate::scripts::declare_scripts,
     roles::keep::{find_primary, find_served_term},
 };
 use crate::{
+    context::declared_script::DeclaredScript,
     context::{
         Context,
         roles::Verdict,

@@ -11,7 +11,7 @@ use pgherd_core::{
 use serde::Serialize;
 
 use crate::{
-    controllers::postgres_cluster::validate::scripts::DeclaredScript,
+    context::declared_script::DeclaredScript,
     kubernetes::values::{Values, find_value, read_values},
 };
 

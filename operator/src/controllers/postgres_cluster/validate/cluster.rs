@@ -22,9 +22,8 @@ use pgherd_crds::{
 };
 use serde_json::{Map, Value};
 
-use super::{
-    ExtensionImages, PendingUpgrade, ValidatedMonitoring, ValidatedPooler, ValidatedUpdates, scripts::DeclaredScript,
-};
+use super::{ExtensionImages, PendingUpgrade, ValidatedMonitoring, ValidatedPooler, ValidatedUpdates};
+use crate::context::declared_script::DeclaredScript;
 use crate::pod::{extras::PodExtras, files::StoreSecrets};
 
 /// A cluster whose spec makes sense. Everything behind validation works on this alone.
