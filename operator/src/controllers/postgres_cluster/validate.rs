@@ -37,7 +37,7 @@ use pgherd_crds::{
 };
 
 pub use self::{
-    cluster::{Requests, Scheduling, ValidatedCluster, ValidatedStorage, ValidatedStore},
+    cluster::{InstancesKept, Requests, Scheduling, ValidatedCluster, ValidatedStorage, ValidatedStore},
     extensions::ExtensionImages,
     image::PendingUpgrade,
     monitoring::ValidatedMonitoring,
@@ -152,8 +152,7 @@ pub fn validate_cluster(
         rolled: find_rolled_fields(cluster),
         image_kept: image::explain_kept_image(cluster, images),
         is_put_back: false,
-        hibernation_waits: false,
-        scale_down_held: None,
+        instances_kept: None,
         migration: spec.migration.as_ref().map(|migration| migration.writes.unwrap_or_default()),
         suspended: spec.suspend.unwrap_or(false),
         requests: Requests::of(cluster),

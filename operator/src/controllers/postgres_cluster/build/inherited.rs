@@ -41,6 +41,7 @@ mod tests {
             pooler_image: "registry/pgbouncer",
             operator_namespace: "pgherd-system",
             live_pod: None,
+            live: Default::default(),
         };
         build_resources(&input).unwrap()
     }

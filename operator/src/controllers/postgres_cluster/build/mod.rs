@@ -3,6 +3,7 @@
 
 pub mod config_map;
 pub mod inherited;
+mod live;
 pub mod network_policy;
 pub mod pdb;
 pub mod pooler;
@@ -27,7 +28,11 @@ use k8s_openapi::{
 use kube::api::ObjectMeta;
 use pgherd_crds::names::{MANAGER, keys};
 
-use self::pooler::{PoolerResources, build_pooler};
+pub use self::live::Live;
+use self::{
+    live::fit_to_live,
+    pooler::{PoolerResources, build_pooler},
+};
 use super::validate::{ValidatedCluster, ValidatedPooler};
 use crate::pod::files::Collision;
 
@@ -52,6 +57,7 @@ pub struct BuildInput<'a> {
     pub operator_namespace: &'a str,
     /// The pods of the live StatefulSet.
     pub live_pod: Option<&'a PodSpec>,
+    pub live: Live<'a>,
 }
 
 /// Everything that is applied, in the order in which it is applied.
@@ -84,7 +90,7 @@ pub enum BuildError {
 pub fn build_resources(input: &BuildInput<'_>) -> Result<Resources, BuildError> {
     let cluster = input.cluster;
     let build_pooler = |pooler: &ValidatedPooler| build_pooler(cluster, pooler, input.pgherd_image, input.pooler_image);
-    Ok(Resources {
+    let mut resources = Resources {
         account: rbac::build_account(cluster),
         role: rbac::build_role(cluster),
         role_binding: rbac::build_role_binding(cluster),
@@ -94,7 +100,9 @@ pub fn build_resources(input: &BuildInput<'_>) -> Result<Resources, BuildError> 
         network_policy: network_policy::build_network_policy(cluster, input.operator_namespace),
         poolers: cluster.poolers.iter().map(build_pooler).collect::<Result<_, _>>()?,
         stateful_set: stateful_set::build_stateful_set(input)?,
-    })
+    };
+    fit_to_live(&mut resources, input);
+    Ok(resources)
 }
 
 /// Labels of everything. Labels of the PostgresCluster are not inherited: a GitOps tool would prune what carries its own.

@@ -12,6 +12,7 @@ fn build(spec: &str) -> Resources {
         pooler_image: "registry/pgbouncer",
         operator_namespace: "pgherd-system",
         live_pod: None,
+        live: Default::default(),
     })
     .unwrap()
 }
@@ -88,6 +89,7 @@ fn the_end_of_a_recovery_leaves_the_template_as_it_is_until_an_image_changes() {
             pooler_image: "registry/pgbouncer",
             operator_namespace: "pgherd-system",
             live_pod: live,
+            live: Default::default(),
         };
         build_resources(&input).unwrap().stateful_set.spec.unwrap().template.spec.unwrap()
     };

@@ -89,6 +89,7 @@ fn is_in_pods(cluster: &PostgresCluster) -> bool {
         pgherd_image: "pgherd",
         pooler_image: "pgbouncer",
         live_pod: None,
+        live: Default::default(),
         operator_namespace: "pgherd",
     };
     json!(build_resources(&input).unwrap().stateful_set).to_string().contains(TYPO)

@@ -2,6 +2,7 @@
 
 use std::{pin::pin, time::Duration};
 
+use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt;
 use pgherd_crds::{PostgresCluster, PostgresClusterStatus, Reason, names::keys};
 use tokio::time::timeout;
@@ -12,19 +13,11 @@ use crate::{
     context::Context,
     controllers::postgres_cluster::{
         apply::{Applied, apply_resources},
-        build::{
-            BuildInput, build_resources, pdb::close_budgets, rbac::bind_accounts, services::keep_leading,
-            stateful_set::claims::keep_claim_templates,
-        },
+        build::{BuildError, BuildInput, Live, Resources, build_resources},
         decide::{
             Action, Plan,
             bootstrap::hold_back_first,
-            changes::{
-                PlannedAction,
-                claims::{blocks_evictions, keep_instances},
-                turn::keep_awake,
-                upgrade::hold_back,
-            },
+            changes::{PlannedAction, claims::blocks_evictions, turn::keep_instances, upgrade::hold_back},
             decide,
         },
         deletion::take_over_register,
@@ -46,7 +39,7 @@ use crate::{
         validate::ValidatedCluster,
     },
     kubernetes::{agent_client::OperatorIdentity, register::StoredRegister},
-    pod::ids::{are_assigned, leave_ids_out},
+    pod::ids::are_assigned,
     telemetry::error_chain,
 };
 
@@ -94,7 +87,6 @@ impl Round<'_> {
                 .map_err(|error| ReconcileError::Execute(error.into()))?;
             let cluster = &*hold_back(self.cluster, observed.register());
             let cluster = &*keep_instances(cluster, &observed);
-            let cluster = &*keep_awake(cluster, &observed);
             let plan = decide(cluster, &observed, &mut memory.decide, self.now);
             // It reads again before it acts.
             if is_read || plan.is_idle() {
@@ -186,6 +178,37 @@ impl Round<'_> {
         }
     }
 
+    fn build(
+        &self,
+        plan: &Plan,
+        observed: &Observed,
+        stateful_set: Option<&StatefulSet>,
+    ) -> Result<Resources, BuildError> {
+        let Self { context, cluster, .. } = *self;
+        let rollout = plan.changes.rollout.as_ref().or(cluster.status.rollout.as_ref());
+        build_resources(&BuildInput {
+            cluster,
+            replicas: plan.replicas,
+            protect_primary: plan.changes.protect_primary,
+            restarted_at: rollout.and_then(|rollout| rollout.restarted_at.as_deref()),
+            pgherd_image: &context.settings.image,
+            pooler_image: &context.settings.pooler_image,
+            operator_namespace: &context.settings.pod_namespace,
+            live_pod: stateful_set.and_then(|set| set.spec.as_ref()?.template.spec.as_ref()),
+            live: Live {
+                stateful_set,
+                services: context.stores.services.of_cluster(&cluster.namespace, &cluster.name),
+                accounts: observed.pods.iter().filter_map(|pod| pod.account.as_ref()).collect(),
+                blocks_evictions: blocks_evictions(cluster, observed),
+                are_ids_assigned: are_assigned(
+                    context.settings.assigned_ids,
+                    stateful_set,
+                    cluster.status.system_id.is_some(),
+                ),
+            },
+        })
+    }
+
     async fn apply(
         &self,
         plan: &Plan,
@@ -206,44 +229,7 @@ impl Round<'_> {
         if cluster.instances == 0 && (live.is_some() || observed.pods.is_empty()) {
             return Ok(end_pods(context, cluster, live.as_deref()).await);
         }
-        let (replicas, protect_primary) = (plan.replicas, plan.changes.protect_primary);
-        let restarted_at = plan
-            .changes
-            .rollout
-            .as_ref()
-            .or(cluster.status.rollout.as_ref())
-            .and_then(|rollout| rollout.restarted_at.as_deref());
-        let live_pod = live.as_ref().and_then(|set| set.spec.as_ref()?.template.spec.as_ref());
-        let pgherd_image = &context.settings.image;
-        let pooler_image = &context.settings.pooler_image;
-        let input = BuildInput {
-            cluster,
-            replicas,
-            protect_primary,
-            restarted_at,
-            pgherd_image,
-            pooler_image,
-            live_pod,
-            operator_namespace: &context.settings.pod_namespace,
-        };
-        let mut resources = build_resources(&input).map_err(ReconcileError::Build)?;
-        keep_claim_templates(&mut resources.stateful_set, live.as_deref());
-        let of_pods = observed.pods.iter().filter_map(|pod| pod.account.as_ref());
-        let of_template = live_pod.and_then(|pod| pod.service_account_name.as_ref());
-        bind_accounts(&mut resources.role_binding, of_pods.chain(of_template).chain(&cluster.pods.account));
-        if blocks_evictions(cluster, observed) {
-            close_budgets(&mut resources.budgets, replicas);
-        }
-        for service in &mut resources.services {
-            let live = context.stores.services.get(&cluster.namespace, &service.name_any());
-            keep_leading(service, live.as_deref());
-        }
-        if are_assigned(context.settings.assigned_ids, live.as_deref(), cluster.status.system_id.is_some()) {
-            leave_ids_out(resources.stateful_set.spec.as_mut().and_then(|set| set.template.spec.as_mut()));
-            for pooler in &mut resources.poolers {
-                leave_ids_out(pooler.deployment.spec.as_mut().and_then(|deployment| deployment.template.spec.as_mut()));
-            }
-        }
+        let resources = self.build(plan, observed, live.as_deref()).map_err(ReconcileError::Build)?;
         let mut applied = apply_resources(context, cluster, &resources, observed, &mut memory.apply, now).await;
         applied.writes += deliver_config(context, cluster, observed).await;
         applied.writes += replace_pods(context, cluster, observed, &mut memory.replace, now).await;

@@ -125,10 +125,8 @@ pub struct ValidatedCluster {
     pub rolled: Map<String, Value>,
     /// That is not as the user wrote it, but as it was before a rollout that stopped.
     pub is_put_back: bool,
-    /// The spec asks for no instances, and `instances` says how many stay until another change has ended.
-    pub hibernation_waits: bool,
-    /// Why `instances` is more than the spec asks for: ending a pod would cost data.
-    pub scale_down_held: Option<String>,
+    /// Why `instances` is more than the spec asks for.
+    pub instances_kept: Option<InstancesKept>,
     /// Where `spec.migration` wants the writes; none without it.
     pub migration: Option<WritesGo>,
     /// `spec.suspend`: nothing is applied and no failover decided.
@@ -221,6 +219,15 @@ pub struct Scheduling {
     pub topology_spread_constraints: Option<Vec<TopologySpreadConstraint>>,
     pub priority_class_name: Option<String>,
     pub image_pull_secrets: Vec<String>,
+}
+
+/// Why a cluster keeps instances that its spec no longer asks for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum InstancesKept {
+    /// Its hibernation waits until another change has ended.
+    ForOtherChange,
+    /// Ending a pod would cost data. This is the message for the status.
+    ForDeletedClaim(String),
 }
 
 impl ValidatedCluster {

@@ -113,6 +113,7 @@ mod tests {
             pooler_image: "registry/pgbouncer",
             operator_namespace: "pgherd-system",
             live_pod: None,
+            live: Default::default(),
         };
         let mut built = build_resources(&input).unwrap().stateful_set;
         keep_claim_templates(&mut built, live);

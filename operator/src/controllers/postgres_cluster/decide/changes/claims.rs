@@ -2,8 +2,6 @@
 //! the guard about what was observed, so that plans and the status wait. [`crate::controllers::postgres_cluster::guard`] asks again with
 //! fresh reads right before a pod is ended. Pure.
 
-use std::borrow::Cow;
-
 use pgherd_core::cluster::{
     rebuild::RebuildRequest,
     removal::{
@@ -50,25 +48,19 @@ pub fn blocks_evictions(cluster: &ValidatedCluster, observed: &Observed) -> bool
     observed.pods.iter().any(|pod| !pod.terminating && find_indispensable(cluster, observed, pod).is_some())
 }
 
-/// The cluster as it is worked on. A hibernation or a scale-down waits, with all instances that run, while it would delete needed data or
-/// stop the only lasting copies.
-#[must_use]
-pub fn keep_instances<'a>(cluster: &'a ValidatedCluster, observed: &Observed) -> Cow<'a, ValidatedCluster> {
+/// Why a hibernation or a scale-down must wait, and how many instances run. It would delete needed data, or stop the only lasting copies.
+pub(super) fn find_claim_in_the_way(cluster: &ValidatedCluster, observed: &Observed) -> Option<(u32, String)> {
     let running = count_running(observed);
     let mut ending = list_ending(observed, cluster.instances).filter(|pod| pod.ordinal < running).peekable();
-    if ending.peek().is_none() {
-        return Cow::Borrowed(cluster);
-    }
+    ending.peek()?;
     let why = match find_deleted_primary(observed) {
-        Some(primary) => Some(format!("a volume claim of {}, the primary, is being deleted", primary.name)),
+        Some(primary) => format!("a volume claim of {}, the primary, is being deleted", primary.name),
         None => ending.find_map(|pod| {
             let why = find_indispensable(cluster, observed, pod)?;
             Some(format!("a volume claim of {} is being deleted, and {why}", pod.name))
-        }),
+        })?,
     };
-    let Some(why) = why else { return Cow::Borrowed(cluster) };
-    let held = format!("spec.instances is {}, but no instance is stopped yet: {why}", cluster.instances);
-    Cow::Owned(ValidatedCluster { instances: running, scale_down_held: Some(held), ..cluster.clone() })
+    Some((running, format!("spec.instances is {}, but no instance is stopped yet: {why}", cluster.instances)))
 }
 
 /// The pods that a StatefulSet with so many replicas would end.
@@ -116,7 +108,7 @@ mod tests {
         }
         deleted.iter().for_each(|ordinal| delete_claim(&mut seen.pods[*ordinal]));
         let cluster = validated(&format!("{{instances: {asked}, storage: {{size: 1Gi}}}}"));
-        (keep_instances(&cluster, &seen).instances, blocks_evictions(&cluster, &seen))
+        (super::super::turn::keep_instances(&cluster, &seen).instances, blocks_evictions(&cluster, &seen))
     }
 
     #[test]

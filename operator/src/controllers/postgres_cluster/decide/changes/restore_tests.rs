@@ -14,7 +14,7 @@ use super::*;
 use crate::controllers::postgres_cluster::{
     decide::{
         ChangeKind,
-        changes::{Answered, Check, memory::VALID_MS, turn::keep_awake},
+        changes::{Answered, Check, memory::VALID_MS, turn::keep_instances},
         decide,
     },
     observe::{
@@ -179,7 +179,7 @@ fn hibernation_waits_for_a_restore_that_has_stopped_the_primary_and_not_for_one_
     let asleep = validated(&SPEC.replace("instances: 3", "instances: 0"));
     let round = |mut seen: Observed| {
         seen.template.replicas = 3;
-        let plan = decide(&keep_awake(&asleep, &seen), &seen, &mut possible(), at(1));
+        let plan = decide(&keep_instances(&asleep, &seen), &seen, &mut possible(), at(1));
         (plan.replicas, plan.changes.turn.running, plan.changes.turn.waiting)
     };
     let begun = observed(at(1), &restoring(), "1", vec![pod(0, None, Some(empty_agent(0)))]);

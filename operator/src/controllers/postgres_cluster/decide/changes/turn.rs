@@ -14,10 +14,14 @@ use pgherd_crds::v1alpha1::postgres_cluster::{
 };
 
 use super::{
+    claims::find_claim_in_the_way,
     hibernation::was_asleep,
     rollout::{is_asked_for, is_due, kind_of_rollout},
 };
-use crate::controllers::postgres_cluster::{observe::Observed, validate::ValidatedCluster};
+use crate::controllers::postgres_cluster::{
+    observe::Observed,
+    validate::{InstancesKept, ValidatedCluster},
+};
 
 /// Which change runs in this round, and which wait.
 #[must_use]
@@ -33,13 +37,17 @@ pub fn find_turn(cluster: &ValidatedCluster, observed: &Observed) -> Turn {
     decide_turn(&stages.into_iter().filter_map(|(change, stage)| Some((change, stage?))).collect())
 }
 
-/// The cluster as it is worked on: while its hibernation has to wait, with the instances that it has.
+/// The cluster as it is worked on: while a hibernation or a scale-down has to wait, it keeps the instances that it has.
 #[must_use]
-pub fn keep_awake<'a>(cluster: &'a ValidatedCluster, observed: &Observed) -> Cow<'a, ValidatedCluster> {
-    if cluster.instances > 0 || !find_turn(cluster, observed).waiting.contains(&Change::Hibernation) {
-        return Cow::Borrowed(cluster);
-    }
-    Cow::Owned(ValidatedCluster { instances: observed.template.replicas, hibernation_waits: true, ..cluster.clone() })
+pub fn keep_instances<'a>(cluster: &'a ValidatedCluster, observed: &Observed) -> Cow<'a, ValidatedCluster> {
+    let waits_for_turn =
+        || cluster.instances == 0 && find_turn(cluster, observed).waiting.contains(&Change::Hibernation);
+    let (instances, why) = match find_claim_in_the_way(cluster, observed) {
+        Some((running, message)) => (running, InstancesKept::ForDeletedClaim(message)),
+        None if waits_for_turn() => (observed.template.replicas, InstancesKept::ForOtherChange),
+        None => return Cow::Borrowed(cluster),
+    };
+    Cow::Owned(ValidatedCluster { instances, instances_kept: Some(why), ..cluster.clone() })
 }
 
 /// Whether the published status says that this change waits for another one.
@@ -52,7 +60,8 @@ fn stage_of_hibernation(cluster: &ValidatedCluster, observed: &Observed) -> Opti
     match cluster.instances {
         0 if observed.template.replicas == 0 => Some(Stage::Begun),
         0 => Some(Stage::Asked),
-        _ => (cluster.hibernation_waits || was_asleep(cluster)).then_some(Stage::Asked),
+        _ => (cluster.instances_kept == Some(InstancesKept::ForOtherChange) || was_asleep(cluster))
+            .then_some(Stage::Asked),
     }
 }
 

@@ -16,6 +16,7 @@ use super::{
     volumes::{name_deletion, volumes_stay},
     why,
 };
+use crate::controllers::postgres_cluster::validate::InstancesKept;
 
 /// The conditions that have a part in it.
 pub(super) struct Parts<'a> {
@@ -75,7 +76,7 @@ pub(super) fn is_data_lost(input: &StatusInput<'_>) -> bool {
 }
 
 fn find_held_scale_down(input: &StatusInput<'_>) -> Option<Why> {
-    let held = input.cluster.scale_down_held.as_ref()?;
+    let Some(InstancesKept::ForDeletedClaim(held)) = &input.cluster.instances_kept else { return None };
     Some(why(name_deletion(input), held).and(volumes_stay(input).map(|it| it.message).as_deref()))
 }
 
