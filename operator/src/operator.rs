@@ -177,13 +177,9 @@ async fn run_controllers(context: Arc<Context>, stop: watch::Receiver<bool>) {
         let mut stop = stop.clone();
         async move { stopped(&mut stop).await }.boxed()
     };
-    let others = async {
-        let head_start = postgres_cluster::decide_head_start(context.stores.clusters.all().len());
-        tokio::select! {
-            () = sleep(head_start) => {}
-            () = shutdown() => return,
-        }
+    let controllers = async {
         tokio::join!(
+            postgres_cluster::run(Arc::clone(&context), shutdown()),
             backup::run(Arc::clone(&context), shutdown()),
             backup_schedule::run(Arc::clone(&context), shutdown()),
             missing_backup::run(Arc::clone(&context), shutdown()),
@@ -192,10 +188,8 @@ async fn run_controllers(context: Arc<Context>, stop: watch::Receiver<bool>) {
             roles::run(Arc::clone(&context), shutdown()),
             scripts::run(Arc::clone(&context), shutdown()),
             migration::run(Arc::clone(&context), shutdown()),
-        );
+        )
     };
-    let controllers = async { tokio::join!(postgres_cluster::run(Arc::clone(&context), shutdown()), others) };
-    // A controller that is told to stop before its first list has come waits for that list, however long.
     tokio::select! {
         _ = controllers => {}
         () = shutdown().then(|()| sleep(LAST_ROUNDS)) => tracing::warn!("stopping in the middle of a reconcile"),

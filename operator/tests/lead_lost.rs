@@ -193,7 +193,7 @@ async fn an_operator_that_lost_the_lead_begins_anew_in_the_same_process_and_stop
             (since.elapsed() > Duration::from_millis(500)).then_some(now)
         });
         open.push(settled.await);
-        assert!(api.lock().unwrap().lists >= round, "each process begins from nothing");
+        assert_eq!(api.lock().unwrap().lists, round, "each process begins from nothing, and lists the clusters once");
         api.lock().unwrap().hangs = true;
         until("the end of readiness", &mut operator, async || is_ready(listen).await.is_none().then_some(())).await;
         api.lock().unwrap().hangs = false;

@@ -27,7 +27,7 @@ use tokio::task::JoinSet;
 use super::{
     changes::Changes,
     client::watch_config,
-    copies::Copies,
+    cluster_feed::ClusterFeed,
     kept::{Form, Keepable, Keeper, Kept},
     nodes::Nodes,
     scope::Scope,
@@ -57,7 +57,7 @@ pub struct Stores {
     pub network_policies: Kept<NetworkPolicy>,
     pub nodes: Nodes,
     pub changes: Changes,
-    pub copies: Copies,
+    pub cluster_feed: ClusterFeed,
 }
 
 /// The tasks that fill the stores; dropping them ends the watches.
@@ -70,9 +70,9 @@ impl Stores {
         let mut starter = Starter { client, scope, tasks: JoinSet::new(), changes: Changes::default() };
         let (nodes, watch_nodes) = Nodes::start(client);
         starter.tasks.spawn(watch_nodes);
+        let (cluster_feed, mut feeder) = ClusterFeed::new();
         let stores = Self {
-            // Their controller has a watch of its own.
-            clusters: starter.start(None, Form::Whole, |_| None),
+            clusters: starter.start_shared(None, Form::Whole, |_| None, move |event| feeder.note(event)),
             schedules: starter
                 .start(None, Form::Whole, |schedule: &BackupSchedule| Some(&schedule.spec.cluster_ref.name)),
             backups: starter.start(None, Form::Whole, |backup: &Backup| Some(&backup.spec.cluster_ref.name)),
@@ -91,7 +91,7 @@ impl Stores {
             network_policies: starter.start_owned(),
             nodes,
             changes: starter.changes,
-            copies: Copies::default(),
+            cluster_feed,
         };
         (stores, Watches(starter.tasks))
     }
@@ -118,7 +118,7 @@ impl Stores {
             postgres_roles: _,
             deployments: _,
             changes: _,
-            copies: _,
+            cluster_feed: _,
         } = self;
         clusters.wait_until_ready().await;
         schedules.wait_until_ready().await;
@@ -164,15 +164,32 @@ impl Starter<'_> {
     where
         K: Keepable<Scope = NamespaceResourceScope> + Clone + Debug + Send + Sync + 'static,
     {
+        self.start_shared(labels, form, cluster_of, |_| {})
+    }
+
+    /// `share` gets each event once the store has taken it in, also those of objects that can't be read.
+    fn start_shared<K>(
+        &mut self,
+        labels: Option<String>,
+        form: Form,
+        cluster_of: fn(&K) -> Option<&String>,
+        mut share: impl FnMut(&Event<Watched<K>>) + Send + 'static,
+    ) -> Kept<K>
+    where
+        K: Keepable<Scope = NamespaceResourceScope> + Clone + Debug + Send + Sync + 'static,
+    {
         let config = watcher::Config { label_selector: labels, ..watch_config() };
         let (mut keeper, kept) = Keeper::new(form, cluster_of);
         let (known, changes) = (kept.clone(), self.changes.clone());
-        let events = watcher(self.scope.api::<Watched<K>>(self.client), config)
-            .default_backoff()
-            .filter_map(move |event| ready(event.map(|event| keep_readable(event, &known)).transpose()));
+        let events = watcher(self.scope.api::<Watched<K>>(self.client), config).default_backoff();
         self.tasks.spawn(events.for_each(move |event| {
             match event {
-                Ok(event) => note(event, &mut keeper, &changes, cluster_of),
+                Ok(event) => {
+                    if let Some(readable) = keep_readable(event.clone(), &known) {
+                        note(readable, &mut keeper, &changes, cluster_of);
+                    }
+                    share(&event);
+                }
                 Err(error) => {
                     tracing::warn!(kind = %K::kind(&()), error = error_chain(&error), "a watch failed and begins again");
                 }

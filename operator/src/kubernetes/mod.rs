@@ -5,7 +5,7 @@ pub mod apply;
 pub mod cache;
 pub mod changes;
 pub mod client;
-pub mod copies;
+pub mod cluster_feed;
 pub mod events;
 pub mod kept;
 pub mod nodes;

@@ -46,7 +46,7 @@ const LOOP: ControlLoop =
     ControlLoop { name: "migration", object: "cluster", concurrency: 4, retry_after: Duration::from_secs(3) };
 
 pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
-    let clusters = context.stores.copies.control(context.api());
+    let clusters = context.stores.cluster_feed.control();
     LOOP.run(clusters, reconcile, context, shutdown).await;
 }
 

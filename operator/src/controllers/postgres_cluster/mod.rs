@@ -63,7 +63,6 @@ use pgherd_crds::{
 };
 use tracing::Instrument;
 
-pub use self::queue::decide_head_start;
 use self::{
     expiry::delete_if_expired,
     memory::Memories,
@@ -106,7 +105,7 @@ pub async fn run(context: Arc<Context>, shutdown: BoxFuture<'static, ()>) {
         shutdown.await;
         drop(signal);
     });
-    let controller = context.stores.copies.control(context.api());
+    let controller = context.stores.cluster_feed.control();
     let (clusters, queue) = (controller.store(), RoundQueue::new());
     let shared =
         Arc::new(Shared { context: Arc::clone(&context), memories: Memories::default(), clusters, queue, wake });

@@ -18,8 +18,6 @@ const CONCURRENCY: usize = 64;
 const FIRST_CONCURRENCY: usize = 8;
 /// For so long a leader counts as new.
 const FIRST_TIME: Duration = Duration::from_secs(5);
-/// The head start of these rounds grows by this much with each cluster.
-const HEAD_START_EACH: Duration = Duration::from_millis(25);
 /// A primary renews its Lease every two seconds.
 const LATE_AFTER: SignedDuration = SignedDuration::from_secs(3);
 /// A round that waits asks this often whether it has become urgent.
@@ -60,13 +58,6 @@ impl RoundQueue {
     }
 }
 
-/// How long the other controllers of a new leader wait before they start. Five of them begin by listing every cluster, and no
-/// failover can begin until the API server has also answered the list of this controller.
-#[must_use]
-pub fn decide_head_start(clusters: usize) -> Duration {
-    HEAD_START_EACH.saturating_mul(u32::try_from(clusters).unwrap_or(u32::MAX)).min(FIRST_TIME)
-}
-
 /// Whether a cluster may need a failover. This compares the clocks of two machines, so it only orders the rounds, and decides nothing.
 pub(super) fn is_urgent(register: &Register, renewed_at: Option<Timestamp>, now: Timestamp) -> bool {
     let is_late = renewed_at.is_some_and(|at| now.duration_since(at) > LATE_AFTER);
@@ -80,12 +71,6 @@ mod tests {
     use futures::{FutureExt, future::join_all};
 
     use super::*;
-
-    #[test]
-    fn the_other_controllers_wait_longer_with_more_clusters_but_at_most_five_seconds() {
-        let milliseconds = [0, 10, 100, 500, usize::MAX].map(|clusters| decide_head_start(clusters).as_millis());
-        assert_eq!(milliseconds, [0, 250, 2_500, 5_000, 5_000]);
-    }
 
     #[test]
     fn a_late_or_released_lease_is_urgent_and_a_renewed_one_is_not() {

@@ -27,7 +27,7 @@ const OF_ROLES: ControlLoop =
 
 pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
     let shutdown = shutdown.shared();
-    let clusters = context.stores.copies.control(context.api());
+    let clusters = context.stores.cluster_feed.control();
     let roles = Controller::new(context.api::<Watched<PostgresRole>>(), watch_config());
     tokio::join!(
         OF_CLUSTERS.run(clusters, of_cluster::reconcile, Arc::clone(&context), shutdown.clone()),

@@ -69,7 +69,7 @@ impl RoundError for ScriptsError {
 }
 
 pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
-    let clusters = context.stores.copies.control(context.api());
+    let clusters = context.stores.cluster_feed.control();
     SCRIPTS.run(clusters, reconcile, context, shutdown).await;
 }
 
