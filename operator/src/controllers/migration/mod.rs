@@ -29,12 +29,12 @@ use self::{
 use super::{
     control_loop::{ControlLoop, RoundError},
     postgres_cluster::decide::changes::turn::is_waiting,
-    roles::keep::{RolesError, find_primary},
+    roles::keep::RolesError,
 };
 use crate::{
     context::Context,
     controllers::declared_roles::{declare_cluster_role, declare_role},
-    kubernetes::{agent_client::AgentCallError, events::EventType, watched::Watched},
+    kubernetes::{agent_client::AgentCallError, events::EventType, primary::find_primary, watched::Watched},
     telemetry::error_chain,
 };
 
@@ -176,7 +176,8 @@ async fn advance(
         Err(why) => return trouble(MigrationPhase::Pending, why),
     };
     let uid = cluster.uid().unwrap_or_default();
-    let Some(((_, client), (_, primary))) = context.agents.known(&uid).zip(find_primary(context, cluster)) else {
+    let Some(((_, client), (_, primary))) = context.agents.known(&uid).zip(find_primary(&context.stores, cluster))
+    else {
         return trouble(MigrationPhase::Pending, "the cluster has no primary yet".to_owned());
     };
     let request = build_request(context, cluster, access, goal);

@@ -10,10 +10,7 @@ use super::passwords::{Password, PasswordError, Secrets};
 use crate::{
     context::{Context, roles::Verdict},
     controllers::{control_loop::RoundError, declared_roles::Declared, postgres_cluster::validate::ExtensionImages},
-    kubernetes::{
-        agent_client::{AgentAddress, AgentCallError},
-        events::EventType,
-    },
+    kubernetes::{agent_client::AgentCallError, events::EventType, primary::find_primary},
     pod::extras::PodExtras,
 };
 
@@ -66,7 +63,7 @@ pub async fn keep_roles(
     let Some((identity, client)) = context.agents.known(&cluster_uid) else {
         return waits("the cluster is still starting");
     };
-    let Some((primary, address)) = find_primary(context, cluster) else {
+    let Some((primary, address)) = find_primary(&context.stores, cluster) else {
         return waits("the cluster has no primary at the moment");
     };
     let primary = (primary, find_served_term(cluster));
@@ -155,11 +152,6 @@ pub fn find_served_term(cluster: &PostgresCluster) -> Option<u64> {
     let status = cluster.status.as_ref()?;
     let serves = status.conditions.iter().any(|known| known.type_ == PRIMARY_AVAILABLE && known.status == "True");
     status.term.filter(|_| serves)
-}
-
-/// The pod that clients are led to: its UID, and where its agent is.
-pub fn find_primary(context: &Context, cluster: &PostgresCluster) -> Option<(String, AgentAddress)> {
-    crate::kubernetes::primary::find_primary(&context.stores, cluster)
 }
 
 #[cfg(test)]

@@ -20,17 +20,18 @@ use super::{
     control_loop::{ControlLoop, RoundError},
     migration::takes_part_in_migration,
     postgres_cluster::validate::scripts::declare_scripts,
-    roles::keep::{find_primary, find_served_term},
+    roles::keep::find_served_term,
 };
 use crate::{
-    context::declared_script::DeclaredScript,
     context::{
         Context,
+        declared_script::DeclaredScript,
         roles::Verdict,
         scripts::{Answered, ScriptDatabases, ScriptsState, ScriptsVerdict},
     },
     kubernetes::{
         agent_client::{AgentAddress, AgentCallError, AgentClient},
+        primary::find_primary,
         watched::Watched,
     },
     telemetry::error_chain,
@@ -108,7 +109,7 @@ async fn advance(
     if takes_part_in_migration(context, cluster) {
         return Ok(ScriptsState::Postponed);
     }
-    let primary = find_primary(context, cluster).filter(|_| term.is_some());
+    let primary = find_primary(&context.stores, cluster).filter(|_| term.is_some());
     let (Some((_, client)), Some((pod_uid, address))) = (context.agents.known(&uid), primary) else {
         return Ok(ScriptsState::Waiting("the cluster has no primary at the moment".to_owned()));
     };

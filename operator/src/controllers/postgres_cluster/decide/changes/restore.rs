@@ -5,7 +5,6 @@ use pgherd_core::{
     agent_api::RestoreAnswer,
     cluster::{
         changes::Change,
-        force::parse_force,
         in_place::{InPlacePhase, InPlaceStep},
         register::{Register, RestoreMark},
         restore::{RestoreInput, RestoreRequest, decide_restore, decide_rolling_back, is_restoring},
@@ -19,7 +18,10 @@ use super::{
     Action, Memory, Plan, PlanInput, PlannedAction,
     in_place::{Question, StepPhase, describe_step, plan_step},
 };
-use crate::controllers::postgres_cluster::{decide::settle::decide_settle, validate::ValidatedCluster};
+use crate::controllers::postgres_cluster::{
+    decide::{is_forced, settle::decide_settle},
+    validate::ValidatedCluster,
+};
 
 /// The mark of a register that is made while a restore stands in the spec: that one is not carried out.
 #[must_use]
@@ -36,8 +38,7 @@ pub fn plan_restore(input: &PlanInput<'_>, memory: &Memory, plan: &mut Plan) -> 
     let request = input.cluster.restore.as_ref().filter(is_open);
     let answer = request.and_then(|request| memory.changes.restore.as_ref()?.to(request, input.now));
     let (view, take_over_ms) = (input.view, input.cluster.timings.take_over_ms);
-    let force = input.cluster.requests.force_promote.as_deref().map(|value| parse_force(value, view.register.term));
-    let is_forced = force.is_some_and(|force| force.is_ok_and(|force| force.term == view.register.term));
+    let is_forced = is_forced(input.cluster, view.register);
     let asked = RestoreInput { request, view, observation, answer, take_over_ms, is_forced };
     let step = match plan.changes.turn.why_waiting(Change::Restore) {
         Some(why) => decide_rolling_back(&asked).unwrap_or(InPlaceStep::Wait { why }),
