@@ -150,7 +150,7 @@ pub async fn set_upstream(agent: &Agent, register: &Register, upstream: Option<&
     }
     let upstream = locate(agent, pod);
     let settled = async {
-        match await_replay_end(&agent.server, Instant::now() + SETTLE).await {
+        match await_replay_end(agent, Instant::now() + SETTLE).await {
             Err(missing) if agent.server.has_answered() => {
                 Err(StepError::NotYet(format!("not yet ready to follow {pod}: {missing}")))
             }

@@ -115,7 +115,7 @@ async fn observe_end(agent: &Agent) -> Result<OwnEnd, StepError> {
             follow::detach(agent).await?;
         }
         let missing = |what| StepError::NotYet(format!("looking for the end of its WAL: {what}"));
-        let sample = await_replay_end(&agent.server, Instant::now() + REPLAY_PATIENCE).await.map_err(missing)?;
+        let sample = await_replay_end(agent, Instant::now() + REPLAY_PATIENCE).await.map_err(missing)?;
         let history =
             status::observe_history(&agent.layout, &sample).ok_or_else(|| missing("its timeline is not known"))?;
         let (lsn, segment_bytes) = (sample.replayed, sample.segment_bytes);

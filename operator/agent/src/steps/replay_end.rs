@@ -1,18 +1,23 @@
 //! The end of what a standby that follows nobody holds: everything that it received is replayed. The tail of a record that
 //! never came whole can't be; it counts as received and is overwritten by whoever is followed next.
 
-use std::time::Duration;
+use std::{path::Path, time::Duration};
 
+use nix::{
+    sys::signal::{Signal, kill},
+    unistd::Pid,
+};
 use pgherd_core::postgres::lsn::Lsn;
 use tokio::time::{Instant, sleep};
 
 use crate::{
+    agent::Agent,
     clock::poll_pause,
     postgres::{
         interface::{LocalSession, PATIENCE},
         probe::Sample,
+        stray,
     },
-    server::Server,
 };
 
 /// PostgreSQL is asked at least this often.
@@ -25,6 +30,8 @@ const TORN_AFTER: Duration = Duration::from_millis(1_200);
 /// A query that holds the replay up for this long is ended. PostgreSQL itself would let it go on for `max_standby_streaming_delay`,
 /// and nobody would be primary meanwhile.
 const CONFLICT_AFTER: Duration = Duration::from_millis(500);
+/// A receiver that neither streams nor has ended after this long is ended.
+const IDLE_RECEIVER_AFTER: Duration = Duration::from_secs(1);
 
 /// Since when the startup process was seen waiting for more WAL at a position.
 #[derive(Clone, Copy, Debug, Default)]
@@ -87,8 +94,8 @@ impl Standstill {
 ///
 /// # Errors
 /// What was still missing at the deadline.
-pub async fn await_replay_end(server: &Server, deadline: Instant) -> Result<Sample, &'static str> {
-    let started = Instant::now();
+pub async fn await_replay_end(agent: &Agent, deadline: Instant) -> Result<Sample, &'static str> {
+    let (server, started) = (&agent.server, Instant::now());
     let mut session: Option<Box<dyn LocalSession>> = None;
     let (mut waiting, mut standstill) = (Waiting::default(), Standstill::default());
     let mut waiting_for = "PostgreSQL does not answer";
@@ -106,6 +113,11 @@ pub async fn await_replay_end(server: &Server, deadline: Instant) -> Result<Samp
                         // By a person. For want of higher settings the server ends, and the next attempt finds it started with them.
                         let _ = open.resume_replay().await;
                     }
+                    if let Some(receiver) = sample.receiver.as_ref().filter(|receiver| !receiver.streaming)
+                        && started.elapsed() >= IDLE_RECEIVER_AFTER
+                    {
+                        end_idle_receiver(&agent.layout.pgdata, Pid::from_raw(receiver.pid));
+                    }
                     if standstill.lasts(&sample, started.elapsed()) {
                         end_conflicts(open.as_ref()).await;
                     }
@@ -120,6 +132,16 @@ pub async fn await_replay_end(server: &Server, deadline: Instant) -> Result<Samp
         sleep(pause).await;
     }
     Err(waiting_for)
+}
+
+/// A receiver that has reached the end of a timeline keeps its connection and waits for orders. If this standby is ahead of the place
+/// where the next timeline begins, no order comes, and PostgreSQL does not end that receiver when it is told to follow nobody.
+fn end_idle_receiver(pgdata: &Path, receiver: Pid) {
+    if stray::processes(pgdata).contains(&receiver)
+        && let Err(error) = kill(receiver, Signal::SIGTERM)
+    {
+        tracing::warn!(error = %error, "failed to end an idle WAL receiver");
+    }
 }
 
 async fn end_conflicts(session: &dyn LocalSession) {

@@ -108,8 +108,7 @@ pub async fn seal(agent: &Agent, term: Term) -> Result<SealReport, SealError> {
     } else {
         follow::start_detached(agent).await.map_err(action)?;
     }
-    let sample =
-        await_replay_end(&agent.server, deadline).await.map_err(|waiting_for| SealError::Timeout { waiting_for })?;
+    let sample = await_replay_end(agent, deadline).await.map_err(|waiting_for| SealError::Timeout { waiting_for })?;
     agent.board.set_phase(Phase::Sealed, "waiting until the failover has chosen a primary");
     let history = status::observe_history(&agent.layout, &sample)
         .ok_or_else(|| SealError::Action("its timeline is not known".to_owned()))?;

@@ -8,10 +8,13 @@ use crate::support::{
     archive::CLIENT,
     minio::{self, Minio},
     programs::ran_with_rewind,
-    takeover::{bring_up, claim, first_register, session, streams, wait_for, wait_without_aside, wake},
+    ran_as_postgres,
+    takeover::{
+        bring_up, claim, first_register, session, streams, wait_for, wait_without_aside, wait_write, wake, written,
+    },
 };
 use pgherd_agent::{lease::store::MemoryRegister, steps::seal::seal};
-use pgherd_core::cluster::register::Term;
+use pgherd_core::{agent_api::InstanceStatus, cluster::register::Term};
 use tokio::time::{Instant, sleep};
 
 /// The replica leads term 2, and the former primary has a row of its own.
@@ -64,6 +67,38 @@ async fn the_divergent_tail_is_kept_in_the_store_and_still_shown_after_a_restart
     let again = cluster.start("c-0", "uid-0");
     let shown = wait_for(&again, "a replica", streams).await;
     assert_eq!(shown.divergent, Some(tail));
+    again.terminate().await;
+    second.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_was_stopped_while_it_was_ahead_of_the_new_primary_rejoins() {
+    if ran_as_postgres("divergence::a_replica_that_was_stopped_while_it_was_ahead_of_the_new_primary_rejoins") {
+        return;
+    }
+    let cluster = Cluster::new(MemoryRegister::new(first_register()), 3);
+    let mut all = bring_up(&cluster, 3).await;
+    let (ahead, second, first) = (all.pop().unwrap(), all.pop().unwrap(), all.pop().unwrap());
+    session(&first, "app").await.execute("CREATE TABLE public.t (id int)").await.unwrap();
+    let created = written(&first).await;
+    wait_for(&second, "level", |status| status.received_lsn >= created).await;
+    seal(&second.agent, Term(2)).await.unwrap();
+    // The control file of a stopped standby does not show WAL that has changed no page, so this replica seems to be behind.
+    let changes_no_page = "SELECT pg_logical_emit_message(true, 'test', repeat('x', 10000))";
+    session(&first, "postgres").await.execute(changes_no_page).await.unwrap();
+    let end = written(&first).await;
+    wait_for(&ahead, "ahead", |status| status.replayed_lsn >= end).await;
+    ahead.terminate().await;
+    first.terminate().await;
+    claim(&cluster, &second, &[], 2, 0).await;
+    wait_write(&second, "INSERT INTO public.t VALUES (1)").await;
+
+    let again = cluster.start("c-2", "uid-2");
+    let end = written(&second).await;
+    let is_on_history = |status: &InstanceStatus| status.history == second.agent.board.status().history;
+    wait_for(&again, "following", |status| streams(status) && is_on_history(status) && status.replayed_lsn >= end)
+        .await;
+    assert_eq!(count(&again).await, 1);
     again.terminate().await;
     second.terminate().await;
 }
