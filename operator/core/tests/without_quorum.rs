@@ -258,9 +258,14 @@ fn a_restore_still_counts_after_a_later_one_was_rolled_back() {
 }
 
 #[test]
-fn a_new_copy_is_judged_by_its_timeline() {
-    let register = restored().register;
-    let has_missed =
-        |timeline| register.find_missed_restore(&MemberId("new".into()), Term(0), Some(TimelineId(timeline))).is_some();
-    assert_eq!((has_missed(2), has_missed(3)), (true, false));
+fn a_new_copy_and_a_replica_that_has_stored_the_restores_term_are_judged_by_their_timeline() {
+    let mut register = restored().register;
+    let has_missed = |register: &Register, term, timeline| {
+        register.find_missed_restore(&MemberId("other".into()), Term(term), Some(TimelineId(timeline))).is_some()
+    };
+    for term in [0, 2] {
+        assert_eq!((has_missed(&register, term, 2), has_missed(&register, term, 3)), (true, false));
+    }
+    register.timeline = Some(TimelineId(1));
+    assert!(!has_missed(&register, 2, 1), "a major upgrade has begun the timelines again");
 }

@@ -1,11 +1,12 @@
 //! Which members hold data that a restore in place has discarded (I16). Pure.
 //!
-//! A member stores a term only after it has compared its WAL with that term's primary, and has been rewound if the two differ. So a
-//! member that has not followed the restore's term, or a later one, still has the data from before the restore.
+//! A member has the restored data once it has followed the restore's term, or a later one, and has WAL of the restored timeline. The
+//! term alone does not prove that: a replica that starts can store it before it has found out that it must be rewound.
 
 use serde::{Deserialize, Serialize};
 
 use super::{
+    promotions::present_promotion,
     register::{MemberId, Register, Term},
     restore::is_restoring,
 };
@@ -54,10 +55,13 @@ impl Register {
         if self.is_holder(member) {
             return None;
         }
-        self.completed_restore().filter(|restore| match term {
+        let present = self.timeline.or_else(|| Some(present_promotion(self)?.parent_timeline));
+        self.completed_restore().filter(|restore| {
             // A new copy has followed nobody yet, so only its timeline shows where it comes from.
-            Term(0) => timeline <= Some(restore.left_timeline),
-            term => term < restore.term,
+            let has_earlier_term = term != Term(0) && term < restore.term;
+            // A major upgrade begins again with timeline 1, and the numbers from before it say nothing then.
+            let is_comparable = present > Some(restore.left_timeline);
+            has_earlier_term || (is_comparable && timeline.is_some_and(|timeline| timeline <= restore.left_timeline))
         })
     }
 
