@@ -73,7 +73,7 @@ pub(crate) enum Mutant {
     IgnoresReplay,
     /// The Lease says neither that the primary has stopped nor how far it has come, so that every end looks like a lost node.
     HidesOrderlyEnd,
-    /// The register forgets a restore in place once it is complete, and nothing waits for the restored primary.
+    /// The register forgets a restore in place once it is complete.
     ForgetsRestore,
 }
 
@@ -102,7 +102,7 @@ impl Mutant {
         if self == Self::ForgetsRestore {
             drop_completed_restore(&mut sent);
         }
-        if matches!(self, Self::HidesOrderlyEnd | Self::ForgetsRestore) {
+        if self == Self::HidesOrderlyEnd {
             hide_orderly_end(&mut sent);
         }
         let conditions = sent.pointer_mut("/status/conditions").and_then(Value::as_array_mut).into_iter().flatten();
