@@ -161,7 +161,7 @@ reasons! {
     ScriptFailed => NeedsYou, "a script of `spec.scripts` has failed, and the scripts after it wait",
         "correct the line that the message names, for example with `kubectl edit configmap NAME`; the script then runs again", "scripts.md#when-a-script-fails";
     CopyNotMasked => NeedsYou, "a script with `run: EachCopy` has never run on the data of this recovered cluster",
-        "if the cluster should be masked, delete it and its volume claims, and apply it again", "scripts.md#copies-that-are-not-masked";
+        "if the cluster should be masked, delete it and its volume claims, and apply it again. This lists the claims: `kubectl get pvc -l pgherd.dev/cluster=CLUSTER`", "scripts.md#copies-that-are-not-masked";
     OldValuesRemain => NeedsYou, "pgherd 0.4.0 masked this copy, so its statistics and backups may hold real data",
         "make the copy again with a new `spec.backup.objectStore.prefix`, and delete its old backups", "scripts.md#copies-that-are-not-masked";
     ClusterMissing | ClusterNotFound | ClusterDeleted => NeedsYou, "the cluster that this object refers to does not exist",
