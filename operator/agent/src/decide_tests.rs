@@ -285,7 +285,7 @@ fn a_member_that_was_not_chosen_does_not_become_primary_in_its_place() {
 }
 
 fn handing_over(register: Register) -> Register {
-    Register { handover: Some(Handover { target: None, reason: "drained".to_owned() }), ..register }
+    Register { handover: Some(Handover { target: None, reason: "drained".to_owned(), retirement: None }), ..register }
 }
 
 #[test]
@@ -358,7 +358,7 @@ fn the_holder_of_a_term_that_begins_with_a_restore_restores_whatever_it_holds_an
 
 #[test]
 fn a_primary_stops_for_a_restore_even_where_nobody_could_take_over() {
-    let handover = Handover { target: Some("c-1".to_owned()), reason: "restore r".to_owned() };
+    let handover = Handover { target: Some("c-1".to_owned()), reason: "restore r".to_owned(), retirement: None };
     let register = Register { handover: Some(handover), ..restoring(None) };
     let alone = |register: &Register, postgres: &PostgresView| {
         decide_local(&LocalInput {

@@ -71,6 +71,8 @@ impl Board {
             secrets_changed_at_ms: None,
             silence: None,
             divergent: None,
+            follower: None,
+            can_retire: true,
             digest: None,
         };
         Self { status: Arc::new(Mutex::new(status)), updated: Arc::default() }

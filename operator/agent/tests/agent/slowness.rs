@@ -164,7 +164,9 @@ async fn a_switchover_does_not_stop_the_primary_once_the_api_server_is_gone() {
     let all = bring_up(&cluster, 2).await;
     let first = &all[0];
     let postmaster = stray::postmaster(&first.agent.layout.pgdata);
-    cluster.register.edit(|register| register.handover = Some(Handover { target: None, reason: "asked".into() }));
+    cluster
+        .register
+        .edit(|register| register.handover = Some(Handover { target: None, reason: "asked".into(), retirement: None }));
     wake(&[first]).await;
     wait_for(first, "about to stop", |status| status.phase == Phase::HandingOver).await;
     cluster.register.set_reachable(false);

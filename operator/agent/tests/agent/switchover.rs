@@ -35,7 +35,8 @@ async fn a_primary_that_hands_over_follows_its_successor_as_it_is() {
 
     let began = Instant::now();
     cluster.register.edit(|register| {
-        register.handover = Some(Handover { target: Some("c-1".into()), reason: "switchover requested".into() });
+        register.handover =
+            Some(Handover { target: Some("c-1".into()), reason: "switchover requested".into(), retirement: None });
     });
     wake(&[first]).await;
     wait_released(&cluster).await;

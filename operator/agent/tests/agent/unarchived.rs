@@ -123,7 +123,8 @@ async fn a_former_primary_that_follows_as_it_is_archives_what_it_had() {
     }
     let scene = lose_the_store().await;
     scene.cluster.register.edit(|register| {
-        register.handover = Some(Handover { target: Some("c-1".into()), reason: "switchover requested".into() });
+        register.handover =
+            Some(Handover { target: Some("c-1".into()), reason: "switchover requested".into(), retirement: None });
     });
     wake(&[&scene.first]).await;
     wait_released(&scene.cluster).await;

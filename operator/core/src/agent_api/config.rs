@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{InitdbOptions, MonitoringConfig};
+use super::{InitdbOptions, MonitoringConfig, StandbyConfig};
 use crate::{
     backup::record::{BackupLocation, StoreConfig},
     postgres::{hba::Admitted, lsn::Lsn},
@@ -170,6 +170,9 @@ pub struct InstanceConfig {
     pub size: InstanceSize,
     /// Where the first data directory comes from.
     pub bootstrap: Bootstrap,
+    /// Set until a standby cluster has been promoted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<StandbyConfig>,
     /// How an empty one is made.
     #[serde(default, skip_serializing_if = "InitdbOptions::is_usual")]
     pub initdb: InitdbOptions,
@@ -219,6 +222,7 @@ impl InstanceConfig {
             max_replica_lag_ms: None,
             size: InstanceSize::default(),
             bootstrap,
+            standby: None,
             initdb: InitdbOptions::default(),
             monitoring: None,
             store: None,

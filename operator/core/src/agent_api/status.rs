@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{archive::ArchiveStatus, health::Health, promise::Promise, slowness::Slowness, upgrade::UpgradeReport};
+use super::{
+    archive::ArchiveStatus, health::Health, promise::Promise, slowness::Slowness, standby::FollowerStatus,
+    upgrade::UpgradeReport,
+};
 use crate::{
     cluster::register::{MemberId, Term},
     postgres::{
@@ -306,6 +309,12 @@ pub struct InstanceStatus {
     /// When the kubelet last changed a mounted Secret of the cluster, in Unix milliseconds. The operator then reads them again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secrets_changed_at_ms: Option<i64>,
+    /// Set on an instance of a standby cluster, and on a volume that such an instance has left.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub follower: Option<FollowerStatus>,
+    /// The agent knows [`crate::cluster::retirement`]. An earlier one would take that order for a switchover.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub can_retire: bool,
     /// [`Self::digest`] as the agent computes it; none from an agent without `POST /v1/changes`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<u64>,

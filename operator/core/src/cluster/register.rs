@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     agent_api::{RecoveryTarget, SlowPart},
-    cluster::{discarded::CompletedRestore, rollback::Rollback},
+    cluster::{discarded::CompletedRestore, retirement::Retirement, rollback::Rollback},
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
 
@@ -241,6 +241,9 @@ pub struct Handover {
     pub target: Option<String>,
     /// Why, for people: `switchover requested`, `node kn2 is being drained`.
     pub reason: String,
+    /// Set if nobody is to follow the holder, because a standby takes over.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retirement: Option<Retirement>,
 }
 
 /// The one record of a failover: what any replica of the operator needs to go on with it, and what the status tells once it is complete.

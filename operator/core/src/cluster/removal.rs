@@ -4,8 +4,10 @@
 //! The proof is the election's: the holder of a term has every commit that the mode promises to keep. That it takes writes shows that
 //! its volume still has them. A whole volume holds more than a data directory, so [`volumes`] adds conditions to this proof.
 //! [`expiry`] decides on the only whole cluster that may go: a restored copy whose `keepFor` is over.
+//! [`superseded`] decides for a standby, which has no holder.
 
 pub mod expiry;
+pub mod superseded;
 pub mod volumes;
 
 use super::register::Register;

@@ -149,7 +149,7 @@ fn mark(id: &str, order: &RestoreOrder, term: Option<Term>) -> RestoreMark {
 #[must_use]
 pub fn register_handed_over(register: &Register, target: Option<&str>, reason: &str) -> Option<Register> {
     let busy = register.state() != RoleState::Held;
-    let handover = Handover { target: target.map(str::to_owned), reason: reason.to_owned() };
+    let handover = Handover { target: target.map(str::to_owned), reason: reason.to_owned(), retirement: None };
     (!busy).then(|| Register { handover: Some(handover), ..register.clone() })
 }
 

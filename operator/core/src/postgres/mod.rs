@@ -6,6 +6,7 @@ pub mod conf;
 pub mod conf_file;
 pub mod connection;
 pub mod fitting;
+pub mod handover_token;
 pub mod harmful;
 pub mod hba;
 pub mod inherited;

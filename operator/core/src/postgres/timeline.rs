@@ -103,6 +103,13 @@ impl TimelineHistory {
         Self { timeline: child, ancestors: lower_switches(self.ancestors.iter().cloned().chain([left]).collect()) }
     }
 
+    /// The history of WAL that ends at `lsn`: without the timelines that begin there or later.
+    #[must_use]
+    pub fn up_to(&self, lsn: Lsn) -> Self {
+        let ancestors = self.ancestors.iter().take_while(|entry| entry.switch_lsn < lsn).cloned().collect();
+        Self { timeline: self.timeline_at(Lsn(lsn.0.saturating_sub(1))), ancestors }
+    }
+
     /// The timeline that wrote the byte at `lsn`.
     #[must_use]
     pub fn timeline_at(&self, lsn: Lsn) -> TimelineId {

@@ -106,6 +106,8 @@ pub(crate) fn empty_agent(ordinal: u32) -> InstanceStatus {
         secrets_changed_at_ms: None,
         silence: None,
         divergent: None,
+        follower: None,
+        can_retire: true,
         digest: None,
     }
 }

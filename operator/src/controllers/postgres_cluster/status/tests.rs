@@ -583,7 +583,7 @@ fn the_outcome_of_a_switchover_is_told_from_the_register() {
     round.cluster.status.switchover = Some(running.clone());
     let register = |round: &mut Round| round.observed.register.as_mut().unwrap().view.register.clone();
     let mut open = register(&mut round);
-    open.handover = Some(Handover { target: None, reason: "why".into() });
+    open.handover = Some(Handover { target: None, reason: "why".into(), retirement: None });
     round.observed.register.as_mut().unwrap().view.register = open.clone();
     assert_eq!(round.status().switchover, Some(running));
     open.handover = None;

@@ -76,7 +76,7 @@ fn a_round_that_is_still_failing_over_does_not_leave_the_cluster_ready() {
 fn a_switchover_raises_no_warning() {
     let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
     let before = round.next();
-    round.register().handover = Some(Handover { target: None, reason: "drain".into() });
+    round.register().handover = Some(Handover { target: None, reason: "drain".into(), retirement: None });
     round.register().released = true;
     round.memory.last_failover =
         Some(LastFailover { planned: Some(true), to: "shop-1".into(), ..LastFailover::default() });

@@ -1,0 +1,120 @@
+//! What the operator and the agents of a standby cluster tell each other. A *follower* is an instance of a standby: it replays the archive of
+//! the source, and is no member until the standby is promoted.
+
+use std::fmt;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::postgres::{handover_token::HandoverToken, lsn::Lsn, timeline::TimelineId};
+
+/// The recovery of [`super::Bootstrap::Recovery`] does not end by itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StandbyConfig {
+    /// It ends once a follower meets this demand.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub promote: Option<Demand>,
+}
+
+/// What a follower must have before it may be promoted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Demand {
+    /// A commit of this time, or a later one.
+    Reached(Timestamp),
+    /// The last record of the retired source.
+    Handover(HandoverToken),
+}
+
+impl fmt::Display for Demand {
+    /// Timeline histories store this text, so it must not change.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Reached(time) => write!(f, "reached {time}"),
+            Self::Handover(token) => write!(f, "handover {token}"),
+        }
+    }
+}
+
+/// What a follower says of itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FollowerStatus {
+    /// What its volume holds.
+    pub stage: FollowerStage,
+    /// How far it is, even while its PostgreSQL is down. None without data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reached: Option<Reached>,
+    /// Why it does not follow the source at present.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trouble: Option<Trouble>,
+    /// The demand that it has read, and whether it meets that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub answer: Option<(Demand, Verdict)>,
+}
+
+/// What the volume of a follower holds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum FollowerStage {
+    /// Nothing that can follow yet.
+    #[default]
+    Empty,
+    /// Data that replays the source's archive.
+    Following,
+    /// Data whose promotion has begun. It may be on a timeline of its own, so it never follows again.
+    Promoting,
+    /// A member of the cluster that this very demand has promoted before.
+    Promoted,
+}
+
+/// How far a follower has replayed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Reached {
+    /// The timeline of the last record.
+    pub timeline: TimelineId,
+    /// The end of that record.
+    pub lsn: Lsn,
+    /// It has every commit that the source had acknowledged by this time of the source's clock.
+    pub time: Timestamp,
+}
+
+/// Why a follower does not follow.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Trouble {
+    /// For programs.
+    pub kind: TroubleKind,
+    /// For people.
+    pub message: String,
+}
+
+/// The causes, the most pressing one first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum TroubleKind {
+    /// Requests to the source's object store fail, or it holds nothing of this database.
+    ArchiveUnreadable,
+    /// The follower needs a new copy, and can't make one.
+    CopyFailing,
+    /// The archive lacks WAL, and has no backup from after the gap.
+    WalMissing,
+    /// The source's name now belongs to another database system, as after a major upgrade.
+    SourceReplaced,
+    /// The archive has the WAL, but PostgreSQL does not replay it.
+    ReplayStalled,
+    /// A new copy is being made. The old data serves reads meanwhile.
+    CopyingAnew,
+}
+
+/// Whether a follower meets a demand.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Verdict {
+    /// It may be promoted.
+    Met,
+    /// Not yet, for this reason.
+    Pending(String),
+    /// It never will, for this reason.
+    Refused(String),
+}

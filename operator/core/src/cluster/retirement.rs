@@ -1,0 +1,218 @@
+//! Retiring a cluster, so that its standby can take over without loss.
+//!
+//! The primary proves that its archive is level, and is then asked to stop while its replicas still run. Its agent archives the rest, and
+//! writes the token into the register. Until then any fault leads to an ordinary failover, after which the retirement begins again.
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    observation::Observation,
+    register::{Register, Term},
+    state::RoleState,
+    transitions::register_handed_over,
+    view::ClusterView,
+};
+use crate::{
+    agent_api::InstanceStatus,
+    postgres::{handover_token::HandoverToken, lsn::Lsn},
+};
+
+/// A primary that has stopped cleanly may be silent for so many milliseconds. After that a replica takes over, and retires instead.
+const SILENCE_MS: u64 = 60_000;
+
+/// Makes a handover the last one of its cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Retirement {
+    /// Written by the holder, once it has stopped cleanly and the archive has all earlier WAL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token: Option<HandoverToken>,
+}
+
+impl Register {
+    /// The retirement that is under way in this term.
+    #[must_use]
+    pub fn retirement(&self) -> Option<&Retirement> {
+        self.handover.as_ref()?.retirement.as_ref().filter(|_| !self.is_sealing())
+    }
+
+    /// The holder has stopped cleanly for a retirement, and stays down.
+    #[must_use]
+    pub fn has_stopped_to_retire(&self) -> bool {
+        self.retirement().is_some() && self.released && self.shutdown_lsn.is_some()
+    }
+
+    /// The token of a complete retirement.
+    #[must_use]
+    pub fn handover_token(&self) -> Option<&HandoverToken> {
+        self.retirement()?.token.as_ref()
+    }
+}
+
+/// The register in which the holder is asked to stop for good. None if it can't be asked now.
+#[must_use]
+pub fn register_retiring(register: &Register) -> Option<Register> {
+    let mut next = register_handed_over(register, Some(&register.holder.as_ref()?.pod), "the cluster is retired")?;
+    next.handover.as_mut()?.retirement = Some(Retirement::default());
+    Some(next)
+}
+
+/// The register with the token. None unless the token is the record with which the holder of `term` has stopped, and nobody replaces it.
+#[must_use]
+pub fn register_retired(register: &Register, term: Term, token: &HandoverToken) -> Option<Register> {
+    let fits =
+        register.term == term && register.has_stopped_to_retire() && register.shutdown_lsn == Some(token.begin());
+    let mut next = fits.then(|| register.clone())?;
+    next.handover.as_mut()?.retirement = Some(Retirement { token: Some(token.clone()) });
+    Some(next)
+}
+
+/// The next step of a cluster that is to be retired.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RetirementStep {
+    /// The cluster needs a primary first, by the ordinary rules.
+    NeedsPrimary,
+    /// The primary keeps serving until a person has removed this obstacle.
+    Blocked(String),
+    /// The primary keeps serving, and is to archive all that it has written. It is at this position now.
+    Prove(Lsn),
+    /// Write this register, which asks the primary to stop.
+    Order(Box<Register>),
+    /// The primary stops, or archives the rest. No failover may begin.
+    Stopping,
+    /// The primary has stopped, but its agent can't finish, for this reason.
+    Unfinished(String),
+    /// The register has the token.
+    Done,
+}
+
+/// Decides. `goal` is the position of the last [`RetirementStep::Prove`] in this term.
+#[must_use]
+pub fn decide_retirement(
+    view: &ClusterView<'_>,
+    observation: &Observation,
+    take_over_ms: u64,
+    goal: Option<Lsn>,
+) -> RetirementStep {
+    let register = view.register;
+    match register.state() {
+        _ if register.handover_token().is_some() => RetirementStep::Done,
+        _ if register.has_stopped_to_retire() => await_token(view, observation),
+        RoleState::HandingOver
+            if register.retirement().is_some() && observation.lease_unchanged_ms() < take_over_ms =>
+        {
+            RetirementStep::Stopping
+        }
+        _ => match view.admitting_primary().zip(register_retiring(register)) {
+            Some((primary, next)) if register.timeline.is_some() => match find_obstacle(view, primary) {
+                Some(why) => RetirementStep::Blocked(why),
+                None if goal.is_some() && primary.archive.last_archived_lsn > goal => {
+                    RetirementStep::Order(Box::new(next))
+                }
+                None => RetirementStep::Prove(primary.received_lsn),
+            },
+            _ => RetirementStep::NeedsPrimary,
+        },
+    }
+}
+
+/// A new pod on the holder's volume finishes the work as well.
+fn await_token(view: &ClusterView<'_>, observation: &Observation) -> RetirementStep {
+    let is_holder = |status: &&InstanceStatus| status.member.as_ref().is_some_and(|it| view.register.is_holder(it));
+    match view.pods.values().filter_map(|pod| pod.status).find(is_holder) {
+        Some(status) => status.archive.last_error.clone().map_or(RetirementStep::Stopping, RetirementStep::Unfinished),
+        None if observation.lease_unchanged_ms() < SILENCE_MS => RetirementStep::Stopping,
+        None => RetirementStep::NeedsPrimary,
+    }
+}
+
+/// What would leave the cluster stopped without a token.
+fn find_obstacle(view: &ClusterView<'_>, primary: &InstanceStatus) -> Option<String> {
+    if !primary.can_retire {
+        return Some(format!("{} runs an earlier version of pgherd: annotate pgherd.dev/restart=now", primary.pod));
+    }
+    if let Some(error) = &primary.archive.last_error {
+        return Some(format!("WAL is not archived: {error}"));
+    }
+    let keeper = view.pods.values().filter_map(|pod| pod.status).find(|status| status.archive.left_over > 0)?;
+    Some(format!("{} still has WAL that the archive lacks", keeper.pod))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::{
+        cluster::{transitions::register_sealed, view::PodView},
+        postgres::handover_token::tests::token,
+    };
+
+    fn held() -> Register {
+        let holder = json!({"pod": "a", "podUid": "u", "member": "m"});
+        serde_json::from_value(json!({"term": 1, "sealTerm": 1, "timeline": 1, "holder": holder})).unwrap()
+    }
+
+    fn stopped() -> Register {
+        Register { released: true, shutdown_lsn: Some(token(1, 0x1000).begin()), ..register_retiring(&held()).unwrap() }
+    }
+
+    fn primary() -> InstanceStatus {
+        let status = json!({"pod": "a", "podUid": "u", "bootNonce": "n", "member": "m", "phase": "Primary", "postgresUp": true,
+            "isPrimary": true, "term": 1, "sealedTerm": 0, "receivedLsn": "0/800", "canRetire": true});
+        let mut status: InstanceStatus = serde_json::from_value(status).unwrap();
+        status.archive.last_archived_lsn = Some(Lsn(0x800));
+        status
+    }
+
+    fn decide(
+        register: &Register,
+        status: Option<&InstanceStatus>,
+        unchanged_ms: u64,
+        goal: Option<u64>,
+    ) -> RetirementStep {
+        let view = ClusterView { register, pods: [("a", PodView { uid: "u", status })].into() };
+        let mut observation = Observation::of_renewal("v", 0);
+        observation.now_ms = unchanged_ms;
+        decide_retirement(&view, &observation, 12_000, goal.map(Lsn))
+    }
+
+    #[test]
+    fn the_primary_is_stopped_only_after_a_new_segment_has_reached_the_archive() {
+        let decide = |status: &InstanceStatus, goal| decide(&held(), Some(status), 0, goal);
+        assert_eq!(decide(&primary(), None), RetirementStep::Prove(Lsn(0x800)));
+        assert_eq!(decide(&primary(), Some(0x800)), RetirementStep::Prove(Lsn(0x800)));
+        assert!(matches!(decide(&primary(), Some(0x700)), RetirementStep::Order(next) if next.retirement().is_some()));
+        let obstacles: [fn(&mut InstanceStatus); 3] = [
+            |it| it.can_retire = false,
+            |it| it.archive.left_over = 1,
+            |it| it.archive.last_error = Some("down".into()),
+        ];
+        for obstacle in obstacles {
+            let mut status = primary();
+            obstacle(&mut status);
+            assert!(matches!(decide(&status, Some(0x700)), RetirementStep::Blocked(_)), "{status:?}");
+        }
+    }
+
+    #[test]
+    fn a_primary_that_is_lost_on_the_way_is_replaced() {
+        let asked = register_retiring(&held()).unwrap();
+        assert_eq!(decide(&asked, None, 11_000, None), RetirementStep::Stopping);
+        assert_eq!(decide(&asked, None, 12_000, None), RetirementStep::NeedsPrimary);
+        let crashed = Register { shutdown_lsn: None, ..stopped() };
+        assert_eq!(decide(&crashed, Some(&primary()), 0, None), RetirementStep::NeedsPrimary);
+        assert_eq!(decide(&stopped(), Some(&primary()), SILENCE_MS, None), RetirementStep::Stopping);
+        assert_eq!(decide(&stopped(), None, SILENCE_MS, None), RetirementStep::NeedsPrimary);
+    }
+
+    #[test]
+    fn a_token_counts_only_for_the_last_record_of_a_holder_that_nobody_replaces() {
+        let retired = register_retired(&stopped(), Term(1), &token(1, 0x1000)).unwrap();
+        assert_eq!(decide(&retired, None, SILENCE_MS, None), RetirementStep::Done);
+        assert_eq!(register_sealed(&retired).handover_token(), None);
+        assert_eq!(register_retired(&stopped(), Term(1), &token(1, 0x2000)), None);
+        assert_eq!(register_retired(&stopped(), Term(2), &token(1, 0x1000)), None);
+        assert_eq!(register_retired(&register_sealed(&stopped()), Term(1), &token(1, 0x1000)), None);
+    }
+}

@@ -1,0 +1,6 @@
+//! A standby cluster is a recovery that has not ended. Each instance replays the source's archive by itself, and the register names no holder
+//! until the promotion. So elections know nothing of it.
+
+pub mod choice;
+pub mod demand;
+pub mod following;
