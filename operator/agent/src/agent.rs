@@ -19,7 +19,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     archive::state::Archive, clock::Boottime, identity::Identity, inquiry::Inquiry, layout::Layout,
-    lease::holding::Lease, scripts::ScriptRunner, server::Server, status_board::Board, volume::has_room_for_another,
+    lease::holding::Lease, scripts::ScriptRunner, server::Server, standby::watch::SourceWatch, status_board::Board,
+    volume::has_room_for_another,
 };
 
 /// See the module.
@@ -40,6 +41,8 @@ pub struct Agent {
     pub upgrade_failure: tokio::sync::Mutex<Option<(Term, String)>>,
     /// Held while databases move between this and another server.
     pub migrating: tokio::sync::Mutex<()>,
+    /// What an instance of a standby cluster knows of the source's archive.
+    pub source_watch: tokio::sync::Mutex<SourceWatch>,
     /// Wakes the control loop.
     pub wake: Notify,
     /// An election asks for this member: ends what was waited for without need.
@@ -78,6 +81,7 @@ impl Agent {
             scripts: ScriptRunner::default(),
             upgrade_failure: tokio::sync::Mutex::default(),
             migrating: tokio::sync::Mutex::new(()),
+            source_watch: tokio::sync::Mutex::default(),
             wake: Notify::new(),
             needed: Notify::new(),
             shutdown: CancellationToken::new(),

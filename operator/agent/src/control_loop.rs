@@ -15,7 +15,7 @@ use crate::{
     lease::holding::LeaseError,
     postgres::{config::Role, process::ProcessState},
     retries::Retries,
-    slowness,
+    slowness, standby,
     steps::{self, data_dir::observe_data, follow, stop},
     volume,
 };
@@ -125,7 +125,11 @@ async fn decide_and_act(agent: &Agent, retries: &mut Retries) -> Result<(), Step
     }
     let is_idle = matches!(
         next,
-        LocalStep::KeepPrimary | LocalStep::KeepReplica { .. } | LocalStep::Wait(_) | LocalStep::Fail(_)
+        LocalStep::KeepPrimary
+            | LocalStep::KeepReplica { .. }
+            | LocalStep::Follow
+            | LocalStep::Wait(_)
+            | LocalStep::Fail(_)
     );
     if !is_for_primaries(&next) && follow::stop_if_outgrown(agent).await? {
         return Ok(());
@@ -163,6 +167,7 @@ async fn decide(agent: &Agent, register: &Register, data: &DataView) -> LocalSte
         postgres: &postgres,
         instances: agent.config().instances,
         diverged: agent.server.diverged(),
+        standby: standby::observe_order(agent, data),
     })
 }
 
@@ -173,6 +178,7 @@ pub fn needs_fresh_register(next: &LocalStep) -> bool {
         next,
         LocalStep::KeepPrimary
             | LocalStep::KeepReplica { .. }
+            | LocalStep::Follow
             | LocalStep::Wait(_)
             | LocalStep::Fail(_)
             | LocalStep::StopNow(_)
@@ -210,6 +216,9 @@ async fn observe_postgres(agent: &Agent) -> PostgresView {
                 return PostgresView::Primary;
             }
             PostgresView::Standby { ready: sample.is_some(), upstream: upstream.map(|upstream| upstream.pod) }
+        }
+        (ProcessState::Running, Some(Role::Following { .. })) => {
+            PostgresView::Standby { ready: agent.server.sample().is_some(), upstream: None }
         }
         _ => PostgresView::Stopped,
     }

@@ -5,7 +5,10 @@
 
 use pgherd_core::cluster::register::{Holder, Register, RestoreOrder, Term};
 
-use crate::local_state::LocalState;
+use crate::{
+    local_state::LocalState,
+    standby::decide::{StandbyOrder, decide_standby},
+};
 
 /// The data directory as it was found.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +30,11 @@ pub enum DataView {
         system_id: String,
         /// That of what it was upgraded from.
         upgraded_from: Option<String>,
+    },
+    /// It replays the archive of a standby cluster's source, and is no member.
+    Followed {
+        /// Its database system identifier.
+        system_id: String,
     },
     /// There is something that this agent did not make.
     Foreign(String),
@@ -65,6 +73,8 @@ pub struct LocalInput<'a> {
     pub instances: u32,
     /// It was found that this standby can't follow the holder: the timelines part.
     pub diverged: bool,
+    /// Set while the cluster is a standby.
+    pub standby: Option<StandbyOrder>,
 }
 
 /// The next local step.
@@ -78,6 +88,10 @@ pub enum LocalStep {
     StopNow(String),
     /// Make the cluster's first data directory.
     Bootstrap,
+    /// Make the first data of a standby's instance from the source's backup.
+    CopySource,
+    /// Keep replaying the source's archive.
+    Follow,
     /// Move the data directory aside and restore a backup to the target that the register names.
     Restore(RestoreOrder),
     /// Bring the data to this major version.
@@ -124,6 +138,9 @@ pub enum LocalStep {
 /// Decides the next step.
 #[must_use]
 pub fn decide_local(input: &LocalInput<'_>) -> LocalStep {
+    if let Some(step) = decide_standby(input) {
+        return step;
+    }
     if let DataView::Foreign(what) = input.data {
         return LocalStep::Fail(what.clone());
     }

@@ -63,6 +63,7 @@ fn decide(register: &Register, data: &DataView, postgres: &PostgresView) -> Loca
         postgres,
         instances: 3,
         diverged: false,
+        standby: None,
     })
 }
 
@@ -151,6 +152,7 @@ fn a_diverged_standby_rejoins() {
         postgres: &postgres,
         instances: 3,
         diverged: true,
+        standby: None,
     };
     assert_eq!(decide_local(&input), LocalStep::Rejoin { upstream: "c-0".to_owned() });
 }
@@ -211,6 +213,7 @@ fn when_postgres_dies_the_role_is_given_back_if_there_is_anybody_else() {
         postgres: &PostgresView::Died,
         instances: 1,
         diverged: false,
+        standby: None,
     };
     assert_eq!(decide_local(&alone), LocalStep::StartPrimary);
 }
@@ -318,6 +321,7 @@ fn the_only_instance_does_not_hand_over() {
         postgres: &PostgresView::Primary,
         instances: 1,
         diverged: false,
+        standby: None,
     };
     assert_eq!(decide_local(&alone), LocalStep::KeepPrimary);
 }
@@ -369,6 +373,7 @@ fn a_primary_stops_for_a_restore_even_where_nobody_could_take_over() {
             postgres,
             instances: 1,
             diverged: false,
+            standby: None,
         })
     };
     assert!(matches!(alone(&register, &PostgresView::Primary), LocalStep::HandOver(_)));

@@ -38,6 +38,7 @@ pub mod scripts;
 pub mod server;
 pub mod settings;
 pub mod slowness;
+pub mod standby;
 pub mod status;
 pub mod status_board;
 pub mod steps;

@@ -67,7 +67,7 @@ impl Configuration {
                 let names = promotion.clone().unwrap_or_default();
                 Self { is_standby: true, upstream, names, admits: *admits_clients }
             }
-            Role::Recovery { .. } => Self { is_standby: true, ..Self::default() },
+            Role::Recovery { .. } | Role::Following { .. } => Self { is_standby: true, ..Self::default() },
             Role::Masking => Self::default(),
         }
     }

@@ -376,6 +376,7 @@ impl LocalSession for Session {
                 segment_bytes: SEGMENT_BYTES,
                 received,
                 streamed: None,
+                last_commit: None,
                 replayed: if in_recovery { data.lsn_at(data.replayed) } else { received },
                 wal_file: Some(format!("{timeline}{:08X}{:08X}", segment >> 8, segment & 0xFF)),
                 synchronous_standby_names: process.names(),

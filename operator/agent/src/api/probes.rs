@@ -90,6 +90,7 @@ fn is_read_from(status: &InstanceStatus, somebody_leads: bool, was_read_from: bo
     let is_too_stale = status.health.lag.is_some_and(|lag| lag.is_withdrawn);
     match status.phase {
         _ if status.refuses_clients => false,
+        Phase::Replica if status.follower.as_ref().is_some_and(|it| it.reached.is_some()) => status.postgres_up,
         Phase::Replica | Phase::Sealed if is_too_stale => false,
         Phase::Replica if is_streaming => status.postgres_up,
         Phase::Replica | Phase::Sealed => status.postgres_up && was_read_from && !(is_deaf && somebody_leads),

@@ -72,7 +72,7 @@ pub(super) async fn fetch_for_recovery(source: &RecoverySource, shared: &Shared,
 
 /// Brings one file from the archive to `dest`, as far as it is on the history that is followed. Where a recovery goes from segment to
 /// segment, the next ones are fetched meanwhile.
-async fn fetch(
+pub(super) async fn fetch(
     source: &RecoverySource,
     shared: &Shared,
     dest: &Path,

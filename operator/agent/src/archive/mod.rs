@@ -5,6 +5,7 @@ pub mod barrier;
 pub mod client;
 pub mod diverged;
 mod fault;
+pub mod feed;
 mod fetch;
 pub mod kept;
 pub mod left_over;

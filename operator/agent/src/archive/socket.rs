@@ -11,11 +11,15 @@ use tokio::{
 };
 
 use super::{
-    fetch, kept, push,
+    feed, fetch, kept, push,
     request::{Answer, Request},
     shared::{Shared, resolve},
 };
-use crate::{agent::Agent, causes::describe_chain, postgres::wal_dir::list};
+use crate::{
+    agent::Agent,
+    causes::describe_chain,
+    postgres::{config::Role, wal_dir::list},
+};
 
 /// One file must be through in this time; PostgreSQL asks again.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -101,6 +105,9 @@ async fn handle(agent: &Agent, shared: &Shared, request: Request) -> Answer {
         }
         Request::Restore { name, path } => {
             let Some(dest) = resolve(agent, &path) else { return Answer::Failed(format!("{path} is not in pg_wal")) };
+            if matches!(agent.server.role(), Some(Role::Following { .. })) {
+                return feed::fetch_for_follower(agent, shared, &name, &dest).await;
+            }
             match (agent.archive.recovery_source(), kept::find(&agent.layout, &name)) {
                 (Some(source), _) => fetch::fetch_for_recovery(&source, shared, &name, &dest).await,
                 (None, Some(kept)) => copy_kept(&kept, &dest).await,

@@ -18,7 +18,7 @@ use pgherd_core::{
 };
 use tokio::{sync::Semaphore, time::Instant};
 
-use super::fault::find_fault;
+use super::{fault::find_fault, feed::Feed};
 use crate::{causes::describe_chain, inquiry::Inquiry};
 
 /// The archive that a recovery reads.
@@ -103,6 +103,8 @@ pub struct Archive {
     pub(crate) search: pgherd_backup::recovery_plan::SearchLog,
     /// One backup from local files at a time.
     pub local_backups: Arc<Semaphore>,
+    /// What an instance of a standby cluster fetches.
+    pub feed: Feed,
     recovery_source: Mutex<Option<RecoverySource>>,
     held_backup: Mutex<Option<BackupHold>>,
 }
@@ -115,6 +117,7 @@ impl Default for Archive {
             restore_check: Arc::default(),
             search: pgherd_backup::recovery_plan::SearchLog::default(),
             local_backups: Arc::new(Semaphore::new(1)),
+            feed: Feed::default(),
             recovery_source: Mutex::default(),
             held_backup: Mutex::default(),
         }

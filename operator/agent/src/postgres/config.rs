@@ -67,6 +67,11 @@ pub enum Role {
         /// Whose history it follows; None for the newest one there is.
         timeline: Option<TimelineId>,
     },
+    /// It replays the archive of a standby cluster's source, and archives nothing.
+    Following {
+        /// Clients are let in to read. They are not while the agent promotes it.
+        admits_clients: bool,
+    },
     /// It has recovered a copy, and the agent masks the data. Nobody else can connect, and nothing is archived.
     Masking,
 }
@@ -132,6 +137,11 @@ fn build_conf_input(
                 ..StandbyConf::default()
             };
             (Some(conf), render_names(promotion.as_ref()))
+        }
+        Role::Following { admits_clients } => {
+            let conf = StandbyConf { restore_command: restore(true), is_about_to_end: true, ..StandbyConf::default() };
+            // If a client promotes it, no commit is ever acknowledged.
+            (Some(conf), if *admits_clients { names_of_nobody() } else { String::new() })
         }
         Role::Recovery { target, archived, timeline } => {
             let conf = StandbyConf {
@@ -217,7 +227,9 @@ pub fn admit_local_role(layout: &Layout, role: &str) -> Result<bool, ConfigError
 
 fn admits_clients(role: &Role) -> bool {
     match role {
-        Role::Primary { admits_clients, .. } | Role::Standby { admits_clients, .. } => *admits_clients,
+        Role::Primary { admits_clients, .. }
+        | Role::Standby { admits_clients, .. }
+        | Role::Following { admits_clients } => *admits_clients,
         Role::Recovery { .. } | Role::Masking => true,
     }
 }
@@ -244,7 +256,7 @@ pub fn apply_start_config(layout: &Layout, config: &InstanceConfig, role: &Role,
     forget_altered_settings(layout)?;
     let wanted = match role {
         Role::Primary { .. } | Role::Masking => None,
-        Role::Standby { .. } => Some("standby.signal"),
+        Role::Standby { .. } | Role::Following { .. } => Some("standby.signal"),
         Role::Recovery { .. } => Some("recovery.signal"),
     };
     apply_signal_file(&layout.pgdata, wanted)

@@ -1,7 +1,7 @@
 //! What is other in a cluster than on the server that its data came from, for whoever moves in: settings and entries of pg_hba.conf that
 //! don't come along, passwords that are new or don't work, databases that nobody can open. Changes nothing.
 
-use std::{collections::BTreeMap, fs, path::Path};
+use std::{collections::BTreeMap, fs, io, path::Path};
 
 use pgherd_core::postgres::{
     conf_file::merge_conf,
@@ -11,9 +11,12 @@ use pgherd_core::postgres::{
     quote::quote_identifier,
     source::{Known, find_lost_entries, find_lost_settings, select_users_part},
 };
+use serde::{Deserialize, Serialize};
 
 use crate::{
     agent::Agent,
+    error::StepError,
+    local_state::write_durably,
     postgres::{
         access::{Closed, observe_closed},
         config::observe_major,
@@ -28,7 +31,12 @@ const NAMED: usize = 30;
 /// `DROP DATABASE` sets this mark and removes the files before it commits.
 const HALF_DROPPED: &str = "SELECT datname::text FROM pg_database WHERE datconnlimit = -2 ORDER BY 1";
 
+/// In the data directory of a standby.
+pub(crate) const KEPT_SOURCE_FILES: &str = "pgherd.source-settings.json";
+
 /// The configuration that came with the data; to be read before it is replaced.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct SourceFiles {
     conf: String,
     auto_conf: String,
@@ -41,6 +49,17 @@ impl SourceFiles {
     pub fn read(pgdata: &Path) -> Self {
         let read = |name: &str| read_text(&pgdata.join(name));
         Self { conf: read("postgresql.conf"), auto_conf: read("postgresql.auto.conf"), hba: read("pg_hba.conf") }
+    }
+
+    /// Keeps what is there in the data directory, for a standby that compares it at its promotion.
+    pub(crate) fn keep(pgdata: &Path) -> Result<(), StepError> {
+        let path = pgdata.join(KEPT_SOURCE_FILES);
+        let text = serde_json::to_vec(&Self::read(pgdata)).map_err(io::Error::from);
+        text.and_then(|text| write_durably(&path, &text)).map_err(|source| StepError::Files {
+            action: "write",
+            path,
+            source,
+        })
     }
 
     /// It was no cluster of pgherd's.

@@ -16,7 +16,7 @@ use pgherd_backup::{
 };
 use pgherd_core::{
     agent_api::{InitdbOptions, InstanceConfig},
-    postgres::{timeline::TimelineHistory, version::VersionLayout},
+    postgres::{conf::SUBSCRIPTION_WORKERS, timeline::TimelineHistory, version::VersionLayout},
 };
 use tokio::sync::{OnceCell, watch};
 use tokio_util::sync::CancellationToken;
@@ -107,7 +107,9 @@ impl LocalPostgres {
             Role::Primary { .. } => Vec::new(),
             Role::Masking => return Ok(list_masking_options(major)),
             // A parameter that was lowered holds for standbys only once the primary runs with it.
-            Role::Standby { .. } | Role::Recovery { .. } => minimums.above_configured(&config.parameters, major),
+            Role::Standby { .. } | Role::Recovery { .. } | Role::Following { .. } => {
+                minimums.above_configured(&config.parameters, major)
+            }
         };
         let mut more = Vec::new();
         if matches!(role, Role::Recovery { .. }) {
@@ -115,6 +117,10 @@ impl LocalPostgres {
             more = ["listen_addresses=", "hot_standby=off"].map(str::to_owned).to_vec();
         } else {
             settings.extend(reserve_connection(pgdata, &config.parameters));
+        }
+        if matches!(role, Role::Following { .. }) {
+            // After a promotion the source's subscriptions must not run, and an archiver that fails would delay the stop by seconds.
+            more = vec![format!("{SUBSCRIPTION_WORKERS}=0"), "archive_mode=off".to_owned()];
         }
         let mut options: Vec<String> = settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
         options.append(&mut more);

@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use jiff::Timestamp;
 use pgherd_core::{agent_api::Standby, cluster::quorum::parse_receiver_name, postgres::lsn::Lsn};
 use tokio::sync::OnceCell;
 use tokio_postgres::{Row, Statement};
@@ -47,6 +48,8 @@ pub struct Sample {
     pub streamed: Option<Lsn>,
     /// Replayed; on a primary the same as `received`.
     pub replayed: Lsn,
+    /// The time of the last commit or rollback that was replayed since the server started.
+    pub last_commit: Option<Timestamp>,
     /// Primary: name of the segment at the flush position; it carries the timeline.
     pub wal_file: Option<String>,
     /// `synchronous_standby_names` as this session sees it.
@@ -89,7 +92,8 @@ const STATE: &str = "SELECT r.rec, \
     CASE WHEN r.rec THEN pg_get_wal_replay_pause_state() = 'paused' ELSE false END, \
     ARRAY(SELECT name FROM pg_settings WHERE pending_restart AND source <> 'command line' ORDER BY name), \
     ARRAY(SELECT name || '=' || setting FROM pg_settings WHERE name IN ('max_connections', 'max_worker_processes', 'max_wal_senders', \
-        'max_prepared_transactions', 'max_locks_per_transaction', 'max_replication_slots')) \
+        'max_prepared_transactions', 'max_locks_per_transaction', 'max_replication_slots')), \
+    (extract(epoch FROM pg_last_xact_replay_timestamp()) * 1000000)::int8 \
     FROM (SELECT pg_is_in_recovery() AS rec) r";
 
 const RECEIVER: &str = "SELECT status = 'streaming', \
@@ -133,6 +137,7 @@ pub async fn observe_sample(
         received: read_lsn(row, 4).unwrap_or_default().max(streamed.unwrap_or_default()).max(replayed),
         streamed,
         replayed,
+        last_commit: row.get::<_, Option<i64>>(14).and_then(|time| Timestamp::from_microsecond(time).ok()),
         wal_file: row.get(5),
         synchronous_standby_names: row.get(8),
         checkpointer_idle: row.get(9),

@@ -17,8 +17,13 @@ use crate::{
     layout::Layout,
     local_state::{FILE_NAME, LocalState, LocalStateError, sync_folder, write_durably},
     postgres::wal_volume::is_without_wal,
+    standby::record::Followed,
     status,
 };
+
+/// What a standby says whose image was changed to another major version.
+const OTHER_VERSION: &str = "the standby's data is of another major version than the image of this pod, and a standby can't be upgraded: \
+    set spec.version or spec.image back, or create the standby again";
 
 /// Why PGDATA is not complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +35,15 @@ pub enum Purpose {
     Copy,
     /// pg_rewind changes what was a complete data directory: it may hold what nobody else has.
     Rewind,
+    /// It follows the archive of a standby cluster's source, which may be lost. So it may be the only copy.
+    Follow,
+}
+
+impl Purpose {
+    /// The data directory was never complete, and nobody could write into it.
+    fn is_disposable(self) -> bool {
+        matches!(self, Self::Bootstrap | Self::Copy)
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -46,6 +60,13 @@ struct Marker {
 /// [`StepError`] when it can't be looked at.
 pub async fn observe_data(agent: &Agent) -> Result<DataView, StepError> {
     let layout = &agent.layout;
+    if let Some(followed) = observe_followed(layout)? {
+        followed.show(agent);
+        return Ok(match agent.server.postgres.reads_data().await? {
+            true => DataView::Followed { system_id: followed.system_id },
+            false => DataView::Foreign(OTHER_VERSION.to_owned()),
+        });
+    }
     if layout.building_marker().exists() || is_without_wal(&layout.pgdata) {
         status::show_local(&agent.board, None, None);
         return Ok(DataView::Partial);
@@ -75,6 +96,12 @@ pub async fn observe_data(agent: &Agent) -> Result<DataView, StepError> {
     };
     status::show_local(&agent.board, Some(&local), Some(&system_id));
     Ok(DataView::Ready { local, system_id })
+}
+
+/// The record of followed data, if the data directory is that of a standby.
+pub fn observe_followed(layout: &Layout) -> Result<Option<Followed>, StepError> {
+    let is_followed = read_marker(layout).is_some_and(|marker| marker.purpose == Purpose::Follow);
+    if is_followed && !is_without_wal(&layout.pgdata) { Followed::read(&layout.pgdata) } else { Ok(None) }
 }
 
 /// From where every version has it: pg_controldata of another one can't be asked.
@@ -129,7 +156,7 @@ pub fn observe_reason(layout: &Layout) -> Option<String> {
 pub fn complete(agent: &Agent, local: &LocalState, system_id: &str) -> Result<(), StepError> {
     local.write(&agent.layout.pgdata)?;
     // pg_rewind copies only what has changed, so damaged pages stay.
-    if read_marker(&agent.layout).is_some_and(|marker| marker.purpose != Purpose::Rewind) {
+    if read_marker(&agent.layout).is_some_and(|marker| marker.purpose.is_disposable()) {
         checksums::forget(agent)?;
     }
     let path = agent.layout.building_marker();
@@ -153,7 +180,7 @@ pub fn clear(layout: &Layout) -> Result<(), StepError> {
     if is_empty(&layout.pgdata)? {
         return Ok(());
     }
-    if read_marker(layout).is_some_and(|marker| marker.purpose != Purpose::Rewind) {
+    if read_marker(layout).is_some_and(|marker| marker.purpose.is_disposable()) {
         let path = layout.pgdata.clone();
         return fs::remove_dir_all(&path).map_err(|source| StepError::Files { action: "remove", path, source });
     }

@@ -28,7 +28,7 @@ pub mod upstream;
 
 use pgherd_core::{agent_api::Phase, cluster::register::Register};
 
-use crate::{agent::Agent, decide::LocalStep, error::StepError};
+use crate::{agent::Agent, decide::LocalStep, error::StepError, standby};
 
 /// Carries out one step. After an error the same step will be decided again.
 pub async fn execute(agent: &Agent, register: &Register, step: LocalStep) -> Result<(), StepError> {
@@ -55,6 +55,8 @@ pub async fn execute(agent: &Agent, register: &Register, step: LocalStep) -> Res
             let source = agent.config().bootstrap.clone();
             Box::pin(bootstrap::bootstrap(agent, register, source)).await
         }
+        LocalStep::CopySource => Box::pin(standby::copy::copy_source(agent)).await,
+        LocalStep::Follow => Box::pin(standby::follow::follow(agent)).await,
         LocalStep::Restore(order) => Box::pin(in_place::restore(agent, register, &order)).await,
         LocalStep::Upgrade(version) => Box::pin(upgrade::upgrade(agent, register, version)).await,
         LocalStep::StartPrimary => lead::start(agent, register).await,

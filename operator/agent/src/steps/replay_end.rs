@@ -167,6 +167,7 @@ mod tests {
             segment_bytes: 16 << 20,
             received: Lsn(received),
             streamed: None,
+            last_commit: None,
             replayed: Lsn(replayed),
             wal_file: None,
             synchronous_standby_names: String::new(),

@@ -32,6 +32,7 @@ mod scripts;
 mod sessions;
 mod settings;
 mod slowness;
+mod standby;
 mod store_outage;
 mod support;
 mod switchover;

@@ -6,6 +6,7 @@ mod choice;
 mod error;
 mod history;
 mod inventory;
+mod outline;
 mod prepare;
 mod reach;
 mod search;
@@ -39,6 +40,7 @@ pub use self::{
     error::ProofError,
     history::{end_history_at, read_history},
     inventory::Inventory,
+    outline::{SourceLook, look_at_source},
     reach::Reach,
     search::{Found, Goal, Search},
     search_log::SearchLog,

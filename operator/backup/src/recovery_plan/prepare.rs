@@ -43,8 +43,9 @@ impl ProvenRecovery {
         Ok(())
     }
 
-    /// The backup's last segment was copied after its end, and can hold records that are not to be replayed.
-    async fn cut_own_wal(&self, pg_wal: &Path) -> Result<(), WalError> {
+    /// The backup's last segment was copied after its end, and can hold records that are not to be replayed. A standby needs only this
+    /// part of [`Self::prepare`].
+    pub async fn cut_own_wal(&self, pg_wal: &Path) -> Result<(), WalError> {
         let name = segment_name(self.backup.timeline, self.backup.stop_lsn, self.backup.wal_segment_bytes);
         let path = pg_wal.join(&name);
         let failed = |source| WalError::File { what: "cutting", path: path.clone(), source };

@@ -14,6 +14,7 @@ use pgherd_core::{
 };
 use tokio::time::Instant;
 
+pub(crate) use self::recover::{connect_source, plan_copy};
 use super::{
     data_dir::{self, Purpose},
     origin,

@@ -132,10 +132,7 @@ impl Recovery<'_> {
     /// Finds out all that can be known before the download.
     async fn plan(&self) -> Result<(ObjectStore, ProvenRecovery), StepError> {
         let Self { agent, from, timeline, .. } = *self;
-        let store = ObjectStore::connect(&from.cluster.store).await.map_err(|error| StepError::Plan {
-            what: "failed to reach the object store",
-            why: describe_chain(&error),
-        })?;
+        let store = connect_source(from).await?;
         let question = RecoveryQuestion { timeline, ..RecoveryQuestion::new(self.target.clone(), Timestamp::now()) };
         if !self.is_copy() {
             let question = RecoveryQuestion { backup_id: Some(from.backup_id.clone()), ..question };
@@ -143,12 +140,28 @@ impl Recovery<'_> {
             return Ok((store, plan));
         }
         let question = RecoveryQuestion { search: agent.archive.search.clone(), ..question };
-        let plan = plan_recovery(&store, from, question).await.map_err(refuse)?;
-        let image = async { Binaries::observe()?.observe_major().await }.await.map_err(PostgresError::from)?;
-        image.map_or(Ok(()), |image| validate_major(&plan.backup, image))?;
-        Box::pin(origin::refuse_used_archive(agent, &plan.location.cluster.system_id, Some(&plan.backup))).await?;
+        let plan = plan_copy(agent, &store, from, question).await?;
         Ok((store, plan))
     }
+}
+
+pub(crate) async fn connect_source(from: &BackupLocation) -> Result<ObjectStore, StepError> {
+    let failed = |error| StepError::Plan { what: "failed to reach the object store", why: describe_chain(&error) };
+    ObjectStore::connect(&from.cluster.store).await.map_err(failed)
+}
+
+/// Proves that another cluster's data can be recovered, opened by this image, and archived where the spec says.
+pub(crate) async fn plan_copy(
+    agent: &Agent,
+    store: &ObjectStore,
+    from: &BackupLocation,
+    question: RecoveryQuestion,
+) -> Result<ProvenRecovery, StepError> {
+    let plan = plan_recovery(store, from, question).await.map_err(refuse)?;
+    let image = async { Binaries::observe()?.observe_major().await }.await.map_err(PostgresError::from)?;
+    image.map_or(Ok(()), |image| validate_major(&plan.backup, image))?;
+    Box::pin(origin::refuse_used_archive(agent, &plan.location.cluster.system_id, Some(&plan.backup))).await?;
+    Ok(plan)
 }
 
 /// PostgreSQL opens only data of its own major version.

@@ -1,0 +1,97 @@
+//! The rules for an instance of a standby, and for followed data wherever it turns up. They come before all others in
+//! [`decide_local`](crate::decide::decide_local). Pure.
+
+use crate::decide::{DataView, LocalInput, LocalStep, PostgresView};
+
+/// What the configuration asks of an instance of a standby.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StandbyOrder {
+    /// It must not take writes, whatever the register says.
+    Follow,
+    /// `promote` is set, so the register may name a holder.
+    Promote,
+}
+
+/// None where the ordinary rules apply.
+pub(crate) fn decide_standby(input: &LocalInput<'_>) -> Option<LocalStep> {
+    let (register, is_followed) = (input.register, matches!(input.data, DataView::Followed { .. }));
+    let wait = |why: &str| Some(LocalStep::Wait(why.to_owned()));
+    match (input.standby, &register.holder) {
+        (Some(StandbyOrder::Follow), _) | (Some(_), None) if *input.postgres == PostgresView::Primary => {
+            Some(LocalStep::StopNow("a standby takes no writes".to_owned()))
+        }
+        (Some(_), None) => match input.data {
+            DataView::Followed { .. } => Some(LocalStep::Follow),
+            DataView::Absent | DataView::Partial => Some(LocalStep::CopySource),
+            DataView::Ready { .. } => {
+                Some(LocalStep::Fail("its volume holds the data of an earlier cluster".to_owned()))
+            }
+            DataView::OtherVersion { .. } | DataView::Foreign(_) => None,
+        },
+        (Some(StandbyOrder::Follow), Some(_)) => wait("the Lease names a primary, but promote is not set"),
+        _ if is_followed && register.system_id.is_none() => Some(LocalStep::Fail(
+            "its volume holds the data of a standby, but the cluster has no spec.bootstrap.recovery.target.standby"
+                .to_owned(),
+        )),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use pgherd_core::cluster::{
+        register::{MemberId, Register, Term},
+        transitions::register_bootstrapped,
+    };
+
+    use super::*;
+    use crate::{decide::decide_local, local_state::LocalState};
+
+    fn followed() -> DataView {
+        DataView::Followed { system_id: "7".to_owned() }
+    }
+
+    fn held_by(pod: &str, system_id: Option<&str>) -> Register {
+        let known = Register { system_id: system_id.map(str::to_owned), ..Register::default() };
+        register_bootstrapped(&known, pod, &format!("uid-{pod}"), 0)
+    }
+
+    fn decide(
+        standby: Option<StandbyOrder>,
+        register: &Register,
+        data: &DataView,
+        postgres: &PostgresView,
+    ) -> LocalStep {
+        let (pod, pod_uid) = ("c-0", "uid-c-0");
+        decide_local(&LocalInput { pod, pod_uid, register, data, postgres, instances: 2, diverged: false, standby })
+    }
+
+    #[test]
+    fn without_promote_no_register_and_no_volume_leads_to_a_primary() {
+        let led = LocalState {
+            term: Term(1),
+            promoted_term: Term(1),
+            was_primary: true,
+            ..LocalState::new(MemberId("m".into()))
+        };
+        let all_data =
+            [DataView::Absent, DataView::Partial, followed(), DataView::Ready { local: led, system_id: "7".into() }];
+        let registers =
+            [Register::default(), held_by("c-0", None), held_by("c-0", Some("7")), held_by("c-1", Some("7"))];
+        let standing_by = PostgresView::Standby { ready: true, upstream: None };
+        for (data, register) in all_data.iter().flat_map(|data| registers.iter().map(move |register| (data, register)))
+        {
+            let decide = |postgres| decide(Some(StandbyOrder::Follow), register, data, postgres);
+            assert!(matches!(decide(&PostgresView::Primary), LocalStep::StopNow(_)), "{data:?} {register:?}");
+            for step in [&PostgresView::Stopped, &PostgresView::Died, &standing_by].map(decide) {
+                assert!(!crate::control_loop::is_for_primaries(&step), "{step:?} for {data:?} {register:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_cluster_that_is_no_standby_does_not_begin_over_followed_data() {
+        let step = decide(None, &held_by("c-0", None), &followed(), &PostgresView::Stopped);
+        assert!(matches!(step, LocalStep::Fail(why) if why.contains("target.standby")));
+    }
+}

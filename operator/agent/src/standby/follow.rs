@@ -1,0 +1,270 @@
+//! The step that a follower repeats: it keeps PostgreSQL replaying, notes how far that is, and compares it with the source's archive.
+
+use std::time::Duration;
+
+use pgherd_backup::{recovery_plan::SourceLook, wal::segment_name};
+use pgherd_core::{
+    agent_api::{FollowerStage, Phase, Reached, Trouble, TroubleKind},
+    backup::record::ClusterLocation,
+    cluster::standby::following::{Course, Standstill, decide_following},
+    postgres::lsn::Lsn,
+};
+use tokio::time::Instant;
+
+use super::{
+    copy::copy_anew,
+    histories::{place_histories, remove_histories_above},
+    locate_source,
+    record::Followed,
+    volume::remove_superseded,
+    watch::{SOON, SourceWatch, USUALLY},
+};
+use crate::{
+    agent::Agent,
+    archive::state::RecoverySource,
+    causes::describe_chain,
+    error::StepError,
+    postgres::{
+        config::Role,
+        probe::Sample,
+        process::{ProcessState, StopMode},
+        wal_dir::observe_history,
+    },
+    status,
+    volume::validate_room,
+};
+
+/// A follower is stopped cleanly within this time, or killed.
+const STOP_PATIENCE: Duration = Duration::from_secs(10);
+
+/// The pause after a download that failed. It has read much, unlike a plan that failed.
+const COPY_PAUSE: Duration = Duration::from_secs(600);
+
+/// What a turn has found.
+#[derive(Default)]
+pub(super) struct Finding {
+    trouble: Option<Trouble>,
+    /// Why the data must be replaced by a new copy.
+    outdated: Option<String>,
+}
+
+/// One turn.
+pub async fn follow(agent: &Agent) -> Result<(), StepError> {
+    let (mut followed, mut watch) = (Followed::of(agent)?, agent.source_watch.lock().await);
+    let Finding { mut trouble, outdated } = match followed.stage {
+        FollowerStage::Following => advance(agent, &mut followed, &mut watch).await?,
+        _ => {
+            stop_server(agent).await;
+            agent.board.set_phase(Phase::Waiting, "its promotion was begun and not completed");
+            Finding {
+                trouble: None,
+                outdated: Some("its data has left the source's history by a promotion".to_owned()),
+            }
+        }
+    };
+    let Some(why) = outdated else {
+        watch.failed_copy = None;
+        show_trouble(agent, trouble);
+        return Ok(());
+    };
+    if watch.failed_copy.as_ref().is_none_or(|(again_at, _)| Instant::now() >= *again_at) {
+        show_trouble(
+            agent,
+            Some(Trouble { kind: TroubleKind::CopyingAnew, message: format!("{why}, so it makes a new copy") }),
+        );
+        let Err(error) = Box::pin(copy_anew(agent, &followed.system_id, &why)).await else {
+            *watch = SourceWatch::default();
+            return Ok(());
+        };
+        let pause = if matches!(error, StepError::Bootstrap { .. }) { COPY_PAUSE } else { SOON };
+        watch.failed_copy = Some((Instant::now() + pause, describe_chain(&error)));
+    }
+    if let Some((_, error)) = &watch.failed_copy {
+        let message = format!("{why}. It keeps its data, because a new copy has failed: {error}");
+        trouble = Some(Trouble { kind: TroubleKind::CopyFailing, message });
+    }
+    show_trouble(agent, trouble);
+    Ok(())
+}
+
+fn show_trouble(agent: &Agent, trouble: Option<Trouble>) {
+    agent.board.update(|status| status.follower.get_or_insert_default().trouble = trouble);
+}
+
+/// Keeps the replay going along the source's present history.
+pub(super) async fn advance(
+    agent: &Agent,
+    followed: &mut Followed,
+    watch: &mut SourceWatch,
+) -> Result<Finding, StepError> {
+    let location = locate_source(agent, Some(&followed.system_id))?.cluster;
+    let sample = agent.server.sample();
+    if sample.as_ref().is_some_and(|sample| !sample.in_recovery) {
+        tracing::warn!("somebody has promoted PostgreSQL by hand; stopping it");
+        stop_server(agent).await;
+        return leave_history(agent, followed).map(|()| Finding::default());
+    }
+    keep_server(agent, followed).await?;
+    if let Some(sample) = &sample {
+        note_progress(agent, followed, sample)?;
+    }
+    watch.note_replay(sample.as_ref());
+    watch.collect().await;
+    if agent.archive.feed.take_news() {
+        watch.urge();
+    }
+    let (mut finding, mut interval, mut has_suspicion) = (Finding::default(), USUALLY, false);
+    match watch.found(&location) {
+        None => {}
+        Some(Err(error)) => (finding.trouble, interval) = (Some(describe_unreadable(&location, error)), SOON),
+        Some(Ok(look)) => {
+            let (mine, lsn) = (observe_history(&agent.layout.pgdata, followed.reached.timeline), followed.reached.lsn);
+            let course = decide_following(&look.outline, &mine, lsn, watch.standstill());
+            has_suspicion = decide_following(&look.outline, &mine, lsn, Standstill::Long) != Course::Follow;
+            if !matches!(course, Course::Abandoned(_)) {
+                switch_history(agent, followed, look).await?;
+            }
+            remove_superseded(&agent.layout, &look.outline, &mine, lsn)?;
+            if look.outline.segment_of(lsn) + 1 >= look.outline.end() {
+                agent.archive.hold_backup(None);
+            }
+            finding = describe(course, look, &followed.reached);
+            interval = if course == Course::Follow { USUALLY } else { SOON * 4 };
+        }
+    }
+    // WAL is fetched only after a first look, so that a follower which was away does not replay what the source has abandoned since.
+    let source = RecoverySource { location: location.clone(), history: Some(followed.history.clone()) };
+    agent.archive.feed.set_source(watch.found(&location).map(|_| source));
+    watch.begin_if_due(&location, interval, has_suspicion);
+    let failure = agent.archive.feed.failure().map(|error| describe_unreadable(&location, &error));
+    finding.trouble = failure.or(finding.trouble).or_else(|| watch.is_blocked().then(describe_stuck));
+    Ok(finding)
+}
+
+/// Starts the server if it is down, and brings it the present configuration.
+async fn keep_server(agent: &Agent, followed: &mut Followed) -> Result<(), StepError> {
+    let (server, role) = (&agent.server, Role::Following { admits_clients: true });
+    if server.postgres.state().await != ProcessState::Running {
+        let control = server.postgres.control().await?;
+        if control.timeline > followed.history.timeline {
+            return leave_history(agent, followed);
+        }
+        // The replay may have passed a fork just before the agent learned of it.
+        let is_on_history = followed.history.contains(control.timeline, control.lsn);
+        remove_histories_above(
+            &agent.layout.pgdata,
+            if is_on_history { followed.history.timeline } else { control.timeline },
+        )?;
+        return start_server(agent, role).await;
+    }
+    server.postgres.configure(&role).await?;
+    server.set_role(Some(role));
+    match server.sample() {
+        Some(_) => agent.board.set_phase(Phase::Replica, ""),
+        None => agent.board.set_phase(Phase::Starting, "PostgreSQL starts as a standby"),
+    }
+    Ok(())
+}
+
+pub(super) async fn start_server(agent: &Agent, role: Role) -> Result<(), StepError> {
+    let server = &agent.server;
+    if server.postgres.restart_pause().await.is_some() {
+        return Err(StepError::ends_at_once(server.postgres.log()));
+    }
+    server.postgres.acknowledge_death().await;
+    validate_room(&agent.layout)?;
+    server.set_role(Some(role.clone()));
+    agent.board.set_phase(Phase::Starting, "PostgreSQL starts as a standby");
+    Ok(server.postgres.start(&role).await?)
+}
+
+pub(super) async fn stop_server(agent: &Agent) {
+    agent.archive.feed.set_source(None);
+    agent.server.postgres.stop(StopMode::Fast, STOP_PATIENCE).await;
+    agent.server.set_role(None);
+    status::show_silence(&agent.board);
+}
+
+/// From now on the data may be on a timeline of its own.
+pub(super) fn leave_history(agent: &Agent, followed: &mut Followed) -> Result<(), StepError> {
+    followed.stage = FollowerStage::Promoting;
+    followed.write(&agent.layout.pgdata)
+}
+
+/// After a restart PostgreSQL replays some WAL again, and may know no commit. So the furthest point is kept on disk.
+pub(super) fn note_progress(agent: &Agent, followed: &mut Followed, sample: &Sample) -> Result<(), StepError> {
+    let before = followed.reached;
+    let time = sample.last_commit.map_or(before.time, |time| time.max(before.time));
+    if sample.replayed < before.lsn || (sample.replayed, time) == (before.lsn, before.time) {
+        return Ok(());
+    }
+    let Some(history) = status::observe_history(&agent.layout, sample) else { return Ok(()) };
+    followed.reached = Reached { timeline: history.up_to(sample.replayed).timeline, lsn: sample.replayed, time };
+    followed.write(&agent.layout.pgdata)?;
+    followed.show(agent);
+    Ok(())
+}
+
+/// Follows a newer history of the source, which contains the follower's position.
+async fn switch_history(agent: &Agent, followed: &mut Followed, look: &SourceLook) -> Result<(), StepError> {
+    let (old, new) = (&followed.history, &look.outline.history);
+    if new == old || new.timeline < old.timeline || new.ancestors.is_empty() {
+        return Ok(());
+    }
+    tracing::info!(timeline = new.timeline.0, "following a new timeline of the source");
+    // A running server only switches to descendants of the timeline that it heads for.
+    if !new.ancestors.starts_with(&old.ancestors) || !new.ancestors.iter().any(|entry| entry.timeline == old.timeline) {
+        stop_server(agent).await;
+    }
+    // In this order, a server that is started after a crash finds either the old history or all files of the new one.
+    place_histories(&agent.layout.pgdata, followed.reached.timeline, &look.history_files)?;
+    followed.history = new.clone();
+    followed.write(&agent.layout.pgdata)
+}
+
+fn describe(course: Course, look: &SourceLook, reached: &Reached) -> Finding {
+    let outline = &look.outline;
+    let name = |start: Lsn| {
+        let last_byte = Lsn(start.0 + outline.segment_bytes - 1);
+        segment_name(outline.history.timeline_at(last_byte), start, outline.segment_bytes)
+    };
+    let trouble = |kind, message| Finding { trouble: Some(Trouble { kind, message }), outdated: None };
+    let outdated = |why| Finding { trouble: None, outdated: Some(why) };
+    match (course, look.successor.as_ref().filter(|(_, since)| *since > reached.time)) {
+        (Course::Abandoned(fork), _) => outdated(format!(
+            "the source has abandoned the WAL after {fork}, which this instance has replayed, and goes on with timeline {}",
+            outline.history.timeline.0
+        )),
+        (Course::WalGone(start), _) => {
+            outdated(format!("the source's archive no longer has the WAL segment {}", name(start)))
+        }
+        (Course::WalMissing(start), _) => trouble(
+            TroubleKind::WalMissing,
+            format!(
+                "the source's archive lacks the WAL segment {}. Make a backup of the source, and the standby copies it",
+                name(start)
+            ),
+        ),
+        (Course::Stuck, _) => Finding { trouble: Some(describe_stuck()), outdated: None },
+        (Course::Follow, Some((system_id, _))) => trouble(
+            TroubleKind::SourceReplaced,
+            format!(
+                "the source's newest backups are of another database, as after a major upgrade. To follow that one, delete the standby \
+                 and its PersistentVolumeClaims, and create it again with spec.bootstrap.recovery.from.systemId \"{system_id}\""
+            ),
+        ),
+        (Course::Follow, None) => Finding::default(),
+    }
+}
+
+fn describe_unreadable(location: &ClusterLocation, error: &str) -> Trouble {
+    Trouble {
+        kind: TroubleKind::ArchiveUnreadable,
+        message: format!("the source's archive {} can't be read: {error}", location.place()),
+    }
+}
+
+fn describe_stuck() -> Trouble {
+    let message = "PostgreSQL has replayed no WAL for over a minute, although it has some. The replay may be paused, or a query may block it";
+    Trouble { kind: TroubleKind::ReplayStalled, message: message.to_owned() }
+}

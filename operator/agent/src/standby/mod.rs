@@ -1,0 +1,52 @@
+//! An instance of a standby cluster, a *follower*. Its data directory keeps the building marker until the promotion, so it is no member: it
+//! seals nothing, archives nothing, and is never started without `standby.signal`.
+
+pub mod copy;
+pub mod decide;
+pub mod follow;
+mod histories;
+pub mod record;
+mod volume;
+pub mod watch;
+
+use pgherd_core::{
+    agent_api::{Bootstrap, FollowerStatus},
+    backup::record::BackupLocation,
+};
+
+use self::decide::StandbyOrder;
+use crate::{agent::Agent, decide::DataView, error::StepError};
+
+/// What the configuration asks of this instance. Shows that in the status, unless the instance has followed data, which shows itself.
+pub fn observe_order(agent: &Agent, data: &DataView) -> Option<StandbyOrder> {
+    let config = agent.config();
+    let order = config.standby.as_ref().map(|standby| match standby.promote {
+        None => StandbyOrder::Follow,
+        Some(_) => StandbyOrder::Promote,
+    });
+    if !matches!(data, DataView::Followed { .. }) {
+        agent.board.update(|status| status.follower = order.map(|_| FollowerStatus::default()));
+    }
+    order
+}
+
+/// The source as the spec names it. `system_id` is that of the data on the volume, if there is any.
+fn locate_source(agent: &Agent, system_id: Option<&str>) -> Result<BackupLocation, StepError> {
+    let refuse = |why| StepError::Plan { what: "this instance can't follow the source", why };
+    let Bootstrap::Recovery { mut from, .. } = agent.config().bootstrap.clone() else {
+        return Err(refuse("spec.bootstrap.recovery.from names no source".to_owned()));
+    };
+    match (system_id, from.cluster.system_id.as_str()) {
+        (Some(own), "") => own.clone_into(&mut from.cluster.system_id),
+        (Some(own), named) if own != named => return Err(refuse(describe_other_database(own, named))),
+        _ => {}
+    }
+    Ok(from)
+}
+
+fn describe_other_database(own: &str, source: &str) -> String {
+    format!(
+        "its volume holds the database with the system identifier {own}, but the source has {source}. Correct \
+         spec.bootstrap.recovery.from, or delete this PostgresCluster and its PersistentVolumeClaims and create the standby again"
+    )
+}

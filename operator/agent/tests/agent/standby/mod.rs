@@ -1,0 +1,4 @@
+//! A standby cluster: instances that replay the archive of another cluster until they are promoted.
+
+mod following;
+mod site;

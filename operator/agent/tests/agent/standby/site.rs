@@ -1,0 +1,104 @@
+//! A source and its standby, each with an object store of its own.
+
+use std::sync::Arc;
+
+use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister, postgres::sql::Session};
+use pgherd_core::{
+    agent_api::{Bootstrap, FollowerStatus, InstanceStatus, Phase, Reached, RecoveryTarget, StandbyConfig},
+    backup::record::{BackupLocation, ClusterLocation},
+    cluster::register::{Register, VoterSet},
+};
+use tempfile::TempDir;
+
+use crate::{
+    origins::write_and_archive,
+    restores::back_up,
+    support::{
+        Cluster, Instance,
+        archive::CLIENT,
+        minio::Minio,
+        takeover::{PATIENCE, bring_up, first_register, wait_for, wait_write, written},
+    },
+};
+
+/// A cluster and its object store.
+pub(super) struct Site {
+    pub(super) cluster: Cluster,
+    pub(super) minio: Minio,
+    _store: TempDir,
+}
+
+impl Site {
+    async fn new(register: Register, instances: u32) -> Self {
+        let store = tempfile::tempdir_in("/tmp").unwrap();
+        let (minio, mut cluster) =
+            (Minio::start(store.path()).await, Cluster::new(MemoryRegister::new(register), instances));
+        cluster.stand_in(CLIENT);
+        cluster.config.store = Some(minio.config.clone());
+        cluster.config.initdb.wal_segment_size = Some(1);
+        Self { cluster, minio, _store: store }
+    }
+
+    /// A cluster that serves, with the empty table `rows` and a backup. Its first instance is the primary.
+    pub(super) async fn source(instances: u32) -> (Self, Vec<Instance>) {
+        let site = Self::new(Register { quorum: VoterSet::default(), ..first_register() }, instances).await;
+        let all = bring_up(&site.cluster, instances as usize).await;
+        wait_write(&all[0], "CREATE TABLE public.rows (id int)").await;
+        back_up(&all[0]).await;
+        (site, all)
+    }
+
+    /// A standby of this primary's archive. No instance runs yet.
+    pub(super) async fn standby_of(primary: &Instance, instances: u32) -> Self {
+        let mut site = Self::new(Register::default(), instances).await;
+        site.follow(primary);
+        site
+    }
+
+    /// From the next start on, the instances are those of a standby of this primary's archive.
+    pub(super) fn follow(&mut self, primary: &Instance) {
+        let cluster = ClusterLocation { system_id: String::new(), ..own_location(&primary.agent).unwrap() };
+        let from = BackupLocation { cluster, backup_id: String::new() };
+        self.cluster.config.bootstrap = Bootstrap::Recovery { from, target: RecoveryTarget::Latest, timeline: None };
+        self.cluster.config.standby = Some(StandbyConfig::default());
+    }
+
+    pub(super) fn start(&self, ordinal: u32) -> Instance {
+        self.cluster.start(&format!("c-{ordinal}"), &format!("uid-{ordinal}"))
+    }
+
+    /// Gives the present configuration to instances that run.
+    pub(super) fn deliver(&self, instances: &[&Instance]) {
+        for instance in instances {
+            instance.config.send_replace(Arc::new(self.cluster.config.clone()));
+        }
+    }
+}
+
+pub(super) fn follower(status: &InstanceStatus) -> FollowerStatus {
+    status.follower.clone().unwrap_or_default()
+}
+
+/// Inserts so many rows, and waits until the archive has them.
+pub(super) async fn insert(primary: &Instance, rows: u32) {
+    wait_write(primary, &format!("INSERT INTO public.rows SELECT generate_series(1, {rows})")).await;
+    write_and_archive(primary).await;
+}
+
+/// Waits until the follower serves reads, and has all that the primary has written so far.
+pub(super) async fn catch_up(instance: &Instance, primary: &Instance) -> Reached {
+    let end = written(primary).await;
+    write_and_archive(primary).await;
+    let timeline = primary.agent.board.status().history.unwrap().timeline;
+    let is_level = |status: &InstanceStatus| {
+        let has_reached = follower(status).reached.is_some_and(|it| it.timeline == timeline && it.lsn > end);
+        has_reached && status.phase == Phase::Replica && status.postgres_up && status.replayed_lsn > end
+    };
+    follower(&wait_for(instance, "level", is_level).await).reached.unwrap()
+}
+
+pub(super) async fn count(instance: &Instance) -> i64 {
+    let layout = &instance.agent.layout;
+    let session = Session::connect(&layout.socket_dir, layout.postgres_port, "app", PATIENCE).await.unwrap();
+    session.query("SELECT count(*) FROM public.rows", &[]).await.unwrap()[0].get(0)
+}
