@@ -71,19 +71,22 @@ async fn cancel_requests_arrive_and_readers_leave_a_replica_that_is_behind() -> 
         apply(namespace, &manifests::cluster("c", 3, more)).await?;
         let cluster = Cluster::new(client, namespace, "c");
         cluster.wait_ready(3).await?;
+        // The first primary is the instance that answered first, which need not be c-0.
+        let primary = cluster.primary().await?;
+        let replicas: Vec<&str> = ["c-0", "c-1", "c-2"].into_iter().filter(|pod| *pod != primary).collect();
         let toolbox = Toolbox::start(namespace, "c").await?;
         until("each pooler to keep to a replica of its own", PATIENCE, async || {
             let logs = kubectl(namespace, &["logs", "-l", "app.kubernetes.io/name=pgbouncer-ro", "-c", "pgbouncer", "--tail=-1"]).await?;
-            Ok(if ["\"c-1\"", "\"c-2\""].iter().all(|pod| logs.contains(pod)) { Look::Done(()) } else { Look::NotYet(logs) })
+            Ok(if replicas.iter().all(|pod| logs.contains(&format!("\"{pod}\""))) { Look::Done(()) } else { Look::NotYet(logs) })
         })
         .await?;
         let cancelled = toolbox.bash(CANCEL).await?;
         claim(cancelled.trim() == "16", || format!("{cancelled} of 16 queries were cancelled"))?;
 
         // Without a serving replica, the poolers must give no old rows either.
-        for (replica, expected) in [("c-1", "f"), ("c-2", "refused")] {
+        for (replica, expected) in replicas.into_iter().zip(["f", "refused"]) {
             psql(namespace, replica, "postgres", "SELECT pg_wal_replay_pause()").await?;
-            psql(namespace, "c-0", "app", "CREATE TABLE IF NOT EXISTS marks (); INSERT INTO marks DEFAULT VALUES").await?;
+            psql(namespace, &primary, "app", "CREATE TABLE IF NOT EXISTS marks (); INSERT INTO marks DEFAULT VALUES").await?;
             let script = "export PGPASSWORD=$(cat /etc/app/password); for _ in $(seq 8); do \
                 timeout 3 psql -XAt -h c-pooler-ro -U app -c 'SELECT pg_is_wal_replay_paused()' app 2>/dev/null || echo refused; done | sort -u";
             until(&format!("readers to leave {replica}"), PATIENCE, async || {
