@@ -193,6 +193,7 @@ pub fn is_for_primaries(next: &LocalStep) -> bool {
     matches!(
         next,
         LocalStep::Bootstrap
+            | LocalStep::TakeOver
             | LocalStep::Restore(_)
             | LocalStep::Upgrade(_)
             | LocalStep::StartPrimary

@@ -92,6 +92,18 @@ pub enum LocalStep {
     CopySource,
     /// Keep replaying the source's archive.
     Follow,
+    /// Have the member of an earlier cluster follow the source, or replace it by a copy.
+    Adopt {
+        /// Its database system identifier.
+        system_id: String,
+    },
+    /// Promote the followed data, which ends the standby.
+    TakeOver,
+    /// Make the followed data a member that follows `upstream`, or move it aside.
+    Join {
+        /// The holder.
+        upstream: String,
+    },
     /// Move the data directory aside and restore a backup to the target that the register names.
     Restore(RestoreOrder),
     /// Bring the data to this major version.
@@ -100,6 +112,8 @@ pub enum LocalStep {
     Release(String),
     /// Checkpoint while serving, stop cleanly so that every replica has everything, then release.
     HandOver(String),
+    /// Archive the last WAL of this stopped primary, and write the token into the register.
+    Retire,
     /// Start as the primary of the term that this data directory was already promoted in.
     StartPrimary,
     /// Start as a standby that follows `upstream`, or waits.
@@ -173,6 +187,9 @@ pub fn decide_local(input: &LocalInput<'_>) -> LocalStep {
     if input.register.is_sealing() || sealed_above {
         return decide_sealed(input);
     }
+    if let Some(step) = decide_retired(input) {
+        return step;
+    }
     match &input.register.holder {
         None => LocalStep::Wait("the cluster has no primary yet".to_owned()),
         Some(holder) if holder.pod == input.pod && holder.pod_uid == input.pod_uid => decide_holder(input, holder),
@@ -181,6 +198,17 @@ pub fn decide_local(input: &LocalInput<'_>) -> LocalStep {
         }
         Some(holder) => decide_follower(input, holder),
     }
+}
+
+/// The holder's data stays exactly as its clean stop has left it, whichever pod has the volume.
+fn decide_retired(input: &LocalInput<'_>) -> Option<LocalStep> {
+    let register = input.register;
+    let is_holder = matches!(input.data, DataView::Ready { local, .. } if register.is_holder(&local.member));
+    let is_down = matches!(input.postgres, PostgresView::Stopped | PostgresView::Died);
+    (is_holder && is_down && register.has_stopped_to_retire()).then(|| match register.handover_token() {
+        Some(_) => LocalStep::Wait("the cluster is retired".to_owned()),
+        None => LocalStep::Retire,
+    })
 }
 
 /// What an instance says whose data is of before an upgrade.
@@ -308,7 +336,10 @@ fn decide_holder(input: &LocalInput<'_>, holder: &Holder) -> LocalStep {
         };
     }
     // Alone there is nobody to hand over to, but it may have to stop for a restore.
-    let may_stop = input.instances > 1 || register.awaits_restore() || register.awaits_upgrade();
+    let may_stop = input.instances > 1
+        || register.retirement().is_some()
+        || register.awaits_restore()
+        || register.awaits_upgrade();
     if let Some(handover) = register.handover.as_ref().filter(|_| may_stop) {
         return match input.postgres {
             PostgresView::Primary => LocalStep::HandOver(handover.reason.clone()),

@@ -47,7 +47,7 @@ impl FailedRestore {
 /// Reads a backup or an archive from end to end.
 fn is_restore(action: &LocalStep, config: &InstanceConfig) -> bool {
     match action {
-        LocalStep::Restore(_) | LocalStep::CopySource => true,
+        LocalStep::Restore(_) | LocalStep::CopySource | LocalStep::Adopt { .. } => true,
         LocalStep::Bootstrap => config.bootstrap != Bootstrap::Initdb,
         _ => false,
     }

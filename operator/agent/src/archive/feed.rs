@@ -12,7 +12,7 @@ use pgherd_backup::{
     store::ObjectStore,
     wal::{self, WalName},
 };
-use pgherd_core::postgres::timeline::TimelineId;
+use pgherd_core::postgres::{handover_token::HandoverToken, timeline::TimelineId};
 use tokio::{sync::watch, time::Instant};
 
 use super::{
@@ -21,7 +21,7 @@ use super::{
     shared::{Shared, connect},
     state::RecoverySource,
 };
-use crate::{agent::Agent, causes::describe_chain};
+use crate::{agent::Agent, causes::describe_chain, postgres::wal_dir::is_segment_name};
 
 /// The store is asked again for a file that it did not have after this time.
 const ABSENT_FOR: Duration = Duration::from_secs(2);
@@ -34,6 +34,8 @@ const FAILED_FOR: Duration = Duration::from_secs(10);
 pub struct Feed {
     /// None while nothing may be fetched.
     source: watch::Sender<Option<RecoverySource>>,
+    /// The token of a planned move, and the size of its segment.
+    last_segment: watch::Sender<Option<(HandoverToken, u64)>>,
     state: Mutex<State>,
 }
 
@@ -48,6 +50,8 @@ struct State {
     /// The highest timeline whose history was seen in the archive and is not followed.
     newer: Option<TimelineId>,
     has_news: bool,
+    /// The store has said that it lacks a segment, since [`Feed::ask_again`].
+    has_missed: bool,
 }
 
 impl Feed {
@@ -61,6 +65,32 @@ impl Feed {
             *self.lock() = State::default();
             self.source.send_replace(source);
         }
+    }
+
+    /// Offers the segment of this token where the archive ends.
+    pub fn set_last_segment(&self, segment: Option<(HandoverToken, u64)>) {
+        if *self.last_segment.borrow() != segment {
+            self.last_segment.send_replace(segment);
+            self.ask_again();
+        }
+    }
+
+    fn build_last_segment(&self, name: &str) -> Option<Vec<u8>> {
+        let (token, bytes) = self.last_segment.borrow().clone()?;
+        let is_asked = wal::segment_name(token.timeline(), token.begin(), bytes) == name;
+        Some(token.build_segment(usize::try_from(bytes).ok().filter(|_| is_asked)?))
+    }
+
+    /// Forgets which files were absent.
+    pub fn ask_again(&self) {
+        let mut state = self.lock();
+        (state.absent, state.has_missed) = Default::default();
+    }
+
+    /// PostgreSQL has asked for a segment that the archive lacks, since [`Self::ask_again`].
+    #[must_use]
+    pub fn has_missed(&self) -> bool {
+        self.lock().has_missed
     }
 
     /// Why the last request to the store has failed.
@@ -95,7 +125,10 @@ impl Feed {
         state.failure = None;
         match answer {
             Answer::Done => state.brought = Some((generation, name.to_owned())),
-            Answer::Absent => _ = state.absent.insert(name.to_owned(), Instant::now()),
+            Answer::Absent => {
+                state.absent.insert(name.to_owned(), Instant::now());
+                state.has_missed |= is_segment_name(name);
+            }
             Answer::Failed(error) => state.failure = Some((Instant::now(), error.clone())),
         }
     }
@@ -115,7 +148,7 @@ pub(super) async fn fetch_for_follower(agent: &Agent, shared: &Shared, name: &st
         match WalName::parse(name) {
             Ok(WalName::History(timeline)) if Some(timeline) <= followed => None,
             Ok(WalName::History(timeline)) => Some(look_for_history(feed, shared, &source, timeline).await),
-            _ => Some(fetch(&source, shared, dest, name, ObjectStore::with_short_patience).await),
+            _ => Some(fetch_segment(feed, shared, &source, name, dest).await),
         }
     };
     let answer = tokio::select! {
@@ -123,6 +156,17 @@ pub(super) async fn fetch_for_follower(agent: &Agent, shared: &Shared, name: &st
         _ = sources.changed() => None,
     };
     answer.inspect(|answer| feed.note(name, generation, answer)).unwrap_or(Answer::Absent)
+}
+
+/// The archive comes first: if it has the token's segment, the source has gone on, and the token is stale.
+async fn fetch_segment(feed: &Feed, shared: &Shared, source: &RecoverySource, name: &str, dest: &Path) -> Answer {
+    let answer = fetch(source, shared, dest, name, ObjectStore::with_short_patience).await;
+    match matches!(answer, Answer::Absent).then(|| feed.build_last_segment(name)).flatten() {
+        Some(segment) => wal::place(segment, dest)
+            .await
+            .map_or_else(|error| Answer::Failed(describe_chain(&error)), |()| Answer::Done),
+        None => answer,
+    }
 }
 
 /// A follower must not get ahead of the instance that is being promoted.

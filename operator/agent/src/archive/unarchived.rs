@@ -32,6 +32,9 @@ const EVERY: Duration = Duration::from_secs(10);
 /// One round must not take longer.
 const ROUND: Duration = Duration::from_secs(120);
 
+/// A round of a retiring primary holds up a failover, should the retirement be withdrawn.
+const RETIRING_ROUND: Duration = Duration::from_secs(20);
+
 /// Looks after what is left over; never ends.
 pub async fn keep_bringing(agent: Arc<Agent>) {
     tokio::join!(keep_counting(&agent), keep_uploading(Arc::clone(&agent)));
@@ -105,28 +108,43 @@ async fn bring_kept(agent: &Agent, history: &TimelineHistory, upto: Lsn, segment
     bring(agent, &names, deadline).await;
 }
 
+/// Brings all that a stopped primary may owe the archive before `upto`: what is marked as ready, what it has kept, and what it received before
+/// its promotion.
+///
+/// # Errors
+/// Why some of it is not in the archive.
+pub async fn bring_rest(agent: &Agent, history: &TimelineHistory, upto: Lsn, segment_bytes: u64) -> Result<(), String> {
+    let switch = history.ancestors.last().map_or(Lsn::ZERO, |entry| entry.switch_lsn);
+    let mut names = observe_segments(&agent.layout.pgdata, history, switch, segment_bytes);
+    let kept = kept::observe(&agent.layout).into_iter();
+    names.extend(kept.filter(|name| decide_kept(history, upto, name, segment_bytes) == Kept::Bring));
+    let ready = kept::observe_ready(&agent.layout.pgdata.join("pg_wal"));
+    names.extend(ready.filter(|name| is_on(history, upto, name, segment_bytes)));
+    bring_all(agent, &names, Instant::now() + RETIRING_ROUND).await
+}
+
 /// True when all of them are in the archive.
 async fn bring(agent: &Agent, names: &[String], deadline: Instant) -> bool {
+    let brought = bring_all(agent, names, deadline).await;
+    brought.inspect_err(|error| tracing::warn!(error, "failed to archive WAL of an earlier time as primary")).is_ok()
+}
+
+async fn bring_all(agent: &Agent, names: &[String], deadline: Instant) -> Result<(), String> {
     if names.is_empty() {
-        return true;
+        return Ok(());
     }
-    let Some(location) = own_location(agent) else { return false };
+    let location = own_location(agent).ok_or("no object store is configured")?;
     let all = async {
         let store = ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?;
         claim_own(agent, &store, &location).await.map_err(|refusal| refusal.text)?;
         for name in names {
             bring_one(agent, &store, &location, name).await.map_err(|error| describe_chain(&error))?;
         }
-        Ok::<(), String>(())
+        Ok(())
     };
-    match timeout_at(deadline, Box::pin(all)).await {
-        Ok(Ok(())) => true,
-        Ok(Err(error)) => {
-            tracing::warn!(error, "failed to archive WAL of an earlier time as primary");
-            false
-        }
-        Err(_) => false,
-    }
+    timeout_at(deadline, Box::pin(all))
+        .await
+        .unwrap_or_else(|_| Err("the object store did not take the WAL in time".to_owned()))
 }
 
 async fn bring_one(agent: &Agent, store: &ObjectStore, location: &ClusterLocation, name: &str) -> Result<(), WalError> {

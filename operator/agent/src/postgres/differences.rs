@@ -62,6 +62,13 @@ impl SourceFiles {
         })
     }
 
+    /// What [`Self::keep`] has kept.
+    pub(crate) fn read_kept(pgdata: &Path) -> Result<Self, StepError> {
+        let path = pgdata.join(KEPT_SOURCE_FILES);
+        let read = fs::read(&path).and_then(|text| Ok(serde_json::from_slice(&text)?));
+        read.map_err(|source| StepError::Files { action: "read", path, source })
+    }
+
     /// It was no cluster of pgherd's.
     fn is_foreign(&self) -> bool {
         !self.conf.starts_with(OWN_HEADER)

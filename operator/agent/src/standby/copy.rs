@@ -1,6 +1,6 @@
 //! Makes followed data from the source's newest backup. What the volume holds stays as it is, and may serve reads, until the copy is complete.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use jiff::Timestamp;
 use pgherd_backup::{
@@ -9,7 +9,7 @@ use pgherd_backup::{
     store::ObjectStore,
 };
 use pgherd_core::{
-    agent_api::{FollowerStage, Phase, Reached, RecoveryTarget, SourceReport},
+    agent_api::{Demand, FollowerStage, InstanceConfig, Phase, Reached, RecoveryTarget, SourceReport, StandbyConfig},
     backup::record::BackupLocation,
 };
 use tokio::time::Instant;
@@ -19,7 +19,7 @@ use super::{
     follow::stop_server,
     locate_source,
     record::Followed,
-    volume::{locate_incoming, move_incoming_in, remove_incoming},
+    volume::{finish_move, locate_incoming, move_incoming_in, remove_incoming},
 };
 use crate::{
     agent::Agent,
@@ -39,18 +39,24 @@ const STORE_PATIENCE: Duration = Duration::from_secs(120);
 
 /// Makes the first data of this follower.
 pub async fn copy_source(agent: &Agent) -> Result<(), StepError> {
-    if Followed::read(&locate_incoming(&agent.layout))?.is_some() {
-        // The last agent ended between two renames, and the source's store may be gone by now.
-        return move_incoming_in(&agent.layout);
+    // The last agent may have ended between two renames, and the source's store may be gone by now.
+    if finish_move(&agent.layout)? {
+        return Ok(());
     }
     agent.board.set_phase(Phase::Restoring, "looking for the source's newest backup");
     let (store, plan) = plan(agent, &locate_source(agent, None)?, None).await?;
     agent.board.set_phase(Phase::Restoring, format!("restoring backup {}", plan.backup.id));
-    copy(agent, &store, &plan, "a standby begins with the source's newest backup").await
+    copy(agent, &store, &plan, "a standby begins with the source's newest backup", None).await
 }
 
-/// Replaces data of the database `system_id` that can't follow the source, for the reason `why`.
-pub(super) async fn copy_anew(agent: &Agent, system_id: &str, why: &str) -> Result<(), StepError> {
+/// Replaces data of the database `system_id` that can't follow the source, for the reason `why`. If that data may still be promoted,
+/// `reached` is its time: a demand that it meets ends the download.
+pub(super) async fn copy_anew(
+    agent: &Agent,
+    system_id: &str,
+    why: &str,
+    reached: Option<Timestamp>,
+) -> Result<(), StepError> {
     remove_incoming(&agent.layout)?;
     let room = observe_room(&agent.layout.volume).map(|room| room.free);
     let (store, plan) = plan(agent, &locate_source(agent, Some(system_id))?, room).await?;
@@ -59,7 +65,7 @@ pub(super) async fn copy_anew(agent: &Agent, system_id: &str, why: &str) -> Resu
         backup = plan.backup.id,
         "this instance can't follow the source with its data; making a new copy"
     );
-    copy(agent, &store, &plan, why).await
+    copy(agent, &store, &plan, why, reached).await
 }
 
 /// Proves all that can be known before the download, also that the standby's own archive is free. A disaster is too late to find that out.
@@ -74,7 +80,13 @@ pub(super) async fn plan(
     Ok((store, plan))
 }
 
-async fn copy(agent: &Agent, store: &ObjectStore, plan: &ProvenRecovery, why: &str) -> Result<(), StepError> {
+async fn copy(
+    agent: &Agent,
+    store: &ObjectStore,
+    plan: &ProvenRecovery,
+    why: &str,
+    reached: Option<Timestamp>,
+) -> Result<(), StepError> {
     let (started, cancel) = (Instant::now(), CancellationToken::new());
     let _cancelled_when_dropped = cancel.clone().drop_guard();
     remove_incoming(&agent.layout)?;
@@ -83,7 +95,7 @@ async fn copy(agent: &Agent, store: &ObjectStore, plan: &ProvenRecovery, why: &s
     let outcome = tokio::select! {
         biased;
         outcome = &mut download => outcome,
-        () = await_holder(agent) => {
+        () = await_promotion(agent, reached) => {
             cancel.cancel();
             download.await
         }
@@ -145,14 +157,17 @@ async fn download(
         stage: FollowerStage::Following,
         history: observe_history(&folder, backup.timeline),
         reached: Reached { timeline: backup.timeline, lsn: backup.stop_lsn, time },
+        handover: None,
     };
     followed.write(&folder).map(|()| (bytes, hold))
 }
 
-/// Returns once a promotion has begun. From then on the new primary is copied, and not the source.
-async fn await_holder(agent: &Agent) {
-    let mut register = agent.lease.register.subscribe();
-    // The sender is the agent's own, so it outlives this wait.
-    let _seen =
-        register.wait_for(|seen| seen.as_ref().is_some_and(|seen| seen.lease.register.holder.is_some())).await.is_ok();
+/// Returns once another instance is promoted, which is then copied instead, or once data that has `reached` that time could be promoted.
+async fn await_promotion(agent: &Agent, reached: Option<Timestamp>) {
+    let (mut register, mut config) = (agent.lease.register.subscribe(), agent.config_changes());
+    let is_met = |config: &Arc<InstanceConfig>| matches!(config.standby, Some(StandbyConfig { promote: Some(Demand::Reached(time)) }) if Some(time) <= reached);
+    tokio::select! {
+        _ = register.wait_for(|seen| seen.as_ref().is_some_and(|seen| seen.lease.register.holder.is_some())) => {}
+        true = async { config.wait_for(is_met).await.is_ok() } => {}
+    }
 }

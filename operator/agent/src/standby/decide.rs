@@ -23,17 +23,32 @@ pub(crate) fn decide_standby(input: &LocalInput<'_>) -> Option<LocalStep> {
         (Some(_), None) => match input.data {
             DataView::Followed { .. } => Some(LocalStep::Follow),
             DataView::Absent | DataView::Partial => Some(LocalStep::CopySource),
-            DataView::Ready { .. } => {
-                Some(LocalStep::Fail("its volume holds the data of an earlier cluster".to_owned()))
-            }
+            DataView::Ready { system_id, .. } => Some(LocalStep::Adopt { system_id: system_id.clone() }),
             DataView::OtherVersion { .. } | DataView::Foreign(_) => None,
         },
         (Some(StandbyOrder::Follow), Some(_)) => wait("the Lease names a primary, but promote is not set"),
+        (Some(StandbyOrder::Promote), Some(holder)) if register.system_id.is_none() => match input.data {
+            DataView::Followed { .. } if holder.pod_uid == input.pod_uid && !register.state().is_term_over() => {
+                Some(LocalStep::TakeOver)
+            }
+            DataView::Ready { .. } => None,
+            _ => wait("waiting until the promotion is complete"),
+        },
         _ if is_followed && register.system_id.is_none() => Some(LocalStep::Fail(
             "its volume holds the data of a standby, but the cluster has no spec.bootstrap.recovery.target.standby"
                 .to_owned(),
         )),
-        _ => None,
+        (_, holder) => match (input.data, holder) {
+            (DataView::Followed { system_id }, _) if register.system_id.as_ref() != Some(system_id) => {
+                Some(LocalStep::Fail(format!(
+                    "its volume holds a standby of another database (system identifier {system_id})"
+                )))
+            }
+            (DataView::Followed { .. }, Some(holder)) if holder.pod != input.pod && !register.is_sealing() => {
+                Some(LocalStep::Join { upstream: holder.pod.clone() })
+            }
+            _ => None,
+        },
     }
 }
 
@@ -86,6 +101,20 @@ mod tests {
             for step in [&PostgresView::Stopped, &PostgresView::Died, &standing_by].map(decide) {
                 assert!(!crate::control_loop::is_for_primaries(&step), "{step:?} for {data:?} {register:?}");
             }
+        }
+    }
+
+    #[test]
+    fn only_the_holder_is_promoted_and_the_others_join_it_afterwards() {
+        let decide = |order, register: &Register| decide(order, register, &followed(), &PostgresView::Stopped);
+        let promote = Some(StandbyOrder::Promote);
+        assert_eq!(decide(promote, &Register::default()), LocalStep::Follow);
+        assert_eq!(decide(promote, &held_by("c-0", None)), LocalStep::TakeOver);
+        assert!(matches!(decide(promote, &Register { released: true, ..held_by("c-0", None) }), LocalStep::Wait(_)));
+        assert!(matches!(decide(promote, &held_by("c-1", None)), LocalStep::Wait(_)));
+        for order in [promote, None] {
+            assert_eq!(decide(order, &held_by("c-1", Some("7"))), LocalStep::Join { upstream: "c-1".to_owned() });
+            assert!(matches!(decide(order, &held_by("c-1", Some("8"))), LocalStep::Fail(_)));
         }
     }
 

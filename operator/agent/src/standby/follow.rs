@@ -4,14 +4,15 @@ use std::time::Duration;
 
 use pgherd_backup::{recovery_plan::SourceLook, wal::segment_name};
 use pgherd_core::{
-    agent_api::{FollowerStage, Phase, Reached, Trouble, TroubleKind},
+    agent_api::{Demand, FollowerStage, Phase, Reached, Trouble, TroubleKind, Verdict},
     backup::record::ClusterLocation,
-    cluster::standby::following::{Course, Standstill, decide_following},
+    cluster::standby::following::{ArchiveOutline, Course, Standstill, decide_following},
     postgres::lsn::Lsn,
 };
 use tokio::time::Instant;
 
 use super::{
+    answer::judge,
     copy::copy_anew,
     histories::{place_histories, remove_histories_above},
     locate_source,
@@ -40,51 +41,69 @@ const STOP_PATIENCE: Duration = Duration::from_secs(10);
 /// The pause after a download that failed. It has read much, unlike a plan that failed.
 const COPY_PAUSE: Duration = Duration::from_secs(600);
 
+/// A look that ends within this time is used at once.
+const QUICK_LOOK: Duration = Duration::from_millis(400);
+
 /// What a turn has found.
 #[derive(Default)]
 pub(super) struct Finding {
     trouble: Option<Trouble>,
     /// Why the data must be replaced by a new copy.
     outdated: Option<String>,
+    /// The source has discarded some of this data on purpose.
+    is_abandoned: bool,
 }
 
 /// One turn.
 pub async fn follow(agent: &Agent) -> Result<(), StepError> {
     let (mut followed, mut watch) = (Followed::of(agent)?, agent.source_watch.lock().await);
-    let Finding { mut trouble, outdated } = match followed.stage {
-        FollowerStage::Following => advance(agent, &mut followed, &mut watch).await?,
-        _ => {
-            stop_server(agent).await;
-            agent.board.set_phase(Phase::Waiting, "its promotion was begun and not completed");
-            Finding {
-                trouble: None,
-                outdated: Some("its data has left the source's history by a promotion".to_owned()),
-            }
+    let demand = agent.config().standby.as_ref().and_then(|standby| standby.promote.clone());
+    watch.note_demand(demand.as_ref());
+    let found = advance(agent, &mut followed, &mut watch).await;
+    let verdict = match (&demand, &found) {
+        (None, _) => None,
+        (Some(_), Err(error)) => Some(Verdict::Pending(describe_chain(error))),
+        // Discarded data is promoted only when nothing else is left.
+        (Some(_), Ok(found)) if found.is_abandoned && watch.failed_copy.is_none() => Some(Verdict::Pending(
+            "the source has discarded the standby's newest data, so a new copy is made first".to_owned(),
+        )),
+        (Some(demand), Ok(_)) => Some(judge(agent, &mut followed, &watch, demand)?),
+    };
+    if !matches!(demand, Some(Demand::Handover(_))) {
+        agent.archive.feed.set_last_segment(None);
+    }
+    let is_met = verdict == Some(Verdict::Met);
+    agent.board.update(|status| status.follower.get_or_insert_default().answer = demand.zip(verdict));
+    let Finding { trouble, outdated, is_abandoned } = found?;
+    match outdated {
+        Some(_) if is_met => {}
+        Some(why) => replace(agent, &followed, &mut watch, &why, is_abandoned).await,
+        None => {
+            watch.failed_copy = None;
+            show_trouble(agent, trouble);
         }
-    };
-    let Some(why) = outdated else {
-        watch.failed_copy = None;
-        show_trouble(agent, trouble);
-        return Ok(());
-    };
+    }
+    Ok(())
+}
+
+/// Makes a new copy, unless one has failed a short time ago. The old data stays if it fails.
+async fn replace(agent: &Agent, followed: &Followed, watch: &mut SourceWatch, why: &str, is_abandoned: bool) {
     if watch.failed_copy.as_ref().is_none_or(|(again_at, _)| Instant::now() >= *again_at) {
-        show_trouble(
-            agent,
-            Some(Trouble { kind: TroubleKind::CopyingAnew, message: format!("{why}, so it makes a new copy") }),
-        );
-        let Err(error) = Box::pin(copy_anew(agent, &followed.system_id, &why)).await else {
+        let message = format!("{why}, so it makes a new copy");
+        show_trouble(agent, Some(Trouble { kind: TroubleKind::CopyingAnew, message }));
+        let reached = Some(followed.reached.time).filter(|_| !is_abandoned);
+        let Err(error) = Box::pin(copy_anew(agent, &followed.system_id, why, reached)).await else {
             *watch = SourceWatch::default();
-            return Ok(());
+            return;
         };
         let pause = if matches!(error, StepError::Bootstrap { .. }) { COPY_PAUSE } else { SOON };
         watch.failed_copy = Some((Instant::now() + pause, describe_chain(&error)));
     }
-    if let Some((_, error)) = &watch.failed_copy {
-        let message = format!("{why}. It keeps its data, because a new copy has failed: {error}");
-        trouble = Some(Trouble { kind: TroubleKind::CopyFailing, message });
-    }
+    let trouble = watch.failed_copy.as_ref().map(|(_, error)| Trouble {
+        kind: TroubleKind::CopyFailing,
+        message: format!("{why}. It keeps its data, because a new copy has failed: {error}"),
+    });
     show_trouble(agent, trouble);
-    Ok(())
 }
 
 fn show_trouble(agent: &Agent, trouble: Option<Trouble>) {
@@ -97,6 +116,12 @@ pub(super) async fn advance(
     followed: &mut Followed,
     watch: &mut SourceWatch,
 ) -> Result<Finding, StepError> {
+    if followed.stage != FollowerStage::Following {
+        stop_server(agent).await;
+        agent.board.set_phase(Phase::Waiting, "its promotion was begun and not completed");
+        let why = "its data has left the source's history by a promotion".to_owned();
+        return Ok(Finding { outdated: Some(why), ..Finding::default() });
+    }
     let location = locate_source(agent, Some(&followed.system_id))?.cluster;
     let sample = agent.server.sample();
     if sample.as_ref().is_some_and(|sample| !sample.in_recovery) {
@@ -109,7 +134,7 @@ pub(super) async fn advance(
         note_progress(agent, followed, sample)?;
     }
     watch.note_replay(sample.as_ref());
-    watch.collect().await;
+    watch.collect(Duration::ZERO).await;
     if agent.archive.feed.take_news() {
         watch.urge();
     }
@@ -135,7 +160,10 @@ pub(super) async fn advance(
     // WAL is fetched only after a first look, so that a follower which was away does not replay what the source has abandoned since.
     let source = RecoverySource { location: location.clone(), history: Some(followed.history.clone()) };
     agent.archive.feed.set_source(watch.found(&location).map(|_| source));
-    watch.begin_if_due(&location, interval, has_suspicion);
+    // Clients wait while a token is checked.
+    if watch.begin_if_due(&location, interval, has_suspicion) && watch.collect(QUICK_LOOK).await {
+        agent.wake.notify_one();
+    }
     let failure = agent.archive.feed.failure().map(|error| describe_unreadable(&location, &error));
     finding.trouble = failure.or(finding.trouble).or_else(|| watch.is_blocked().then(describe_stuck));
     Ok(finding)
@@ -224,12 +252,10 @@ async fn switch_history(agent: &Agent, followed: &mut Followed, look: &SourceLoo
 
 fn describe(course: Course, look: &SourceLook, reached: &Reached) -> Finding {
     let outline = &look.outline;
-    let name = |start: Lsn| {
-        let last_byte = Lsn(start.0 + outline.segment_bytes - 1);
-        segment_name(outline.history.timeline_at(last_byte), start, outline.segment_bytes)
-    };
-    let trouble = |kind, message| Finding { trouble: Some(Trouble { kind, message }), outdated: None };
-    let outdated = |why| Finding { trouble: None, outdated: Some(why) };
+    let name = |start: Lsn| name_archived(outline, outline.segment_of(start));
+    let trouble = |kind, message| Finding { trouble: Some(Trouble { kind, message }), ..Finding::default() };
+    let is_abandoned = matches!(course, Course::Abandoned(_));
+    let outdated = |why| Finding { trouble: None, outdated: Some(why), is_abandoned };
     match (course, look.successor.as_ref().filter(|(_, since)| *since > reached.time)) {
         (Course::Abandoned(fork), _) => outdated(format!(
             "the source has abandoned the WAL after {fork}, which this instance has replayed, and goes on with timeline {}",
@@ -245,7 +271,7 @@ fn describe(course: Course, look: &SourceLook, reached: &Reached) -> Finding {
                 name(start)
             ),
         ),
-        (Course::Stuck, _) => Finding { trouble: Some(describe_stuck()), outdated: None },
+        (Course::Stuck, _) => Finding { trouble: Some(describe_stuck()), ..Finding::default() },
         (Course::Follow, Some((system_id, _))) => trouble(
             TroubleKind::SourceReplaced,
             format!(
@@ -255,6 +281,12 @@ fn describe(course: Course, look: &SourceLook, reached: &Reached) -> Finding {
         ),
         (Course::Follow, None) => Finding::default(),
     }
+}
+
+/// The file that has the segment of this number on the archive's history.
+pub(super) fn name_archived(outline: &ArchiveOutline, number: u64) -> String {
+    let (start, bytes) = (number * outline.segment_bytes, outline.segment_bytes);
+    segment_name(outline.history.timeline_at(Lsn(start + bytes - 1)), Lsn(start), bytes)
 }
 
 fn describe_unreadable(location: &ClusterLocation, error: &str) -> Trouble {

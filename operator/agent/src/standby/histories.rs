@@ -4,9 +4,16 @@
 use std::{fs, io, path::Path};
 
 use pgherd_backup::wal::{PLACEHOLDER, WalName};
-use pgherd_core::postgres::timeline::TimelineId;
+use pgherd_core::{agent_api::Demand, postgres::timeline::TimelineId};
 
-use crate::{error::StepError, local_state::write_durably, postgres::wal_dir::list};
+use crate::{
+    error::StepError,
+    local_state::write_durably,
+    postgres::{inherited::read_text, wal_dir::list},
+};
+
+/// Begins the line that names a demand. To PostgreSQL it is a comment.
+const PROMOTION: &str = "# pgherd promotion ";
 
 /// A huge timeline number must not fill the volume.
 const MAX_PLACEHOLDERS: usize = 10_000;
@@ -37,4 +44,27 @@ pub(super) fn remove_histories_above(pgdata: &Path, followed: TimelineId) -> Res
     let removed: io::Result<()> =
         list(&path).into_iter().filter(is_above).try_for_each(|name| fs::remove_file(path.join(name)));
     removed.map_err(|source| StepError::Files { action: "remove timeline histories from", path, source })
+}
+
+/// Names the demand in the history of the timeline that its promotion has begun. PostgreSQL hands that line on to every replica and every
+/// later timeline. No server may run.
+pub(super) fn note_promotion(pgdata: &Path, timeline: TimelineId, demand: &Demand) -> Result<(), StepError> {
+    let (pg_wal, name) = (pgdata.join("pg_wal"), format!("{timeline}.history"));
+    let path = pg_wal.join(&name);
+    let write = || {
+        write_durably(&path, &[fs::read(&path)?, format!("{PROMOTION}{demand}\n").into_bytes()].concat())?;
+        // A follower runs without an archiver, so PostgreSQL has not marked the file itself.
+        write_durably(&pg_wal.join(format!("archive_status/{name}.ready")), b"")
+    };
+    write().map_err(|source| StepError::Files { action: "name the promotion in", path: path.clone(), source })
+}
+
+/// The last standby in this data's history was promoted by this very demand.
+pub(super) fn was_promoted_by(pgdata: &Path, demand: &Demand) -> bool {
+    let pg_wal = pgdata.join("pg_wal");
+    let mut histories = list(&pg_wal).into_iter().rev().filter(|name| name.ends_with(".history"));
+    let last = histories.find_map(|name| {
+        read_text(&pg_wal.join(name)).lines().rev().find_map(|line| line.strip_prefix(PROMOTION).map(str::to_owned))
+    });
+    last == Some(demand.to_string())
 }

@@ -1,31 +1,45 @@
 //! An instance of a standby cluster, a *follower*. Its data directory keeps the building marker until the promotion, so it is no member: it
 //! seals nothing, archives nothing, and is never started without `standby.signal`.
 
+pub mod adopt;
+mod answer;
 pub mod copy;
 pub mod decide;
 pub mod follow;
 mod histories;
+pub mod join;
+mod own_end;
 pub mod record;
+pub mod take_over;
 mod volume;
 pub mod watch;
 
 use pgherd_core::{
-    agent_api::{Bootstrap, FollowerStatus},
+    agent_api::{Bootstrap, FollowerStage, FollowerStatus},
     backup::record::BackupLocation,
 };
 
-use self::decide::StandbyOrder;
+use self::{decide::StandbyOrder, histories::was_promoted_by};
 use crate::{agent::Agent, decide::DataView, error::StepError};
 
 /// What the configuration asks of this instance. Shows that in the status, unless the instance has followed data, which shows itself.
 pub fn observe_order(agent: &Agent, data: &DataView) -> Option<StandbyOrder> {
     let config = agent.config();
-    let order = config.standby.as_ref().map(|standby| match standby.promote {
-        None => StandbyOrder::Follow,
-        Some(_) => StandbyOrder::Promote,
-    });
+    let (order, stage) = match config.standby.as_ref().map(|standby| &standby.promote) {
+        None => (None, None),
+        Some(None) => (Some(StandbyOrder::Follow), Some(FollowerStage::Empty)),
+        // The manifest of a promoted standby was applied again over its volumes.
+        Some(Some(demand))
+            if matches!(data, DataView::Ready { .. }) && was_promoted_by(&agent.layout.pgdata, demand) =>
+        {
+            (None, Some(FollowerStage::Promoted))
+        }
+        Some(Some(_)) => (Some(StandbyOrder::Promote), Some(FollowerStage::Empty)),
+    };
     if !matches!(data, DataView::Followed { .. }) {
-        agent.board.update(|status| status.follower = order.map(|_| FollowerStatus::default()));
+        agent.board.update(|status| {
+            status.follower = stage.map(|stage| FollowerStatus { stage, ..FollowerStatus::default() })
+        });
     }
     order
 }

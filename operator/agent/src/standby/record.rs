@@ -1,17 +1,25 @@
-//! `pgherd.followed.json` in PGDATA: what followed data knows of itself. It is written last when the data is made, and it counts only under
-//! the building marker of [`Purpose::Follow`](crate::steps::data_dir::Purpose::Follow).
+//! `pgherd.followed.json` in PGDATA: what followed data knows of itself. It counts only under the building marker
+//! of [`Purpose::Follow`](crate::steps::data_dir::Purpose::Follow).
 
 use std::{fs, io, path::Path};
 
 use pgherd_core::{
     agent_api::{FollowerStage, Reached},
-    postgres::timeline::TimelineHistory,
+    postgres::{handover_token::HandoverToken, timeline::TimelineHistory},
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{agent::Agent, error::StepError, local_state::write_durably};
+use super::volume::remove_incoming;
+use crate::{
+    agent::Agent,
+    error::StepError,
+    file_work::remove_stale,
+    local_state::{LocalState, write_durably},
+    postgres::differences::KEPT_SOURCE_FILES,
+    steps::data_dir,
+};
 
-pub(super) const FILE_NAME: &str = "pgherd.followed.json";
+const FILE_NAME: &str = "pgherd.followed.json";
 
 /// See the module.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +35,9 @@ pub struct Followed {
     pub history: TimelineHistory,
     /// The furthest that it has replayed. pg_wal has all that PostgreSQL needs to get there again.
     pub reached: Reached,
+    /// The token that was found to be the end of the source's archive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub handover: Option<HandoverToken>,
 }
 
 impl Followed {
@@ -50,6 +61,18 @@ impl Followed {
         let written =
             serde_json::to_vec_pretty(self).map_err(io::Error::from).and_then(|text| write_durably(&path, &text));
         written.map_err(|source| StepError::Files { action: "write", path, source })
+    }
+
+    /// Makes the data a member. No server may run.
+    pub(super) fn complete(&self, agent: &Agent, local: &LocalState) -> Result<(), StepError> {
+        // With the source's timeline in the status, the new primary would claim its archive in the name of the source.
+        agent.board.update(|status| status.history = None);
+        data_dir::complete(agent, local, &self.system_id)?;
+        agent.archive.hold_backup(None);
+        for path in [FILE_NAME, KEPT_SOURCE_FILES].map(|name| agent.layout.pgdata.join(name)) {
+            remove_stale(&path).map_err(|source| StepError::Files { action: "remove", path, source })?;
+        }
+        remove_incoming(&agent.layout)
     }
 
     /// Shows it in the status. Followed data is no member.

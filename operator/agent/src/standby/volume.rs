@@ -25,26 +25,60 @@ use crate::{
 /// Followed data that a new copy has replaced. After a promotion it is like any other data directory that was moved aside.
 const SUPERSEDED: &str = "pgdata.aside-followed-";
 
+/// Data that may hold commits which exist nowhere else. pgherd never deletes it.
+const FORMER: &str = "pgdata.former-";
+
 /// Where a new copy is made.
 pub(super) fn locate_incoming(layout: &Layout) -> PathBuf {
     layout.volume.join("pgdata.incoming")
 }
 
-/// Removes a copy that was not completed. Nothing in it is unique.
-pub(super) fn remove_incoming(layout: &Layout) -> Result<(), StepError> {
-    let path = locate_incoming(layout);
-    let removed = remove_scratch(&path).and_then(|()| remove_stale_folder(&path));
-    removed.map_err(|source| StepError::Files { action: "remove", path, source })
+/// Where a complete copy waits while the data from before is moved aside.
+fn locate_copied(layout: &Layout) -> PathBuf {
+    layout.volume.join("pgdata.copied")
 }
 
-/// Makes the complete new copy the data directory. No server may run. It may be cut off and repeated.
+/// Removes a copy that never took the place of PGDATA. Nothing in it is unique.
+pub(super) fn remove_incoming(layout: &Layout) -> Result<(), StepError> {
+    [locate_incoming(layout), locate_copied(layout)].into_iter().try_for_each(|path| {
+        let removed = remove_scratch(&path).and_then(|()| remove_stale_folder(&path));
+        removed.map_err(|source| StepError::Files { action: "remove", path, source })
+    })
+}
+
+/// Makes the complete new copy the data directory. No server may run.
 pub(super) fn move_incoming_in(layout: &Layout) -> Result<(), StepError> {
+    rename(&locate_incoming(layout), &locate_copied(layout))?;
+    finish_move(layout).map(drop)
+}
+
+/// Completes [`move_incoming_in`] if that was cut off; true then.
+pub(super) fn finish_move(layout: &Layout) -> Result<bool, StepError> {
+    if !locate_copied(layout).exists() {
+        return Ok(false);
+    }
     if data_dir::observe_followed(layout)?.is_some() {
-        rename_with_time(layout, &layout.pgdata, SUPERSEDED)?;
+        supersede(layout)?;
+    } else if data_dir::may_be_unique(layout)? {
+        keep_for_good(layout)?;
     }
     data_dir::clear(layout)?;
     data_dir::mark(layout, Purpose::Follow)?;
-    rename(&locate_incoming(layout), &layout.pgdata)
+    rename(&locate_copied(layout), &layout.pgdata).map(|()| true)
+}
+
+/// Moves followed data aside until its replacement has proven itself. No server may run.
+pub(super) fn supersede(layout: &Layout) -> Result<(), StepError> {
+    rename_with_time(&layout.pgdata, SUPERSEDED).map(drop)
+}
+
+/// Moves the data directory to where it stays until a person deletes it, and returns that place. No server may run.
+pub(super) fn keep_for_good(layout: &Layout) -> Result<PathBuf, StepError> {
+    // Those segments have names that the new history uses for other WAL.
+    if layout.kept_wal().exists() {
+        rename_with_time(&layout.kept_wal(), "pgherd.former-wal-")?;
+    }
+    rename_with_time(&layout.pgdata, FORMER)
 }
 
 /// Deletes what new copies have replaced, if the guard allows it for a copy that has replayed up to `lsn` on `mine`.
@@ -63,9 +97,9 @@ pub(super) fn remove_superseded(
     Ok(())
 }
 
-fn rename_with_time(layout: &Layout, from: &Path, prefix: &str) -> Result<PathBuf, StepError> {
-    let to = layout.volume.join(format!("{prefix}{}", Timestamp::now().strftime("%Y%m%dT%H%M%S%.6fZ")));
-    tracing::warn!(to = %to.display(), "moving the data directory aside");
+fn rename_with_time(from: &Path, prefix: &str) -> Result<PathBuf, StepError> {
+    let to = from.with_file_name(format!("{prefix}{}", Timestamp::now().strftime("%Y%m%dT%H%M%S%.6fZ")));
+    tracing::warn!(from = %from.display(), to = %to.display(), "moving a folder aside");
     rename(from, &to).map(|()| to)
 }
 

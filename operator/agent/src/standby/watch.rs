@@ -7,8 +7,10 @@ use pgherd_backup::{
     recovery_plan::{SourceLook, look_at_source},
     store::ObjectStore,
 };
-use pgherd_core::{backup::record::ClusterLocation, cluster::standby::following::Standstill, postgres::lsn::Lsn};
-use tokio::time::Instant;
+use pgherd_core::{
+    agent_api::Demand, backup::record::ClusterLocation, cluster::standby::following::Standstill, postgres::lsn::Lsn,
+};
+use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::{causes::describe_chain, postgres::probe::Sample};
@@ -38,6 +40,7 @@ pub struct SourceWatch {
     last: Option<Look<Result<SourceLook, String>>>,
     /// Looks that began before this time do not count as recent.
     urged_at: Option<Instant>,
+    demand: Option<Demand>,
     /// Where the replay is, and since when.
     standing: Option<(Lsn, Instant)>,
     /// Since when PostgreSQL has neither advanced nor waited for WAL.
@@ -85,24 +88,36 @@ impl SourceWatch {
         STANDSTILLS.iter().find(|(_, after)| stood >= *after).map_or(Standstill::None, |(standstill, _)| *standstill)
     }
 
-    /// Takes in a look that has ended.
-    pub(super) async fn collect(&mut self) {
-        if let Some(Look { location, began, found }) = self.running.take_if(|look| look.found.is_finished()) {
-            let found = found.await.unwrap_or_else(|error| Err(describe_chain(&error)));
-            self.last = Some(Look { location, began, found });
+    /// Takes in the running look if it ends within `patience`; true then.
+    pub(super) async fn collect(&mut self, patience: Duration) -> bool {
+        let Some(running) = &mut self.running else { return false };
+        let Ok(ended) = timeout(patience, &mut running.found).await else { return false };
+        let found = ended.unwrap_or_else(|error| Err(describe_chain(&error)));
+        self.last = self.running.take().map(|Look { location, began, .. }| Look { location, began, found });
+        true
+    }
+
+    /// A token is judged only by a look that began after the token was known.
+    pub(super) fn note_demand(&mut self, demand: Option<&Demand>) {
+        if self.demand.as_ref() != demand {
+            self.demand = demand.cloned();
+            self.urge();
         }
     }
 
     /// Begins a look if the last one is older than `interval`. A suspicion from the last one is checked again when the replay stands longer.
-    pub(super) fn begin_if_due(&mut self, location: &ClusterLocation, interval: Duration, has_suspicion: bool) {
-        let now = Instant::now();
+    /// True if it has begun one.
+    pub(super) fn begin_if_due(&mut self, location: &ClusterLocation, interval: Duration, has_suspicion: bool) -> bool {
+        let (now, interval) = (Instant::now(), if self.demand.is_some() { interval.min(SOON) } else { interval });
         let is_due = self.last.as_ref().is_none_or(|last| last.location != *location || now >= last.began + interval)
             || !self.is_recent()
             || (has_suspicion && self.standstill_at(now) > self.standstill());
-        if is_due && self.running.as_ref().is_none_or(|running| running.location != *location) {
+        let begins = is_due && self.running.as_ref().is_none_or(|running| running.location != *location);
+        if begins {
             let found = AbortOnDropHandle::new(tokio::spawn(look(location.clone())));
             self.running = Some(Look { location: location.clone(), began: now, found });
         }
+        begins
     }
 }
 

@@ -169,6 +169,11 @@ pub fn complete(agent: &Agent, local: &LocalState, system_id: &str) -> Result<()
     Ok(())
 }
 
+/// The data directory holds more than an interrupted copy.
+pub fn may_be_unique(layout: &Layout) -> Result<bool, StepError> {
+    Ok(!is_empty(&layout.pgdata)? && read_marker(layout).is_none_or(|marker| !marker.purpose.is_disposable()))
+}
+
 /// Makes room for a new data directory. An interrupted copy, or first data directory, is deleted: it was never complete, nobody could
 /// write into it, and kept it would take the room that the next try needs. Anything else is moved aside.
 pub fn clear(layout: &Layout) -> Result<(), StepError> {

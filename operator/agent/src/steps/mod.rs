@@ -19,9 +19,10 @@ pub mod rejoin;
 mod relink;
 pub mod replace;
 pub mod replay_end;
+pub mod retire;
 pub mod seal;
 pub mod stop;
-mod subscriptions;
+pub(crate) mod subscriptions;
 pub mod unreadable;
 pub mod upgrade;
 pub mod upstream;
@@ -55,8 +56,12 @@ pub async fn execute(agent: &Agent, register: &Register, step: LocalStep) -> Res
             let source = agent.config().bootstrap.clone();
             Box::pin(bootstrap::bootstrap(agent, register, source)).await
         }
+        LocalStep::Retire => Box::pin(retire::retire(agent, register)).await,
         LocalStep::CopySource => Box::pin(standby::copy::copy_source(agent)).await,
         LocalStep::Follow => Box::pin(standby::follow::follow(agent)).await,
+        LocalStep::Adopt { system_id } => Box::pin(standby::adopt::adopt(agent, &system_id)).await,
+        LocalStep::TakeOver => Box::pin(standby::take_over::take_over(agent, register)).await,
+        LocalStep::Join { upstream } => Box::pin(standby::join::join(agent, register, &upstream)).await,
         LocalStep::Restore(order) => Box::pin(in_place::restore(agent, register, &order)).await,
         LocalStep::Upgrade(version) => Box::pin(upgrade::upgrade(agent, register, version)).await,
         LocalStep::StartPrimary => lead::start(agent, register).await,

@@ -146,11 +146,12 @@ async fn stay_down(agent: &Agent, term: Term, why: &str) {
     }
 }
 
-/// Not where the new primary waits for what this one acknowledges, or where this one goes on with other data.
+/// Not where the new primary waits for what this one acknowledges, where this one goes on with other data, or where it has no successor.
 fn is_spared(agent: &Agent) -> bool {
     let seen = agent.lease.register.borrow();
     let register = seen.as_ref().map(|seen| &seen.lease.register);
     register
+        .filter(|register| register.retirement().is_none())
         .is_some_and(|register| register.can_spare_holder() && !register.awaits_restore() && !register.awaits_upgrade())
 }
 

@@ -33,7 +33,7 @@ pub(super) async fn disable_subscriptions(layout: &Layout) -> Result<Vec<String>
 }
 
 /// What is added to the words of where the data came from.
-pub(super) fn render_disabled(disabled: &[String]) -> String {
+pub(crate) fn render_disabled(disabled: &[String]) -> String {
     if disabled.is_empty() {
         return String::new();
     }

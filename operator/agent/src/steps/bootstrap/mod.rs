@@ -14,7 +14,10 @@ use pgherd_core::{
 };
 use tokio::time::Instant;
 
-pub(crate) use self::recover::{connect_source, plan_copy};
+pub(crate) use self::{
+    recover::{connect_source, plan_copy},
+    replay::look_after,
+};
 use super::{
     data_dir::{self, Purpose},
     origin,
@@ -63,15 +66,19 @@ pub async fn bootstrap(agent: &Agent, register: &Register, source: Bootstrap) ->
     if is_copy {
         origin::give_origin(&agent.layout.pgdata, control.timeline)?;
     }
-    let local = LocalState {
+    data_dir::complete(agent, &describe_first_member(agent, register), &control.system_id)?;
+    agent.board.update(|status| status.source = Some(report));
+    Ok(())
+}
+
+/// A new member that has come out of recovery, or out of initdb, in the register's term.
+pub(crate) fn describe_first_member(agent: &Agent, register: &Register) -> LocalState {
+    LocalState {
         term: register.term,
         was_primary: true,
         promoted_term: register.term,
         ..LocalState::new((agent.name_member)())
-    };
-    data_dir::complete(agent, &local, &control.system_id)?;
-    agent.board.update(|status| status.source = Some(report));
-    Ok(())
+    }
 }
 
 /// Restores in place: what is there is moved aside, and a backup of this very cluster is recovered to the target. The new timeline is above every one

@@ -22,11 +22,11 @@ use crate::{
 
 /// What became of a copy's data.
 #[derive(Default)]
-pub(super) struct Recovered {
+pub(crate) struct Recovered {
     /// Subscriptions that were enabled.
-    pub(super) disabled: Vec<String>,
+    pub(crate) disabled: Vec<String>,
     /// What is other than where it came from.
-    pub(super) differences: Vec<String>,
+    pub(crate) differences: Vec<String>,
     /// The commit time of the last transaction that was replayed, as PostgreSQL has logged it.
     pub(super) last_transaction: Option<String>,
 }
@@ -68,7 +68,7 @@ async fn finish(agent: &Agent, source: &SourceFiles, is_copy: bool) -> Result<Re
     Ok(recovered)
 }
 
-async fn look_after(agent: &Agent, source: &SourceFiles, is_copy: bool) -> Result<Recovered, SqlError> {
+pub(crate) async fn look_after(agent: &Agent, source: &SourceFiles, is_copy: bool) -> Result<Recovered, SqlError> {
     let followed = [clear_restored(agent).await?, find_half_dropped(agent).await?].concat();
     if !is_copy {
         return Ok(Recovered { differences: followed, ..Recovered::default() });

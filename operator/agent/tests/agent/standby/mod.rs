@@ -1,4 +1,6 @@
 //! A standby cluster: instances that replay the archive of another cluster until they are promoted.
 
 mod following;
+mod moves;
+mod promotion;
 mod site;

@@ -4,9 +4,15 @@ use std::sync::Arc;
 
 use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister, postgres::sql::Session};
 use pgherd_core::{
-    agent_api::{Bootstrap, FollowerStatus, InstanceStatus, Phase, Reached, RecoveryTarget, StandbyConfig},
+    agent_api::{
+        Bootstrap, Demand, FollowerStatus, InstanceStatus, Phase, Reached, RecoveryTarget, StandbyConfig, Verdict,
+    },
     backup::record::{BackupLocation, ClusterLocation},
-    cluster::register::{Register, VoterSet},
+    cluster::{
+        register::{Register, Term, VoterSet},
+        standby::choice::{Choice, choose_follower, register_taken_over},
+        transitions::register_observed,
+    },
 };
 use tempfile::TempDir;
 
@@ -17,7 +23,7 @@ use crate::{
         Cluster, Instance,
         archive::CLIENT,
         minio::Minio,
-        takeover::{PATIENCE, bring_up, first_register, wait_for, wait_write, written},
+        takeover::{PATIENCE, bring_up, first_register, streams, wait_for, wait_write, wake, written},
     },
 };
 
@@ -63,6 +69,37 @@ impl Site {
         self.cluster.config.standby = Some(StandbyConfig::default());
     }
 
+    /// Sets `promote` for these instances.
+    pub(super) fn demand(&mut self, instances: &[&Instance], demand: Demand) {
+        self.cluster.config.standby = Some(StandbyConfig { promote: Some(demand) });
+        self.deliver(instances);
+    }
+
+    /// The operator's part of a promotion, up to the choice. Returns the index of the holder.
+    pub(super) async fn choose(&self, instances: &[&Instance]) -> usize {
+        for instance in instances {
+            wait_verdict(instance, |verdict| *verdict == Verdict::Met).await;
+        }
+        let statuses: Vec<InstanceStatus> = instances.iter().map(|instance| instance.agent.board.status()).collect();
+        let demand = self.cluster.config.standby.clone().unwrap().promote.unwrap();
+        let choice = choose_follower(&demand, &statuses.iter().map(Some).collect::<Vec<_>>());
+        let Choice::Best { status, .. } = choice else { panic!("{choice:?}") };
+        self.cluster.register.edit(|register| *register = register_taken_over(register, status, Term(0), 0));
+        wake(instances).await;
+        statuses.iter().position(|other| other == status).unwrap()
+    }
+
+    /// The operator's part once the holder serves. The other instances stream when this returns.
+    pub(super) async fn record(&mut self, primary: &Instance, instances: &[&Instance]) {
+        let status = wait_for(primary, "promoted", |status| status.phase == Phase::Primary && status.is_primary).await;
+        self.cluster.register.edit(|register| *register = register_observed(register, &status).unwrap());
+        self.cluster.config.standby = None;
+        self.deliver(instances);
+        for other in instances.iter().filter(|other| other.agent.identity.pod != status.pod) {
+            wait_for(other, "streaming", streams).await;
+        }
+    }
+
     pub(super) fn start(&self, ordinal: u32) -> Instance {
         self.cluster.start(&format!("c-{ordinal}"), &format!("uid-{ordinal}"))
     }
@@ -101,4 +138,18 @@ pub(super) async fn count(instance: &Instance) -> i64 {
     let layout = &instance.agent.layout;
     let session = Session::connect(&layout.socket_dir, layout.postgres_port, "app", PATIENCE).await.unwrap();
     session.query("SELECT count(*) FROM public.rows", &[]).await.unwrap()[0].get(0)
+}
+
+/// Waits until the instance has judged its present demand in this way.
+pub(super) async fn wait_verdict(instance: &Instance, check: impl Fn(&Verdict) -> bool) {
+    let demand = instance.agent.config().standby.clone().unwrap().promote.unwrap();
+    let has_judged =
+        |status: &InstanceStatus| follower(status).answer.is_some_and(|(asked, it)| asked == demand && check(&it));
+    wait_for(instance, "judged", has_judged).await;
+}
+
+/// The folders beside the data directory that pgherd never deletes.
+pub(super) fn count_former(instance: &Instance) -> usize {
+    let entries = std::fs::read_dir(&instance.agent.layout.volume).unwrap().flatten();
+    entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("pgdata.former-")).count()
 }
