@@ -1242,6 +1242,39 @@ spec:
                             minLength: 1
                             nullable: true
                             type: string
+                          standby:
+                            description: Makes the cluster a standby of the one that `from` names. Only in `bootstrap.recovery`.
+                            nullable: true
+                            properties:
+                              promote:
+                                description: Ends the standby, once it has what is named here. The cluster then takes writes. This does not stop the source.
+                                nullable: true
+                                properties:
+                                  handover:
+                                    description: |-
+                                      For a planned move: the token in `status.handover` of the retired source. The standby is promoted only after it has proved
+                                      that nothing is missing.
+                                    maxLength: 500
+                                    nullable: true
+                                    type: string
+                                    x-kubernetes-validations:
+                                    - message: handover must be the token in status.handover of the retired source, which begins with pgherd1-
+                                      rule: self.startsWith('pgherd1-')
+                                  reached:
+                                    description: |-
+                                      After a disaster: the time that the standby must have reached, usually `status.standby.reachedTime`. Later commits are kept too
+                                      if the source's archive has them. The time needs a zone.
+                                    maxLength: 50
+                                    nullable: true
+                                    type: string
+                                    x-kubernetes-validations:
+                                    - message: reached must be a time with a zone, such as 2026-11-22T02:00:00Z; status.standby.reachedTime shows how far the standby is
+                                      rule: self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]+)? ?(Z|UTC|GMT|[+-][0-9]{2}(:?[0-9]{2})?)$')
+                                type: object
+                                x-kubernetes-validations:
+                                - message: give exactly one of reached, after a disaster, and handover, for a planned move
+                                  rule: has(self.reached) != has(self.handover)
+                            type: object
                           time:
                             description: |-
                               The last commit at or before this time. It needs a zone: RFC 3339, or as PostgreSQL prints and logs it, such as
@@ -1253,8 +1286,8 @@ spec:
                               rule: self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]+)? ?(Z|UTC|GMT|[+-][0-9]{2}(:?[0-9]{2})?)$')
                         type: object
                         x-kubernetes-validations:
-                        - message: give exactly one of time, lsn, name and immediate
-                          rule: '[has(self.time), has(self.lsn), has(self.name), has(self.immediate)].filter(x, x).size() == 1'
+                        - message: give exactly one of time, lsn, name, immediate and standby
+                          rule: '[has(self.time), has(self.lsn), has(self.name), has(self.immediate), has(self.standby)].filter(x, x).size() == 1'
                       timeline:
                         description: |-
                           The timeline whose history is followed. Default: the one that was being written at target.time. For other targets it is the newest
@@ -1270,6 +1303,10 @@ spec:
                     x-kubernetes-validations:
                     - message: 'timeline cannot be combined with from.archive: an archive of pg_basebackup holds one history'
                       rule: '!(has(self.timeline) && has(self.from.archive))'
+                    - message: 'a standby follows an archive: give from.objectStore and from.cluster, and none of from.backupRef, from.archive and from.backupId'
+                      rule: '!(has(self.target) && has(self.target.standby)) || (has(self.from.cluster) && !has(self.from.backupId))'
+                    - message: 'a standby always follows the source''s newest timeline, and does not expire: remove timeline and keepFor'
+                      rule: '!(has(self.target) && has(self.target.standby)) || !(has(self.timeline) || has(self.keepFor))'
                 type: object
                 x-kubernetes-validations:
                 - message: 'give only one of initdb and recovery: restored data keeps the encoding, locale and size of WAL files that it has'
@@ -2207,6 +2244,39 @@ spec:
                         minLength: 1
                         nullable: true
                         type: string
+                      standby:
+                        description: Makes the cluster a standby of the one that `from` names. Only in `bootstrap.recovery`.
+                        nullable: true
+                        properties:
+                          promote:
+                            description: Ends the standby, once it has what is named here. The cluster then takes writes. This does not stop the source.
+                            nullable: true
+                            properties:
+                              handover:
+                                description: |-
+                                  For a planned move: the token in `status.handover` of the retired source. The standby is promoted only after it has proved
+                                  that nothing is missing.
+                                maxLength: 500
+                                nullable: true
+                                type: string
+                                x-kubernetes-validations:
+                                - message: handover must be the token in status.handover of the retired source, which begins with pgherd1-
+                                  rule: self.startsWith('pgherd1-')
+                              reached:
+                                description: |-
+                                  After a disaster: the time that the standby must have reached, usually `status.standby.reachedTime`. Later commits are kept too
+                                  if the source's archive has them. The time needs a zone.
+                                maxLength: 50
+                                nullable: true
+                                type: string
+                                x-kubernetes-validations:
+                                - message: reached must be a time with a zone, such as 2026-11-22T02:00:00Z; status.standby.reachedTime shows how far the standby is
+                                  rule: self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]+)? ?(Z|UTC|GMT|[+-][0-9]{2}(:?[0-9]{2})?)$')
+                            type: object
+                            x-kubernetes-validations:
+                            - message: give exactly one of reached, after a disaster, and handover, for a planned move
+                              rule: has(self.reached) != has(self.handover)
+                        type: object
                       time:
                         description: |-
                           The last commit at or before this time. It needs a zone: RFC 3339, or as PostgreSQL prints and logs it, such as
@@ -2218,8 +2288,8 @@ spec:
                           rule: self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]+)? ?(Z|UTC|GMT|[+-][0-9]{2}(:?[0-9]{2})?)$')
                     type: object
                     x-kubernetes-validations:
-                    - message: give exactly one of time, lsn, name and immediate
-                      rule: '[has(self.time), has(self.lsn), has(self.name), has(self.immediate)].filter(x, x).size() == 1'
+                    - message: give exactly one of time, lsn, name, immediate and standby
+                      rule: '[has(self.time), has(self.lsn), has(self.name), has(self.immediate), has(self.standby)].filter(x, x).size() == 1'
                   timeline:
                     description: |-
                       The timeline whose history is followed. Default: the one that was being written at target.time, and for other targets the
@@ -2235,6 +2305,14 @@ spec:
                 x-kubernetes-validations:
                 - message: 'each restore needs its own id: set a new restore.id together with the other changes'
                   rule: self.id != oldSelf.id || self == oldSelf
+                - message: 'restore.target cannot be standby: a standby is a new cluster with bootstrap.recovery'
+                  rule: '!has(self.target) || !has(self.target.standby)'
+              retired:
+                description: |-
+                  If true, the cluster stops for good, so that its standby can take over without loss. It needs `instances: 0`. The primary serves
+                  until its archive is level. Once `status.handover` shows the token, this field can't be removed.
+                nullable: true
+                type: boolean
               roles:
                 description: |-
                   Roles and their databases. Each role gets a Secret with its connection details. If no role owns a database, a
@@ -3074,6 +3152,10 @@ spec:
               rule: '!(has(self.bootstrap) && has(self.bootstrap.recovery) && has(self.bootstrap.recovery.keepFor)) || (has(self.deletionPolicy) && self.deletionPolicy == ''Delete'')'
             - message: bootstrap.recovery.keepFor cannot be combined with backup. To keep the copy, remove bootstrap
               rule: '!(has(self.bootstrap) && has(self.bootstrap.recovery) && has(self.bootstrap.recovery.keepFor)) || !has(self.backup)'
+            - message: 'a standby cannot have scripts with run: EachCopy, because they would mask its data at the promotion: remove those scripts'
+              rule: '!(has(self.bootstrap) && has(self.bootstrap.recovery) && has(self.bootstrap.recovery.target) && has(self.bootstrap.recovery.target.standby)) || !has(self.scripts) || self.scripts.all(script, !has(script.run) || script.run != ''EachCopy'')'
+            - message: 'retired needs instances: 0, and backup.objectStore, from which the standby gets the WAL'
+              rule: '!has(self.retired) || !self.retired || (self.instances == 0 && has(self.backup))'
           status:
             default:
               observedGeneration: -1
@@ -3490,6 +3572,10 @@ spec:
                 type: object
               endpoint:
                 description: Where clients connect for writing.
+                nullable: true
+                type: string
+              handover:
+                description: The token of a retired cluster, for `promote.handover` of its standby. It is not a secret.
                 nullable: true
                 type: string
               hibernatedInstances:
@@ -4159,6 +4245,42 @@ spec:
                 description: Label selector of the instances, for the scale subresource.
                 nullable: true
                 type: string
+              standby:
+                description: How far a standby has followed its source, or where it was promoted.
+                nullable: true
+                properties:
+                  backup:
+                    description: The Backup that was made right after the promotion.
+                    nullable: true
+                    type: string
+                  phase:
+                    description: '`Following`, `Promoting` or `Promoted`.'
+                    type: string
+                  reachedLsn:
+                    description: The WAL position of that instance, such as 0/3000060.
+                    nullable: true
+                    type: string
+                  reachedTime:
+                    description: |-
+                      The furthest instance has every commit that the source had acknowledged by this time, RFC 3339. It is the time of the last
+                      replayed commit, so it stands still while the source is idle.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  systemId:
+                    description: The system identifier of the database that it follows.
+                    nullable: true
+                    type: string
+                  timeline:
+                    description: The source's timeline at that position.
+                    format: int64
+                    maximum: 4294967295.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
+                required:
+                - phase
+                type: object
               switchover:
                 description: The last planned change of the primary that was asked for, or became necessary, and what became of it.
                 nullable: true
@@ -4330,6 +4452,16 @@ spec:
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$')
         - message: 'bootstrap cannot be changed or added once the cluster has its database: leave it out, or make a new cluster'
           rule: '!has(self.spec.bootstrap) || !has(oldSelf.status) || !has(oldSelf.status.systemId) || (has(oldSelf.spec.bootstrap) && self.spec.bootstrap == oldSelf.spec.bootstrap)'
+        - message: 'bootstrap.recovery.target.standby cannot be removed before the promotion: set standby.promote, or delete the cluster'
+          rule: '!(has(oldSelf.spec.bootstrap) && has(oldSelf.spec.bootstrap.recovery) && has(oldSelf.spec.bootstrap.recovery.target) && has(oldSelf.spec.bootstrap.recovery.target.standby)) || (has(self.spec.bootstrap) && has(self.spec.bootstrap.recovery) && has(self.spec.bootstrap.recovery.target) && has(self.spec.bootstrap.recovery.target.standby)) || (has(oldSelf.status) && has(oldSelf.status.systemId))'
+        - message: 'bootstrap.recovery.target.standby cannot be added once the cluster has chosen a primary: create a new cluster'
+          rule: '!(has(self.spec.bootstrap) && has(self.spec.bootstrap.recovery) && has(self.spec.bootstrap.recovery.target) && has(self.spec.bootstrap.recovery.target.standby)) || (has(oldSelf.spec.bootstrap) && has(oldSelf.spec.bootstrap.recovery) && has(oldSelf.spec.bootstrap.recovery.target) && has(oldSelf.spec.bootstrap.recovery.target.standby)) || !has(oldSelf.status) || !has(oldSelf.status.term)'
+        - message: standby.promote cannot be removed, because the promotion has begun
+          rule: '!(has(self.spec.bootstrap) && has(self.spec.bootstrap.recovery) && has(self.spec.bootstrap.recovery.target) && has(self.spec.bootstrap.recovery.target.standby)) || has(self.spec.bootstrap.recovery.target.standby.promote) || !has(oldSelf.status) || !has(oldSelf.status.standby) || oldSelf.status.standby.phase != ''Promoting'''
+        - message: 'restore cannot be set on a standby: promote it first, or restore the source'
+          rule: '!(has(oldSelf.spec.bootstrap) && has(oldSelf.spec.bootstrap.recovery) && has(oldSelf.spec.bootstrap.recovery.target) && has(oldSelf.spec.bootstrap.recovery.target.standby)) || (has(oldSelf.status) && has(oldSelf.status.systemId)) || !has(self.spec.restore) || (has(oldSelf.spec.restore) && self.spec.restore.id == oldSelf.spec.restore.id)'
+        - message: 'retired cannot be removed once status.handover shows a token, because the standby may take writes by now: delete this cluster, and apply it as a standby'
+          rule: '!has(oldSelf.status) || !has(oldSelf.status.handover) || (has(self.spec.retired) && self.spec.retired)'
         - message: 'migration.from cannot be changed once databases have begun to come over: remove migration first'
           rule: '!has(self.spec.migration) || !has(oldSelf.spec.migration) || self.spec.migration.from == oldSelf.spec.migration.from || !has(oldSelf.status) || !has(oldSelf.status.migration) || !(oldSelf.status.migration.phase in [''Copying'', ''Following'', ''Leading''])'
     served: true

@@ -13,6 +13,8 @@ tests:
       - {series: 'pgherd_failover_blocked{namespace="web",cluster="shop"}', values: '0x120'}
       - {series: 'pgherd_cluster_last_backup_timestamp_seconds{namespace="web",cluster="shop"}', values: '0x120'}
       - {series: 'pgherd_cluster_archive_lag_bytes{namespace="web",cluster="shop"}', values: '16777216x120'}
+      # A standby whose source's store was away for five minutes.
+      - {series: 'pgherd_cluster_standby_following{namespace="north",cluster="shop"}', values: '1x60 0x5 1x55'}
       - {series: 'pgherd_instance_lag_bytes{namespace="web",cluster="shop",pod="shop-1"}', values: '0x120'}
       - {series: 'pgherd_reconcile_failures_total{controller="postgres-cluster",stage="observe"}', values: '0+1x120'}
       - {series: 'pg_up{namespace="web",cluster="shop",pod="shop-0"}', values: '1x120'}
@@ -46,6 +48,7 @@ tests:
       - {series: 'pgherd_cluster_mirror_deadline_timestamp_seconds{namespace="web",cluster="wiki"}', values: '4500+60x60'}
       - {series: 'pgherd_instance_lag_bytes{namespace="web",cluster="shop",pod="shop-1"}', values: '2147483648x60'}
       - {series: 'pgherd_instance_lag_bytes{namespace="web",cluster="shop",pod="shop-2"}', values: '0x60'}
+      - {series: 'pgherd_cluster_standby_following{namespace="north",cluster="wiki"}', values: '0x60'}
       - {series: 'pgherd_reconcile_failures_total{controller="postgres-cluster",stage="observe"}', values: '0+30x60'}
     promql_expr_test:
       - expr: 'count by (alertname, cluster, pod) (ALERTS{alertstate="firing"})'
@@ -59,6 +62,7 @@ tests:
           - {labels: '{alertname="PostgresFailoverBlocked", cluster="shop"}', value: 1}
           - {labels: '{alertname="PostgresMirrorBehind", cluster="shop"}', value: 1}
           - {labels: '{alertname="PostgresReplicaBehind", cluster="shop", pod="shop-1"}', value: 1}
+          - {labels: '{alertname="PostgresStandbyStalled", cluster="wiki"}', value: 1}
           - {labels: '{alertname="PostgresWithoutPrimary", cluster="shop"}', value: 1}
     alert_rule_test:
       # A failover takes less than that.

@@ -75,6 +75,14 @@ groups:
           summary: "The mirror of {{ $labels.namespace }}/{{ $labels.cluster }} is behind"
           description: "Recent changes could not be restored from the second object store. The condition MirrorCurrent says why. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
           runbook_url: "docs/alerts.md#postgresmirrorbehind"
+      - alert: PostgresStandbyStalled
+        expr: max by (namespace, cluster) (pgherd_cluster_standby_following) == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby {{ $labels.namespace }}/{{ $labels.cluster }} does not follow its source"
+          description: "A promotion would lose more and more commits. The condition Standby says why. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
+          runbook_url: "docs/alerts.md#postgresstandbystalled"
       - alert: PostgresReplicaBehind
         expr: max by (namespace, cluster, pod) (pgherd_instance_lag_bytes) > 1024 * 1024 * 1024
         for: 15m

@@ -5,7 +5,7 @@ const LOG: &str = "`kubectl logs POD -c postgres`";
 const OPERATOR_LOG: &str = "`kubectl logs -n pgherd-system deploy/pgherd --all-pods`";
 
 /// Name, meaning and what to type, in the chart's order.
-pub(super) const ALERTS: [(&str, &str, &str); 24] = [
+pub(super) const ALERTS: [(&str, &str, &str); 25] = [
     ("PostgresWithoutPrimary", "the cluster has taken [no writes](troubleshoot.md#no-primary) for a minute", EXPLAIN),
     ("PostgresFailoverBlocked", "[no instance may take over](troubleshoot.md#no-primary)", EXPLAIN),
     ("PostgresClusterNotReady", "the cluster has not been Ready for 15 minutes", EXPLAIN),
@@ -33,6 +33,11 @@ pub(super) const ALERTS: [(&str, &str, &str); 24] = [
     (
         "PostgresMirrorBehind",
         "the [second object store](mirror.md#when-the-mirror-fails) is more than an hour late",
+        EXPLAIN,
+    ),
+    (
+        "PostgresStandbyStalled",
+        "a [standby](standby.md#when-the-standby-stands-still) has not followed its source for ten minutes",
         EXPLAIN,
     ),
     (

@@ -70,9 +70,38 @@ reasons! {
     Suspended => NeedsYou, "a suspended cluster does not fail over, and a suspended schedule makes no backups", "remove `spec.suspend` from the object";
     Hibernated => Notice, "stopped on purpose", "`kubectl scale pgc CLUSTER --replicas=N`";
 
+    // A standby and its source.
+    Standby => Fine, "the cluster is a standby: it serves reads, and takes no writes", "", "standby.md";
+    SourceUnreadable => NeedsYou, "the standby can't read the archive of its source, so its data gets older",
+        "repair the source's object store, or correct `spec.bootstrap.recovery.from`. If the source is lost: `kubectl pgherd take-over CLUSTER`",
+        "standby.md#when-the-standby-stands-still";
+    SourceWalMissing => NeedsYou, "the source's archive has a gap, and no backup from after it",
+        "make a backup of the source: `kubectl pgherd backup NAME`", "standby.md#when-the-standby-stands-still";
+    SourceReplaced => NeedsYou, "the source has become another database, as after a major upgrade",
+        "delete the standby and its volumes, and create it again: `kubectl delete pgc CLUSTER`", "standby.md#when-the-standby-stands-still";
+    CopyingAnew => Lengthy, "an instance of the standby can't go on with its data, and copies the source's newest backup",
+        "wait, and watch it: `kubectl pgherd status CLUSTER -w`", "standby.md#when-the-standby-stands-still";
+    CopyFailing => NeedsYou, "an instance of the standby needs a new copy and can't make it, for example without room",
+        "correct what the message names: `kubectl edit pgc CLUSTER`", "standby.md#when-the-standby-stands-still";
+    PromotionPending => Passing, "the standby does not have what `promote` demands yet",
+        "wait, or change `promote` as the message says: `kubectl edit pgc CLUSTER`", "standby.md#after-a-disaster";
+    PromotionRefused => NeedsYou, "the token in `promote.handover` is stale, or of another database",
+        "set the source's present token, or remove `promote`: `kubectl edit pgc CLUSTER`", "standby.md#when-a-move-is-blocked";
+    LeaseLeftOver => NeedsYou, "the Lease of a standby names a primary of an earlier cluster",
+        "make sure that the earlier cluster is gone, and delete its Lease: `kubectl delete lease CLUSTER`";
+    StandbyData => NeedsYou, "the volumes hold the data of a standby, but the cluster is not one",
+        "add `target.standby` to the manifest, or delete the volumes too: `kubectl get pvc`", "standby.md";
+    Retiring => Passing, "the cluster archives its last WAL and stops, so that its standby can take over",
+        "wait, and watch it: `kubectl pgherd status CLUSTER -w`", "standby.md#a-planned-move";
+    RetirementBlocked => NeedsYou, "the cluster can't be retired yet",
+        "correct what the message names, or remove `spec.retired` and set `spec.instances` back: `kubectl edit pgc CLUSTER`",
+        "standby.md#when-a-move-is-blocked";
+    Retired => Notice, "the cluster has stopped for good, and its status has the token for its standby",
+        "promote the standby: `kubectl pgherd take-over NAME --handover TOKEN`", "standby.md#a-planned-move";
+
     // Instances.
     NotStreaming => Passing, "a replica is not streaming from the primary", "read its log: `kubectl logs POD -c postgres`";
-    ReplayStalled => NeedsYou, "a replica receives WAL and has replayed none for over a minute, so its data is old",
+    ReplayStalled => NeedsYou, "a replica or an instance of a standby receives WAL and has replayed none for over a minute, so its data is old",
         "wait for the blocking query, or end it: `kubectl exec POD -c postgres -- psql -c 'SELECT pg_terminate_backend(PID)'`";
     ReplicaBehind => Passing, "a replica replays WAL too slowly, so its data is old",
         "check its CPU, disk and network, and look for long queries: `kubectl exec POD -c postgres -- psql -c 'TABLE pg_stat_activity'`";
@@ -248,8 +277,8 @@ reasons! {
     Pending | Waiting | Stopped | Withdrawn | Cancelled | Ignored => Notice, "the work has not begun, or has ended early",
         "read the message: `kubectl describe pgc CLUSTER`";
     Stalled | Refused | Failed => NeedsYou, "the work can't go on without you", "read the message: `kubectl describe pgc CLUSTER`";
-    Following | Leading => Fine, "the two sides of a migration are in sync", "", "move.md";
+    Following | Leading => Fine, "the two sides of a migration are in sync, or a standby follows its source", "", "move.md";
     Pruned | Deleted => Fine, "old backups were deleted", "";
     Ready | Serving | Streaming | Current | Settled | NotStalled | NotBlocked | NotSuspended | Archiving | NothingArchivedYet | Restorable
-        | Scheduled | Verified | Passed | Accepted | Completed | Primary | Replica => Fine, "all is well", "";
+        | Scheduled | Verified | Passed | Accepted | Completed | Promoted | Primary | Replica => Fine, "all is well", "";
 }

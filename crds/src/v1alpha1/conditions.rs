@@ -66,3 +66,5 @@ pub const RESOURCES_REQUESTED: &str = "ResourcesRequested";
 pub const MIRROR_CURRENT: &str = "MirrorCurrent";
 /// No SAS token of an object store expires within a week. Only there while it is False.
 pub const CREDENTIALS_CURRENT: &str = "CredentialsCurrent";
+/// Every instance follows the source's archive. Only there on a standby, until its promotion.
+pub const STANDBY: &str = "Standby";

@@ -12,6 +12,7 @@ mod pooler;
 mod postgresql;
 mod scripts;
 mod services;
+mod standby;
 mod status;
 mod updates;
 
@@ -31,12 +32,16 @@ pub use self::{
     migration::{Migration, MigrationSource, MigrationStatus, WritesGo},
     mirror::{Mirror, MirrorStatus},
     monitoring::{Monitoring, QueriesSource},
-    phases::{MemberPhase, MigrationPhase, RequestPhase, RestorePhase, RolloutPhase, SwitchoverPhase, UpgradePhase},
+    phases::{
+        MemberPhase, MigrationPhase, RequestPhase, RestorePhase, RolloutPhase, StandbyPhase, SwitchoverPhase,
+        UpgradePhase,
+    },
     pods::{EnvVariable, InheritedMetadata, MountedFiles, ServiceAccounts},
     pooler::{PoolMode, Pooler},
     postgresql::{ExtensionImage, HbaMethod, HbaRule, Postgresql, Tls, TlsMode},
     scripts::{Script, ScriptRun, ScriptStatus},
     services::{ServiceTemplate, ServiceType, Services, TrafficPolicy},
+    standby::{Promote, Standby, StandbyStatus},
     status::{
         ArchiveFailure, ChangesStatus, DivergentStatus, EarlierFailover, EffectiveValues, ElectionStatus,
         FailoverCandidate, LastBackup, LastFailover, MemberIncident, MemberProgress, MemberSource, MemberStatus,
@@ -79,6 +84,16 @@ use super::{role::ClusterRole, shared::LocalReference};
         .message("metadata.name must be 1 to 40 characters of a-z, 0-9 and '-', beginning with a letter: pods and Services are named after it"),
     validation = Rule::new("!has(self.spec.bootstrap) || !has(oldSelf.status) || !has(oldSelf.status.systemId) || (has(oldSelf.spec.bootstrap) && self.spec.bootstrap == oldSelf.spec.bootstrap)")
         .message("bootstrap cannot be changed or added once the cluster has its database: leave it out, or make a new cluster"),
+    validation = Rule::new("!(has(oldSelf.spec.bootstrap) && has(oldSelf.spec.bootstrap.recovery) && has(oldSelf.spec.bootstrap.recovery.target) && has(oldSelf.spec.bootstrap.recovery.target.standby)) || (has(self.spec.bootstrap) && has(self.spec.bootstrap.recovery) && has(self.spec.bootstrap.recovery.target) && has(self.spec.bootstrap.recovery.target.standby)) || (has(oldSelf.status) && has(oldSelf.status.systemId))")
+        .message("bootstrap.recovery.target.standby cannot be removed before the promotion: set standby.promote, or delete the cluster"),
+    validation = Rule::new("!(has(self.spec.bootstrap) && has(self.spec.bootstrap.recovery) && has(self.spec.bootstrap.recovery.target) && has(self.spec.bootstrap.recovery.target.standby)) || (has(oldSelf.spec.bootstrap) && has(oldSelf.spec.bootstrap.recovery) && has(oldSelf.spec.bootstrap.recovery.target) && has(oldSelf.spec.bootstrap.recovery.target.standby)) || !has(oldSelf.status) || !has(oldSelf.status.term)")
+        .message("bootstrap.recovery.target.standby cannot be added once the cluster has chosen a primary: create a new cluster"),
+    validation = Rule::new("!(has(self.spec.bootstrap) && has(self.spec.bootstrap.recovery) && has(self.spec.bootstrap.recovery.target) && has(self.spec.bootstrap.recovery.target.standby)) || has(self.spec.bootstrap.recovery.target.standby.promote) || !has(oldSelf.status) || !has(oldSelf.status.standby) || oldSelf.status.standby.phase != 'Promoting'")
+        .message("standby.promote cannot be removed, because the promotion has begun"),
+    validation = Rule::new("!(has(oldSelf.spec.bootstrap) && has(oldSelf.spec.bootstrap.recovery) && has(oldSelf.spec.bootstrap.recovery.target) && has(oldSelf.spec.bootstrap.recovery.target.standby)) || (has(oldSelf.status) && has(oldSelf.status.systemId)) || !has(self.spec.restore) || (has(oldSelf.spec.restore) && self.spec.restore.id == oldSelf.spec.restore.id)")
+        .message("restore cannot be set on a standby: promote it first, or restore the source"),
+    validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.handover) || (has(self.spec.retired) && self.spec.retired)")
+        .message("retired cannot be removed once status.handover shows a token, because the standby may take writes by now: delete this cluster, and apply it as a standby"),
     validation = Rule::new("!has(self.spec.migration) || !has(oldSelf.spec.migration) || self.spec.migration.from == oldSelf.spec.migration.from || !has(oldSelf.status) || !has(oldSelf.status.migration) || !(oldSelf.status.migration.phase in ['Copying', 'Following', 'Leading'])")
         .message("migration.from cannot be changed once databases have begun to come over: remove migration first")
 )]
@@ -95,6 +110,10 @@ use super::{role::ClusterRole, shared::LocalReference};
     .message("bootstrap.recovery.keepFor needs deletionPolicy: Delete. To keep the copy, remove bootstrap"))]
 #[x_kube(validation = Rule::new("!(has(self.bootstrap) && has(self.bootstrap.recovery) && has(self.bootstrap.recovery.keepFor)) || !has(self.backup)")
     .message("bootstrap.recovery.keepFor cannot be combined with backup. To keep the copy, remove bootstrap"))]
+#[x_kube(validation = Rule::new("!(has(self.bootstrap) && has(self.bootstrap.recovery) && has(self.bootstrap.recovery.target) && has(self.bootstrap.recovery.target.standby)) || !has(self.scripts) || self.scripts.all(script, !has(script.run) || script.run != 'EachCopy')")
+    .message("a standby cannot have scripts with run: EachCopy, because they would mask its data at the promotion: remove those scripts"))]
+#[x_kube(validation = Rule::new("!has(self.retired) || !self.retired || (self.instances == 0 && has(self.backup))")
+    .message("retired needs instances: 0, and backup.objectStore, from which the standby gets the WAL"))]
 pub struct PostgresClusterSpec {
     /// The major version of PostgreSQL. The operator chooses the image for it. Default: 17, or the version of the
     /// Backup that the cluster is restored from.
@@ -110,6 +129,10 @@ pub struct PostgresClusterSpec {
     /// How many instances run: one primary, the others replicas. 0 stops the cluster and keeps its data.
     #[schemars(range(min = 0, max = 100))]
     pub instances: u32,
+    /// If true, the cluster stops for good, so that its standby can take over without loss. It needs `instances: 0`. The primary serves
+    /// until its archive is level. Once `status.handover` shows the token, this field can't be removed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retired: Option<bool>,
     /// The volume of each instance. Changing the storage class rebuilds the instances one by one on new volumes, and
     /// deletes the old volumes.
     pub storage: Storage,

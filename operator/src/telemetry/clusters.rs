@@ -20,8 +20,12 @@ pub struct ClusterSample {
     pub cluster: String,
     /// The condition Ready is True.
     pub ready: bool,
-    /// The condition PrimaryAvailable is True.
-    pub primary_available: bool,
+    /// The condition PrimaryAvailable is True. None for a standby.
+    pub primary_available: Option<bool>,
+    /// For a standby: the condition Standby is True.
+    pub standby_following: Option<bool>,
+    /// For a standby: the time that it has reached, in seconds since the Unix epoch.
+    pub standby_reached_at: Option<i64>,
     /// The condition FailoverBlocked is True.
     pub failover_blocked: bool,
     /// How many replicas an acknowledged commit is on, at least.
@@ -79,11 +83,19 @@ impl ClusterMetrics {
 /// Name, help and value of a gauge; no value, no line.
 type Figure = (&'static str, &'static str, fn(&ClusterSample) -> Option<i64>);
 
-const FIGURES: [Figure; 10] = [
+const FIGURES: [Figure; 12] = [
     ("pgherd_cluster_ready", "1 when the cluster is Ready", |sample| Some(i64::from(sample.ready))),
     ("pgherd_cluster_primary_available", "1 when the primary takes writes", |sample| {
-        Some(i64::from(sample.primary_available))
+        sample.primary_available.map(i64::from)
     }),
+    ("pgherd_cluster_standby_following", "1 when every instance of a standby follows its source", |sample| {
+        sample.standby_following.map(i64::from)
+    }),
+    (
+        "pgherd_cluster_standby_reached_timestamp_seconds",
+        "The time of the last commit that a standby has replayed",
+        |sample| sample.standby_reached_at,
+    ),
     ("pgherd_failover_blocked", "1 when a failover can't be decided", |sample| {
         Some(i64::from(sample.failover_blocked))
     }),

@@ -4,7 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::PostgresClusterSpec;
+use super::{PostgresClusterSpec, Standby};
 use crate::v1alpha1::shared::{LocalReference, ObjectStore};
 
 /// Where the data of a new cluster comes from.
@@ -65,6 +65,10 @@ pub enum LocaleProvider {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!(has(self.timeline) && has(self.from.archive))").message("timeline cannot be combined with from.archive: an archive of pg_basebackup holds one history"))]
+#[x_kube(validation = Rule::new("!(has(self.target) && has(self.target.standby)) || (has(self.from.cluster) && !has(self.from.backupId))")
+    .message("a standby follows an archive: give from.objectStore and from.cluster, and none of from.backupRef, from.archive and from.backupId"))]
+#[x_kube(validation = Rule::new("!(has(self.target) && has(self.target.standby)) || !(has(self.timeline) || has(self.keepFor))")
+    .message("a standby always follows the source's newest timeline, and does not expire: remove timeline and keepFor"))]
 pub struct Recovery {
     /// The backup to restore.
     pub from: RecoverySource,
@@ -99,6 +103,8 @@ impl PostgresClusterSpec {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("self.id != oldSelf.id || self == oldSelf").message("each restore needs its own id: set a new restore.id together with the other changes"))]
+#[x_kube(validation = Rule::new("!has(self.target) || !has(self.target.standby)")
+    .message("restore.target cannot be standby: a standby is a new cluster with bootstrap.recovery"))]
 pub struct RestoreSpec {
     /// A name for this restore, such as today's date. Each id is carried out once.
     #[x_kube(validation = Rule::new("self.matches('^[A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?$')").message("id must have letters, digits, '.', '_' and '-', and begin and end with a letter or digit"))]
@@ -168,7 +174,7 @@ pub struct RecoveryEncryption {
 /// Where recovery stops; one field at most.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("[has(self.time), has(self.lsn), has(self.name), has(self.immediate)].filter(x, x).size() == 1").message("give exactly one of time, lsn, name and immediate"))]
+#[x_kube(validation = Rule::new("[has(self.time), has(self.lsn), has(self.name), has(self.immediate), has(self.standby)].filter(x, x).size() == 1").message("give exactly one of time, lsn, name, immediate and standby"))]
 pub struct Target {
     /// The last commit at or before this time. It needs a zone: RFC 3339, or as PostgreSQL prints and logs it, such as
     /// `2026-11-22 02:00:00.5+00` or `2026-11-22 02:00:00.5 UTC`.
@@ -186,4 +192,7 @@ pub struct Target {
     /// If true, restores the state at the end of the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub immediate: Option<bool>,
+    /// Makes the cluster a standby of the one that `from` names. Only in `bootstrap.recovery`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<Standby>,
 }

@@ -97,6 +97,8 @@ phases! {
     RestorePhase: Checking | Refused | Stopping | Restoring | Completed | Failed | Ignored;
     /// How far a major upgrade in place is.
     UpgradePhase: Pending | Checking | Refused | Stopping | Upgrading | Starting | Completed | Failed | Cancelled;
+    /// How far a standby is.
+    StandbyPhase: Following | Promoting | Promoted;
     /// How far a migration is.
     MigrationPhase: Pending | Refused | Copying | Following | Leading | Completed | Cancelled;
 }

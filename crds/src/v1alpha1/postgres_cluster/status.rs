@@ -12,7 +12,7 @@ pub use self::{
 };
 use super::{
     ClusterDeletionPolicy, MigrationStatus, ReplicaSource, RequestPhase, RestorePhase, RolloutStatus, ScriptStatus,
-    SwitchoverPhase, SynchronousMode, UpgradeStatus,
+    StandbyStatus, SwitchoverPhase, SynchronousMode, UpgradeStatus,
 };
 use crate::v1alpha1::shared::Condition;
 
@@ -93,6 +93,12 @@ pub struct PostgresClusterStatus {
     /// The result of `spec.bootstrap.recovery`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryStatus>,
+    /// How far a standby has followed its source, or where it was promoted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<StandbyStatus>,
+    /// The token of a retired cluster, for `promote.handover` of its standby. It is not a secret.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub handover: Option<String>,
     /// The last restore in place that was asked for, and what became of it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreStatus>,

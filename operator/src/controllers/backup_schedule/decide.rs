@@ -20,6 +20,8 @@ pub struct ScheduleFacts {
     pub suspended: bool,
     /// The cluster has no instances.
     pub hibernates: bool,
+    /// The cluster is a standby that has not been promoted.
+    pub is_standby: bool,
     pub starting_deadline: Option<SignedDuration>,
     /// The time of the last run, or the schedule's creation before the first one.
     pub since: Timestamp,
@@ -94,6 +96,9 @@ pub fn decide(facts: &ScheduleFacts, now: Timestamp) -> Plan {
         let name = render_backup_name(&facts.name, due.scheduled);
         match find_overlap(&facts.backups, due.scheduled) {
             _ if facts.backups.iter().any(|backup| backup.name == name) => plan.made = Some(due.scheduled),
+            _ if facts.is_standby => {
+                plan.left_out = Some("no backup is made of a standby; the next one follows its promotion".to_owned());
+            }
             _ if facts.hibernates => {
                 plan.left_out = Some(
                     "no backup is made while the cluster hibernates; the next one follows when it wakes".to_owned(),

@@ -27,6 +27,7 @@ pub fn observe(context: &Context, schedule: &BackupSchedule, namespace: &str) ->
         hibernates: context.stores.clusters.get(namespace, cluster).is_some_and(|cluster| cluster.spec.instances == 0),
         starting_deadline: spec.starting_deadline_seconds.map(SignedDuration::from_secs),
         since: find_since(schedule),
+        is_standby: context.stores.clusters.get(namespace, cluster).is_some_and(|cluster| cluster.is_standby()),
         blocked: observe_block(context, namespace, cluster),
         backups: backups.iter().filter_map(|backup| describe_backup(backup, &name)).collect(),
         pinned: observe_pinned(context, namespace),

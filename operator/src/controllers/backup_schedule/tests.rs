@@ -32,6 +32,7 @@ fn facts() -> ScheduleFacts {
         schedule: Schedule::parse("0 3 * * *", None),
         suspended: false,
         hibernates: false,
+        is_standby: false,
         starting_deadline: None,
         since: at("20T12:00:00"),
         blocked: None,

@@ -7,9 +7,11 @@ pub mod bootstrap;
 pub mod changes;
 pub mod memory;
 pub mod plan;
+pub mod retirement;
 pub mod routing;
 pub mod settle;
 mod stall;
+pub mod standby;
 
 use pgherd_core::{
     agent_api::{Phase, SealReport},
@@ -66,6 +68,7 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
     if cluster.instances == 0 {
         memory.changes.sleep();
         plan.replicas = 0;
+        plan.stalled = retirement::explain_missing_token(cluster, observed);
         return plan;
     }
     if let Some(problem) = &observed.register_problem {
@@ -77,17 +80,20 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
         plan.requeue_after_ms = SOONEST_MS;
         return plan;
     };
+    let view = observed.view_over(&lease.register);
+    let input = PlanInput { cluster, observed, view: &view, now };
+    if standby::plan_standby(&input, memory, &mut plan) {
+        return plan;
+    }
     if lease.register.holder.is_none() {
         bootstrap::decide_bootstrap(cluster, observed, &mut plan);
         return plan;
     }
-    let view = observed.view_over(&lease.register);
-    let input = PlanInput { cluster, observed, view: &view, now };
     let is_changing = changes::plan_instead_of_failover(&input, memory, &mut plan);
     let Some(observation) = &memory.observation else { return plan };
     if is_changing {
-        // A primary whose disk is dead can't stop cleanly for a restore.
-        if lease.register.awaits_restore() {
+        // A primary whose disk is dead can't stop cleanly for a restore or a retirement.
+        if lease.register.awaits_restore() || lease.register.retirement().is_some() {
             stall::plan_stall(&input, lease, observation, &mut plan);
         }
         return plan;
@@ -107,6 +113,7 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
     plan_step(&input, step, &mut plan);
     stall::plan_stall(&input, lease, observation, &mut plan);
     changes::plan_behind_failover(&input, &mut memory.changes, &mut plan);
+    retirement::plan_beginning(&input, memory, &mut plan);
     plan
 }
 

@@ -12,7 +12,7 @@ use pgherd_crds::{
         conditions::{
             ARCHIVING, BACKUP_HEALTHY, CERTIFICATES_CURRENT, DATA_INTACT, FAILOVER_BLOCKED, INSTANCES_CURRENT,
             POOLER_AVAILABLE, POOLER_SECURE, PRIMARY_AVAILABLE, READY, RECOVERY_SKIPPED, REPLICAS_READY,
-            SCRIPTS_CURRENT, SPEC_FOLLOWED, STALLED, VOLUMES_HAVE_ROOM, VOLUMES_STAY,
+            SCRIPTS_CURRENT, SPEC_FOLLOWED, STALLED, STANDBY, VOLUMES_HAVE_ROOM, VOLUMES_STAY,
         },
         postgres_cluster::{LastFailover, MemberStatus, RestorePhase, SwitchoverPhase},
         shared::Condition,
@@ -20,7 +20,19 @@ use pgherd_crds::{
 };
 
 /// Reasons that are a warning under their own name, by condition and with the Event's action.
-const WARNINGS: [(&str, &str, &[Reason]); 11] = [
+const WARNINGS: [(&str, &str, &[Reason]); 12] = [
+    (
+        STANDBY,
+        "Observe",
+        &[
+            Reason::SourceUnreadable,
+            Reason::SourceWalMissing,
+            Reason::SourceReplaced,
+            Reason::CopyingAnew,
+            Reason::CopyFailing,
+            Reason::ReplayStalled,
+        ],
+    ),
     (REPLICAS_READY, "Observe", &[Reason::ReplayStalled]),
     (DATA_INTACT, "Observe", &[Reason::ReplicaDamaged, Reason::PrimaryDamaged, Reason::AllInstancesDamaged]),
     (
@@ -58,13 +70,27 @@ pub fn decide_events(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -
     let mut push = |type_, reason, action, note: String| events.push(ClusterEvent { type_, reason, action, note });
     if let (None, Some(system)) = (&old.system_id, &new.system_id) {
         let primary = new.primary.as_deref().unwrap_or_default();
-        let (reason, note) = match made(new, primary) {
-            true => ("Bootstrapped", format!("{primary} created the cluster's database (system identifier {system})")),
-            false => {
+        let reached = new.standby.as_ref().and_then(|standby| standby.reached_time.as_ref());
+        let (reason, note) = match (reached, made(new, primary)) {
+            (Some(time), _) => {
+                ("Promoted", format!("the standby was promoted on {primary}, with all commits up to {time}"))
+            }
+            (None, true) => {
+                ("Bootstrapped", format!("{primary} created the cluster's database (system identifier {system})"))
+            }
+            (None, false) => {
                 ("VolumesKept", format!("the volumes hold the cluster's database already (system identifier {system})"))
             }
         };
         push(EventType::Normal, reason, "Bootstrap", note);
+    }
+    if old.handover.is_none() && new.handover.is_some() {
+        push(
+            EventType::Normal,
+            "Retired",
+            "Retire",
+            "the cluster has stopped for good; status.handover has the token".to_owned(),
+        );
     }
     if let Some(failover) = &new.last_failover
         && old.last_failover.as_ref().is_none_or(|before| before.term != failover.term)

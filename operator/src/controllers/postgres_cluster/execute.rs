@@ -172,7 +172,8 @@ impl Round<'_> {
             Action::Nothing => Ok(()),
             Action::CreateRegister => self.create_register().await,
             Action::Change { register, kind } => {
-                if *kind == ChangeKind::Bootstrap {
+                // The source of a standby may be half lost, and must not hold up the promotion.
+                if *kind == ChangeKind::Bootstrap && self.cluster.standby.is_none() {
                     self.archive_source().await;
                 }
                 self.change(register, *kind).await
@@ -214,7 +215,8 @@ impl Round<'_> {
         let written = match kind {
             // Whether a barrier has passed was said of this very version: voters that left and came back meanwhile leave
             // the same content behind.
-            ChangeKind::Voters => self.replace_exactly(stored, register).await?,
+            // And a holder is lost only while it has not renewed.
+            ChangeKind::Voters | ChangeKind::GiveUp => self.replace_exactly(stored, register).await?,
             _ => self.replace_if_same(&stored.view.register, register).await?,
         };
         if written.is_none() {
@@ -228,7 +230,11 @@ impl Round<'_> {
             ChangeKind::Bootstrap | ChangeKind::Record => POLL_MS / 2,
             // The holder releases its Lease within moments.
             ChangeKind::Stall => POLL_MS / 10,
-            ChangeKind::Rebuild | ChangeKind::Regrant | ChangeKind::Voters | ChangeKind::InPlace => AT_ONCE_MS,
+            ChangeKind::GiveUp
+            | ChangeKind::Rebuild
+            | ChangeKind::Regrant
+            | ChangeKind::Voters
+            | ChangeKind::InPlace => AT_ONCE_MS,
         };
         Ok(())
     }

@@ -22,6 +22,7 @@ pub mod restore;
 pub mod sample;
 mod schedules;
 mod scripts;
+mod standby;
 pub mod switchover;
 pub mod window;
 mod writer;
@@ -50,11 +51,16 @@ use super::{build::render_selector, validate::ValidatedCluster};
 pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
     let StatusInput { cluster, observed, now, .. } = input;
     let published = &cluster.status;
-    let register = observed.register();
+    let register = input.own_register();
     let members = build_members(&input);
     let holder = register.and_then(|register| register.holder.as_ref());
     let bootstrapped = register.is_some_and(|register| register.system_id.is_some());
-    let version = input.holder_status().and_then(|status| status.server_version).map(render_version);
+    let follower = observed.pods.iter().filter(|pod| pod.serves_as_follower()).find_map(|pod| pod.status());
+    let version = input
+        .holder_status()
+        .or(follower.filter(|_| cluster.standby.is_some()))
+        .and_then(|status| status.server_version)
+        .map(render_version);
     let conditions =
         stamp(&published.conditions, build_conditions(&input, &members), Some(cluster.generation), now.wall);
     let is_blocked = conditions.iter().any(|is| is.type_ == FAILOVER_BLOCKED && is.status == "True");
@@ -87,6 +93,8 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
         rollout: input.plan.changes.rollout.clone().or_else(|| published.rollout.clone()),
         unused_extension_images: extensions::list_unused(&input),
         recovery: recovery::build_recovery(&input, now),
+        standby: standby::build_standby(&input),
+        handover: standby::build_handover(&input),
         restore,
         earlier_restore,
         upgrade: restore::build_upgrade(&input),
@@ -144,7 +152,7 @@ const EXEMPT_SHOWN: usize = 10;
 
 /// What commits wait for: of two sets in force the weaker promise is the one that holds.
 fn synchronous(input: &StatusInput<'_>) -> Option<SynchronousStatus> {
-    let register = input.observed.register().filter(|register| register.holder.is_some())?;
+    let register = input.own_register().filter(|register| register.holder.is_some())?;
     let primary = input.holder_status().filter(|status| status.is_primary);
     let published = input.cluster.status.synchronous.as_ref();
     let weak = primary.and_then(|primary| primary.weak_commits.as_deref());

@@ -47,6 +47,16 @@ pub(crate) fn validated(spec: &str) -> ValidatedCluster {
 /// Three instances and nothing else.
 pub(crate) const MINIMAL: &str = "{instances: 3, storage: {size: 10Gi}}";
 
+/// A standby of two instances, with this value of `target.standby`.
+pub(crate) fn standby(value: &str) -> String {
+    let store = |bucket: &str| format!("objectStore: {{endpoint: 'https://s3.example.org', bucket: {bucket}}}");
+    let recovery = format!("{{from: {{cluster: shop, {}}}, target: {{standby: {value}}}}}", store("south"));
+    format!(
+        "{{instances: 2, storage: {{size: 10Gi}}, backup: {{{}}}, bootstrap: {{recovery: {recovery}}}}}",
+        store("north")
+    )
+}
+
 /// Everything that a user can say.
 pub(crate) const FULL: &str = r#"
 version: 16

@@ -20,6 +20,7 @@ pub mod rolled;
 mod rules;
 pub mod scripts;
 pub mod sources;
+mod standby;
 pub mod store;
 #[cfg(test)]
 mod tests;
@@ -102,6 +103,8 @@ pub fn validate_cluster(
         return Err(InvalidSpec { problems: problems.0, watchable: None });
     };
     let upgrade = image::find_upgrade(cluster, &image);
+    let standby = standby::validate_standby(cluster, &mut problems);
+    let poolers = pooler::validate_poolers(spec, &mut problems);
     let validated = ValidatedCluster {
         app_secret: find_app_secret(&name, spec),
         extensions: extensions::validate_extensions(cluster, upgrade.is_some(), &mut problems),
@@ -134,7 +137,11 @@ pub fn validate_cluster(
         tls_secret: spec.tls.as_ref().and_then(|tls| Some(tls.secret_ref.as_ref()?.name.clone())),
         client_ca_secret: spec.tls.as_ref().and_then(|tls| Some(tls.client_ca_secret_ref.as_ref()?.name.clone())),
         migrates_from: find_migration_source(cluster, &mut problems),
-        poolers: pooler::validate_poolers(spec, &mut problems),
+        awaits_promotion: standby::list_waiting_fields(cluster),
+        // A pooler needs a primary, on which it looks passwords up.
+        poolers: if standby.is_some() { Vec::new() } else { poolers },
+        standby,
+        retired: standby::validate_retired(cluster, &mut problems),
         superuser_clients: spec.roles.iter().flatten().any(|role| is_superuser(&role.name)),
         external_passwords: find_external_passwords(spec),
         has_own_roles: has_owner(spec),

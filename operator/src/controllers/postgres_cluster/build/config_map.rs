@@ -41,7 +41,7 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
         // The queries come later, as they have to be asked for.
         monitoring: cluster.monitoring.as_ref().map(|_| MonitoringConfig::default()),
         bootstrap: cluster.bootstrap.clone(),
-        standby: None,
+        standby: cluster.standby.clone(),
         store: cluster.store.as_ref().map(|store| store.config.clone()),
         replica_source: match cluster.replica_source {
             ReplicaSource::Auto => ReplicaSourcePolicy::Auto,

@@ -15,7 +15,10 @@ use super::{
     Action, ChangeKind, Plan, Stall,
     changes::{PlannedAction, PodRestart, restore::ignored},
 };
-use crate::controllers::postgres_cluster::{observe::Observed, validate::ValidatedCluster};
+use crate::controllers::postgres_cluster::{
+    observe::{Observed, ObservedPod},
+    validate::ValidatedCluster,
+};
 
 /// Fills in who begins.
 pub fn decide_bootstrap(cluster: &ValidatedCluster, observed: &Observed, plan: &mut Plan) {
@@ -55,6 +58,16 @@ pub fn decide_bootstrap(cluster: &ValidatedCluster, observed: &Observed, plan: &
 /// The lowest ordinal that answers makes the first data directory. Those that don't answer have none: their claims are
 /// younger than the register.
 fn plan_first_holder(cluster: &ValidatedCluster, observed: &Observed, register: &Register, plan: &mut Plan) {
+    let has_followed = |pod: &&ObservedPod| pod.status().and_then(|status| status.follower.as_ref()?.reached).is_some();
+    if let Some(pod) = observed.pods.iter().find(has_followed) {
+        let message = format!(
+            "the volume of {} holds the data of a standby, which only promote makes writable. Set \
+             spec.bootstrap.recovery.target.standby, or delete this PostgresCluster and its PersistentVolumeClaims",
+            pod.name
+        );
+        plan.stalled = Some(Stall::new(Reason::StandbyData, message));
+        return;
+    }
     let answering = observed
         .pods
         .iter()
@@ -73,7 +86,7 @@ fn plan_first_holder(cluster: &ValidatedCluster, observed: &Observed, register: 
 }
 
 /// No rollout runs before there is a primary. So claims that never got a volume are replaced here, once the spec names another class.
-fn replace_unbound_claims(observed: &Observed) -> Option<PlannedAction> {
+pub(super) fn replace_unbound_claims(observed: &Observed) -> Option<PlannedAction> {
     let template = &observed.template;
     template.revision.as_ref()?;
     let restart = observed.pods.iter().filter(|pod| pod.is_unschedulable() && !pod.terminating).find_map(|pod| {

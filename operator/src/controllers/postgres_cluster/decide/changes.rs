@@ -22,11 +22,14 @@ pub use self::{
     rollout::{PodResize, PodRestart},
     switchover::{Answer, Request, SwitchoverStep},
 };
-use super::{Action, ChangeKind, Memory, Plan, PlanInput, holder_name};
+use super::{Action, ChangeKind, Memory, Plan, PlanInput, holder_name, retirement, standby};
 
 /// Plans the changes that rule a failover out. True if one of them is under way: nothing else is decided then.
 pub(super) fn plan_instead_of_failover(input: &PlanInput<'_>, memory: &mut Memory, plan: &mut Plan) -> bool {
-    if restore::plan_restore(input, memory, plan) || upgrade::plan_upgrade(input, memory, plan) {
+    if retirement::plan_stopping(input, memory, plan)
+        || restore::plan_restore(input, memory, plan)
+        || upgrade::plan_upgrade(input, memory, plan)
+    {
         return true;
     }
     if let Some(lost) = data_lost::find_data_lost(input, plan.replicas) {
@@ -51,7 +54,8 @@ pub(super) fn plan_behind_failover(input: &PlanInput<'_>, memory: &mut ChangesMe
     if plan.action != Action::Nothing || upgrade::plan_aftermath(input, plan) {
         return;
     }
-    let back_up = || restore::name_backup(input).or_else(|| upgrade::name_backup(input));
+    let back_up =
+        || restore::name_backup(input).or_else(|| upgrade::name_backup(input)).or_else(|| standby::name_backup(input));
     let check = plan.changes.check.take().map(PlannedAction::Check);
     if let Some(action) = check.or_else(|| Some(PlannedAction::BackUp { name: back_up()? })) {
         plan.action = Action::Planned(action);

@@ -7,7 +7,7 @@ use pgherd_core::cluster::{
 };
 use pgherd_crds::v1alpha1::postgres_cluster::LastFailover;
 
-use super::changes::ChangesMemory;
+use super::{changes::ChangesMemory, retirement::ArchiveGoal};
 use crate::{clock::Now, controllers::postgres_cluster::observe::Observed};
 
 /// Of one cluster.
@@ -27,6 +27,10 @@ pub struct Memory {
     pub commits_wait_since_ms: Option<u64>,
     /// Which voters are missing, for mode `Preferred`.
     pub attendance: Attendance,
+    /// Since when a follower of a standby has met the demand of `promote`.
+    pub demand_met_since_ms: Option<u64>,
+    /// What the archive of a cluster that is being retired has to reach.
+    pub archive_goal: Option<ArchiveGoal>,
     /// Of planned changes.
     pub changes: ChangesMemory,
 }

@@ -72,6 +72,8 @@ pub enum Action {
 pub enum ChangeKind {
     /// The first holder is named.
     Bootstrap,
+    /// The follower that was to be promoted is lost, and the register names nobody again.
+    GiveUp,
     /// The register was lost and is made again from the instances.
     Rebuild,
     /// The holder's member gets the next term.
@@ -80,7 +82,7 @@ pub enum ChangeKind {
     Record,
     /// A change of voters begins, or ends.
     Voters,
-    /// A step of a restore in place or of a major upgrade.
+    /// A step of a restore in place, of a major upgrade, or of a retirement.
     InPlace,
     /// The holder's stall is confirmed, or that confirmation is taken back.
     Stall,

@@ -39,3 +39,10 @@ fn name_parameters<'a>(status: &'a InstanceStatus, primary: Option<&InstanceStat
     let raised = status.raised_parameters.iter().filter(|name| status.is_primary || !is_needed(name));
     status.pending_restart.iter().chain(raised).map(String::as_str).collect()
 }
+
+/// A restart would change this instance of a standby. Raised parameters don't count, because its source decides on those.
+#[must_use]
+pub fn is_outdated_follower(observed: &Observed, pod: &ObservedPod) -> bool {
+    find_outdated(observed, pod, None) == Some(Outdated::Template)
+        || pod.status().is_some_and(|it| !it.pending_restart.is_empty())
+}

@@ -5,7 +5,10 @@ use std::net::IpAddr;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{ContainerStatus, EphemeralContainer, Pod, PodSpec, ResourceRequirements};
 use kube::api::ObjectMeta;
-use pgherd_core::{agent_api::InstanceStatus, cluster::register::Register};
+use pgherd_core::{
+    agent_api::{InstanceStatus, Phase},
+    cluster::register::Register,
+};
 use pgherd_crds::{
     Reason,
     names::{self, keys},
@@ -115,6 +118,13 @@ pub struct Crash {
 }
 
 impl ObservedPod {
+    /// It is an instance of a standby, and clients can read from it.
+    #[must_use]
+    pub fn serves_as_follower(&self) -> bool {
+        let has_data = |status: &InstanceStatus| status.follower.as_ref().is_some_and(|it| it.reached.is_some());
+        self.status().is_some_and(|status| has_data(status) && status.phase == Phase::Replica && status.postgres_up)
+    }
+
     /// The agent's answer.
     #[must_use]
     pub fn status(&self) -> Option<&InstanceStatus> {

@@ -2,7 +2,9 @@
 
 use jiff::Timestamp;
 use pgherd_core::{
-    agent_api::{AppliedQuorum, InstanceStatus, Phase, Receiver, SealReport, Standby},
+    agent_api::{
+        AppliedQuorum, FollowerStage, FollowerStatus, InstanceStatus, Phase, Reached, Receiver, SealReport, Standby,
+    },
     cluster::register::{Holder, MemberId, Register, Term, Voter, VoterSet},
     postgres::{
         lsn::Lsn,
@@ -109,6 +111,19 @@ pub(crate) fn empty_agent(ordinal: u32) -> InstanceStatus {
         follower: None,
         can_retire: true,
         digest: None,
+    }
+}
+
+/// An instance of a standby that serves reads at this position.
+pub(crate) fn follower(ordinal: u32, lsn: u64) -> InstanceStatus {
+    let reached = Some(Reached { timeline: TimelineId(1), lsn: Lsn(lsn), time: at(lsn).wall });
+    InstanceStatus {
+        phase: Phase::Replica,
+        system_id: Some(SYSTEM.into()),
+        server_version: Some(170_011),
+        postgres_up: true,
+        follower: Some(FollowerStatus { stage: FollowerStage::Following, reached, ..FollowerStatus::default() }),
+        ..empty_agent(ordinal)
     }
 }
 

@@ -17,6 +17,7 @@ mod roles;
 mod scripts;
 mod slowness;
 mod stalled;
+mod standby;
 mod volumes;
 
 use std::time::Duration;
@@ -75,6 +76,9 @@ pub const BOUNDS: [(&str, Duration); 7] = [
     (RECONCILING, Duration::from_secs(60)),
 ];
 
+/// What a retired cluster says.
+const RETIRED: &str = "the cluster is retired, and its volumes stay";
+
 /// So many databases or roles are named.
 const NAMED: usize = 10;
 
@@ -88,14 +92,20 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     let scripts = scripts_current(input);
     let pooler = pooler_available(input);
     let parts = Parts { stalled: stalled.as_ref(), blocked: &blocked, primary: &primary, replicas: &replicas };
+    let is_standby = input.standby_phase().is_some() && input.cluster.instances > 0;
     let unready = match input.cluster.instances {
         0 => stalled.clone().or_else(|| find_unended(input)),
+        _ if is_standby => stalled.clone().or_else(|| standby::find_unready(input, members)),
+        _ if input.cluster.retired => {
+            stalled.clone().or_else(|| Some(why(Reason::Retiring, input.note().unwrap_or_default())))
+        }
         _ => find_unready(input, &parts)
             .or_else(|| find_pending(input, roles.as_ref()))
             .or_else(|| find_unrun(input, scripts.as_ref()))
             .or_else(|| find_awaited(input, pooler.as_ref()))
             .or_else(|| find_unrouted(input)),
     };
+    let build_ready = if is_standby { standby::build_ready } else { build_ready };
     let ready = unready.clone().map_or_else(|| build_ready(input), |why| why.into_draft(READY, "False"));
     let reconciling = match (unready, &stalled) {
         (Some(why), None) => why.into_draft(RECONCILING, "True"),
@@ -120,6 +130,14 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     let current = instances_current(input);
     let mut all =
         vec![ready, reconciling, stalled, primary, replicas, current, archiving(input), backups, suspended, blocked];
+    if is_standby {
+        for replacement in standby::build_replacements(input, members) {
+            all.iter_mut()
+                .filter(|usual| usual.type_ == replacement.type_)
+                .for_each(|usual| usual.clone_from(&replacement));
+        }
+        all.push(standby::standby(input));
+    }
     all.extend(data_intact(input, members));
     all.extend(changes_proceed(input));
     all.extend(responsive(input));
@@ -136,7 +154,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     all.extend(roles);
     all.extend(scripts);
     all.extend(schedules_healthy(input));
-    all.extend(input.mirror.map(|mirror| mirror_current(mirror, input.now.wall)));
+    all.extend(input.mirror.filter(|_| !is_standby).map(|mirror| mirror_current(mirror, input.now.wall)));
     all.extend(store_usable(input));
     all.extend(credentials_current(input));
     all.extend(resources_requested(input));

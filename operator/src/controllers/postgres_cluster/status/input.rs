@@ -13,8 +13,8 @@ use pgherd_crds::{
     v1alpha1::{
         conditions::PRIMARY_AVAILABLE,
         postgres_cluster::{
-            MemberPhase, MemberStatus, MirrorStatus, RequestStatus, RolloutStatus, SynchronousMode, UpgradePhase,
-            UpgradeStatus,
+            MemberPhase, MemberStatus, MirrorStatus, RequestStatus, RolloutStatus, StandbyPhase, SynchronousMode,
+            UpgradePhase, UpgradeStatus,
         },
         shared::Condition,
     },
@@ -26,7 +26,7 @@ use crate::{
     context::{roles::SpecVerdict, scripts::ScriptsVerdict},
     controllers::postgres_cluster::{
         apply::Applied,
-        decide::{Action, Memory, Plan},
+        decide::{Action, Memory, Plan, standby::find_phase},
         execute::Executed,
         observe::{Observed, ObservedPod},
         secrets::SecretsReport,
@@ -73,6 +73,16 @@ impl StatusInput<'_> {
         self.plan.changes.rollout.as_ref().or(self.cluster.status.rollout.as_ref())
     }
 
+    /// None unless the cluster is a standby whose promotion is not complete.
+    pub(super) fn standby_phase(&self) -> Option<StandbyPhase> {
+        find_phase(self.cluster, self.observed)
+    }
+
+    /// The register, unless the cluster still follows its source: then only an earlier cluster can have written into it.
+    pub(super) fn own_register(&self) -> Option<&Register> {
+        self.observed.register().filter(|_| self.standby_phase() != Some(StandbyPhase::Following))
+    }
+
     /// What the holder's agent says.
     pub(super) fn holder_status(&self) -> Option<&InstanceStatus> {
         self.observed.holder_pod()?.status()
@@ -109,10 +119,11 @@ impl StatusInput<'_> {
         }
     }
 
-    /// The pod is a replica that streams the primary's timeline, or did a moment ago.
+    /// The pod is a replica that streams the primary's timeline, or did a moment ago. In a standby it serves reads.
     pub(super) fn replica_streams(&self, pod: &ObservedPod) -> bool {
         let Some(view) = self.observed.view() else { return false };
         match pod.status() {
+            Some(_) if self.standby_phase().is_some() => pod.serves_as_follower(),
             Some(status) => view.seems_to_stream(status),
             None => {
                 let before = self.published_member(&pod.name);

@@ -52,8 +52,9 @@ fn find_source<'a>(input: &'a StatusInput<'_>) -> Option<&'a SourceReport> {
 /// A cluster that was made anew over volumes that were kept goes on with what they hold: an old manifest that is applied again after an
 /// accident must not cost the newest data. Who wanted to go back has to hear of it.
 pub(super) fn recovery_skipped(input: &StatusInput<'_>) -> Option<Draft> {
-    let system = input.observed.register()?.system_id.as_ref()?;
-    if !is_asked_for(input) || input.cluster.status.recovery.is_some() || find_source(input).is_some() {
+    let system = input.own_register()?.system_id.as_ref()?;
+    let has_followed = input.cluster.status.standby.as_ref().is_some_and(|standby| standby.reached_time.is_some());
+    if !is_asked_for(input) || has_followed || input.cluster.status.recovery.is_some() || find_source(input).is_some() {
         return None;
     }
     let known = input.published(RECOVERY_SKIPPED);

@@ -3,7 +3,10 @@
 use jiff::Timestamp;
 use pgherd_crds::{
     PostgresClusterStatus, Reason,
-    v1alpha1::conditions::{BACKUP_HEALTHY, FAILOVER_BLOCKED, PRIMARY_AVAILABLE, READY},
+    v1alpha1::{
+        conditions::{BACKUP_HEALTHY, FAILOVER_BLOCKED, PRIMARY_AVAILABLE, READY, STANDBY},
+        postgres_cluster::StandbyPhase,
+    },
 };
 
 use super::{StatusInput, health::find_lag, mirror::find_deadline, window::archive_lag};
@@ -23,6 +26,10 @@ pub fn build_sample(input: StatusInput<'_>, status: &PostgresClusterStatus) -> C
     let lags = observed.pods.iter().filter_map(|pod| Some((pod.name.clone(), find_lag(pod.status()?)?)));
     let failures = status.members.iter().map(|member| (member.pod.clone(), member.checksum_failures.unwrap_or(0)));
     let completed_at = status.last_backup.as_ref().and_then(|backup| backup.completed_at.parse::<Timestamp>().ok());
+    // A standby lacks a primary and backups on purpose.
+    let is_standby = input.standby_phase() == Some(StandbyPhase::Following);
+    let reached_at =
+        status.standby.as_ref().and_then(|standby| standby.reached_time.as_ref()?.parse::<Timestamp>().ok());
     let loss = status
         .condition(BACKUP_HEALTHY)
         .filter(|is| is.reason == Reason::BackupGone || is.reason == Reason::WalMissing);
@@ -30,16 +37,18 @@ pub fn build_sample(input: StatusInput<'_>, status: &PostgresClusterStatus) -> C
         namespace: cluster.namespace.clone(),
         cluster: cluster.name.clone(),
         ready: is(READY),
-        primary_available: is(PRIMARY_AVAILABLE),
+        primary_available: (!is_standby).then(|| is(PRIMARY_AVAILABLE)),
+        standby_following: is_standby.then(|| is(STANDBY)),
+        standby_reached_at: reached_at.filter(|_| is_standby).map(Timestamp::as_second),
         failover_blocked: is(FAILOVER_BLOCKED),
         synchronous_replicas: status.synchronous.as_ref().map_or(0, |now| now.effective),
         cancelled_waits: primary.map_or(0, |primary| primary.cancelled_waits),
         last_backup_at: completed_at.map(Timestamp::as_second),
-        without_backup_since: cluster.store.as_ref().and_then(|_| without_backup_since(status)),
+        without_backup_since: cluster.store.as_ref().filter(|_| !is_standby).and_then(|_| without_backup_since(status)),
         loss_seen_at: loss.map(|_| input.now.wall.as_second()),
         attention: status.attention.iter().flat_map(|words| words.split(',')).map(str::to_owned).collect(),
         archive_lag_bytes: primary.and_then(|primary| archive_lag(&primary.archive, primary.received_lsn)),
-        mirror_deadline: input.mirror.and_then(find_deadline).map(Timestamp::as_second),
+        mirror_deadline: input.mirror.filter(|_| !is_standby).and_then(find_deadline).map(Timestamp::as_second),
         lag_bytes: lag_bytes.unwrap_or_default(),
         lag_seconds: lags.clone().map(|(pod, lag)| (pod, lag.ms / 1_000)).collect(),
         replay_stalled: lags.map(|(pod, lag)| (pod, u64::from(lag.is_stalled))).collect(),

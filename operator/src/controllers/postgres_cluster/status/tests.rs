@@ -9,6 +9,7 @@ mod ready;
 mod roles;
 mod scripts;
 mod slowness;
+mod standby;
 mod volumes;
 
 use pgherd_core::{

@@ -210,6 +210,11 @@ pub(super) fn validate_target(target: Option<&Target>, field: &str, problems: &m
     let Some(target) = target else { return RecoveryTarget::Latest };
     let immediate = target.immediate.unwrap_or(false);
     match (&target.time, &target.lsn, &target.name, immediate) {
+        (None, None, None, false) if target.standby.is_some() => RecoveryTarget::Latest,
+        _ if target.standby.is_some() => {
+            problems.add(field, "standby cannot be combined with time, lsn, name or immediate");
+            RecoveryTarget::Latest
+        }
         (Some(time), None, None, false) => {
             // Agents of earlier releases read only what jiff reads.
             let rewritten = parse_time(time).filter(|_| time.parse::<Timestamp>().is_err());

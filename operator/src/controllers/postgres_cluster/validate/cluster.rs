@@ -7,7 +7,7 @@ use k8s_openapi::{
     apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::OwnerReference},
 };
 use pgherd_core::{
-    agent_api::{Bootstrap, HbaEntry, InitdbOptions, InstanceSize, Timings},
+    agent_api::{Bootstrap, HbaEntry, InitdbOptions, InstanceSize, StandbyConfig, Timings},
     backup::{cloud::Cloud, record::StoreConfig},
     cluster::restore::RestoreRequest,
     quantity::parse_bytes,
@@ -63,6 +63,12 @@ pub struct ValidatedCluster {
     pub replica_source: ReplicaSource,
     /// Where the first data directory comes from.
     pub bootstrap: Bootstrap,
+    /// Set while the cluster is a standby, until the status shows its promotion.
+    pub standby: Option<StandbyConfig>,
+    /// Fields of a standby's spec that take effect only after its promotion.
+    pub awaits_promotion: Vec<&'static str>,
+    /// `spec.retired` is set, or the status shows a token.
+    pub retired: bool,
     /// Volume claims that are older than the cluster, by name: what they hold, it goes on with.
     pub kept_claims: Vec<String>,
     /// It is a copy that has `bootstrap.recovery.keepFor`.
@@ -226,6 +232,8 @@ pub struct Scheduling {
 pub enum InstancesKept {
     /// Its hibernation waits until another change has ended.
     ForOtherChange,
+    /// It is being retired, and has no token yet.
+    ForRetirement,
     /// Ending a pod would cost data. This is the message for the status.
     ForDeletedClaim(String),
 }

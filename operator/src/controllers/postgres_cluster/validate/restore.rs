@@ -24,6 +24,12 @@ pub(super) fn validate_restore(spec: &PostgresClusterSpec, problems: &mut Proble
     if backup_id.as_ref().is_some_and(|id| !plain(id)) {
         problems.add(format!("{FIELD}.backupId"), "must be an id as status.id of a Backup shows it");
     }
+    if restore.target.as_ref().is_some_and(|target| target.standby.is_some()) {
+        problems.add(
+            format!("{FIELD}.target"),
+            "cannot be standby: a standby is a new cluster with spec.bootstrap.recovery",
+        );
+    }
     let target = validate_target(restore.target.as_ref(), &format!("{FIELD}.target"), problems);
     let question =
         RestoreQuestion { backup_id, target, timeline: restore.timeline.map(TimelineId), wants_progress: true };

@@ -15,7 +15,9 @@ const PROVEN_PATIENCE_MS: u64 = 60_000;
 #[must_use]
 pub fn was_asleep(cluster: &ValidatedCluster) -> bool {
     let known = cluster.status.conditions.iter().find(|condition| condition.type_ == PRIMARY_AVAILABLE);
-    known.is_some_and(|known| known.reason == Reason::Hibernated || known.reason == Reason::Waking)
+    known.is_some_and(|known| {
+        known.reason == Reason::Hibernated || known.reason == Reason::Retired || known.reason == Reason::Waking
+    })
 }
 
 /// Whether the cluster wakes, and the last primary's data has not answered yet; then the plan says so.

@@ -48,7 +48,9 @@ pub enum PlannedAction {
     },
     /// An instance is asked whether a restore or an upgrade can be done.
     Check(Check),
-    /// A Backup of the restored or upgraded data is made.
+    /// The primary ends its WAL segment, so that the archive gets all that it has written.
+    ArchiveNow,
+    /// A Backup of the restored, upgraded or promoted data is made.
     BackUp { name: String },
 }
 

@@ -19,6 +19,7 @@ use super::{
     rollout::{is_asked_for, is_due, kind_of_rollout},
 };
 use crate::controllers::postgres_cluster::{
+    decide::retirement::count_retiring,
     observe::Observed,
     validate::{InstancesKept, ValidatedCluster},
 };
@@ -37,9 +38,16 @@ pub fn find_turn(cluster: &ValidatedCluster, observed: &Observed) -> Turn {
     decide_turn(&stages.into_iter().filter_map(|(change, stage)| Some((change, stage?))).collect())
 }
 
-/// The cluster as it is worked on: while a hibernation or a scale-down has to wait, it keeps the instances that it has.
+/// The cluster as it is worked on: while a hibernation, a retirement or a scale-down has to wait, it keeps the instances that it has.
 #[must_use]
 pub fn keep_instances<'a>(cluster: &'a ValidatedCluster, observed: &Observed) -> Cow<'a, ValidatedCluster> {
+    if cluster.retired {
+        let instances = count_retiring(cluster, observed);
+        if instances > 0 || cluster.instances > 0 {
+            let instances_kept = (instances > 0).then_some(InstancesKept::ForRetirement);
+            return Cow::Owned(ValidatedCluster { instances, instances_kept, ..cluster.clone() });
+        }
+    }
     let waits_for_turn =
         || cluster.instances == 0 && find_turn(cluster, observed).waiting.contains(&Change::Hibernation);
     let (instances, why) = match find_claim_in_the_way(cluster, observed) {

@@ -6,7 +6,7 @@ use pgherd_core::{
 };
 use pgherd_crds::{Reason, names::ROLE_PRIMARY, v1alpha1::conditions::PRIMARY_AVAILABLE};
 
-use super::{Draft, StatusInput, said, serving, slowness::explain_stall};
+use super::{Draft, RETIRED, StatusInput, said, serving, slowness::explain_stall};
 use crate::controllers::postgres_cluster::{decide::changes::hibernation::was_asleep, observe::ObservedPod};
 
 /// A replica that connects again within so many milliseconds is not reported.
@@ -14,6 +14,12 @@ const TOLERATED_WAIT_MS: u64 = 3_000;
 
 pub(super) fn primary_available(input: &StatusInput<'_>) -> Draft {
     let unavailable = |reason: Reason, message: String| Draft::new(PRIMARY_AVAILABLE, "False", reason, message);
+    if input.cluster.retired && input.cluster.instances == 0 {
+        return unavailable(Reason::Retired, RETIRED.to_owned());
+    }
+    if input.observed.register().is_some_and(|register| register.retirement().is_some()) && !input.primary_available() {
+        return unavailable(Reason::Retiring, "the primary has stopped for the retirement".to_owned());
+    }
     if input.cluster.instances == 0 {
         return unavailable(Reason::Hibernated, serving(0));
     }
@@ -61,7 +67,9 @@ pub(super) fn primary_available(input: &StatusInput<'_>) -> Draft {
     };
     let restoring = register.awaits_restore() || register.restore_of_term().is_some_and(|_| holder.member.is_none());
     // The first primary gets its label a round after its database is on record.
-    let is_first = input.published(PRIMARY_AVAILABLE).is_some_and(|known| known.reason == Reason::Bootstrapping);
+    let is_first = input
+        .published(PRIMARY_AVAILABLE)
+        .is_some_and(|known| known.reason == Reason::Bootstrapping || known.reason == Reason::Promoting);
     let reason = match register.system_id {
         None => Reason::Bootstrapping,
         Some(_) if is_first && input.holder_status().is_some_and(|status| status.is_primary) => Reason::Bootstrapping,

@@ -10,7 +10,7 @@ use pgherd_crds::{
 };
 
 use super::{
-    Draft, StatusInput, Why,
+    Draft, RETIRED, StatusInput, Why,
     parameters::name_refused,
     recovery_skipped, serving,
     volumes::{name_deletion, volumes_stay},
@@ -29,6 +29,9 @@ pub(super) struct Parts<'a> {
 /// True, with a reason for `kubectl get` where the cluster is not what its spec suggests.
 pub(super) fn build_ready(input: &StatusInput<'_>) -> Draft {
     let is_refused = |status: &InstanceStatus| status.is_primary && status.archive.refused;
+    if input.cluster.retired {
+        return Draft::new(READY, "True", Reason::Retired, RETIRED);
+    }
     let (reason, more) = if input.cluster.instances == 0 {
         (Reason::Hibernated, "")
     } else if recovery_skipped(input).is_some() {
@@ -50,14 +53,13 @@ pub(super) fn build_ready(input: &StatusInput<'_>) -> Draft {
 /// What keeps a cluster from hibernating.
 pub(super) fn find_unended(input: &StatusInput<'_>) -> Option<Why> {
     let pods: Vec<&str> = input.observed.pods.iter().map(|pod| pod.name.as_str()).collect();
-    (!pods.is_empty()).then(|| why(Reason::Hibernating, format!("waiting for {} to end", pods.join(", "))))
+    let reason = if input.cluster.retired { Reason::Retiring } else { Reason::Hibernating };
+    (!pods.is_empty()).then(|| why(reason, format!("waiting for {} to end", pods.join(", "))))
 }
 
 /// The most pressing reason why the instances are not as the spec asks.
 pub(super) fn find_unready(input: &StatusInput<'_>, parts: &Parts<'_>) -> Option<Why> {
-    let of_pod = input.observed.pods.iter().filter(|pod| pod.status().is_none()).find_map(|pod| {
-        pod.problem.as_ref().map(|problem| why(problem.reason, format!("{}: {}", pod.name, problem.message)))
-    });
+    let of_pod = find_pod_problem(input);
     let rollout = input.rollout().filter(|rollout| rollout.phase == RolloutPhase::Running);
     let lost = parts.stalled.filter(|_| is_data_lost(input)).cloned();
     lost.or_else(|| find_outage(input, parts, parts.stalled.or(of_pod.as_ref())))
@@ -68,6 +70,13 @@ pub(super) fn find_unready(input: &StatusInput<'_>, parts: &Parts<'_>) -> Option
         .or_else(|| find_unsettled_voters(input))
         .or_else(|| find_extra_instances(input))
         .or_else(|| find_coming_stop(input))
+}
+
+/// Why the first pod whose agent is silent does not run.
+pub(super) fn find_pod_problem(input: &StatusInput<'_>) -> Option<Why> {
+    input.observed.pods.iter().filter(|pod| pod.status().is_none()).find_map(|pod| {
+        pod.problem.as_ref().map(|problem| why(problem.reason, format!("{}: {}", pod.name, problem.message)))
+    })
 }
 
 /// No instance has the data, which explains everything else.

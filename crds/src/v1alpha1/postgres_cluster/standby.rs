@@ -1,0 +1,76 @@
+//! A standby cluster: a recovery that keeps following the archive of its source until it is promoted.
+
+use kube::KubeSchema;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{PostgresClusterSpec, StandbyPhase};
+
+/// The recovery does not end. The instances keep replaying the source's archive, and serve reads.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Standby {
+    /// Ends the standby, once it has what is named here. The cluster then takes writes. This does not stop the source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub promote: Option<Promote>,
+}
+
+/// What a standby must have before it takes writes; exactly one field.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("has(self.reached) != has(self.handover)").message("give exactly one of reached, after a disaster, and handover, for a planned move"))]
+pub struct Promote {
+    /// After a disaster: the time that the standby must have reached, usually `status.standby.reachedTime`. Later commits are kept too
+    /// if the source's archive has them. The time needs a zone.
+    #[x_kube(validation = Rule::new("self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]+)? ?(Z|UTC|GMT|[+-][0-9]{2}(:?[0-9]{2})?)$')").message("reached must be a time with a zone, such as 2026-11-22T02:00:00Z; status.standby.reachedTime shows how far the standby is"))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 50))]
+    pub reached: Option<String>,
+    /// For a planned move: the token in `status.handover` of the retired source. The standby is promoted only after it has proved
+    /// that nothing is missing.
+    #[x_kube(validation = Rule::new("self.startsWith('pgherd1-')").message("handover must be the token in status.handover of the retired source, which begins with pgherd1-"))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 500))]
+    pub handover: Option<String>,
+}
+
+/// How far a standby is.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct StandbyStatus {
+    /// `Following`, `Promoting` or `Promoted`.
+    pub phase: StandbyPhase,
+    /// The furthest instance has every commit that the source had acknowledged by this time, RFC 3339. It is the time of the last
+    /// replayed commit, so it stands still while the source is idle.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "date-time"))]
+    pub reached_time: Option<String>,
+    /// The WAL position of that instance, such as 0/3000060.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reached_lsn: Option<String>,
+    /// The source's timeline at that position.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeline: Option<u32>,
+    /// The system identifier of the database that it follows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub system_id: Option<String>,
+    /// The Backup that was made right after the promotion.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<String>,
+}
+
+impl PostgresClusterSpec {
+    /// `bootstrap.recovery.target.standby`.
+    #[must_use]
+    pub fn standby(&self) -> Option<&Standby> {
+        self.bootstrap.as_ref()?.recovery.as_ref()?.target.as_ref()?.standby.as_ref()
+    }
+}
+
+impl super::PostgresCluster {
+    /// It is a standby that has not been promoted yet.
+    #[must_use]
+    pub fn is_standby(&self) -> bool {
+        self.spec.standby().is_some() && self.status.as_ref().is_none_or(|status| status.system_id.is_none())
+    }
+}
