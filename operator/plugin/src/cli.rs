@@ -131,6 +131,8 @@ pub(crate) enum Verb {
     Restore(Restore),
     /// Find a dropped table, look at it, and take it back
     Look(Look),
+    /// Promote a standby cluster, after a disaster or in a planned move
+    TakeOver(TakeOver),
     /// Install tab completion beside this program
     Completion,
     // People try the following verbs, which other plugins have.
@@ -216,6 +218,24 @@ pub(crate) struct Restore {
     pub into: Option<String>,
 }
 
+#[derive(Debug, Args)]
+pub(crate) struct TakeOver {
+    #[command(flatten)]
+    pub change: Change,
+    /// After a disaster: the time that the standby must have reached [default: the time that it shows]
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["handover", "from_context", "from_namespace"])]
+    pub reached: Option<String>,
+    /// A planned move: the token in status.handover of a source that is retired already
+    #[arg(long, value_name = "TOKEN", conflicts_with_all = ["from_context", "from_namespace"])]
+    pub handover: Option<String>,
+    /// A planned move: first retire the source in this context of the kubeconfig
+    #[arg(long, value_name = "CONTEXT")]
+    pub from_context: Option<String>,
+    /// A planned move: first retire the source in this namespace [default: as for the standby]
+    #[arg(long, value_name = "NAMESPACE", value_parser = parse_name)]
+    pub from_namespace: Option<String>,
+}
+
 /// Names become part of URLs.
 fn parse_name(text: &str) -> Result<String, &'static str> {
     let is_name = text.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
@@ -292,6 +312,8 @@ mod tests {
             "status ../secrets",
             "move shop --force",
             "restore shop",
+            "take-over shop --reached 10:21 --from-context south",
+            "take-over shop --handover pgherd1-A --from-namespace south",
             "--timeout=-1s",
             "-o xml",
             "restore shop --to latest --timeline 00000010",

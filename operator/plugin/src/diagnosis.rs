@@ -11,7 +11,7 @@ use pgherd_crds::{
     v1alpha1::conditions::{
         ACCESSIBLE, ARCHIVING, BACKUP_HEALTHY, CHANGES_PROCEED, COLLATIONS_CURRENT, FAILOVER_BLOCKED,
         INSTANCES_CURRENT, MONITORED, PRIMARY_AVAILABLE, READY, RECONCILING, RECOVERY_SKIPPED, REPLICAS_READY,
-        ROLES_CURRENT, STALLED, SUSPENDED, VOLUMES_HAVE_ROOM, VOLUMES_STAY,
+        ROLES_CURRENT, STALLED, STANDBY, SUSPENDED, VOLUMES_HAVE_ROOM, VOLUMES_STAY,
     },
 };
 use serde_json::Value;
@@ -33,7 +33,8 @@ const PATIENCE: i64 = 900;
 /// The same without writes, and for an operator to notice a new spec.
 const SHORT_PATIENCE: i64 = 60;
 /// Troubles if False, also where the operator is too old to write `attention`.
-const BESIDE_READY: [&str; 9] = [
+const BESIDE_READY: [&str; 10] = [
+    STANDBY,
     VOLUMES_HAVE_ROOM,
     ARCHIVING,
     BACKUP_HEALTHY,
@@ -51,6 +52,7 @@ pub(crate) enum State {
     CommitsWait,
     New,
     Writes,
+    Standby,
     Stopped,
 }
 
@@ -161,7 +163,8 @@ impl<'a> Diagnosis<'a> {
 
 pub(crate) fn find_state(cluster: &Value) -> State {
     match Reason::parse(unavailable(cluster).text("reason")) {
-        Some(Reason::Hibernated) => State::Stopped,
+        Some(Reason::Hibernated | Reason::Retired) => State::Stopped,
+        _ if is_standby(cluster) => State::Standby,
         _ if cluster.given("status.systemId").is_none() => State::New,
         Some(Reason::CommitsWait) => State::CommitsWait,
         _ if cluster.condition(PRIMARY_AVAILABLE, "True").is_none() => State::NoWrites,
@@ -169,6 +172,11 @@ pub(crate) fn find_state(cluster: &Value) -> State {
         _ if cluster.at("status.operator").is_null() && lacks_voters(cluster) => State::CommitsWait,
         _ => State::Writes,
     }
+}
+
+/// It is a standby whose promotion is not complete.
+pub(crate) fn is_standby(cluster: &Value) -> bool {
+    matches!(cluster.text("status.standby.phase"), "Following" | "Promoting")
 }
 
 /// The condition `PrimaryAvailable`; null while it is True.
@@ -197,7 +205,8 @@ fn find_neglect(cluster: &Value, operator_is_away: bool, now: &Zoned) -> Option<
     (operator_is_away || is_neglected).then(|| Trouble::new(NO_OPERATOR, message, None))
 }
 
-fn is_unread(cluster: &Value) -> bool {
+/// The status is about an earlier spec.
+pub(crate) fn is_unread(cluster: &Value) -> bool {
     cluster.number("status.observedGeneration") < cluster.number("metadata.generation")
         && cluster.at("metadata.deletionTimestamp").is_null()
 }
@@ -209,7 +218,7 @@ fn find_outage(cluster: &Value, state: State, since: Option<Timestamp>) -> Optio
     }
     let condition = unavailable(cluster);
     let (reason, message) = match state {
-        State::Writes | State::Stopped => return None,
+        State::Writes | State::Standby | State::Stopped => return None,
         State::CommitsWait => (Reason::CommitsWait, "fewer replicas stream than spec.synchronous asks for"),
         State::New | State::NoWrites => (Reason::NoPrimaryYet, "the operator has not begun yet"),
     };
@@ -241,6 +250,7 @@ fn find_others(cluster: &Value, state: State) -> impl Iterator<Item = Trouble> {
         |ready: &Value| [unavailable(cluster).text("reason"), FAILOVER_BLOCKED].contains(&ready.text("reason"));
     let unready = match state {
         State::CommitsWait => cluster.condition(REPLICAS_READY, "False"),
+        State::Standby => cluster.condition(READY, "False"),
         _ => cluster.condition(READY, "False").filter(|ready| !repeats_outage(ready)),
     };
     let beside = cluster.items("status.conditions").iter().filter(move |condition| match condition.text("type") {

@@ -25,7 +25,7 @@ use self::{
     cli::{Cli, Verb},
     error::{Error, Result},
     session::Session,
-    verbs::{backup, completion, look, move_primary, psql, rebuild, report, restore, show},
+    verbs::{backup, completion, look, move_primary, psql, rebuild, report, restore, show, take_over},
 };
 
 /// Runs the command line of this process, and returns its exit code.
@@ -91,6 +91,7 @@ async fn dispatch(cli: &Cli, slot: &mut Option<Session>) -> Result<i32> {
         }
         Some(Verb::Restore(call)) => restore::run(session.await?, call).await,
         Some(Verb::Look(call)) => look::run(session.await?, call).await,
+        Some(Verb::TakeOver(call)) => take_over::run(session.await?, call).await,
         Some(Verb::List { all_namespaces }) => show::list(session.await?, cli.all_namespaces || *all_namespaces).await,
         Some(Verb::Version) => terminal::print(Cli::command().render_version().trim_end()).map(|()| error::DONE),
         Some(Verb::Restart(words)) => Err(Error::WrongCall(words.hint_at_restart())),

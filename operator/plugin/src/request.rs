@@ -1,6 +1,7 @@
 //! What the plugin writes into a cluster to ask the operator for a change, and how it takes that back. Pure.
 
 use jiff::Timestamp;
+use pgherd_crds::{Reason, v1alpha1::conditions::STALLED};
 use serde_json::{Value, json};
 
 use crate::{
@@ -9,10 +10,41 @@ use crate::{
     json::Fields,
 };
 
+pub(crate) const PROMOTE: &str = "spec.bootstrap.recovery.target.standby.promote";
+
 #[derive(Clone, Debug)]
 pub(crate) enum Request {
-    Annotation { key: &'static str, value: String },
-    Restore { id: String, goal: Goal },
+    Annotation {
+        key: &'static str,
+        value: String,
+    },
+    Restore {
+        id: String,
+        goal: Goal,
+    },
+    /// `instances` is the number that the cluster had before.
+    Retire {
+        instances: i64,
+    },
+    Promote(Demand),
+}
+
+/// What a standby must have before it is promoted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Demand {
+    Reached(Timestamp),
+    Handover(String),
+}
+
+impl Demand {
+    /// Whether the standby's spec has this demand.
+    pub(crate) fn is_set(&self, cluster: &Value) -> bool {
+        let promote = cluster.at(PROMOTE);
+        match self {
+            Self::Reached(time) => promote.time("reached") == Some(*time),
+            Self::Handover(token) => promote.text("handover") == token,
+        }
+    }
 }
 
 /// What a restore is to reach: a time, a position, or with neither the end of the archive.
@@ -77,6 +109,18 @@ impl Request {
                 goal.write_into(&mut restore);
                 json!({"spec": {"restore": restore}})
             }
+            Self::Retire { .. } => json!({"spec": {"retired": true, "instances": 0}}),
+            Self::Promote(demand) => {
+                let (key, value, other) = match demand {
+                    Demand::Reached(time) => ("reached", time.to_string(), "handover"),
+                    Demand::Handover(token) => ("handover", token.clone(), "reached"),
+                };
+                let mut promote = json!({key: value});
+                if cluster.at(PROMOTE).get(other).is_some() {
+                    promote[other] = Value::Null;
+                }
+                patch_promote(&promote)
+            }
         }
     }
 
@@ -88,6 +132,14 @@ impl Request {
                 let answer = cluster.at("status.restore");
                 cluster.text("spec.restore.id") == id && (answer.text("id") != id || answer["phase"] == "Refused")
             }
+            Self::Retire { .. } => cluster.at("spec.retired") == true && cluster.at("status.handover").is_null(),
+            Self::Promote(demand) => {
+                let stall = cluster.condition(STALLED, "True").and_then(|stall| Reason::parse(stall.text("reason")));
+                // A token stays unless it is refused: its source has stopped, and clients wait for this promotion.
+                let may_go = matches!(demand, Demand::Reached(_))
+                    || matches!(stall, Some(Reason::PromotionRefused | Reason::InvalidSpec));
+                may_go && demand.is_set(cluster) && cluster.text("status.standby.phase") == "Following"
+            }
         }
     }
 
@@ -95,8 +147,14 @@ impl Request {
         match self {
             Self::Annotation { key, .. } => json!({"metadata": {"annotations": {*key: null}}}),
             Self::Restore { .. } => json!({"spec": {"restore": null}}),
+            Self::Retire { instances } => json!({"spec": {"retired": null, "instances": instances}}),
+            Self::Promote(_) => patch_promote(&Value::Null),
         }
     }
+}
+
+fn patch_promote(promote: &Value) -> Value {
+    json!({"spec": {"bootstrap": {"recovery": {"target": {"standby": {"promote": promote}}}}}})
 }
 
 fn annotation<'a>(cluster: &'a Value, key: &str) -> &'a Value {
@@ -141,6 +199,31 @@ mod tests {
         };
         assert!(is_open("new", "old", "Completed") && is_open("new", "new", "Refused"));
         assert!(!is_open("new", "new", "Stopping") && !is_open("other", "other", "Refused"));
+    }
+
+    #[test]
+    fn a_retirement_is_taken_back_until_there_is_a_token_and_a_token_only_if_it_is_refused() {
+        let retire = Request::Retire { instances: 3 };
+        assert!(retire.is_open(&json!({"spec": {"retired": true}})));
+        assert!(!retire.is_open(&json!({"spec": {"retired": true}, "status": {"handover": "pgherd1-A"}})));
+
+        let is_open = |demand: &Demand, phase: &str, stall: &str| {
+            let request = Request::Promote(demand.clone());
+            let mut cluster = request.build_patch(&Value::Null);
+            let conditions = [json!({"type": "Stalled", "status": "True", "reason": stall})];
+            cluster["status"] = json!({"standby": {"phase": phase}, "conditions": conditions});
+            request.is_open(&cluster)
+        };
+        let (time, token) = (Demand::Reached(Timestamp::UNIX_EPOCH), Demand::Handover("pgherd1-A".into()));
+        assert!(is_open(&time, "Following", "") && !is_open(&time, "Promoting", ""));
+        assert!(is_open(&token, "Following", "PromotionRefused") && !is_open(&token, "Following", ""));
+    }
+
+    #[test]
+    fn a_time_replaces_a_token() {
+        let standby = Request::Promote(Demand::Handover("pgherd1-A".into())).build_patch(&Value::Null);
+        let patch = Request::Promote(Demand::Reached(Timestamp::UNIX_EPOCH)).build_patch(&standby);
+        assert_eq!(patch.at(PROMOTE), &json!({"reached": "1970-01-01T00:00:00Z", "handover": null}));
     }
 
     #[test]

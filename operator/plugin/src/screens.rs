@@ -12,7 +12,11 @@ pub(crate) mod tests;
 use serde_json::{Value, json};
 
 use self::style::mark;
-pub(crate) use self::{explain::explain, status::status, style::Style};
+pub(crate) use self::{
+    explain::explain,
+    status::{describe_progress, status},
+    style::Style,
+};
 use crate::{
     diagnosis::{Diagnosis, State, Trouble},
     json::Fields,
@@ -33,6 +37,7 @@ pub(crate) fn list(clusters: &[Diagnosis<'_>], with_namespace: bool, style: &Sty
             State::CommitsWait => "COMMITS WAIT",
             State::New => "new",
             State::Writes => "writes",
+            State::Standby => "standby",
             State::Stopped => "stopped",
         };
         let what: Vec<String> = troubles.iter().map(|trouble| format!("{}{}", mark(trouble), trouble.reason)).collect();
@@ -53,6 +58,7 @@ pub(crate) fn summary(diagnosis: &Diagnosis<'_>, style: &Style) -> Value {
         State::CommitsWait => "commitsWait",
         State::New => "new",
         State::Writes => "writes",
+        State::Standby => "standby",
         State::Stopped => "stopped",
     };
     let trouble = |trouble: &Trouble| {

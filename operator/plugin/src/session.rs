@@ -1,6 +1,6 @@
 //! One call: its connection and output, and the change that it has asked for.
 
-use std::{cell::OnceCell, time::Duration};
+use std::{cell::RefCell, time::Duration};
 
 use jiff::{Timestamp, Zoned, tz::TimeZone};
 use serde_json::Value;
@@ -25,10 +25,10 @@ pub(crate) struct Session {
     pub timeout: Option<Duration>,
     pub wants_json: bool,
     zone: TimeZone,
-    /// The cluster that was written to, and what.
-    request: OnceCell<(String, Request)>,
+    /// The cluster that was last written to, and what.
+    request: RefCell<Option<(Api, String, Request)>>,
     /// What to say if the watching ends before the change.
-    goes_on: OnceCell<String>,
+    goes_on: RefCell<Option<String>>,
 }
 
 impl Session {
@@ -39,8 +39,8 @@ impl Session {
             timeout: cli.timeout,
             wants_json: cli.output.is_some(),
             zone: if cli.utc { TimeZone::UTC } else { TimeZone::system() },
-            request: OnceCell::new(),
-            goes_on: OnceCell::new(),
+            request: RefCell::default(),
+            goes_on: RefCell::default(),
         })
     }
 
@@ -88,11 +88,21 @@ impl Session {
 
     /// Notes that a change goes on without this call, and the command that shows it.
     pub(crate) fn note_begun(&self, name: &str, command: &str) {
-        self.goes_on.get_or_init(|| format!("{name} goes on: {}", self.style().command(command)));
+        self.goes_on.borrow_mut().get_or_insert_with(|| format!("{name} goes on: {}", self.style().command(command)));
+    }
+
+    /// Notes what the user has to do if this call ends before its change.
+    pub(crate) fn note_unfinished(&self, text: String) {
+        self.goes_on.replace(Some(text));
     }
 
     /// Writes a request, unless the primary has changed since the user saw the cluster. Returns the cluster with it.
     pub(crate) async fn submit(&self, seen: &Value, request: &Request) -> Result<Value> {
+        self.submit_to(&self.api, seen, request).await
+    }
+
+    /// The same for a cluster in another namespace or context.
+    pub(crate) async fn submit_to(&self, api: &Api, seen: &Value, request: &Request) -> Result<Value> {
         let name = seen.name();
         let build = |cluster: &Value| {
             if ["metadata.uid", "status.term"].iter().any(|path| cluster.at(path) != seen.at(path)) {
@@ -100,40 +110,40 @@ impl Session {
             }
             request.check(cluster)?;
             // Before the patch, whose answer can get lost.
-            self.request.get_or_init(|| (name.to_owned(), request.clone()));
+            self.request.replace(Some((api.clone(), name.to_owned(), request.clone())));
             Ok(Some(request.build_patch(cluster)))
         };
-        let patched = self.update(name, build).await?;
+        let patched = update(api, name, build).await?;
         self.note_begun(name, &format!("kubectl pgherd status {name}"));
         Ok(patched.unwrap_or_default())
     }
 
     /// Removes a request that has not begun: an operator that returns would carry it out hours later. True if it did.
     pub(crate) async fn take_back(&self) -> Result<bool> {
-        let Some((name, request)) = self.request.get() else { return Ok(false) };
-        let patched = self.update(name, |cluster| Ok(request.is_open(cluster).then(|| request.build_withdrawal())));
+        let Some((api, name, request)) = self.request.take() else { return Ok(false) };
+        let patched = update(&api, &name, |cluster| Ok(request.is_open(cluster).then(|| request.build_withdrawal())));
         Ok(patched.await?.is_some())
     }
 
     /// Says what a call that ended with an error leaves behind.
     pub(crate) fn explain_end(&self, error: &Error, taken_back: Result<bool>) {
-        match (taken_back, error, self.goes_on.get()) {
+        match (taken_back, error, self.goes_on.borrow().as_ref()) {
             (Ok(true), ..) => terminal::warn("The request was taken back, so that it does not run later."),
             (Err(why), ..) => terminal::warn(&format!("The request may still stand, and run later. {why}")),
             (_, Error::Refused(_) | Error::Failed(_) | Error::NotFound(_), _) | (_, _, None) => {}
             (_, _, Some(goes_on)) => terminal::warn(goes_on),
         }
     }
+}
 
-    async fn update(&self, name: &str, build: impl Fn(&Value) -> Result<Option<Value>>) -> Result<Option<Value>> {
-        for _ in 0..TRIES {
-            let cluster = self.api.get(CLUSTERS, name).await?;
-            let Some(patch) = build(&cluster)? else { return Ok(None) };
-            match self.api.patch(&cluster, patch).await {
-                Err(Error::Conflict(_)) => {}
-                outcome => return outcome.map(Some),
-            }
+async fn update(api: &Api, name: &str, build: impl Fn(&Value) -> Result<Option<Value>>) -> Result<Option<Value>> {
+    for _ in 0..TRIES {
+        let cluster = api.get(CLUSTERS, name).await?;
+        let Some(patch) = build(&cluster)? else { return Ok(None) };
+        match api.patch(&cluster, patch).await {
+            Err(Error::Conflict(_)) => {}
+            outcome => return outcome.map(Some),
         }
-        Err(Error::Conflict(format!("{name} keeps changing. Try again.")))
     }
+    Err(Error::Conflict(format!("{name} keeps changing. Try again.")))
 }

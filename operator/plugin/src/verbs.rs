@@ -3,6 +3,7 @@
 mod annotation;
 pub(crate) mod backup;
 pub(crate) mod completion;
+mod gitops;
 pub(crate) mod look;
 pub(crate) mod move_primary;
 pub(crate) mod psql;
@@ -10,10 +11,12 @@ pub(crate) mod rebuild;
 pub(crate) mod report;
 pub(crate) mod restore;
 pub(crate) mod show;
+pub(crate) mod take_over;
 
 use serde_json::Value;
 
 use crate::{
+    diagnosis::is_standby,
     error::{Error, Result},
     json::Fields,
     screens::members::list_pods,
@@ -30,6 +33,10 @@ fn require_instance(cluster: &Value, pod: &str) -> Result<()> {
 
 fn require_store(cluster: &Value) -> Result<()> {
     match cluster.at("spec.backup.objectStore") {
+        _ if is_standby(cluster) => Err(Error::Refused(format!(
+            "{} is a standby, and has no backups of its own until it is promoted. Run this on its source.",
+            cluster.name()
+        ))),
         Value::Null => Err(Error::Refused(format!("{} has no backups. Set spec.backup.objectStore.", cluster.name()))),
         _ => Ok(()),
     }

@@ -6,7 +6,7 @@ use console::Term;
 use serde_json::Value;
 
 use crate::{
-    api::Kind,
+    api::{Api, Kind},
     error::{Error, Result},
     session::Session,
     terminal,
@@ -32,6 +32,17 @@ pub(crate) async fn follow(
     session: &Session,
     kind: Kind,
     name: &str,
+    judge: impl AsyncFnMut(&Value) -> Result<Step>,
+) -> Result<Value> {
+    follow_in(session, &session.api, kind, name, judge).await
+}
+
+/// The same for an object in another namespace or context.
+pub(crate) async fn follow_in(
+    session: &Session,
+    api: &Api,
+    kind: Kind,
+    name: &str,
     mut judge: impl AsyncFnMut(&Value) -> Result<Step>,
 ) -> Result<Value> {
     let begun = Instant::now();
@@ -39,7 +50,7 @@ pub(crate) async fn follow(
     let watching = async {
         loop {
             let look = async {
-                let object = session.api.get(kind, name).await?;
+                let object = api.get(kind, name).await?;
                 Ok((judge(&object).await?, object))
             };
             let text = match look.await {

@@ -1,5 +1,6 @@
 //! The screen of `status`: the verdict first, and short enough for a phone.
 
+use jiff::Zoned;
 use pgherd_crds::{Reason, v1alpha1::conditions::ARCHIVING};
 use serde_json::Value;
 
@@ -10,7 +11,7 @@ use super::{
     style::{Style, mark},
 };
 use crate::{
-    diagnosis::{Diagnosis, Doubt, State, describe_missing_backups},
+    diagnosis::{Diagnosis, Doubt, State, describe_missing_backups, is_standby},
     json::Fields,
     time,
 };
@@ -28,7 +29,8 @@ pub(crate) fn status(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
     }
     lines.extend(members::draw(cluster, style.width));
     for (label, fact) in [
-        ("restorable", describe_window(cluster, style)),
+        ("reached", describe_progress(cluster, &style.now).filter(|_| is_standby(cluster))),
+        ("restorable", describe_window(cluster, style).filter(|_| !is_standby(cluster))),
         ("mirror", describe_mirror(cluster, style)),
         ("failover", failovers::summarise(cluster, style)),
     ] {
@@ -47,6 +49,8 @@ pub(super) fn draw_verdict(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<Stri
     let ready =
         diagnosis.cluster.given("status.readyInstances").map(|ready| format!(", {ready} ready")).unwrap_or_default();
     let state = match diagnosis.state {
+        State::Stopped if is_retired(diagnosis.cluster) => format!("is retired{since}"),
+        State::Standby => format!("is a standby{ready}"),
         State::Stopped => format!("is stopped on purpose{since}"),
         State::New => format!("has no database yet{ready}"),
         State::NoWrites => format!("TAKES NO WRITES{since}{ready}"),
@@ -59,6 +63,7 @@ pub(super) fn draw_verdict(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<Stri
     let verdict = match diagnosis.state {
         _ if diagnosis.needs_you() => "Needs you.",
         State::Stopped if diagnosis.is_well() => "",
+        State::Standby if diagnosis.is_well() => "It follows its source.",
         State::Writes if diagnosis.is_well() => match diagnosis.doubt {
             Some(Doubt::SilentPrimary) => "Its primary is silent.",
             Some(Doubt::UnreadSpec) => "Its last change has not been read yet.",
@@ -72,6 +77,16 @@ pub(super) fn draw_verdict(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<Stri
         lines = [wrap(&state, "", "", style.width), vec![verdict.to_owned()]].concat();
     }
     lines.iter().map(|line| style.paint(line, diagnosis.exit_code())).collect()
+}
+
+/// How far a standby is. The time stands still while the source is idle, so an old one is no trouble.
+pub(crate) fn describe_progress(cluster: &Value, now: &Zoned) -> Option<String> {
+    let reached = cluster.time("status.standby.reachedTime")?;
+    Some(format!("all commits up to {} ({} ago)", time::second(reached, now), time::span(time::age(reached, now))))
+}
+
+fn is_retired(cluster: &Value) -> bool {
+    cluster.at("spec.retired") == true
 }
 
 fn describe_window(cluster: &Value, style: &Style) -> Option<String> {
@@ -96,6 +111,10 @@ fn find_next(diagnosis: &Diagnosis<'_>) -> Option<String> {
     let name = diagnosis.cluster.name();
     if diagnosis.needs_you() || diagnosis.state == State::CommitsWait || diagnosis.troubles.len() > MAX_TROUBLES {
         return Some(format!("kubectl pgherd explain {name}"));
+    }
+    if is_retired(diagnosis.cluster) {
+        let show_token = format!("kubectl get pgc {name} -o jsonpath={{.status.handover}}");
+        return diagnosis.cluster.given("status.handover").map(|_| show_token);
     }
     let instances =
         diagnosis.cluster.number("status.hibernatedInstances").map_or("N".to_owned(), |count| count.to_string());

@@ -17,6 +17,16 @@ pub(crate) fn cluster() -> Value {
     serde_saphyr::from_str(include_str!("../../fixtures/f72f63d.yaml")).unwrap()
 }
 
+/// A healthy standby of the database 7, whose archive is under `b/south`.
+pub(crate) fn standby() -> Value {
+    let followed = json!({"phase": "Following", "reachedTime": "2026-12-18T01:59:20Z", "systemId": "7"});
+    let mut standby =
+        with(cluster(), json!({"systemId": null, "primary": null, "lastFailover": null, "standby": followed}));
+    let from = json!({"cluster": "old", "objectStore": {"endpoint": "https://a", "bucket": "b", "prefix": "south/"}});
+    standby["spec"]["bootstrap"] = json!({"recovery": {"from": from, "target": {"standby": {}}}});
+    set(set(standby, "PrimaryAvailable=False Standby", 9_000, ""), "Standby=True Following", 9_000, "")
+}
+
 /// Replaces fields of the status.
 pub(crate) fn with(mut cluster: Value, fields: Value) -> Value {
     cluster["status"].as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
@@ -170,6 +180,24 @@ fn a_stopped_cluster_says_how_to_wake_it() {
         ["old is stopped on purpose since 02:59 (11 s).", "next        kubectl scale pgc old --replicas=2 -n prod"];
     assert_eq!(draw(status, &stopped), expected);
     assert_eq!(judge(&set(stopped, "ChangesProceed=False RolloutWaiting", 9_000, "")), "0");
+}
+
+#[test]
+fn a_standby_is_well_without_a_primary_and_shows_how_far_it_is() {
+    let lines = draw(status, &standby());
+    assert_eq!(lines[0], "old is a standby, 2/2 ready. It follows its source.");
+    assert_eq!(lines[3..], ["reached     all commits up to 02:59:20 (40 s ago)"]);
+    assert_eq!(judge(&standby()), "0");
+    assert_eq!(judge(&set(standby(), "Standby=False SourceUnreadable", 5, "why")), "3 !SourceUnreadable");
+}
+
+#[test]
+fn a_retired_cluster_is_not_offered_to_be_woken() {
+    let mut retired = with(set(cluster(), "PrimaryAvailable=False Retired", 60, ""), json!({"handover": "pgherd1-A"}));
+    retired["spec"]["retired"] = json!(true);
+    let lines = draw(status, &retired);
+    assert_eq!(lines[0], "old is retired since 02:59 (60 s).");
+    assert!(lines.last().unwrap().contains("status.handover"), "{lines:?}");
 }
 
 #[test]

@@ -15,6 +15,7 @@ use crate::{
     screens::members::describe_work,
     session::Session,
     terminal, time,
+    verbs::gitops::refuse_if_managed,
     wait::{self, Step},
 };
 
@@ -31,12 +32,7 @@ pub(super) async fn run(session: &Session, change: &Change, cluster: &Value, goa
     if change.dry_run {
         return session.print_object(&request.build_patch(cluster));
     }
-    if let Some(tool) = find_gitops(cluster) {
-        session.print_object(&request.build_patch(cluster))?;
-        return Err(Error::Refused(format!(
-            "{tool} manages {name}, and could undo the change. Commit this patch instead."
-        )));
-    }
+    refuse_if_managed(session, cluster, &request)?;
     session.api.require("patch", CLUSTERS, name).await?;
     let effect = match (goal.time, goal.position, goal.timeline) {
         (Some(target), ..) => format!("{name} stops, and LOSES what was written after {}.", time::second(target, &now)),
@@ -52,16 +48,6 @@ pub(super) async fn run(session: &Session, change: &Change, cluster: &Value, goa
     session.submit(cluster, &request).await?;
     let look = async |cluster: &Value| judge(cluster, &id, &session.now());
     session.finish(&wait::follow(session, CLUSTERS, name, look).await?)
-}
-
-fn find_gitops(cluster: &Value) -> Option<&'static str> {
-    let keys = ["metadata.labels", "metadata.annotations"].into_iter().filter_map(|path| cluster.at(path).as_object());
-    let managers = cluster.items("metadata.managedFields").iter().map(|entry| entry.text("manager"));
-    keys.flatten().map(|(key, _)| key.as_str()).chain(managers).find_map(|mark| match mark {
-        "argocd.argoproj.io/tracking-id" | "argocd.argoproj.io/instance" | "argocd-controller" => Some("Argo CD"),
-        "kustomize.toolkit.fluxcd.io/name" | "helm.toolkit.fluxcd.io/name" => Some("Flux"),
-        _ => None,
-    })
 }
 
 fn judge(cluster: &Value, id: &str, now: &Zoned) -> Result<Step> {
@@ -106,13 +92,5 @@ mod tests {
         assert_eq!(judge(&cluster, "b", &now()).unwrap(), Step::Unanswered);
         cluster["status"]["restore"] = json!({"id": "b", "phase": "Failed", "message": "no such key"});
         assert_eq!(judge(&cluster, "b", &now()).unwrap_err().to_string(), "The restore has failed: no such key");
-    }
-
-    #[test]
-    fn argo_and_flux_are_recognised_and_helm_is_not() {
-        let find = |metadata: Value| find_gitops(&json!({"metadata": metadata}));
-        assert_eq!(find(json!({"managedFields": [{"manager": "argocd-controller"}]})), Some("Argo CD"));
-        assert_eq!(find(json!({"labels": {"helm.toolkit.fluxcd.io/name": "shop"}})), Some("Flux"));
-        assert_eq!(find(json!({"labels": {"app.kubernetes.io/instance": "shop"}})), None);
     }
 }

@@ -1,0 +1,43 @@
+//! Keeps the plugin from changing a spec that Argo CD or Flux would change back.
+
+use serde_json::Value;
+
+use crate::{
+    error::{Error, Result},
+    json::Fields,
+    request::Request,
+    session::Session,
+};
+
+/// Prints the patch and fails, if such a tool manages the cluster.
+pub(super) fn refuse_if_managed(session: &Session, cluster: &Value, request: &Request) -> Result<()> {
+    let Some(tool) = find_gitops(cluster) else { return Ok(()) };
+    session.print_object(&request.build_patch(cluster))?;
+    let name = cluster.name();
+    Err(Error::Refused(format!("{tool} manages {name}, and could undo the change. Commit this patch instead.")))
+}
+
+fn find_gitops(cluster: &Value) -> Option<&'static str> {
+    let keys = ["metadata.labels", "metadata.annotations"].into_iter().filter_map(|path| cluster.at(path).as_object());
+    let managers = cluster.items("metadata.managedFields").iter().map(|entry| entry.text("manager"));
+    keys.flatten().map(|(key, _)| key.as_str()).chain(managers).find_map(|mark| match mark {
+        "argocd.argoproj.io/tracking-id" | "argocd.argoproj.io/instance" | "argocd-controller" => Some("Argo CD"),
+        "kustomize.toolkit.fluxcd.io/name" | "helm.toolkit.fluxcd.io/name" => Some("Flux"),
+        _ => None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn argo_and_flux_are_recognised_and_helm_is_not() {
+        let find = |metadata: Value| find_gitops(&json!({"metadata": metadata}));
+        assert_eq!(find(json!({"managedFields": [{"manager": "argocd-controller"}]})), Some("Argo CD"));
+        assert_eq!(find(json!({"labels": {"helm.toolkit.fluxcd.io/name": "shop"}})), Some("Flux"));
+        assert_eq!(find(json!({"labels": {"app.kubernetes.io/instance": "shop"}})), None);
+    }
+}

@@ -1,0 +1,83 @@
+//! How far a retirement and a promotion are. Pure.
+
+use jiff::Zoned;
+use pgherd_crds::{
+    Reason,
+    v1alpha1::conditions::{READY, STALLED},
+};
+use serde_json::Value;
+
+use crate::{
+    diagnosis::{State, find_state, is_unread},
+    error::{Error, Result},
+    json::Fields,
+    request::Demand,
+    time,
+    wait::Step,
+};
+
+pub(super) fn judge_retirement(source: &Value) -> Result<Step> {
+    if source.given("status.handover").is_some() {
+        return Ok(Step::Done("the source is retired".to_owned()));
+    }
+    if source.at("spec.retired") != true {
+        return Err(Error::Failed("spec.retired of the source was removed meanwhile.".to_owned()));
+    }
+    judge_unfinished(source, Reason::RetirementBlocked)
+}
+
+pub(super) fn judge_promotion(standby: &Value, demand: &Demand, now: &Zoned) -> Result<Step> {
+    let name = standby.name();
+    match (standby.given("status.systemId"), find_state(standby)) {
+        (Some(_), State::Writes) => Ok(Step::Done(match (demand, standby.time("status.standby.reachedTime")) {
+            (Demand::Reached(_), Some(time)) => {
+                format!("{name} takes writes, and has what was committed by {}", time::second(time, now))
+            }
+            _ => format!("{name} takes writes"),
+        })),
+        (Some(_), _) => Ok(Step::Going("waiting until commits work".to_owned())),
+        (None, _) if !demand.is_set(standby) => Err(Error::Failed("promote was changed meanwhile.".to_owned())),
+        (None, _) => judge_unfinished(standby, Reason::PromotionRefused),
+    }
+}
+
+/// Only a status about the present spec counts. `refusal` is the stall that ends the wait.
+fn judge_unfinished(cluster: &Value, refusal: Reason) -> Result<Step> {
+    if is_unread(cluster) {
+        return Ok(Step::Unanswered);
+    }
+    let ends_wait = |stall: &&Value| {
+        [refusal, Reason::InvalidSpec, Reason::LeaseLeftOver].iter().any(|reason| stall["reason"] == reason.as_str())
+    };
+    match cluster.condition(STALLED, "True").filter(ends_wait) {
+        Some(stall) => Err(Error::Refused(stall.text("message").to_owned())),
+        None => Ok(Step::Going(cluster.condition(READY, "False").map_or("", |ready| ready.text("message")).to_owned())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::screens::tests::{cluster, now, set, standby, with};
+
+    #[test]
+    fn a_refusal_of_an_earlier_token_is_not_taken_for_ours() {
+        let demand = Demand::Handover("pgherd1-A".to_owned());
+        let mut refused = set(standby(), "Stalled=True PromotionRefused", 0, "the token is stale");
+        refused["spec"]["bootstrap"]["recovery"]["target"]["standby"] = json!({"promote": {"handover": "pgherd1-A"}});
+        assert_eq!(judge_promotion(&refused, &demand, &now()).unwrap_err().to_string(), "Refused: the token is stale");
+        refused["metadata"]["generation"] = json!(99);
+        assert_eq!(judge_promotion(&refused, &demand, &now()).unwrap(), Step::Unanswered);
+        assert_eq!(judge_promotion(&cluster(), &demand, &now()).unwrap(), Step::Done("old takes writes".to_owned()));
+    }
+
+    #[test]
+    fn a_retirement_ends_with_its_token_or_with_its_obstacle() {
+        let mut retiring = set(cluster(), "Stalled=True RetirementBlocked", 0, "WAL is not archived");
+        retiring["spec"]["retired"] = json!(true);
+        assert_eq!(judge_retirement(&retiring).unwrap_err().exit_code(), 5);
+        assert!(matches!(judge_retirement(&with(retiring, json!({"handover": "pgherd1-A"}))), Ok(Step::Done(_))));
+    }
+}
