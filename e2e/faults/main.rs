@@ -34,6 +34,7 @@ mod run;
 mod scene;
 mod shortages;
 mod slowness;
+mod standbys;
 mod succession;
 mod upgrades;
 mod volumes;

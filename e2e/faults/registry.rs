@@ -7,7 +7,7 @@ use pgherd_e2e::Result;
 use crate::{
     archive, backups, clients, control_plane, departures, former_primary, hibernations, membership, migrations,
     mode::Mode, network, node_faults, operator, pods, processes, recoveries, register, rollouts, scene::Scene,
-    shortages, slowness, succession, upgrades, volumes,
+    shortages, slowness, standbys, succession, upgrades, volumes,
 };
 
 /// Does something to a cluster, undoes it, and claims what the fault alone can claim.
@@ -233,6 +233,7 @@ fn faults_of_surroundings() -> Vec<Fault> {
         "63" "former-primary-read" "a client on the primary's node reads through -rw while that node is cut off and healed" short (former_primary::read_on_healed_node);
         "64" "pods-deleted-in-turn-off" "all pods are deleted, the primary's last" short_off (departures::primary_last);
         "64" "pods-deleted-in-every-order-off" "all pods are deleted in each order, and at once" off (departures::every_order);
+        "65" "move-operators-and-holder-killed" "all operators and the future primary are killed during a planned move to a standby" required (standbys::operators_and_holder_killed);
         "56" "cluster-deleted" "the cluster is deleted during a failover" required (membership::deleted_in_failover);
     }
 }
@@ -279,7 +280,7 @@ mod tests {
     fn every_number_of_the_list_is_there_and_every_name_is_used_once() {
         let all = all();
         let numbers: BTreeSet<u32> = all.iter().filter_map(|fault| fault.number.parse().ok()).collect();
-        assert_eq!(numbers, (1..=53).chain(56..=64).collect());
+        assert_eq!(numbers, (1..=53).chain(56..=65).collect());
         let names: BTreeSet<&str> = all.iter().map(|fault| fault.name).collect();
         assert_eq!(names.len(), all.len());
     }

@@ -18,6 +18,7 @@ pub mod overlap;
 pub mod partition;
 pub mod postgres;
 pub mod probes;
+pub mod regions;
 pub mod store;
 pub mod store_faults;
 pub mod toolbox;

@@ -43,7 +43,7 @@ struct Cli {
 
 #[derive(Args)]
 struct Target {
-    /// The name to connect to; it is checked against the certificate.
+    /// The name to connect to; it is checked against the certificate. Several names with commas between them are tried in turn.
     #[arg(long)]
     host: String,
     /// The address, if the name is not to be looked up.

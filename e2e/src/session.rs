@@ -43,8 +43,10 @@ impl Connector {
         }
         let tls = rustls::ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
         let mut config = Config::new();
+        for host in host.split(',') {
+            config.host(host);
+        }
         config
-            .host(host)
             .port(5432)
             .user(read("username")?)
             .password(read("password")?)

@@ -66,6 +66,15 @@ impl WriterPod {
         Self::start_from(client, namespace, cluster, "none", &manifest).await
     }
 
+    /// As [`Self::start`], with 50 rows a second to whichever takes them first: this cluster, or the one of its name in `other_namespace`.
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub async fn start_for_two(client: &Client, namespace: &str, cluster: &str, other_namespace: &str) -> Result<Self> {
+        let target = format!("\"{HOST},CLUSTER-rw.{other_namespace}.svc\", --interval-ms=20");
+        Self::start_from(client, namespace, cluster, "none", &MANIFEST.replace(HOST, &target)).await
+    }
+
     async fn start_from(client: &Client, namespace: &str, cluster: &str, avoid_node: &str, text: &str) -> Result<Self> {
         let manifest =
             text.replace("CLUSTER", cluster).replace("NAMESPACE", namespace).replace("AVOID_NODE", avoid_node);

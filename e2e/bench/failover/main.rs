@@ -6,6 +6,7 @@
 mod busy;
 mod figures;
 mod migration;
+mod planned_move;
 mod psql;
 mod reset;
 mod restore;
@@ -92,6 +93,9 @@ async fn main() -> Result<()> {
     }
     if is_chosen(migration::NAME) {
         wrong.extend(migration::measure(&client).await.err().map(|error| error.to_string()));
+    }
+    if is_chosen(planned_move::NAME) {
+        wrong.extend(planned_move::measure(&client).await.err().map(|error| error.to_string()));
     }
     if is_chosen(restore::NAME) {
         wrong.extend(restore::measure(&client).await.err().map(|error| error.to_string()));

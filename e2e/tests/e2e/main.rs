@@ -12,7 +12,11 @@ mod secrecy;
 mod together;
 
 use kube::Client;
-use pgherd_e2e::{Result, cluster, namespace, nodes, store};
+use pgherd_e2e::{
+    Result, cluster, namespace, nodes,
+    regions::{Regions, with_regions},
+    store,
+};
 use tokio::sync::{OnceCell, RwLock};
 
 static OPERATOR: OnceCell<()> = OnceCell::const_new();
@@ -31,6 +35,17 @@ async fn alone_in_namespace(name: &str, test: impl AsyncFnOnce(&Client, &str) ->
     let _exclusive = CLUSTER.write().await;
     nodes::heal_all().await;
     prepare(name, test).await
+}
+
+/// As [`in_namespace`], with a source and its standby in two namespaces.
+async fn in_regions(name: &str, test: impl AsyncFnOnce(Regions) -> Result<()>) -> Result<()> {
+    let _shared = CLUSTER.read().await;
+    let client = cluster::connect().await?;
+    OPERATOR.get_or_try_init(install_operator).await?;
+    let begun = std::time::Instant::now();
+    let outcome = with_regions(&client, name, test).await;
+    println!("{name} took {} s", begun.elapsed().as_secs());
+    outcome
 }
 
 async fn prepare(name: &str, test: impl AsyncFnOnce(&Client, &str) -> Result<()>) -> Result<()> {

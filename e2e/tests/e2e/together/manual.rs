@@ -1,15 +1,16 @@
-//! The manual works as written. The tutorial runs for real, and psql must print what the tutorial shows.
+//! The manual works as written. The tutorial and the standby's drill run for real, and psql must print what the page shows.
 //! Of the other pages' commands, those that read are run, and those that write pass a dry run, as all manifests and examples do.
 
 mod pages;
 mod shell;
 
-use std::{collections::BTreeMap, fs};
+use std::{collections::BTreeMap, fs, path::PathBuf};
 
 use pgherd_e2e::{
     Result,
     cluster::Cluster,
     kubectl::{apply, kubectl, root, run},
+    store,
 };
 use serde_json::Value;
 
@@ -21,6 +22,8 @@ use self::{
 use crate::{checks::claim, in_namespace};
 
 const TUTORIAL: &str = "docs/tutorial.md";
+/// A page, and a section of it.
+const DRILL: (&str, &str) = ("docs/standby.md", "A drill");
 
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
@@ -31,12 +34,14 @@ async fn the_commands_and_manifests_of_the_manual_work() -> Result<()> {
         let manual = Manual::read()?;
         let mut failures = check_manifests(namespace, &manual).await?;
 
-        let (tutorial, others): (Vec<_>, Vec<_>) = manual.commands.iter().partition(|command| command.page == TUTORIAL);
+        let (tutorial, others): (Vec<_>, Vec<_>) = manual
+            .commands
+            .iter()
+            .filter(|command| !is_of_drill(command))
+            .partition(|command| command.page == TUTORIAL);
         let cleanup = tutorial.iter().position(|command| command.text.starts_with("kubectl delete pgc"));
         let (lessons, cleanup) = tutorial.split_at(cleanup.ok_or("the tutorial deletes no cluster")?);
-        // A fresh clone has no such folder if CARGO_TARGET_DIR names another one.
-        fs::create_dir_all(root().join("target"))?;
-        let mut reader = Reader { shell: Shell::open(namespace).await?, transcript: String::new() };
+        let mut reader = Reader::open(namespace, "tutorial.txt").await?;
         reader.follow(lessons).await?;
         let status = Cluster::new(client, namespace, "shop").status().await?;
         claim(status.last_failover.is_some(), || "the tutorial caused no failover".to_owned())?;
@@ -49,6 +54,28 @@ async fn the_commands_and_manifests_of_the_manual_work() -> Result<()> {
         claim(failures.is_empty(), || failures.join("\n"))
     })
     .await
+}
+
+#[tokio::test]
+#[ignore = "needs a Kubernetes: make e2e"]
+async fn the_drill_of_a_standby_works() -> Result<()> {
+    in_namespace("e2e-manual-drill", async |_, namespace| {
+        // The drill's manifests name their prefixes.
+        store::forget("drill/").await?;
+        let manual = Manual::read()?;
+        let drill: Vec<_> = manual.commands.iter().filter(|command| is_of_drill(command)).collect();
+        claim(drill.iter().any(|command| command.text.contains("take-over")), || {
+            format!("{DRILL:?} promotes nothing")
+        })?;
+        Reader::open(namespace, "drill.txt").await?.follow(&drill).await?;
+        let left = kubectl(namespace, &["get", "pgc,pvc", "-o=name"]).await?;
+        claim(left.is_empty(), || format!("the drill left {left}"))
+    })
+    .await
+}
+
+fn is_of_drill(command: &Command) -> bool {
+    (command.page.as_str(), command.section.as_str()) == DRILL
 }
 
 /// Returns what the API server refuses. A part of a spec is laid over the README's cluster.
@@ -105,20 +132,29 @@ fn is_installed(api_version: &str) -> bool {
 
 struct Reader<'a> {
     shell: Shell<'a>,
-    /// The tutorial's commands with what they printed, for refreshing the page.
+    /// The commands with what they printed, for refreshing the page.
     transcript: String,
+    file: PathBuf,
 }
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
+    /// `file` gets the transcript, in the folder `target`.
+    async fn open(namespace: &'a str, file: &str) -> Result<Self> {
+        // A fresh clone has no such folder if CARGO_TARGET_DIR names another one.
+        let folder = root().join("target");
+        fs::create_dir_all(&folder)?;
+        Ok(Self { shell: Shell::open(namespace).await?, transcript: String::new(), file: folder.join(file) })
+    }
+
     async fn follow(&mut self, commands: &[&Command]) -> Result<()> {
         for Command { text, output: shown, .. } in commands {
             claim(!text.starts_with("make "), || format!("{text} would change the cluster: mark it as not run"))?;
             let printed = self.shell.run(text).await?;
             self.transcript += &format!("$ {text}\n{printed}");
-            fs::write(root().join("target/tutorial.txt"), &self.transcript)?;
+            fs::write(&self.file, &self.transcript)?;
             if text.contains(" psql ") {
                 let is_as_shown = printed.split_whitespace().eq(shown.split_whitespace());
-                claim(is_as_shown, || format!("{text} printed\n{printed}\nbut the tutorial shows\n{shown}"))?;
+                claim(is_as_shown, || format!("{text} printed\n{printed}\nbut the page shows\n{shown}"))?;
             }
         }
         Ok(())

@@ -32,6 +32,7 @@ mod retention;
 mod roles;
 mod scale;
 mod scripts;
+mod standby;
 mod subscription;
 mod tablespaces;
 mod typos;

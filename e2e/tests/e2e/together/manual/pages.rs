@@ -3,7 +3,7 @@
 use std::fs;
 
 use pgherd_e2e::{Result, kubectl::root};
-use pulldown_cmark::{CodeBlockKind, Event, Options, Parser, Tag, TagEnd};
+use pulldown_cmark::{CodeBlockKind, Event, HeadingLevel, Options, Parser, Tag, TagEnd};
 use serde::Deserialize;
 use serde_json::Value;
 use walkdir::WalkDir;
@@ -18,6 +18,8 @@ const PROGRAMS: [&str; 2] = ["kubectl ", "pgherd "];
 
 pub(super) struct Command {
     pub(super) page: String,
+    /// The last heading of the second level above it.
+    pub(super) section: String,
     pub(super) text: String,
     /// What the page shows below it.
     pub(super) output: String,
@@ -29,6 +31,8 @@ pub(super) struct Manual {
     pub(super) manifests: Vec<(String, Value)>,
     /// In the order of their pages.
     pub(super) commands: Vec<Command>,
+    /// The section that is being read.
+    section: String,
 }
 
 impl Manual {
@@ -50,8 +54,12 @@ impl Manual {
 
     fn add_page(&mut self, page: &str, text: &str) -> Result<()> {
         let (mut events, mut is_left_out) = (Parser::new_ext(text, Options::ENABLE_TABLES), false);
+        self.section.clear();
         while let Some(event) = events.next() {
             match event {
+                Event::Start(Tag::Heading { level: HeadingLevel::H2, .. }) => {
+                    self.section = events.next().and_then(into_text).unwrap_or_default();
+                }
                 Event::Html(html) if html.starts_with(NOT_RUN) => is_left_out = true,
                 // In a sentence, `kubectl scale` and `kubectl pgherd explain` only name a command.
                 Event::Code(code) if is_command(&code) && code.replace(" pgherd ", " ").split(' ').count() > 2 => {
@@ -109,7 +117,12 @@ impl Manual {
                 }
                 text += &format!("\n{document}\nEOF");
             }
-            self.commands.push(Command { page: page.to_owned(), text, output: String::new() });
+            self.commands.push(Command {
+                page: page.to_owned(),
+                section: self.section.clone(),
+                text,
+                output: String::new(),
+            });
         }
         Ok(())
     }
