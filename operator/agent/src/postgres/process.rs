@@ -203,8 +203,13 @@ impl Process {
         self.inner.lock().await.died = None;
     }
 
-    /// SIGHUP: reads the configuration again.
+    /// SIGHUP: reads the configuration again. That signal ends a server which has only just started and has no handler for it yet. The server
+    /// writes its lock file after it has installed the handler, so that file is awaited.
     pub async fn reload(&self) {
+        let (lock_file, deadline) = (self.layout.pgdata.join("postmaster.pid"), Instant::now() + QUICK_DEATH);
+        while !lock_file.exists() && self.state().await == ProcessState::Running && Instant::now() < deadline {
+            sleep(STOP_POLL).await;
+        }
         let inner = self.inner.lock().await;
         send(inner.child.as_ref(), Signal::SIGHUP);
     }

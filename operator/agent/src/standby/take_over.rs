@@ -111,11 +111,11 @@ async fn replay_the_rest(agent: &Agent, followed: &mut Followed, watch: &mut Sou
 async fn end_recovery(agent: &Agent, followed: &Followed) -> Result<(), StepError> {
     let (server, role) = (&agent.server, Role::Following { admits_clients: false });
     agent.archive.feed.set_source(None);
-    if server.postgres.state().await == ProcessState::Running {
+    if server.postgres.state().await != ProcessState::Running {
+        start_server(agent, role).await?;
+    } else if server.role().as_ref() != Some(&role) {
         server.postgres.change_role(&role).await?;
         server.set_role(Some(role));
-    } else {
-        start_server(agent, role).await?;
     }
     agent.board.set_phase(Phase::Promoting, "the standby is being promoted");
     let session = server.postgres.connect(PROMOTE_PATIENCE).await?;

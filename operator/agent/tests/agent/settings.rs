@@ -2,11 +2,17 @@
 
 use std::{collections::BTreeMap, fs};
 
-use pgherd_agent::{lease::store::MemoryRegister, postgres::inherited};
+use pgherd_agent::{
+    lease::store::MemoryRegister,
+    postgres::{
+        inherited,
+        process::{ProcessState, StopMode},
+    },
+};
 
 use crate::support::{
     Cluster, Instance, ran_as_postgres,
-    takeover::{bring_up, first_register, session, streams, wait_for},
+    takeover::{PATIENCE, bring_up, first_register, session, streams, wait_for},
 };
 
 async fn show(instance: &Instance, name: &str) -> String {
@@ -105,4 +111,23 @@ async fn a_standby_answers_although_transactions_are_serializable_by_default() {
     for instance in all {
         instance.terminate().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reload_right_after_the_start_does_not_end_the_server() {
+    if ran_as_postgres("settings::a_reload_right_after_the_start_does_not_end_the_server") {
+        return;
+    }
+    let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
+    let only = bring_up(&cluster, 1).await.remove(0);
+    let (agent, role) = (only.agent.clone(), only.agent.server.role().unwrap());
+    only.terminate().await;
+    let postgres = &agent.server.postgres;
+    postgres.start(&role).await.unwrap();
+    postgres.reload().await;
+    while postgres.connect(PATIENCE).await.is_err() {
+        assert_eq!(postgres.state().await, ProcessState::Running);
+        tokio::task::yield_now().await;
+    }
+    postgres.stop(StopMode::Fast, PATIENCE).await;
 }
