@@ -76,7 +76,7 @@ impl Regions {
                 .await?;
         }
         let proxy = StoreProxy::start(client, south).await?;
-        let hosts = [south, north].map(|side| [format!("{NAME}-rw.{side}.svc"), format!("*.{NAME}-pods.{side}.svc")]);
+        let hosts = [south, north].map(|side| ["c-rw", "c-ro", "*.c-pods"].map(|host| format!("{host}.{side}.svc")));
         put_certificate(client, south, "server", hosts.as_flattened()).await?;
         for secret in ["server", store_faults::NAME] {
             copy_secret(client, secret, south, north).await?;

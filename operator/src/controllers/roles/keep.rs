@@ -63,13 +63,16 @@ pub async fn keep_roles(
     let Some((identity, client)) = context.agents.known(&cluster_uid) else {
         return waits("the cluster is still starting");
     };
+    let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
+    let (ca_pem, extras) = (identity.ca_pem.as_str(), PodExtras::of(&cluster.spec));
+    let secrets = Secrets { context, cluster: &name, namespace: &namespace, uid: &cluster_uid, ca_pem, extras };
+    if cluster.is_standby() {
+        return write_secrets_ahead(&secrets, &declared).await.map(Verdict::Pending);
+    }
     let Some((primary, address)) = find_primary(&context.stores, cluster) else {
         return waits("the cluster has no primary at the moment");
     };
     let primary = (primary, find_served_term(cluster));
-    let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
-    let (ca_pem, extras) = (identity.ca_pem.as_str(), PodExtras::of(&cluster.spec));
-    let secrets = Secrets { context, cluster: &name, namespace: &namespace, uid: &cluster_uid, ca_pem, extras };
     let mut problems = Vec::new();
     for role in &declared {
         let mut wanted = role.wanted.clone();
@@ -117,6 +120,20 @@ pub async fn keep_roles(
     }
 }
 
+/// A standby can't change its roles, but applications need their Secrets to read from it, and to start before a disaster. Returns what the
+/// roles wait for.
+async fn write_secrets_ahead(secrets: &Secrets<'_>, declared: &[Declared]) -> Result<String, RolesError> {
+    let mut texts = vec!["a standby has the roles of its source until it is promoted".to_owned()];
+    for role in declared {
+        match secrets.find_password(role).await? {
+            Password::Known(password) => texts.extend(secrets.write(role, &password, &[]).await?),
+            Password::NotNeeded => {}
+            Password::Missing(message) => texts.push(message),
+        }
+    }
+    Ok(texts.join("; "))
+}
+
 fn is_held(problem: &RoleProblem) -> bool {
     problem.lacks == Lack::ExtensionFiles
 }
@@ -144,6 +161,11 @@ fn list_problems(request: &RolesRequest, report: RolesReport) -> Vec<RoleProblem
     let message = "the instances run an older pgherd that does not know passwordPolicy: restart them";
     let unknown = unknown.map(|role| RoleProblem::new(&role.name, Lack::Login, message));
     unknown.chain(report.problems).collect()
+}
+
+/// A hibernated cluster has no primary, and neither has a standby. Both change before they get one.
+pub(super) fn expects_primary(cluster: &PostgresCluster) -> bool {
+    cluster.spec.instances > 0 && !cluster.is_standby()
 }
 
 /// The term of the status, once its primary serves. Until then an answer may come from the data of the term before.

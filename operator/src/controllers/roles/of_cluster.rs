@@ -8,7 +8,7 @@ use pgherd_core::postgres::roles::RolesRequest;
 use pgherd_crds::PostgresCluster;
 
 use super::{
-    keep::{RolesError, find_served_term, keep_roles},
+    keep::{RolesError, expects_primary, find_served_term, keep_roles},
     owners::keep_owners,
     passwords::find_missing_secrets,
 };
@@ -66,7 +66,7 @@ pub(super) async fn reconcile(
             missing_secrets.extend(find_missing_secrets(&context, cluster, role).await?);
         }
     }
-    let waits = matches!(verdict, Verdict::Pending(_)) && !roles.is_empty() && cluster.spec.instances > 0;
+    let waits = matches!(verdict, Verdict::Pending(_)) && !roles.is_empty() && expects_primary(cluster);
     note(verdict, missing_secrets);
     Ok(Action::requeue(if waits { SOON } else { LOOK_AGAIN }))
 }

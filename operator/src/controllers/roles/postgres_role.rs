@@ -15,7 +15,7 @@ use pgherd_crds::{
 use serde_json::json;
 
 use super::{
-    keep::{RolesError, keep_roles},
+    keep::{RolesError, expects_primary, keep_roles},
     owners::keep_owners,
     passwords::is_app_role,
 };
@@ -57,7 +57,7 @@ pub(super) async fn reconcile(role: Arc<Watched<PostgresRole>>, context: Arc<Con
     }
     let condition = keep_role(&context, &role, cluster.as_deref(), &declared).await?;
     let again = match condition.reason == Reason::Pending {
-        true if cluster.is_some_and(|cluster| cluster.spec.instances > 0) => SOON,
+        true if cluster.is_some_and(|cluster| expects_primary(&cluster)) => SOON,
         false if !condition.holds => SELDOM,
         _ => LOOK_AGAIN,
     };
