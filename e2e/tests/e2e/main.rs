@@ -37,9 +37,10 @@ async fn alone_in_namespace(name: &str, test: impl AsyncFnOnce(&Client, &str) ->
     prepare(name, test).await
 }
 
-/// As [`in_namespace`], with a source and its standby in two namespaces.
+/// As [`alone_in_namespace`], with a source and its standby in two namespaces.
 async fn in_regions(name: &str, test: impl AsyncFnOnce(Regions) -> Result<()>) -> Result<()> {
-    let _shared = CLUSTER.read().await;
+    let _exclusive = CLUSTER.write().await;
+    nodes::heal_all().await;
     let client = cluster::connect().await?;
     OPERATOR.get_or_try_init(install_operator).await?;
     let begun = std::time::Instant::now();

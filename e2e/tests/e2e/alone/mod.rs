@@ -6,5 +6,6 @@ mod failover_off;
 mod failover_required;
 mod killed_backup;
 mod rollout;
+mod standby;
 mod store_outage;
 mod unreadable;

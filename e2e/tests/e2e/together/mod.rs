@@ -32,7 +32,6 @@ mod retention;
 mod roles;
 mod scale;
 mod scripts;
-mod standby;
 mod subscription;
 mod tablespaces;
 mod typos;

@@ -36,12 +36,24 @@ pub struct ArchiveGoal {
 #[must_use]
 pub fn count_retiring(cluster: &ValidatedCluster, observed: &Observed) -> u32 {
     let (status, register) = (&cluster.status, observed.register());
+    if register.and_then(Register::handover_token).is_some_and(|token| is_replayed_soon(observed, token.end())) {
+        return observed.template.replicas;
+    }
     let is_open = |register: &Register| register.holder.is_some() && register.handover_token().is_none();
     if status.handover.is_some() || status.system_id.is_none() || !register.is_some_and(is_open) {
         return 0;
     }
     let counts = [Some(observed.template.replicas), status.hibernated_instances, status.wanted_instances];
     counts.into_iter().flatten().find(|count| *count > 0).unwrap_or(0)
+}
+
+/// A replica has received the WAL up to `end`, and still replays it. If it were stopped now, it would need a new copy when the cluster returns
+/// as a standby. The token is shown meanwhile, so no client waits for this.
+fn is_replayed_soon(observed: &Observed, end: Lsn) -> bool {
+    observed.pods.iter().filter(|pod| !pod.terminating).filter_map(|pod| pod.status()).any(|status| {
+        let can_replay = status.postgres_up && status.health.replay_obstacle.is_none();
+        can_replay && status.replayed_lsn < end && end <= status.received_lsn
+    })
 }
 
 /// Says why a retired cluster that runs no instance has no token.
@@ -63,9 +75,8 @@ pub(super) fn plan_stopping(input: &PlanInput<'_>, memory: &Memory, plan: &mut P
         return true;
     }
     match decide(input, memory) {
-        Some(RetirementStep::Stopping | RetirementStep::Done) => {
-            plan.note = Some("the primary stops, and archives its last WAL".to_owned())
-        }
+        Some(RetirementStep::Stopping) => plan.note = Some("the primary stops, and archives its last WAL".to_owned()),
+        Some(RetirementStep::Done) => plan.note = Some("the replicas replay the last WAL".to_owned()),
         Some(RetirementStep::Unfinished(why)) => {
             let message =
                 format!("the primary has stopped, but gives no token yet: {why}. It keeps trying. {WAY_BACK}");

@@ -2,8 +2,14 @@
 
 use pgherd_core::{
     agent_api::{FollowerStatus, Phase, Verdict},
-    cluster::{register::Term, retirement::register_retiring},
-    postgres::lsn::Lsn,
+    cluster::{
+        register::Term,
+        retirement::{register_retired, register_retiring},
+    },
+    postgres::{
+        handover_token::{HandoverToken, MAX_TOKEN_BYTES},
+        lsn::Lsn,
+    },
 };
 
 use super::*;
@@ -196,5 +202,28 @@ fn a_cluster_that_has_shown_a_token_or_was_applied_as_retired_runs_no_instance()
     for cluster in [shown, applied_again] {
         let plan = plan(&cluster, &serving(|_| ()), &mut Memory::default());
         assert_eq!((plan.replicas, plan.action), (0, Action::Nothing));
+    }
+}
+
+#[test]
+fn replicas_replay_the_last_wal_before_they_are_stopped() {
+    // The beginning of a segment at 0/1000000, with one record of 114 bytes.
+    let mut head = [0; MAX_TOKEN_BYTES];
+    (head[4], head[11], head[40]) = (1, 1, 114);
+    let token = HandoverToken::of_segment(&head).unwrap();
+    let (behind, end) = (Lsn(0x80_0000), token.end());
+    for (received, replayed, is_blocked, kept) in
+        [(end, behind, false, 3), (end, end, false, 0), (behind, behind, false, 0), (end, behind, true, 0)]
+    {
+        let mut seen = serving(|status| status.postgres_up = false);
+        let register = &mut seen.register.as_mut().unwrap().view.register;
+        let stopped =
+            Register { released: true, shutdown_lsn: Some(token.begin()), ..register_retiring(register).unwrap() };
+        *register = register_retired(&stopped, stopped.term, &token).unwrap();
+        let status = seen.pods[1].answer.as_mut().unwrap();
+        (status.received_lsn, status.replayed_lsn) = (received, replayed);
+        status.health.replay_obstacle = is_blocked.then(Default::default);
+        let plan = plan(&retired(), &seen, &mut Memory::default());
+        assert_eq!((plan.replicas, plan.action), (kept, Action::Nothing), "{received} {replayed} {is_blocked}");
     }
 }
