@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::require_instance;
 use crate::{
     api::CLUSTERS,
+    diagnosis::is_standby,
     error::{Error, Result},
     exec::{EXEC, Instance, failed_to_run, name_database},
     json::Fields,
@@ -18,7 +19,9 @@ use crate::{
 pub(crate) async fn run(session: &Session, name: &str, pod: Option<&str>, arguments: &[String]) -> Result<i32> {
     let cluster = session.api.get(CLUSTERS, name).await?;
     let no_primary = || Error::Failed(format!("{name} has no primary. Name an instance behind the cluster."));
-    let pod = pod.or(cluster.given("status.primary")).ok_or_else(no_primary)?;
+    let replica = cluster.items("status.members").iter().find(|member| member.text("phase") == "Replica");
+    let of_standby = replica.filter(|_| is_standby(&cluster)).map(|member| member.text("pod"));
+    let pod = pod.or(cluster.given("status.primary")).or(of_standby).ok_or_else(no_primary)?;
     require_instance(&cluster, pod)?;
     session.api.require("create", EXEC, pod).await?;
     let input = if terminal::can_ask() && terminal::width().is_some() { "-it" } else { "-i" };

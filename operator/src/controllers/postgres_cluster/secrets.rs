@@ -63,6 +63,8 @@ pub struct SecretsMemory {
     checked_at_ms: u64,
     /// Of the spec that they were checked for.
     generation: i64,
+    /// The poolers of a standby begin with its promotion, which changes no generation.
+    poolers: usize,
     /// They were checked, and nothing has happened since.
     is_quiet: bool,
     pub report: SecretsReport,
@@ -109,7 +111,8 @@ pub async fn apply_secrets(
     memory: &mut SecretsMemory,
     now: Now,
 ) -> Result<Secured, SecretsError> {
-    let is_recent = memory.generation == cluster.generation && now.monotonic_ms < memory.due_at_ms();
+    let wanted = (cluster.generation, cluster.poolers.len());
+    let is_recent = (memory.generation, memory.poolers) == wanted && now.monotonic_ms < memory.due_at_ms();
     if let Some(known) = memory.known.as_ref().filter(|_| is_recent || cluster.suspended) {
         return Ok(known.clone());
     }
@@ -131,7 +134,8 @@ pub async fn apply_secrets(
         }
     };
     memory.known = Some(secured.clone());
-    (memory.checked_at_ms, memory.generation) = (now.monotonic_ms, cluster.generation);
+    memory.checked_at_ms = now.monotonic_ms;
+    (memory.generation, memory.poolers) = wanted;
     Ok(secured)
 }
 

@@ -57,7 +57,7 @@ pub fn choose_follower<'a>(demand: &Demand, instances: &[Option<&'a InstanceStat
             Choice::Best { status, is_unanimous: instances.iter().all(|it| it.is_some_and(is_done)) }
         }
         (None, Some((_, Verdict::Pending(why)))) => Choice::Pending(why.clone()),
-        (None, _) => Choice::Pending("waiting for an instance with data to check promote".to_owned()),
+        (None, _) => Choice::Pending("waiting until an instance with data has checked promote".to_owned()),
     }
 }
 

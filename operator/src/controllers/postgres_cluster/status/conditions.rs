@@ -92,7 +92,8 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     let scripts = scripts_current(input);
     let pooler = pooler_available(input);
     let parts = Parts { stalled: stalled.as_ref(), blocked: &blocked, primary: &primary, replicas: &replicas };
-    let is_standby = input.standby_phase().is_some() && input.cluster.instances > 0;
+    let is_standby = input.standby_phase().is_some();
+    let is_following = is_standby && input.cluster.instances > 0;
     let unready = match input.cluster.instances {
         0 => stalled.clone().or_else(|| find_unended(input)),
         _ if is_standby => stalled.clone().or_else(|| standby::find_unready(input, members)),
@@ -105,7 +106,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
             .or_else(|| find_awaited(input, pooler.as_ref()))
             .or_else(|| find_unrouted(input)),
     };
-    let build_ready = if is_standby { standby::build_ready } else { build_ready };
+    let build_ready = if is_following { standby::build_ready } else { build_ready };
     let ready = unready.clone().map_or_else(|| build_ready(input), |why| why.into_draft(READY, "False"));
     let reconciling = match (unready, &stalled) {
         (Some(why), None) => why.into_draft(RECONCILING, "True"),
@@ -136,8 +137,8 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
                 .filter(|usual| usual.type_ == replacement.type_)
                 .for_each(|usual| usual.clone_from(&replacement));
         }
-        all.push(standby::standby(input));
     }
+    all.extend(is_following.then(|| standby::standby(input)));
     all.extend(data_intact(input, members));
     all.extend(changes_proceed(input));
     all.extend(responsive(input));

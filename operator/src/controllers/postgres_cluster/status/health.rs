@@ -13,9 +13,12 @@ const LAG_STEPS: u64 = 4;
 /// A process that was killed within this time of a failover is taken for its cause. The two times come from different clocks.
 const CAUSED_WITHIN: SignedDuration = SignedDuration::from_secs(30);
 
-/// The lag of an instance that runs as a replica. An agent of an earlier version reports none.
+/// The lag of an instance that runs as a replica. An agent of an earlier version reports none. An instance of a standby cluster knows only the
+/// WAL that it has fetched, so a small lag says nothing about the age of its data.
 pub(super) fn find_lag(status: &InstanceStatus) -> Option<ReplicaLag> {
-    status.health.lag.filter(|_| status.postgres_up && !status.is_primary)
+    let is_follower = status.follower.is_some() && status.member.is_none();
+    let lag = status.health.lag.filter(|lag| !is_follower || lag.ms >= NOTICEABLE_LAG_MS);
+    lag.filter(|_| status.postgres_up && !status.is_primary)
 }
 
 /// `member` with the fields that come from the agent's health report.

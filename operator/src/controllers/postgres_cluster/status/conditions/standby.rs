@@ -19,7 +19,12 @@ pub(super) fn build_replacements(input: &StatusInput<'_>, members: &[MemberStatu
         Some(_) => Draft::new(type_, "Unknown", Reason::Standby, format!("a standby {what} only after its promotion")),
         None => Draft::new(type_, "Unknown", Reason::NotConfigured, "no object store of its own is configured"),
     };
-    vec![
+    let mut all = vec![waits(ARCHIVING, "archives WAL"), waits(BACKUP_HEALTHY, "has backups")];
+    // The usual conditions say that it hibernates.
+    if input.cluster.instances == 0 {
+        return all;
+    }
+    all.extend([
         match is_promoting {
             true => Draft::new(PRIMARY_AVAILABLE, "False", Reason::Promoting, "the standby is being promoted"),
             false => Draft::new(PRIMARY_AVAILABLE, "False", Reason::Standby, "a standby takes no writes"),
@@ -29,9 +34,8 @@ pub(super) fn build_replacements(input: &StatusInput<'_>, members: &[MemberStatu
             None => Draft::new(REPLICAS_READY, "True", Reason::Standby, "all instances serve reads"),
         },
         instances_current(input),
-        waits(ARCHIVING, "archives WAL"),
-        waits(BACKUP_HEALTHY, "has backups"),
-    ]
+    ]);
+    all
 }
 
 /// `kubectl wait` must not take a standby with `promote` for promoted.

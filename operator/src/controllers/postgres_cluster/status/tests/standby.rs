@@ -1,8 +1,8 @@
 //! The status of a standby.
 
-use pgherd_core::agent_api::{Trouble, TroubleKind};
+use pgherd_core::agent_api::{ReplicaLag, Trouble, TroubleKind};
 use pgherd_crds::v1alpha1::{
-    conditions::{READY, STANDBY},
+    conditions::{BACKUP_HEALTHY, READY, STANDBY},
     postgres_cluster::StandbyPhase,
 };
 
@@ -68,4 +68,21 @@ fn the_lease_of_an_earlier_cluster_does_not_make_a_standby_look_promoted() {
 fn a_standby_with_promote_is_not_ready_before_it_takes_writes() {
     let status = following("{promote: {reached: '2026-12-26T14:03:10Z'}}", &Register::default()).status();
     assert_eq!(word(&status, READY), ("False".into(), "PromotionPending".into()));
+}
+
+#[test]
+fn a_standby_that_hibernates_is_not_asked_for_a_backup() {
+    let spec = standby("{}").replace("instances: 2", "instances: 0");
+    let status = Round::new(&spec, observed(at(1), &Register::default(), "v", Vec::new())).status();
+    assert_eq!((word(&status, READY), &status.attention), (("True".into(), "Hibernated".into()), &None));
+    assert_eq!(word(&status, BACKUP_HEALTHY), ("Unknown".into(), "Standby".into()));
+}
+
+#[test]
+fn an_instance_that_has_replayed_all_that_it_has_fetched_claims_no_lag() {
+    for (ms, shown) in [(0, None), (60_000, Some(60))] {
+        let mut round = following("{}", &Register::default());
+        round.observed.pods[0].answer.as_mut().unwrap().health.lag = Some(ReplicaLag { ms, ..ReplicaLag::default() });
+        assert_eq!(round.status().members[0].lag_seconds, shown);
+    }
 }
