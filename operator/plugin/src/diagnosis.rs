@@ -190,10 +190,11 @@ fn lacks_voters(cluster: &Value) -> bool {
         && ready.zip(cluster.number("status.synchronous.replicas")).is_some_and(|(ready, needed)| ready <= needed)
 }
 
-/// A hibernated cluster is Ready without a primary. After waking, only `Ready` tells since when one is missed.
+/// A hibernated cluster is Ready without a primary. After waking, only `Ready` tells since when one is missed. A standby has never had one.
 fn find_outage_start(cluster: &Value, state: State) -> Option<Timestamp> {
     let unready = cluster.condition(READY, "False").and_then(|ready| ready.time("lastTransitionTime"));
-    unavailable(cluster).time("lastTransitionTime").max(unready).filter(|_| state != State::Writes)
+    let without_primary = unavailable(cluster).time("lastTransitionTime").filter(|_| !is_standby(cluster));
+    without_primary.max(unready).filter(|_| state != State::Writes)
 }
 
 /// Without an operator all the rest may be out of date.
