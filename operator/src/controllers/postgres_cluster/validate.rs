@@ -93,11 +93,7 @@ pub fn validate_cluster(
     let wal_storage = spec.wal_storage.as_ref().map(|wal| validate_storage("spec.walStorage", wal, &mut problems));
     let image = image::choose_image(cluster, references, images, &mut problems);
     let store = spec.backup.as_ref().map(|backup| validate_own_store(backup, &namespace, &mut problems));
-    let (bootstrap, recovery_store) = bootstrap::validate_bootstrap(cluster, &namespace, references, &mut problems);
-    if recovery_store.is_some() {
-        bootstrap::refuse_own_path(&name, store.as_ref(), &bootstrap, &mut problems);
-    }
-    bootstrap::name_kept_claims(references, &mut problems);
+    let (bootstrap, recovery_store) = bootstrap::validate_bootstrap(cluster, store.as_ref(), references, &mut problems);
     let Some(owner) = cluster.controller_owner_ref(&()) else {
         problems.add("metadata", "has no name or UID yet");
         return Err(InvalidSpec { problems: problems.0, watchable: None });

@@ -2,6 +2,7 @@
 //! is deleted later.
 
 use jiff::Timestamp;
+use kube::ResourceExt;
 use pgherd_core::{
     agent_api::{Bootstrap, RecoveryTarget, paths},
     backup::{
@@ -32,6 +33,20 @@ const FOLDERS: Folders =
 /// The bootstrap, and the store that pods need for it. None of the latter once there is a database: pods must not depend on
 /// the Secrets of another cluster for ever.
 pub(super) fn validate_bootstrap(
+    cluster: &PostgresCluster,
+    own_store: Option<&ValidatedStore>,
+    references: &References,
+    problems: &mut Problems,
+) -> (Bootstrap, Option<ValidatedStore>) {
+    let (bootstrap, store) = validate_recovery(cluster, &cluster.namespace().unwrap_or_default(), references, problems);
+    if store.is_some() {
+        refuse_own_path(&cluster.name_any(), own_store, &bootstrap, problems);
+    }
+    name_kept_claims(references, problems);
+    (bootstrap, store)
+}
+
+fn validate_recovery(
     cluster: &PostgresCluster,
     namespace: &str,
     references: &References,
@@ -65,12 +80,7 @@ pub(super) fn validate_bootstrap(
 
 /// Two clusters that archive to one path would meet at the first failover of either: each begins the same next timeline, and
 /// what the one has archived of it keeps the other's away. Whether the cluster that wrote the backup still lives can't be known.
-pub(super) fn refuse_own_path(
-    name: &str,
-    own: Option<&ValidatedStore>,
-    bootstrap: &Bootstrap,
-    problems: &mut Problems,
-) {
+fn refuse_own_path(name: &str, own: Option<&ValidatedStore>, bootstrap: &Bootstrap, problems: &mut Problems) {
     let (Some(own), Bootstrap::Recovery { from, .. }) = (own, bootstrap) else { return };
     if from.cluster.cluster != name || !from.cluster.store.is_same_place(&own.config) {
         return;
@@ -84,7 +94,7 @@ pub(super) fn refuse_own_path(
 }
 
 /// Whoever applies an old manifest again wants the newest data back, and may have nothing left of what the cluster once began with.
-pub(super) fn name_kept_claims(references: &References, problems: &mut Problems) {
+fn name_kept_claims(references: &References, problems: &mut Problems) {
     if !references.kept_claims.is_empty()
         && problems.0.iter().any(|problem| problem.field.starts_with(FIELD) && !problem.passing)
     {
