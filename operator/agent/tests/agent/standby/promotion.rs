@@ -5,7 +5,7 @@ use std::time::Duration;
 use pgherd_agent::{archive::shared::own_location, postgres::process::StopMode};
 use pgherd_backup::wal::is_archived;
 use pgherd_core::{
-    agent_api::{Demand, FollowerStage, Phase, Verdict},
+    agent_api::{Demand, FollowerStage, Phase, Reached, Verdict},
     cluster::{register::Register, standby::choice::register_given_up},
 };
 
@@ -25,8 +25,10 @@ async fn a_promotion_needs_no_store_and_goes_on_after_its_agent_was_killed() {
     let mut north = Site::standby_of(&primary, 2).await;
     let (one, two) = (north.start(0), north.start(1));
     insert(&primary, 100).await;
-    catch_up(&two, &primary).await;
     let reached = catch_up(&one, &primary).await;
+    // Both instances must meet the demand below, and neither can fetch more once the store is down.
+    let has_reached = |own: Reached| own.lsn >= reached.lsn && own.time >= reached.time;
+    wait_for(&two, "as far as the other", |status| follower(status).reached.is_some_and(has_reached)).await;
     south.minio.stop();
 
     north.demand(&[&one, &two], Demand::Reached(reached.time + Duration::from_secs(3_600)));
