@@ -10,7 +10,7 @@ use pgherd_backup::{
     wal::{self, Event, RecordReader},
 };
 use pgherd_core::{
-    agent_api::{FollowerStage, Phase, Reached, SourceReport},
+    agent_api::{FollowerStage, Phase, Reached},
     backup::record::ClusterLocation,
     cluster::standby::following::ArchiveOutline,
 };
@@ -22,6 +22,7 @@ use super::{
     locate_source,
     own_end::{LastWal, observe_last_wal},
     record::Followed,
+    show_kept,
     volume::finish_move,
 };
 use crate::{
@@ -121,10 +122,7 @@ fn keep(agent: &Agent, system_id: &str, last: &LastWal) -> Result<(), StepError>
     };
     followed.write(pgdata)?;
     data_dir::mark(&agent.layout, Purpose::Follow)?;
-    let reason = "the earlier data on its volume lies on the source's history, so it was kept".to_owned();
-    agent.board.update(|status| {
-        status.source = Some(SourceReport { source: "standby".to_owned(), reason, ..SourceReport::default() })
-    });
+    show_kept(agent, "the earlier data on its volume lies on the source's history, so it was kept".to_owned());
     agent.wake.notify_one();
     Ok(())
 }

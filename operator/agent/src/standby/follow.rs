@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use super::{
     answer::judge,
     copy::copy_anew,
+    find_demand,
     histories::{place_histories, remove_histories_above},
     locate_source,
     record::Followed,
@@ -57,7 +58,7 @@ pub(super) struct Finding {
 /// One turn.
 pub async fn follow(agent: &Agent) -> Result<(), StepError> {
     let (mut followed, mut watch) = (Followed::of(agent)?, agent.source_watch.lock().await);
-    let demand = agent.config().standby.as_ref().and_then(|standby| standby.promote.clone());
+    let demand = find_demand(agent);
     watch.note_demand(demand.as_ref());
     let found = advance(agent, &mut followed, &mut watch).await;
     let verdict = match (&demand, &found) {

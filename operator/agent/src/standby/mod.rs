@@ -15,7 +15,7 @@ mod volume;
 pub mod watch;
 
 use pgherd_core::{
-    agent_api::{Bootstrap, FollowerStage, FollowerStatus},
+    agent_api::{Bootstrap, Demand, FollowerStage, FollowerStatus, SourceReport},
     backup::record::BackupLocation,
 };
 
@@ -42,6 +42,17 @@ pub fn observe_order(agent: &Agent, data: &DataView) -> Option<StandbyOrder> {
         });
     }
     order
+}
+
+/// What `promote` demands, if it is set.
+fn find_demand(agent: &Agent) -> Option<Demand> {
+    agent.config().standby.as_ref()?.promote.clone()
+}
+
+/// Shows in the status why the data on the volume needed no new copy.
+fn show_kept(agent: &Agent, reason: String) {
+    let report = SourceReport { source: "standby".to_owned(), reason, ..SourceReport::default() };
+    agent.board.update(|status| status.source = Some(report));
 }
 
 /// The source as the spec names it. `system_id` is that of the data on the volume, if there is any.

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     answer::judge,
+    find_demand,
     follow::{advance, leave_history, start_server},
     histories::note_promotion,
     record::Followed,
@@ -47,8 +48,7 @@ const POLL: Duration = Duration::from_millis(100);
 
 /// See the module.
 pub async fn take_over(agent: &Agent, register: &Register) -> Result<(), StepError> {
-    let demand = agent.config().standby.as_ref().and_then(|standby| standby.promote.clone());
-    let demand = demand.ok_or_else(|| StepError::NotYet("promote is not set any more".to_owned()))?;
+    let demand = find_demand(agent).ok_or_else(|| StepError::NotYet("promote is not set any more".to_owned()))?;
     let (mut followed, mut watch) = (Followed::of(agent)?, agent.source_watch.lock().await);
     watch.note_demand(Some(&demand));
     if followed.stage == FollowerStage::Following {

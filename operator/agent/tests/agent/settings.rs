@@ -125,9 +125,12 @@ async fn a_reload_right_after_the_start_does_not_end_the_server() {
     let postgres = &agent.server.postgres;
     postgres.start(&role).await.unwrap();
     postgres.reload().await;
-    while postgres.connect(PATIENCE).await.is_err() {
-        assert_eq!(postgres.state().await, ProcessState::Running);
-        tokio::task::yield_now().await;
-    }
+    let answers = async {
+        while postgres.connect(PATIENCE).await.is_err() {
+            assert_eq!(postgres.state().await, ProcessState::Running);
+            tokio::task::yield_now().await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, answers).await.expect("the server does not answer");
     postgres.stop(StopMode::Fast, PATIENCE).await;
 }

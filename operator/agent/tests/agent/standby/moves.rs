@@ -1,7 +1,5 @@
 //! A planned move to the other site loses nothing, and the former source returns without a copy.
 
-use std::time::Duration;
-
 use pgherd_agent::archive::shared::own_location;
 use pgherd_backup::wal::segment_name;
 use pgherd_core::{
@@ -9,14 +7,13 @@ use pgherd_core::{
     cluster::{register::Register, retirement::register_retiring},
     postgres::{handover_token::HandoverToken, lsn::Lsn},
 };
-use tokio::time::{Instant, sleep};
 
 use super::site::{Site, catch_up, count, count_former, insert, wait_verdict};
 use crate::{
     restores::back_up,
     support::{
         Instance, minio,
-        takeover::{PATIENCE, claim, has_aside, seal_all, wait_for, wait_released, wait_write, wake},
+        takeover::{claim, has_aside, seal_all, wait_for, wait_register, wait_released, wait_write, wake},
     },
 };
 
@@ -26,15 +23,7 @@ async fn order_retirement(site: &Site, primary: &Instance) {
 }
 
 async fn wait_token(site: &Site) -> HandoverToken {
-    let end = Instant::now() + PATIENCE;
-    loop {
-        let register = site.cluster.register.view().register;
-        if let Some(token) = register.handover_token() {
-            return token.clone();
-        }
-        assert!(Instant::now() < end, "no token: {register:?}");
-        sleep(Duration::from_millis(20)).await;
-    }
+    wait_register(&site.cluster, "retired", |register| register.handover_token().cloned()).await
 }
 
 /// The cluster is deleted, and applied again over its volumes as a standby of `primary`, with an archive of its own.

@@ -148,9 +148,18 @@ pub async fn claim(cluster: &Cluster, winner: &Instance, others: &[&Instance], t
 
 /// Waits until the register says that its holder is down.
 pub async fn wait_released(cluster: &Cluster) {
+    wait_register(cluster, "released", |register| register.released.then_some(())).await;
+}
+
+/// Waits until `find` finds something in the register, and returns that.
+pub async fn wait_register<T>(cluster: &Cluster, what: &str, find: impl Fn(&Register) -> Option<T>) -> T {
     let end = Instant::now() + PATIENCE;
-    while !cluster.register.view().register.released {
-        assert!(Instant::now() < end, "not released: {:?}", cluster.register.view());
+    loop {
+        let view = cluster.register.view();
+        if let Some(found) = find(&view.register) {
+            return found;
+        }
+        assert!(Instant::now() < end, "not {what}: {view:?}");
         sleep(Duration::from_millis(2)).await;
     }
 }
