@@ -2310,7 +2310,7 @@ spec:
               retired:
                 description: |-
                   If true, the cluster stops for good, so that its standby can take over without loss. It needs `instances: 0`. The primary serves
-                  until its archive is level. Once `status.handover` shows the token, this field can't be removed.
+                  until its archive has caught up. Once `status.handover` shows the token, this field can't be removed.
                 nullable: true
                 type: boolean
               roles:

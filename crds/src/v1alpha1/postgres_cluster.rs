@@ -130,7 +130,7 @@ pub struct PostgresClusterSpec {
     #[schemars(range(min = 0, max = 100))]
     pub instances: u32,
     /// If true, the cluster stops for good, so that its standby can take over without loss. It needs `instances: 0`. The primary serves
-    /// until its archive is level. Once `status.handover` shows the token, this field can't be removed.
+    /// until its archive has caught up. Once `status.handover` shows the token, this field can't be removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retired: Option<bool>,
     /// The volume of each instance. Changing the storage class rebuilds the instances one by one on new volumes, and

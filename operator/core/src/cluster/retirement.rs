@@ -1,6 +1,6 @@
 //! Retiring a cluster, so that its standby can take over without loss.
 //!
-//! The primary proves that its archive is level, and is then asked to stop while its replicas still run. Its agent archives the rest, and
+//! The primary proves that its archive has caught up, and is then asked to stop while its replicas still run. Its agent archives the rest, and
 //! writes the token into the register. Until then any fault leads to an ordinary failover, after which the retirement begins again.
 
 use serde::{Deserialize, Serialize};

@@ -15,10 +15,7 @@ use super::{
     Action, ChangeKind, Plan, Stall,
     changes::{PlannedAction, PodRestart, restore::ignored},
 };
-use crate::controllers::postgres_cluster::{
-    observe::{Observed, ObservedPod},
-    validate::ValidatedCluster,
-};
+use crate::controllers::postgres_cluster::{observe::Observed, validate::ValidatedCluster};
 
 /// Fills in who begins.
 pub fn decide_bootstrap(cluster: &ValidatedCluster, observed: &Observed, plan: &mut Plan) {
@@ -58,8 +55,7 @@ pub fn decide_bootstrap(cluster: &ValidatedCluster, observed: &Observed, plan: &
 /// The lowest ordinal that answers makes the first data directory. Those that don't answer have none: their claims are
 /// younger than the register.
 fn plan_first_holder(cluster: &ValidatedCluster, observed: &Observed, register: &Register, plan: &mut Plan) {
-    let has_followed = |pod: &&ObservedPod| pod.status().and_then(|status| status.follower.as_ref()?.reached).is_some();
-    if let Some(pod) = observed.pods.iter().find(has_followed) {
+    if let Some(pod) = observed.pods.iter().find(|pod| pod.has_followed_data()) {
         let message = format!(
             "the volume of {} holds the data of a standby, which only promote makes writable. Set \
              spec.bootstrap.recovery.target.standby, or delete this PostgresCluster and its PersistentVolumeClaims",

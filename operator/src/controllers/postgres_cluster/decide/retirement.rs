@@ -1,4 +1,5 @@
-//! A cluster with `spec.retired` keeps its instances until the register has the token. The steps are decided in `pgherd_core`.
+//! A cluster with `spec.retired` keeps its instances until the register has the token and the replicas have replayed the last WAL.
+//! The steps are decided in `pgherd_core`.
 
 use pgherd_core::{
     cluster::{
@@ -17,7 +18,7 @@ use crate::controllers::postgres_cluster::{observe::Observed, validate::Validate
 /// Clients wait for the token, so it is looked for this often, in milliseconds.
 const POLL_MS: u64 = 200;
 
-/// A proof that the archive is level counts for so many milliseconds.
+/// A proof that the archive has caught up counts for so many milliseconds.
 const PROOF_MS: u64 = 60_000;
 
 /// The way back, for as long as there is no token.
@@ -110,7 +111,7 @@ pub(super) fn plan_beginning(input: &PlanInput<'_>, memory: &mut Memory, plan: &
                     Some(ArchiveGoal { term: input.view.register.term, lsn, set_at_ms: input.now.monotonic_ms });
                 plan.action = Action::Planned(PlannedAction::ArchiveNow);
             }
-            plan.note = Some("the primary serves until its archive is level".to_owned());
+            plan.note = Some("the primary serves until its archive has caught up".to_owned());
             plan.requeue_after_ms = POLL_MS;
         }
         Some(RetirementStep::Order(register)) => {

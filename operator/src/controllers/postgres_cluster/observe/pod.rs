@@ -118,11 +118,17 @@ pub struct Crash {
 }
 
 impl ObservedPod {
+    /// Its volume holds the data of a standby.
+    #[must_use]
+    pub fn has_followed_data(&self) -> bool {
+        self.status().and_then(|status| status.follower.as_ref()?.reached).is_some()
+    }
+
     /// It is an instance of a standby, and clients can read from it.
     #[must_use]
     pub fn serves_as_follower(&self) -> bool {
-        let has_data = |status: &InstanceStatus| status.follower.as_ref().is_some_and(|it| it.reached.is_some());
-        self.status().is_some_and(|status| has_data(status) && status.phase == Phase::Replica && status.postgres_up)
+        self.has_followed_data()
+            && self.status().is_some_and(|status| status.phase == Phase::Replica && status.postgres_up)
     }
 
     /// The agent's answer.

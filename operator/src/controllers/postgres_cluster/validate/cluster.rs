@@ -232,7 +232,7 @@ pub struct Scheduling {
 pub enum InstancesKept {
     /// Its hibernation waits until another change has ended.
     ForOtherChange,
-    /// It is being retired, and has no token yet.
+    /// It is being retired. It has no token yet, or a replica still replays the last WAL.
     ForRetirement,
     /// Ending a pod would cost data. This is the message for the status.
     ForDeletedClaim(String),

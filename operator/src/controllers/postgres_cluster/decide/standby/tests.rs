@@ -172,7 +172,7 @@ fn serving(change: impl FnOnce(&mut InstanceStatus)) -> Observed {
 }
 
 #[test]
-fn a_retired_cluster_serves_until_its_archive_is_level() {
+fn a_retired_cluster_serves_until_its_archive_has_caught_up() {
     let mut memory = Memory::default();
     let failing = plan(&retired(), &serving(|status| status.archive.last_error = Some("down".into())), &mut memory);
     assert_eq!(
