@@ -36,6 +36,9 @@ use crate::{
 /// What failed, in every error of this step.
 const WHAT: &str = "the data on its volume can't be compared with the source yet";
 
+/// The way on if the archive never gets what the comparison needs.
+const OR_COPY: &str = "To make a new copy instead, delete this pod and its PersistentVolumeClaims";
+
 /// Makes followed data of the member on the volume, which is of the database `system_id`.
 pub async fn adopt(agent: &Agent, system_id: &str) -> Result<(), StepError> {
     stop_server(agent).await;
@@ -77,6 +80,12 @@ async fn find_difference(
     last: &LastWal,
 ) -> Result<Option<String>, StepError> {
     let end = &last.end;
+    // A backup can reach the archive before the history of its timeline. Without that file, all older data would seem to have diverged.
+    if outline.history.timeline > end.history.timeline && outline.history.ancestors.is_empty() {
+        let why =
+            format!("the source has not archived the history of timeline {}. {OR_COPY}", outline.history.timeline.0);
+        return Err(StepError::Plan { what: WHAT, why });
+    }
     if let Some(fork) = outline.find_fork(&end.history, end.lsn) {
         return Ok(Some(format!("has WAL after {fork} that the source lacks")));
     }
@@ -91,10 +100,7 @@ async fn find_difference(
         }
         None if outline.end() > number => Ok(Some(format!("ends in {name}, which the source's archive does not have"))),
         None => {
-            let why = format!(
-                "it ends in the WAL segment {name}, and the source has not archived so far. To make a new copy instead, delete this pod and \
-                 its PersistentVolumeClaims"
-            );
+            let why = format!("it ends in the WAL segment {name}, and the source has not archived so far. {OR_COPY}");
             Err(StepError::Plan { what: WHAT, why })
         }
     }
