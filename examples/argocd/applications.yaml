@@ -13,7 +13,7 @@ spec:
   source:
     repoURL: registry.example.com/team/charts
     chart: pgherd
-    targetRevision: 0.5.0
+    targetRevision: 0.6.0
   destination:
     server: https://kubernetes.default.svc
     namespace: pgherd-system
@@ -33,7 +33,7 @@ spec:
   source:
     repoURL: registry.example.com/team/charts
     chart: postgres-cluster
-    targetRevision: 0.5.0
+    targetRevision: 0.6.0
     helm:
       valuesObject:
         cluster:
