@@ -7,6 +7,7 @@
 mod blocks;
 mod body;
 mod cursor;
+mod end;
 mod error;
 mod event;
 mod fetch;
@@ -24,6 +25,7 @@ mod timeline_switch;
 
 pub use blocks::{Block, RecordHeader, RelationFile, WholeRecord};
 pub use cursor::Cursor;
+pub use end::WalEnd;
 pub use error::WalError;
 pub use event::{Event, EventKind, last_time};
 pub use fetch::{FetchOutcome, PARTIAL_PREFIX, fetch, fetch_along, place, read};

@@ -13,9 +13,9 @@ pub(super) const RECORD_BYTES: usize = 24;
 /// `XLOG_BLCKSZ` is one of these.
 const PAGE_BYTES: std::ops::RangeInclusive<usize> = 1 << 10..=64 << 10;
 /// Records begin at multiples of it (`MAXALIGN`).
-const ALIGNMENT: usize = 8;
+pub(super) const ALIGNMENT: usize = 8;
 /// By default so much of a record is kept: enough for its headers, and for a checkpoint or a restore point.
-const HEAD_BYTES: usize = 128;
+pub(super) const HEAD_BYTES: usize = 128;
 
 /// A record that was read to its end.
 #[derive(Clone, Copy, Debug)]
@@ -103,7 +103,7 @@ pub fn last_record(segment: &[u8], begin: Lsn) -> Option<Lsn> {
 
 /// Bytes of the header, and of the rest of a record from the page before. None for a page that is not of this position, such as one
 /// that was never written.
-fn parse_page_header(page: &[u8], address: u64) -> Option<(usize, usize)> {
+pub(super) fn parse_page_header(page: &[u8], address: u64) -> Option<(usize, usize)> {
     if u64::from_le_bytes(page.get(8..16)?.try_into().ok()?) != address {
         return None;
     }
@@ -114,12 +114,12 @@ fn parse_page_header(page: &[u8], address: u64) -> Option<(usize, usize)> {
 }
 
 /// `xl_tot_len` of the record that begins there; None where none does.
-fn record_length(page: &[u8], at: usize) -> Option<usize> {
+pub(super) fn record_length(page: &[u8], at: usize) -> Option<usize> {
     let length = usize::try_from(u32_at(page, at)?).ok()?;
     (length >= RECORD_BYTES).then_some(length)
 }
 
-fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
+pub(super) fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
     Some(u32::from_le_bytes(bytes.get(at..at.checked_add(4)?)?.try_into().ok()?))
 }
 

@@ -1,0 +1,206 @@
+//! Finds the end of the valid WAL by the rules of PostgreSQL's recovery: a record counts if it is whole, matches its checksum, and names
+//! the record before it. The last segment of a server can end in a torn record, and in leftovers from the file's earlier use.
+
+use std::io;
+
+use crc32c::crc32c_append;
+use jiff::Timestamp;
+use pgherd_core::postgres::lsn::Lsn;
+
+use super::{
+    Event, EventKind, PAGE_BYTES, Record,
+    records::{ALIGNMENT, HEAD_BYTES, RECORD_BYTES, parse_page_header, record_length, u32_at},
+};
+
+/// `xlp_info`: after a crash, PostgreSQL has given up the record that should have continued on this page.
+const OVERWRITES_RECORD: u8 = 0x08;
+/// `xl_info` and `xl_rmid` of the record that ends a segment early.
+const SWITCH: [u8; 2] = [0x40, 0];
+/// Where a record's header has `xl_crc`.
+const CHECKSUM_AT: usize = 20;
+
+/// How far WAL is known to be valid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct WalEnd {
+    /// The end of the last valid record. A promotion begins its timeline here.
+    pub lsn: Lsn,
+    /// The time of the last commit among the records that were read.
+    pub last_commit: Option<Timestamp>,
+    /// Where the last valid record begins.
+    last_record: Option<u64>,
+    segment_bytes: u64,
+}
+
+/// A record that is being read.
+struct OpenRecord {
+    begin: u64,
+    head: Vec<u8>,
+    missing_bytes: usize,
+    /// The checksum of the bytes after the record's header.
+    body_checksum: u32,
+}
+
+impl OpenRecord {
+    /// Takes from the beginning of `bytes` what belongs to the record, and returns the number of those bytes.
+    fn take(&mut self, bytes: &[u8]) -> usize {
+        let own = &bytes[..self.missing_bytes.min(bytes.len())];
+        let of_header = RECORD_BYTES.saturating_sub(self.head.len()).min(own.len());
+        self.body_checksum = crc32c_append(self.body_checksum, &own[of_header..]);
+        self.head.extend_from_slice(&own[..own.len().min(HEAD_BYTES - self.head.len())]);
+        self.missing_bytes -= own.len();
+        own.len()
+    }
+
+    fn is_valid_after(&self, previous: Option<u64>) -> bool {
+        let checksum = crc32c_append(self.body_checksum, &self.head[..CHECKSUM_AT]);
+        u32_at(&self.head, CHECKSUM_AT) == Some(checksum)
+            && previous.is_none_or(|begin| self.head[8..16] == begin.to_le_bytes())
+    }
+}
+
+impl WalEnd {
+    /// Begins at a position between two records, up to which the WAL is known to be valid.
+    #[must_use]
+    pub fn at(lsn: Lsn, segment_bytes: u64) -> Self {
+        Self { lsn, last_commit: None, last_record: None, segment_bytes: segment_bytes.max(1) }
+    }
+
+    /// Reads on to the end. `read_page` returns the page at a position, or None if there is no file for it.
+    ///
+    /// # Errors
+    /// Those of `read_page`.
+    pub fn advance(
+        &mut self,
+        mut read_page: impl FnMut(Lsn) -> io::Result<Option<[u8; PAGE_BYTES]>>,
+    ) -> io::Result<()> {
+        let (mut position, mut open) = (self.lsn.0, None);
+        while let Some(page) = read_page(Lsn(position - position % PAGE_BYTES as u64))?
+            && let Some(next) = self.read_records(&page, position, &mut open)
+        {
+            position = next;
+        }
+        Ok(())
+    }
+
+    /// Reads one page from `position` on. Returns the position of the next page, or None if the valid WAL ends on this one.
+    fn read_records(&mut self, page: &[u8; PAGE_BYTES], position: u64, open: &mut Option<OpenRecord>) -> Option<u64> {
+        let offset = usize::try_from(position % PAGE_BYTES as u64).ok()?;
+        let address = position - offset as u64;
+        let (header_bytes, continued_bytes) = parse_page_header(page, address)?;
+        if page[2] & OVERWRITES_RECORD != 0 {
+            *open = None;
+        }
+        if offset == 0 && continued_bytes != open.as_ref().map_or(0, |record| record.missing_bytes) {
+            return None;
+        }
+        let mut at = offset.max(header_bytes);
+        while at < PAGE_BYTES {
+            let mut record = open.take().or_else(|| {
+                let (begin, missing_bytes) = (address + at as u64, record_length(page, at)?);
+                Some(OpenRecord { begin, head: Vec::new(), missing_bytes, body_checksum: 0 })
+            })?;
+            at = (at + record.take(&page[at..])).next_multiple_of(ALIGNMENT);
+            if record.missing_bytes > 0 {
+                *open = Some(record);
+                break;
+            }
+            if !record.is_valid_after(self.last_record) {
+                return None;
+            }
+            (self.lsn, self.last_record) = (Lsn(address + at as u64), Some(record.begin));
+            let event = Event::parse(Record { begin: Lsn(record.begin), head: &record.head });
+            self.last_commit = event.filter(|it| it.kind == EventKind::Commit).map(|it| it.time).or(self.last_commit);
+            if [record.head[16] & 0xF0, record.head[17]] == SWITCH {
+                self.lsn = Lsn(self.lsn.0.next_multiple_of(self.segment_bytes));
+                return Some(self.lsn.0);
+            }
+        }
+        address.checked_add(PAGE_BYTES as u64)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::wal::{RecordReader, segment_with};
+
+    const BEGIN: u64 = 0x30_0000;
+    const SEGMENT_BYTES: u64 = 1 << 20;
+
+    /// Links the records of a segment, and gives them their checksums. No record's header may cross the end of a page.
+    fn sign(mut segment: Vec<u8>) -> Vec<u8> {
+        let mut previous = 0_u64;
+        RecordReader::keeping(usize::MAX).read(&segment.clone(), Lsn(BEGIN), |record| {
+            let header = &mut segment[usize::try_from(record.begin.0 - BEGIN).unwrap()..][..RECORD_BYTES];
+            header[8..16].copy_from_slice(&previous.to_le_bytes());
+            let checksum = crc32c_append(crc32c::crc32c(&record.head[RECORD_BYTES..]), &header[..CHECKSUM_AT]);
+            header[CHECKSUM_AT..].copy_from_slice(&checksum.to_le_bytes());
+            previous = record.begin.0;
+        });
+        segment
+    }
+
+    /// The end as an offset in the segment.
+    fn find_end(segment: &[u8], from: u64) -> u64 {
+        let mut end = WalEnd::at(Lsn(BEGIN + from), SEGMENT_BYTES);
+        let page = |at: Lsn| segment.get(usize::try_from(at.0 - BEGIN).unwrap()..)?.first_chunk().copied();
+        end.advance(|at| Ok(page(at))).unwrap();
+        end.lsn.0 - BEGIN
+    }
+
+    /// The records end at 72, at 9,096 on the second page, and at 9,120.
+    fn three_records() -> Vec<u8> {
+        sign(segment_with(BEGIN, 0, &[30, 9_000, 24]))
+    }
+
+    #[test]
+    fn the_end_is_the_same_from_wherever_the_search_begins() {
+        assert_eq!([0, 40, 72, 9_096, 9_120].map(|from| find_end(&three_records(), from)), [9_120; 5]);
+    }
+
+    #[test]
+    fn the_wal_ends_before_a_torn_record() {
+        for (what, at) in [("its content", 8_500), ("the address of its second page", PAGE_BYTES + 10)] {
+            let mut torn = three_records();
+            torn[at] ^= 1;
+            assert_eq!(find_end(&torn, 0), 72, "{what}");
+        }
+        assert_eq!(find_end(&three_records()[..PAGE_BYTES], 0), 72, "its second page is missing");
+    }
+
+    #[test]
+    fn a_whole_record_from_an_earlier_use_of_the_file_does_not_count() {
+        let mut recycled = three_records();
+        recycled.copy_within(40..72, 9_120);
+        assert_eq!(find_end(&recycled, 0), 9_120);
+    }
+
+    #[test]
+    fn a_record_that_was_given_up_after_a_crash_is_skipped() {
+        let mut segment = segment_with(BEGIN, 0, &[30, PAGE_BYTES - 72, 24]);
+        segment[72..76].copy_from_slice(&9_000_u32.to_le_bytes());
+        assert_eq!(find_end(&sign(segment.clone()), 0), 72);
+        segment[PAGE_BYTES + 2] |= OVERWRITES_RECORD;
+        assert_eq!(find_end(&sign(segment), 0), 8_240);
+    }
+
+    #[test]
+    fn a_switch_ends_with_its_segment() {
+        let mut segment = segment_with(BEGIN, 0, &[24]);
+        segment[56..58].copy_from_slice(&SWITCH);
+        assert_eq!(find_end(&sign(segment), 0), SEGMENT_BYTES);
+    }
+
+    proptest! {
+        #[test]
+        fn damage_never_leads_to_an_end_within_a_record(changes in prop::collection::vec((prop_oneof![0..100_usize, 0..9_200_usize], any::<u8>()), 1..9)) {
+            let mut segment = three_records();
+            for (at, byte) in changes {
+                segment[at] = byte;
+            }
+            prop_assert!([0, 72, 9_096, 9_120].contains(&find_end(&segment, 0)));
+        }
+    }
+}
