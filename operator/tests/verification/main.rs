@@ -7,6 +7,7 @@
 mod list;
 #[path = "../streams/postgres.rs"]
 mod postgres;
+mod prepared;
 mod prune;
 mod replica;
 mod restore;

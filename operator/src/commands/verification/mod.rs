@@ -212,6 +212,7 @@ async fn look_at(trial: &Trial, server: &ScratchServer, record: &BackupRecord) -
     if replayed < record.stop_lsn {
         return Err(VerifyError::Short { replayed, stop: record.stop_lsn });
     }
+    server.roll_back_prepared().await?;
     let amcheck = server.check_relations().await?;
     check_statements(trial, server).await?;
     Ok((replayed, amcheck))

@@ -21,7 +21,10 @@ use pgherd_core::{
     agent_api::paths,
     backup::record::BackupRecord,
     postgres::{
-        conf::SUBSCRIPTION_WORKERS, lsn::Lsn, quote::quote_conf_value, standby_minimums::Minimums,
+        conf::SUBSCRIPTION_WORKERS,
+        lsn::Lsn,
+        quote::{quote_conf_value, quote_literal},
+        standby_minimums::Minimums,
         wal_size::fitting_sizes,
     },
 };
@@ -206,6 +209,16 @@ impl ScratchServer {
         let text = rows.first().and_then(|row| row.try_get::<_, Option<String>>(0).ok().flatten());
         let lsn = text.as_deref().and_then(|text| text.parse().ok());
         lsn.ok_or_else(|| VerifyError::Start("it did not replay any WAL".to_owned()))
+    }
+
+    /// Nobody else would ever end the prepared transactions of the backup, and the checks would wait for their locks.
+    pub(super) async fn roll_back_prepared(&self) -> Result<(), SqlError> {
+        let prepared = "SELECT datname::text, gid FROM pg_prepared_xacts JOIN pg_database ON datname = database WHERE datallowconn";
+        for row in self.session().await?.query(prepared, &[]).await? {
+            let session = Session::connect(&self.trial.sockets, PORT, row.get(0), PATIENCE).await?;
+            session.execute(&format!("ROLLBACK PREPARED {}", quote_literal(row.get(1)))).await?;
+        }
+        Ok(())
     }
 
     /// pg_amcheck over all databases, where the image has it.
