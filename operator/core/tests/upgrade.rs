@@ -5,13 +5,15 @@ mod example;
 mod pods;
 
 use pgherd_core::{
-    agent_api::{InstanceStatus, Phase, UpgradeAnswer, UpgradeReport},
+    agent_api::{InstanceStatus, Phase, RecoveryTarget, UpgradeAnswer, UpgradeReport},
     cluster::{
         in_place::{InPlacePhase, InPlaceStep},
         observation::Observation,
-        register::{MemberId, Register, Term, VoterSet},
+        register::{MemberId, Register, RestoreOrder, Term, VoterSet},
+        transitions::register_restoring,
         upgrade::{UpgradeInput, decide_upgrade},
     },
+    postgres::timeline::TimelineId,
 };
 
 use self::pods::{Pods, view};
@@ -218,4 +220,38 @@ fn a_replica_that_sorts_differently_is_found_without_a_collation_version() {
     primary.sort_orders.insert("app".into(), "byte order".into());
     assert_eq!(replica.find_other_order(&primary).as_deref(), Some("app (made with byte order, now sample 1f)"));
     assert_eq!(replica.find_other_order(&replica), None);
+}
+
+/// The register after the holder has completed a restore in place.
+fn restored(register: &Register, timeline: u32) -> Register {
+    let (target, timeline) = (RecoveryTarget::Latest, TimelineId(timeline));
+    let order = RestoreOrder { backup_id: "b".into(), target, timeline, term: None };
+    Register { holder: register.holder.clone(), ..register_restoring(register, "r", &order, "c-0", "u0") }
+}
+
+#[test]
+fn a_restore_of_the_upgraded_data_does_not_bar_the_kept_replica_after_a_rollback() {
+    let mut scene = Scene::upgrading();
+    scene.come_back_upgraded();
+    scene.write();
+    scene.register = Register { released: true, ..restored(&scene.register, 1) };
+    scene.wanted = 15;
+    scene.write();
+    assert_eq!(scene.register.upgraded_to(), Some(15));
+    assert_eq!(scene.register.find_restore_missed_by(&example::status(2)), None);
+    assert_eq!(scene.register.restore.map(|mark| mark.id).as_deref(), Some("r"), "the restore must not run again");
+}
+
+#[test]
+fn the_timeline_of_a_restore_before_an_upgrade_bars_no_member_of_the_upgraded_data() {
+    let mut scene = Scene::upgrading();
+    let restore = restored(&Register { term: Term(1), seal_term: Term(1), ..scene.register.clone() }, 3).restore;
+    scene.register.restore.clone_from(&restore);
+    scene.come_back_upgraded();
+    scene.write();
+    // An operator up to 0.5.0 has left the whole mark in the register.
+    for restore in [scene.register.restore.clone(), restore] {
+        let later = Register { timeline: Some(TimelineId(4)), restore, ..scene.register.clone() };
+        assert_eq!(later.find_missed_restore(&MemberId("replica".into()), Term(6), Some(TimelineId(3))), None);
+    }
 }

@@ -118,10 +118,12 @@ fn after_a_clean_stop_a_replica_that_is_behind_waits_for_five_minutes() {
     assert_eq!(case.winner(&[(1, BEHIND), (2, COMPLETE)]), pod(2));
     assert_eq!(case.winner(&[(1, BEHIND), (0, COMPLETE)]), pod(0));
     case.waited_ms = CERTAIN_LOSS_WAIT_MS - 1;
+    case.register.failover = Some(FailoverNote { began_at_ms: 1_800_000_000_123, ..FailoverNote::default() });
     let Step::Blocked { why, missing, .. } = case.elect(&[(1, BEHIND)]) else { panic!("it does not wait") };
     assert_eq!(
         why,
-        "c-1 lacks the newest commits of the former primary c-0, so the failover waits up to five minutes for c-0"
+        "the failover waits until 2027-01-15T08:05:00Z for the former primary c-0, because c-1 lacks its newest commits. To give \
+         those commits up, force a failover with the annotation pgherd.dev/force-promote=c-1@2"
     );
     assert_eq!(missing[0].pod, "c-0");
     case.waited_ms = CERTAIN_LOSS_WAIT_MS;
@@ -146,6 +148,17 @@ fn a_primary_whose_node_is_lost_is_not_waited_for_but_one_whose_pod_was_deleted_
     case.replace_pod();
     assert_eq!(case.winner(&[(1, BEHIND)]), WAITS);
     assert_eq!(case.winner(&[(1, END)]), pod(1), "a user may have deleted the pod of a lost node");
+}
+
+#[test]
+fn a_primary_whose_container_has_ended_is_awaited_like_one_that_has_crashed() {
+    let mut case = Case::silent();
+    case.register.failover = Some(FailoverNote { is_restarting: true, ..FailoverNote::default() });
+    assert_eq!(case.winner(&[(1, COMPLETE)]), WAITS);
+    case.replace_pod();
+    assert_eq!(case.winner(&[(1, COMPLETE)]), WAITS, "the operator may have replaced the pod to free its memory");
+    case.waited_ms = POSSIBLE_LOSS_WAIT_MS;
+    assert_eq!((case.winner(&[(1, COMPLETE)]), case.winner(&[(1, BEHIND)])), (pod(1), WAITS));
 }
 
 #[test]

@@ -55,6 +55,7 @@ async fn the_new_primary_starts_with_what_is_configured_and_its_standbys_follow(
             candidates: Vec::new(),
             possible_loss_bytes: None,
             again: false,
+            is_restarting: false,
         });
     });
     claim(&cluster, &second, &[&first], 2, 1).await;

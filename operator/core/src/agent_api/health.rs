@@ -1,6 +1,6 @@
 //! What an instance has found out about faults that clients notice although PostgreSQL runs. Agents of earlier versions report none of it.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +17,12 @@ pub struct Health {
     /// On a replica whose replay has stood still for some seconds: what the replay waits for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replay_obstacle: Option<ReplayObstacle>,
+    /// On a replica: why PostgreSQL admits no session, although its data is consistent and it replays WAL.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lockout: Option<Lockout>,
+    /// On a sealed replica: it replays WAL from the archive, and reports its position afterwards.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_catching_up: bool,
     /// How often a page of this data directory has failed its checksum.
     pub checksum_failures: u64,
     /// On a primary: PostgreSQL's error when the poolers' role logs in and looks up a password.
@@ -40,6 +46,28 @@ pub struct Health {
     /// The last time that the poolers' reset closed many connections.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_slow_reset: Option<Incident>,
+}
+
+/// Why a standby admits no session. Each cause is a transaction of the primary. If the primary has crashed, only a promotion ends it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Lockout {
+    /// The standby has started during a transaction with more than 64 subtransactions, so it can't know which rows are visible.
+    Subtransactions,
+    /// A transaction has locked a system catalog that a session needs.
+    CatalogLock,
+}
+
+impl fmt::Display for Lockout {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let transaction = match self {
+            Self::Subtransactions => "has more than 64 subtransactions (savepoints)",
+            Self::CatalogLock => "has locked a system catalog",
+        };
+        write!(
+            f,
+            "it serves no reads until the primary ends a transaction that {transaction}. It replays WAL, and can be promoted"
+        )
+    }
 }
 
 /// How recent the data of a replica is. [`crate::cluster::lag`] measures it.

@@ -194,12 +194,12 @@ pub struct InstanceStatus {
     /// PostgreSQL's version as `server_version_num`, 170011 for 17.11.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_version: Option<u32>,
-    /// PostgreSQL answered the last probe.
+    /// PostgreSQL answered the last probe, or was seen at work during a [`Health::lockout`].
     pub postgres_up: bool,
     /// Its disk or its PostgreSQL is slow, or was slow a moment ago.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slowness: Option<Slowness>,
-    /// On a replica: it was the primary a moment ago, and refuses clients until no node leads to it as the primary.
+    /// On a replica: it serves no reads. Either it was the primary a moment ago and a node may still lead to it, or it has a [`Health::lockout`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub refuses_clients: bool,
     /// The agent was told to end. It neither seals nor takes up a term any more.

@@ -3,32 +3,29 @@
 //! A member has the restored data once it has followed the restore's term, or a later one, and has WAL of the restored timeline. The
 //! term alone does not prove that: a replica that starts can store it before it has found out that it must be rewound.
 
-use serde::{Deserialize, Serialize};
-
 use super::{
     promotions::present_promotion,
-    register::{MemberId, Register, Term},
+    register::{CompletedRestore, MemberId, Register, RestoreMark, Term},
     restore::is_restoring,
 };
 use crate::{agent_api::InstanceStatus, postgres::timeline::TimelineId};
-
-/// A restore in place whose data has served.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct CompletedRestore {
-    /// `spec.restore.id`.
-    pub id: String,
-    /// The term that began with the restored data.
-    pub term: Term,
-    /// The restored data has a timeline above this one.
-    pub left_timeline: TimelineId,
-}
 
 impl Register {
     /// The newest restore in place whose data has served.
     #[must_use]
     pub fn completed_restore(&self) -> Option<CompletedRestore> {
-        self.marked_restore().or_else(|| self.earlier_restore.clone())
+        // An operator up to 0.5.0 has left a restore in the register when it upgraded the data.
+        let upgraded_in =
+            self.upgrade.as_ref().filter(|mark| mark.former_system_id.is_some()).and_then(|mark| mark.term);
+        self.marked_restore()
+            .or_else(|| self.earlier_restore.clone())
+            .filter(|restore| Some(restore.term) > upgraded_in)
+    }
+
+    /// What stays of the last restore when the system identifier changes. Its term and its timeline say nothing about the other data, and
+    /// its id keeps it from running again.
+    pub(super) fn restore_without_effect(&self) -> Option<RestoreMark> {
+        self.restore.clone().map(|mark| RestoreMark { order: None, ..mark })
     }
 
     fn marked_restore(&self) -> Option<CompletedRestore> {
@@ -59,7 +56,7 @@ impl Register {
         self.completed_restore().filter(|restore| {
             // A new copy has followed nobody yet, so only its timeline shows where it comes from.
             let has_earlier_term = term != Term(0) && term < restore.term;
-            // A major upgrade begins again with timeline 1, and the numbers from before it say nothing then.
+            // The numbers say nothing unless the cluster itself is on a timeline from after the restore.
             let is_comparable = present > Some(restore.left_timeline);
             has_earlier_term || (is_comparable && timeline.is_some_and(|timeline| timeline <= restore.left_timeline))
         })

@@ -10,11 +10,11 @@ use std::{cmp::Reverse, collections::BTreeMap};
 use crate::{
     agent_api::SealReport,
     cluster::{
-        discarded::CompletedRestore,
+        catch_up::has_every_commit,
         divergence::sort,
         promotions::came_to_nothing,
         quorum::{Unproven, find_unproven},
-        register::{CandidateVerdict, MemberId, Position, Register, Voter},
+        register::{CandidateVerdict, CompletedRestore, MemberId, Position, Register, Voter},
         wal_rate::estimate_loss,
     },
     postgres::{
@@ -90,7 +90,8 @@ pub fn elect(register: &Register, reports: &[SealReport], rules: ElectionRules) 
         Ok(winner) => {
             // A pending set with W = 0 is applied by the primary before it is committed: then commits waited for nobody.
             let promised = register.quorum.acks > 0 && register.quorum_to_apply().acks > 0;
-            let has_everything = promised || ballot.has_all_of_holder(winner, rules.last);
+            let has_everything =
+                promised || has_every_commit(register, winner) || ballot.has_all_of_holder(winner, rules.last);
             let loss = if has_everything { 0 } else { estimate_loss(register, rules.last, winner.reach()) };
             Election::Winner {
                 winner: winner.clone(),

@@ -31,7 +31,7 @@ pub struct FailoverInput<'a> {
     pub delay_ms: u64,
     /// For an election without a quorum.
     pub rules: ElectionRules,
-    /// For how many milliseconds no primary has served in this term while another member has answered.
+    /// For how many milliseconds this failover has lasted.
     pub waited_ms: u64,
 }
 
@@ -148,6 +148,12 @@ fn decide_sealed(input: &FailoverInput<'_>) -> Step {
         None if !members.is_empty() => return Step::CollectSeals { term: register.seal_term, pods: members },
         seals => seals.unwrap_or_default(),
     };
+    if seals.is_empty()
+        && let Some(status) = input.view.others().find(|status| status.health.is_catching_up)
+    {
+        let why = format!("{} replays the commits that the WAL archive has, before it can be elected", status.pod);
+        return Step::Wait { why, recheck_after_ms: Some(0) };
+    }
     let rules = ElectionRules { is_holder_excused: is_holder_excused(input.view), ..input.rules };
     let (winner, candidates, possible_loss_bytes) = match elect(register, seals, rules) {
         Election::Winner { winner, candidates, possible_loss_bytes } => (winner, candidates, possible_loss_bytes),

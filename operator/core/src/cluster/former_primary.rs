@@ -3,7 +3,13 @@
 //!
 //! A primary that has only fallen silent is never waited for: its node may be lost, and writes must go on.
 
-use super::{register::Register, view::ClusterView};
+use jiff::Timestamp;
+
+use super::{
+    catch_up::has_every_commit,
+    register::{Register, Term},
+    view::ClusterView,
+};
 use crate::{
     agent_api::{InstanceStatus, Phase, SealReport, SlowPart},
     postgres::lsn::Lsn,
@@ -24,7 +30,7 @@ pub(super) struct Undecided<'a> {
     pub(super) winner: &'a SealReport,
     /// The last position that a primary wrote beside the register.
     pub(super) last: Lsn,
-    /// For how many milliseconds another instance could have been promoted.
+    /// For how many milliseconds this failover has lasted.
     pub(super) waited_ms: u64,
 }
 
@@ -35,8 +41,7 @@ impl Undecided<'_> {
         let holder = register.holder.as_ref().filter(|holder| holder.member.is_some())?;
         let is_sealed = |report: &SealReport| report.sealed_term == register.seal_term;
         let has_reported = self.reports.iter().any(|report| register.is_holder(&report.member) && is_sealed(report));
-        let is_complete = register.reaches_shutdown(winner.term, winner.history.timeline, winner.reach());
-        if register.every_commit_waits() || has_reported || is_complete {
+        if register.every_commit_waits() || has_reported || has_every_commit(register, winner) {
             return None;
         }
         let answer = self.view.pods.get(holder.pod.as_str()).and_then(|pod| pod.status);
@@ -46,7 +51,8 @@ impl Undecided<'_> {
         let is_on_other_timeline = register.timeline.is_some_and(|timeline| timeline != winner.history.timeline);
         let is_behind = is_on_other_timeline || winner.reach() < self.last;
         let is_deleted = self.view.holder_pod().is_none();
-        let is_expected = answer.is_some() || register.released || (is_deleted && is_behind);
+        let is_restarting = register.failover.as_ref().is_some_and(|note| note.is_restarting);
+        let is_expected = answer.is_some() || register.released || is_restarting || (is_deleted && is_behind);
         let (bound_ms, lacks, bound) = if is_behind {
             (CERTAIN_LOSS_WAIT_MS, "lacks", "five minutes")
         } else {
@@ -54,8 +60,50 @@ impl Undecided<'_> {
         };
         (is_expected && self.waited_ms < bound_ms).then(|| {
             let (candidate, former) = (&winner.pod, &holder.pod);
-            format!("{candidate} {lacks} the newest commits of the former primary {former}, so the failover waits up to {bound} for {former}")
+            let until = find_deadline(register, bound_ms).map_or_else(|| format!("up to {bound}"), |at| format!("until {at:.0}"));
+            format!(
+                "the failover waits {until} for the former primary {former}, because {candidate} {lacks} its newest commits. To give \
+                 those commits up, force a failover with the annotation pgherd.dev/force-promote={candidate}@{}",
+                register.term
+            )
         })
+    }
+}
+
+/// None for a register that was made anew from the volumes, because that one has no note of its failover.
+fn find_deadline(register: &Register, bound_ms: u64) -> Option<Timestamp> {
+    Timestamp::from_millisecond(register.failover.as_ref()?.began_at_ms.saturating_add_unsigned(bound_ms)).ok()
+}
+
+/// Measures for how long a failover has lasted. An operator that takes over in the middle reads the beginning from the register once,
+/// and counts on its own monotonic clock from then on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FailoverClock {
+    seal_term: Term,
+    /// When this operator first saw the failover, on its monotonic clock.
+    seen_at_ms: u64,
+    /// For how long the failover had lasted by then.
+    earlier_ms: u64,
+}
+
+impl FailoverClock {
+    /// The clock of the failover that is under way. `wall` and `now_ms` are the same moment on the operator's two clocks.
+    #[must_use]
+    pub fn update(known: Option<Self>, register: &Register, wall: Timestamp, now_ms: u64) -> Option<Self> {
+        let since_note =
+            register.failover.as_ref().map_or(0, |note| wall.as_millisecond().saturating_sub(note.began_at_ms));
+        let new = Self {
+            seal_term: register.seal_term,
+            seen_at_ms: now_ms,
+            earlier_ms: u64::try_from(since_note).unwrap_or(0),
+        };
+        register.is_sealing().then(|| known.filter(|known| known.seal_term == register.seal_term).unwrap_or(new))
+    }
+
+    /// For how many milliseconds the failover has lasted at this time of the monotonic clock.
+    #[must_use]
+    pub fn elapsed_ms(self, now_ms: u64) -> u64 {
+        self.earlier_ms.saturating_add(now_ms.saturating_sub(self.seen_at_ms))
     }
 }
 

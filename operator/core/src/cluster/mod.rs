@@ -2,6 +2,7 @@
 //! the register and from what answers now, so that any replica of the operator can go on where another one stopped.
 
 pub mod admission;
+pub mod catch_up;
 pub mod changes;
 pub mod discarded;
 mod divergence;

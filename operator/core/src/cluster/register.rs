@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     agent_api::{RecoveryTarget, SlowPart},
-    cluster::{discarded::CompletedRestore, retirement::Retirement, rollback::Rollback},
+    cluster::{retirement::Retirement, rollback::Rollback},
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
 
@@ -217,6 +217,18 @@ pub struct RestoreMark {
     pub rollback: Option<Box<Rollback>>,
 }
 
+/// A restore in place whose data has served.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CompletedRestore {
+    /// `spec.restore.id`.
+    pub id: String,
+    /// The term that began with the restored data.
+    pub term: Term,
+    /// The restored data has a timeline above this one.
+    pub left_timeline: TimelineId,
+}
+
 /// A restore in place that can be carried out, as an instance has found.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -256,9 +268,9 @@ pub struct FailoverNote {
     pub reason: String,
     /// From the first sign to the suspicion, in milliseconds.
     pub detect_ms: u64,
-    /// When sealing began: milliseconds since the Unix epoch, for the record only, never for a decision.
+    /// When sealing began, in milliseconds since the Unix epoch. The only decision that uses it is how long the former primary is awaited.
     pub began_at_ms: i64,
-    /// When the winner was written into the register, likewise; None before.
+    /// When the winner was written into the register, for the record only; None before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claimed_at_ms: Option<i64>,
     /// What kind of failover it is, for metrics.
@@ -273,6 +285,9 @@ pub struct FailoverNote {
     /// The winner is the holder of before, whose claim had come to nothing: nobody else could be chosen.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub again: bool,
+    /// A kubelet was starting the old primary again when sealing began, so that primary is expected back.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_restarting: bool,
 }
 
 /// What set a failover off.

@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use super::view::{ClusterView, receives};
+use super::view::{ClusterView, receives, replay_lag};
 use crate::{
     agent_api::{InstanceStatus, Phase},
     cluster::{
@@ -202,7 +202,7 @@ fn fitness(input: &SwitchoverInput<'_>, holder: &Holder, primary: &InstanceStatu
     if let Some(set) = register.sets_to_prove().find(|set| !is_voter(set, status.member.as_ref())) {
         return yet(format!("{pod} is not among the {} registered voter(s) yet", set.voters.len()));
     }
-    let lag = primary.received_lsn.bytes_since(status.replayed_lsn);
+    let lag = replay_lag(primary, status);
     if lag > MAX_REPLAY_LAG {
         // Without the number, which would be another one in each round.
         return yet(format!("{pod} has more than {} of WAL to replay", render_bytes(MAX_REPLAY_LAG)));

@@ -110,18 +110,38 @@ fn go_back(input: &UpgradeInput<'_>, mark: &UpgradeMark) -> InPlaceStep {
 fn register_gone_back(register: &Register, mark: &UpgradeMark) -> Option<Register> {
     let (kept, former) = (mark.kept.clone()?, mark.former_system_id.clone()?);
     let former_system_id = register.system_id.clone();
-    Some(Register {
-        system_id: Some(former),
+    let upgrade = UpgradeMark { former_system_id, ..new_mark(mark.version, None) };
+    Some(register_of_other_system(register, Some(former), VoterSet { voters: vec![kept], acks: 1 }, upgrade))
+}
+
+/// The register in which data with another system identifier is the cluster's. It names every field, so that a new field has to say here
+/// whether it is still true of that data.
+fn register_of_other_system(
+    register: &Register,
+    system_id: Option<String>,
+    quorum: VoterSet,
+    upgrade: UpgradeMark,
+) -> Register {
+    Register {
+        term: register.term,
+        seal_term: register.seal_term,
+        holder: register.holder.clone(),
+        // The holder's pod has the image of the other version, so it can't run that data.
         released: true,
         shutdown_lsn: None,
-        handover: None,
         timeline: None,
-        promotions: Vec::new(),
-        quorum: VoterSet { voters: vec![kept], acks: 1 },
+        system_id,
+        quorum,
         pending: None,
-        upgrade: Some(UpgradeMark { former_system_id, ..new_mark(mark.version, None) }),
-        ..register.clone()
-    })
+        predecessor: None,
+        stall: None,
+        promotions: Vec::new(),
+        handover: None,
+        failover: register.failover.clone(),
+        restore: register.restore_without_effect(),
+        earlier_restore: None,
+        upgrade: Some(upgrade),
+    }
 }
 
 fn take_up(input: &UpgradeInput<'_>, version: u32) -> InPlaceStep {
@@ -194,19 +214,10 @@ fn register_upgraded(view: &ClusterView<'_>) -> Option<Register> {
         false => register.clone(),
     };
     let (former_system_id, kept) = (register.system_id.clone(), register.choose_kept());
+    let upgrade = UpgradeMark { former_system_id, kept, ..new_mark(version, Some(base.term)) };
     Some(Register {
-        system_id: status.system_id.clone(),
         holder: Some(Holder { member: status.member.clone(), pod_uid: pod.uid.to_owned(), ..holder.clone() }),
-        // Its pod can't run it: the next one, with the next image, gets the role again.
-        released: true,
-        shutdown_lsn: None,
-        handover: None,
-        timeline: None,
-        quorum: initial_quorum(register.strictest_acks()),
-        pending: None,
-        promotions: Vec::new(),
-        upgrade: Some(UpgradeMark { former_system_id, kept, ..new_mark(version, Some(base.term)) }),
-        ..base
+        ..register_of_other_system(&base, status.system_id.clone(), initial_quorum(register.strictest_acks()), upgrade)
     })
 }
 

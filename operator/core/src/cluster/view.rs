@@ -139,6 +139,15 @@ pub fn receives(replica: &InstanceStatus) -> bool {
     replica.receiver.as_ref().is_some_and(|receiver| receiver.streaming)
 }
 
+/// How many bytes of the primary's WAL the replica has yet to replay. During a lockout only the primary knows how far the replay is.
+#[must_use]
+pub fn replay_lag(primary: &InstanceStatus, replica: &InstanceStatus) -> u64 {
+    let sent = primary.standbys.iter().find(|standby| Some(&standby.member) == replica.member.as_ref());
+    let replayed =
+        sent.filter(|_| replica.health.lockout.is_some()).map_or(replica.replayed_lsn, |sent| sent.replay_lsn);
+    primary.received_lsn.bytes_since(replayed)
+}
+
 /// The primary says that it sends its WAL to this member, which has the primary's term on disk.
 #[must_use]
 pub fn sends_to(primary: &InstanceStatus, member: Option<&MemberId>) -> bool {

@@ -41,7 +41,9 @@ pub(super) fn advise(cluster: &Value, word: &str, message: &str) -> String {
     }
     let pod = match reason {
         // The message names the missing pods. Promoting any but the one furthest ahead loses more.
-        Reason::FailoverBlocked | Reason::QuorumMissing => cluster.at("status.election.answered")[0].given("pod"),
+        Reason::FailoverBlocked | Reason::QuorumMissing | Reason::FormerPrimaryAwaited => {
+            cluster.at("status.election.answered")[0].given("pod")
+        }
         _ => find_named_pod(cluster, message),
     };
     let blocker = pod.and_then(|pod| cluster.member(pod).number("blockingPid"));
@@ -49,7 +51,8 @@ pub(super) fn advise(cluster: &Value, word: &str, message: &str) -> String {
     let secret = split_names(message).find(|word| secrets.iter().any(|known| known == word));
     let account = cluster.given("spec.serviceAccount.name").unwrap_or("NAME");
     // A guess will do for a command that only reads.
-    let suspect = pod.or_else(|| find_unready_pod(cluster)).unwrap_or("POD");
+    let awaited = find_awaited_pod(cluster, message).filter(|_| reason == Reason::FormerPrimaryAwaited);
+    let suspect = awaited.or(pod).or_else(|| find_unready_pod(cluster)).unwrap_or("POD");
     choose_action(cluster, reason, pod, blocker.is_some())
         .replace("secret NAME", &format!("secret {}", secret.unwrap_or("NAME")))
         .replace("serviceaccount NAME", &format!("serviceaccount {account}"))
@@ -76,6 +79,8 @@ fn choose_action(cluster: &Value, reason: Reason, pod: Option<&str>, has_blocker
         Reason::InstanceFailed | Reason::CrashLoopBackOff if is_primary => PRIMARY_FAILED,
         Reason::ErrorRepeats if is_primary => PRIMARY_REPEATS,
         Reason::ReplayStalled if !has_blocker => NO_BLOCKER,
+        // This wait has a deadline, and its help says how to end it sooner.
+        Reason::FormerPrimaryAwaited => action,
         _ if action.starts_with("wait") && matches!(urgency, Urgency::Passing | Urgency::Lengthy) => HELD_UP,
         _ => action,
     };
@@ -103,6 +108,12 @@ fn advise_on_store(cluster: &Value, cause: Reason) -> String {
 fn find_unready_pod(cluster: &Value) -> Option<&str> {
     let mut members = cluster.items("status.members").iter();
     members.find(|member| !matches!(member.text("phase"), "Primary" | "Replica"))?.given("pod")
+}
+
+/// The pod in the message that a failover misses. That pod may not exist at present, so it need not be among the members.
+fn find_awaited_pod<'a>(cluster: &Value, message: &'a str) -> Option<&'a str> {
+    let missing = cluster.items("status.election.missing");
+    split_names(message).find(|word| missing.iter().any(|pod| pod == word)).or_else(|| find_named_pod(cluster, message))
 }
 
 /// The first of the cluster's pods that the message mentions, in whatever words.

@@ -134,7 +134,7 @@ pub fn decide_failover_step(
         timings: &cluster.timings,
         delay_ms: cluster.failover_delay_ms,
         rules: build_rules(cluster, lease),
-        waited_ms: memory.leaderless_since_ms.map_or(0, |since_ms| observation.now_ms.saturating_sub(since_ms)),
+        waited_ms: memory.failover_clock.map_or(0, |clock| clock.elapsed_ms(observation.now_ms)),
     })
 }
 
@@ -242,5 +242,7 @@ fn decide_replicas(cluster: &ValidatedCluster, observed: &Observed) -> u32 {
     cluster.instances.max(highest.map_or(0, |ordinal| ordinal + 1))
 }
 
+#[cfg(test)]
+mod former_primary_tests;
 #[cfg(test)]
 mod tests;

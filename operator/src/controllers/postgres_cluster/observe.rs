@@ -4,6 +4,7 @@
 pub mod outdated;
 pub mod pod;
 pub mod pooler;
+mod restart;
 pub mod storage_class;
 #[cfg(test)]
 pub(crate) mod testing;

@@ -1,6 +1,5 @@
 //! Pods that can't run and that only a new pod helps. One kind never ran, because of a template that has been corrected since: a changed
-//! template leaves all pods alone. The other kind runs out of memory at each start: files in /dev/shm count as memory and last as long as
-//! the pod.
+//! template leaves all pods alone. The other kind lacks the memory to start: files in /dev/shm count as memory and last as long as the pod.
 
 pub(super) mod accounts;
 
@@ -14,6 +13,7 @@ use kube::{
 use pgherd_crds::v1alpha1::postgres_cluster::UpdateStrategy;
 
 use super::{
+    decide::Memory,
     guard::Guard,
     observe::{Observed, ObservedPod, observe_pod},
     validate::ValidatedCluster,
@@ -22,6 +22,10 @@ use crate::{clock::Now, context::Context, kubernetes::events::EventType, telemet
 
 /// Before the same pod is asked to go again, in milliseconds.
 const RETRY_MS: u64 = 60_000;
+
+/// After a primary was killed for its memory, its agent has so many milliseconds to answer again. That leaves a new pod the time to start
+/// within the shortest wait for a former primary.
+const RESTART_MS: u64 = 30_000;
 
 /// Of pods that were asked to go.
 #[derive(Debug, Default)]
@@ -37,6 +41,7 @@ pub(super) async fn replace_pods(
     context: &Context,
     cluster: &ValidatedCluster,
     observed: &Observed,
+    silences: &Memory,
     memory: &mut ReplaceMemory,
     now: Now,
 ) -> u32 {
@@ -50,7 +55,8 @@ pub(super) async fn replace_pods(
         let (name, uid) = (pod.name_any(), pod.uid().unwrap_or_default());
         let holds = holder.is_some_and(|holder| holder.pod_uid == uid);
         let seen = observed.pod(&name).filter(|seen| seen.uid == uid && !memory.emptied.contains(&name));
-        let is_full = seen.is_some_and(|seen| needs_empty_memory(cluster, observed, seen));
+        let is_full =
+            seen.is_some_and(|seen| needs_empty_memory(cluster, observed, seen, silences.unreachable_ms(&name)));
         let note = match find_stillborn(&cluster.name, &pod, revision).filter(|_| !holds) {
             Some(why) => {
                 format!("{name} never ran and is created again from the present template; it could not run: {why}")
@@ -86,8 +92,19 @@ pub(super) async fn replace_pods(
 }
 
 /// The pod runs out of memory before its agent answers, and a new pod would bring no change that the user holds back.
-fn needs_empty_memory(cluster: &ValidatedCluster, observed: &Observed, pod: &ObservedPod) -> bool {
-    pod.starts_out_of_memory && pod.answer.is_none() && !pod.terminating && !is_held_back(cluster, observed, pod)
+fn needs_empty_memory(
+    cluster: &ValidatedCluster,
+    observed: &Observed,
+    pod: &ObservedPod,
+    silent_ms: Option<u64>,
+) -> bool {
+    // With almost no free memory a container can also hang instead of being killed again.
+    let has_crashed = observed.crashed_holder().is_some_and(|holder| holder.uid == pod.uid);
+    let hangs = has_crashed && pod.restarted_for_memory && silent_ms >= Some(RESTART_MS);
+    (pod.starts_out_of_memory || hangs)
+        && pod.answer.is_none()
+        && !pod.terminating
+        && !is_held_back(cluster, observed, pod)
 }
 
 /// A new pod would bring a change that the user holds back.

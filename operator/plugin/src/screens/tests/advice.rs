@@ -51,3 +51,19 @@ fn a_command_that_only_reads_gets_the_pod_that_is_not_ready() {
     let waiting = with(set(cluster(), "Ready=False Updating", 900, "no name"), json!({"members": members}));
     assert!(advise(&waiting).ends_with("kubectl describe pod old-1 -n prod"));
 }
+
+#[test]
+fn the_wait_for_a_former_primary_leads_to_the_missing_pod_and_offers_to_promote_the_other() {
+    let message = "old-1 lacks the newest commits of the former primary old-0";
+    let election = json!({"answered": [{"pod": "old-1"}], "missing": ["old-0"]});
+    let mut waiting = with(cluster(), json!({"election": election, "primary": null}));
+    for condition in [
+        "FailoverBlocked=True FormerPrimaryAwaited",
+        "Ready=False FailoverBlocked",
+        "PrimaryAvailable=False FailingOver",
+    ] {
+        waiting = set(waiting, condition, 200, message);
+    }
+    let said = advise(&waiting);
+    assert!(said.contains("describe pod old-0") && said.contains("move old old-1 --force"), "{said}");
+}

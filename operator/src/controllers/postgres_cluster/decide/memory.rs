@@ -1,6 +1,7 @@
 //! What failure detection carries from round to round. Losing it costs time and numbers in the status, never safety.
 
 use pgherd_core::cluster::{
+    former_primary::FailoverClock,
     observation::Observation,
     preferred::Attendance,
     register::{LeaseView, Term},
@@ -17,8 +18,8 @@ pub struct Memory {
     pub observation: Option<Observation>,
     /// The register's term, and when it was first seen (milliseconds of the monotonic clock).
     pub term_since: Option<(Term, u64)>,
-    /// Since when no primary has served in that term while another member has answered. It bounds the wait for the former primary.
-    pub leaderless_since_ms: Option<u64>,
+    /// For how long the present failover has lasted. It bounds the wait for the former primary.
+    pub failover_clock: Option<FailoverClock>,
     /// The winner of a failover that is not on record yet.
     pub awaited_winner: Option<AwaitedWinner>,
     /// The last failover that was completed here.
@@ -56,10 +57,8 @@ impl Memory {
         let present = lease.register.term;
         if self.term_since.is_none_or(|(term, _)| term != present) {
             self.term_since = Some((present, now.monotonic_ms));
-            self.leaderless_since_ms = None;
         }
-        let is_leaderless = view.primary().is_none() && view.others().any(|status| status.member.is_some());
-        self.leaderless_since_ms = is_leaderless.then(|| self.leaderless_since_ms.unwrap_or(read_at_ms));
+        self.failover_clock = FailoverClock::update(self.failover_clock, &lease.register, now.wall, now.monotonic_ms);
     }
 
     /// For how long a pod's agent has not answered, in milliseconds.

@@ -69,6 +69,7 @@ impl Round<'_> {
             kind: if planned.is_some() { FailoverKind::Switchover } else { kind(reason) },
             // Until it is known who is chosen now.
             again: is_chosen_in_vain(&seen.register),
+            is_restarting: self.observed.is_holder_restarting(),
             ..FailoverNote::default()
         };
         let next = Register { failover: Some(note.clone()), ..register_sealed(&seen.register) };

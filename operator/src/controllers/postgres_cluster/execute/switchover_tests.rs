@@ -449,6 +449,7 @@ async fn where_the_same_instance_is_chosen_in_vain_a_forced_promotion_waits_for_
         candidates: Vec::new(),
         possible_loss_bytes: None,
         again: true,
+        is_restarting: false,
     };
     let promotion = Promotion { term: Term(1), parent_term: Term(0), parent_timeline: TimelineId(1) };
     let chosen = Register { timeline: None, failover: Some(note), ..held_by_0(voters(&[1, 2], 1)) };

@@ -70,12 +70,16 @@ pub struct ObservedPod {
     pub ip: Option<IpAddr>,
     /// The kubelet's last word on readiness.
     pub ready: bool,
+    /// A kubelet has begun to start it.
+    pub is_started: bool,
     /// It is being deleted.
     pub terminating: bool,
     /// What Kubernetes cannot do for it.
     pub problem: Option<PodProblem>,
     /// The last time that its container with PostgreSQL ended with an error.
     pub last_crash: Option<Crash>,
+    /// That container was killed for its memory, and has been started again.
+    pub restarted_for_memory: bool,
     /// That container is killed for its memory right after each start.
     pub starts_out_of_memory: bool,
     /// It lacks a label or an annotation that the StatefulSet's template has.
@@ -128,7 +132,9 @@ impl ObservedPod {
     #[must_use]
     pub fn serves_as_follower(&self) -> bool {
         self.has_followed_data()
-            && self.status().is_some_and(|status| status.phase == Phase::Replica && status.postgres_up)
+            && self
+                .status()
+                .is_some_and(|status| status.phase == Phase::Replica && status.postgres_up && !status.refuses_clients)
     }
 
     /// The agent's answer.
@@ -209,9 +215,11 @@ pub fn observe_pod(cluster: &str, pod: &Pod) -> Option<ObservedPod> {
         role: pod.metadata.labels.as_ref().and_then(|labels| labels.get(keys::ROLE)).cloned(),
         ip: parse_ip(status.and_then(|status| status.pod_ip.as_deref())).filter(|_| runs),
         ready,
+        is_started: status.is_some_and(|status| status.start_time.is_some()),
         terminating: pod.metadata.deletion_timestamp.is_some(),
         problem: pod_problem(pod),
         last_crash: postgres.and_then(find_crash),
+        restarted_for_memory: runs && postgres.is_some_and(was_killed_for_memory),
         starts_out_of_memory: postgres.is_some_and(starts_out_of_memory),
         lacks_metadata: false,
         revision: pod.metadata.labels.as_ref().and_then(|labels| labels.get(REVISION_LABEL)).cloned(),
@@ -275,12 +283,17 @@ fn find_crash(container: &ContainerStatus) -> Option<Crash> {
     Some(Crash { at: ended.finished_at.as_ref()?.0, why })
 }
 
+fn was_killed_for_memory(container: &ContainerStatus) -> bool {
+    let ended = container.last_state.as_ref().and_then(|state| state.terminated.as_ref());
+    ended.is_some_and(|ended| ended.reason.as_deref() == Some("OOMKilled"))
+}
+
 /// The container waits for its next start, and did not live long enough the last time for its clients to have used the memory up.
 fn starts_out_of_memory(container: &ContainerStatus) -> bool {
     let waits = container.state.as_ref().is_some_and(|state| state.waiting.is_some());
     let Some(ended) = container.last_state.as_ref().and_then(|state| state.terminated.as_ref()) else { return false };
     let lived = ended.started_at.as_ref().zip(ended.finished_at.as_ref()).map(|(from, to)| to.0.duration_since(from.0));
-    let was_killed = ended.reason.as_deref() == Some("OOMKilled") && lived.is_none_or(|lived| lived < SHORT_LIFE);
+    let was_killed = was_killed_for_memory(container) && lived.is_none_or(|lived| lived < SHORT_LIFE);
     // The runtime reports a failed start if the kernel killed its own first process.
     let never_began = ended.message.as_ref().is_some_and(|message| message.contains("OOM-killed"));
     waits && container.restart_count > 0 && (was_killed || never_began)

@@ -232,7 +232,7 @@ impl Round<'_> {
         let resources = self.build(plan, observed, live.as_deref()).map_err(ReconcileError::Build)?;
         let mut applied = apply_resources(context, cluster, &resources, observed, &mut memory.apply, now).await;
         applied.writes += deliver_config(context, cluster, observed).await;
-        applied.writes += replace_pods(context, cluster, observed, &mut memory.replace, now).await;
+        applied.writes += replace_pods(context, cluster, observed, &memory.decide, &mut memory.replace, now).await;
         replace_locked_out_pods(guard, &mut memory.token_refused_ms, &mut applied, now).await;
         retry_refused_pods(context, cluster, observed, &mut memory.pod_refused_ms, now).await;
         Ok(applied)

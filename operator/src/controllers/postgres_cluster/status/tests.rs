@@ -427,6 +427,7 @@ fn who_is_chosen_again_and_does_not_become_primary_is_named() {
         candidates: Vec::new(),
         possible_loss_bytes: Some(0),
         again,
+        is_restarting: false,
     };
     for (again, timeline, shown) in [(true, None, "True"), (false, None, "False"), (true, Some(1), "False")] {
         let register = &mut round.observed.register.as_mut().unwrap().view.register;
@@ -600,6 +601,7 @@ fn the_outcome_of_a_switchover_is_told_from_the_register() {
         candidates: Vec::new(),
         possible_loss_bytes: Some(0),
         again: false,
+        is_restarting: false,
     });
     round.observed.register.as_mut().unwrap().view.register = open;
     let done = round.status().switchover.unwrap();

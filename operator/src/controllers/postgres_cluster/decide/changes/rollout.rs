@@ -223,9 +223,14 @@ impl Round<'_> {
         plan.changes.answers.push(Answer { request: Request { key: keys::RESTART, value }, refused });
     }
 
-    /// The primary's role moves once all replicas have said how they sort text.
+    /// The primary's role moves once all replicas have said how they sort text. A replica that admits no session can't say that, and
+    /// need not if it has the primary's image of PostgreSQL.
     fn await_collations(&self) -> RolloutStep {
-        let is_silent = |status: &&InstanceStatus| status.stale_collations.is_none();
+        let image_of = |pod: &str| self.input.observed.pod(pod).and_then(|pod| pod.images.last());
+        let of_primary = image_of(&super::holder_name(self.input.view.register));
+        let is_excused =
+            |status: &InstanceStatus| status.health.lockout.is_some() && image_of(&status.pod) == of_primary;
+        let is_silent = |status: &&InstanceStatus| status.stale_collations.is_none() && !is_excused(status);
         let pods: Vec<String> = self.input.view.others().filter(is_silent).map(|status| status.pod.clone()).collect();
         if pods.is_empty() { RolloutStep::MovePrimary } else { RolloutStep::Wait { pods } }
     }

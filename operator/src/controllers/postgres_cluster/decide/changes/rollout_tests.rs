@@ -1,5 +1,6 @@
 //! Whole rollouts, round by round over published statuses.
 
+use pgherd_core::agent_api::Lockout;
 use pgherd_crds::{PostgresClusterStatus, Reason};
 
 use super::*;
@@ -76,7 +77,8 @@ impl Cluster {
         for pod in &mut self.seen.pods {
             if let Some(status) = &mut pod.answer {
                 status.config = Some(config.clone());
-                status.stale_collations.get_or_insert_default();
+                status.stale_collations =
+                    status.health.lockout.is_none().then(|| status.stale_collations.take().unwrap_or_default());
             }
         }
         let plan = decide(&cluster, &self.seen, &mut self.memory, at(self.now_ms));
@@ -200,6 +202,24 @@ fn a_node_that_takes_no_pods_is_waited_for() {
     cluster.seen.draining = Some([].into());
     cluster.rounds(20);
     assert_eq!(cluster.restarted.len(), 2);
+}
+
+#[test]
+fn replicas_that_admit_no_session_delay_a_rollout_and_hold_it_only_for_another_image() {
+    let mut cluster = Cluster::new("");
+    cluster.change(", image: new", "r2");
+    for (restarted, ordinal) in [(1, 2), (2, 1)] {
+        assert!((0..40).any(|_| matches!(cluster.rounds(1).action, Action::Planned(PlannedAction::Restart(_)))));
+        let pod = &mut cluster.seen.pods[ordinal];
+        pod.images = vec![Some("new".to_owned())];
+        let status = pod.answer.as_mut().expect("an answer");
+        (status.health.lockout, status.refuses_clients) = (Some(Lockout::Subtransactions), true);
+        assert!(!cluster.rounds(20).changes.updates_primary);
+        assert_eq!(cluster.restarted.len(), restarted);
+        assert!(cluster.rollout().message.as_ref().expect("a message").contains("64 subtransactions"));
+    }
+    cluster.seen.pods[0].images = vec![Some("new".to_owned())];
+    assert!(cluster.rounds(1).changes.updates_primary);
 }
 
 #[test]

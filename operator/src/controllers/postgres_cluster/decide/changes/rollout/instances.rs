@@ -10,6 +10,7 @@ use pgherd_core::{
             progress::{Progress, Sighting},
         },
         switchover::MAX_REPLAY_LAG,
+        view::replay_lag,
     },
 };
 use pgherd_crds::names;
@@ -24,6 +25,9 @@ use crate::controllers::postgres_cluster::{
 const SETTLED_MS: u64 = 5_000;
 /// The same before the volumes of an agent up to 0.3.0 go: it counts its unarchived WAL only every ten seconds.
 const COUNTED_MS: u64 = 15_000;
+/// The same for a replica that admits no session while another replica still serves reads. The transaction that causes this may end soon,
+/// but it may also last until the rollout restarts the primary.
+const LOCKED_OUT_MS: u64 = 30_000;
 
 /// Every instance that should be there.
 pub(super) fn observe_instances(
@@ -51,10 +55,7 @@ pub(super) fn observe_instances(
     let instance = |name: String| {
         let pod = input.observed.pod(&name);
         let is_outdated = pod.is_some_and(|pod| find_outdated(input.observed, pod, primary).is_some());
-        let counts_late = |pod: &ObservedPod| {
-            pod.loses_volume() && pod.status().is_some_and(|status| status.archive.left_over_term.is_none())
-        };
-        let settled_ms = if cluster.store.is_some() && pod.is_some_and(counts_late) { COUNTED_MS } else { SETTLED_MS };
+        let settled_ms = pod.map_or(SETTLED_MS, |pod| decide_settled_ms(input, pod));
         let is_settled = progress.good_ms(&name, now_ms).is_some_and(|ms| ms >= settled_ms);
         // One that keeps the data of before an upgrade stays as it is.
         if input.view.register.kept().is_some_and(|kept| kept.pod == name) {
@@ -83,6 +84,20 @@ pub(super) fn observe_instances(
     wanted.into_iter().map(instance).collect()
 }
 
+/// For how many milliseconds the instance must have served before the rollout goes on.
+fn decide_settled_ms(input: &PlanInput<'_>, pod: &ObservedPod) -> u64 {
+    let another_serves_reads = input.view.others().any(|other| input.view.seems_to_stream(other));
+    match pod.status() {
+        Some(status) if status.health.lockout.is_some() && another_serves_reads => LOCKED_OUT_MS,
+        Some(status)
+            if input.cluster.store.is_some() && pod.loses_volume() && status.archive.left_over_term.is_none() =>
+        {
+            COUNTED_MS
+        }
+        _ => SETTLED_MS,
+    }
+}
+
 /// How many instances run PostgreSQL with the present template and configuration.
 pub(super) fn count_current(input: &PlanInput<'_>, replicas: u32) -> usize {
     let config = build_instance_config(input.cluster, replicas).revision;
@@ -108,7 +123,7 @@ fn is_held(input: &PlanInput<'_>, name: &str) -> bool {
 
 fn serves(input: &PlanInput<'_>, status: &InstanceStatus) -> bool {
     let Some(primary) = input.view.admitting_primary() else { return false };
-    let lag = primary.received_lsn.bytes_since(status.replayed_lsn);
+    let lag = replay_lag(primary, status);
     status.pod == primary.pod || (input.view.streams(status) && lag <= MAX_REPLAY_LAG)
 }
 

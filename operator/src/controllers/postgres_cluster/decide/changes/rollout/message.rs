@@ -20,12 +20,19 @@ impl Round<'_> {
             RolloutStep::Restart { pod, .. } => format!("{pod} restarts next"),
             RolloutStep::MovePrimary => format!("the primary role moves away from {holder}, which then restarts"),
             RolloutStep::Wait { pods } if pods.is_empty() => format!("waiting for {holder}"),
-            RolloutStep::Wait { pods } => format!("waiting for {}", pods.join(", ")),
+            RolloutStep::Wait { pods } => {
+                format!("waiting for {}{}", pods.join(", "), self.explain_lockout(pods).unwrap_or_default())
+            }
             RolloutStep::Done => "the StatefulSet is made anew".to_owned(),
         };
         let changes = name_changes(worked, &self.input.cluster.rolled).join(", ");
         let state = if changes.is_empty() { "are up to date".to_owned() } else { format!("have the new {changes}") };
         format!("{} of {replicas} instances {state}; {next}", count_current(self.input, replicas))
+    }
+
+    fn explain_lockout(&self, pods: &[String]) -> Option<String> {
+        let mut awaited = self.input.view.others().filter(|status| pods.contains(&status.pod));
+        awaited.find_map(|status| Some(format!("; {} has started, but {}", status.pod, status.health.lockout?)))
     }
 
     /// Without one of the replicas too few are left.
