@@ -58,11 +58,12 @@ pub fn show_sample(agent: &Agent, sample: &Sample) {
     let refuses_clients = agent.server.role().is_some_and(|role| role.is_closed_standby());
     agent.board.update(|status| {
         status.volume_nearly_full = scarce;
-        status.refuses_clients = refuses_clients;
+        status.refuses_clients = refuses_clients || sample.lockout.is_some();
+        status.health.lockout = sample.lockout;
         status.postgres_up = true;
         status.is_primary = !sample.in_recovery;
         status.admits_clients = !sample.in_recovery && agent.server.admission.is_open(sample.generation);
-        status.server_version = Some(sample.server_version);
+        status.server_version = sample.lockout.is_none().then_some(sample.server_version);
         status.system_id = Some(sample.system_id.clone());
         status.received_lsn = sample.received;
         status.replayed_lsn = sample.replayed;
@@ -89,6 +90,7 @@ pub fn show_config(agent: &Agent) {
 pub fn show_silence(board: &Board) {
     board.update(|status| {
         status.postgres_up = false;
+        status.health.lockout = None;
         status.is_primary = false;
         status.admits_clients = false;
         status.receiver = None;
@@ -118,7 +120,11 @@ pub fn show_local(board: &Board, local: Option<&LocalState>, system_id: Option<&
 
 fn build_receiver(agent: &Agent, receiver: &ReceiverSample) -> Receiver {
     let configured = match agent.server.role() {
-        Some(Role::Standby { upstream: Some(upstream), .. }) if upstream.host == receiver.host => Some(upstream.pod),
+        Some(Role::Standby { upstream: Some(upstream), .. })
+            if receiver.host.is_empty() || upstream.host == receiver.host =>
+        {
+            Some(upstream.pod)
+        }
         _ => None,
     };
     let first_label = || receiver.host.split('.').next().unwrap_or_default().to_owned();

@@ -13,6 +13,8 @@ use pgherd_core::postgres::{
 pub(crate) enum What {
     /// A transaction of the workload.
     Insert(u64),
+    /// A transaction with many savepoints is open from here until the next [`What::Other`].
+    Savepoints,
     /// A checkpoint, the end of a recovery and the like, with the number of the occasion: no two are the same bytes.
     Other(u64),
 }
@@ -128,6 +130,12 @@ impl DataDir {
         Some(format!("{records:?}").into_bytes())
     }
 
+    /// The WAL ends within a transaction with many savepoints.
+    pub(crate) fn ends_in_savepoints(&self) -> bool {
+        self.wal.iter().map(|record| record.what).rfind(|what| !matches!(what, What::Insert(_)))
+            == Some(What::Savepoints)
+    }
+
     pub(crate) fn ids(&self) -> BTreeSet<u64> {
         ids_of(&self.wal)
     }
@@ -137,7 +145,7 @@ impl DataDir {
 pub(crate) fn ids_of(records: &[Record]) -> BTreeSet<u64> {
     let id = |record: &Record| match record.what {
         What::Insert(id) => Some(id),
-        What::Other(_) => None,
+        What::Savepoints | What::Other(_) => None,
     };
     records.iter().filter_map(id).collect()
 }

@@ -49,9 +49,12 @@ fn plan(fault: Fault, at_ms: u64, lasts_ms: u64) -> Planned {
 fn all_return(faults: &[Planned]) -> bool {
     faults.iter().all(|planned| match planned.fault {
         Fault::Away(_) => planned.lasts <= Duration::from_millis(AWAY_MS),
-        Fault::DeletePod(_) | Fault::Drain(_) | Fault::KillPostmaster(_) | Fault::Switchover(_) | Fault::Restore => {
-            true
-        }
+        Fault::DeletePod(_)
+        | Fault::Drain(_)
+        | Fault::KillPostmaster(_)
+        | Fault::Switchover(_)
+        | Fault::Restore
+        | Fault::LongTransaction => true,
         _ => false,
     })
 }

@@ -13,6 +13,7 @@ use crate::{
     changes::Change,
     claims::delete_claim,
     control::{cordon, delete_pod, evict, force_delete_pod, wipe},
+    lockouts::{begin_long_transaction, end_long_transaction},
     operators::Operator,
     random::Random,
     restores::{completing_restore_spec, restore_spec},
@@ -102,6 +103,8 @@ pub(crate) enum Fault {
     DeleteAllClaims,
     /// The object store takes no WAL.
     StoreRefuses,
+    /// A client keeps a transaction with many savepoints open on the primary.
+    LongTransaction,
     /// A long query on a replica keeps it from replaying.
     ReplayStands,
     /// A user asks for a restore in place that fails after its check, and may withdraw it when the fault's time is over.
@@ -349,6 +352,7 @@ impl Targets {
                 world.away.lock().unwrap().push(ordinal);
                 delete_pod(world, &format!("shop-{ordinal}"));
             }
+            Fault::LongTransaction => begin_long_transaction(world),
             Fault::DeleteClaim(_) => delete_claim(world, ordinal),
             Fault::DeleteAllClaims => (0..self.instances).for_each(|ordinal| delete_claim(world, ordinal)),
             _ => panic!("no user does {fault:?}"),
@@ -415,6 +419,7 @@ impl Targets {
             Fault::FailingRestore { is_withdrawn: true } => set_spec(world, json!({"spec": {"restore": null}})),
             Fault::ReplayStands => _ = world.server_of(&format!("shop-{ordinal}")).map(|it| it.block_replay(false)),
             Fault::StoreRefuses => world.archive.refuses.store(false, Ordering::SeqCst),
+            Fault::LongTransaction => end_long_transaction(world),
             Fault::DamagedRegister => edit_seal_term(world, 0),
             Fault::Acks(_) => set_spec(world, json!({"spec": {"synchronous": {"replicas": 1}}})),
             _ => {}

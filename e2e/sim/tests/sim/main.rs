@@ -13,6 +13,7 @@ mod data;
 mod departures;
 mod faults;
 mod instance;
+mod lockouts;
 mod mutants;
 mod net;
 mod operators;

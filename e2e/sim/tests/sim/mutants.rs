@@ -73,6 +73,8 @@ pub(crate) enum Mutant {
     IgnoresReplay,
     /// The Lease says neither that the primary has stopped nor how far it has come, so that every end looks like a lost node.
     HidesOrderlyEnd,
+    /// The agent can neither observe nor promote a server that admits no session.
+    NeedsSession,
     /// The register forgets a restore in place once it is complete.
     ForgetsRestore,
 }

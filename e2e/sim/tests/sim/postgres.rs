@@ -158,6 +158,8 @@ pub(crate) struct Postgres {
     pub(crate) halted: AtomicBool,
     /// A client's query keeps the standby from replaying what it receives.
     replay_is_blocked: AtomicBool,
+    /// It has started as a standby during a transaction with many savepoints, and its WAL has not shown the end of that yet.
+    is_locked_out: AtomicBool,
     /// pg_hba.conf lets clients in.
     pub(crate) admits: AtomicBool,
     work: Signal,
@@ -198,6 +200,7 @@ impl Postgres {
             stopped: AtomicBool::new(false),
             halted: AtomicBool::new(false),
             replay_is_blocked: AtomicBool::new(false),
+            is_locked_out: AtomicBool::new(false),
             admits: AtomicBool::new(configuration.admits || !world.mutant.refuses_clients()),
             work: Signal::default(),
             own: world.random.fork(&format!("server of {pod}")),
@@ -235,6 +238,7 @@ impl Postgres {
             if !standby {
                 data.append(What::Other(occasion), 120);
             }
+            self.is_locked_out.store(data.ends_in_savepoints(), Ordering::SeqCst);
             data.shut_down_at = None;
             data.replayed = data.flushed;
         });
@@ -305,6 +309,16 @@ impl Postgres {
     /// It answers a query.
     pub(crate) fn answers(&self) -> bool {
         self.runs() && self.state.lock().unwrap().answers
+    }
+
+    /// A primary has ended its sessions, and writes its last checkpoint.
+    pub(crate) fn is_shutting_down(&self) -> bool {
+        self.is_primary() && !self.state.lock().unwrap().answers
+    }
+
+    /// It replays WAL, but admits no session.
+    pub(crate) fn is_locked_out(&self) -> bool {
+        self.is_locked_out.load(Ordering::SeqCst) && !self.is_primary()
     }
 
     pub(crate) fn is_primary(&self) -> bool {
@@ -609,6 +623,9 @@ impl Postgres {
             if records.last().is_some_and(|record| record.timeline > data.history.timeline.0) {
                 self.volume.write_history(&history);
                 data.history = history;
+            }
+            if records.iter().any(|record| matches!(record.what, What::Other(_))) {
+                self.is_locked_out.store(false, Ordering::SeqCst);
             }
             data.wal.extend(records);
             data.flushed = data.wal.len();

@@ -20,6 +20,7 @@ use crate::{
     departures::{check_promise, draw_departures, draw_missed_restore},
     faults::{Fault, Planned, Targets, draw},
     instance::forget_members,
+    lockouts::draw_long_transaction,
     mutants::{Mutant, replace_unguarded},
     operators::Operator,
     random::Random,
@@ -61,6 +62,7 @@ impl Scenario {
     /// Drawn from the seed: what [`Self::draw`] gives, sometimes with slowness on top of it, and sometimes slowness alone.
     pub(crate) fn of(seed: u64) -> Self {
         let (mut scenario, random) = (Self::draw(seed), Random::new(seed ^ 0x510E));
+        scenario.faults.extend(draw_long_transaction(seed));
         if seed % 8 == 6 {
             // A slow instance would excuse the loss that these draws look for.
             return scenario;

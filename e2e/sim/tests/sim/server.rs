@@ -32,7 +32,7 @@ use pgherd_agent::{
 };
 use pgherd_backup::restore::RestoreProgress;
 use pgherd_core::{
-    agent_api::{InitdbOptions, InstanceConfig, Standby},
+    agent_api::{InitdbOptions, InstanceConfig, Lockout, Standby},
     cluster::quorum::parse_receiver_name,
     postgres::{lsn::Lsn, standby_minimums::Minimums, timeline::TimelineHistory},
 };
@@ -340,7 +340,8 @@ impl Session {
             }
         };
         timeout(self.patience, answered).await.map_err(|_| SqlError::Timeout)?;
-        if self.process.answers() { Ok(()) } else { Err(SqlError::Timeout) }
+        let is_refused = self.process.is_locked_out() && self.world.mutant == Mutant::NeedsSession;
+        if self.process.answers() && !is_refused { Ok(()) } else { Err(SqlError::Timeout) }
     }
 }
 
@@ -357,7 +358,8 @@ impl LocalSession for Session {
         let process = &self.process;
         let in_recovery = !process.is_primary();
         let is_outdated = self.config.borrow().parameters.get(SHARED_BUFFERS) != self.started_with.as_ref();
-        let is_told = is_outdated && self.world.mutant != Mutant::HidesRestart;
+        let lockout = process.is_locked_out().then_some(Lockout::Subtransactions);
+        let is_told = is_outdated && lockout.is_none() && self.world.mutant != Mutant::HidesRestart;
         let receiver = process.receiver().map(|receiver| ReceiverSample {
             pid: receiver.pid,
             streaming: receiver.streaming,
@@ -371,6 +373,7 @@ impl LocalSession for Session {
                 at,
                 generation: self.generation,
                 in_recovery,
+                lockout,
                 server_version: 170_005,
                 system_id: data.system_id.clone(),
                 segment_bytes: SEGMENT_BYTES,
@@ -459,7 +462,7 @@ impl Peer {
             }
             net.travel(random, there, self.node).await;
         };
-        if timeout(PATIENCE, answered).await.is_ok() && self.process.answers() {
+        if timeout(PATIENCE, answered).await.is_ok() && self.process.answers() && !self.process.is_locked_out() {
             return Ok(());
         }
         Err(UpstreamError::Answer { pod: self.pod.clone(), what: "answer" })

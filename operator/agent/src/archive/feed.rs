@@ -87,6 +87,11 @@ impl Feed {
         (state.absent, state.has_missed) = Default::default();
     }
 
+    /// Forgets a failure that is older than `pause`, so that the store is asked again sooner than usual.
+    pub fn retry_after(&self, pause: Duration) {
+        self.lock().failure.take_if(|(at, _)| at.elapsed() >= pause);
+    }
+
     /// PostgreSQL has asked for a segment that the archive lacks, since [`Self::ask_again`].
     #[must_use]
     pub fn has_missed(&self) -> bool {

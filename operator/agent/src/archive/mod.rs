@@ -10,6 +10,7 @@ mod fetch;
 pub mod kept;
 pub mod left_over;
 mod look;
+pub mod newer;
 pub mod owner;
 pub mod push;
 pub mod put_back;

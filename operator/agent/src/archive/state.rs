@@ -18,7 +18,7 @@ use pgherd_core::{
 };
 use tokio::{sync::Semaphore, time::Instant};
 
-use super::{fault::find_fault, feed::Feed};
+use super::{fault::find_fault, feed::Feed, newer::Intake};
 use crate::{causes::describe_chain, inquiry::Inquiry};
 
 /// The archive that a recovery reads.
@@ -105,6 +105,8 @@ pub struct Archive {
     pub local_backups: Arc<Semaphore>,
     /// What an instance of a standby cluster fetches.
     pub feed: Feed,
+    /// What this member fetches during a failover.
+    pub intake: tokio::sync::Mutex<Intake>,
     recovery_source: Mutex<Option<RecoverySource>>,
     held_backup: Mutex<Option<BackupHold>>,
 }
@@ -118,6 +120,7 @@ impl Default for Archive {
             search: pgherd_backup::recovery_plan::SearchLog::default(),
             local_backups: Arc::new(Semaphore::new(1)),
             feed: Feed::default(),
+            intake: tokio::sync::Mutex::default(),
             recovery_source: Mutex::default(),
             held_backup: Mutex::default(),
         }

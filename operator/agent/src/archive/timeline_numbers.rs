@@ -18,12 +18,18 @@ use tokio::time::timeout;
 use crate::{agent::Agent, archive::shared::own_location, causes::describe_chain, postgres::wal_dir::list};
 
 /// Nobody can write while the archive is asked: longer than this it is not waited for.
-const PATIENCE: Duration = Duration::from_secs(2);
+pub(super) const PATIENCE: Duration = Duration::from_secs(2);
 
 /// Keeps PostgreSQL from taking a number above `own` whose history is in the archive. What can't be found out in time is left.
 pub async fn hold_taken_numbers(agent: &Agent, own: TimelineId) {
     if agent.config().store.is_none() {
         return;
+    }
+    // One failover waits only once for a store that does not answer.
+    if agent.archive.intake.lock().await.timed_out_at.is_some_and(|at| at.elapsed() < PATIENCE * 2) {
+        return tracing::warn!(
+            "the timelines in the archive are not listed, because the object store has just failed to answer"
+        );
     }
     match timeout(PATIENCE, find_and_hold(agent, own)).await {
         Ok(Ok(())) => {}

@@ -97,7 +97,7 @@ async fn count(agent: &Agent) -> Result<Option<u64>, StepError> {
     let failed = |action, source| StepError::Files { action, path: path.clone(), source };
     let show = |record: Record| agent.board.update(|status| status.health.checksum_failures = record.failures);
     let known = read_record(&path).map_err(|source| failed("read", source))?;
-    if agent.server.sample().is_none() {
+    if agent.server.sample().is_none_or(|sample| sample.lockout.is_some()) {
         show(known);
         return Ok(None);
     }

@@ -70,6 +70,7 @@ impl Scraper {
         let (Some(monitoring), Some(sample)) = (&config.monitoring, self.agent.server.sample()) else { return true };
         // A copy that is still being made has data that its scripts are yet to mask.
         if monitoring.queries.is_empty()
+            || sample.lockout.is_some()
             || (self.agent.layout.building_marker().exists()
                 && self.agent.server.role() != Some(Role::Following { admits_clients: true }))
             || matches!(self.agent.server.role(), Some(Role::Standby { upstream: None, .. }))

@@ -44,7 +44,10 @@ pub async fn keep_looking(agent: Arc<Agent>) {
     loop {
         sleep(TICK).await;
         let status = agent.board.status();
-        if !status.postgres_up || (!status.is_primary && status.weak_commits.is_some()) {
+        if !status.postgres_up
+            || status.health.lockout.is_some()
+            || (!status.is_primary && status.weak_commits.is_some())
+        {
             if status.stale_collations.is_some() || status.weak_commits.is_some() {
                 agent.board.update(|status| {
                     (status.stale_collations, status.weak_commits) = (None, None);

@@ -72,6 +72,14 @@ pub(super) async fn end_clients(session: &Session, layout: &Layout) -> Result<()
     Ok(())
 }
 
+/// Ends everybody who has come over TCP. Without a session, a replica of pgherd can't be told from a client, and it connects again.
+pub(super) fn end_all_connections(layout: &Layout) {
+    for pid in observe_connected(layout, &BTreeSet::new()) {
+        // A process that has ended by itself is fine.
+        let _ = kill(Pid::from_raw(pid), Signal::SIGTERM);
+    }
+}
+
 /// The server's processes that hold a connection to its port, except the `named` ones.
 fn observe_connected(layout: &Layout, named: &BTreeSet<i32>) -> BTreeSet<i32> {
     // It holds a connection only until it has passed it on.

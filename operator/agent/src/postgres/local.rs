@@ -29,12 +29,12 @@ use super::{
     error::PostgresError,
     initdb::initdb,
     interface::{LocalSession, Postgres, UpstreamSession},
+    lockout::{LockoutWatch, session::FallbackSession},
     log::LogWatch,
     priority,
     process::{Process, ProcessState, StopMode},
     reserved::reserve_connection,
-    session::OwnSession,
-    sql::{Session, SqlError},
+    sql::SqlError,
     stray,
     upstream::{Upstream, UpstreamError},
     upstream_session::TlsUpstream,
@@ -52,6 +52,8 @@ pub struct LocalPostgres {
     pod: String,
     config: watch::Receiver<Arc<InstanceConfig>>,
     process: Process,
+    /// Each start of the server gets a new one.
+    lockout: watch::Sender<Arc<LockoutWatch>>,
     /// The major version of the programs.
     version: OnceCell<Option<u32>>,
 }
@@ -59,7 +61,9 @@ pub struct LocalPostgres {
 impl LocalPostgres {
     #[must_use]
     pub fn new(layout: Layout, pod: &str, config: watch::Receiver<Arc<InstanceConfig>>) -> Self {
-        Self { process: Process::new(layout.clone()), version: OnceCell::new(), layout, pod: pod.to_owned(), config }
+        let process = Process::new(layout.clone());
+        let lockout = watch::Sender::new(LockoutWatch::new(&layout, process.log()));
+        Self { process, lockout, version: OnceCell::new(), layout, pod: pod.to_owned(), config }
     }
 
     fn config(&self) -> Arc<InstanceConfig> {
@@ -70,6 +74,7 @@ impl LocalPostgres {
         self.place_wal().await?;
         let binaries = Binaries::observe()?;
         let options = self.choose_options(&binaries, role, config).await?;
+        self.lockout.send_replace(LockoutWatch::new(&self.layout, self.process.log()));
         Ok(self.process.start(&binaries, &options).await?)
     }
 
@@ -235,9 +240,8 @@ impl Postgres for LocalPostgres {
     }
 
     async fn connect(&self, patience: Duration) -> Result<Box<dyn LocalSession>, SqlError> {
-        let (layout, generation) = (&self.layout, self.generation());
-        let session = Session::connect_own(layout, "postgres", patience).await?;
-        Ok(Box::new(OwnSession { session, sampling: OnceCell::new(), generation, layout: layout.clone(), patience }))
+        let (generation, lockout) = (self.generation(), Arc::clone(&self.lockout.borrow()));
+        Ok(Box::new(FallbackSession::open(lockout, generation, patience).await?))
     }
 
     async fn meet(&self, upstream: &Upstream) -> Result<Box<dyn UpstreamSession>, UpstreamError> {

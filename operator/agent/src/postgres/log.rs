@@ -19,7 +19,7 @@ use tokio::{
     process::ChildStderr,
 };
 
-use super::{log_clues::Clues, plain_clients::PlainClients};
+use super::{log_clues::Clues, log_recovery::RecoveryLog, plain_clients::PlainClients};
 use crate::clock::Boottime;
 
 /// Bytes that are read and passed on at once.
@@ -44,7 +44,7 @@ pub struct LogWatch {
     cancelled_waits: AtomicU64,
     disk_full: AtomicBool,
     recovery_failed: AtomicBool,
-    ran_out_of_wal: AtomicBool,
+    recovery: Mutex<RecoveryLog>,
     last_transaction: Mutex<Option<String>>,
     last_fatal: Mutex<Option<String>>,
     plain_clients: Mutex<PlainClients>,
@@ -57,7 +57,7 @@ impl LogWatch {
         self.cancelled_waits.store(0, Ordering::SeqCst);
         self.disk_full.store(false, Ordering::SeqCst);
         self.recovery_failed.store(false, Ordering::SeqCst);
-        self.ran_out_of_wal.store(false, Ordering::SeqCst);
+        *lock(&self.recovery) = RecoveryLog::default();
         *lock(&self.last_transaction) = None;
         *lock(&self.last_fatal) = None;
     }
@@ -80,10 +80,10 @@ impl LogWatch {
         self.recovery_failed.load(Ordering::SeqCst)
     }
 
-    /// A standby had replayed all the WAL that it could get.
+    /// How far a standby's recovery has come.
     #[must_use]
-    pub fn ran_out_of_wal(&self) -> bool {
-        self.ran_out_of_wal.load(Ordering::SeqCst)
+    pub fn recovery(&self) -> RecoveryLog {
+        *lock(&self.recovery)
     }
 
     /// The commit time of the last transaction that a recovery replayed, in PostgreSQL's words; none if it replayed none.
@@ -116,9 +116,7 @@ impl LogWatch {
         if is_failed_recovery(&line) {
             self.recovery_failed.store(true, Ordering::SeqCst);
         }
-        if line.contains("waiting for WAL to become available at ") {
-            self.ran_out_of_wal.store(true, Ordering::SeqCst);
-        }
+        lock(&self.recovery).note_line(&line);
         if let Some(time) = find_last_transaction(&line) {
             *lock(&self.last_transaction) = Some(time.to_owned());
         }

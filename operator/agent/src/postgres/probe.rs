@@ -4,7 +4,11 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use jiff::Timestamp;
-use pgherd_core::{agent_api::Standby, cluster::quorum::parse_receiver_name, postgres::lsn::Lsn};
+use pgherd_core::{
+    agent_api::{Lockout, Standby},
+    cluster::quorum::parse_receiver_name,
+    postgres::lsn::Lsn,
+};
 use tokio::sync::OnceCell;
 use tokio_postgres::{Row, Statement};
 
@@ -23,7 +27,7 @@ pub struct ReceiverSample {
     pub streaming: bool,
     /// Milliseconds since the last message.
     pub silent_ms: u64,
-    /// `sender_host`.
+    /// `sender_host`; empty if it is not known.
     pub host: String,
 }
 
@@ -36,6 +40,9 @@ pub struct Sample {
     pub generation: u64,
     /// `pg_is_in_recovery()`.
     pub in_recovery: bool,
+    /// Set if the server admits no session. The sample is then taken from its files, its processes and its log. Both positions are the end
+    /// of its WAL, the version has no minor number, and its slots and its parameters are not known.
+    pub lockout: Option<Lockout>,
     /// `server_version_num`.
     pub server_version: u32,
     /// The database system identifier.
@@ -131,6 +138,7 @@ pub async fn observe_sample(
         at,
         generation,
         in_recovery,
+        lockout: None,
         server_version: u32::try_from(row.get::<_, i32>(1)).unwrap_or_default(),
         system_id: row.get(2),
         segment_bytes: u64::try_from(row.get::<_, i64>(3)).unwrap_or_default(),

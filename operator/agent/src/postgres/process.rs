@@ -135,7 +135,7 @@ impl Process {
 
     /// What was seen in the log of the server that was started last.
     #[must_use]
-    pub fn log(&self) -> &LogWatch {
+    pub fn log(&self) -> &Arc<LogWatch> {
         &self.log
     }
 

@@ -34,6 +34,13 @@ pub enum SqlError {
     /// No answer in time.
     #[error("PostgreSQL did not answer in time")]
     Timeout,
+    /// The server admits no session, and the way without one has failed.
+    #[error("PostgreSQL admits no session, and pgherd failed to {action} without one")]
+    WithoutSession {
+        action: &'static str,
+        #[source]
+        source: Box<dyn std::error::Error + Send + Sync>,
+    },
 }
 
 impl SqlError {

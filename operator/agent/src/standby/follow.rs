@@ -28,6 +28,7 @@ use crate::{
     error::StepError,
     postgres::{
         config::Role,
+        interface::PATIENCE,
         probe::Sample,
         process::{ProcessState, StopMode},
         wal_dir::observe_history,
@@ -74,6 +75,10 @@ pub async fn follow(agent: &Agent) -> Result<(), StepError> {
         agent.archive.feed.set_last_segment(None);
     }
     let is_met = verdict == Some(Verdict::Met);
+    // The source has stopped, so nobody can write until the replay has reached the token.
+    if !is_met && matches!(&demand, Some(Demand::Handover(token)) if followed.handover.as_ref() == Some(token)) {
+        hurry_replay(agent).await;
+    }
     agent.board.update(|status| status.follower.get_or_insert_default().answer = demand.zip(verdict));
     let Finding { trouble, outdated, is_abandoned } = found?;
     match outdated {
@@ -85,6 +90,23 @@ pub async fn follow(agent: &Agent) -> Result<(), StepError> {
         }
     }
     Ok(())
+}
+
+/// Resumes a paused replay, and ends the queries that block it. The next turn tries again after a failure.
+pub(super) async fn hurry_replay(agent: &Agent) {
+    let Some(sample) = agent.server.sample().filter(|sample| sample.replay_paused || !sample.replay_waits) else {
+        return;
+    };
+    let hurry = async {
+        let session = agent.server.postgres.connect(PATIENCE * 4).await?;
+        if sample.replay_paused {
+            session.resume_replay().await?;
+        }
+        session.end_conflicts().await
+    };
+    if let Err(error) = hurry.await {
+        tracing::warn!(error = %describe_chain(&error), "failed to end what may block the replay");
+    }
 }
 
 /// Makes a new copy, unless one has failed a short time ago. The old data stays if it fails.
@@ -189,7 +211,9 @@ async fn keep_server(agent: &Agent, followed: &mut Followed) -> Result<(), StepE
     server.postgres.configure(&role).await?;
     server.set_role(Some(role));
     match server.sample() {
-        Some(_) => agent.board.set_phase(Phase::Replica, ""),
+        Some(sample) => {
+            agent.board.set_phase(Phase::Replica, sample.lockout.map(|lockout| lockout.to_string()).unwrap_or_default())
+        }
         None => agent.board.set_phase(Phase::Starting, "PostgreSQL starts as a standby"),
     }
     Ok(())

@@ -20,7 +20,7 @@ const MAX_PLACEHOLDERS: usize = 10_000;
 
 /// Writes these files, which are sorted newest first. PostgreSQL counts upward from `own` and stops at the first missing number, so the numbers
 /// in between get placeholders. The lowest one is written last, and a running server sees all of them at once.
-pub(super) fn place_histories(
+pub(crate) fn place_histories(
     pgdata: &Path,
     own: TimelineId,
     files: &[(TimelineId, Vec<u8>)],

@@ -6,7 +6,7 @@ mod answer;
 pub mod copy;
 pub mod decide;
 pub mod follow;
-mod histories;
+pub(crate) mod histories;
 pub mod join;
 mod own_end;
 pub mod record;

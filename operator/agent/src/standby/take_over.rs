@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use super::{
     answer::judge,
     find_demand,
-    follow::{advance, leave_history, start_server},
+    follow::{advance, hurry_replay, leave_history, start_server},
     histories::note_promotion,
     record::Followed,
     watch::SourceWatch,
@@ -35,7 +35,7 @@ use crate::{
     },
 };
 
-/// The source's store may be silent for so long before the promotion goes on without the rest of its archive.
+/// The source's store may be silent or failing for so long before the promotion goes on without the rest of its archive.
 const STORE_PATIENCE: Duration = Duration::from_secs(15);
 
 /// One wait for the end of the replay. After it the step is repeated.
@@ -43,6 +43,9 @@ const REPLAY_PATIENCE: Duration = Duration::from_secs(5);
 
 /// The promotion itself may take so long, and so may the stop after it.
 const PROMOTE_PATIENCE: Duration = Duration::from_secs(60);
+
+/// A failed request to that store is repeated after this time.
+const RETRY: Duration = Duration::from_secs(1);
 
 const POLL: Duration = Duration::from_millis(100);
 
@@ -68,7 +71,8 @@ pub async fn take_over(agent: &Agent, register: &Register) -> Result<(), StepErr
         leave_history(agent, &mut followed)?;
     }
     end_recovery(agent, &followed).await?;
-    let report = finish(agent, &followed, &demand).await?;
+    let mut report = finish(agent, &followed, &demand).await?;
+    report.differences.extend(describe_unreplayed(&followed, &watch));
     followed.complete(agent, &describe_first_member(agent, register))?;
     agent.board.update(|status| status.source = Some(report));
     agent.wake.notify_one();
@@ -80,16 +84,17 @@ async fn replay_the_rest(agent: &Agent, followed: &mut Followed, watch: &mut Sou
     let (feed, mut progress) = (&agent.archive.feed, (followed.reached.lsn, Instant::now()));
     watch.urge();
     let mut has_looked = false;
-    while feed.failure().is_none() && progress.1.elapsed() < STORE_PATIENCE {
+    let mut session = agent.server.postgres.connect(PATIENCE * 4).await?;
+    while progress.1.elapsed() < STORE_PATIENCE {
         let has_missed = has_looked && feed.has_missed();
-        let session = agent.server.postgres.connect(PATIENCE * 4).await?;
+        feed.retry_after(RETRY);
+        if session.generation() != agent.server.postgres.generation() {
+            session = agent.server.postgres.connect(PATIENCE * 4).await?;
+        }
         let sample = session.sample().await?;
         let is_at_end = has_missed && sample.between_tries;
-        if sample.replay_paused {
-            session.resume_replay().await?;
-        }
-        session.end_conflicts().await?;
         agent.server.publish_sample(sample);
+        hurry_replay(agent).await;
         let had_looked = watch.is_recent();
         advance(agent, followed, watch).await?;
         if is_at_end {
@@ -105,6 +110,14 @@ async fn replay_the_rest(agent: &Agent, followed: &mut Followed, watch: &mut Sou
         sleep(POLL).await;
     }
     Ok(())
+}
+
+/// Says so if the source's archive was seen to have WAL beyond the position of the promotion.
+fn describe_unreplayed(followed: &Followed, watch: &SourceWatch) -> Option<String> {
+    let (reached, last) = (followed.reached.lsn, watch.last_archived_segment?);
+    (reached <= last).then(|| {
+        format!("the source's archive has WAL after {reached} that the standby could not replay, so the commits in it are missing")
+    })
 }
 
 /// Ends the sessions of all clients, and then the recovery.

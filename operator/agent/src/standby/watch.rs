@@ -45,6 +45,8 @@ pub struct SourceWatch {
     standing: Option<(Lsn, Instant)>,
     /// Since when PostgreSQL has neither advanced nor waited for WAL.
     busy_since: Option<Instant>,
+    /// Where the last segment began at the last look that succeeded.
+    pub(super) last_archived_segment: Option<Lsn>,
     /// When a new copy may be tried again, and why the last one failed.
     pub(super) failed_copy: Option<(Instant, String)>,
 }
@@ -93,6 +95,9 @@ impl SourceWatch {
         let Some(running) = &mut self.running else { return false };
         let Ok(ended) = timeout(patience, &mut running.found).await else { return false };
         let found = ended.unwrap_or_else(|error| Err(describe_chain(&error)));
+        if let Ok(SourceLook { outline, .. }) = &found {
+            self.last_archived_segment = outline.end().checked_sub(1).map(|number| Lsn(number * outline.segment_bytes));
+        }
         self.last = self.running.take().map(|Look { location, began, .. }| Look { location, began, found });
         true
     }

@@ -210,7 +210,6 @@ pub async fn keep(agent: &Agent, register: &Register, pod: &str) -> Result<(), S
     server.postgres.configure(&role).await?;
     let is_closed = role.is_closed_standby();
     server.set_role(Some(role));
-    let while_streaming = if is_closed { former::WHY_CLOSED } else { "" };
     if !is_closed {
         former::forget_leading(&agent.layout)?;
     }
@@ -219,6 +218,9 @@ pub async fn keep(agent: &Agent, register: &Register, pod: &str) -> Result<(), S
         agent.board.set_phase(Phase::Starting, "PostgreSQL starts as a standby");
         return check_when_silent(agent, register, pod, None).await;
     };
+    let why_closed =
+        sample.lockout.map(|lockout| lockout.to_string()).or_else(|| is_closed.then(|| former::WHY_CLOSED.to_owned()));
+    let while_streaming = why_closed.as_deref().unwrap_or_default();
     let Some(receiver) = sample.receiver.as_ref().filter(|receiver| receiver.streaming) else {
         server.streaming.note_not_streaming();
         agent.board.set_phase(Phase::Replica, format!("waiting for WAL from {pod}"));

@@ -5,6 +5,7 @@
 pub mod bootstrap;
 pub mod branch;
 pub mod build_replica;
+pub mod catch_up;
 pub mod data_dir;
 pub mod failing;
 pub mod follow;
@@ -33,6 +34,9 @@ use crate::{agent::Agent, decide::LocalStep, error::StepError, standby};
 
 /// Carries out one step. After an error the same step will be decided again.
 pub async fn execute(agent: &Agent, register: &Register, step: LocalStep) -> Result<(), StepError> {
+    if register.term >= agent.board.status().sealed_term {
+        catch_up::end(agent).await;
+    }
     if former_data::settle(agent, register).await? {
         agent.wake.notify_one();
         return Ok(());

@@ -76,8 +76,10 @@ pub async fn rejoin(agent: &Agent, register: &Register, pod: &str) -> Result<(),
             return Err(error);
         }
     };
-    let (local, ran_out) = (read_local(&agent.layout)?, agent.server.postgres.log().ran_out_of_wal());
-    let ran_out = ran_out && agent.server.postgres.state().await == ProcessState::Running;
+    let (local, recovery) = (read_local(&agent.layout)?, agent.server.postgres.log().recovery());
+    let ran_out = recovery.pauses > 0
+        && recovery.consistent_at.is_none()
+        && agent.server.postgres.state().await == ProcessState::Running;
     let own = match observe_end(agent).await {
         // Its source failed right after a rewind or a copy, and took the WAL along that makes this data consistent.
         Err(StepError::NotYet(_)) if ran_out && !local.was_primary && !agent.server.has_answered() => {

@@ -95,6 +95,11 @@ impl Standstill {
 /// # Errors
 /// What was still missing at the deadline.
 pub async fn await_replay_end(agent: &Agent, deadline: Instant) -> Result<Sample, &'static str> {
+    await_replay_of(agent, Lsn::ZERO, deadline).await
+}
+
+/// The same after the agent has put WAL up to `placed` into pg_wal. PostgreSQL finds that WAL only at its next try.
+pub async fn await_replay_of(agent: &Agent, placed: Lsn, deadline: Instant) -> Result<Sample, &'static str> {
     let (server, started) = (&agent.server, Instant::now());
     let mut session: Option<Box<dyn LocalSession>> = None;
     let (mut waiting, mut standstill) = (Waiting::default(), Standstill::default());
@@ -121,7 +126,9 @@ pub async fn await_replay_end(agent: &Agent, deadline: Instant) -> Result<Sample
                     if standstill.lasts(&sample, started.elapsed()) {
                         end_conflicts(open.as_ref()).await;
                     }
-                    match waiting.judge(&sample, started.elapsed()) {
+                    match waiting
+                        .judge(&Sample { received: sample.received.max(placed), ..sample.clone() }, started.elapsed())
+                    {
                         Ok(()) => return Ok(sample),
                         Err(obstacle) => waiting_for = obstacle,
                     }
@@ -162,6 +169,7 @@ mod tests {
             at: Boottime(0),
             generation: 1,
             in_recovery: true,
+            lockout: None,
             server_version: 150_000,
             system_id: "7".into(),
             segment_bytes: 16 << 20,

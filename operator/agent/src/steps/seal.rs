@@ -1,4 +1,4 @@
-//! Sealing: the promise on disk, the replication cut, everything that was received replayed, and only then the report on
+//! Sealing: the promise on disk, the replication cut, all WAL that can be had replayed, and only then the report on
 //! which elections are decided. Every wait is bounded and fails loudly: an unreachable or slow member is not sealed.
 
 use std::time::Duration;
@@ -9,14 +9,20 @@ use pgherd_core::{
 };
 use tokio::time::Instant;
 
-use super::{follow, replay_end::await_replay_end, stop};
+use super::{
+    catch_up::{self, Rest},
+    data_dir::read_local,
+    follow,
+    replay_end::await_replay_of,
+    stop,
+};
 use crate::{
     agent::Agent,
     causes::describe_chain,
     error::StepError,
     failsafe::book::PromiseInForce,
     local_state::LocalState,
-    postgres::{config::Role, process::ProcessState},
+    postgres::{config::Role, probe::Sample, process::ProcessState},
     status,
 };
 
@@ -68,6 +74,7 @@ pub async fn promise(agent: &Agent, term: Term) -> Result<Option<LocalState>, St
             lift_if_released(agent, in_force);
             agent.lease.promises.begin_seal(term).map_err(|in_force| StepError::NotYet(in_force.to_string()))?;
         }
+        catch_up::end(agent).await;
         local.sealed_term = term;
         local.write(&agent.layout.pgdata)?;
         agent.board.update(|status| status.sealed_term = term);
@@ -102,16 +109,43 @@ pub async fn seal(agent: &Agent, term: Term) -> Result<SealReport, SealError> {
     if matches!(agent.server.role(), Some(Role::Primary { .. })) {
         stop::stop_now(agent, "a failover has begun").await;
     }
-    let local = promise(agent, term).await.map_err(action)?.unwrap_or(known);
+    promise(agent, term).await.map_err(action)?;
     if agent.server.postgres.state().await == ProcessState::Running {
         follow::detach(agent).await.map_err(action)?;
     } else {
         follow::start_detached(agent).await.map_err(action)?;
     }
-    let sample = await_replay_end(agent, deadline).await.map_err(|waiting_for| SealError::Timeout { waiting_for })?;
+    let report = replay_all(agent, term, deadline).await?;
     agent.board.set_phase(Phase::Sealed, "waiting until the failover has chosen a primary");
-    let history = status::observe_history(&agent.layout, &sample)
+    Ok(report)
+}
+
+/// Replays the member's own WAL, and then what the archive has beyond it. After a timeout, the next request goes on from there.
+async fn replay_all(agent: &Agent, term: Term, deadline: Instant) -> Result<SealReport, SealError> {
+    let mut rest = Rest::More;
+    loop {
+        let placed = agent.archive.intake.lock().await.placed;
+        let sample =
+            await_replay_of(agent, placed, deadline).await.map_err(|waiting_for| SealError::Timeout { waiting_for })?;
+        let report = build_report(agent, term, &sample)?;
+        if rest == Rest::More {
+            rest = catch_up::fetch_batch(agent, &report, &sample, deadline).await;
+        }
+        if rest == Rest::Nothing && agent.archive.intake.lock().await.placed == placed {
+            return Ok(report);
+        }
+        if Instant::now() >= deadline {
+            return Err(SealError::Timeout { waiting_for: "it still replays WAL from the archive" });
+        }
+    }
+}
+
+fn build_report(agent: &Agent, term: Term, sample: &Sample) -> Result<SealReport, SealError> {
+    let local = read_local(&agent.layout).map_err(|error| SealError::Action(describe_chain(&error)))?;
+    let history = status::observe_history(&agent.layout, sample)
         .ok_or_else(|| SealError::Action("its timeline is not known".to_owned()))?;
+    // The archive's owner is checked against this history, and the promotion chooses its timeline by it.
+    agent.board.update(|status| status.history = Some(history.clone()));
     Ok(SealReport {
         member: local.member,
         pod: agent.identity.pod.clone(),

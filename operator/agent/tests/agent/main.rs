@@ -4,6 +4,7 @@
 
 mod admission;
 mod archive_ahead;
+mod archived_commits;
 mod cancelled_waits;
 mod catalog;
 mod declared_roles;
@@ -16,6 +17,7 @@ mod in_place;
 mod initdb;
 mod lives;
 mod local_backup;
+mod lockout;
 mod lost_wal;
 mod lowering;
 mod masking;

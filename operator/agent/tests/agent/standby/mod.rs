@@ -2,5 +2,6 @@
 
 mod following;
 mod moves;
+mod obstacles;
 mod promotion;
 mod site;

@@ -7,6 +7,7 @@ pub mod copies;
 pub mod minio;
 pub mod programs;
 pub mod restoring;
+pub mod rough;
 pub mod takeover;
 pub mod watched;
 

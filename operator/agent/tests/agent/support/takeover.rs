@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use pgherd_agent::{postgres::sql::Session, run::wait_for_phase, steps::seal::seal};
 use pgherd_core::{
-    agent_api::{InstanceStatus, Phase},
+    agent_api::{InstanceStatus, Phase, SealReport},
     cluster::register::{Holder, Register, Term, Voter, VoterSet},
     postgres::lsn::Lsn,
 };
@@ -124,6 +124,21 @@ pub async fn seal_all(cluster: &Cluster, instances: &[&Instance], term: u64) {
     let seals = instances.iter().map(|instance| seal(&instance.agent, Term(term)));
     for report in futures::future::join_all(seals).await {
         report.unwrap();
+    }
+}
+
+/// Asks for the seal until the instance reports its position, as the operator does.
+pub async fn wait_seal(cluster: &Cluster, instance: &Instance, term: u64) -> SealReport {
+    cluster.register.edit(|register| register.seal_term = Term(term));
+    wake(&[instance]).await;
+    wait_for(instance, "a member", |status| status.member.is_some()).await;
+    let end = Instant::now() + PATIENCE;
+    loop {
+        match seal(&instance.agent, Term(term)).await {
+            Ok(report) => return report,
+            Err(error) => assert!(Instant::now() < end, "not sealed: {error}"),
+        }
+        sleep(Duration::from_millis(100)).await;
     }
 }
 

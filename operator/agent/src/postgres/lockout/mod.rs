@@ -1,0 +1,98 @@
+//! A standby can have consistent data, replay WAL, and still admit no session; [`Lockout`] has the causes. After a crash of the primary
+//! only a promotion ends that state, so no step of a recovery may need SQL.
+//!
+//! The steps do not have to know of this. Their session ([`session`]) uses SQL while it can. Otherwise it observes the server from
+//! outside ([`sample`]), and promotes it by a signal. This file finds out which of the two applies.
+
+mod sample;
+pub(super) mod session;
+mod wal;
+
+use std::{
+    error::Error,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use pgherd_core::agent_api::Lockout;
+
+use self::wal::WalReader;
+use super::{
+    inherited::read_text,
+    log::LogWatch,
+    sql::{SUPERUSER, SqlError},
+    stray,
+};
+use crate::{clock::Boottime, layout::Layout};
+
+/// An ordinary standby admits sessions within this time after its data has become consistent.
+const OPENS_WITHIN: Duration = Duration::from_secs(1);
+/// The index of the line in `postmaster.pid` that has the server's state.
+const STATE_LINE: usize = 7;
+
+/// What all sessions know of one start of the server.
+pub(super) struct LockoutWatch {
+    layout: Layout,
+    log: Arc<LogWatch>,
+    /// The server has admitted a session.
+    has_opened: AtomicBool,
+    /// A session has had a timeout, whose cause may still be there.
+    has_timed_out: AtomicBool,
+    wal: WalReader,
+}
+
+impl LockoutWatch {
+    pub(super) fn new(layout: &Layout, log: &Arc<LogWatch>) -> Arc<Self> {
+        Arc::new(Self {
+            layout: layout.clone(),
+            log: Arc::clone(log),
+            has_opened: AtomicBool::new(false),
+            has_timed_out: AtomicBool::new(false),
+            wal: WalReader::default(),
+        })
+    }
+
+    /// Why the server admits no session now. For a server that answers, this reads no file.
+    fn observe(&self) -> Option<Lockout> {
+        let is_overdue = Boottime::now().since(self.log.recovery().consistent_at?) >= OPENS_WITHIN;
+        if is_overdue && !self.has_opened.load(Ordering::SeqCst) && self.is_starting() {
+            return Some(Lockout::Subtransactions);
+        }
+        if !self.has_timed_out.load(Ordering::SeqCst) {
+            return None;
+        }
+        let is_blocked = self.waits_for_replayed_lock();
+        self.has_timed_out.store(is_blocked, Ordering::SeqCst);
+        is_blocked.then_some(Lockout::CatalogLock)
+    }
+
+    fn note<T>(&self, answer: Result<T, SqlError>) -> Result<T, SqlError> {
+        match &answer {
+            Ok(_) => self.has_opened.store(true, Ordering::SeqCst),
+            Err(SqlError::Timeout) => self.has_timed_out.store(true, Ordering::SeqCst),
+            Err(_) => {}
+        }
+        answer
+    }
+
+    fn is_starting(&self) -> bool {
+        read_text(&self.layout.pgdata.join("postmaster.pid")).lines().nth(STATE_LINE) == Some("starting")
+    }
+
+    /// The process of a session that has timed out goes on waiting for its lock, and says so in its title. During a recovery only the
+    /// replay holds locks that can block it.
+    fn waits_for_replayed_lock(&self) -> bool {
+        let pgdata = &self.layout.pgdata;
+        let mut titles =
+            stray::of_kind(pgdata, &format!("{SUPERUSER} postgres [local]")).into_iter().map(stray::read_title);
+        titles.any(|title| title.trim_end_matches(['\0', ' ']).ends_with(" waiting"))
+            && !stray::of_kind(pgdata, "startup ").is_empty()
+    }
+}
+
+fn failed_to<E: Error + Send + Sync + 'static>(action: &'static str) -> impl FnOnce(E) -> SqlError {
+    move |error| SqlError::WithoutSession { action, source: Box::new(error) }
+}

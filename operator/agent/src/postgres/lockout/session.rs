@@ -1,0 +1,148 @@
+//! The session that the steps get. It uses SQL while the server admits that, and does what a recovery needs without SQL otherwise.
+
+use std::{ffi::OsStr, sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use pgherd_core::agent_api::Lockout;
+use tokio::{
+    sync::{Mutex, OnceCell},
+    time::{sleep, timeout},
+};
+
+use super::{LockoutWatch, failed_to, sample::Pauses};
+use crate::postgres::{
+    binaries::Binaries,
+    clients::end_all_connections,
+    error::PostgresError,
+    interface::LocalSession,
+    probe::{Replication, Sample},
+    roles::WantedRoles,
+    session::OwnSession,
+    sql::{Session, SqlError},
+};
+
+/// How often a promotion checks whether the lockout has ended.
+const POLL: Duration = Duration::from_millis(20);
+
+/// See the module.
+pub(in crate::postgres) struct FallbackSession {
+    watch: Arc<LockoutWatch>,
+    generation: u64,
+    patience: Duration,
+    sql: OnceCell<OwnSession>,
+    pauses: Mutex<Pauses>,
+}
+
+/// How the server can be reached at present.
+enum Access<'a> {
+    Sql(&'a OwnSession),
+    Outside(Lockout),
+}
+
+impl FallbackSession {
+    /// When this returns, the postmaster has passed on every earlier reload.
+    pub(in crate::postgres) async fn open(
+        watch: Arc<LockoutWatch>,
+        generation: u64,
+        patience: Duration,
+    ) -> Result<Self, SqlError> {
+        let session = Self { watch, generation, patience, sql: OnceCell::new(), pauses: Mutex::default() };
+        session.access().await?;
+        Ok(session)
+    }
+
+    async fn access(&self) -> Result<Access<'_>, SqlError> {
+        match self.watch.observe() {
+            Some(lockout) => self.watch.await_postmaster(self.patience).await.map(|()| Access::Outside(lockout)),
+            None => self.sql().await.map(Access::Sql),
+        }
+    }
+
+    async fn sql(&self) -> Result<&OwnSession, SqlError> {
+        let (layout, generation, patience) = (&self.watch.layout, self.generation, self.patience);
+        let connect = || async move {
+            let session = self.watch.note(Session::connect_own(layout, "postgres", patience).await)?;
+            Ok(OwnSession { session, sampling: OnceCell::new(), generation, layout: layout.clone(), patience })
+        };
+        self.sql.get_or_try_init(connect).await
+    }
+
+    /// Returns once the server admits sessions.
+    async fn promote_by_signal(&self) -> Result<(), SqlError> {
+        let arguments =
+            [OsStr::new("promote"), OsStr::new("--no-wait"), OsStr::new("-D"), self.watch.layout.pgdata.as_os_str()];
+        let signal = async { Binaries::observe()?.run("pg_ctl", &arguments, &[]).await };
+        signal.await.map_err(failed_to("promote it"))?;
+        while let Access::Outside(_) = self.access().await? {
+            sleep(POLL).await;
+        }
+        Ok(())
+    }
+}
+
+#[async_trait]
+impl LocalSession for FallbackSession {
+    fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    async fn sample(&self) -> Result<Sample, SqlError> {
+        match self.access().await? {
+            Access::Sql(session) => self.watch.note(session.sample().await),
+            Access::Outside(lockout) => {
+                self.watch.sample(lockout, self.generation, &mut *self.pauses.lock().await).await
+            }
+        }
+    }
+
+    async fn replication(&self) -> Result<Option<Replication>, SqlError> {
+        match self.access().await? {
+            Access::Sql(session) => session.replication().await,
+            Access::Outside(_) => Ok(None),
+        }
+    }
+
+    async fn resume_replay(&self) -> Result<(), SqlError> {
+        self.sql().await?.resume_replay().await
+    }
+
+    async fn end_conflicts(&self) -> Result<u64, SqlError> {
+        match self.access().await? {
+            Access::Sql(session) => session.end_conflicts().await,
+            Access::Outside(_) => Ok(0),
+        }
+    }
+
+    async fn end_clients(&self) -> Result<(), SqlError> {
+        match self.access().await? {
+            Access::Sql(session) => session.end_clients().await?,
+            Access::Outside(_) => end_all_connections(&self.watch.layout),
+        }
+        Ok(())
+    }
+
+    async fn promote(&self) -> Result<(), SqlError> {
+        if let Access::Outside(lockout) = self.access().await? {
+            tracing::info!(?lockout, "PostgreSQL admits no session, so it is promoted by a signal");
+            timeout(self.patience, self.promote_by_signal()).await.map_err(|_| SqlError::Timeout)??;
+        }
+        // After a signal, this only waits until the server takes writes.
+        self.sql().await?.promote().await
+    }
+
+    async fn checkpoint(&self) -> Result<(), SqlError> {
+        self.sql().await?.checkpoint().await
+    }
+
+    async fn fill_segment(&self) -> Result<(), SqlError> {
+        self.sql().await?.fill_segment().await
+    }
+
+    async fn ensure_roles(&self, wanted: &WantedRoles) -> Result<(), PostgresError> {
+        self.sql().await?.ensure_roles(wanted).await
+    }
+
+    async fn drop_slots(&self, names: &[String]) -> Result<(), SqlError> {
+        self.sql().await?.drop_slots(names).await
+    }
+}

@@ -1,0 +1,139 @@
+//! Gives a sealed member the commits that only the archive has (I15). The agent puts the segments into pg_wal itself, and only while it
+//! answers a request for a seal. A `restore_command` could go on after the report, and bring WAL that the election has not counted.
+
+use pgherd_backup::wal::{self, PAGE_BYTES, segment_name};
+use pgherd_core::{
+    agent_api::SealReport,
+    cluster::catch_up::{Goal, decide_catch_up},
+    postgres::lsn::Lsn,
+};
+use tokio::time::{Instant, timeout_at};
+
+use super::data_dir::read_local;
+use crate::{
+    agent::Agent,
+    archive::{
+        kept,
+        newer::{Intake, NewerWal, NewerWalError, Segment},
+        shared::own_location,
+    },
+    causes::describe_chain,
+    error::StepError,
+    local_state::{LocalState, write_durably},
+    postgres::probe::Sample,
+    standby::histories::place_histories,
+    volume::validate_room,
+};
+
+/// After so many bytes of WAL the replay is awaited, so that the download does not fill the volume.
+const BATCH_BYTES: u64 = 256 << 20;
+
+/// Whether the archive may have more.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Rest {
+    /// pg_wal has all that can be had now.
+    Nothing,
+    /// The batch is full, or the time is over.
+    More,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum CatchUpError {
+    #[error(transparent)]
+    Archive(#[from] NewerWalError),
+    #[error(transparent)]
+    Volume(#[from] StepError),
+}
+
+/// Puts the next segments of the archive into pg_wal. `own` and `sample` describe the member after it has replayed all that it has.
+/// A failover must go on without the archive, so an error only ends the catching up.
+pub(super) async fn fetch_batch(agent: &Agent, own: &SealReport, sample: &Sample, deadline: Instant) -> Rest {
+    let mut intake = agent.archive.intake.lock().await;
+    let rest = Box::pin(try_batch(agent, &mut intake, own, sample, deadline)).await.unwrap_or_else(|error| {
+        tracing::warn!(error = %describe_chain(&error), "the failover goes on without newer WAL from the archive");
+        intake.timed_out_at = matches!(error, CatchUpError::Archive(NewerWalError::Timeout(_))).then(Instant::now);
+        Rest::Nothing
+    });
+    if rest == Rest::Nothing {
+        intake.source = None;
+    }
+    agent.board.update(|status| status.health.is_catching_up = rest == Rest::More);
+    rest
+}
+
+/// Stops the download and forgets its progress, because the election is over.
+pub(super) async fn end(agent: &Agent) {
+    let mut intake = agent.archive.intake.lock().await;
+    intake.placed = Lsn::ZERO;
+    if intake.source.take().is_some() {
+        agent.board.update(|status| status.health.is_catching_up = false);
+    }
+}
+
+async fn try_batch(
+    agent: &Agent,
+    intake: &mut Intake,
+    own: &SealReport,
+    sample: &Sample,
+    deadline: Instant,
+) -> Result<Rest, CatchUpError> {
+    let find_goal = || decide_catch_up(&agent.lease.known()?, own);
+    let location = own_location(agent).filter(|location| location.system_id == sample.system_id);
+    let Some((location, goal)) = location.zip(find_goal()) else { return Ok(Rest::Nothing) };
+    let from = own.replayed_lsn.max(intake.placed);
+    let source = match &mut intake.source {
+        Some(source) => source,
+        none => {
+            none.insert(NewerWal::open(agent, location, &own.history, from, goal.timeline, sample.segment_bytes).await?)
+        }
+    };
+    while intake.placed.bytes_since(from) < BATCH_BYTES
+        && let Ok(next) = timeout_at(deadline, source.segments.recv()).await
+    {
+        // Another member may have been elected meanwhile.
+        let Some(segment) = next.transpose()?.filter(|_| find_goal() == Some(goal)) else { return Ok(Rest::Nothing) };
+        validate_continuation(agent, own, &segment)?;
+        enter_history(agent, goal)?;
+        let (timeline, end) = (segment.timeline, Lsn(segment.begin.0 + sample.segment_bytes));
+        // PostgreSQL reads the segment of a later timeline only once it has that timeline's history.
+        let needed = source.history_files.iter().position(|(of, _)| *of == timeline && *of > own.history.timeline);
+        if let Some(first) = needed {
+            place_histories(&agent.layout.pgdata, own.history.timeline, &source.history_files[first..])?;
+        }
+        place(agent, segment).await?;
+        intake.placed = end;
+    }
+    Ok(Rest::More)
+}
+
+/// The archive's segment replaces the member's last one, so it must have the member's last bytes.
+fn validate_continuation(agent: &Agent, own: &SealReport, segment: &Segment) -> Result<(), NewerWalError> {
+    let shared = own.replayed_lsn.bytes_since(segment.begin);
+    let offset = shared.saturating_sub(PAGE_BYTES as u64);
+    let name = segment_name(own.history.timeline, segment.begin, segment.content.len() as u64);
+    let is_same = || {
+        let bytes = agent.server.postgres.read_wal(&name, offset, shared - offset)?;
+        Some(segment.content.get(usize::try_from(offset).ok()?..)?.starts_with(&bytes))
+    };
+    if shared == 0 || is_same() == Some(true) { Ok(()) } else { Err(NewerWalError::OtherBranch) }
+}
+
+/// Stores the goal's term before any of its WAL. An election relies on all WAL of a member being on the history of the member's term.
+fn enter_history(agent: &Agent, goal: Goal) -> Result<(), StepError> {
+    let local = read_local(&agent.layout)?;
+    if local.term < goal.term {
+        kept::keep_of(agent, &local)?;
+        LocalState { term: goal.term, was_primary: false, ..local }.write(&agent.layout.pgdata)?;
+    }
+    Ok(())
+}
+
+async fn place(agent: &Agent, Segment { timeline, begin, content }: Segment) -> Result<(), CatchUpError> {
+    validate_room(&agent.layout)?;
+    let (pg_wal, name) = (agent.layout.pgdata.join("pg_wal"), segment_name(timeline, begin, content.len() as u64));
+    wal::place(content, &pg_wal.join(&name)).await.map_err(NewerWalError::from)?;
+    tracing::info!(segment = name, "took WAL from the archive before the election");
+    // Without this mark, PostgreSQL would archive the segment again after its promotion.
+    let path = pg_wal.join(format!("archive_status/{name}.done"));
+    Ok(write_durably(&path, b"").map_err(|source| StepError::Files { action: "write", path, source })?)
+}
