@@ -38,6 +38,7 @@ fn backup(number: u64, parent: Option<&BackupRecord>) -> BackupRecord {
         parent: parent
             .map(|parent| ParentRecord { id: parent.id.clone(), manifest_sha256: parent.manifest_sha256.clone() }),
         method: None,
+        made_by: Default::default(),
         checksum: None,
     }
 }

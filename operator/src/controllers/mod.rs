@@ -12,5 +12,6 @@ pub mod migration;
 pub mod mirror;
 pub mod missing_backup;
 pub mod postgres_cluster;
+pub mod retention_rules;
 pub mod roles;
 pub mod scripts;

@@ -40,6 +40,7 @@ fn render_request(instance: &Instance, change: impl FnOnce(&mut LocalBackupReque
         min_level: None,
         max_level: Some(3),
         max_rate: None,
+        made_by: Default::default(),
     };
     change(&mut request);
     serde_json::to_string(&request).unwrap()

@@ -3,7 +3,10 @@
 
 use jiff::Timestamp;
 use pgherd_core::{
-    backup::record::{ClusterLocation, ParentRecord},
+    backup::{
+        maker::Maker,
+        record::{ClusterLocation, ParentRecord},
+    },
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
 use tokio::sync::watch;
@@ -38,6 +41,7 @@ pub(crate) struct BackupIdentity {
     pub(super) wal_segment_bytes: u64,
     pub(super) parent: Option<ParentRecord>,
     pub(super) method: Option<String>,
+    pub(super) made_by: Maker,
 }
 
 impl BackupIdentity {
@@ -90,6 +94,7 @@ impl Begun {
             wal_segment_bytes: slot.wal_segment_bytes().await?,
             parent: None,
             method: None,
+            made_by: options.made_by.clone(),
         };
         // The slot is there before the backup begins and goes with its connection: no WAL can vanish meanwhile.
         let name = format!("pgherd_backup_{}", Uuid::new_v4().simple());

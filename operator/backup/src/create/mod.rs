@@ -32,6 +32,7 @@ use std::time::Duration;
 use pgherd_core::{
     backup::{
         compression::DEFAULT_LEVEL,
+        maker::Maker,
         record::{BackupRecord, ClusterLocation},
     },
     postgres::lsn::Lsn,
@@ -87,6 +88,8 @@ pub struct BackupOptions {
     pub fast_checkpoint: bool,
     /// On whose behalf; `None` for a backup by hand.
     pub owner: Option<BackupOwner>,
+    /// Who makes it, for `backup.json`.
+    pub made_by: Maker,
     /// An incremental backup where that is possible; `None` for a full one.
     pub incremental: Option<IncrementalOptions>,
     /// The files of the data directory are read here, instead of having the server send them; `None` has it send them. An
@@ -112,6 +115,7 @@ impl BackupOptions {
             max_rate: None,
             fast_checkpoint: true,
             owner: None,
+            made_by: Maker::Unknown,
             incremental: None,
             local: None,
             patience: LONG_PATIENCE,

@@ -55,6 +55,7 @@ pub(super) fn build_record(
         encryption,
         parent: identity.parent,
         method: identity.method,
+        made_by: identity.made_by,
         checksum: None,
     };
     let mut encoded = Vec::new();

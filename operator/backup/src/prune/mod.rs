@@ -41,6 +41,8 @@ pub struct PruneOptions {
     pub policy: RetentionPolicy,
     /// Backups that stay whatever the policy says.
     pub pinned: BTreeSet<String>,
+    /// If given, all other backups count as pinned, also those that complete during the run.
+    pub deletable: Option<BTreeSet<String>>,
     /// Pinned backups that need no WAL behind their end, once the policy does not keep that WAL.
     pub own_wal_only: BTreeSet<String>,
     /// Backups that pgherd made by itself. They expire, but do not count for `keep_last`.
@@ -137,7 +139,8 @@ pub async fn plan_prune(
     let mut facts = list_facts(&inventory, &options.damaged)?;
     let records = inventory.found.backups;
     for fact in &mut facts {
-        fact.pinned = options.pinned.contains(&fact.id);
+        let is_foreign = options.deletable.as_ref().is_some_and(|ids| !ids.contains(&fact.id));
+        fact.pinned = is_foreign || options.pinned.contains(&fact.id);
         fact.own_wal_only = options.own_wal_only.contains(&fact.id);
         fact.extra = options.extra.contains(&fact.id);
         fact.in_use = locks.contains(&fact.id);

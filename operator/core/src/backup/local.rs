@@ -2,7 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::backup::record::{ClusterLocation, StoreConfig};
+use crate::backup::{
+    maker::Maker,
+    record::{ClusterLocation, StoreConfig},
+};
 
 /// Path of the agent's API; its answer is a row of lines, each a JSON value, for as long as the backup takes.
 pub const LOCAL_BACKUP_PATH: &str = "/v1/backup";
@@ -26,6 +29,9 @@ pub struct LocalBackupRequest {
     /// Kilobytes per second that are read at most.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_rate: Option<u32>,
+    /// Who makes the backup. Agents up to 0.5.0 do not record it.
+    #[serde(default, skip_serializing_if = "Maker::is_unknown")]
+    pub made_by: Maker,
 }
 
 /// What the process of one such backup reads from its standard input.

@@ -9,7 +9,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::cloud::{Cloud, render_scheme, strip_scheme};
+use super::{
+    cloud::{Cloud, render_scheme, strip_scheme},
+    maker::Maker,
+};
 use crate::{
     cluster::register::{MemberId, Term},
     postgres::{lsn::Lsn, timeline::TimelineId},
@@ -259,6 +262,9 @@ pub struct BackupRecord {
     /// [`LOCAL_METHOD`]; absent where the server sent the backup. For information: what is stored is the same.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
+    /// Who made it. That decides whose retention may delete it.
+    #[serde(default, skip_serializing_if = "Maker::is_unknown")]
+    pub made_by: Maker,
     /// SHA-256 of this record as compact JSON with sorted keys and without this field, hexadecimal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checksum: Option<String>,

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use pgherd_core::backup::{
     compression::{LevelError, choose_level},
+    maker::Maker,
     record::ClusterLocation,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -47,6 +48,9 @@ pub struct BackupJobConfig {
     /// The agent beside the instance is to read its files, instead of this Job having them sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub local: Option<LocalConfig>,
+    /// Who makes the backup.
+    #[serde(default, skip_serializing_if = "Maker::is_unknown")]
+    pub made_by: Maker,
 }
 
 impl BackupJobConfig {

@@ -154,6 +154,7 @@ fn build_options(config: &BackupJobConfig, level: i32) -> BackupOptions {
     let mut options = BackupOptions::new(build_connect_options(&config.source), config.location.clone());
     (options.level, options.max_rate) = (level, config.max_rate);
     options.owner = Some(BackupOwner { id: config.backup_uid.clone(), attempt: config.attempt });
+    options.made_by = config.made_by.clone();
     options.incremental = config.incremental.as_ref().map(|wanted| IncrementalOptions {
         parent: ParentChoice::Newest,
         max_chain: wanted.max_chain,

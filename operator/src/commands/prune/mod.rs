@@ -106,6 +106,7 @@ pub async fn prune(config: &PruneJobConfig, now: Timestamp) -> Result<PruneSumma
     let options = PruneOptions {
         policy: config.policy.map(Into::into).unwrap_or_default(),
         pinned: config.pinned.iter().chain(&inherited).cloned().collect(),
+        deletable: None,
         own_wal_only: config.schedule.iter().flat_map(|schedule| &schedule.own_wal_only).cloned().collect(),
         extra: config.schedule.iter().flat_map(|schedule| &schedule.extra).cloned().collect(),
         doomed: config.doomed.iter().cloned().collect(),

@@ -13,7 +13,7 @@ use k8s_openapi::{
 use kube::ResourceExt;
 use pgherd_core::{
     agent_api::{AGENT_PORT, REPLICATION_ROLE, paths},
-    backup::record::ClusterLocation,
+    backup::{maker::Maker, record::ClusterLocation},
 };
 use pgherd_crds::{
     PostgresCluster,
@@ -49,8 +49,8 @@ const POSTGRES_PORT: u16 = 5432;
 pub struct AttemptJob<'a> {
     /// The Backup as owner.
     pub owner: OwnerReference,
-    /// The schedule that made the Backup.
-    pub schedule: Option<&'a str>,
+    /// Who made the Backup.
+    pub made_by: Maker,
     pub attempt: u32,
     pub source_pod: &'a str,
     /// The primary's pod.
@@ -107,8 +107,12 @@ pub fn build_attempt_job(input: &AttemptJob<'_>) -> Result<Job, JobError> {
         incremental: input.incremental.clone(),
         by_hand_reason: input.by_hand_reason.clone(),
         local: input.local.then_some(LocalConfig { agent_port: AGENT_PORT }),
+        made_by: input.made_by.clone(),
     };
-    let of_schedule = input.schedule.map(|schedule| (keys::SCHEDULE, schedule));
+    let of_schedule = match &input.made_by {
+        Maker::Schedule { name } => Some((keys::SCHEDULE, name.as_str())),
+        Maker::Operator | Maker::User | Maker::Unknown => None,
+    };
     let job = NewJob {
         kind: BACKUP,
         name: render_job_name(backup, input.attempt),

@@ -7,7 +7,7 @@ use kube::{
     runtime::{controller::Action, events::EventType},
 };
 use pgherd_core::{backup::chain::DEFAULT_MAX_CHAIN, quantity::parse_rate};
-use pgherd_crds::{BackupSpec, PostgresCluster, Reason, names::keys, v1alpha1::backup::BackupMethod};
+use pgherd_crds::{BackupSpec, PostgresCluster, Reason, v1alpha1::backup::BackupMethod};
 
 use super::{
     apply::apply_account,
@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     commands::backup::config::{CompressionConfig, IncrementalConfig},
-    controllers::job::create::create_job,
+    controllers::{job::create::create_job, retention_rules::find_maker},
     kubernetes::{apply::ApplyError, owner::controller_reference},
     telemetry::error_chain,
 };
@@ -55,7 +55,7 @@ impl Round<'_> {
         let local = decide_local(cluster, &self.backup.spec, count_failures(&observed.facts.attempts));
         let job = build_attempt_job(&AttemptJob {
             owner: controller_reference(self.backup).ok_or(BackupError::Incomplete("name"))?,
-            schedule: self.backup.labels().get(keys::SCHEDULE).map(String::as_str),
+            made_by: find_maker(self.backup),
             attempt,
             source_pod,
             primary: observed.facts.cluster.as_ref().and_then(ClusterFacts::primary),

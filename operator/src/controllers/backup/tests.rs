@@ -5,7 +5,10 @@ use std::sync::LazyLock;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use pgherd_core::{
     agent_api::paths,
-    backup::record::{ClusterLocation, EncryptionConfig, StoreConfig},
+    backup::{
+        maker::Maker,
+        record::{ClusterLocation, EncryptionConfig, StoreConfig},
+    },
 };
 use pgherd_crds::{BackupSpec, PostgresCluster};
 use serde_json::json;
@@ -86,7 +89,7 @@ static STORE: LazyLock<ValidatedStore> = LazyLock::new(|| ValidatedStore {
 fn input<'a>() -> AttemptJob<'a> {
     AttemptJob {
         owner: owner("Backup", "shop-nightly-29920500"),
-        schedule: Some("shop-nightly"),
+        made_by: Maker::Schedule { name: "shop-nightly".to_owned() },
         attempt: 2,
         source_pod: "shop-2",
         primary: Some("shop-0"),

@@ -8,14 +8,17 @@ use kube::{
 };
 use pgherd_crds::{Backup, names::keys};
 
-use super::{MaintenanceError, ScheduleRound, StoreTarget, extra::is_extra};
+use super::{MaintenanceError, ScheduleRound, StoreTarget};
 use crate::{
     commands::verification::{
         config::VerifyJobConfig,
         outcome::{VerifyFailure, VerifySummary},
     },
     context::Context,
-    controllers::backup::status::{Report, apply_status, build_status},
+    controllers::{
+        backup::status::{Report, apply_status, build_status},
+        retention_rules::is_extra,
+    },
 };
 
 /// What a run found out about backups.

@@ -4,7 +4,6 @@
 
 mod backups;
 pub mod decide;
-mod extra;
 pub mod retention;
 #[cfg(test)]
 mod retention_tests;

@@ -9,15 +9,12 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::batch::v1::Job;
 use kube::ResourceExt;
 use pgherd_backup::store::OLD_VERSIONS;
-use pgherd_core::{
-    backup::retention::RetentionPolicy,
-    quantity::{parse_duration, render_bytes},
-};
+use pgherd_core::{backup::retention::RetentionPolicy, quantity::render_bytes};
 use pgherd_crds::{
     BackupSchedule, Reason,
     names::keys,
     v1alpha1::{
-        backup_schedule::{HeldWalStatus, Retention, RetentionStatus},
+        backup_schedule::{HeldWalStatus, RetentionStatus},
         conditions::RETENTION_HEALTHY,
     },
 };
@@ -36,6 +33,7 @@ use crate::{
     controllers::{
         backup::conditions::NewCondition,
         job::{JobKind, RETENTION, build::NewJob, create::JobError, last_run::Run, store_job::build_store_job},
+        retention_rules::parse_policy,
     },
 };
 
@@ -166,24 +164,6 @@ impl Task for RetentionTask {
             }
             Err(why) => self.conclude_failure(&run.job, at, Reason::JobFailed, why),
         }
-    }
-}
-
-/// The policy that the user wrote in a schedule; an error names the field.
-pub fn parse_policy(retention: Option<&Retention>) -> Result<Option<RetentionPolicy>, String> {
-    parse_retention(retention, "spec.retention")
-}
-
-/// The policy that the user wrote in `field`.
-pub fn parse_retention(retention: Option<&Retention>, field: &str) -> Result<Option<RetentionPolicy>, String> {
-    let Some(Retention { keep_last, keep_for }) = retention else { return Ok(None) };
-    let keep_for = keep_for.as_deref().map(parse_duration).transpose();
-    let keep_for = keep_for.map_err(|error| format!("{field}.keepFor: {error}"))?;
-    match (keep_last, keep_for) {
-        (None, None) => Err(format!("{field} needs keepLast or keepFor; to keep everything, leave {field} out")),
-        (Some(0), _) => Err(format!("{field}.keepLast must be at least 1")),
-        (_, Some(window)) if !window.is_positive() => Err(format!("{field}.keepFor must be positive")),
-        _ => Ok(Some(RetentionPolicy { keep_last: *keep_last, keep_for })),
     }
 }
 

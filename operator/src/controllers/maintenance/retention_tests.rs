@@ -9,7 +9,7 @@ use pgherd_crds::{
 
 use super::{
     decide::{Conclusion, Step, decide},
-    retention::{RetentionTask, parse_policy},
+    retention::RetentionTask,
 };
 use crate::{
     commands::prune::{
@@ -19,6 +19,7 @@ use crate::{
     controllers::{
         backup::tests::location,
         job::last_run::{Run, RunState},
+        retention_rules::parse_policy,
     },
 };
 

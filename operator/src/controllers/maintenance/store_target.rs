@@ -18,12 +18,12 @@ use pgherd_crds::{
     },
 };
 
-use super::extra::{choose_heir, is_extra};
 use crate::{
     context::Context,
     controllers::{
         backup::status::is_good,
         postgres_cluster::validate::{ValidatedStore, store::find_store},
+        retention_rules::{choose_heir, is_extra},
     },
 };
 

@@ -16,14 +16,12 @@ use crate::{
     commands::mirror::{MirrorJobConfig, MirrorJobOutcome},
     controllers::{
         job::last_run::Run,
-        maintenance::{
-            decide::{later, parse_time, pause_after},
-            retention::parse_retention,
-        },
+        maintenance::decide::{later, parse_time, pause_after},
         postgres_cluster::validate::{
             ValidatedStore,
             store::{find_store, validate_mirror_store},
         },
+        retention_rules::parse_retention,
     },
     kubernetes::short_hash::hex8,
 };

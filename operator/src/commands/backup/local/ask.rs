@@ -97,6 +97,7 @@ async fn converse(
         min_level: config.compression.and_then(|levels| levels.min_level),
         max_level: config.compression.and_then(|levels| levels.max_level),
         max_rate: config.max_rate,
+        made_by: config.made_by.clone(),
     };
     let request = Bytes::from(serde_json::to_vec(&request).map_err(AskError::Render)?);
     // The backup ends with its connection.
@@ -225,6 +226,7 @@ mod tests {
             incremental: None,
             by_hand_reason: None,
             local: None,
+            made_by: Default::default(),
         };
         let (sender, receiver) = watch::channel(BackupProgress::default());
         let local = LocalConfig { agent_port: port };

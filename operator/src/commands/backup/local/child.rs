@@ -87,6 +87,7 @@ fn build_options(order: LocalBackupOrder) -> Result<BackupOptions, pgherd_core::
     options.level = choose_level(request.min_level, request.max_level)?;
     options.max_rate = request.max_rate;
     options.owner = Some(BackupOwner { id: request.backup_uid, attempt: request.attempt });
+    options.made_by = request.made_by;
     options.local = Some(LocalOptions { data: data.into(), readers: DEFAULT_READERS });
     Ok(options)
 }

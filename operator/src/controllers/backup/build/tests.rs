@@ -17,7 +17,7 @@ fn build(credentials_secret: &str, spec: PostgresClusterSpec) -> Job {
     let store = json!({"endpoint": "https://s3", "bucket": "b", "pathStyle": true, "credentialsDir": ""});
     let input = AttemptJob {
         owner: owner(),
-        schedule: None,
+        made_by: Maker::User,
         attempt: 1,
         source_pod: "shop-0",
         primary: None,

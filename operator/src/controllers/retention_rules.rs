@@ -1,18 +1,50 @@
-//! The Backups that pgherd makes by itself, outside any schedule, and whose retention they fall under. Pure.
+//! Whose retention a Backup falls under, and what that retention keeps. Pure, and it imports no controller.
 
 use std::{cmp::Reverse, sync::Arc};
 
 use kube::ResourceExt;
+use pgherd_core::{
+    backup::{maker::Maker, retention::RetentionPolicy},
+    quantity::parse_duration,
+};
 use pgherd_crds::{
     Backup, BackupSchedule,
     names::{self, keys},
+    v1alpha1::backup_schedule::Retention,
 };
 
-use super::retention::parse_policy;
+/// The policy that the user wrote in a schedule; an error names the field.
+pub fn parse_policy(retention: Option<&Retention>) -> Result<Option<RetentionPolicy>, String> {
+    parse_retention(retention, "spec.retention")
+}
+
+/// The policy that the user wrote in `field`.
+pub fn parse_retention(retention: Option<&Retention>, field: &str) -> Result<Option<RetentionPolicy>, String> {
+    let Some(Retention { keep_last, keep_for }) = retention else { return Ok(None) };
+    let keep_for = keep_for.as_deref().map(parse_duration).transpose();
+    let keep_for = keep_for.map_err(|error| format!("{field}.keepFor: {error}"))?;
+    match (keep_last, keep_for) {
+        (None, None) => Err(format!("{field} needs keepLast or keepFor; to keep everything, leave {field} out")),
+        (Some(0), _) => Err(format!("{field}.keepLast must be at least 1")),
+        (_, Some(window)) if !window.is_positive() => Err(format!("{field}.keepFor must be positive")),
+        _ => Ok(Some(RetentionPolicy { keep_last: *keep_last, keep_for })),
+    }
+}
+
+/// Who made the Backup, according to its labels.
+#[must_use]
+pub fn find_maker(backup: &Backup) -> Maker {
+    match backup.labels().get(keys::SCHEDULE) {
+        Some(name) => Maker::Schedule { name: name.clone() },
+        None if is_extra(backup) => Maker::Operator,
+        None => Maker::User,
+    }
+}
 
 /// It was made after a restore or an upgrade, or because the store held no good backup. Both the label and the name must say so: a user's
 /// manifest may be a copy of such a Backup, and a user who removes the label keeps the backup.
-pub(super) fn is_extra(backup: &Backup) -> bool {
+#[must_use]
+pub fn is_extra(backup: &Backup) -> bool {
     let labels = backup.labels();
     let is_managed = labels.get(keys::MANAGED_BY).is_some_and(|manager| manager == names::MANAGER);
     let (name, cluster) = (backup.name_any(), &backup.spec.cluster_ref.name);
@@ -26,8 +58,9 @@ pub(super) fn is_extra(backup: &Backup) -> bool {
         && (is_named("-restored-") || is_named("-postgresql-") || was_missing)
 }
 
-/// The name of the schedule that deletes them: the one with the longest window, which may have no other backup to begin with.
-pub(super) fn choose_heir(schedules: &[Arc<BackupSchedule>]) -> Option<String> {
+/// The name of the schedule that deletes the backups which no schedule made: the one with the longest window, which may have no other backup to begin with.
+#[must_use]
+pub fn choose_heir(schedules: &[Arc<BackupSchedule>]) -> Option<String> {
     let ranked = schedules.iter().filter_map(|schedule| {
         let policy = parse_policy(schedule.spec.retention.as_ref()).ok()??;
         Some((policy.keep_for, policy.keep_last, Reverse(schedule.name_any())))
