@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# cluster.sh ask|build|up|down|status|kubeconfig : a Kubernetes for demo and tests:
+# cluster.sh ask|engine|build|up|down|status|kubeconfig : a Kubernetes for demo and tests:
 #   kind      where docker works and kind is there: a kind cluster called pgherd, three workers
 #   embedded  else: three nodes as processes of this machine (root)
 #   external  the cluster of KUBECONFIG, only on request and only for the demo
-# PGHERD_ENGINE names one of them. ask offers the external one. build makes the programs that up starts, and starts nothing.
+# PGHERD_ENGINE names one of them. ask offers the external one, and engine prints the choice.
+# build makes the programs that up starts, and starts nothing.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 . "$HERE/external.sh"
@@ -60,6 +61,7 @@ up() {
     external) external_up ;;
     kind) kind_up ;;
     embedded)
+      need_root
       "$HERE/build.sh"
       "$HERE/up.sh"
       ;;
@@ -80,6 +82,7 @@ down() {
 
 case ${1:-} in
   ask) ask ;;
+  engine) choose ;;
   build) build ;;
   up) up ;;
   down) down ;;
@@ -88,5 +91,5 @@ case ${1:-} in
     use_cluster
     echo "$KUBECONFIG"
     ;;
-  *) die "usage: cluster.sh ask|build|up|down|status|kubeconfig" ;;
+  *) die "usage: cluster.sh ask|engine|build|up|down|status|kubeconfig" ;;
 esac

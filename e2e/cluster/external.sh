@@ -10,13 +10,13 @@ current_context() {
   kubectl config current-context 2>/dev/null
 }
 
-# True if KUBECONFIG names a cluster of the user's, and the user wants the demo there.
+# True if the user's kubectl has a cluster, in KUBECONFIG or in ~/.kube/config, and the user wants the demo there.
 external_wanted() {
   local context answer=
-  [ -n "${KUBECONFIG:-}" ] && [ "$KUBECONFIG" != "$STATE/admin.kubeconfig" ] || return 1
+  command -v kubectl >/dev/null && [ "${KUBECONFIG:-}" != "$STATE/admin.kubeconfig" ] || return 1
   context=$(current_context) || return 1
   if [ -t 0 ]; then
-    echo "KUBECONFIG names the context \"$context\". There the demo would add CRDs, cluster-wide rights and the namespaces ${DEMO_NAMESPACES[*]}."
+    echo "kubectl uses the context \"$context\". There the demo would add CRDs, cluster-wide rights and the namespaces ${DEMO_NAMESPACES[*]}."
     read -r -p "Use \"$context\" instead of a local Kubernetes? [y/N] " answer || true
   fi
   if [[ $answer =~ ^([yY]|yes)$ ]]; then return 0; fi
@@ -45,7 +45,7 @@ remember_external() {
   refuse_what_is_there "$context"
   mkdir -p "$STATE"
   # The first file of a KUBECONFIG decides the context, so `kubectl config use-context` in another shell does not move the demo.
-  jq -n --arg context "$context" '{apiVersion: "v1", kind: "Config", "current-context": $context}' >"$STATE/context"
+  kubectl config --kubeconfig "$STATE/context" set current-context "$context" >/dev/null
   tr : '\n' <<<"$STATE/context:${KUBECONFIG:-$HOME/.kube/config}" | grep . | xargs -d '\n' realpath -m | paste -sd: >"$STATE/external"
   echo "$registry" >"$STATE/registry"
   echo external >"$STATE/engine"

@@ -30,6 +30,7 @@ die() {
   exit 1
 }
 need_root() { [ "$(id -u)" = 0 ] || die "${0##*/} must run as root (it makes network namespaces, mounts and cgroups)"; }
+is_api_port_free() { ! (exec 3<>"/dev/tcp/127.0.0.1/$API_PORT") 2>/dev/null; }
 
 # Which kind of cluster is up: embedded, kind or external (see cluster.sh).
 engine() { cat "$STATE/engine" 2>/dev/null || echo embedded; }
@@ -84,12 +85,18 @@ with_heartbeat() {
   log "$what: done in $((SECONDS - start))s"
 }
 
+# list_missing_packages NAME... : prints those of Debian's packages that are not installed.
+list_missing_packages() {
+  local p
+  for p in "$@"; do
+    dpkg-query -W -f='${Status}\n' "$p" 2>/dev/null | grep -q '^install ok installed' || echo "$p"
+  done
+}
+
 # need_packages NAME... : installs those of Debian's packages that are missing.
 need_packages() {
-  local missing=() p
-  for p in "$@"; do
-    dpkg-query -W -f='${Status}\n' "$p" 2>/dev/null | grep -q '^install ok installed' || missing+=("$p")
-  done
+  local missing
+  mapfile -t missing < <(list_missing_packages "$@")
   [ ${#missing[@]} -gt 0 ] || return 0
   command -v apt-get >/dev/null || die "not a Debian: please install the like of: ${missing[*]}"
   [ "$(id -u)" = 0 ] || die "packages are missing: sudo apt-get install ${missing[*]}"

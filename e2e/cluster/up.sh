@@ -144,7 +144,7 @@ main() {
     log "the cluster is up already: KUBECONFIG=$KUBECONFIG"
     return 0
   fi
-  alive socat-out || port_free || die "port $API_PORT on 127.0.0.1 is taken; set PGHERD_API_PORT to another"
+  alive socat-out || is_api_port_free || die "port $API_PORT on 127.0.0.1 is taken; set PGHERD_API_PORT to another"
   log "starting the control plane"
   network_up
   pki_up
@@ -161,8 +161,6 @@ main() {
   until_ok 60 "the default service account" "$BIN/kubectl" get serviceaccount default
   log "the cluster is up in $((SECONDS - start))s: KUBECONFIG=$KUBECONFIG"
 }
-
-port_free() { ! (exec 3<>"/dev/tcp/127.0.0.1/$API_PORT") 2>/dev/null; }
 
 all_alive() {
   local name
