@@ -67,6 +67,10 @@ reasons! {
         "failures.md";
     DataLost => NeedsYou, "no instance has the data", "put the volumes back, or restore a backup: `kubectl pgherd restore CLUSTER --to TIME`",
         "restore.md#from-a-bucket-alone";
+    WalVolumeMissing => NeedsYou, "the data has its WAL on separate volumes, but the manifest has no `walStorage`",
+        "add `spec.walStorage` again: `kubectl edit pgc CLUSTER`", "volumes.md#create-a-cluster-again-on-its-volumes";
+    DataUnusable => NeedsYou, "a volume holds data that can't start, and pgherd leaves it as it is",
+        "read what the data needs: `kubectl describe pgc CLUSTER`", "volumes.md#create-a-cluster-again-on-its-volumes";
     Suspended => NeedsYou, "a suspended cluster does not fail over, and a suspended schedule makes no backups", "remove `spec.suspend` from the object";
     Hibernated => Notice, "stopped on purpose", "`kubectl scale pgc CLUSTER --replicas=N`";
 

@@ -28,6 +28,8 @@ impl Board {
             boot_nonce: identity.boot_nonce.clone(),
             member: None,
             has_no_data: false,
+            content: None,
+            used_restores: None,
             config: None,
             phase: Phase::Waiting,
             message: String::new(),

@@ -227,7 +227,7 @@ pub struct RestoreStatus {
     /// `spec.restore.id`.
     pub id: String,
     /// `Checking` (the cluster serves), `Refused` (it can't be done; the cluster serves), `Stopping`, `Restoring`, `Completed`,
-    /// `Failed` (it was given up, and the cluster returns to the data from before), or `Ignored` (the id is from before the cluster was made).
+    /// `Failed` (it was given up, and the cluster returns to the data from before), or `Ignored` (the id was used before, or is from before the cluster was made).
     pub phase: RestorePhase,
     /// What is waited for, or why it is refused or has failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -2,6 +2,7 @@
 
 mod archive;
 mod config;
+mod content;
 mod digest;
 mod health;
 mod initdb;
@@ -24,6 +25,7 @@ pub use archive::{
     RestorableWindow, WalSpan, WindowEnd,
 };
 pub use config::{Bootstrap, HbaEntry, InstanceConfig, InstanceSize, RecoveryTarget, ReplicaSourcePolicy, Timings};
+pub use content::{Defect, VolumeContent};
 pub use digest::HEARTBEAT;
 pub use health::{Health, Incident, Lockout, NOTICEABLE_LAG_MS, ReplayObstacle, ReplicaLag};
 pub use initdb::InitdbOptions;

@@ -5,11 +5,14 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    archive::ArchiveStatus, health::Health, promise::Promise, slowness::Slowness, standby::FollowerStatus,
-    upgrade::UpgradeReport,
+    archive::ArchiveStatus, content::VolumeContent, health::Health, promise::Promise, slowness::Slowness,
+    standby::FollowerStatus, upgrade::UpgradeReport,
 };
 use crate::{
-    cluster::register::{MemberId, Term},
+    cluster::{
+        register::{MemberId, Term},
+        used_restores::UsedRestores,
+    },
     postgres::{
         lsn::Lsn,
         timeline::{TimelineHistory, TimelineId},
@@ -177,9 +180,15 @@ pub struct InstanceStatus {
     /// The data directory; none while there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<MemberId>,
-    /// The agent has looked at its volume and found no complete data directory. A missing `member` alone may mean that it has not looked yet.
+    /// The agent has looked at its volume and found no complete data directory. That does not prove that the volume is empty.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_data: bool,
+    /// What its volume holds. Agents up to 0.5.0 don't send this, so decisions use [`Self::volume_content`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub content: Option<VolumeContent>,
+    /// The restores that its volume remembers. Agents up to 0.5.0 don't send this, and drop that list from the register.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub used_restores: Option<UsedRestores>,
     /// [`super::InstanceConfig::revision`] of what it works with; none from agents of earlier versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config: Option<String>,

@@ -31,5 +31,6 @@ pub mod suspicion;
 pub mod switchover;
 pub mod transitions;
 pub mod upgrade;
+pub mod used_restores;
 pub mod view;
 pub mod wal_rate;

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     agent_api::{RecoveryTarget, SlowPart},
-    cluster::{retirement::Retirement, rollback::Rollback},
+    cluster::{retirement::Retirement, rollback::Rollback, used_restores::UsedRestores},
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
 
@@ -158,12 +158,15 @@ pub struct Register {
     /// The failover that is under way, or just ended, for the record; any replica of the operator can complete it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover: Option<FailoverNote>,
-    /// The last restore in place that was asked for. Stays for ever, so that none is carried out twice.
+    /// The last restore in place that was asked for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreMark>,
     /// The restore in place that was completed before that one. It still counts if that one is rolled back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier_restore: Option<CompletedRestore>,
+    /// The ids of earlier restores in place. [`Self::list_used_restores`] has all that the register knows.
+    #[serde(default, skip_serializing_if = "UsedRestores::is_empty")]
+    pub used_restores: UsedRestores,
     /// The last major upgrade in place that was begun.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upgrade: Option<UpgradeMark>,

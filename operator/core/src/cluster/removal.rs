@@ -27,6 +27,9 @@ pub enum RemovalError {
     /// It is the only copy of the data of before a major upgrade.
     #[error("it is the way back from the last upgrade")]
     WayBack,
+    /// The primary is no copy of this data.
+    #[error("it holds data that is not known to belong to this database")]
+    OtherDatabase,
     /// The primary has everything, but on a volume that goes with its pod.
     #[error("a volume claim of {0}, the primary, is being deleted, so the primary is no lasting copy")]
     PrimaryDeleted(String),
@@ -59,6 +62,39 @@ pub fn decide_removal(register: &Register, serving: Option<&str>, pod: &str) -> 
     Ok(())
 }
 
+/// Whose data a data directory holds, as far as its files tell.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Lineage {
+    /// Its system identifier.
+    pub system_id: Option<String>,
+    /// The system identifier that it had before a major upgrade.
+    pub upgraded_from: Option<String>,
+}
+
+impl Lineage {
+    /// It is proven to be the register's database, in this major version or on the other side of an upgrade (I18).
+    #[must_use]
+    pub fn belongs_to(&self, register: &Register) -> bool {
+        let is_present =
+            register.system_id.is_some() && [&self.system_id, &self.upgraded_from].contains(&&register.system_id);
+        is_present || self.system_id.as_deref().is_some_and(|id| register.is_former(id))
+    }
+}
+
+/// Allows a data directory of `pod` to go if [`decide_removal`] does, and the primary serves the same database.
+///
+/// # Errors
+/// [`RemovalError`] says why it has to stay.
+pub fn decide_directory_removal(
+    register: &Register,
+    serving: Option<&str>,
+    pod: &str,
+    lineage: &Lineage,
+) -> Result<(), RemovalError> {
+    decide_removal(register, serving, pod)?;
+    if lineage.belongs_to(register) { Ok(()) } else { Err(RemovalError::OtherDatabase) }
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
@@ -79,6 +115,24 @@ mod tests {
         assert_eq!(settled(Some("c-1"), "c-0"), Err(RemovalError::Primary));
         assert_eq!(settled(None, "c-1"), Err(RemovalError::NoPrimary));
         assert_eq!(settled(Some("c-2"), "c-1"), Err(RemovalError::NoPrimary), "a former primary proves nothing");
+    }
+
+    #[test]
+    fn a_data_directory_goes_only_if_it_is_proven_to_be_of_the_same_database() {
+        let register = json!({"term": 2, "sealTerm": 2, "holder": {"pod": "c-0", "podUid": "u"}, "systemId": "7",
+            "upgrade": {"version": 17, "term": 1, "formerSystemId": "6"}});
+        let register: Register = serde_json::from_value(register).unwrap();
+        let decide = |system_id: Option<&str>, upgraded_from: Option<&str>| {
+            let lineage =
+                Lineage { system_id: system_id.map(Into::into), upgraded_from: upgraded_from.map(Into::into) };
+            decide_directory_removal(&register, Some("c-0"), "c-1", &lineage)
+        };
+        assert_eq!(decide(Some("7"), None), Ok(()));
+        assert_eq!(decide(Some("6"), None), Ok(()), "it is from before the upgrade");
+        assert_eq!(decide(Some("8"), Some("7")), Ok(()), "its upgrade was given up");
+        assert_eq!(decide(Some("8"), None), Err(RemovalError::OtherDatabase));
+        assert_eq!(decide(None, None), Err(RemovalError::OtherDatabase));
+        assert!(!Lineage::default().belongs_to(&Register::default()));
     }
 
     #[test]

@@ -110,7 +110,7 @@ impl Former {
     pub fn observe(view: &ClusterView<'_>) -> Option<Self> {
         let register = view.register;
         let holder = register.holder.clone().filter(|holder| holder.member.is_some())?;
-        let is_empty = |pod: &str| view.pods.get(pod).and_then(|pod| pod.status).is_some_and(|it| it.member.is_none());
+        let is_empty = |pod: &str| view.pods.get(pod).and_then(|pod| pod.status).is_some_and(|it| it.has_no_data);
         // The holder's volume is not to be judged while it puts back the data from before the last restore.
         let is_lost = is_empty(&holder.pod) && view.pods.keys().all(|pod| is_empty(pod)) && !register.is_rolling_back();
         (!is_lost).then(|| Self {

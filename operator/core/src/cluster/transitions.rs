@@ -120,7 +120,12 @@ pub fn register_forced(register: &Register, pod: &str, pod_uid: &str, member: &M
 pub fn register_restore_ordered(register: &Register, id: &str, order: &RestoreOrder) -> Option<Register> {
     let holder = register.holder.as_ref()?.pod.clone();
     let next = register_handed_over(register, Some(&holder), &format!("restore {id}"))?;
-    Some(Register { restore: Some(mark(id, order, None)), earlier_restore: register.completed_restore(), ..next })
+    Some(Register {
+        restore: Some(mark(id, order, None)),
+        earlier_restore: register.completed_restore(),
+        used_restores: register.list_used_restores(),
+        ..next
+    })
 }
 
 /// The register in which a pod holds the next term in order to restore it. No data directory of before counts any more, so
@@ -131,7 +136,8 @@ pub fn register_restoring(register: &Register, id: &str, order: &RestoreOrder, p
     let quorum = initial_quorum(register.strictest_acks());
     let next = held(register, term, holder(pod, pod_uid, None), quorum, None);
     let (restore, earlier_restore) = (Some(mark(id, order, Some(term))), register.completed_restore());
-    let next = Register { failover: None, restore, earlier_restore, ..next };
+    let next =
+        Register { failover: None, restore, earlier_restore, used_restores: register.list_used_restores(), ..next };
     // The branch that is left may be of a higher number than the one that is followed; the new timeline is above both.
     match register.timeline.max(Some(order.timeline)) {
         Some(parent_timeline) => {
@@ -182,6 +188,7 @@ fn held(register: &Register, term: Term, holder: Holder, quorum: VoterSet, pendi
         failover: register.failover.clone(),
         restore: register.restore.clone(),
         earlier_restore: register.earlier_restore.clone(),
+        used_restores: register.used_restores.clone(),
         upgrade: register.upgrade.clone(),
     }
 }

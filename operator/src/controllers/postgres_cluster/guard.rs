@@ -74,14 +74,24 @@ impl Guard<'_> {
         Ok(())
     }
 
-    /// Whether the volumes of this instance may go.
+    /// Whether a rollout may replace the volumes of this instance.
+    pub(super) async fn validate_replacement(&self, pod: &str) -> Result<(), KeepError> {
+        self.validate(pod, wal_rule(self.cluster), self.has_deleted_claim(pod).await?).await
+    }
+
+    /// Whether the volumes of this instance may go, whichever database they hold.
     pub(super) async fn validate_removal(&self, pod: &str, wal: UnarchivedWal) -> Result<(), KeepError> {
+        self.validate(pod, wal, true).await
+    }
+
+    async fn validate(&self, pod: &str, wal: UnarchivedWal, is_requested: bool) -> Result<(), KeepError> {
         let needed = |why| KeepError::Needed { pod: pod.to_owned(), why };
         let holder = self.observed.holder_pod().ok_or_else(|| needed(RemovalError::NoPrimary))?;
         let (_, agents) =
             self.context.agents.known(&self.cluster.uid).ok_or_else(|| needed(RemovalError::NoPrimary))?;
         let primary_is_deleted = self.has_deleted_claim(&holder.name).await?;
-        let own = self.observed.pod(pod).filter(|own| wal != UnarchivedWal::Ignored && own.name != holder.name);
+        let needs_answer = wal != UnarchivedWal::Ignored || !is_requested;
+        let own = self.observed.pod(pod).filter(|own| needs_answer && own.name != holder.name);
         let own_status = match own {
             Some(own) => ask(&agents, own.address(self.cluster), &own.uid).await.ok(),
             None => None,
@@ -93,7 +103,8 @@ impl Guard<'_> {
         let of_own = own.map(|own| (pod, PodView { uid: &own.uid, status: own_status.as_deref() }));
         let view =
             ClusterView { register: &stored.view.register, pods: of_own.into_iter().chain([of_holder]).collect() };
-        decide_volume_removal(&VolumeRemoval { view: &view, pod, primary_is_deleted, wal }).map_err(needed)
+        decide_volume_removal(&VolumeRemoval { view: &view, pod, primary_is_deleted, wal, is_requested })
+            .map_err(needed)
     }
 
     async fn has_deleted_claim(&self, pod: &str) -> Result<bool, KeepError> {

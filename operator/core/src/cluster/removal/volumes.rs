@@ -1,8 +1,8 @@
 //! Whether the volumes of an instance may go (I7, I11). They go when the operator deletes their claims. They also go when a pod ends whose
 //! claim somebody else has deleted: Kubernetes keeps such a claim only for as long as the pod exists.
 
-use super::{RemovalError, decide_removal};
-use crate::cluster::view::ClusterView;
+use super::{Lineage, RemovalError, decide_removal};
+use crate::{agent_api::VolumeContent, cluster::view::ClusterView};
 
 /// What to do about WAL that an instance wrote as a primary and that has not reached the archive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,9 +26,11 @@ pub struct VolumeRemoval<'a> {
     pub primary_is_deleted: bool,
     /// How its unarchived WAL counts.
     pub wal: UnarchivedWal,
+    /// A user has named this instance or has deleted its claim, so its volumes may go with the data of another database.
+    pub is_requested: bool,
 }
 
-/// Allows the volumes to go if [`decide_removal`] does, the primary's own volumes stay, and no WAL is lost to the archive.
+/// Allows the volumes to go if [`decide_removal`] does, the primary's own volumes stay, and neither another database nor unarchived WAL is lost.
 ///
 /// # Errors
 /// [`RemovalError`] says why they have to stay.
@@ -38,10 +40,24 @@ pub fn decide_volume_removal(input: &VolumeRemoval<'_>) -> Result<(), RemovalErr
     if let Some(primary) = serving.filter(|_| input.primary_is_deleted) {
         return Err(RemovalError::PrimaryDeleted(primary.to_owned()));
     }
+    if !input.is_requested && may_hold_other_database(input.view, input.pod) {
+        return Err(RemovalError::OtherDatabase);
+    }
     match (input.wal, count_unarchived(input.view, input.pod)) {
         (UnarchivedWal::Ignored, _) | (_, Some(0)) | (UnarchivedWal::KeptIfReported, None) => Ok(()),
         (UnarchivedWal::MustBeRuledOut, None) => Err(RemovalError::Uncounted),
         (_, Some(_)) => Err(RemovalError::Unarchived),
+    }
+}
+
+/// The instance answers, and its answer does not show that the primary is a copy of its data.
+fn may_hold_other_database(view: &ClusterView<'_>, pod: &str) -> bool {
+    let Some(status) = view.pods.get(pod).and_then(|pod| pod.status) else { return false };
+    let upgraded_from = status.upgraded.as_ref().map(|report| report.former_system_id.clone());
+    match status.volume_content() {
+        VolumeContent::Empty | VolumeContent::Unfinished => false,
+        VolumeContent::Unusable(defect) if defect.is_superseded() => false,
+        _ => !Lineage { system_id: status.system_id.clone(), upgraded_from }.belongs_to(view.register),
     }
 }
 
@@ -83,7 +99,32 @@ mod tests {
             [("c-0", answer("c-0", "Primary", &archives[0])), ("c-1", answer("c-1", "Replica", &archives[1]))];
         let pods = answers.iter().map(|(pod, status)| (*pod, PodView { uid: "u", status: status.as_ref() })).collect();
         let view = ClusterView { register: &register, pods };
-        decide_volume_removal(&VolumeRemoval { view: &view, pod: "c-1", primary_is_deleted, wal })
+        decide_volume_removal(&VolumeRemoval { view: &view, pod: "c-1", primary_is_deleted, wal, is_requested: true })
+    }
+
+    #[test]
+    fn a_volume_with_another_database_or_unknown_content_goes_only_on_request() {
+        let register = json!({"term": 2, "sealTerm": 2, "holder": {"pod": "c-0", "podUid": "u"}, "systemId": "7"});
+        let register: Register = serde_json::from_value(register).unwrap();
+        let primary = json!({"pod": "c-0", "podUid": "u", "bootNonce": "n", "member": "m", "phase": "Primary",
+            "postgresUp": true, "isPrimary": true, "term": 2, "sealedTerm": 2, "systemId": "7"});
+        let primary: InstanceStatus = serde_json::from_value(primary).unwrap();
+        for (content, system_id, may_go) in [
+            (VolumeContent::Data, Some("7"), true),
+            (VolumeContent::Empty, None, true),
+            (VolumeContent::Data, Some("8"), false),
+            (VolumeContent::Unknown, None, false),
+        ] {
+            let own =
+                InstanceStatus { content: Some(content), system_id: system_id.map(Into::into), ..primary.clone() };
+            let pods =
+                [("c-0", &primary), ("c-1", &own)].map(|(pod, it)| (pod, PodView { uid: "u", status: Some(it) }));
+            let view = &ClusterView { register: &register, pods: pods.into() };
+            let removal =
+                VolumeRemoval { view, pod: "c-1", primary_is_deleted: false, wal: Ignored, is_requested: false };
+            assert_eq!(decide_volume_removal(&removal).is_ok(), may_go, "{content:?} {system_id:?}");
+            assert_eq!(decide_volume_removal(&VolumeRemoval { is_requested: true, ..removal }), Ok(()));
+        }
     }
 
     #[test]

@@ -12,7 +12,7 @@ use super::Round;
 use crate::{
     controllers::postgres_cluster::{
         build::stateful_set::claims::wanted_volumes,
-        decide::changes::{PodRestart, claims::wal_rule},
+        decide::changes::PodRestart,
         guard::{Guard, KeepError},
         observe::{ObservedPod, volumes::Claim},
     },
@@ -23,7 +23,7 @@ impl Round<'_> {
     /// Whether the pod may end now, and these claims go with it; an Event says why not.
     pub(super) async fn may_restart(&mut self, restart: &PodRestart) -> bool {
         let allowed = match restart.claims.iter().any(Claim::has_volume) {
-            true => self.guard().validate_removal(&restart.pod, wal_rule(self.cluster)).await,
+            true => self.guard().validate_replacement(&restart.pod).await,
             false => self.guard().validate_end(&restart.pod).await,
         };
         allowed.inspect_err(|why| self.tell_kept(&restart.pod, why)).is_ok()

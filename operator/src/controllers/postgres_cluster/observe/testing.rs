@@ -68,6 +68,8 @@ pub(crate) fn empty_agent(ordinal: u32) -> InstanceStatus {
         boot_nonce: "n".into(),
         member: None,
         has_no_data: false,
+        content: None,
+        used_restores: None,
         config: None,
         phase: Phase::Waiting,
         message: String::new(),

@@ -27,7 +27,9 @@ pub fn wal_rule(cluster: &ValidatedCluster) -> UnarchivedWal {
 pub fn find_kept(cluster: &ValidatedCluster, observed: &Observed, pod: &str) -> Option<RemovalError> {
     let Some(view) = observed.view() else { return Some(RemovalError::NoPrimary) };
     let primary_is_deleted = find_deleted_primary(observed).is_some();
-    decide_volume_removal(&VolumeRemoval { view: &view, pod, primary_is_deleted, wal: wal_rule(cluster) }).err()
+    let is_requested = observed.pod(pod).is_some_and(ObservedPod::has_deleted_claim);
+    decide_volume_removal(&VolumeRemoval { view: &view, pod, primary_is_deleted, wal: wal_rule(cluster), is_requested })
+        .err()
 }
 
 /// Why this pod must not end now.
