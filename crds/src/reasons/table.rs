@@ -118,6 +118,12 @@ reasons! {
         "remove the cause that its log shows: `kubectl logs POD -c postgres`; if a replica's data is damaged, rebuild it: `kubectl pgherd rebuild CLUSTER POD`";
     ProcessKilled => Notice, "PostgreSQL restarted because one of its processes was killed, probably for lack of memory",
         "raise the memory in `spec.resources`, or lower `work_mem`: `kubectl edit pgc CLUSTER`";
+    LeaseNotRenewed => Notice, "PostgreSQL was killed because its instance had not renewed the Lease in time",
+        "check whether the pod lacked memory or CPU, or could not reach the API server: `kubectl logs POD -c postgres`";
+    WraparoundNear | WraparoundReached => NeedsYou, "the primary is running out of transaction IDs, or has none left and refuses writes",
+        "end what the message names, and then vacuum the databases: `kubectl exec POD -c postgres -- vacuumdb --all`";
+    CleanupBlocked => NeedsYou, "a replication slot or a transaction has held WAL or transaction IDs for long",
+        "if nobody needs it any more, run the statement in the message: `kubectl pgherd psql CLUSTER`";
     NoResourceRequests => Notice, "the instances request no CPU or no memory",
         "set `cpu` and `memory` in `spec.resources.requests`: `kubectl edit pgc CLUSTER`";
     InstanceFailed | CrashLoopBackOff => NeedsYou, "an instance can't start",
@@ -180,7 +186,7 @@ reasons! {
     UpgradeOpen => Notice, "an instance keeps the old version's data for a rollback",
         "once you no longer need a rollback, accept the upgrade: `kubectl annotate pgc CLUSTER pgherd.dev/upgrade=accept`";
     AlterSystem => NeedsYou, "a setting was made with ALTER SYSTEM, and will be lost at the next restart or failover",
-        "move the setting into the spec, then run `ALTER SYSTEM RESET name` on that instance";
+        "move the setting into the spec unless pgherd manages it, then run `ALTER SYSTEM RESET name` on that instance";
 
     // Databases, roles and clients.
     ReindexNeeded => NeedsYou, "text sorts differently than when the indexes were built, so queries may miss rows",
@@ -229,6 +235,14 @@ reasons! {
         "find its data with `pgherd list-backups`, and delete the Backup";
     BackupFailed | NotRestorable => NeedsYou, "the newest backup failed or can't be restored",
         "remove the cause, then make a new backup: `kubectl pgherd backup CLUSTER`";
+    BackupStalled => NeedsYou, "a backup can't start or makes no progress, and later backups wait for it",
+        "remove the cause that the message names, or delete that Backup: `kubectl get pgb`";
+    BackupOverdue => NeedsYou, "a schedule has no backup for its last due time",
+        "read why with `kubectl describe pgbs NAME`, and make a backup now: `kubectl pgherd backup CLUSTER`";
+    WalDiscarded => NeedsYou, "ALTER SYSTEM has replaced pgherd's archiver, so PostgreSQL discards WAL that is not in the object store",
+        "run the statements in the message with `kubectl pgherd psql CLUSTER`, and then make a backup: `kubectl pgherd backup CLUSTER`";
+    ArchiverStalled => NeedsYou, "finished WAL has waited for five minutes, although no request to the object store has failed",
+        "read what the archiver reports: `kubectl logs POD -c postgres`";
     BackupGone | WalMissing | WalDamaged | Damaged | DoesNotStart | ParentUnusable => NeedsYou,
         "backups or WAL in the object store are missing or damaged",
         "check the bucket's lifecycle rules, and make a new backup: `kubectl pgherd backup CLUSTER`";
@@ -263,7 +277,7 @@ reasons! {
     RestorableByHand => NeedsYou, "the backup has tablespaces or another encryption key, so a cluster can't restore it",
         "restore it by hand with `pgherd restore`", "backup-by-hand.md";
     AmcheckFailed | VerifyBackupFailed | ServerFailed => NeedsYou, "a test restore found damage",
-        "check the cluster itself: `kubectl exec POD -c postgres -- pg_amcheck --all --install-missing`";
+        "check the cluster itself: `kubectl exec POD -c postgres -- env PGOPTIONS=-cdefault_transaction_read_only=off pg_amcheck --all --install-missing`";
     ServerNotStarted | ServerSlow | NoSpace | WrongVersion | RestoreFailed | VerificationFailed => Passing,
         "a test restore could not run, and will be tried again", "read the cause: `kubectl describe pgbs NAME`";
     StatementFailed | NoDatabase => NeedsYou, "your SQL check failed on a test restore",

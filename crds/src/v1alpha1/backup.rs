@@ -104,8 +104,8 @@ pub enum BackupKind {
     Incremental,
 }
 
-/// What happens to the backup's data when this object is deleted. `Retain`: the data stays in the store, until a
-/// schedule's retention deletes it like one of its own backups. `Delete`: the data is deleted first, and then this
+/// What happens to the backup's data when this object is deleted. `Retain`: the data stays in the store, until
+/// retention deletes it. A scheduled backup is deleted only by its own schedule. `Delete`: the data is deleted first, and then this
 /// object. That waits while the backup is being read, is the newest restorable one, or is needed by an incremental
 /// backup. Default: `Retain`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -203,6 +203,10 @@ pub struct BackupStatus {
     /// An estimate of the remaining time, as text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub eta: Option<String>,
+    /// When the backup last reported progress, RFC 3339.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "date-time"))]
+    pub last_progress_time: Option<String>,
     /// The backup's id in the store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,

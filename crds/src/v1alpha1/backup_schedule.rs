@@ -192,6 +192,10 @@ pub struct BackupScheduleStatus {
     /// The last Backup that became restorable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_successful_backup: Option<String>,
+    /// When a backup of this schedule last completed, RFC 3339.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "date-time"))]
+    pub last_successful_time: Option<String>,
     /// What retention did; absent without `spec.retention`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<RetentionStatus>,

@@ -46,6 +46,10 @@ pub const ARCHIVING: &str = "Archiving";
 pub const STORE_USABLE: &str = "StoreUsable";
 /// The last backup is restorable.
 pub const BACKUP_HEALTHY: &str = "BackupHealthy";
+/// The object store has the backups that retention would keep. Only there while it is False.
+pub const BACKUPS_KEPT: &str = "BackupsKept";
+/// PostgreSQL can reuse old transaction IDs and remove old WAL. Only there while it is False.
+pub const CLEANUP_PROCEEDS: &str = "CleanupProceeds";
 /// `spec.suspend` is set.
 pub const SUSPENDED: &str = "Suspended";
 /// A failover cannot be decided; the message names who is missing.

@@ -33,6 +33,9 @@ pub struct ArchiveStatus {
     /// That failure stays until somebody changes something: the archive is another cluster's, or has another file of that name.
     #[serde(default)]
     pub refused: bool,
+    /// Finished segments have waited for minutes, and PostgreSQL has archived none of them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_stalled: bool,
     /// When an attempt last failed, in milliseconds since the Unix epoch.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_failed_at_ms: Option<i64>,

@@ -46,6 +46,15 @@ pub struct Health {
     /// The last time that the poolers' reset closed many connections.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_slow_reset: Option<Incident>,
+    /// The last time that the supervisor killed PostgreSQL because the Lease was not renewed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_fence: Option<Incident>,
+    /// On a primary: the database that is running out of transaction IDs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wraparound: Option<Wraparound>,
+    /// On a primary: what has held WAL or transaction IDs for long. Each is a sentence with the statement that ends it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub cleanup_blockers: Vec<String>,
 }
 
 /// Why a standby admits no session. Each cause is a transaction of the primary. If the primary has crashed, only a promotion ends it.
@@ -104,6 +113,16 @@ pub struct ReplayObstacle {
     /// The client's process that the replay waits for, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub blocking_pid: Option<i32>,
+}
+
+/// A database that has used more than half of its transaction IDs or multixact IDs since its rows were last frozen.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Wraparound {
+    /// The name of the database.
+    pub database: String,
+    /// PostgreSQL assigns no more transaction IDs, so it refuses every write.
+    pub is_reached: bool,
 }
 
 /// Something that happened once.

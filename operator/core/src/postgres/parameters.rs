@@ -123,6 +123,16 @@ fn strip_ending(library: &str) -> &str {
     library.strip_suffix(".so").unwrap_or(library)
 }
 
+/// Whether the spec can't change this parameter. The name is in lower case.
+#[must_use]
+pub fn is_reserved(name: &str) -> bool {
+    FIXED.iter().any(|(known, _)| *known == name) || REFUSED.iter().any(|(pattern, ..)| matches(pattern, name))
+}
+
+fn matches(pattern: &str, name: &str) -> bool {
+    pattern.strip_suffix('*').map_or(name == pattern, |prefix| name.starts_with(prefix))
+}
+
 pub(super) fn check_parameter(name: &str, value: &str) -> Result<(), ParameterError> {
     if !is_parameter_name(name) {
         return Err(refusal(
@@ -132,15 +142,13 @@ pub(super) fn check_parameter(name: &str, value: &str) -> Result<(), ParameterEr
         ));
     }
     let lower = name.to_ascii_lowercase();
-    let matches =
-        |pattern: &str| pattern.strip_suffix('*').map_or(lower == pattern, |prefix| lower.starts_with(prefix));
     if let Some((_, fixed)) = FIXED.iter().find(|(known, _)| *known == lower) {
         return match is_same_value(value, fixed, None) {
             true => Ok(()),
             false => Err(refusal(name, format!("pgherd keeps it at \"{fixed}\""), "leave it out")),
         };
     }
-    if let Some((_, why, fix)) = REFUSED.iter().find(|(pattern, _, _)| matches(pattern)) {
+    if let Some((_, why, fix)) = REFUSED.iter().find(|(pattern, _, _)| matches(pattern, &lower)) {
         return Err(refusal(name, (*why).to_owned(), fix));
     }
     if lower == WAL_LEVEL && !WAL_LEVELS.contains(&value) {

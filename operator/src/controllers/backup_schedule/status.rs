@@ -11,7 +11,7 @@ use pgherd_crds::{
 };
 
 use super::{
-    decide::{Plan, ScheduleFacts, find_last_success},
+    decide::{KnownState, Plan, ScheduleFacts, find_last_success},
     error::ScheduleControllerError,
 };
 use crate::{
@@ -49,9 +49,19 @@ pub fn build_status(
         last_successful_backup: find_last_success(&facts.backups)
             .map(|backup| backup.name.clone())
             .or_else(|| old.last_successful_backup.clone()),
+        last_successful_time: find_success_time(old, facts).map(render_seconds),
         retention: maintenance.retention.clone(),
         verification: maintenance.verification.clone(),
     }
+}
+
+/// The published time stays when its Backup object is deleted.
+fn find_success_time(old: &BackupScheduleStatus, facts: &ScheduleFacts) -> Option<Timestamp> {
+    let completed = facts.backups.iter().filter(|backup| backup.ours).filter_map(|backup| match backup.state {
+        KnownState::Completed(at) => Some(at),
+        KnownState::Unfinished | KnownState::Failed(_) => None,
+    });
+    completed.chain(old.last_successful_time.as_ref().and_then(|time| time.parse().ok())).max()
 }
 
 fn describe(facts: &ScheduleFacts, plan: &Plan) -> (Reason, String) {

@@ -67,6 +67,9 @@ pub struct MemberStatus {
     /// The last time that its PostgreSQL ended because one of its processes was killed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_kill: Option<MemberIncident>,
+    /// The last time that its PostgreSQL was killed because the instance had not renewed the Lease in time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_fence: Option<MemberIncident>,
     /// The last time that it had to restore pgherd's own roles and their rights.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_repair: Option<MemberIncident>,
