@@ -140,6 +140,7 @@ fn register_of_other_system(
         failover: register.failover.clone(),
         restore: register.restore_without_effect(),
         earlier_restore: None,
+        used_restores: register.list_used_restores(),
         upgrade: Some(upgrade),
     }
 }
