@@ -1,5 +1,7 @@
 //! `pgherd list-losses` on the WAL of a real server, and recoveries to what it lists.
 
+mod accidents;
+
 use std::{fs, process::Command};
 
 use bytes::Bytes;

@@ -39,8 +39,10 @@ pub enum LossError {
 #[derive(Clone, Copy, Debug)]
 pub struct LossQuestion {
     pub since: Timestamp,
-    /// A transaction must delete or update at least so many rows of one table.
+    /// A transaction must delete or update at least so many rows, in all of its tables together.
     pub min_rows: u64,
+    /// The transaction with this position is reported even if it has fewer rows.
+    pub include: Option<Lsn>,
     /// Whose history is searched. None for the newest one.
     pub timeline: Option<TimelineId>,
 }
@@ -135,10 +137,10 @@ async fn search(
     location: &ClusterLocation,
     backup: &BackupRecord,
     reach: &Reach,
-    LossQuestion { since, min_rows, .. }: LossQuestion,
+    LossQuestion { since, min_rows, include, .. }: LossQuestion,
 ) -> Result<Stretch, LossError> {
     let layout = VersionLayout::of(backup.server_version / 10_000)?;
-    let begin = || LossSearch::new(layout, Wanted { reachable_from: backup.stop_lsn, since, min_rows });
+    let begin = || LossSearch::new(layout, Wanted { reachable_from: backup.stop_lsn, since, min_rows, include });
     let (mut search, mut end) = (begin(), reach.end);
     let mut gap = reach.gaps.first().cloned().map(GapCause::Missing);
     let mut reads = read_ahead(store, location, reach, backup.start_lsn, REQUESTS);

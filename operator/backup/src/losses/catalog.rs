@@ -1,19 +1,25 @@
 //! Follows the rows of `pg_class`, `pg_namespace` and `pg_database` through the WAL, to learn names. The first change of a page after a
 //! checkpoint comes with an image of that page, and the records of later changes are applied to the rows from that image.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use pgherd_core::postgres::{lsn::Lsn, version::VersionLayout};
 
 use super::{
     FIRST_USER_OID, Loss,
-    rows::{Relation, RelationKind, StoredRow, is_invalid_database, list_rows, read_logged_columns, read_name},
+    rows::{
+        Relation, RelationKind, StoredRow, is_dependency, is_invalid_database, list_rows, read_logged_columns,
+        read_name,
+    },
     search::RowOperation,
 };
 use crate::wal::{Block, Cursor, RelationFile, WholeRecord};
 
 /// The OID of the schema `public` in a new database.
 const PUBLIC_SCHEMA: u32 = 2200;
+
+/// The file that `initdb` gives to `pg_depend`.
+const FIRST_DEPENDENCY_FILE: u32 = 2608;
 
 // The flags of an update whose record leaves out the bytes that the new row shares with the old one.
 const PREFIX_FROM_OLD: u8 = 0x20;
@@ -72,6 +78,8 @@ struct Page {
 pub(super) struct Catalogs {
     layout: VersionLayout,
     moved_catalogs: BTreeMap<RelationFile, Catalog>,
+    /// The files to which `VACUUM FULL` has moved `pg_depend`.
+    moved_dependencies: BTreeSet<RelationFile>,
     /// The images of these files need not be unpacked again.
     other_files: HashSet<RelationFile>,
     pages: HashMap<(RelationFile, u32), Page>,
@@ -88,6 +96,7 @@ impl Catalogs {
         Self {
             layout,
             moved_catalogs: BTreeMap::new(),
+            moved_dependencies: BTreeSet::new(),
             other_files: HashSet::new(),
             pages: HashMap::new(),
             tables: HashMap::new(),
@@ -109,6 +118,9 @@ impl Catalogs {
         let Some(rows) = list_rows(&page) else { return };
         let Some(first) = rows.first() else { return };
         let Some(catalog) = known.or_else(|| Catalog::recognize(file, first, &self.layout)) else {
+            if rows.iter().all(is_dependency) {
+                self.moved_dependencies.insert(file);
+            }
             self.other_files.insert(file);
             return;
         };
@@ -151,6 +163,16 @@ impl Catalogs {
     /// `DROP DATABASE` makes the database unusable and deletes its files before it commits, and a rollback does not undo that.
     pub(super) fn find_intact_until(&self, database: u32) -> Option<Lsn> {
         self.intact_until.get(&database).copied()
+    }
+
+    /// Whether the file is that of `pg_depend`.
+    pub(super) fn has_dependencies(&self, file: RelationFile) -> bool {
+        file.number == FIRST_DEPENDENCY_FILE || self.moved_dependencies.contains(&file)
+    }
+
+    /// False if the WAL has shown that the file belongs to something else than a user's table.
+    pub(super) fn may_be_table(&self, file: RelationFile) -> bool {
+        self.tables.get(&file).is_none_or(|table| table.kind == RelationKind::Table)
     }
 
     /// Adds the names that are known. None if the rows turn out not to be those of a user's table.

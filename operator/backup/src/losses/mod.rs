@@ -6,11 +6,13 @@
 //! [`LossSearch`] is pure, and [`list_losses`] feeds it from the archive. Nothing here writes to the store.
 
 mod archive;
+mod bursts;
 mod catalog;
 mod commit;
 mod rows;
 mod search;
 mod transactions;
+mod work;
 
 use jiff::Timestamp;
 use pgherd_core::postgres::lsn::Lsn;
@@ -51,4 +53,43 @@ pub struct Loss {
     pub file: Option<u32>,
     /// The exact number of deleted or updated rows. For a dropped or truncated table it is PostgreSQL's last estimate, if there is one.
     pub rows: Option<u64>,
+    /// The OID of a dropped or truncated table.
+    pub table_oid: Option<u32>,
+    /// The transaction and those of its subtransactions that changed the table's rows, or that dropped something.
+    pub transactions: Vec<u32>,
+    /// If the table was dropped in a burst of drops, a recovery with this `target.lsn` has everything that the burst dropped.
+    pub burst_lsn: Option<Lsn>,
+    /// Rows of the table were written after `burst_lsn`, so a recovery to there lacks them.
+    pub is_written_in_burst: bool,
+    /// The transaction that truncated the table also inserted rows into it.
+    pub is_refilled: bool,
+    /// The update moved rows to another partition.
+    pub has_moved_rows: bool,
+    /// `kubectl pgherd look --undo` has undone the loss.
+    pub is_undone: bool,
+}
+
+impl Loss {
+    /// A loss of which no details are known yet.
+    fn new(lsn: Lsn, time: Timestamp, kind: LossKind, database_oid: u32) -> Self {
+        Self {
+            lsn,
+            time,
+            kind,
+            database_oid,
+            database: None,
+            schema_oid: None,
+            schema: None,
+            table: None,
+            file: None,
+            rows: None,
+            table_oid: None,
+            transactions: Vec::new(),
+            burst_lsn: None,
+            is_written_in_burst: false,
+            is_refilled: false,
+            has_moved_rows: false,
+            is_undone: false,
+        }
+    }
 }

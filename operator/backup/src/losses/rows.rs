@@ -13,6 +13,8 @@ const IN_USE: u32 = 1;
 const ROW_HEADER_BYTES: usize = 23;
 /// In `t_infomask`: the transaction that deleted or replaced the row was rolled back.
 const END_IS_INVALID: u16 = 0x0800;
+/// The lowest OID of a catalog, which is that of `pg_default_acl`.
+const FIRST_CATALOG_OID: u32 = 826;
 /// `NAMEDATALEN`.
 const NAME_BYTES: usize = 64;
 /// The `datconnlimit` with which `DROP DATABASE` marks a database.
@@ -70,6 +72,14 @@ pub(super) fn read_name(columns: &[u8]) -> Option<(u32, String)> {
     is_name.then(|| (oid, String::from_utf8_lossy(name).into_owned()))
 }
 
+/// Whether this is a row of `pg_depend`: two addresses that each begin with the OID of a catalog, and a letter.
+pub(super) fn is_dependency(row: &StoredRow<'_>) -> bool {
+    let is_catalog =
+        |at| Cursor::at(row.columns, at).u32().is_some_and(|oid| (FIRST_CATALOG_OID..FIRST_USER_OID).contains(&oid));
+    let ends_with_letter = matches!(row.columns.get(24..), Some([letter]) if b"naiePSx".contains(letter));
+    row.column_count == 7 && ends_with_letter && is_catalog(0) && is_catalog(12)
+}
+
 /// Whether `DROP DATABASE` has marked this row of `pg_database`.
 pub(super) fn is_invalid_database(columns: &[u8]) -> bool {
     Cursor::at(columns, 80).u32().map(u32::cast_signed) == Some(INVALID_DATABASE)
@@ -83,7 +93,9 @@ pub(super) enum RelationKind {
     Internal,
     /// The helper into which `VACUUM FULL` or `ALTER TABLE` copies a table. The two swap their files, and the helper is dropped.
     Rewrite,
-    /// An index, a view, a sequence, or a temporary or unlogged table.
+    /// A relation of any kind that ends with its session.
+    Temporary,
+    /// An index, a view, a sequence, or an unlogged table.
     Other,
 }
 
@@ -115,6 +127,7 @@ impl Relation {
             _ if rewritten_table != 0 => RelationKind::Rewrite,
             (b'p', b'r' | b'p') if oid >= FIRST_USER_OID => RelationKind::Table,
             (b'p', b'r' | b't' | b'm') => RelationKind::Internal,
+            (b't', _) => RelationKind::Temporary,
             _ => RelationKind::Other,
         };
         let estimate = f32::from_bits(number(100)?);

@@ -23,8 +23,10 @@ const NICENESS: i32 = 19;
 
 /// The line of one loss.
 #[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
 struct Entry<'a> {
     id: String,
+    burst_id: Option<String>,
     timeline: TimelineId,
     #[serde(flatten)]
     loss: &'a Loss,
@@ -41,7 +43,12 @@ pub fn list_losses(args: &LossesArgs) -> Outcome {
         // Only threads that start later inherit the priority.
         rustix::process::setpriority_process(None, NICENESS)?;
     }
-    let question = LossQuestion { since: args.since, min_rows: args.min_rows, timeline: args.timeline.map(TimelineId) };
+    let question = LossQuestion {
+        since: args.since,
+        min_rows: args.min_rows,
+        include: args.include,
+        timeline: args.timeline.map(TimelineId),
+    };
     build_runtime()?.block_on(async {
         let store = ObjectStore::connect(&location.store).await?;
         let location = resolve_system(&store, &location).await?;
@@ -51,9 +58,10 @@ pub fn list_losses(args: &LossesArgs) -> Outcome {
 
 fn print(list: &LossList) -> Outcome {
     let mut out = BufWriter::new(std::io::stdout().lock());
+    let build_id = |lsn| format!("{}:{lsn}", list.history.timeline_at(lsn).0);
     for loss in &list.losses {
         let timeline = list.history.timeline_at(loss.lsn);
-        let entry = Entry { id: format!("{}:{}", timeline.0, loss.lsn), timeline, loss };
+        let entry = Entry { id: build_id(loss.lsn), burst_id: loss.burst_lsn.map(build_id), timeline, loss };
         writeln!(out, "{}", serde_json::to_string(&entry)?)?;
     }
     let mut gaps = Vec::new();

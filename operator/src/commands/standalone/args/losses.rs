@@ -7,7 +7,7 @@ use jiff::{Span, Timestamp, tz::TimeZone};
 use pgherd_core::{
     agent_api::{InstanceConfig, paths},
     backup::record::{BackupLocation, ClusterLocation},
-    postgres::time::parse_time,
+    postgres::{lsn::Lsn, time::parse_time},
 };
 
 use super::{LocationArgs, location::read_text};
@@ -29,9 +29,12 @@ pub struct LossesArgs {
     /// How far back to look: a duration such as 90m or 7d, or a time such as 2026-11-22T02:00:00Z.
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = |text: &str| parse_since(text, Timestamp::now()))]
     pub since: Timestamp,
-    /// List a transaction that deletes or updates at least so many rows of one table.
+    /// List a transaction that deletes or updates at least so many rows, in all of its tables together.
     #[arg(long, value_name = "NUMBER", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..))]
     pub min_rows: u64,
+    /// List the transaction with this `lsn` even if it has fewer rows.
+    #[arg(long, value_name = "LSN")]
+    pub include: Option<Lsn>,
     /// The number of the timeline whose history is searched; the newest one when absent.
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
     pub timeline: Option<u32>,

@@ -1,0 +1,91 @@
+//! The list shows accidents as people think of them: whole transactions, and bursts of drops.
+
+use serde_json::{Value, json};
+
+use super::{List, TABLES};
+use crate::{recoveries::Site, without_real_parts};
+
+const PARTITIONS: &str = "
+    CREATE TABLE events (id int, year int) PARTITION BY LIST (year);
+    CREATE TABLE early PARTITION OF events FOR VALUES IN (1);
+    CREATE TABLE late PARTITION OF events FOR VALUES IN (2);
+    INSERT INTO events SELECT id, 1 FROM generate_series(1, 1800) id";
+
+/// Runs each text as one transaction, with a backup between the two lists.
+async fn stage(before: &[&str], after: &[&str]) -> (Site, List) {
+    let mut site = Site::new().await;
+    let source = site.create();
+    for transaction in before {
+        source.sql(transaction);
+    }
+    site.back_up(&source).await;
+    for transaction in after {
+        source.sql(transaction);
+    }
+    site.archive(&source).await;
+    let list = List::read(&site, &[]);
+    (site, list)
+}
+
+fn list_tables_with<'a>(list: &'a List, flag: &str) -> Vec<&'a Value> {
+    list.losses.iter().filter(|loss| loss[flag] == true).map(|loss| &loss["table"]).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_is_listed_with_all_of_its_tables() {
+    if without_real_parts() {
+        return;
+    }
+    let transactions = [
+        "ANALYZE",
+        "ALTER TABLE rewritten ALTER id TYPE bigint; TRUNCATE rewritten",
+        "UPDATE events SET year = 2 WHERE id <= 1000",
+        "DELETE FROM events WHERE id > 100",
+        "CREATE TABLE fresh AS TABLE orders; UPDATE fresh SET id = 0",
+        "TRUNCATE items; INSERT INTO items TABLE orders",
+        "DROP TABLE twice; DELETE FROM kept WHERE id = 1",
+        "DELETE FROM kept WHERE id = 2",
+    ];
+    let (site, list) = stage(&[TABLES, PARTITIONS], &transactions).await;
+    let expected = [
+        "Truncated public.rewritten 3000",
+        "Updated public.early 1000",
+        "Deleted public.early 800",
+        "Deleted public.late 900",
+        "Truncated public.items 3000",
+        "Dropped public.twice 70",
+        "Deleted public.kept 1",
+    ];
+    assert_eq!(list.describe(), expected);
+    assert_eq!(list_tables_with(&list, "hasMovedRows"), ["early"]);
+    assert_eq!(list_tables_with(&list, "isRefilled"), ["items"]);
+
+    let small = List::read(&site, &["--min-rows=1"]).losses.pop().unwrap();
+    assert_eq!(List::read(&site, &["--include", small["lsn"].as_str().unwrap()]).losses[expected.len()..], [small]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_burst_of_drops_has_an_id_from_before_its_first_change() {
+    if without_real_parts() {
+        return;
+    }
+    let drops = "
+        BEGIN; ALTER TABLE orders DROP CONSTRAINT positive; COMMIT;
+        BEGIN; ALTER TABLE orders DROP CONSTRAINT orders_pkey; COMMIT;
+        BEGIN; INSERT INTO items VALUES (0); COMMIT;
+        BEGIN; DROP TABLE orders; COMMIT;
+        BEGIN; DROP TABLE items; COMMIT;
+        BEGIN; CREATE TABLE orders (); CREATE TEMPORARY TABLE scratch (); COMMIT;
+        BEGIN; DROP TABLE scratch; COMMIT;
+        BEGIN; DROP TABLE kept; COMMIT";
+    for vacuum in ["", "VACUUM FULL pg_depend"] {
+        let check = "ALTER TABLE orders ADD CONSTRAINT positive CHECK (id > 0)";
+        let (site, list) = stage(&[TABLES, check, vacuum], &[drops]).await;
+        let id = list.losses[0]["burstId"].as_str().expect("the first drop belongs to a burst");
+        let bursts: Value = list.losses.iter().map(|loss| loss["burstId"].clone()).collect();
+        assert_eq!(bursts, json!([id, id, null]));
+        assert_eq!(list_tables_with(&list, "isWrittenInBurst"), ["items"]);
+        let before = site.recover("before", "", &["--target-lsn", id.split_once(':').unwrap().1]).await;
+        assert_eq!(before.sql("SELECT count(*) FROM pg_constraint WHERE conname IN ('positive', 'orders_pkey')"), "2");
+    }
+}
