@@ -39,13 +39,15 @@ pub(crate) enum Error {
     TimedOut,
     #[error("Interrupted.")]
     Interrupted,
+    #[error("The commit was not confirmed, so either all or nothing has changed. {0}")]
+    UnknownOutcome(#[source] Box<Error>),
     #[error("Failed to {0}: {1}")]
     Io(String, #[source] io::Error),
     #[error("Failed to build a request: {0}")]
     Request(#[from] kube::core::request::Error),
     #[error("Failed to write YAML: {0}")]
     Yaml(#[from] serde_saphyr::SerializeError),
-    #[error("Failed to prepare the search for secrets: {0}")]
+    #[error("Failed to compile a regular expression: {0}")]
     Pattern(#[from] regex::Error),
 }
 

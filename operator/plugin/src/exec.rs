@@ -16,7 +16,8 @@ pub(crate) const EXEC: Kind = Kind("v1", "pods/exec");
 
 /// What the plugin's own SQL runs with, whatever the users have set for the database.
 const SETTINGS: &str = "-csearch_path=pg_catalog -cdefault_transaction_read_only=off -cstatement_timeout=0 \
-    -cidle_session_timeout=0 -clock_timeout=10s -cclient_min_messages=error";
+    -cidle_session_timeout=0 -clock_timeout=10s -cclient_min_messages=error -crole=none -cstandard_conforming_strings=on \
+    -cquote_all_identifiers=off";
 
 /// The container of PostgreSQL in one pod.
 #[derive(Clone, Copy)]
@@ -35,17 +36,34 @@ impl Instance<'_> {
         kubectl.args(flags).args([self.pod, "-c", "postgres", "--"]);
         kubectl
     }
+}
+
+impl Server for Instance<'_> {
+    fn name(&self) -> &str {
+        self.pod
+    }
+
+    fn build_launcher(&self, has_input: bool) -> Command {
+        self.build_command(if has_input { &["-i"] } else { &[] })
+    }
+}
+
+/// A PostgreSQL beside which programs can be run. Tests have one without Kubernetes.
+pub(crate) trait Server {
+    fn name(&self) -> &str;
+
+    /// A command that runs its further arguments as a program beside the server.
+    fn build_launcher(&self, has_input: bool) -> Command;
 
     /// Starts a program whose output is captured. Dropping the child ends kubectl, and with it the program's input.
-    pub(crate) fn start(&self, program: &[&str], input: Option<Stdio>) -> Result<tokio::process::Child> {
-        let mut kubectl =
-            tokio::process::Command::from(self.build_command(if input.is_some() { &["-i"] } else { &[] }));
+    fn start(&self, program: &[&str], input: Option<Stdio>) -> Result<tokio::process::Child> {
+        let mut kubectl = tokio::process::Command::from(self.build_launcher(input.is_some()));
         kubectl.args(program).stdin(input.unwrap_or_else(Stdio::null)).stdout(Stdio::piped()).stderr(Stdio::piped());
         kubectl.kill_on_drop(true).spawn().map_err(failed_to_run)
     }
 
     /// Runs a script as the superuser. It must print one JSON value.
-    pub(crate) async fn query(&self, database: &str, script: &str, variables: &[(&str, &str)]) -> Result<Value> {
+    async fn query(&self, database: &str, script: &str, variables: &[(&str, &str)]) -> Result<Value> {
         let connection = name_own_connection(database);
         let variables: Vec<String> = variables.iter().map(|(name, value)| format!("--set={name}={value}")).collect();
         let mut program = vec!["psql", "-qAtX", "--set=ON_ERROR_STOP=1", "-d", &connection];
@@ -61,11 +79,11 @@ impl Instance<'_> {
         let (sent, output) = tokio::join!(send, psql.wait_with_output());
         let output = output.map_err(failed_to_run)?;
         if !output.status.success() {
-            return Err(Error::Failed(format!("psql has failed in {}: {}", self.pod, describe_failure(&output))));
+            return Err(Error::Failed(format!("psql has failed in {}: {}", self.name(), describe_failure(&output))));
         }
         sent.map_err(failed_to_run)?;
         serde_json::from_slice(&output.stdout)
-            .map_err(|error| Error::Failed(format!("The answer of psql in {} can't be read: {error}", self.pod)))
+            .map_err(|error| Error::Failed(format!("The answer of psql in {} can't be read: {error}", self.name())))
     }
 }
 

@@ -4,7 +4,10 @@
 
 mod list;
 mod open;
+mod rescue;
 mod take;
+#[cfg(all(test, unix))]
+mod with_postgres;
 
 use super::psql;
 use crate::{
@@ -73,6 +76,19 @@ fn refuse_unused_flags(call: &Look, wants_json: bool) -> Result<()> {
 
 async fn confirm(call: &Look, effect: &str) -> Result<()> {
     terminal::confirm(&Change { name: call.name.clone(), yes: call.yes, confirm: None, dry_run: false }, effect).await
+}
+
+/// Only the first line of a statement is indented, because the later ones may be inside of a text.
+fn print_statements(statements: &[String]) -> Result<()> {
+    let text = statements.iter().map(|statement| format!("  {statement}")).collect::<Vec<_>>().join("\n");
+    let steers_terminal = |character: char| character.is_control() && !['\n', '\t'].contains(&character);
+    terminal::print(&text.replace(steers_terminal, " "))?;
+    if text.contains(steers_terminal) {
+        terminal::warn(
+            "Control characters in these statements are shown as spaces. With -o json they stay as they are.",
+        );
+    }
+    Ok(())
 }
 
 /// Such as `1 row` or `3,000 rows`.

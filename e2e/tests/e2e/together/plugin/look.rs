@@ -97,7 +97,7 @@ async fn takes_the_table(cluster: &Cluster) -> Result<()> {
     claim(facts == "t|3000|fp|app", || format!("the sequence, the rows, the keys or the owner are wrong: {facts}"))
 }
 
-/// The table's check holds pg_restore up, after the whole dump has left the copy.
+/// The table's check holds the take up, after all rows have left the copy.
 async fn a_take_that_is_cut_off_leaves_nothing(cluster: &Cluster, edit: &Plugin) -> Result<()> {
     let check = |body: &str| format!("CREATE OR REPLACE FUNCTION is_valid(int) RETURNS bool LANGUAGE sql AS '{body}'");
     let sessions = "SELECT count(*) FROM pg_stat_activity WHERE application_name LIKE 'pgherd_take%'";
@@ -115,7 +115,7 @@ async fn a_take_that_is_cut_off_leaves_nothing(cluster: &Cluster, edit: &Plugin)
 
     ask(cluster, &check("SELECT true")).await?;
     edit.expect("look c --take public.customers --from c-look --yes", 0, "public.customers exists too").await?;
-    let rows = ask(cluster, "SELECT count(*), (SELECT count(*) FROM restored_2.customers) FROM customers").await?;
+    let rows = ask(cluster, "SELECT count(*), (SELECT count(*) FROM restored.customers) FROM customers").await?;
     claim(rows == "500|2000", || format!("the table and the taken one have {rows} rows"))
 }
 

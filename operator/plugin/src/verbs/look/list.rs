@@ -14,7 +14,7 @@ use crate::{
     cli::Look,
     entry_id::{EntryId, Position},
     error::{DONE, Error, Result},
-    exec::{EXEC, Instance, describe_failure, failed_to_run},
+    exec::{EXEC, Instance, Server, describe_failure, failed_to_run},
     json::Fields,
     session::Session,
     terminal, time,

@@ -8,6 +8,7 @@ use crate::{
     api::CLUSTERS,
     cli::Look,
     error::{DONE, Error, Result},
+    exec::{Instance, Server},
     json::Fields,
     request::Goal,
     session::Session,
@@ -52,6 +53,9 @@ pub(super) async fn open(session: &Session, call: &Look, source: &Value, goal: G
             .map_err(|why| Error::Refused(format!("{why}. {name} keeps trying. To delete it: {end}")))
     };
     let look = wait::follow(session, CLUSTERS, &name, judge).await?;
+    if let Err(error) = roll_back_prepared(&Instance { session, pod: look.text("status.primary") }).await {
+        terminal::warn(&format!("Prepared transactions may still hold locks in {name}. {error}"));
+    }
     if let Some(expiry) = find_expiry(&look) {
         session.say(&format!(
             "{name} will be deleted at {}. To delete it earlier: {end}",
@@ -59,6 +63,16 @@ pub(super) async fn open(session: &Session, call: &Look, source: &Value, goal: G
         ))?;
     }
     Ok(look)
+}
+
+/// They were not committed at the look's moment, so this changes none of its data.
+pub(super) async fn roll_back_prepared(look: &impl Server) -> Result<()> {
+    let script = include_str!("prepared.sql");
+    let databases = look.query("postgres", script, &[]).await?;
+    for database in databases.as_array().into_iter().flatten().filter_map(Value::as_str) {
+        look.query(database, script, &[]).await?;
+    }
+    Ok(())
 }
 
 pub(super) async fn end(session: &Session, source: &str) -> Result<i32> {

@@ -1,24 +1,26 @@
 //! `look --take`: copies one table from a restored copy into a new schema of the running cluster. Nothing that exists there changes.
-//!
-//! The table travels in pg_dump's custom format and is restored in one transaction, so a take that is cut off leaves nothing. Plain SQL
-//! would not do: psql commits the rows of a dump that ends in the middle of a `COPY`.
 
+mod objects;
 mod plan;
-
-use std::process::Stdio;
 
 use serde_json::{Value, json};
 
-use super::{DATABASES, confirm, count_rows, open};
+use self::objects::Taken;
+use super::{
+    DATABASES, confirm, count_rows, open, print_statements,
+    rescue::{
+        Rescue, catalog::Catalog, checks::require_room, find_instances, restore::Restoration, selection::Comparison,
+        transfer::Transfer,
+    },
+};
 use crate::{
     api::CLUSTERS,
     cli::Look,
     error::{DONE, Error, Result},
-    exec::{EXEC, Instance, describe_failure, failed_to_run, name_database, name_own_connection},
+    exec::Server,
     json::Fields,
-    screens::layout::{clean, size},
+    screens::layout::size,
     session::Session,
-    terminal,
     verbs::psql::find_database,
     wait,
 };
@@ -36,33 +38,79 @@ pub(super) async fn run(
         Some(look) => look,
         None => find_copy(session, call).await?,
     };
-    let (from, into) = plan::choose_pods(&copy, cluster)?;
-    let (from, into) = (Instance { session, pod: from }, Instance { session, pod: into });
-    for instance in [from, into] {
-        session.api.require("create", EXEC, instance.pod).await?;
+    let (from, into) = find_instances(session, &copy, cluster).await?;
+    let progress = |step: &str| session.say_step(step);
+    let rescue = Rescue::new("pgherd_take_", &from, &into, &progress);
+    let mut take = wait::limit(session, Take::prepare(&rescue, &copy, wanted, database)).await?;
+    let bytes = take.restoration.count_bytes();
+    require_room(cluster, bytes)?;
+    let Take { table, schema, database, .. } = &take;
+    let (name, size) = (table.text("name"), size(bytes));
+    confirm(
+        call,
+        &format!("{name} ({size}) goes into the new schema {schema} of the database {database} in {}.", cluster.name()),
+    )
+    .await?;
+    let rows = wait::limit(session, take.apply(&rescue)).await.map_err(|error| match error {
+        Error::Failed(why) => Error::Failed(format!("The take has changed nothing. {why}")),
+        error => error,
+    })?;
+    report(session, &take, rows)
+}
+
+pub(super) struct Take {
+    database: String,
+    schema: String,
+    /// An answer of `find.sql`.
+    table: Value,
+    /// The running cluster has a table with the same name.
+    has_namesake: bool,
+    restoration: Restoration,
+    /// With these the user finishes the repair.
+    pub statements: Vec<String>,
+    /// What depended on the table, and is not in the statements.
+    pub missing: Vec<String>,
+}
+
+impl Take {
+    /// Changes nothing.
+    pub(super) async fn prepare(
+        rescue: &Rescue<'_, impl Server>,
+        copy: &Value,
+        wanted: &str,
+        database: Option<&str>,
+    ) -> Result<Self> {
+        let (database, table) = find_table(rescue.from, copy, wanted, database).await?;
+        let target =
+            rescue.into.query(&database, include_str!("take/inspect.sql"), &[("table", &table.to_string())]).await?;
+        plan::validate_take(&table, &target)?;
+        let (past, present) = tokio::try_join!(
+            Catalog::observe_past(rescue.from, &database),
+            Catalog::observe_present(rescue.into, &database)
+        )?;
+        let (comparison, schema) = (Comparison::new(&past, &present), plan::name_schema(&target));
+        let taken = Taken::select(&comparison, &table, &schema)?;
+        let has_namesake = target["hasTable"] == true;
+        let (statements, missing) = if has_namesake {
+            (vec![format!("DROP SCHEMA {schema} CASCADE;")], Vec::new())
+        } else {
+            taken.list_next_steps()
+        };
+        let restoration = taken.build_restoration(table.text("owner"));
+        Ok(Self { database, schema, table, has_namesake, restoration, statements, missing })
     }
-    let (database, table) = find_table(from, &copy, wanted, database).await?;
-    let target = into.query(&database, include_str!("take/inspect.sql"), &[("table", &table.to_string())]).await?;
-    plan::validate_take(cluster, &table, &target)?;
-    let (name, schema) = (table.text("name"), plan::name_schema(&table, &target));
-    let effect = format!(
-        "{name} ({}) goes into the new schema {schema} of the database {database} in {}. In {} it moves there too, and loses its foreign keys and triggers.",
-        size(table.number("bytes").unwrap_or_default()),
-        cluster.name(),
-        copy.name()
-    );
-    confirm(call, &effect).await?;
-    let take = async {
-        let (oid, types) = (table["oid"].to_string(), target["lostTypes"].to_string());
-        let variables = [("copy", copy.text("metadata.uid")), ("table", &oid), ("schema", &schema), ("types", &types)];
-        let isolated = from.query(&database, include_str!("take/isolate.sql"), &variables).await?;
-        // A function of the owner could leave a role that a superuser has set, but not a login.
-        let login = if target["ownerMayLogIn"] == true { table.text("owner") } else { "postgres" };
-        transfer(from, into, &database, &schema, table.text("owner"), login).await?;
-        Ok(isolated)
-    };
-    let isolated = wait::limit(session, take).await?;
-    report(session, &database, &schema, &table, &target, &isolated)
+
+    /// Returns the number of rows.
+    pub(super) async fn apply(&mut self, rescue: &Rescue<'_, impl Server>) -> Result<i64> {
+        let _watchdog = rescue.start_watchdog(None)?;
+        let mut transfer = Transfer::begin(rescue, &self.database, &self.database).await?;
+        self.restoration.stage(&mut transfer).await?;
+        transfer.end_staging().await?;
+        let counts = self.restoration.create_tables(&mut transfer).await?;
+        self.restoration.link_tables(&mut transfer).await?;
+        transfer.into.commit().await?;
+        Ok(counts.iter().map(|(_, rows)| rows).sum())
+    }
 }
 
 async fn find_copy(session: &Session, call: &Look) -> Result<Value> {
@@ -76,14 +124,14 @@ async fn find_copy(session: &Session, call: &Look) -> Result<Value> {
 }
 
 /// Looks in the named database. Without one it looks in the application's database, and then in all others.
-async fn find_table(from: Instance<'_>, copy: &Value, wanted: &str, named: Option<&str>) -> Result<(String, Value)> {
+async fn find_table(from: &impl Server, copy: &Value, wanted: &str, named: Option<&str>) -> Result<(String, Value)> {
     let all = from.query("postgres", DATABASES, &[]).await?;
     let mut databases: Vec<&str> = match named {
         Some(named) => vec![named],
         None => all.as_object().into_iter().flatten().filter_map(|(_, name)| name.as_str()).collect(),
     };
     databases.sort_by_key(|database| *database != find_database(copy));
-    let (variables, mut found) = ([("wanted", wanted), ("copy", copy.text("metadata.uid"))], Vec::new());
+    let (variables, mut found) = ([("wanted", wanted)], Vec::new());
     for database in databases {
         let tables = from.query(database, include_str!("take/find.sql"), &variables).await?;
         found.extend(tables.as_array().into_iter().flatten().map(|table| (database.to_owned(), table.clone())));
@@ -94,73 +142,24 @@ async fn find_table(from: Instance<'_>, copy: &Value, wanted: &str, named: Optio
     plan::choose_table(found, copy.name(), wanted)
 }
 
-async fn transfer(
-    from: Instance<'_>,
-    into: Instance<'_>,
-    database: &str,
-    schema: &str,
-    owner: &str,
-    login: &str,
-) -> Result<()> {
-    let application = format!("pgherd_take_{}", into.session.now().timestamp().as_microsecond());
-    let database = format!("{} application_name={application}", name_database(database));
-    let _watchdog = start_watchdog(into, &application)?;
-    let dump = [
-        "pg_dump",
-        "--format=custom",
-        "--compress=1",
-        "--lock-wait-timeout=10000",
-        "--no-publications",
-        "--no-subscriptions",
-    ];
-    let mut dump = from.start(&[&dump[..], &["-U", "postgres", "-n", schema, "-d", &database]].concat(), None)?;
-    let rows: Option<Stdio> = dump.stdout.take().map(TryInto::try_into).transpose().map_err(failed_to_run)?;
-    let restore = ["pg_restore", "--single-transaction", "--no-owner", "-U", login, "--role", owner, "-d", &database];
-    let restore = into.start(&restore, rows)?;
-    let (dumped, restored) =
-        tokio::try_join!(dump.wait_with_output(), restore.wait_with_output()).map_err(failed_to_run)?;
-    if restored.status.success() {
-        return Ok(());
-    }
-    // When one of the two fails, so does the other. Either can be the cause.
-    let mut why = describe_failure(&restored);
-    if !dumped.status.success() && !dumped.stderr.is_empty() {
-        why += &format!(" In {}: {}", from.pod, describe_failure(&dumped));
-    }
-    Err(Error::Failed(format!("The take has failed, and can be repeated. In {}: {why}", into.pod)))
-}
-
-/// Once pg_restore has read the whole dump, it would build the indexes and commit even if the user has pressed Ctrl-C. This psql waits
-/// for the end of its input, which comes however the plugin ends, and then ends the session of pg_restore if that is still there.
-fn start_watchdog(into: Instance<'_>, application: &str) -> Result<tokio::process::Child> {
-    let end =
-        format!("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = '{application}'");
-    into.start(&["psql", "-qX", "-d", &name_own_connection("postgres"), "-f", "-", "-c", &end], Some(Stdio::piped()))
-}
-
-fn report(
-    session: &Session,
-    database: &str,
-    schema: &str,
-    table: &Value,
-    target: &Value,
-    isolated: &Value,
-) -> Result<i32> {
+fn report(session: &Session, take: &Take, rows: i64) -> Result<i32> {
+    let Take { database, schema, table, statements, missing, .. } = take;
     let (name, taken) = (table.text("name"), format!("{schema}.{}", table.text("table")));
-    let (rows, statements) =
-        (isolated.number("rows").unwrap_or_default(), plan::list_next_steps(schema, table, target, isolated));
     if session.wants_json {
-        return session.print_object(
-            &json!({"database": database, "schema": schema, "table": taken, "rows": rows, "statements": statements}),
-        );
+        return session.print_object(&json!({
+            "database": database, "schema": schema, "table": taken, "rows": rows, "statements": statements, "missing": missing,
+        }));
     }
     session.say(&format!("{taken} is in the database {database}, with {}.", count_rows(rows)))?;
-    session.say(&match target["hasTable"] == true {
-        true => {
-            format!("{name} exists too, and is unchanged. Copy the rows that you need, and then drop the new schema:")
-        }
-        false => format!("These statements put it back as {name}:"),
-    })?;
-    let lines = statements.iter().flat_map(|statement| statement.lines()).map(|line| format!("  {}", clean(line)));
-    terminal::print(&lines.collect::<Vec<_>>().join("\n")).map(|()| DONE)
+    if take.has_namesake {
+        session.say(&format!("{name} exists too, and is unchanged. A key may belong to another row there by now, so compare the rows before you copy any. Then drop the new schema:"))?;
+        print_statements(statements)?;
+    } else {
+        session.say(&format!("These statements put it back as {name}:"))?;
+        print_statements(&[&["BEGIN;".to_owned()], &statements[..], &["COMMIT;".to_owned()]].concat())?;
+    }
+    if !missing.is_empty() {
+        session.say(&format!("These objects stay missing: {}.", missing.join(", ")))?;
+    }
+    Ok(DONE)
 }

@@ -1,0 +1,77 @@
+//! What `--take` and `--undo` share: they copy objects and rows from a restored copy into the running cluster, in one transaction.
+//! The copy stays as it is.
+//!
+//! 1. `catalog` reads the objects of both sides. Their definitions are those that pg_dump writes into its `archive`.
+//! 2. `selection` decides which of them to create.
+//! 3. `restore` creates them, each with the rights of its owner (`sandbox.sql`), and `transfer` moves the rows.
+
+pub(super) mod archive;
+pub(super) mod catalog;
+pub(super) mod checks;
+pub(super) mod restore;
+pub(super) mod selection;
+pub(super) mod sql;
+pub(super) mod transaction;
+pub(super) mod transfer;
+
+use std::process::Stdio;
+
+use jiff::Timestamp;
+use serde_json::Value;
+use tokio::process::Child;
+
+use crate::{
+    error::Result,
+    exec::{EXEC, Instance, Server, name_own_connection},
+    session::Session,
+};
+
+/// Shows a line of progress.
+pub(super) type Progress<'a> = &'a dyn Fn(&str) -> Result<()>;
+
+/// The two sides of one take or undo.
+pub(super) struct Rescue<'a, S> {
+    /// The restored copy.
+    pub from: &'a S,
+    /// The primary of the running cluster.
+    pub into: &'a S,
+    pub progress: Progress<'a>,
+    /// The `application_name` of its sessions, which no other rescue has. It needs no quotes in SQL.
+    pub name: String,
+}
+
+impl<'a, S: Server> Rescue<'a, S> {
+    pub(super) fn new(prefix: &str, from: &'a S, into: &'a S, progress: Progress<'a>) -> Self {
+        Self { from, into, progress, name: format!("{prefix}{}", Timestamp::now().as_microsecond()) }
+    }
+
+    pub(super) fn name_connection(&self, database: &str) -> String {
+        format!("{} application_name={}", name_own_connection(database), self.name)
+    }
+
+    /// A long statement would go on with its locks after the user has pressed Ctrl-C. This psql waits for the end of its input, which
+    /// comes however the plugin ends. It then ends this rescue's sessions in the running cluster, and runs the statement `cleanup`.
+    pub(super) fn start_watchdog(&self, cleanup: Option<&str>) -> Result<Child> {
+        let end = format!(
+            "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE application_name = '{}'",
+            self.name
+        );
+        let connection = name_own_connection("postgres");
+        let mut program = vec!["psql", "-qX", "--output=/dev/null", "-d", &connection, "-f", "-", "-c", &end];
+        program.extend(cleanup.into_iter().flat_map(|statement| ["-c", statement]));
+        self.into.start(&program, Some(Stdio::piped()))
+    }
+}
+
+/// The primaries of the copy and of the running cluster, if the user may run programs in both.
+pub(super) async fn find_instances<'a>(
+    session: &'a Session,
+    copy: &'a Value,
+    cluster: &'a Value,
+) -> Result<(Instance<'a>, Instance<'a>)> {
+    let (from, into) = checks::choose_pods(copy, cluster)?;
+    for pod in [from, into] {
+        session.api.require("create", EXEC, pod).await?;
+    }
+    Ok((Instance { session, pod: from }, Instance { session, pod: into }))
+}

@@ -1,0 +1,100 @@
+//! Decides whether rows may go from a copy into a cluster. Pure.
+
+use pgherd_crds::v1alpha1::conditions::READY;
+use serde_json::Value;
+
+use crate::{
+    error::{Error, Result},
+    json::Fields,
+    screens::layout::size,
+};
+
+/// The primaries of the copy and of the running cluster.
+pub(crate) fn choose_pods<'a>(copy: &'a Value, cluster: &'a Value) -> Result<(&'a str, &'a str)> {
+    let (copy_name, name) = (copy.name(), cluster.name());
+    let is_migrating = ["Copying", "Following", "Leading"].contains(&cluster.text("status.migration.phase"));
+    Err(Error::Refused(match (copy.given("status.primary"), cluster.given("status.primary")) {
+        _ if copy_name == name || copy.at("spec.bootstrap.recovery").is_null() => {
+            format!("{copy_name} is no restored copy of {name}.")
+        }
+        _ if !copy.at("spec.backup").is_null() => {
+            format!(
+                "{copy_name} has backups of its own, so it may be in use, and its rows may have changed. Use --before or --at instead."
+            )
+        }
+        _ if !copy.items("spec.scripts").is_empty() => {
+            format!(
+                "the scripts of {copy_name} may have masked its rows, which must not reach {name}. Use --before or --at instead."
+            )
+        }
+        _ if copy.condition(READY, "True").is_none() => format!("{copy_name} is not ready."),
+        _ if copy.at("status.systemId") != cluster.at("status.systemId") => {
+            format!("{copy_name} is a copy of another database system than {name}.")
+        }
+        _ if is_migrating => format!("{name} is being migrated, and a new table would stop the replication."),
+        (Some(from), Some(into)) => return Ok((from, into)),
+        (None, _) => format!("{copy_name} has no primary."),
+        (_, None) => format!("{name} has no primary."),
+    }))
+}
+
+/// `bytes` is the size of what comes back. It is written three times: into the stage, into the table, and into the WAL.
+pub(crate) fn require_room(cluster: &Value, bytes: i64) -> Result<()> {
+    let needed = bytes.saturating_mul(3);
+    let is_too_full = |member: &&Value| find_free_bytes(member).is_some_and(|free| free < needed);
+    match cluster.items("status.members").iter().find(is_too_full) {
+        Some(member) => Err(Error::Refused(format!(
+            "the rows need {} on the volume of {}. Raise spec.storage.size first.",
+            size(needed),
+            member.text("pod")
+        ))),
+        None => Ok(()),
+    }
+}
+
+fn find_free_bytes(member: &Value) -> Option<i64> {
+    Some(member.number("volume.sizeBytes")? / 100 * (100 - member.number("volume.usedPercent")?))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// The object with another value at a path with dots.
+    fn with(mut object: Value, path: &str, value: Value) -> Value {
+        *path.split('.').fold(&mut object, |object, key| &mut object[key]) = value;
+        object
+    }
+
+    fn cluster() -> Value {
+        let members = json!([{"pod": "shop-0", "volume": {"sizeBytes": 1000, "usedPercent": 80}}]);
+        json!({"metadata": {"name": "shop"}, "status": {"primary": "shop-0", "systemId": "7", "members": members}})
+    }
+
+    #[test]
+    fn only_an_unmasked_copy_of_the_same_system_without_backups_is_used() {
+        let status = json!({"primary": "copy-0", "systemId": "7", "conditions": [{"type": "Ready", "status": "True"}]});
+        let copy = json!({"metadata": {"name": "copy"}, "spec": {"bootstrap": {"recovery": {}}}, "status": status});
+        assert_eq!(choose_pods(&copy, &cluster()).unwrap(), ("copy-0", "shop-0"));
+        for (path, value, words) in [
+            ("metadata.name", json!("shop"), "no restored copy"),
+            ("spec.bootstrap", Value::Null, "no restored copy"),
+            ("spec.backup", json!({}), "backups of its own"),
+            ("spec.scripts", json!([{}]), "masked"),
+            ("status.conditions", json!([]), "not ready"),
+            ("status.systemId", json!("8"), "another database system"),
+        ] {
+            let refusal = choose_pods(&with(copy.clone(), path, value), &cluster()).unwrap_err().to_string();
+            assert!(refusal.contains(words), "{refusal}");
+        }
+        assert!(choose_pods(&copy, &with(cluster(), "status.migration.phase", json!("Following"))).is_err());
+    }
+
+    #[test]
+    fn each_instance_needs_room_for_three_times_the_rows() {
+        require_room(&cluster(), 66).unwrap();
+        assert!(require_room(&cluster(), 67).unwrap_err().to_string().contains("need 201 B on the volume of shop-0"));
+    }
+}

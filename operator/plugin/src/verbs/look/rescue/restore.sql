@@ -1,0 +1,83 @@
+-- The functions with which restore.rs creates objects and fills new tables. A `source` is a table as tables.sql describes it.
+
+-- Fills the pattern with the name and the type of each column that is not generated.
+CREATE FUNCTION pgherd_rescue.list_columns(source jsonb, pattern text) RETURNS text LANGUAGE sql AS $$
+  SELECT string_agg(format(pattern, c ->> 'name', c ->> 'type'), ', ' ORDER BY c -> 'number')
+  FROM jsonb_array_elements(source -> 'columns') c WHERE c -> 'isGenerated' = 'false'
+$$;
+
+CREATE FUNCTION pgherd_rescue.name_stage(source jsonb) RETURNS text RETURN 'pg_temp.stage_' || (source ->> 'oid');
+
+-- The rows arrive as text, because COPY runs as the superuser, and reading a value of a domain would run the domain's checks.
+CREATE FUNCTION pgherd_rescue.create_stage(source jsonb) RETURNS text LANGUAGE sql AS $$
+  CALL pgherd_rescue.create_scratch(pgherd_rescue.name_stage(source), pgherd_rescue.list_columns(source, '%s text'));
+  SELECT pgherd_rescue.name_stage(source);
+$$;
+
+CREATE FUNCTION pgherd_rescue.build_insert(source jsonb) RETURNS text RETURN format(
+  'INSERT INTO %s %s OVERRIDING SYSTEM VALUE SELECT %s FROM %s past', source ->> 'name',
+  '(' || pgherd_rescue.list_columns(source, '%s') || ')', pgherd_rescue.list_columns(source, 'past.%s::%s'), pgherd_rescue.name_stage(source)
+);
+
+-- Moves the staged rows into a table that this transaction has created, and returns their number.
+CREATE FUNCTION pgherd_rescue.fill(source jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$
+DECLARE
+  target regclass := source ->> 'name';
+  publication name;
+  count jsonb;
+BEGIN
+  SELECT pubname INTO publication FROM pg_publication p WHERE puballtables OR EXISTS (
+    SELECT FROM pg_publication_namespace JOIN pg_class c ON relnamespace = pnnspid WHERE pnpubid = p.oid AND c.oid = target
+  );
+  IF FOUND THEN
+    RETURN jsonb_build_object('publication', publication);
+  END IF;
+  count := pgherd_rescue.run_on(target, pgherd_rescue.name_stage(source), pgherd_rescue.build_insert(source));
+  EXECUTE format('DROP TABLE %s; ANALYZE %s', pgherd_rescue.name_stage(source), target);
+  RETURN jsonb_build_object('rows', count);
+END $$;
+
+-- Runs definitions from a dump. One without a role runs as the superuser.
+CREATE FUNCTION pgherd_rescue.define(definitions jsonb) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  d record;
+  role regrole;
+  joined regclass;
+  detours pgherd_rescue.detour[];
+BEGIN
+  FOR d IN
+    SELECT * FROM jsonb_to_recordset(definitions)
+      AS (sql text, role text, schema text, tablespace text, "accessMethod" text, "joinedTables" text[], "grantKind" text, identity text)
+  LOOP
+    role := quote_ident(coalesce(d.role, session_user));
+    detours := pgherd_rescue.lend_schema(role, to_regnamespace(quote_ident(d.schema)), '{USAGE, CREATE}');
+    FOREACH joined IN ARRAY coalesce(d."joinedTables", '{}') LOOP
+      detours := detours || pgherd_rescue.lend_table(role, joined, '{REFERENCES}');
+    END LOOP;
+    PERFORM pgherd_rescue.run_as(role, format(
+      E'SET default_tablespace = %L; SET default_table_access_method = %L; %s\n; SET default_table_access_method = heap',
+      coalesce(d.tablespace, ''), coalesce(nullif(d."accessMethod", ''), 'heap'), d.sql
+    ), detours);
+    IF d."grantKind" IS NOT NULL THEN
+      CALL pgherd_rescue.reset_privileges(d."grantKind", d.identity);
+    END IF;
+  END LOOP;
+END $$;
+
+CREATE FUNCTION pgherd_rescue.read_sequence(sequence jsonb, OUT state jsonb) LANGUAGE plpgsql AS $$
+BEGIN
+  EXECUTE format($q$SELECT $1 || jsonb_build_object('value', last_value, 'isCalled', is_called) FROM %s$q$, sequence ->> 'name')
+  INTO state USING sequence;
+END $$;
+
+CREATE FUNCTION pgherd_rescue.set_sequence(state jsonb) RETURNS bigint
+RETURN setval((state ->> 'name')::regclass, (state -> 'value')::bigint, (state -> 'isCalled')::bool);
+
+-- Returns why the materialized view stays empty, if it does. PostgreSQL itself runs the view's query as the view's owner.
+CREATE FUNCTION pgherd_rescue.refresh(view jsonb) RETURNS text LANGUAGE plpgsql SET row_security = on AS $$
+BEGIN
+  EXECUTE format('REFRESH MATERIALIZED VIEW %s', view ->> 'name');
+  RETURN NULL;
+EXCEPTION WHEN OTHERS THEN
+  RETURN SQLERRM;
+END $$;

@@ -1,0 +1,33 @@
+-- Describes this database and its tables, and changes nothing. Names are quoted as SQL needs them, except those of owners.
+SELECT jsonb_build_object(
+  'name', quote_ident(current_database()),
+  'public', (SELECT jsonb_build_object('oid', oid::bigint, 'owner', pg_get_userbyid(nspowner)) FROM pg_namespace WHERE nspname = 'public'),
+  'subscriptions', ARRAY(SELECT subname FROM pg_subscription JOIN pg_database d ON d.oid = subdbid WHERE datname = current_database()),
+  'hasLargeObjects', EXISTS (SELECT FROM pg_largeobject_metadata),
+  -- ALTER DEFAULT PRIVILEGES gives these roles rights on new objects.
+  'defaultGrantees', ARRAY(
+    SELECT DISTINCT CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END FROM pg_default_acl, aclexplode(defaclacl)
+  ),
+  'tables', ARRAY(
+    SELECT jsonb_build_object(
+      'oid', c.oid::bigint,
+      'name', c.oid::regclass,
+      'file', relfilenode::bigint,
+      'bytes', pg_total_relation_size(c.oid),
+      'estimate', reltuples::bigint,
+      'isPartitioned', relkind = 'p',
+      'isUnlogged', relpersistence = 'u',
+      'isOfExtension', EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = (c.tableoid, c.oid, 'e')),
+      'inherits', ARRAY(SELECT inhparent::regclass FROM pg_inherits WHERE inhrelid = c.oid AND NOT relispartition ORDER BY inhseqno),
+      'columns', ARRAY(
+        SELECT jsonb_build_object(
+          'number', attnum, 'name', quote_ident(attname), 'type', format_type(atttypid, atttypmod), 'isGenerated', attgenerated <> ''
+        )
+        FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum
+      )
+    )
+    FROM pg_class c WHERE relkind IN ('r', 'p') AND relpersistence <> 't' AND c.oid >= 16384 ORDER BY c.oid
+  ),
+  -- The files of catalogs, of long values, and of materialized views.
+  'otherFiles', ARRAY(SELECT pg_relation_filenode(oid)::bigint FROM pg_class WHERE relkind IN ('t', 'm') OR relkind = 'r' AND oid < 16384)
+);

@@ -1,0 +1,93 @@
+//! A psql with an open transaction. PostgreSQL rolls that back unless [`Transaction::commit`] is called, however the plugin ends.
+
+use std::{io, process::Stdio};
+
+use serde_json::Value;
+use tokio::{
+    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
+    process::{Child, ChildStdout},
+};
+
+use super::sql::quote_text;
+use crate::{
+    error::{Error, Result},
+    exec::{Server, failed_to_run},
+};
+
+pub(crate) struct Transaction {
+    server: String,
+    psql: Child,
+    output: BufReader<ChildStdout>,
+}
+
+impl Transaction {
+    pub(crate) async fn begin(server: &impl Server, connection: &str) -> Result<Self> {
+        let program = ["psql", "-qAtX", "--set=ON_ERROR_STOP=1", "--set=SHOW_CONTEXT=never", "-d", connection];
+        let mut psql = server.start(&program, Some(Stdio::piped()))?;
+        let output = psql.stdout.take().ok_or_else(|| failed_to_run(io::ErrorKind::BrokenPipe.into()))?;
+        let mut transaction = Self { server: server.name().to_owned(), psql, output: BufReader::new(output) };
+        transaction.execute(concat!(include_str!("sandbox.sql"), include_str!("restore.sql"))).await?;
+        Ok(transaction)
+    }
+
+    /// Runs statements that print nothing, and waits for their end.
+    pub(crate) async fn execute(&mut self, statements: &str) -> Result<()> {
+        self.ask(&format!("{statements}; SELECT 'null'")).await.map(drop)
+    }
+
+    /// Calls a function of the schema `pgherd_rescue`.
+    pub(crate) async fn call(&mut self, function: &str, argument: &Value) -> Result<Value> {
+        let argument = quote_text(&argument.to_string());
+        self.ask(&format!("SELECT coalesce(to_jsonb(pgherd_rescue.{function}({argument})), 'null')")).await
+    }
+
+    pub(crate) async fn commit(mut self) -> Result<()> {
+        self.execute("DROP SCHEMA pgherd_rescue CASCADE").await?;
+        self.execute("COMMIT").await.map_err(|error| Error::UnknownOutcome(Box::new(error)))?;
+        self.psql.wait().await.map(drop).map_err(failed_to_run)
+    }
+
+    pub(super) async fn send(&mut self, bytes: &[u8]) -> Result<()> {
+        let sent = match &mut self.psql.stdin {
+            Some(input) => input.write_all(bytes).await,
+            None => Err(io::ErrorKind::BrokenPipe.into()),
+        };
+        match sent {
+            Ok(()) => Ok(()),
+            Err(_) => Err(self.explain_end().await),
+        }
+    }
+
+    /// Waits for the next bytes that psql prints.
+    pub(super) async fn receive<'b>(&mut self, buffer: &'b mut [u8]) -> Result<&'b [u8]> {
+        match self.output.read(buffer).await.map_err(failed_to_run)? {
+            0 => Err(self.explain_end().await),
+            bytes => Ok(&buffer[..bytes]),
+        }
+    }
+
+    /// The statements must print one line of JSON.
+    async fn ask(&mut self, statements: &str) -> Result<Value> {
+        self.send(format!("{statements};\n").as_bytes()).await?;
+        let mut line = String::new();
+        if self.output.read_line(&mut line).await.map_err(failed_to_run)? == 0 {
+            return Err(self.explain_end().await);
+        }
+        serde_json::from_str(&line)
+            .map_err(|error| Error::Failed(format!("The answer of psql in {} can't be read: {error}", self.server)))
+    }
+
+    /// psql ends at the first error, which it has printed by then.
+    async fn explain_end(&mut self) -> Error {
+        self.psql.stdin = None;
+        let mut said = Vec::new();
+        if let Some(errors) = &mut self.psql.stderr
+            && let Err(error) = errors.read_to_end(&mut said).await
+        {
+            return failed_to_run(error);
+        }
+        let said = String::from_utf8_lossy(&said).split_whitespace().collect::<Vec<_>>().join(" ");
+        let why = if said.is_empty() { "the connection has ended" } else { &said };
+        Error::Failed(format!("psql has failed in {}: {why}", self.server))
+    }
+}
