@@ -8,7 +8,8 @@
 #   PLATFORMS  by default linux/amd64 linux/arm64 windows/amd64
 #   PROGRAMS   a folder as compile.sh fills it, to publish instead of compiling
 #   DOWNLOADS  the URL under which you will offer the files, for krew's manifest
-#   FILES      where they go, by default target/publish/TAG
+#   SOURCE     the URL of the repository, for the image's label. GitHub links the image to that repository.
+#   FILES      where the files go, by default target/publish/TAG
 set -euo pipefail
 shopt -s nullglob
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -47,12 +48,13 @@ validate_settings() {
 build_image() {
   local programs=("$PROGRAMS"/linux/*/pgherd) program arch
   [ ${#programs[@]} -gt 0 ] || die "there is no linux/*/pgherd for the image: see PLATFORMS or PROGRAMS"
-  sed '/^FROM scratch/,$!d' Dockerfile >"$TMP/Dockerfile"
+  sed '/^FROM scratch$/,$!d' Dockerfile >"$TMP/Dockerfile"
   for program in "${programs[@]}"; do
     arch=$(basename "${program%/*}")
     release/image-root.sh "$TMP/$arch/image" pgherd "$program"
     buildah build --quiet --isolation chroot --pull-never --file "$TMP/Dockerfile" --platform "linux/$arch" --manifest pgherd \
-      --build-context "compiled=$TMP/$arch" --label "org.opencontainers.image.version=$TAG" "$TMP/$arch" >/dev/null
+      --build-context "compiled=$TMP/$arch" --label "org.opencontainers.image.version=$TAG" \
+      ${SOURCE:+--label "org.opencontainers.image.source=$SOURCE"} "$TMP/$arch" >/dev/null
   done
 }
 
