@@ -52,8 +52,8 @@ start_store() {
   for_store apply -f "$MANIFEST"
   for_store rollout status deploy/seaweedfs --timeout=10m
   # The exit code of `weed shell` does not say whether its command worked.
-  answer=$(for_store exec -i deploy/seaweedfs -- weed shell -master=127.0.0.1:9333 <<<'s3.bucket.create -name backups')
-  [[ $answer = *"created bucket backups"* ]] || die "the store did not create the bucket: $answer"
+  answer=$(for_store exec -i deploy/seaweedfs -- weed shell -master=127.0.0.1:9333 <<<'s3.bucket.create -name backups' 2>&1) &&
+    [[ $answer = *"created bucket backups"* ]] || die "the store did not create the bucket: $answer"
 }
 
 [ $# = 0 ] || die "this script takes no arguments. Set NAMESPACE or STORE_NAMESPACE to choose other namespaces."
