@@ -16,7 +16,7 @@ pub(crate) struct Look {
     /// How far back the list goes: a duration such as 90m or 7d, or a time [default: 24h]
     #[arg(long, value_name = "TIME")]
     pub since: Option<String>,
-    /// List a transaction that deletes or updates at least so many rows of a table [default: 1000]
+    /// List a transaction that deletes or updates at least so many rows [default: 1000]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..))]
     pub min_rows: Option<u64>,
     /// Open psql in a copy from right before this entry of the list; "last" is the newest entry

@@ -2,6 +2,7 @@
 //!
 //! A look is an ordinary restored copy, `NAME-look`, that the operator deletes after two hours.
 
+mod accident;
 mod list;
 mod open;
 mod rescue;
@@ -15,6 +16,7 @@ use crate::{
     cli::{Before, Change, Look},
     error::{Error, Result},
     exec::name_database,
+    json::Fields,
     request::Goal,
     session::Session,
     terminal, time, wait,
@@ -33,9 +35,10 @@ pub(crate) async fn run(session: &Session, call: &Look) -> Result<i32> {
     let goal = match (call.before, &call.at) {
         (Some(Before::Entry(id)), _) => Some(Goal::before(id)),
         (Some(Before::LastEntry), _) => {
-            let (id, its_database) = wait::limit(session, list::find_last(session, call, &cluster)).await?;
-            database = database.or(its_database);
-            Some(Goal::before(id))
+            let last = wait::limit(session, list::find_last(session, call, &cluster)).await?;
+            last.list_warnings().iter().for_each(|warning| terminal::warn(warning));
+            database = database.or(last.newest().given("database").map(String::from));
+            Some(Goal::before(last.id))
         }
         (None, Some(at)) => {
             Some(Goal { time: Some(time::parse_moment("--at", "", at, &session.now())?), ..Goal::default() })

@@ -3,16 +3,16 @@
 
 mod render;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use jiff::{Span, Timestamp, Zoned};
 use pgherd_crds::Reason;
 use serde_json::{Value, json};
 
-use super::DATABASES;
+use super::{DATABASES, accident::Accident};
 use crate::{
     cli::Look,
-    entry_id::{EntryId, Position},
+    entry_id::Position,
     error::{DONE, Error, Result},
     exec::{EXEC, Instance, Server, describe_failure, failed_to_run},
     json::Fields,
@@ -25,6 +25,7 @@ use crate::{
 const PROGRAM: &str = "/run/pgherd/bin/pgherd";
 /// With this exit code the program refuses its command line.
 const UNKNOWN_COMMAND: i32 = 2;
+const DEFAULT_MIN_ROWS: u64 = 1000;
 
 /// The objects are those that `pgherd list-losses` prints.
 struct List {
@@ -57,18 +58,21 @@ pub(super) async fn run(session: &Session, call: &Look, cluster: &Value) -> Resu
         let command = session.style().command(&format!("kubectl pgherd look {} --before ID", call.name));
         session.say(&format!("To see the data from right before an entry: {command}"))?;
     }
+    let min_rows = call.min_rows.unwrap_or(DEFAULT_MIN_ROWS);
+    if min_rows > 1 && !session.wants_json {
+        let rows = super::count_rows(min_rows.try_into().unwrap_or(i64::MAX));
+        session.say(&format!("Deletes and updates of fewer than {rows} are left out. --min-rows 1 lists them too."))?;
+    }
     list.require_complete().map(|()| DONE)
 }
 
-/// The newest entry, and its database.
-pub(super) async fn find_last(session: &Session, call: &Look, cluster: &Value) -> Result<(EntryId, Option<String>)> {
+pub(super) async fn find_last(session: &Session, call: &Look, cluster: &Value) -> Result<Accident> {
     let (list, now) = (observe_list(session, call, cluster).await?, session.now());
     list.require_complete().map_err(|error| Error::Failed(format!("{error} Choose an id from --dropped instead.")))?;
     let none = || Error::Failed(format!("No loss was found {}.", render::describe_times(&list.covered, &now)));
-    let last = list.losses.last().ok_or_else(none)?;
-    let id = last.text("id").parse().map_err(|_| Error::Failed(format!("The entry {last} has no valid id.")))?;
-    session.say(&format!("The last entry is {id}, {}.", render::describe_entry(last, &now)))?;
-    Ok((id, last.given("database").map(String::from)))
+    let last = Accident::find_last(&list.losses).ok_or_else(none)?;
+    session.say(&format!("The last entry is {}, {}.", last.id, render::describe_accident(&last, &now)))?;
+    Ok(last)
 }
 
 async fn observe_list(session: &Session, call: &Look, cluster: &Value) -> Result<List> {
@@ -86,12 +90,25 @@ async fn observe_list(session: &Session, call: &Look, cluster: &Value) -> Result
         written.as_ref().ok().and_then(|written| written.number("timeline")).or(cluster.number("status.timeline"));
     let mut flags = vec![format!("--system-id={}", cluster.text("status.systemId")), format!("--since={since}")];
     flags.extend(timeline.map(|timeline| format!("--timeline={timeline}")));
-    flags.extend(call.min_rows.map(|rows| format!("--min-rows={rows}")));
+    let min_rows = call.min_rows.unwrap_or(DEFAULT_MIN_ROWS);
+    flags.push(format!("--min-rows={min_rows}"));
     let (mut losses, covered) = search(reader, cluster, &flags).await?;
     if let Err(error) = add_names(primary.unwrap_or(reader), &mut losses).await {
         terminal::warn(&format!("Some names may be missing. {error}"));
     }
+    apply_limit(&mut losses, min_rows);
     Ok(List { losses, omissions: list_omissions(&covered, &written, &now), covered })
+}
+
+/// The search may have counted rows that [`add_names`] has removed since, such as the pieces of long values.
+fn apply_limit(losses: &mut Vec<Value>, min_rows: u64) {
+    let mut sums = HashMap::<String, u64>::new();
+    for loss in losses.iter() {
+        let rows = if loss["file"].is_null() { min_rows } else { loss["rows"].as_u64().unwrap_or_default() };
+        let sum = sums.entry(loss.text("id").to_owned()).or_default();
+        *sum = sum.saturating_add(rows);
+    }
+    losses.retain(|loss| sums[loss.text("id")] >= min_rows);
 }
 
 fn parse_since(text: &str, now: &Zoned) -> Result<Timestamp> {
@@ -216,6 +233,15 @@ mod tests {
         assert_eq!(apply(json!({"file": 8})), None);
         assert_eq!(apply(json!({"file": 6})), Some(json!([null, null])));
         assert_eq!(apply(json!({"schemaOid": 9, "table": "gone"})), Some(json!(["billing", "gone"])));
+    }
+
+    #[test]
+    fn the_limit_counts_the_rows_of_a_whole_transaction() {
+        let deleted = |id: &str, rows: u32| json!({"id": id, "file": 7, "rows": rows});
+        let listed = [deleted("a", 6), deleted("a", 4), json!({"id": "b", "kind": "Dropped"}), deleted("b", 1)];
+        let mut losses = [&listed[..], &[deleted("c", 9)]].concat();
+        apply_limit(&mut losses, 10);
+        assert_eq!(losses, listed);
     }
 
     #[test]

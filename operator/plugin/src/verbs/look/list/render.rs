@@ -1,21 +1,47 @@
 //! The entries of the list as text. Pure.
 
+use std::collections::HashSet;
+
 use jiff::Zoned;
 use serde_json::Value;
 
-use crate::{json::Fields, screens::layout::table, time, verbs::look::count_rows};
+use crate::{
+    json::Fields,
+    screens::layout::table,
+    time,
+    verbs::look::{accident::Accident, count_rows},
+};
 
 /// No line is cut, because the user has to copy the table's name.
 pub(super) fn build_table(losses: &[Value], now: &Zoned) -> Vec<String> {
-    let heading = ["ID", "TIME", "DATABASE", "WHAT"].map(String::from).to_vec();
-    let row = |loss: &Value| {
-        vec![loss.text("id").to_owned(), describe_time(loss, "time", now), name_database(loss), describe_loss(loss)]
-    };
-    table(&std::iter::once(heading).chain(losses.iter().map(row)).collect::<Vec<_>>(), None)
+    let mut rows = vec![["ID", "TIME", "DATABASE", "WHAT"].map(String::from).to_vec()];
+    let mut bursts = HashSet::new();
+    for loss in losses {
+        let row =
+            |id: &str, what: String| vec![id.to_owned(), describe_time(loss, "time", now), name_database(loss), what];
+        let burst = loss.given("burstId");
+        if let Some(id) = burst.filter(|id| bursts.insert(*id)) {
+            rows.push(row(id, describe_burst(losses.iter().filter(|loss| loss["burstId"] == id).count()) + ":"));
+        }
+        let indent = if burst.is_some() { "  " } else { "" };
+        let state = if loss["isUndone"] == true { " (undone)" } else { "" };
+        rows.push(row(loss.text("id"), format!("{indent}{}{state}", describe_loss(loss))));
+    }
+    table(&rows, None)
 }
 
-pub(super) fn describe_entry(loss: &Value, now: &Zoned) -> String {
-    format!("at {} in {}: {}", describe_time(loss, "time", now), name_database(loss), describe_loss(loss))
+pub(super) fn describe_accident(accident: &Accident, now: &Zoned) -> String {
+    let loss = accident.newest();
+    let what = match accident.losses.len() {
+        count if accident.is_burst() => describe_burst(count),
+        1 => describe_loss(loss),
+        count => format!("{}, which is one of {count} losses", describe_loss(loss)),
+    };
+    format!("at {} in {}: {what}", describe_time(loss, "time", now), name_database(loss))
+}
+
+fn describe_burst(tables: usize) -> String {
+    format!("a burst of drops removed {tables} {}", if tables == 1 { "table" } else { "tables" })
 }
 
 /// Of an object with `from` and `to`.
@@ -46,6 +72,7 @@ fn describe_loss(loss: &Value) -> String {
         "DatabaseDropped" => "the whole database was dropped".to_owned(),
         "Deleted" => format!("{table} had {} deleted", rows.unwrap_or_default()),
         "Updated" => format!("{table} had {} updated", rows.unwrap_or_default()),
+        "Truncated" if loss["isRefilled"] == true => format!("{table} was truncated{estimate}, and filled again"),
         kind => format!("{table} was {}{estimate}", kind.to_lowercase()),
     }
 }
@@ -62,6 +89,17 @@ mod tests {
 
     use super::*;
     use crate::screens::tests::now;
+
+    #[test]
+    fn a_burst_has_a_line_of_its_own_above_its_tables() {
+        let loss = |id: &str, table: &str| json!({"id": id, "burstId": "1:0/10", "time": "2026-12-18T01:50:00Z", "database": "app", "kind": "Dropped", "table": table, "isUndone": table == "b"});
+        let expected = [
+            "1:0/10  02:50:00  app       a burst of drops removed 2 tables:",
+            "1:0/20  02:50:00  app         a was dropped",
+            "1:0/30  02:50:00  app         b was dropped (undone)",
+        ];
+        assert_eq!(build_table(&[loss("1:0/20", "a"), loss("1:0/30", "b")], &now())[1..], expected);
+    }
 
     #[test]
     fn each_kind_of_loss_has_a_line_and_a_name_cannot_steer_the_terminal() {
