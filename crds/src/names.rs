@@ -27,6 +27,11 @@ pub mod keys {
     pub const UPGRADE: &str = "pgherd.dev/upgrade";
     /// Annotation on a PostgresCluster: `dismiss` ends the report of an earlier database in the object store. It stays on the object.
     pub const EARLIER_DATABASE: &str = "pgherd.dev/earlier-database";
+    /// Annotation on a retired PostgresCluster and on its volume claims: a [`crate::handover::HandoverNote`].
+    pub const HANDOVER: &str = "pgherd.dev/handover";
+    /// Annotation on a PostgresCluster whose volumes were retired: `dismiss-ID` ends the warning, and `override-ID` also starts a cluster
+    /// whose standby has taken over. The ID is that of one token, so the annotation may stay on the object.
+    pub const RETIREMENT: &str = "pgherd.dev/retirement";
     /// Annotation on a finished Backup: its name and status as JSON, for copies that lose the status.
     pub const RESULT: &str = "pgherd.dev/result";
     /// Annotation on a PostgresCluster: `now` restarts all instances, one by one and the primary last. Removed likewise. On pods: when that was asked for.

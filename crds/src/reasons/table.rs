@@ -83,18 +83,28 @@ reasons! {
         "make a backup of the source: `kubectl pgherd backup NAME`", "standby.md#when-the-standby-stands-still";
     SourceReplaced => NeedsYou, "the source has become another database, as after a major upgrade",
         "delete the standby and its volumes, and create it again: `kubectl delete pgc CLUSTER`", "standby.md#when-the-standby-stands-still";
+    SourceMoved => NeedsYou, "the source archives to another place now, so the standby's data gets older",
+        "name the source's present object store in `spec.bootstrap.recovery.from`: `kubectl edit pgc CLUSTER`", "standby.md#when-the-standby-stands-still";
     CopyingAnew => Lengthy, "an instance of the standby can't go on with its data, and copies the source's newest backup",
         "wait, and watch it: `kubectl pgherd status CLUSTER -w`", "standby.md#when-the-standby-stands-still";
     CopyFailing => NeedsYou, "an instance of the standby needs a new copy and can't make it, for example without room",
         "correct what the message names: `kubectl edit pgc CLUSTER`", "standby.md#when-the-standby-stands-still";
     PromotionPending => Passing, "the standby does not have what `promote` demands yet",
         "wait, or change `promote` as the message says: `kubectl edit pgc CLUSTER`", "standby.md#after-a-disaster";
-    PromotionRefused => NeedsYou, "the token in `promote.handover` is stale, or of another database",
+    PromotionRefused => NeedsYou, "the token in `promote.handover` is stale, used up, or of another database",
         "set the source's present token, or remove `promote`: `kubectl edit pgc CLUSTER`", "standby.md#when-a-move-is-blocked";
     LeaseLeftOver => NeedsYou, "the Lease of a standby names a primary of an earlier cluster",
         "make sure that the earlier cluster is gone, and delete its Lease: `kubectl delete lease CLUSTER`";
     StandbyData => NeedsYou, "the volumes hold the data of a standby, but the cluster is not one",
         "add `target.standby` to the manifest, or delete the volumes too: `kubectl get pvc`", "standby.md";
+    PromotedData => NeedsYou, "the manifest is that of a standby, but the volumes hold a database that was promoted",
+        "to serve that database, check that `deletionPolicy` keeps the volumes, delete the PostgresCluster, and apply it without `spec.bootstrap`",
+        "standby.md#an-old-manifest-over-the-volumes";
+    TakenOver => NeedsYou, "the volumes are those of a retired cluster, and its standby has taken over",
+        "delete this PostgresCluster, and apply it with `target.standby` as a standby of the other side", "standby.md#an-old-manifest-over-the-volumes";
+    RetirementUndone => NeedsYou, "a retired cluster serves again, and its standby may take writes too",
+        "make sure that no standby was promoted, and then set the annotation `pgherd.dev/retirement` as the message says",
+        "standby.md#an-old-manifest-over-the-volumes";
     Retiring => Passing, "the cluster archives its last WAL and stops, so that its standby can take over",
         "wait, and watch it: `kubectl pgherd status CLUSTER -w`", "standby.md#a-planned-move";
     RetirementBlocked => NeedsYou, "the cluster can't be retired yet",
@@ -162,6 +172,10 @@ reasons! {
         "correct the field that the message names: `kubectl edit pgc CLUSTER`";
     SizeTooSmall => NeedsYou, "a size has no unit, or has the unit m instead of Mi",
         "correct the field that the message names: `kubectl edit pgc CLUSTER`";
+    AltNamesIgnored => Notice, "pgherd can't add `tls.altNames` to the certificate of `tls.secretRef`",
+        "put the names into your certificate, and remove `tls.altNames`: `kubectl edit pgc CLUSTER`", "tls.md#use-your-own-certificate";
+    CopyOverdue => NeedsYou, "the time of `keepFor` is over, but pgherd does not delete the copy",
+        "if nobody needs its data, delete it yourself: `kubectl delete pgc CLUSTER`", "look.md#a-copy-that-deletes-itself";
     LoadBalancerKept => NeedsYou, "the class of an existing load balancer can't be changed",
         "remove that entry of `spec.services` and add it again, which changes its address";
     UpdateStopped => NeedsYou, "the update stopped because an instance did not start with the new spec",
@@ -174,7 +188,7 @@ reasons! {
         "correct the chart's `postgresImages`, or set `spec.image`";
     ExtensionInUse => NeedsYou, "the instances keep an extension image that was removed from the spec, because a database uses it",
         "run `DROP EXTENSION NAME` in that database, or put the image back into the spec", "extensions.md#remove-an-extension";
-    HibernationWaiting | RestoreWaiting | VolumeChangeWaiting | RolloutWaiting | UpgradeWaiting | MigrationWaiting => Passing,
+    HibernationWaiting | RestoreWaiting | VolumeChangeWaiting | RolloutWaiting | UpgradeWaiting | MigrationWaiting | RetirementWaiting => Passing,
         "this change is waiting for another one to finish", "see which change is running: `kubectl get pgc CLUSTER -o jsonpath='{.status.changes}'`",
         "operate.md#several-changes-at-once";
     RestoreRefused | UpgradeRefused | MigrationRefused => NeedsYou, "the change was refused and has not begun",

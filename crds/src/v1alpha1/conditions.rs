@@ -72,3 +72,5 @@ pub const MIRROR_CURRENT: &str = "MirrorCurrent";
 pub const CREDENTIALS_CURRENT: &str = "CredentialsCurrent";
 /// Every instance follows the source's archive. Only there on a standby, until its promotion.
 pub const STANDBY: &str = "Standby";
+/// No standby has taken over from this cluster. Only there while it is False, on a cluster that serves again after its retirement.
+pub const SOLE_WRITER: &str = "SoleWriter";

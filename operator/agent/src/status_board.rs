@@ -75,6 +75,9 @@ impl Board {
             divergent: None,
             follower: None,
             can_retire: true,
+            first_timeline: None,
+            token_fate: None,
+            awaits_masking: false,
             digest: None,
         };
         Self { status: Arc::new(Mutex::new(status)), updated: Arc::default() }

@@ -8,6 +8,7 @@
 //! | what is in the store? | [`catalog`]; the form of each object: [`format`](mod@format) |
 //! | how does WAL get there, and whose is it? | [`wal`] |
 //! | which tables were dropped, and where must a recovery stop to have them? | [`losses`] |
+//! | what do a source and its standbys tell each other? | [`notes`] |
 //! | what is deleted? | [`prune`] |
 //! | how does a second store get all of it? | [`mirror`] |
 //! | how is PostgreSQL spoken to, and the store? | [`replication`], [`store`] |
@@ -24,6 +25,7 @@ pub mod judge;
 pub mod local;
 pub mod losses;
 pub mod mirror;
+pub mod notes;
 pub mod prune;
 pub mod recovery_plan;
 pub mod replication;

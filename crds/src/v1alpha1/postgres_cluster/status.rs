@@ -186,7 +186,7 @@ pub struct RequestStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ChangesStatus {
-    /// `Hibernation`, `Restore`, `VolumeChange`, `Rollout`, `Upgrade` or `Migration`.
+    /// `Hibernation`, `Restore`, `VolumeChange`, `Rollout`, `Upgrade`, `Migration` or `Retirement`.
     pub running: String,
     /// The changes that wait for it. The condition `ChangesProceed` says until when.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

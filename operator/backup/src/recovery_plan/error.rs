@@ -23,6 +23,9 @@ pub enum ProofError {
     /// The archive could not be read.
     #[error("reading the WAL archive")]
     Wal(#[from] WalError),
+    /// The notes for standbys could not be read.
+    #[error("reading the archive's notes")]
+    Notes(#[from] crate::notes::NoteError),
     /// The history file is damaged.
     #[error("the archive's {name} is damaged")]
     History {

@@ -12,6 +12,7 @@ use pgherd_core::{
 use super::{Inventory, ProofError, reach::Segments};
 use crate::{
     catalog::{find_systems, list_readable},
+    notes::Notes,
     store::ObjectStore,
 };
 
@@ -23,6 +24,7 @@ pub struct SourceLook {
     pub history_files: Vec<(TimelineId, Vec<u8>)>,
     /// Another database system of the same name whose newest backup is newer than all of this one, and when that backup began.
     pub successor: Option<(String, Timestamp)>,
+    pub notes: Notes,
 }
 
 /// Looks at the archive of one database system.
@@ -43,6 +45,7 @@ pub async fn look_at_source(store: &ObjectStore, location: &ClusterLocation) -> 
     Ok(SourceLook {
         history_files: history_files.filter(|(timeline, _)| timeline.0 > 1).collect(),
         successor: find_successor(store, location, find_newest_start(&inventory.found.backups)).await?,
+        notes: Notes::observe(store, location).await?,
         outline: ArchiveOutline {
             newest_timeline: inventory.timelines().last().copied().unwrap_or(history.timeline),
             segments: list_along(&inventory.segments, &history, segment_bytes),

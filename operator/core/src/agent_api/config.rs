@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{InitdbOptions, MonitoringConfig, StandbyConfig};
 use crate::{
     backup::record::{BackupLocation, StoreConfig},
-    postgres::{hba::Admitted, lsn::Lsn},
+    postgres::{handover_token::HandoverToken, hba::Admitted, lsn::Lsn},
 };
 
 /// How long the parts of failure detection take, in milliseconds.
@@ -133,6 +133,9 @@ pub struct InstanceConfig {
     pub cluster: String,
     /// Its namespace.
     pub namespace: String,
+    /// The UID of a PostgresCluster that begins with data from elsewhere. It tells that cluster from an earlier one on the same volumes.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub uid: String,
     /// The number of instances asked for.
     pub instances: u32,
     /// The user's PostgreSQL parameters, already validated.
@@ -162,6 +165,9 @@ pub struct InstanceConfig {
     /// The scripts that run in a copy before it admits clients. Their texts are in [`super::paths::COPY_SCRIPTS`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub copy_scripts: Vec<super::ScriptPlan>,
+    /// The data on the volumes is not proven to be masked by these scripts, so no client may connect.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_masking: bool,
     /// Clients don't read from a replica whose lag is above this many milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_replica_lag_ms: Option<u64>,
@@ -173,6 +179,9 @@ pub struct InstanceConfig {
     /// Set until a standby cluster has been promoted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<StandbyConfig>,
+    /// The volumes were retired with this token, and are to serve again. The agents answer with a [`super::TokenFate`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former_token: Option<HandoverToken>,
     /// How an empty one is made.
     #[serde(default, skip_serializing_if = "InitdbOptions::is_usual")]
     pub initdb: InitdbOptions,
@@ -209,6 +218,7 @@ impl InstanceConfig {
             revision: String::new(),
             cluster: cluster.to_owned(),
             namespace: namespace.to_owned(),
+            uid: String::new(),
             instances,
             parameters: BTreeMap::new(),
             hba: Vec::new(),
@@ -219,10 +229,12 @@ impl InstanceConfig {
             external_passwords: Vec::new(),
             leaving_extension_images: Vec::new(),
             copy_scripts: Vec::new(),
+            awaits_masking: false,
             max_replica_lag_ms: None,
             size: InstanceSize::default(),
             bootstrap,
             standby: None,
+            former_token: None,
             initdb: InitdbOptions::default(),
             monitoring: None,
             store: None,

@@ -36,7 +36,9 @@ pub use promise::{Promise, PromiseRequest, SealReport, SealRequest};
 pub use restore::{RestoreAnswer, RestoreQuestion};
 pub use scripts::{MAX_SCRIPT_BYTES, Script, ScriptPlan, ScriptRecord, ScriptRepeat, ScriptsReport, ScriptsRequest};
 pub use slowness::{SlowPart, Slowness};
-pub use standby::{Demand, FollowerStage, FollowerStatus, Reached, StandbyConfig, Trouble, TroubleKind, Verdict};
+pub use standby::{
+    Demand, FollowerStage, FollowerStatus, Reached, StandbyConfig, TokenFate, Trouble, TroubleKind, Verdict,
+};
 pub use status::{
     AppliedQuorum, CopyProgress, DivergentTail, InstanceStatus, Phase, PlainRefusals, Receiver, SourceReport, Standby,
     UpstreamSilence, VolumeRoom,

@@ -93,6 +93,8 @@ pub struct Trouble {
 /// The causes, the most pressing one first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum TroubleKind {
+    /// The volume holds a standby that was promoted, and nothing shows that the source has its commits.
+    PromotedData,
     /// Requests to the source's object store fail, or it holds nothing of this database.
     ArchiveUnreadable,
     /// The follower needs a new copy, and can't make one.
@@ -101,6 +103,8 @@ pub enum TroubleKind {
     WalMissing,
     /// The source's name now belongs to another database system, as after a major upgrade.
     SourceReplaced,
+    /// The source has noted in its archive that it archives elsewhere now.
+    SourceMoved,
     /// The archive has the WAL, but PostgreSQL does not replay it.
     ReplayStalled,
     /// A new copy is being made. The old data serves reads meanwhile.
@@ -117,4 +121,16 @@ pub enum Verdict {
     Pending(String),
     /// It never will, for this reason.
     Refused(String),
+}
+
+/// What the archive of a retired cluster says about its token.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum TokenFate {
+    /// The standby with this namespace and name was promoted with it.
+    UsedBy(String),
+    /// No standby has noted a use, and none can from now on. A standby that may only read the archive could still have used it.
+    Withdrawn,
+    /// The archive could not be asked, for this reason.
+    Unknown(String),
 }

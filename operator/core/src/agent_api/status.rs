@@ -5,8 +5,13 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    archive::ArchiveStatus, content::VolumeContent, health::Health, promise::Promise, slowness::Slowness,
-    standby::FollowerStatus, upgrade::UpgradeReport,
+    archive::ArchiveStatus,
+    content::VolumeContent,
+    health::Health,
+    promise::Promise,
+    slowness::Slowness,
+    standby::{FollowerStatus, TokenFate},
+    upgrade::UpgradeReport,
 };
 use crate::{
     cluster::{
@@ -244,6 +249,9 @@ pub struct InstanceStatus {
     /// How the data directory was made by this agent; none if it was there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<SourceReport>,
+    /// If `source` is a recovery: the timeline that began where it ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_timeline: Option<TimelineId>,
     /// Progress of a running restore or clone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<CopyProgress>,
@@ -324,6 +332,12 @@ pub struct InstanceStatus {
     /// The agent knows [`crate::cluster::retirement`]. An earlier one would take that order for a switchover.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub can_retire: bool,
+    /// The answer to [`super::InstanceConfig::former_token`], once the agent has asked the archive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token_fate: Option<TokenFate>,
+    /// It refuses clients because of [`super::InstanceConfig::awaits_masking`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_masking: bool,
     /// [`Self::digest`] as the agent computes it; none from an agent without `POST /v1/changes`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<u64>,

@@ -17,6 +17,8 @@ pub enum Change {
     Upgrade,
     /// Databases move between another server and this cluster.
     Migration,
+    /// The cluster stops for good, so that its standby can take over.
+    Retirement,
 }
 
 /// How far a change has come.
@@ -33,7 +35,7 @@ pub enum Stage {
 }
 
 /// The first of these that applies runs.
-const ORDER: [(Change, Stage); 11] = [
+const ORDER: [(Change, Stage); 12] = [
     // Without pods nothing else can go on.
     (Change::Hibernation, Stage::Begun),
     (Change::Restore, Stage::Begun),
@@ -47,6 +49,8 @@ const ORDER: [(Change, Stage); 11] = [
     (Change::Upgrade, Stage::Asked),
     (Change::Migration, Stage::Asked),
     (Change::Migration, Stage::Replicating),
+    // No change can be completed after it.
+    (Change::Retirement, Stage::Asked),
 ];
 
 /// Whose turn it is.
@@ -68,7 +72,10 @@ impl Turn {
             Change::VolumeChange => "all instances have their new volumes: see status.rollout",
             Change::Rollout => "all instances run with the rest of the spec: see status.rollout",
             Change::Upgrade => "the upgrade has ended: see status.upgrade",
-            Change::Migration if replaces_data(change) => "the migration has ended: remove spec.migration to end it",
+            Change::Retirement => "spec.retired is removed",
+            Change::Migration if replaces_data(change) || change == Change::Retirement => {
+                "the migration has ended: remove spec.migration to end it"
+            }
             Change::Migration => {
                 "the migration has copied its data or moved the writes; to restart at once, annotate pgherd.dev/restart=now"
             }

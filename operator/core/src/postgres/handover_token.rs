@@ -66,6 +66,12 @@ impl HandoverToken {
         self.system_id.to_string()
     }
 
+    /// A short name, such as `1-9000028`, that no other token of the cluster has. Object keys contain it, so it must not change.
+    #[must_use]
+    pub fn id(&self) -> String {
+        format!("{}-{:X}", self.timeline.0, self.begin().0)
+    }
+
     /// Where the record begins.
     #[must_use]
     pub fn begin(&self) -> Lsn {

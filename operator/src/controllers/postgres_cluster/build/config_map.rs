@@ -18,6 +18,9 @@ pub const INSTANCE_JSON: &str = "instance.json";
 pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> InstanceConfig {
     let config = InstanceConfig {
         revision: String::new(),
+        uid: String::new(),
+        awaits_masking: false,
+        former_token: None,
         cluster: cluster.name.clone(),
         namespace: cluster.namespace.clone(),
         instances,

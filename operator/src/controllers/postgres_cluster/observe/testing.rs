@@ -112,6 +112,9 @@ pub(crate) fn empty_agent(ordinal: u32) -> InstanceStatus {
         divergent: None,
         follower: None,
         can_retire: true,
+        first_timeline: None,
+        token_fate: None,
+        awaits_masking: false,
         digest: None,
     }
 }

@@ -42,5 +42,6 @@ fn name_waiting(change: Change) -> Reason {
         Change::Rollout => Reason::RolloutWaiting,
         Change::Upgrade => Reason::UpgradeWaiting,
         Change::Migration => Reason::MigrationWaiting,
+        Change::Retirement => Reason::RetirementWaiting,
     }
 }

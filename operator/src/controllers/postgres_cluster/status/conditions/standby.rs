@@ -109,6 +109,8 @@ fn name_trouble(kind: TroubleKind) -> Reason {
         TroubleKind::CopyFailing => Reason::CopyFailing,
         TroubleKind::WalMissing => Reason::SourceWalMissing,
         TroubleKind::SourceReplaced => Reason::SourceReplaced,
+        TroubleKind::SourceMoved => Reason::SourceMoved,
+        TroubleKind::PromotedData => Reason::PromotedData,
         TroubleKind::ReplayStalled => Reason::ReplayStalled,
         TroubleKind::CopyingAnew => Reason::CopyingAnew,
     }
