@@ -8,6 +8,7 @@ pub mod changes;
 pub mod memory;
 pub mod plan;
 pub mod retirement;
+pub mod revival;
 pub mod routing;
 pub mod settle;
 mod stall;
@@ -82,7 +83,7 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
     };
     let view = observed.view_over(&lease.register);
     let input = PlanInput { cluster, observed, view: &view, now };
-    if standby::plan_standby(&input, memory, &mut plan) {
+    if standby::plan_standby(&input, memory, &mut plan) || revival::plan_staying_down(&input, &mut plan) {
         return plan;
     }
     if lease.register.holder.is_none() {

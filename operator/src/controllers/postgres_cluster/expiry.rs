@@ -1,6 +1,7 @@
 //! Deletes a restored copy when its `bootstrap.recovery.keepFor` is over. This is the only place where the operator deletes a
 //! PostgresCluster, and `decide_expiry` alone allows it. A resting cluster has a round twice a minute, which is often enough.
 
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::{
     Api, Resource, ResourceExt,
@@ -8,12 +9,20 @@ use kube::{
     runtime::events::EventType,
 };
 use pgherd_core::{
-    cluster::removal::expiry::{Expiry, Origin, decide_expiry},
+    cluster::removal::expiry::{Expiry, ExpiryError, Origin, decide_expiry},
     quantity::parse_duration,
 };
-use pgherd_crds::{PostgresCluster, names::keys, v1alpha1::postgres_cluster::ClusterDeletionPolicy};
+use pgherd_crds::{
+    PostgresCluster, Reason,
+    names::keys,
+    v1alpha1::{conditions::RECONCILING, postgres_cluster::ClusterDeletionPolicy},
+};
 
+use super::problem::ApplyProblem;
 use crate::{clock::Now, context::Context, telemetry::error_chain};
+
+/// A copy counts as overdue when it should have been deleted this long ago.
+const GRACE: SignedDuration = SignedDuration::from_mins(1);
 
 /// True if it has deleted the cluster. A failure is reported and tried again in the next round; the copy runs meanwhile.
 pub(super) async fn delete_if_expired(context: &Context, cluster: &PostgresCluster) -> bool {
@@ -58,6 +67,35 @@ async fn delete(context: &Context, cluster: &PostgresCluster, now: Now) -> kube:
     let clusters: Api<PostgresCluster> = Api::namespaced(context.client.clone(), &namespace);
     context.metrics.api_writes.inc();
     clusters.delete(&name, &DeleteParams::background().preconditions(unchanged)).await.map(|_| true)
+}
+
+/// Says in the status why a copy is still there after its time.
+pub(super) fn warn_if_overdue(context: &Context, cluster: &PostgresCluster, now: Now) -> Option<ApplyProblem> {
+    cluster.spec.keep_for()?;
+    let claims = context.stores.claims.of_cluster(&cluster.namespace().unwrap_or_default(), &cluster.name_any());
+    let expiry = observe_expiry(cluster, claims.iter().map(AsRef::as_ref))?;
+    // The status shows a long recovery only a moment after the database.
+    let is_starting = cluster.status.as_ref().is_none_or(|status| status.is_true(RECONCILING));
+    let why = explain_overdue(&expiry, now.wall).filter(|_| !(is_starting && expiry.origin == Origin::Other))?;
+    Some(ApplyProblem::new(
+        Reason::CopyOverdue,
+        format!("bootstrap.recovery.keepFor is over, but the copy stays, because {why}"),
+    ))
+}
+
+fn explain_overdue(expiry: &Expiry, now: Timestamp) -> Option<String> {
+    let origin = if expiry.origin == Origin::Other { Origin::Recovered(expiry.created_at) } else { expiry.origin };
+    let unhindered = Expiry { origin, is_disposable: true, has_backups: false, is_suspended: false, ..*expiry };
+    decide_expiry(&unhindered, now.checked_sub(GRACE).ok()?).ok()?;
+    Some(match decide_expiry(expiry, now) {
+        Ok(()) => "its deletion fails: see the Event ExpiryFailed".to_owned(),
+        Err(ExpiryError::NoCopy) => {
+            "its volumes are older than it, or no record shows that its data came from its own recovery. \
+            Delete it yourself, or remove spec.bootstrap to keep it"
+                .to_owned()
+        }
+        Err(obstacle) => obstacle.to_string(),
+    })
 }
 
 fn has_expired<'a>(
@@ -120,5 +158,26 @@ mod tests {
         assert!(!has_expired("keepFor: 2h,", recovered(), older) && !has_expired("keepFor: 2h,", Value::Null, older));
         assert!(!has_expired("keepFor: 2h,", json!({"systemId": "7"}), newer));
         assert!(!has_expired("", recovered(), newer) && !has_expired("", Value::Null, newer));
+    }
+
+    #[test]
+    fn a_copy_that_stays_after_its_time_says_why() {
+        let minute = |minute: i64| Timestamp::from_second(60 * minute).unwrap();
+        let copy = Expiry {
+            keep_for: Some(SignedDuration::from_mins(10)),
+            created_at: minute(0),
+            origin: Origin::Recovered(minute(5)),
+            is_disposable: true,
+            has_backups: false,
+            is_suspended: false,
+        };
+        for (expiry, overdue_at, words) in [
+            (copy, 16, "deletion fails"),
+            (Expiry { is_suspended: true, ..copy }, 16, "suspended"),
+            (Expiry { origin: Origin::Other, ..copy }, 11, "no record shows"),
+        ] {
+            assert_eq!(explain_overdue(&expiry, minute(overdue_at - 1)), None, "{words}");
+            assert!(explain_overdue(&expiry, minute(overdue_at)).unwrap().contains(words), "{words}");
+        }
     }
 }

@@ -24,6 +24,7 @@ pub mod refused_clients;
 pub mod refused_pods;
 pub mod replace;
 pub mod rest;
+mod retired_claims;
 pub mod rollout;
 pub mod secrets;
 pub mod sizes;

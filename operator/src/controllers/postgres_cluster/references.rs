@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt;
-use pgherd_crds::{PostgresCluster, names};
+use pgherd_crds::{
+    PostgresCluster,
+    names::{self, keys},
+};
 
 use super::{build::config_map::INSTANCE_JSON, observe::holds_data, validate::References};
 use crate::context::Context;
@@ -29,5 +32,7 @@ pub fn observe_references(context: &Context, cluster: &PostgresCluster) -> Refer
     let mut kept_claims: Vec<String> =
         claims.iter().filter(|claim| is_kept(claim) && holds_data(claim)).map(|claim| claim.name_any()).collect();
     kept_claims.sort();
-    References { backup, backup_cluster, live_config, kept_claims }
+    let notes =
+        claims.iter().filter_map(|claim| Some((claim.name_any(), claim.annotations().get(keys::HANDOVER)?.clone())));
+    References { backup, backup_cluster, live_config, kept_claims, handover_notes: notes.collect() }
 }

@@ -5,9 +5,11 @@ mod bootstrap;
 mod cloud;
 mod cluster;
 mod extensions;
+pub mod former_retirement;
 mod image;
 mod initdb;
 mod keep_for;
+mod masking;
 mod monitoring;
 mod pods;
 mod pooler;
@@ -138,6 +140,8 @@ pub fn validate_cluster(
         poolers: if standby.is_some() { Vec::new() } else { poolers },
         standby,
         retired: standby::validate_retired(cluster, &mut problems),
+        former_retirement: former_retirement::find_former_retirement(cluster, references, &mut problems),
+        awaits_masking: masking::awaits_masking(cluster, references),
         superuser_clients: spec.roles.iter().flatten().any(|role| is_superuser(&role.name)),
         external_passwords: find_external_passwords(spec),
         has_own_roles: has_owner(spec),

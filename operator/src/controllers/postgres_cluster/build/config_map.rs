@@ -2,7 +2,7 @@
 //! the pod, therefore nothing of it is in the pod template.
 
 use k8s_openapi::api::core::v1::ConfigMap;
-use pgherd_core::agent_api::{InstanceConfig, MonitoringConfig, ReplicaSourcePolicy};
+use pgherd_core::agent_api::{Bootstrap, InstanceConfig, MonitoringConfig, ReplicaSourcePolicy};
 use pgherd_crds::{names, v1alpha1::postgres_cluster::ReplicaSource};
 use sha2::{Digest, Sha256};
 
@@ -19,8 +19,8 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
     let config = InstanceConfig {
         revision: String::new(),
         uid: String::new(),
-        awaits_masking: false,
-        former_token: None,
+        awaits_masking: cluster.awaits_masking,
+        former_token: cluster.former_retirement.as_ref().map(|former| former.token.clone()),
         cluster: cluster.name.clone(),
         namespace: cluster.namespace.clone(),
         instances,
@@ -55,7 +55,9 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
     };
     let text = serde_json::to_vec(&(&config, &cluster.rolled)).unwrap_or_default();
     let revision = Sha256::digest(&text).iter().take(8).map(|byte| format!("{byte:02x}")).collect();
-    InstanceConfig { revision, ..config }
+    // The UID never changes, so it is no part of the revision.
+    let uid = if cluster.bootstrap == Bootstrap::Initdb { String::new() } else { cluster.uid.clone() };
+    InstanceConfig { revision, uid, ..config }
 }
 
 /// The ConfigMap.

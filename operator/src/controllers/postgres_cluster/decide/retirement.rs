@@ -3,6 +3,7 @@
 
 use pgherd_core::{
     cluster::{
+        changes::Change,
         register::{Register, Term},
         retirement::{RetirementStep, decide_retirement},
         state::RoleState,
@@ -57,10 +58,16 @@ fn is_replayed_soon(observed: &Observed, end: Lsn) -> bool {
     })
 }
 
+/// The token that the status shows, or is about to show. Once shown, it never changes and never goes.
+#[must_use]
+pub fn find_token(cluster: &ValidatedCluster, observed: &Observed) -> Option<String> {
+    let of_register = || Some(observed.register()?.handover_token()?.to_string());
+    cluster.status.handover.clone().or_else(|| of_register().filter(|_| cluster.retired))
+}
+
 /// Says why a retired cluster that runs no instance has no token.
 pub(super) fn explain_missing_token(cluster: &ValidatedCluster, observed: &Observed) -> Option<Stall> {
-    let has_token =
-        cluster.status.handover.is_some() || observed.register().is_some_and(|it| it.handover_token().is_some());
+    let has_token = find_token(cluster, observed).is_some();
     let message = "this cluster has no primary that could give a token. If its standby has taken over, delete it and apply it as a standby. \
         Otherwise remove spec.retired, set spec.instances, and retire it once it is Ready";
     (cluster.retired && !has_token).then(|| Stall::new(Reason::RetirementBlocked, message))
@@ -95,8 +102,13 @@ pub(super) fn plan_beginning(input: &PlanInput<'_>, memory: &mut Memory, plan: &
     if !input.cluster.retired || plan.action != Action::Nothing || input.view.register.state() != RoleState::Held {
         return;
     }
-    if let Some(change) = plan.changes.turn.running {
-        plan.note = Some(format!("the retirement waits until the change {change:?} has ended"));
+    if let Some(why) = plan.changes.turn.why_waiting(Change::Retirement) {
+        // Only the user ends a migration.
+        if plan.changes.turn.running == Some(Change::Migration) && input.cluster.migration.is_some() {
+            let message = format!("the retirement has not begun, because {why}. {WAY_BACK}");
+            plan.stalled = Some(Stall::new(Reason::RetirementBlocked, message));
+        }
+        plan.note = Some(why);
         return;
     }
     match decide(input, memory) {

@@ -6,7 +6,7 @@ mod restart;
 mod tests;
 
 use pgherd_core::{
-    agent_api::{Demand, FollowerStage, InstanceStatus},
+    agent_api::{Demand, FollowerStage, InstanceStatus, TroubleKind},
     cluster::{
         register::Register,
         standby::choice::{Choice, PATIENCE_MS, choose_follower, register_given_up, register_taken_over},
@@ -69,11 +69,17 @@ pub(super) fn plan_standby(input: &PlanInput<'_>, memory: &mut Memory, plan: &mu
     plan.roles.extend(decide_unrouted(observed, None));
     refuse_requests(cluster, plan);
     let since_ms = memory.demand_met_since_ms.take();
-    match (&view.register.holder, demand) {
-        (None, None) => {
+    if view.register.holder.is_none() {
+        // Leftover claims get no pods, unless this demand may have promoted their data before. That is so until an instance follows.
+        let has_followed = cluster.status.standby.as_ref().is_some_and(|standby| standby.reached_time.is_some());
+        if demand.is_none() || has_followed {
             plan.replicas = cluster.instances;
-            restart::plan_restart(input, plan);
         }
+        plan.stalled = find_promoted_data(observed);
+    }
+    match (&view.register.holder, demand) {
+        (None, _) if plan.stalled.is_some() => restart::plan_repair(input, plan),
+        (None, None) => restart::plan_restart(input, plan),
         (None, Some(demand)) => memory.demand_met_since_ms = plan_choice(input, demand, since_ms, plan),
         (Some(holder), _)
             if find_own_holder(cluster, observed).is_some_and(|register| register.system_id.is_none()) =>
@@ -95,6 +101,15 @@ pub(super) fn plan_standby(input: &PlanInput<'_>, memory: &mut Memory, plan: &mu
         }
     }
     true
+}
+
+/// No follower is promoted beside such a volume, because its data would then replace the newer data there.
+fn find_promoted_data(observed: &Observed) -> Option<Stall> {
+    observed.pods.iter().find_map(|pod| {
+        let trouble =
+            pod.status()?.follower.as_ref()?.trouble.as_ref().filter(|it| it.kind == TroubleKind::PromotedData)?;
+        Some(Stall::new(Reason::PromotedData, format!("{}: {}", pod.name, trouble.message)))
+    })
 }
 
 /// Its data is a member now, so clients may have written to it.

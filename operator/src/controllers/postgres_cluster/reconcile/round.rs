@@ -23,6 +23,7 @@ use crate::{
         deletion::take_over_register,
         deliver_config::deliver_config,
         execute::{ExecuteError, Executed, execute},
+        expiry::warn_if_overdue,
         guard::Guard,
         hibernation::end_pods,
         lost_slots::tell_lost_slots,
@@ -33,6 +34,7 @@ use crate::{
         refused_pods::retry_refused_pods,
         replace::{accounts::replace_locked_out_pods, replace_pods},
         rest::Rest,
+        retired_claims::apply_note,
         status::{
             StatusInput, StatusWriter, build_outage_status, build_stalled_status, build_status, sample::build_sample,
         },
@@ -111,7 +113,9 @@ impl Round<'_> {
         }
         let executed: Result<Option<Executed>, ExecuteError> =
             if cluster.suspended { Ok(None) } else { self.execute(&plan, &observed, memory).await.map(Some) };
-        let applied = self.apply(&plan, &observed, memory).await?;
+        let mut applied = self.apply(&plan, &observed, memory).await?;
+        apply_note(context, self.object, cluster, &observed, &mut applied).await;
+        applied.warnings.extend(warn_if_overdue(context, self.object, now));
         tell_lost_slots(context, cluster, &observed, &mut memory.slots).await;
         tell_refused_clients(context, cluster, &observed, &mut memory.refused, now).await;
         if let Ok(Some(executed)) = &executed {

@@ -13,6 +13,7 @@ mod primary;
 mod ready;
 mod replicas;
 mod resources;
+mod revival;
 mod roles;
 mod scripts;
 mod slowness;
@@ -139,6 +140,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
         }
     }
     all.extend(is_following.then(|| standby::standby(input)));
+    all.extend(revival::sole_writer(input));
     all.extend(data_intact(input, members));
     all.extend(changes_proceed(input));
     all.extend(responsive(input));
@@ -148,7 +150,11 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     all.extend(recovery_skipped(input));
     all.extend(accessible(input));
     all.extend(certificates_current(input));
-    all.extend(of_problems(SPEC_FOLLOWED, &input.applied.warnings).or_else(|| find_ignored_limit(input)));
+    all.extend(
+        of_problems(SPEC_FOLLOWED, &input.applied.warnings)
+            .or_else(|| find_ignored_limit(input))
+            .or_else(|| access::find_ignored_names(input)),
+    );
     all.extend(of_problems(MONITORED, &input.applied.monitoring));
     all.extend(pooler);
     all.extend(pooler_secure(input));

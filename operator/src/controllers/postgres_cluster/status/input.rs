@@ -6,6 +6,7 @@ use pgherd_core::{
         changes::Change,
         register::{MemberId, Register},
     },
+    postgres::timeline::TimelineHistory,
 };
 use pgherd_crds::{
     Reason,
@@ -88,14 +89,25 @@ impl StatusInput<'_> {
         self.observed.holder_pod()?.status()
     }
 
+    /// The holder's history as its recovery left it. Unless the agent names that timeline, this must be asked before another promotion.
+    pub(super) fn recovered_history(&self) -> Option<TimelineHistory> {
+        let status = self.holder_status()?;
+        let mut history = status.history.clone()?;
+        if let Some(first) = status.first_timeline {
+            history.timeline = first;
+            history.ancestors.retain(|entry| entry.timeline < first);
+        }
+        Some(history)
+    }
+
     /// Where the recovery that the holder's data began with ended: the timeline that begins there, the position, and the time of the last
-    /// transaction. To be asked before another promotion.
+    /// transaction.
     pub(super) fn reached(&self) -> (Option<u32>, Option<String>, Option<String>) {
         let status = self.holder_status();
-        let history = status.and_then(|status| status.history.as_ref());
+        let history = self.recovered_history();
         (
-            history.map(|history| history.timeline.0),
-            history.and_then(|history| history.ancestors.last()).map(|entry| entry.switch_lsn.to_string()),
+            history.as_ref().map(|history| history.timeline.0),
+            history.as_ref().and_then(|history| history.ancestors.last()).map(|entry| entry.switch_lsn.to_string()),
             status.and_then(|status| status.source.as_ref()?.last_transaction.clone()),
         )
     }

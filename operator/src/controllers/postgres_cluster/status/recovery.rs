@@ -34,8 +34,8 @@ pub(super) fn build_recovery(input: &StatusInput<'_>, now: Now) -> Option<Recove
 
 /// The timeline on which the holder's recovery ended, and what its agent found wrong with the recovered data.
 pub(super) fn describe_source(input: &StatusInput<'_>) -> (Option<u32>, Vec<String>) {
-    let history = input.holder_status().and_then(|status| status.history.as_ref());
-    let parent = history.and_then(|history| history.ancestors.last()).map(|entry| entry.timeline.0);
+    let history = input.recovered_history();
+    let parent = history.as_ref().and_then(|history| history.ancestors.last()).map(|entry| entry.timeline.0);
     (parent, find_source(input).map(|source| source.differences.clone()).unwrap_or_default())
 }
 

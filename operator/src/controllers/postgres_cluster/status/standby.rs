@@ -4,7 +4,7 @@ use pgherd_core::agent_api::Reached;
 use pgherd_crds::v1alpha1::postgres_cluster::{StandbyPhase, StandbyStatus};
 
 use super::input::StatusInput;
-use crate::controllers::postgres_cluster::decide::standby::name_first_backup;
+use crate::controllers::postgres_cluster::decide::{retirement::find_token, standby::name_first_backup};
 
 /// How far the furthest instance is. What was published stays while no instance with data answers, and after the promotion.
 pub(super) fn build_standby(input: &StatusInput<'_>) -> Option<StandbyStatus> {
@@ -37,8 +37,6 @@ pub(super) fn build_standby(input: &StatusInput<'_>) -> Option<StandbyStatus> {
     })
 }
 
-/// Once shown, a token never changes and never goes.
 pub(super) fn build_handover(input: &StatusInput<'_>) -> Option<String> {
-    let of_register = || Some(input.observed.register()?.handover_token()?.to_string());
-    input.cluster.status.handover.clone().or_else(|| of_register().filter(|_| input.cluster.retired))
+    find_token(input.cluster, input.observed)
 }

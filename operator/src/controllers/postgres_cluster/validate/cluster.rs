@@ -22,7 +22,10 @@ use pgherd_crds::{
 };
 use serde_json::{Map, Value};
 
-use super::{ExtensionImages, PendingUpgrade, ValidatedMonitoring, ValidatedPooler, ValidatedUpdates};
+use super::{
+    ExtensionImages, PendingUpgrade, ValidatedMonitoring, ValidatedPooler, ValidatedUpdates,
+    former_retirement::FormerRetirement,
+};
 use crate::context::declared_script::DeclaredScript;
 use crate::pod::{extras::PodExtras, files::StoreSecrets};
 
@@ -69,6 +72,10 @@ pub struct ValidatedCluster {
     pub awaits_promotion: Vec<&'static str>,
     /// `spec.retired` is set, or the status shows a token.
     pub retired: bool,
+    /// An earlier cluster on the same volumes was retired.
+    pub former_retirement: Option<FormerRetirement>,
+    /// It is a copy on old volumes, and their data is not proven to be masked.
+    pub awaits_masking: bool,
     /// Volume claims that are older than the cluster, by name: what they hold, it goes on with.
     pub kept_claims: Vec<String>,
     /// It is a copy that has `bootstrap.recovery.keepFor`.

@@ -1,6 +1,6 @@
 //! What validation needs to know besides the spec.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use pgherd_core::agent_api::InstanceConfig;
 use pgherd_crds::{Backup, PostgresCluster};
@@ -16,4 +16,6 @@ pub struct References {
     pub live_config: Option<InstanceConfig>,
     /// Volume claims of the cluster's name that are older than the cluster: they may hold a database.
     pub kept_claims: Vec<String>,
+    /// The annotation `pgherd.dev/handover` of each claim that has it, by the claim's name.
+    pub handover_notes: BTreeMap<String, String>,
 }

@@ -34,6 +34,7 @@ pub fn find_turn(cluster: &ValidatedCluster, observed: &Observed) -> Turn {
         (kind_of_rollout(observed), stage_of_rollout(cluster, observed)),
         (Change::Upgrade, register.and_then(|register| stage_of_upgrade(cluster, &observed.view_over(register)))),
         (Change::Migration, stage_of_migration(cluster)),
+        (Change::Retirement, (cluster.retired && cluster.instances > 0).then_some(Stage::Asked)),
     ];
     decide_turn(&stages.into_iter().filter_map(|(change, stage)| Some((change, stage?))).collect())
 }

@@ -1,7 +1,7 @@
 //! The rounds of a standby, and of a source that is retired.
 
 use pgherd_core::{
-    agent_api::{FollowerStatus, Phase, Verdict},
+    agent_api::{FollowerStatus, Phase, Trouble, TroubleKind, Verdict},
     cluster::{
         register::Term,
         retirement::{register_retired, register_retiring},
@@ -11,6 +11,7 @@ use pgherd_core::{
         lsn::Lsn,
     },
 };
+use pgherd_crds::v1alpha1::postgres_cluster::{MigrationPhase, MigrationStatus, StandbyStatus, WritesGo};
 
 use super::*;
 use crate::controllers::postgres_cluster::{
@@ -225,5 +226,43 @@ fn replicas_replay_the_last_wal_before_they_are_stopped() {
         status.health.replay_obstacle = is_blocked.then(Default::default);
         let plan = plan(&retired(), &seen, &mut Memory::default());
         assert_eq!((plan.replicas, plan.action), (kept, Action::Nothing), "{received} {replayed} {is_blocked}");
+    }
+}
+
+#[test]
+fn a_retirement_behind_a_migration_is_blocked_until_the_user_ends_that() {
+    let mut cluster = retired();
+    cluster.status.migration = Some(MigrationStatus { phase: MigrationPhase::Leading, ..MigrationStatus::default() });
+    for (migration, stall) in [(Some(WritesGo::Here), Some(Reason::RetirementBlocked)), (None, None)] {
+        cluster.migration = migration;
+        let plan = plan(&cluster, &serving(|_| ()), &mut Memory::default());
+        assert_eq!((plan.replicas, plan.action, plan.stalled.map(|it| it.reason)), (3, Action::Nothing, stall));
+    }
+}
+
+#[test]
+fn a_waiting_promotion_starts_no_pods_for_leftover_claims() {
+    let mut cluster = validated(&standby(PROMOTE));
+    cluster.status.standby =
+        Some(StandbyStatus { reached_time: Some("2026-12-26T14:00:00Z".into()), ..StandbyStatus::default() });
+    let mut seen = observed(
+        at(1),
+        &Register::default(),
+        "v",
+        vec![answering(&cluster, 0, 5, Verdict::Pending("too early".into()))],
+    );
+    seen.claims = [(0, claim(-5)), (4, claim(-5))].into();
+    assert_eq!(plan(&cluster, &seen, &mut Memory::default()).replicas, 2);
+}
+
+#[test]
+fn a_standby_over_promoted_data_stalls_and_promotes_no_other_instance() {
+    let trouble = Some(Trouble { kind: TroubleKind::PromotedData, message: "it was promoted".into() });
+    let promoted =
+        InstanceStatus { follower: Some(FollowerStatus { trouble, ..FollowerStatus::default() }), ..replica(0) };
+    for cluster in ["{}", PROMOTE].map(|value| validated(&standby(value))) {
+        let pods = vec![pod(0, None, Some(promoted.clone())), answering(&cluster, 1, 5, Verdict::Met)];
+        let plan = plan(&cluster, &observed(at(1), &Register::default(), "v", pods), &mut Memory::default());
+        assert_eq!((plan.action, plan.stalled.map(|it| it.reason)), (Action::Nothing, Some(Reason::PromotedData)));
     }
 }

@@ -2,7 +2,7 @@
 
 use pgherd_crds::{
     Reason,
-    v1alpha1::conditions::{ACCESSIBLE, CERTIFICATES_CURRENT},
+    v1alpha1::conditions::{ACCESSIBLE, CERTIFICATES_CURRENT, SPEC_FOLLOWED},
 };
 
 use super::{Draft, StatusInput, name_some};
@@ -38,4 +38,14 @@ pub(super) fn certificates_current(input: &StatusInput<'_>) -> Option<Draft> {
     let texts = &input.secrets.unused_renewals;
     (!texts.is_empty())
         .then(|| Draft::new(CERTIFICATES_CURRENT, "False", Reason::CertificateUnusable, texts.join("; ")))
+}
+
+/// The condition `SpecFollowed` while `tls.altNames` has no certificate of pgherd's to go into.
+pub(super) fn find_ignored_names(input: &StatusInput<'_>) -> Option<Draft> {
+    let secret = input.cluster.tls_secret.as_ref().filter(|_| !input.cluster.alt_names.is_empty())?;
+    let message = format!(
+        "spec.tls.altNames has no effect beside spec.tls.secretRef: put the names into the certificate of the Secret {secret}, and remove \
+         altNames"
+    );
+    Some(Draft::new(SPEC_FOLLOWED, "False", Reason::AltNamesIgnored, message))
 }

@@ -131,3 +131,12 @@ fn a_pgbouncer_with_the_known_flaw_is_named_only_in_mode_transaction_and_the_clu
         assert_eq!((status.condition("PoolerSecure").is_some(), value(&status, "Ready").0), (is_named, "True"));
     }
 }
+
+#[test]
+fn alt_names_beside_a_given_certificate_are_reported_as_ignored() {
+    for (tls, attention) in [("", None), (", secretRef: {name: own}", Some("AltNamesIgnored"))] {
+        let spec = format!("{{instances: 3, storage: {{size: 10Gi}}, tls: {{altNames: [db.example.org]{tls}}}}}");
+        let status = Round::new(&spec, settled(at(1), "1", 0)).next();
+        assert_eq!(status.condition("SpecFollowed").map(|it| it.reason.as_str()), attention);
+    }
+}

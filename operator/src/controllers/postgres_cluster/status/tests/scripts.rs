@@ -1,5 +1,7 @@
 //! Scripts in the status.
 
+mod copies;
+
 use super::*;
 use crate::context::scripts::{Masking, ScriptsState};
 

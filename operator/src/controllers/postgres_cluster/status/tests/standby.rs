@@ -1,5 +1,7 @@
 //! The status of a standby.
 
+mod revival;
+
 use pgherd_core::agent_api::{ReplicaLag, Trouble, TroubleKind};
 use pgherd_crds::v1alpha1::{
     conditions::{BACKUP_HEALTHY, READY, STANDBY},

@@ -1,0 +1,73 @@
+//! A PostgresCluster can be deleted and created again without `spec.retired`, which no rule of the API server can refuse. So the volume
+//! claims remember the retirement.
+
+use kube::ResourceExt;
+use pgherd_core::postgres::handover_token::HandoverToken;
+use pgherd_crds::{PostgresCluster, PostgresClusterStatus, handover::HandoverNote, names::keys};
+
+use super::{Problems, References};
+
+/// The retirement of an earlier PostgresCluster on the same volumes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FormerRetirement {
+    pub token: HandoverToken,
+    /// The standby that is known to have been promoted with the token.
+    pub used_by: Option<String>,
+    /// What the annotation `pgherd.dev/retirement` says about this very token.
+    pub consent: Option<Consent>,
+}
+
+/// Why the user lets retired volumes serve.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Consent {
+    /// No standby was promoted.
+    Dismiss,
+    /// A standby was promoted, and its commits are given up.
+    Override,
+}
+
+impl Consent {
+    /// The value of the annotation. It names the token, so that a value that stays in a manifest does not cover the next retirement.
+    #[must_use]
+    pub fn render(self, token: &HandoverToken) -> String {
+        match self {
+            Self::Dismiss => format!("dismiss-{}", token.id()),
+            Self::Override => format!("override-{}", token.id()),
+        }
+    }
+}
+
+/// The cluster has followed a source and was promoted, so an earlier retirement of its volumes is over.
+#[must_use]
+pub fn has_returned(status: &PostgresClusterStatus) -> bool {
+    status.system_id.is_some() && status.standby.as_ref().is_some_and(|standby| standby.reached_time.is_some())
+}
+
+/// None while the cluster is retired itself: the token on its claims is then still meant for its standby.
+pub(super) fn find_former_retirement(
+    cluster: &PostgresCluster,
+    references: &References,
+    problems: &mut Problems,
+) -> Option<FormerRetirement> {
+    let status = cluster.status.as_ref();
+    if (cluster.spec.retired == Some(true) && cluster.spec.instances == 0)
+        || status.is_some_and(|status| status.handover.is_some() || has_returned(status))
+    {
+        return None;
+    }
+    let notes = references.handover_notes.iter().filter_map(|(claim, text)| {
+        let note = text
+            .parse::<HandoverNote>()
+            .ok()
+            .and_then(|note| Some((note.token.parse::<HandoverToken>().ok()?, note.used_by)));
+        let why = format!(
+            "is damaged on the PersistentVolumeClaim {claim}: remove that annotation if no standby has taken over"
+        );
+        problems.keep(keys::HANDOVER, note.ok_or(why))
+    });
+    let (token, used_by) = notes.max_by_key(|(token, used_by)| (token.timeline(), token.begin(), used_by.is_some()))?;
+    let given = cluster.annotations().get(keys::RETIREMENT).map(|value| value.trim());
+    let consent =
+        [Consent::Dismiss, Consent::Override].into_iter().find(|consent| given == Some(&consent.render(&token)));
+    Some(FormerRetirement { token, used_by, consent })
+}
