@@ -7,6 +7,7 @@ mod control_loop;
 pub mod declared_roles;
 mod finalizer;
 pub mod job;
+pub mod lifecycle;
 pub mod maintenance;
 pub mod migration;
 pub mod mirror;

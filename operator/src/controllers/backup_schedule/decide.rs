@@ -10,6 +10,7 @@ use pgherd_core::backup::schedule::{Schedule, ScheduleError};
 use pgherd_crds::Reason;
 
 use super::build::render_backup_name;
+use crate::controllers::lifecycle::Pause;
 
 /// Everything that the decision depends on.
 #[derive(Clone, Debug)]
@@ -18,10 +19,8 @@ pub struct ScheduleFacts {
     /// The schedule, or why it can't be used.
     pub schedule: Result<Schedule, ScheduleError>,
     pub suspended: bool,
-    /// The cluster has no instances.
-    pub hibernates: bool,
-    /// The cluster is a standby that has not been promoted.
-    pub is_standby: bool,
+    /// Why the cluster's state allows no backup.
+    pub pause: Option<Pause>,
     pub starting_deadline: Option<SignedDuration>,
     /// The time of the last run, or the schedule's creation before the first one.
     pub since: Timestamp,
@@ -96,14 +95,7 @@ pub fn decide(facts: &ScheduleFacts, now: Timestamp) -> Plan {
         let name = render_backup_name(&facts.name, due.scheduled);
         match find_overlap(&facts.backups, due.scheduled) {
             _ if facts.backups.iter().any(|backup| backup.name == name) => plan.made = Some(due.scheduled),
-            _ if facts.is_standby => {
-                plan.left_out = Some("no backup is made of a standby; the next one follows its promotion".to_owned());
-            }
-            _ if facts.hibernates => {
-                plan.left_out = Some(
-                    "no backup is made while the cluster hibernates; the next one follows when it wakes".to_owned(),
-                );
-            }
+            _ if facts.pause.is_some() => plan.left_out = facts.pause.map(|pause| explain_pause(pause).to_owned()),
             Some(other) => {
                 plan.left_out = Some(format!(
                     "the run of {} was skipped because the Backup {} was still running",
@@ -117,6 +109,15 @@ pub fn decide(facts: &ScheduleFacts, now: Timestamp) -> Plan {
         }
     }
     plan
+}
+
+fn explain_pause(pause: Pause) -> &'static str {
+    match pause {
+        Pause::Standby => "no backup is made of a standby; the next one follows its promotion",
+        Pause::Hibernated => "no backup is made while the cluster hibernates; the next one follows when it wakes",
+        Pause::Retired => "no backup is made of a retired cluster",
+        Pause::Suspended => "no backup is made while the cluster is suspended",
+    }
 }
 
 /// The field is named first; the error itself says what to write instead.

@@ -7,7 +7,13 @@ use pgherd_core::backup::schedule::Schedule;
 use pgherd_crds::{Backup, BackupSchedule, Reason, names::keys, v1alpha1::backup::BackupPhase};
 
 use super::decide::{KnownBackup, KnownState, ScheduleFacts};
-use crate::{context::Context, controllers::backup::observe::find_completed_at};
+use crate::{
+    context::Context,
+    controllers::{
+        backup::observe::find_completed_at,
+        lifecycle::{Duty, permit},
+    },
+};
 
 /// Completed Backups that are kept where the spec says nothing.
 const KEEP_COMPLETED: u32 = 10;
@@ -24,10 +30,13 @@ pub fn observe(context: &Context, schedule: &BackupSchedule, namespace: &str) ->
         name: name.clone(),
         schedule: Schedule::parse(&spec.schedule, spec.time_zone.as_deref()),
         suspended: spec.suspend.unwrap_or(false),
-        hibernates: context.stores.clusters.get(namespace, cluster).is_some_and(|cluster| cluster.spec.instances == 0),
+        pause: context
+            .stores
+            .clusters
+            .get(namespace, cluster)
+            .and_then(|cluster| permit(Duty::ScheduledBackup, &cluster).err()),
         starting_deadline: spec.starting_deadline_seconds.map(SignedDuration::from_secs),
         since: find_since(schedule),
-        is_standby: context.stores.clusters.get(namespace, cluster).is_some_and(|cluster| cluster.is_standby()),
         blocked: observe_block(context, namespace, cluster),
         backups: backups.iter().filter_map(|backup| describe_backup(backup, &name)).collect(),
         pinned: observe_pinned(context, namespace),

@@ -11,7 +11,10 @@ use pgherd_core::{
 use pgherd_crds::{PostgresCluster, names, v1alpha1::postgres_cluster::MigrationStatus};
 
 use super::{MigrationRoundError, login::make_login};
-use crate::{context::Context, controllers::declared_roles::ConnectionSecret};
+use crate::{
+    context::Context,
+    controllers::{declared_roles::ConnectionSecret, lifecycle::count_instances},
+};
 
 /// Both ways.
 pub(super) struct Accesses {
@@ -63,7 +66,7 @@ fn describe(context: &Context, cluster: &PostgresCluster, password: &str) -> Res
     let identity = identity.ok_or_else(|| format!("{name} is still starting"))?;
     let host = |ordinal| names::pod_host(&name, &namespace, &names::pod(&name, ordinal));
     let hosts: Vec<String> =
-        (0..cluster.spec.instances).map(|ordinal| format!("{}:{POSTGRES_PORT}", host(ordinal))).collect();
+        (0..count_instances(cluster)).map(|ordinal| format!("{}:{POSTGRES_PORT}", host(ordinal))).collect();
     let uri = format!(
         "postgresql://{MIGRATION_ROLE}:{password}@{}/postgres?target_session_attrs=read-write",
         hosts.join(",")

@@ -13,6 +13,7 @@ use crate::{
     context::{Context, roles::Verdict},
     controllers::{
         declared_roles::{ConnectionSecret, Declared},
+        lifecycle::{Duty, permit},
         roles::keep::keep_roles,
     },
     kubernetes::events::EventType,
@@ -55,7 +56,7 @@ pub(super) async fn take_back(context: &Context, cluster: &PostgresCluster) -> R
     let again = Ok(Action::requeue(LOOK_AGAIN));
     let part = find_greatest_part(context, cluster);
     let is_declared = cluster.spec.roles.iter().flatten().any(|role| role.name == MIGRATION_ROLE);
-    if part == Part::Running || is_declared || cluster.spec.suspend == Some(true) {
+    if part == Part::Running || is_declared || permit(Duty::Migration, cluster).is_err() {
         return again;
     }
     // Older agents can only disable the role, and would create it for that where it never was.

@@ -16,6 +16,7 @@ use crate::{
     commands::mirror::{MirrorJobConfig, MirrorJobOutcome},
     controllers::{
         job::last_run::Run,
+        lifecycle::{Duty, permit},
         maintenance::decide::{later, parse_time, pause_after},
         postgres_cluster::validate::{
             ValidatedStore,
@@ -119,7 +120,8 @@ pub(super) fn is_due(cluster: &PostgresCluster, settings: &Settings, status: &Mi
     let is_foreign =
         of_cluster.condition(ARCHIVING).is_some_and(|archiving| archiving.reason == Reason::ArchiveRefused);
     let has_backup = of_cluster.backup.as_ref().is_some_and(|window| window.earliest_backup.is_some());
-    let is_paused = cluster.spec.suspend == Some(true) || cluster.metadata.deletion_timestamp.is_some() || is_foreign;
+    let is_paused =
+        permit(Duty::Mirror, cluster).is_err() || cluster.metadata.deletion_timestamp.is_some() || is_foreign;
     // A mirror that has a backup goes on with the WAL after it, whatever the first store has lost.
     if is_paused || !(has_backup || status.backups > Some(0)) {
         return false;

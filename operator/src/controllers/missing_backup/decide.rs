@@ -12,6 +12,7 @@ use pgherd_crds::{
         backup::BackupPhase,
         backup_schedule::BackupTarget,
         conditions::{ARCHIVING, PRIMARY_AVAILABLE},
+        lifecycle::{Duty, permit},
         postgres_cluster::{RestorePhase, UpgradePhase},
         shared::LocalReference,
     },
@@ -105,8 +106,7 @@ fn is_steady(cluster: &PostgresCluster, status: &PostgresClusterStatus) -> bool 
             );
     status.observed_generation == cluster.metadata.generation
         && cluster.metadata.deletion_timestamp.is_none()
-        && cluster.spec.instances > 0
-        && cluster.spec.suspend != Some(true)
+        && permit(Duty::MissingBackup, cluster).is_ok()
         && says(PRIMARY_AVAILABLE, "True")
         && !says(ARCHIVING, "False")
         && !owes_backup

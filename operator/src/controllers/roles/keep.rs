@@ -9,7 +9,12 @@ use sha2::{Digest, Sha256};
 use super::passwords::{Password, PasswordError, Secrets};
 use crate::{
     context::{Context, roles::Verdict},
-    controllers::{control_loop::RoundError, declared_roles::Declared, postgres_cluster::validate::ExtensionImages},
+    controllers::{
+        control_loop::RoundError,
+        declared_roles::Declared,
+        lifecycle::{Duty, Lifecycle, Pause},
+        postgres_cluster::validate::ExtensionImages,
+    },
     kubernetes::{agent_client::AgentCallError, events::EventType, primary::find_primary},
     pod::extras::PodExtras,
 };
@@ -66,7 +71,7 @@ pub async fn keep_roles(
     let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
     let (ca_pem, extras) = (identity.ca_pem.as_str(), PodExtras::of(&cluster.spec));
     let secrets = Secrets { context, cluster: &name, namespace: &namespace, uid: &cluster_uid, ca_pem, extras };
-    if cluster.is_standby() {
+    if Lifecycle::of(cluster).permit(Duty::Roles) == Err(Pause::Standby) {
         return write_secrets_ahead(&secrets, &declared).await.map(Verdict::Pending);
     }
     let Some((primary, address)) = find_primary(&context.stores, cluster) else {
@@ -165,7 +170,7 @@ fn list_problems(request: &RolesRequest, report: RolesReport) -> Vec<RoleProblem
 
 /// A hibernated cluster has no primary, and neither has a standby. Both change before they get one.
 pub(super) fn expects_primary(cluster: &PostgresCluster) -> bool {
-    cluster.spec.instances > 0 && !cluster.is_standby()
+    Lifecycle::of(cluster).permit(Duty::Roles).is_ok()
 }
 
 /// The term of the status, once its primary serves. Until then an answer may come from the data of the term before.

@@ -17,7 +17,10 @@ use crate::{
         Context,
         roles::{SpecVerdict, Verdict},
     },
-    controllers::declared_roles::{Declared, declare_cluster_role},
+    controllers::{
+        declared_roles::{Declared, declare_cluster_role},
+        lifecycle::{Duty, Pause, permit},
+    },
     kubernetes::watched::Watched,
     telemetry::error_chain,
 };
@@ -44,7 +47,8 @@ pub(super) async fn reconcile(
     }
     // Suspended or not: a deletion does not ask.
     keep_owners(&context, cluster).await;
-    if cluster.spec.suspend == Some(true) {
+    // For the other pauses, `keep_roles` says what the roles wait for.
+    if permit(Duty::Roles, cluster) == Err(Pause::Suspended) {
         return Ok(Action::requeue(LOOK_AGAIN));
     }
     let declared: Vec<Declared> = roles.iter().map(|role| declare_cluster_role(&cluster.name_any(), role)).collect();
