@@ -4,13 +4,22 @@ use jiff::Timestamp;
 use pgherd::commands::prune::{
     PruneJobError,
     config::{PolicyConfig, PruneJobConfig, ScheduleConfig},
+    outcome::PruneSummary,
     prune,
 };
-use pgherd_backup::catalog::list_backups;
-use pgherd_core::backup::record::ClusterLocation;
+use pgherd_backup::{
+    catalog::list_backups,
+    create::{BackupOptions, run_backup},
+};
+use pgherd_core::backup::{
+    maker::Maker,
+    record::{BackupLocation, ClusterLocation},
+};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 
 use crate::{
-    is_done,
+    archive, is_done,
     postgres::{Postgres, workspace},
     server::Server,
     take,
@@ -87,34 +96,59 @@ async fn retention_deletes_by_its_policy_and_says_what_goes_next() {
     assert_eq!((again.refused, again.deleted_count), (None, 0));
 }
 
+fn schedule(name: &str) -> Maker {
+    Maker::Schedule { name: name.to_owned() }
+}
+
+/// Runs the retention of `nightly` with `keepLast: 1`. `objects` are the backups that have a Backup object.
+async fn run_nightly(
+    location: &ClusterLocation,
+    cluster_created_at: Timestamp,
+    objects: &[(Maker, &String)],
+) -> PruneSummary {
+    let schedule = ScheduleConfig {
+        name: "nightly".to_owned(),
+        cluster_created_at: cluster_created_at.as_second(),
+        makers: objects.iter().map(|(maker, id)| (maker.clone(), vec![(*id).clone()])).collect(),
+        is_heir: true,
+        ..ScheduleConfig::default()
+    };
+    prune(&PruneJobConfig { schedule: Some(schedule), ..config(location, Some(1)) }, Timestamp::now()).await.unwrap()
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn in_a_namespace_made_anew_retention_deletes_only_what_was_the_schedules() {
-    if is_done("prune::in_a_namespace_made_anew_retention_deletes_only_what_was_the_schedules") {
+async fn without_backup_objects_retention_deletes_only_what_the_store_proves_to_be_its_own() {
+    if is_done("prune::without_backup_objects_retention_deletes_only_what_the_store_proves_to_be_its_own") {
         return;
     }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     let store = minio.store().await;
-    let manual = take(&server, &store, minio.location()).await.0;
-    let next = async || take(&server, &store, minio.location()).await.0.backup_id;
-    let run = async |name: &str, created: Timestamp, own: &str, pinned: Option<&String>| {
-        let schedule = ScheduleConfig {
-            name: name.to_owned(),
-            cluster_created_at: created.as_second(),
-            own: vec![own.to_owned()],
-            ..ScheduleConfig::default()
-        };
-        let pinned = pinned.into_iter().cloned().collect();
-        let asked = PruneJobConfig { schedule: Some(schedule), pinned, ..config(&manual.cluster, Some(1)) };
-        let done = prune(&asked, Timestamp::now()).await.unwrap();
-        (done.deleted, done.inherited)
+    let make = async |made_by| {
+        let options = BackupOptions { made_by, ..BackupOptions::new(server.connect(), minio.location()) };
+        let made = run_backup(options, watch::Sender::default(), CancellationToken::new()).await.unwrap();
+        archive(&server, &store, &made.location).await;
+        BackupLocation { cluster: made.location, backup_id: made.record.id }
     };
-    let old = next().await;
-    assert_eq!(run("nightly", Timestamp::UNIX_EPOCH, &old, Some(&manual.backup_id)).await, (vec![], 0));
+    let BackupLocation { cluster: location, backup_id: doubtful } = make(Maker::Unknown).await;
+    // Version 0.5.0 noted every backup without an object as the schedule's own.
+    let old_note = serde_json::json!({"own": [doubtful]}).to_string();
+    store.put(&format!("{}/retention/nightly.json", location.root()), old_note.into()).await.unwrap();
+    let monthly = make(schedule("monthly")).await.backup_id;
+    let labelled = make(Maker::Unknown).await.backup_id;
+    let done = run_nightly(&location, Timestamp::UNIX_EPOCH, &[(schedule("nightly"), &labelled)]).await;
+    assert_eq!((done.deleted, done.in_doubt), (vec![], 1));
+    assert_eq!(done.of_other_schedules, [("monthly".to_owned(), 1)]);
 
-    let (made_anew, new) = (Timestamp::now(), next().await);
-    assert_eq!(run("without-a-note", made_anew, &new, None).await, (vec![], 2));
-    assert_eq!(run("nightly", made_anew, &new, None).await, (vec![old], 1));
-    let given_up = run("nightly", Timestamp::UNIX_EPOCH, &new, None).await;
-    assert_eq!(given_up, (vec![manual.backup_id.clone()], 0), "its object was deleted while the cluster stayed");
+    let manual = make(Maker::User).await.backup_id;
+    let recorded = make(schedule("nightly")).await.backup_id;
+    let newest = make(schedule("nightly")).await.backup_id;
+    let objects = [(schedule("nightly"), &newest)];
+    let done = run_nightly(&location, Timestamp::now(), &objects).await;
+    assert_eq!((done.deleted, done.in_doubt), (vec![labelled, recorded], 2), "the namespace was created again");
+    let done = run_nightly(&location, Timestamp::UNIX_EPOCH, &objects).await;
+    assert_eq!(done.deleted, [manual], "its object was deleted while the cluster stayed");
+    let left: Vec<String> =
+        list_backups(&store, &location).await.unwrap().into_iter().map(|record| record.id).collect();
+    assert_eq!(left, [doubtful, monthly, newest]);
 }

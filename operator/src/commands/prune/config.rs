@@ -1,8 +1,12 @@
 //! What the controllers tell a Job that deletes backups from a store. Names no secret, only the folders that secrets are
 //! mounted at.
 
-use jiff::SignedDuration;
-use pgherd_core::backup::{record::ClusterLocation, retention::RetentionPolicy};
+use jiff::{SignedDuration, Timestamp};
+use pgherd_core::backup::{
+    maker::{Evidence, Maker, Makers},
+    record::ClusterLocation,
+    retention::RetentionPolicy,
+};
 use serde::{Deserialize, Serialize};
 
 /// What one run deletes.
@@ -33,21 +37,37 @@ pub struct PruneJobConfig {
     pub ran_for: String,
 }
 
-/// What tells a schedule's backups from others whose Backup objects were lost.
+/// What Kubernetes knows about which backups are a schedule's own.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ScheduleConfig {
     pub name: String,
     /// When the PostgresCluster object was made, in seconds since 1970.
     pub cluster_created_at: i64,
-    /// Ids of the Backups with this schedule's label.
-    pub own: Vec<String>,
-    /// Ids of the Backups that pgherd made by itself, and that fall under this schedule's retention.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub extra: Vec<String>,
+    /// The ids of all Backup objects, grouped by their makers. The whole configuration must fit into an annotation.
+    #[serde(default)]
+    pub makers: Vec<(Maker, Vec<String>)>,
+    /// This schedule also deletes the backups that no schedule made.
+    #[serde(default)]
+    pub is_heir: bool,
     /// Ids of the Backups with `walRetention: Own`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub own_wal_only: Vec<String>,
+}
+
+impl ScheduleConfig {
+    /// Joins it with the makers that earlier runs have noted in the store.
+    #[must_use]
+    pub fn build_evidence(&self, noted: Makers) -> Evidence {
+        let labelled = self.makers.iter().flat_map(|(maker, ids)| ids.iter().map(|id| (id.clone(), maker.clone())));
+        Evidence {
+            schedule: self.name.clone(),
+            is_heir: self.is_heir,
+            cluster_created_at: Timestamp::from_second(self.cluster_created_at).unwrap_or(Timestamp::MAX),
+            labelled: labelled.collect(),
+            noted,
+        }
+    }
 }
 
 /// [`RetentionPolicy`] as JSON.

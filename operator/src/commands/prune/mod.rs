@@ -2,7 +2,7 @@
 //! It ends with its outcome in the termination message, and talks to the store alone: it needs no right in Kubernetes.
 
 pub mod config;
-mod inherited;
+mod custody;
 pub mod outcome;
 
 use std::{collections::BTreeSet, error::Error, path::Path, process::ExitCode};
@@ -15,13 +15,13 @@ use pgherd_backup::{
     store::{ObjectStore, StoreError},
     wal::WalError,
 };
-use pgherd_core::backup::record::ClusterLocation;
+use pgherd_core::backup::{maker::Custody, record::ClusterLocation};
 use pgherd_crds::Reason;
 use tokio_util::sync::CancellationToken;
 
 use self::{
     config::PruneJobConfig,
-    inherited::set_inherited_apart,
+    custody::settle_custody,
     outcome::{HeldWalSummary, PruneJobOutcome, PruneSummary, render_outcome},
 };
 use super::{
@@ -46,6 +46,15 @@ pub enum PruneJobError {
          spec.backup.objectStore changed?"
     )]
     NewestIsMissing(String),
+    /// It is not known which backups users have handed to another schedule.
+    #[error(
+        "{key} is damaged, so nothing was deleted. Delete that object, and the next run writes it from the Backup objects"
+    )]
+    DamagedNote {
+        key: String,
+        #[source]
+        source: serde_json::Error,
+    },
     /// The pod was told to end.
     #[error("it was cancelled")]
     Cancelled,
@@ -102,13 +111,16 @@ pub fn run(config_file: &Path) -> Result<ExitCode, Box<dyn Error>> {
 pub async fn prune(config: &PruneJobConfig, now: Timestamp) -> Result<PruneSummary, PruneJobError> {
     let store = ObjectStore::connect(&config.location.store).await?;
     store.probe().await?;
-    let inherited = set_inherited_apart(&store, config).await.map_err(PruneError::Catalog)?;
+    let Custody { deletable, extra, of_other_schedules, in_doubt, .. } = match &config.schedule {
+        Some(schedule) => settle_custody(&store, &config.location, schedule).await?,
+        None => Custody::default(),
+    };
     let options = PruneOptions {
         policy: config.policy.map(Into::into).unwrap_or_default(),
-        pinned: config.pinned.iter().chain(&inherited).cloned().collect(),
-        deletable: None,
+        pinned: config.pinned.iter().cloned().collect(),
+        deletable: config.schedule.is_some().then_some(deletable),
         own_wal_only: config.schedule.iter().flat_map(|schedule| &schedule.own_wal_only).cloned().collect(),
-        extra: config.schedule.iter().flat_map(|schedule| &schedule.extra).cloned().collect(),
+        extra,
         doomed: config.doomed.iter().cloned().collect(),
         damaged: config.damaged.iter().cloned().collect(),
         now,
@@ -122,7 +134,14 @@ pub async fn prune(config: &PruneJobConfig, now: Timestamp) -> Result<PruneSumma
     let after = plan_prune(&store, &config.location, &options).await?;
     let held_wal = measure_held_wal(&store, &config.location, &after).await?.and_then(summarize_held_wal);
     let other_systems = list_other_systems(&store, &config.location).await.map_err(PruneError::Catalog)?;
-    Ok(PruneSummary { held_wal, other_systems, ..summarize(config, &options, &after, done) })
+    let of_other_schedules = of_other_schedules.into_iter().collect();
+    Ok(PruneSummary {
+        in_doubt,
+        of_other_schedules,
+        held_wal,
+        other_systems,
+        ..summarize(config, &options, &after, done)
+    })
 }
 
 fn summarize_held_wal(HeldWal { by, wal }: HeldWal) -> Option<HeldWalSummary> {
@@ -172,7 +191,8 @@ fn summarize(config: &PruneJobConfig, options: &PruneOptions, after: &PrunePlan,
         held_wal: None,
         other_systems: Vec::new(),
         gone: config.known.iter().filter(|id| !present.contains(id.as_str())).cloned().collect(),
-        inherited: options.pinned.iter().filter(|id| !config.pinned.contains(id)).count(),
+        in_doubt: 0,
+        of_other_schedules: Vec::new(),
         more_gone: false,
         refused: config.doomed.iter().find_map(stays).map(|verdict| verdict.why.clone()),
         next: foresight.ids,
@@ -193,7 +213,9 @@ fn describe_failure(error: &PruneJobError) -> (String, String) {
         ) => error,
         PruneJobError::NewestIsMissing(_) => return (Reason::BackupMissing.to_string(), error_chain(error)),
         PruneJobError::Cancelled => return (Reason::Cancelled.to_string(), error_chain(error)),
-        PruneJobError::Prune(_) => return (Reason::PruneFailed.to_string(), error_chain(error)),
+        PruneJobError::Prune(_) | PruneJobError::DamagedNote { .. } => {
+            return (Reason::PruneFailed.to_string(), error_chain(error));
+        }
     };
     let failure = describe_store_failure(store);
     (failure.reason, failure.error)

@@ -10,6 +10,7 @@ const GONE: usize = 30;
 const NEXT: usize = 8;
 const HELD: usize = 4;
 const SYSTEMS: usize = 3;
+const SCHEDULES: usize = 5;
 
 /// How a run ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,9 +48,12 @@ pub struct PruneSummary {
     pub bytes_hidden: u64,
     /// Ids of backups that stay only because they are being read.
     pub held: Vec<String>,
-    /// Backups that stay because they are older than the PostgresCluster, and not known as the schedule's.
+    /// How many backups stay because nothing proves that a schedule may delete them.
     #[serde(default)]
-    pub inherited: usize,
+    pub in_doubt: usize,
+    /// The other schedules that have backups here, and how many each has; of many, the first ones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub of_other_schedules: Vec<(String, usize)>,
     /// The WAL that stays only for the sake of pinned backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held_wal: Option<HeldWalSummary>,
@@ -99,6 +103,7 @@ pub fn render_outcome(outcome: &PruneJobOutcome) -> String {
             summary.next.truncate(NEXT);
             summary.held.truncate(HELD);
             summary.other_systems.truncate(SYSTEMS);
+            summary.of_other_schedules.truncate(SCHEDULES);
         }
     }
     render_message(&outcome)
@@ -116,7 +121,8 @@ mod tests {
         let summary = PruneSummary {
             kept: 1000,
             deleted_count: 1000,
-            inherited: 1000,
+            in_doubt: 1000,
+            of_other_schedules: vec![("s".repeat(63), 1000); 1000],
             deleted: ids.clone(),
             deleted_wal: u64::MAX,
             bytes_freed: u64::MAX,

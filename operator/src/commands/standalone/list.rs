@@ -76,6 +76,7 @@ fn render(record: &BackupRecord, system: &ClusterLocation) -> Value {
         "kind": if record.parent.is_some() { "Incremental" } else { "Full" },
         "parent": record.parent.as_ref().map(|parent| &parent.id),
         "method": record.method.as_deref().unwrap_or("stream"),
+        "madeBy": record.made_by,
         "stoppedAt": record.stopped_at,
         "serverVersion": record.server_version,
         "timeline": record.timeline,

@@ -3,6 +3,8 @@
 //! [`maintain`] does the rest.
 
 mod backups;
+#[cfg(test)]
+mod custody_tests;
 pub mod decide;
 pub mod retention;
 #[cfg(test)]

@@ -27,7 +27,7 @@ use super::{
 use crate::{
     clock::render_seconds,
     commands::prune::{
-        config::{PruneJobConfig, ScheduleConfig},
+        config::PruneJobConfig,
         outcome::{HeldWalSummary, PruneJobOutcome, PruneSummary},
     },
     controllers::{
@@ -52,6 +52,8 @@ pub struct RetentionTask {
     pub released: usize,
     /// The name of each Backup by its id.
     pub names: BTreeMap<String, String>,
+    /// The names of the cluster's schedules.
+    pub schedules: BTreeSet<String>,
     pub published: RetentionStatus,
 }
 
@@ -63,7 +65,8 @@ impl RetentionTask {
         let published = schedule.status.as_ref().and_then(|status| status.retention.clone()).unwrap_or_default();
         let released = target.map_or(0, |target| target.list_own_wal_only(&BTreeSet::new()).len());
         let names = target.map(StoreTarget::list_names).unwrap_or_default();
-        Ok(Some(Self { policy, newest, released, names, published }))
+        let schedules = target.iter().flat_map(|target| &target.schedules).map(|other| other.name_any()).collect();
+        Ok(Some(Self { policy, newest, released, names, schedules, published }))
     }
 
     /// What the last good run said stays.
@@ -120,21 +123,14 @@ impl Task for RetentionTask {
         subject: &str,
     ) -> Result<Option<Job>, JobError> {
         let schedule = round.owner.name.as_str();
-        let exists = |name: &str| round.context.stores.schedules.get(round.namespace, name).is_some();
         let config = PruneJobConfig {
             location: target.location.clone(),
             policy: Some(self.policy.into()),
-            pinned: target.list_pinned(schedule, exists, round.pinned),
+            pinned: target.list_named(round.pinned),
             doomed: Vec::new(),
             damaged: target.list_damaged(),
             known: target.list_known(),
-            schedule: Some(ScheduleConfig {
-                name: schedule.to_owned(),
-                cluster_created_at: target.cluster.creation_timestamp().map_or(round.now, |time| time.0).as_second(),
-                own: target.list_own(schedule),
-                extra: target.list_extra(schedule),
-                own_wal_only: target.list_own_wal_only(round.pinned),
-            }),
+            schedule: Some(target.describe_schedule(schedule, round.pinned)),
             ran_for: subject.to_owned(),
         };
         let job = NewJob {
@@ -157,7 +153,7 @@ impl Task for RetentionTask {
     ) -> Conclusion<RetentionStatus> {
         match outcome {
             Ok(PruneJobOutcome::Completed(summary)) => {
-                conclude_success(&run.job, &run.config.ran_for, at, summary, &self.names)
+                conclude_success(&run.job, &run.config.ran_for, at, summary, self)
             }
             Ok(PruneJobOutcome::Failed { reason, error }) => {
                 self.conclude_failure(&run.job, at, parse_reason(reason), error)
@@ -178,19 +174,19 @@ fn conclude_success(
     ran_for: &str,
     at: Timestamp,
     summary: &PruneSummary,
-    names: &BTreeMap<String, String>,
+    task: &RetentionTask,
 ) -> Conclusion<RetentionStatus> {
     let expires = summary.expires_at.as_deref().and_then(parse_time).map(|expires| expires.max(later(at, SELDOM)));
     let held = (!summary.held.is_empty()).then(|| later(at, SELDOM));
     let more = summary.more_gone.then(|| later(at, SOON));
-    let message = render_message(summary, names);
+    let message = render_message(summary, task);
     let status = RetentionStatus {
         kept: Some(summary.kept),
         deleted: summary.deleted.clone(),
         deleted_wal: i64::try_from(summary.deleted_wal).ok(),
         bytes_freed: i64::try_from(summary.bytes_freed).ok(),
         held_wal: summary.held_wal.as_ref().map(|held| HeldWalStatus {
-            backup: names.get(&held.oldest).cloned(),
+            backup: task.names.get(&held.oldest).cloned(),
             backup_id: held.oldest.clone(),
             bytes: i64::try_from(held.bytes).unwrap_or(i64::MAX),
         }),
@@ -211,7 +207,7 @@ fn conclude_success(
     }
 }
 
-fn render_message(summary: &PruneSummary, names: &BTreeMap<String, String>) -> String {
+fn render_message(summary: &PruneSummary, task: &RetentionTask) -> String {
     let mut message = match (summary.deleted_count, summary.deleted_wal) {
         (0, 0) => format!("there was nothing to delete; backups in the store: {}", summary.kept),
         (backups, wal) => format!(
@@ -224,7 +220,7 @@ fn render_message(summary: &PruneSummary, names: &BTreeMap<String, String>) -> S
         message.push_str(&format!("; {OLD_VERSIONS}"));
     }
     if let Some(held) = &summary.held_wal {
-        message.push_str(&format!("; {}", render_held_wal(held, names.get(&held.oldest))));
+        message.push_str(&format!("; {}", render_held_wal(held, task.names.get(&held.oldest))));
     }
     if !summary.other_systems.is_empty() {
         message.push_str(&format!(
@@ -232,10 +228,18 @@ fn render_message(summary: &PruneSummary, names: &BTreeMap<String, String>) -> S
             summary.other_systems.join(", ")
         ));
     }
-    if summary.inherited > 0 {
+    for (schedule, count) in &summary.of_other_schedules {
+        message.push_str(&format!("; kept {count} of the schedule {schedule}"));
+        if !task.schedules.contains(schedule) {
+            message.push_str(
+                ", which no longer exists, so they stay until you label them for another schedule or delete them",
+            );
+        }
+    }
+    if summary.in_doubt > 0 {
         message.push_str(&format!(
-            "; {} are older than the PostgresCluster and may not be this schedule's: they stay, with all WAL since, until you delete them with pgherd prune",
-            summary.inherited
+            "; kept {} that may not be this schedule's: they stay, with all WAL since, until you delete them with pgherd prune",
+            summary.in_doubt
         ));
     }
     if !summary.held.is_empty() {

@@ -35,6 +35,7 @@ fn task() -> RetentionTask {
         newest: Some("b2".to_owned()),
         released: 0,
         names: [("b0".to_owned(), "audit".to_owned())].into(),
+        schedules: ["monthly".to_owned()].into(),
         published: RetentionStatus::default(),
     }
 }
@@ -175,4 +176,16 @@ fn the_status_names_the_backup_that_holds_the_archive_and_releasing_it_starts_a_
     }
     assert_eq!(decide_at(&done, now()), Step::Rest(None));
     assert!(matches!(decide_at(&RetentionTask { released: 1, ..done }, now()), Step::Start { .. }));
+}
+
+#[test]
+fn the_status_counts_what_is_kept_for_others_and_says_which_schedule_is_gone() {
+    let of_other_schedules = vec![("monthly".to_owned(), 5), ("renamed".to_owned(), 2)];
+    let summary = PruneSummary { of_other_schedules, in_doubt: 3, ..PruneSummary::default() };
+    let message = after(&PruneJobOutcome::Completed(summary)).published.message.unwrap();
+    for words in
+        ["5 of the schedule monthly;", "2 of the schedule renamed, which no longer exists", "3 that may not be"]
+    {
+        assert!(message.contains(words), "{message}");
+    }
 }

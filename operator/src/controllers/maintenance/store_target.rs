@@ -6,10 +6,14 @@ use std::{
     sync::Arc,
 };
 
+use jiff::Timestamp;
 use kube::ResourceExt;
-use pgherd_core::{backup::record::ClusterLocation, postgres::lsn::Lsn};
+use pgherd_core::{
+    backup::{maker::Maker, record::ClusterLocation},
+    postgres::lsn::Lsn,
+};
 use pgherd_crds::{
-    Backup, PostgresCluster, Reason,
+    Backup, BackupSchedule, PostgresCluster, Reason,
     names::keys,
     v1alpha1::{
         backup::{BackupPhase, WalRetention},
@@ -19,11 +23,12 @@ use pgherd_crds::{
 };
 
 use crate::{
+    commands::prune::config::ScheduleConfig,
     context::Context,
     controllers::{
         backup::status::is_good,
         postgres_cluster::validate::{ValidatedStore, store::find_store},
-        retention_rules::{choose_heir, is_extra},
+        retention_rules::{choose_heir, find_maker},
     },
 };
 
@@ -34,8 +39,8 @@ pub struct StoreTarget {
     pub(super) location: ClusterLocation,
     /// All Backups of the cluster.
     pub(super) backups: Vec<Arc<Backup>>,
-    /// The schedule under whose retention the Backups fall that pgherd made by itself.
-    pub(super) heir: Option<String>,
+    /// All its BackupSchedules.
+    pub(super) schedules: Vec<Arc<BackupSchedule>>,
 }
 
 impl StoreTarget {
@@ -47,8 +52,8 @@ impl StoreTarget {
         let system_id = found.status.as_ref()?.system_id.clone()?;
         let location = ClusterLocation { store: store.config.clone(), cluster: cluster.to_owned(), system_id };
         let backups = context.stores.backups.of_cluster(namespace, cluster);
-        let heir = choose_heir(&context.stores.schedules.of_cluster(namespace, cluster));
-        Some(Self { cluster: found, store, location, backups, heir })
+        let schedules = context.stores.schedules.of_cluster(namespace, cluster);
+        Some(Self { cluster: found, store, location, backups, schedules })
     }
 
     pub(super) fn find(&self, name: &str) -> Option<&Backup> {
@@ -107,18 +112,17 @@ impl StoreTarget {
         self.list_ids(|backup| !is_restorable(backup))
     }
 
-    /// Ids of those that this schedule made.
-    pub(super) fn list_own(&self, schedule: &str) -> Vec<String> {
-        self.list_ids(|backup| is_of_schedule(backup, schedule))
-    }
-
-    /// Ids of those that pgherd made by itself, if they fall under this schedule's retention.
-    pub(super) fn list_extra(&self, schedule: &str) -> Vec<String> {
-        self.list_ids(|backup| self.is_left_to(backup, schedule))
-    }
-
-    fn is_left_to(&self, backup: &Backup, schedule: &str) -> bool {
-        self.heir.as_deref() == Some(schedule) && is_extra(backup)
+    /// What the retention of this schedule is told about the Backup objects. New clusters are to be restored from those named in `held`.
+    pub(super) fn describe_schedule(&self, schedule: &str, held: &BTreeSet<String>) -> ScheduleConfig {
+        let makers: BTreeSet<Maker> = self.backups.iter().map(|backup| find_maker(backup)).collect();
+        let with_ids = |maker: &Maker| (maker.clone(), self.list_ids(|backup| find_maker(backup) == *maker));
+        ScheduleConfig {
+            name: schedule.to_owned(),
+            cluster_created_at: self.cluster.creation_timestamp().map_or(Timestamp::MAX, |time| time.0).as_second(),
+            makers: makers.iter().map(with_ids).collect(),
+            is_heir: choose_heir(&self.schedules).as_deref() == Some(schedule),
+            own_wal_only: self.list_own_wal_only(held),
+        }
     }
 
     /// Ids of those that need only their own WAL. One that a new cluster is to be restored from (`held`, by name) needs all.
@@ -173,21 +177,9 @@ impl StoreTarget {
         here.max_by_key(|(order, _)| *order).map(|(_, backup)| backup)
     }
 
-    /// Ids that this schedule's retention leaves alone: those of Backups made by hand or by another schedule that is
-    /// there (`exists`), and those that a new cluster is to be restored from (`held`, by name).
-    pub(super) fn list_pinned(
-        &self,
-        schedule: &str,
-        exists: impl Fn(&str) -> bool,
-        held: &BTreeSet<String>,
-    ) -> Vec<String> {
-        self.list_ids(|backup| {
-            let foreign = match backup.labels().get(keys::SCHEDULE) {
-                None => !self.is_left_to(backup, schedule),
-                Some(other) => other != schedule && exists(other),
-            };
-            foreign || held.contains(&backup.name_any())
-        })
+    /// Ids of the Backups with these names.
+    pub(super) fn list_named(&self, names: &BTreeSet<String>) -> Vec<String> {
+        self.list_ids(|backup| names.contains(&backup.name_any()))
     }
 }
 

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use pgherd_crds::{Backup, v1alpha1::backup::WalRetention};
+use pgherd_core::backup::maker::Maker;
+use pgherd_crds::{Backup, BackupSchedule, v1alpha1::backup::WalRetention};
 use serde_json::{Value, json};
 
 use super::StoreTarget;
@@ -15,7 +16,7 @@ use crate::controllers::{
 };
 
 /// A completed Backup of the schedule `s`, named after the position of its end.
-fn backup(number: u32, id: &str, status: Value) -> Backup {
+pub(super) fn backup(number: u32, id: &str, status: Value) -> Backup {
     let mut shown = json!({
         "phase": "Completed", "id": id, "destination": location().destination(id), "timeline": 1, "stopLsn": format!("{number}/1"),
         "restorable": true, "pitrReady": true
@@ -28,7 +29,12 @@ fn backup(number: u32, id: &str, status: Value) -> Backup {
     .unwrap()
 }
 
-fn target(backups: Vec<Backup>) -> StoreTarget {
+pub(super) fn schedule(name: &str, retention: &Value) -> Arc<BackupSchedule> {
+    let spec = json!({"clusterRef": {"name": "shop"}, "schedule": "@daily", "retention": retention});
+    Arc::new(BackupSchedule::new(name, serde_json::from_value(spec).unwrap()))
+}
+
+pub(super) fn target(backups: Vec<Backup>) -> StoreTarget {
     let store = ValidatedStore {
         config: location().store,
         credentials_secret: "minio".to_owned(),
@@ -40,7 +46,7 @@ fn target(backups: Vec<Backup>) -> StoreTarget {
         store,
         location: location(),
         backups: backups.into_iter().map(Arc::new).collect(),
-        heir: Some("s".to_owned()),
+        schedules: vec![schedule("s", &json!({"keepLast": 2}))],
     }
 }
 
@@ -115,10 +121,10 @@ fn a_backup_that_pgherd_made_is_left_to_one_schedule_and_a_manual_one_to_none() 
     manual.spec.wal_retention = Some(WalRetention::Own);
     let target = target(vec![manual, unscheduled(2, "b", "shop-restored-2", "pgherd"), backup(3, "c", json!({}))]);
     let (none, both) = ([].into(), ["audit".to_owned(), "shop-restored-2".to_owned()].into());
-    assert_eq!(target.list_pinned("s", |_| true, &none), ["a"]);
-    assert_eq!(target.list_extra("s"), ["b"]);
-    assert_eq!(target.list_pinned("other", |_| true, &none), ["a", "b", "c"]);
+    let evidence = target.describe_schedule("s", &none).build_evidence([].into());
+    assert_eq!([&evidence.labelled["a"], &evidence.labelled["b"]], [&Maker::User, &Maker::Operator]);
+    assert!(evidence.is_heir && !target.describe_schedule("other", &none).is_heir);
     assert_eq!(target.list_own_wal_only(&none), ["a"]);
-    assert_eq!(target.list_pinned("s", |_| true, &both), ["a", "b"], "new clusters are to be restored from them");
+    assert_eq!(target.list_named(&both), ["a", "b"], "new clusters are to be restored from them");
     assert_eq!(target.list_own_wal_only(&both), [""; 0]);
 }
