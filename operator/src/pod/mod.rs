@@ -10,3 +10,4 @@ pub mod files;
 pub mod ids;
 pub mod security;
 pub mod server;
+pub mod tracking;

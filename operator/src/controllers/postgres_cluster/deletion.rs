@@ -2,6 +2,7 @@
 //! is the rule, and the volume claims; the Secrets are kept by [`crate::controllers::roles`]. Nothing is deleted here.
 
 mod register;
+mod tracking;
 
 use futures::future::join_all;
 use k8s_openapi::{
@@ -36,6 +37,7 @@ pub struct DeletionMemory {
     tried: Option<Tried>,
     /// When an owner for the Lease was last refused.
     lease_refused_ms: Option<u64>,
+    untracking: tracking::Attempts,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -87,6 +89,7 @@ pub(super) async fn keep_claims(
     memory: &mut DeletionMemory,
     now: Now,
 ) -> ClusterDeletionPolicy {
+    tracking::untrack_claims(context, cluster, &mut memory.untracking, now).await;
     let wanted = cluster.spec.deletion_policy.unwrap_or_default();
     let published = cluster.status.as_ref().and_then(|status| Some(status.effective.as_ref()?.deletion_policy));
     let goes = wanted == ClusterDeletionPolicy::Delete;

@@ -23,6 +23,7 @@ use crate::{
         postgres_cluster::deletion::{is_of_cluster, plan_owner},
     },
     kubernetes::{events::EventType, owner::controller_reference},
+    pod::{extras::PodExtras, tracking::plan_untracking},
     telemetry::error_chain,
 };
 
@@ -104,7 +105,8 @@ pub(super) async fn keep_owners(context: &Context, cluster: &PostgresCluster) {
     }
 }
 
-/// Brings one Secret in line. None where there is none that pgherd made: a user's is left alone.
+/// Gives one Secret its owner, and removes the keys by which a GitOps tool would prune it.
+/// None where there is none that pgherd made: a user's is left alone.
 async fn settle(
     context: &Context,
     cluster: &PostgresCluster,
@@ -115,7 +117,8 @@ async fn settle(
     let (name, uid) = (cluster.name_any(), cluster.uid().unwrap_or_default());
     let found = api.get_metadata_opt(secret).await?.map(|found| found.metadata);
     let Some(found) = found.filter(|found| is_of_cluster(found, &name, &uid)) else { return Ok(None) };
-    if let Some(patch) = plan_owner(&found, owner) {
+    let untracking = plan_untracking(&found, &PodExtras::of(&cluster.spec).labels);
+    for patch in plan_owner(&found, owner).into_iter().chain(untracking) {
         context.metrics.api_writes.inc();
         api.patch_metadata(secret, &PatchParams::default(), &Patch::Merge(&patch)).await?;
     }

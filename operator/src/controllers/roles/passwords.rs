@@ -20,7 +20,7 @@ use crate::{
             secrets::random_password,
         },
     },
-    pod::extras::{PodExtras, inherit},
+    pod::{extras::PodExtras, tracking::inherit_untracked},
 };
 
 const PASSWORD: &str = "password";
@@ -151,7 +151,7 @@ impl Secrets<'_> {
             labels: Some(labels(self.cluster)),
             ..ObjectMeta::default()
         };
-        inherit(&mut metadata, &self.extras);
+        inherit_untracked(&mut metadata, &self.extras);
         Secret {
             metadata,
             type_: Some("kubernetes.io/basic-auth".to_owned()),

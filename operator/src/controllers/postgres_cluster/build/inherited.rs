@@ -22,7 +22,10 @@ mod tests {
 
     use super::*;
     use crate::controllers::postgres_cluster::{
-        build::{BuildInput, Resources, build_resources, labels},
+        build::{
+            BuildInput, Resources, build_resources, labels,
+            secrets::{AppRole, build_app_secret},
+        },
         test_support::validated,
     };
 
@@ -65,6 +68,27 @@ mod tests {
         for service in built.services {
             assert!(carries(&service.metadata));
             assert!(!service.spec.unwrap().selector.unwrap().contains_key("team"));
+        }
+    }
+
+    #[test]
+    fn the_tracking_keys_of_gitops_tools_reach_pods_but_no_claim_and_no_secret() {
+        let cluster = validated(
+            "{instances: 1, storage: {size: 1Gi}, walStorage: {size: 1Gi}, inheritedMetadata: {\
+             labels: {team: shop, app.kubernetes.io/instance: web, kustomize.toolkit.fluxcd.io/name: web}, \
+             annotations: {argocd.argoproj.io/tracking-id: web, meta.helm.sh/release-name: web, helm.sh/resource-policy: keep}}}",
+        );
+        let set = build(&cluster).stateful_set.spec.unwrap();
+        assert!(set.template.metadata.unwrap().labels.unwrap().contains_key("app.kubernetes.io/instance"));
+        let secret = build_app_secret(&cluster, &AppRole::new("password".into()), "ca").metadata;
+        for metadata in set.volume_claim_templates.unwrap().into_iter().map(|claim| claim.metadata).chain([secret]) {
+            let (labels, annotations) = (metadata.labels.unwrap(), metadata.annotations.unwrap());
+            assert!(
+                labels.values().chain(annotations.values()).all(|value| value != "web"),
+                "{labels:?} {annotations:?}"
+            );
+            assert_eq!([&labels["team"], &annotations["helm.sh/resource-policy"]], ["shop", "keep"]);
+            assert_eq!(annotations["argocd.argoproj.io/sync-options"], "Prune=false,Delete=false");
         }
     }
 

@@ -10,7 +10,7 @@ use pgherd_crds::names;
 use super::{metadata, services::POSTGRES_PORT};
 use crate::{
     controllers::postgres_cluster::{tls::SecretData, validate::ValidatedCluster},
-    pod::extras::inherit,
+    pod::tracking::inherit_untracked,
 };
 
 /// The application's role and database of a new cluster.
@@ -60,7 +60,7 @@ pub fn build_app_secret(cluster: &ValidatedCluster, role: &AppRole, ca: &str) ->
     });
     let data = keys.into_iter().map(|(key, value)| (key, value.into_bytes())).collect();
     let mut secret = build_secret(cluster, names::app_secret(&cluster.name), "kubernetes.io/basic-auth", &data);
-    inherit(&mut secret.metadata, &cluster.pods);
+    inherit_untracked(&mut secret.metadata, &cluster.pods);
     secret
 }
 

@@ -14,7 +14,7 @@ use crate::{
         build::labels,
         validate::{ValidatedCluster, ValidatedStorage},
     },
-    pod::{claims::VolumeKind, extras::inherit},
+    pod::{claims::VolumeKind, tracking::inherit_untracked},
 };
 
 /// The volumes that an instance is to have.
@@ -29,7 +29,7 @@ pub fn build_claim_templates(cluster: &ValidatedCluster) -> Vec<PersistentVolume
     let build = |(kind, storage): (VolumeKind, &ValidatedStorage)| {
         let labels = Some(labels(&cluster.name));
         let mut metadata = ObjectMeta { name: Some(kind.name().to_owned()), labels, ..ObjectMeta::default() };
-        inherit(&mut metadata, &cluster.pods);
+        inherit_untracked(&mut metadata, &cluster.pods);
         let size = Quantity(storage.size.clone());
         PersistentVolumeClaim {
             metadata,
