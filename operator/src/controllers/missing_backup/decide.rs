@@ -12,7 +12,6 @@ use pgherd_crds::{
         backup::BackupPhase,
         backup_schedule::BackupTarget,
         conditions::{ARCHIVING, PRIMARY_AVAILABLE},
-        lifecycle::{Duty, permit},
         postgres_cluster::{RestorePhase, UpgradePhase},
         shared::LocalReference,
     },
@@ -24,6 +23,7 @@ use crate::controllers::{
         status::is_good,
     },
     backup_schedule::build::render_backup_name,
+    lifecycle::{Duty, permit},
     postgres_cluster::validate::store::find_store,
 };
 
