@@ -140,9 +140,10 @@ fn build_definition(entry: &Entry, rename: &impl Fn(&str) -> String) -> Value {
         entry.is(&RUN_BY_SUPERUSER) || entry.facts["isUnconditionalTrigger"] == true || entry.owner.is_empty();
     let joined: Vec<String> = entry.facts.items("joinedTables").iter().filter_map(Value::as_str).map(rename).collect();
     json!({
+        "kind": entry.kind,
         "sql": sql,
         "role": (!is_for_superuser).then_some(&entry.owner),
-        "schema": Some(&entry.schema).filter(|schema| !schema.is_empty() && entry.kind != "EXTENSION"),
+        "schema": Some(&entry.schema).filter(|schema| !schema.is_empty()),
         "tablespace": entry.tablespace,
         "accessMethod": entry.access_method,
         "joinedTables": joined,

@@ -37,6 +37,22 @@ BEGIN
   RETURN jsonb_build_object('rows', count);
 END $$;
 
+-- The objects of an extension can't have their privileges reset, because its script sets some. So these must not get any by default.
+CREATE FUNCTION pgherd_rescue.suspend_default_privileges() RETURNS pgherd_rescue.detour[] RETURN ARRAY(
+  SELECT (
+    format('%s REVOKE %s ON %s FROM %s', command, privilege_type, kind, role),
+    format('%s GRANT %s ON %s TO %s %s', command, privilege_type, kind, role, CASE WHEN is_grantable THEN 'WITH GRANT OPTION' END)
+  )::pgherd_rescue.detour
+  FROM pg_default_acl
+  JOIN (VALUES ('r', 'TABLES'), ('S', 'SEQUENCES'), ('f', 'FUNCTIONS'), ('T', 'TYPES'), ('n', 'SCHEMAS')) kinds (letter, kind)
+    ON letter = defaclobjtype::text,
+  aclexplode(nullif(defaclacl, '{}')),
+  format('ALTER DEFAULT PRIVILEGES FOR ROLE %s %s', defaclrole::regrole, 'IN SCHEMA ' || nullif(defaclnamespace, 0)::regnamespace) command,
+  coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC') role
+  -- PostgreSQL's own defaults stay.
+  WHERE grantee <> defaclrole AND NOT (grantee = 0 AND kind IN ('FUNCTIONS', 'TYPES'))
+);
+
 -- Runs definitions from a dump. One without a role runs as the superuser.
 CREATE FUNCTION pgherd_rescue.define(definitions jsonb) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -47,13 +63,16 @@ DECLARE
 BEGIN
   FOR d IN
     SELECT * FROM jsonb_to_recordset(definitions)
-      AS (sql text, role text, schema text, tablespace text, "accessMethod" text, "joinedTables" text[], "grantKind" text, identity text)
+      AS (kind text, sql text, role text, schema text, tablespace text, "accessMethod" text, "joinedTables" text[], "grantKind" text, identity text)
   LOOP
     role := quote_ident(coalesce(d.role, session_user));
     detours := pgherd_rescue.lend_schema(role, to_regnamespace(quote_ident(d.schema)), '{USAGE, CREATE}');
     FOREACH joined IN ARRAY coalesce(d."joinedTables", '{}') LOOP
       detours := detours || pgherd_rescue.lend_table(role, joined, '{REFERENCES}');
     END LOOP;
+    IF d.kind = 'EXTENSION' THEN
+      detours := detours || pgherd_rescue.suspend_default_privileges();
+    END IF;
     PERFORM pgherd_rescue.run_as(role, format(
       E'SET default_tablespace = %L; SET default_table_access_method = %L; %s\n; SET default_table_access_method = heap',
       coalesce(d.tablespace, ''), coalesce(nullif(d."accessMethod", ''), 'heap'), d.sql
