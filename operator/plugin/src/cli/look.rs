@@ -19,6 +19,12 @@ pub(crate) struct Look {
     /// List a transaction that deletes or updates at least so many rows [default: 1000]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..))]
     pub min_rows: Option<u64>,
+    /// Undo this entry of the list in the running cluster; "last" is the newest entry
+    #[arg(long, value_name = "ID", value_parser = parse_before, conflicts_with_all = ["dropped", "before", "at", "take", "from", "end"])]
+    pub undo: Option<Before>,
+    /// Only show what --undo would do. This restores the copy too
+    #[arg(long)]
+    pub dry_run: bool,
     /// Open psql in a copy from right before this entry of the list; "last" is the newest entry
     #[arg(long, value_name = "ID", value_parser = parse_before, conflicts_with = "at")]
     pub before: Option<Before>,

@@ -1,4 +1,4 @@
-//! `look`: lists what was dropped, opens the database as it was right before that, and takes a table back from there.
+//! `look`: lists what was dropped, opens the database as it was right before that, and undoes the accident or takes a table from there.
 //!
 //! A look is an ordinary restored copy, `NAME-look`, that the operator deletes after two hours.
 
@@ -7,6 +7,7 @@ mod list;
 mod open;
 mod rescue;
 mod take;
+mod undo;
 #[cfg(all(test, unix))]
 mod with_postgres;
 
@@ -31,6 +32,9 @@ pub(crate) async fn run(session: &Session, call: &Look) -> Result<i32> {
         return open::end(session, &call.name).await;
     }
     let cluster = session.api.get(CLUSTERS, &call.name).await?;
+    if let Some(entry) = call.undo {
+        return undo::run(session, call, &cluster, entry).await;
+    }
     let mut database = call.database.clone();
     let goal = match (call.before, &call.at) {
         (Some(Before::Entry(id)), _) => Some(Goal::before(id)),
@@ -66,7 +70,9 @@ fn refuse_unused_flags(call: &Look, wants_json: bool) -> Result<()> {
     let (opens, takes) = (call.before.is_some() || call.at.is_some(), call.take.is_some());
     let searches = call.before == Some(Before::LastEntry) || !(opens || takes || call.end);
     let problem = if !searches && (call.since.is_some() || call.min_rows.is_some()) {
-        "--since and --min-rows go only with --dropped or --before last."
+        "--since and --min-rows go only with --dropped, --undo or --before last."
+    } else if call.dry_run && call.undo.is_none() {
+        "--dry-run goes only with --undo."
     } else if call.database.is_some() && !opens && !takes {
         "--database goes only with --before, --at or --take."
     } else if !call.arguments.is_empty() && (!opens || takes || wants_json) {
@@ -122,6 +128,7 @@ mod tests {
             "--before last --min-rows 5 --take t",
             "--at 10:21 -d x -- -l",
             "--take t --from c",
+            "--undo last --since 7d --dry-run",
         ] {
             assert!(is_valid(flags), "{flags}");
         }
@@ -131,6 +138,10 @@ mod tests {
             "-d x",
             "--end --take t",
             "--from c",
+            "--take t --dry-run",
+            "--undo last --take t",
+            "--undo last -d x",
+            "--undo last --from c",
             "--take t -- -l",
             "--at 10:21 -o json -- -l",
         ] {

@@ -1,18 +1,18 @@
 //! `look --dropped`: runs `pgherd list-losses` in an instance, which has the store's settings and keys. A list that lacks any time up to
 //! now ends with an error.
 
+mod names;
 mod render;
-
-use std::collections::{BTreeSet, HashMap};
 
 use jiff::{Span, Timestamp, Zoned};
 use pgherd_crds::Reason;
 use serde_json::{Value, json};
 
-use super::{DATABASES, accident::Accident};
+use self::names::{add_names, apply_limit};
+use super::{accident::Accident, count_rows, undo};
 use crate::{
     cli::Look,
-    entry_id::Position,
+    entry_id::{EntryId, Position},
     error::{DONE, Error, Result},
     exec::{EXEC, Instance, Server, describe_failure, failed_to_run},
     json::Fields,
@@ -45,7 +45,7 @@ impl List {
 }
 
 pub(super) async fn run(session: &Session, call: &Look, cluster: &Value) -> Result<i32> {
-    let (list, now) = (observe_list(session, call, cluster).await?, session.now());
+    let (list, now) = (observe_list(session, call, cluster, None).await?, session.now());
     if session.wants_json {
         session.print_object(
             &json!({"losses": list.losses, "covered": list.covered, "complete": list.omissions.is_empty()}),
@@ -55,19 +55,21 @@ pub(super) async fn run(session: &Session, call: &Look, cluster: &Value) -> Resu
     } else {
         terminal::print(&render::build_table(&list.losses, &now).join("\n"))?;
         session.say(&format!("The list goes {}.", render::describe_times(&list.covered, &now)))?;
-        let command = session.style().command(&format!("kubectl pgherd look {} --before ID", call.name));
-        session.say(&format!("To see the data from right before an entry: {command}"))?;
+        let command = |flags: &str| session.style().command(&format!("kubectl pgherd look {} {flags}", call.name));
+        let since = call.since.as_ref().map(|_| format!(" --since {}", list.covered.text("from"))).unwrap_or_default();
+        session.say(&format!("To undo an entry: {}", command(&format!("--undo ID{since}"))))?;
+        session.say(&format!("To see the data from right before it: {}", command("--before ID")))?;
     }
     let min_rows = call.min_rows.unwrap_or(DEFAULT_MIN_ROWS);
     if min_rows > 1 && !session.wants_json {
-        let rows = super::count_rows(min_rows.try_into().unwrap_or(i64::MAX));
+        let rows = count_rows(min_rows.try_into().unwrap_or(i64::MAX));
         session.say(&format!("Deletes and updates of fewer than {rows} are left out. --min-rows 1 lists them too."))?;
     }
     list.require_complete().map(|()| DONE)
 }
 
 pub(super) async fn find_last(session: &Session, call: &Look, cluster: &Value) -> Result<Accident> {
-    let (list, now) = (observe_list(session, call, cluster).await?, session.now());
+    let (list, now) = (observe_list(session, call, cluster, None).await?, session.now());
     list.require_complete().map_err(|error| Error::Failed(format!("{error} Choose an id from --dropped instead.")))?;
     let none = || Error::Failed(format!("No loss was found {}.", render::describe_times(&list.covered, &now)));
     let last = Accident::find_last(&list.losses).ok_or_else(none)?;
@@ -75,7 +77,29 @@ pub(super) async fn find_last(session: &Session, call: &Look, cluster: &Value) -
     Ok(last)
 }
 
-async fn observe_list(session: &Session, call: &Look, cluster: &Value) -> Result<List> {
+/// Finds an entry however few rows it has.
+pub(super) async fn find(session: &Session, call: &Look, cluster: &Value, id: EntryId) -> Result<Accident> {
+    let (list, now) = (observe_list(session, call, cluster, Some(id)).await?, session.now());
+    if let Err(error) = list.require_complete() {
+        terminal::warn(&format!("{error} So an earlier undo of this entry may go unnoticed."));
+    }
+    let accident = Accident::find(&list.losses, id).ok_or_else(|| {
+        let times = render::describe_times(&list.covered, &now);
+        Error::NotFound(format!("The list {times} has no entry {id}. For an older entry, add --since."))
+    })?;
+    session.say(&format!("The entry is {id}, {}.", render::describe_accident(&accident, &now)))?;
+    Ok(accident)
+}
+
+pub(super) fn refuse_old_instances(session: &Session, cluster: &Value, needed: &str) -> Error {
+    let name = cluster.name();
+    let restart = session.style().command(&format!("kubectl annotate pgc {name} pgherd.dev/restart=now"));
+    Error::Refused(format!(
+        "{name} runs a pgherd before {needed}. Upgrade the operator, and restart the instances: {restart}"
+    ))
+}
+
+async fn observe_list(session: &Session, call: &Look, cluster: &Value, include: Option<EntryId>) -> Result<List> {
     require_store(cluster)?;
     let now = session.now();
     let since = parse_since(call.since.as_deref().unwrap_or("24h"), &now)?;
@@ -92,23 +116,17 @@ async fn observe_list(session: &Session, call: &Look, cluster: &Value) -> Result
     flags.extend(timeline.map(|timeline| format!("--timeline={timeline}")));
     let min_rows = call.min_rows.unwrap_or(DEFAULT_MIN_ROWS);
     flags.push(format!("--min-rows={min_rows}"));
+    flags.extend(include.map(|id| format!("--include={}", id.position)));
     let (mut losses, covered) = search(reader, cluster, &flags).await?;
     if let Err(error) = add_names(primary.unwrap_or(reader), &mut losses).await {
         terminal::warn(&format!("Some names may be missing. {error}"));
     }
-    apply_limit(&mut losses, min_rows);
-    Ok(List { losses, omissions: list_omissions(&covered, &written, &now), covered })
-}
-
-/// The search may have counted rows that [`add_names`] has removed since, such as the pieces of long values.
-fn apply_limit(losses: &mut Vec<Value>, min_rows: u64) {
-    let mut sums = HashMap::<String, u64>::new();
-    for loss in losses.iter() {
-        let rows = if loss["file"].is_null() { min_rows } else { loss["rows"].as_u64().unwrap_or_default() };
-        let sum = sums.entry(loss.text("id").to_owned()).or_default();
-        *sum = sum.saturating_add(rows);
+    if include.is_none() {
+        apply_limit(&mut losses, min_rows);
     }
-    losses.retain(|loss| sums[loss.text("id")] >= min_rows);
+    // An undo that fails drops the database that it had begun to fill.
+    losses.retain(|loss| !loss.text("database").starts_with(undo::PREFIX));
+    Ok(List { losses, omissions: list_omissions(&covered, &written, &now), covered })
 }
 
 fn parse_since(text: &str, now: &Zoned) -> Result<Timestamp> {
@@ -144,11 +162,10 @@ async fn search(reader: Instance<'_>, cluster: &Value, flags: &[String]) -> Resu
     match losses.pop().and_then(|mut last| last.get_mut("covered").map(Value::take)) {
         Some(covered) => Ok((losses, covered)),
         None if output.status.code() == Some(UNKNOWN_COMMAND) && failure.contains("unrecognized subcommand") => {
-            let restart = format!("kubectl annotate pgc {} pgherd.dev/restart=now", cluster.name());
-            let restart = reader.session.style().command(&restart);
-            Err(Error::Refused(format!(
-                "{pod} runs a pgherd before 0.5.0. Upgrade the operator, and restart the instances: {restart}"
-            )))
+            Err(refuse_old_instances(reader.session, cluster, "0.5.0"))
+        }
+        None if output.status.code() == Some(UNKNOWN_COMMAND) && failure.contains("unexpected argument") => {
+            Err(refuse_old_instances(reader.session, cluster, "0.6.0"))
         }
         None => Err(Error::Failed(format!("The search in {pod} did not come to its end: {failure}"))),
     }
@@ -170,41 +187,6 @@ fn list_omissions(covered: &Value, written: &Result<Value>, now: &Zoned) -> Vec<
     omissions
 }
 
-/// The WAL has only the names on pages that have changed. The running cluster knows those of everything that still exists.
-async fn add_names(instance: Instance<'_>, losses: &mut Vec<Value>) -> Result<()> {
-    let concerned: BTreeSet<i64> = losses.iter().filter_map(|loss| loss.number("databaseOid")).collect();
-    if concerned.is_empty() {
-        return Ok(());
-    }
-    let databases = instance.query("postgres", DATABASES, &[]).await?;
-    for oid in concerned {
-        let Some(database) = databases[oid.to_string()].as_str() else { continue };
-        let list = |field: &str| {
-            let own = losses.iter().filter(|loss| loss["databaseOid"] == oid);
-            json!(own.filter_map(|loss| loss.number(field)).collect::<BTreeSet<_>>()).to_string()
-        };
-        let (schemas, files) = (list("schemaOid"), list("file"));
-        let names = instance
-            .query(database, include_str!("list/names.sql"), &[("schemas", &schemas), ("files", &files)])
-            .await?;
-        losses.retain_mut(|loss| loss["databaseOid"] != oid || apply_names(loss, database, &names));
-    }
-    Ok(())
-}
-
-/// False if the rows are not those of a user's table.
-fn apply_names(loss: &mut Value, database: &str, names: &Value) -> bool {
-    let (schema, table) = (&names["schemas"][loss["schemaOid"].to_string()], &names["files"][loss["file"].to_string()]);
-    loss["database"] = json!(database);
-    if schema.is_string() {
-        loss["schema"] = schema.clone();
-    }
-    if table.is_object() {
-        (loss["schema"], loss["table"]) = (table["schema"].clone(), table["table"].clone());
-    }
-    table["isUsers"] != false
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -221,27 +203,6 @@ mod tests {
             json!([{"from": "2026-12-18T01:50:00Z", "to": null, "cause": "the archive lacks the segment X"}]);
         let expected = "It lacks the time from 02:50:00 on, because the archive lacks the segment X.";
         assert_eq!(list_omissions(&covered, &written("1/28"), &now()), [expected]);
-    }
-
-    #[test]
-    fn the_running_cluster_names_files_and_hides_those_that_are_no_users_tables() {
-        let files = json!({"7": {"schema": "public", "table": "items", "isUsers": true}, "8": {"isUsers": false}});
-        let names = json!({"schemas": {"9": "billing"}, "files": files});
-        let apply =
-            |mut loss: Value| apply_names(&mut loss, "app", &names).then(|| json!([loss["schema"], loss["table"]]));
-        assert_eq!(apply(json!({"file": 7})), Some(json!(["public", "items"])));
-        assert_eq!(apply(json!({"file": 8})), None);
-        assert_eq!(apply(json!({"file": 6})), Some(json!([null, null])));
-        assert_eq!(apply(json!({"schemaOid": 9, "table": "gone"})), Some(json!(["billing", "gone"])));
-    }
-
-    #[test]
-    fn the_limit_counts_the_rows_of_a_whole_transaction() {
-        let deleted = |id: &str, rows: u32| json!({"id": id, "file": 7, "rows": rows});
-        let listed = [deleted("a", 6), deleted("a", 4), json!({"id": "b", "kind": "Dropped"}), deleted("b", 1)];
-        let mut losses = [&listed[..], &[deleted("c", 9)]].concat();
-        apply_limit(&mut losses, 10);
-        assert_eq!(losses, listed);
     }
 
     #[test]

@@ -133,8 +133,11 @@ async fn delete(session: &Session, source: &str) -> Result<bool> {
 fn build_look(mut copy: Value) -> Value {
     copy["spec"]["bootstrap"]["recovery"]["keepFor"] = json!(KEEP_FOR);
     let mut parameters = copy.at("spec.postgresql.parameters").as_object().cloned().unwrap_or_default();
-    parameters.retain(|name, _| !name.eq_ignore_ascii_case("default_transaction_read_only"));
-    parameters.insert("default_transaction_read_only".to_owned(), json!("on"));
+    // A vacuum could erase the marks by which an undo finds the rows that the accident has changed.
+    for (parameter, value) in [("default_transaction_read_only", "on"), ("autovacuum", "off")] {
+        parameters.retain(|name, _| !name.eq_ignore_ascii_case(parameter));
+        parameters.insert(parameter.to_owned(), json!(value));
+    }
     for (_, libraries) in
         parameters.iter_mut().filter(|(name, _)| name.eq_ignore_ascii_case("shared_preload_libraries"))
     {
@@ -177,8 +180,7 @@ mod tests {
     fn a_look_is_read_only_and_runs_no_cron_jobs() {
         let mut copy = copy("0/8");
         copy["spec"]["postgresql"]["parameters"] = json!({"shared_preload_libraries": "vector, pg_cron.so", "Default_Transaction_Read_Only": "off", "work_mem": "8MB"});
-        let expected =
-            json!({"shared_preload_libraries": "vector", "default_transaction_read_only": "on", "work_mem": "8MB"});
+        let expected = json!({"shared_preload_libraries": "vector", "default_transaction_read_only": "on", "autovacuum": "off", "work_mem": "8MB"});
         assert_eq!(build_look(copy).at("spec.postgresql.parameters"), &expected);
     }
 

@@ -1,8 +1,10 @@
 //! Tests of `look` with a real PostgreSQL, and without Kubernetes. Accidents are staged in `shop.sql`, found in the server's WAL, and
 //! repaired from a real recovery. pg_dump judges the result.
 
+mod accidents;
 #[expect(dead_code, reason = "the tests of backups use the rest")]
 #[path = "../../../../tests/streams/postgres.rs"]
 mod postgres;
 mod site;
 mod takes;
+mod undos;

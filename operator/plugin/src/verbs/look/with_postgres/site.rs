@@ -15,7 +15,19 @@ use tempfile::TempDir;
 use tokio::io::AsyncWriteExt;
 
 use super::postgres::{Postgres, major_version, run, workspace};
-use crate::{exec::Server, verbs::look::open::roll_back_prepared};
+use crate::{
+    error::Result,
+    exec::Server,
+    verbs::look::{
+        accident::Accident,
+        open::roll_back_prepared,
+        rescue::Rescue,
+        undo::{
+            PREFIX,
+            plan::{Outcome, Undo},
+        },
+    },
+};
 
 const SEGMENT_BYTES: u64 = 1 << 20;
 const SETTINGS: &str = "-c wal_keep_size=2GB -c max_prepared_transactions=2";
@@ -144,6 +156,21 @@ impl Site {
             entry
         };
         search.finish().losses.iter().map(add_ids).collect()
+    }
+
+    /// Runs the script, and returns the last accident with the look before it.
+    pub(super) async fn stage(&self, script: &str) -> (Accident, Postgres) {
+        self.live.run(script).await;
+        let accident = Accident::find_last(&self.list()).unwrap();
+        let look = self.open_look(&accident.id.position.to_string()).await;
+        (accident, look)
+    }
+
+    pub(super) async fn undo(&self, accident: &Accident, look: &Postgres) -> Result<(Undo, Outcome)> {
+        let rescue = Rescue::new(PREFIX, look, &self.live, &|_| Ok(()));
+        let mut undo = Undo::prepare(&rescue, accident).await?;
+        let outcome = undo.apply(&rescue).await?;
+        Ok((undo, outcome))
     }
 
     /// The look before it must have been dropped.

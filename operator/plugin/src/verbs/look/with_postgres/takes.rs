@@ -8,7 +8,7 @@ use crate::{
     verbs::look::{rescue::Rescue, take::Take},
 };
 
-async fn take(site: &Site, look: &Postgres, table: &str) -> (Take, i64) {
+pub(super) async fn take(site: &Site, look: &Postgres, table: &str) -> (Take, i64) {
     let rescue = Rescue::new("pgherd_take_", look, &site.live, &|_| Ok(()));
     let mut take = Take::prepare(&rescue, &Value::Null, table, Some("shop")).await.unwrap();
     let rows = take.apply(&rescue).await.unwrap_or_else(|error| panic!("{table}: {error}"));

@@ -1,0 +1,178 @@
+//! An undo among other work: later writes, later drops, locks and interruptions.
+
+use super::{postgres::Postgres, site::Site};
+use crate::{
+    error::Error,
+    verbs::look::{
+        accident::Accident,
+        rescue::Rescue,
+        undo::{PREFIX, plan::Undo},
+    },
+};
+
+const SESSIONS: &str = "SELECT count(*) FROM pg_stat_activity WHERE application_name LIKE 'pgherd_undo%'";
+
+async fn expect_refusal(site: &Site, accident: &Accident, look: &Postgres, words: &str) {
+    let before = site.live.dump();
+    let error = site.undo(accident, look).await.err();
+    assert!(matches!(&error, Some(Error::Refused(why)) if why.contains(words)), "{words}: {error:?}");
+    site.live.dump().assert_same(&before, words);
+}
+
+#[tokio::test]
+async fn what_was_written_since_stays_and_is_counted() {
+    let site = Site::new().await;
+    // The row that another transaction has locked gets a multixact as its xmax.
+    site.live.run("BEGIN; SELECT FROM users WHERE id = 30 FOR KEY SHARE; PREPARE TRANSACTION 'locker'").await;
+    let (accident, look) = site
+        .stage("BEGIN; DELETE FROM comments WHERE id <= 1000; SAVEPOINT s; UPDATE users SET phone = 'lost'; COMMIT")
+        .await;
+    let since =
+        "COMMIT PREPARED 'locker'; UPDATE users SET phone = 'new' WHERE id = 10; DELETE FROM users WHERE id = 20;
+        DELETE FROM comments WHERE id = 1500; INSERT INTO comments (post) VALUES (1);
+        ALTER TABLE comments ADD likes int DEFAULT 0; ALTER TABLE comments RENAME TO remarks; VACUUM FREEZE users";
+    site.live.run(since).await;
+
+    let (damaged, rescue) = (site.live.dump(), Rescue::new(PREFIX, &look, &site.live, &|_| Ok(())));
+    let foreseen = Undo::prepare(&rescue, &accident).await.unwrap().rehearse(&rescue).await.unwrap();
+    site.live.dump().assert_same(&damaged, "a dry run");
+
+    let (_, outcome) = site.undo(&accident, &look).await.unwrap();
+    let counts: Vec<_> = outcome
+        .tables
+        .iter()
+        .map(|(table, rows)| (table.as_str(), rows.inserted, rows.reverted, rows.changed_since))
+        .collect();
+    assert_eq!(counts, [("public.remarks", 1000, 0, 0), ("public.users", 0, 597, 2)]);
+    assert_eq!(outcome.tables, foreseen.tables);
+    let facts = "SELECT string_agg(phone, ' ' ORDER BY id) FROM users WHERE id IN (10, 20, 30);
+        SELECT count(*), max(id), bool_or(id = 1500), nextval('comments_id_seq') FROM remarks";
+    assert_eq!(site.live.run(facts).await, "new 555-30\n1900|1901|f|1902");
+
+    let repaired = site.live.dump();
+    site.undo(&accident, &look).await.unwrap();
+    site.live.dump().assert_same(&repaired, "a second undo");
+}
+
+#[tokio::test]
+async fn a_new_user_never_inherits_the_rights_of_an_old_one() {
+    let site = Site::new().await;
+    let (accident, look) = site.stage("TRUNCATE users RESTART IDENTITY CASCADE").await;
+    site.live.run("INSERT INTO users (email) VALUES ('newcomer')").await;
+    expect_refusal(&site, &accident, &look, "for 1 row of public.users, the key is now in use").await;
+    site.live
+        .run("ALTER TABLE users ALTER id RESTART 5000; UPDATE users SET id = DEFAULT, email = '7@EXAMPLE.org'")
+        .await;
+    expect_refusal(&site, &accident, &look, "users_email_key").await;
+    site.live.run("UPDATE users SET email = 'newcomer'").await;
+    site.undo(&accident, &look).await.unwrap();
+    let facts = "SELECT email, nextval('users_id_seq') FROM users JOIN memberships ON member = id WHERE team = 'administrators'";
+    assert_eq!(site.live.run(facts).await, "1@example.org|5001");
+}
+
+#[tokio::test]
+async fn rows_that_cannot_be_put_back_safely_are_refused() {
+    let site = Site::new().await;
+    site.live.run("CREATE TABLE teams (id int PRIMARY KEY, code text UNIQUE, parent text REFERENCES teams (code)); INSERT INTO teams VALUES (1, 'a')").await;
+    for (script, since, words) in [
+        ("DELETE FROM visits WHERE page = ''", "", "has no primary key and is not empty"),
+        ("DELETE FROM comments WHERE post = 3", "DELETE FROM posts WHERE id = 3", "comments_post_fkey"),
+        ("UPDATE teams SET code = 'b'", "INSERT INTO teams VALUES (2, 'c', 'b')", "teams_parent_fkey"),
+        ("UPDATE comments SET id = -id", "", "may have changed keys"),
+        ("UPDATE events SET year = 2026", "", "to another partition"),
+        ("DELETE FROM comments", "ALTER TABLE comments ALTER body TYPE varchar(3)", "no longer has the column body"),
+        ("DROP TABLE notes", "DROP TABLE docs CASCADE", "the policy of_visible_docs"),
+        ("DROP TABLE ledger", "CREATE PUBLICATION everything FOR ALL TABLES", "the publication everything"),
+    ] {
+        // A new table ends the burst of the case before.
+        site.live.run("BEGIN; CREATE TABLE pause (); DROP TABLE pause; COMMIT").await;
+        let (accident, look) = site.stage(script).await;
+        site.live.run(since).await;
+        expect_refusal(&site, &accident, &look, words).await;
+    }
+}
+
+#[tokio::test]
+async fn what_does_not_come_back_is_named() {
+    let site = Site::new().await;
+    let more = r#"CREATE UNLOGGED TABLE crm.cache (); ALTER TABLE posts ADD status crm."Status"; CREATE INDEX by_status ON posts (status);
+        CREATE TABLE leads (id int REFERENCES crm."User")"#;
+    site.live.run(more).await;
+    let (accident, look) = site.stage("DROP SCHEMA crm CASCADE").await;
+    site.live.run("CREATE SCHEMA crm; DROP TABLE leads; DROP POLICY everybody ON notes").await;
+    let notes = site.undo(&accident, &look).await.unwrap().0.notes.join("\n");
+    for words in [
+        "crm.cache don't come back, because it is unlogged",
+        "The schema crm was created again",
+        "The table public.posts stays as it is",
+        "back: table public.leads, index public.by_status, policy everybody on public.notes, column public.posts.status.",
+    ] {
+        assert!(notes.contains(words), "{words}: {notes}");
+    }
+    assert_eq!(site.live.run(r#"SELECT count(*), to_regclass('leads') IS NULL FROM crm."User""#).await, "2|t");
+}
+
+#[tokio::test]
+async fn a_burst_is_undone_in_place_unless_it_is_cut_off_or_waits_too_long() {
+    let site = Site::new().await;
+    let before = site.live.dump();
+    let (accident, look) = site
+        .stage("ALTER TABLE posts DROP CONSTRAINT posts_pkey CASCADE; DROP TABLE posts; DROP SCHEMA crm CASCADE")
+        .await;
+    let damaged = site.live.dump();
+    site.live.run("BEGIN; LOCK users IN ROW EXCLUSIVE MODE; PREPARE TRANSACTION 'writer'").await;
+    let waiting = format!("{SESSIONS} AND wait_event_type = 'Lock'");
+    tokio::select! {
+        ended = site.undo(&accident, &look) => panic!("the undo did not wait: {:?}", ended.err()),
+        () = site.live.await_answer(&waiting, "1") => {}
+    }
+    site.live.await_answer(SESSIONS, "0").await;
+    let error = site.undo(&accident, &look).await.err().unwrap().to_string();
+    assert!(error.contains("lock timeout"), "{error}");
+    site.live.dump().assert_same(&damaged, "undos that did not end");
+
+    site.live.run("COMMIT PREPARED 'writer'").await;
+    site.undo(&accident, &look).await.unwrap();
+    site.live.dump().assert_same(&before, "the burst");
+}
+
+#[tokio::test]
+async fn an_undo_of_a_database_that_fails_leaves_no_database() {
+    let site = Site::new().await;
+    let (accident, look) = site.stage("\\connect postgres\nDROP DATABASE shop; DROP ROLE clerk").await;
+    let error = site.undo(&accident, &look).await.err().unwrap().to_string();
+    assert!(error.contains(r#"role "clerk" does not exist"#), "{error}");
+    site.live
+        .await_answer("SELECT string_agg(datname, ' ') FROM pg_database WHERE NOT datistemplate", "postgres")
+        .await;
+}
+
+#[tokio::test]
+async fn hundreds_of_tables_fit_into_one_transaction() {
+    let site = Site::new().await;
+    let create = "SET ROLE app; SELECT format('CREATE TABLE crm.t%s (id serial PRIMARY KEY, note text, owner int REFERENCES users)', n)
+        FROM generate_series(1, 300) n \\gexec";
+    site.live.run(create).await;
+    let before = site.live.dump();
+    let (accident, look) = site.stage("DROP SCHEMA crm CASCADE").await;
+    site.undo(&accident, &look).await.unwrap();
+    site.live.dump().assert_same(&before, "300 tables");
+}
+
+/// The rows are larger than the limit, and the measured process also searches the WAL.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_million_rows_are_undone_within_128_mib() {
+    let site = Site::new().await;
+    let fill = "SET ROLE app; CREATE TABLE big AS SELECT n AS id, 1 AS owner, repeat(md5(n::text), 5) AS note FROM generate_series(1, 1000000) n;
+        ALTER TABLE big ADD PRIMARY KEY (id), ADD FOREIGN KEY (owner) REFERENCES users";
+    site.live.run(fill).await;
+    let (accident, look) = site.stage("DELETE FROM big; VACUUM big").await;
+    let began = std::time::Instant::now();
+    site.undo(&accident, &look).await.unwrap();
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    let peak_kib: u64 = status.split_once("VmHWM:").unwrap().1.split_whitespace().next().unwrap().parse().unwrap();
+    println!("The undo took {:?}, and the process had at most {peak_kib} KiB.", began.elapsed());
+    assert!(peak_kib <= 128 << 10, "{peak_kib} KiB");
+    assert_eq!(site.live.run("SELECT count(*) FROM big WHERE note = repeat(md5(id::text), 5)").await, "1000000");
+}
