@@ -1,7 +1,7 @@
 //! `make faults`: does to a cluster under load what happens to clusters, one fault at a time, and checks afterwards that
 //! nothing that was promised is gone and that no two instances took writes at once.
 //!
-//! The list has the numbers 1 to 53 and 56 to 64. Each is here by name, and what can't be injected is listed with the reason, as is what
+//! The list has the numbers 1 to 53 and 56 to 66. Each is here by name, and what can't be injected is listed with the reason, as is what
 //! another test does. Results: `target/faults.json`. It needs the embedded Kubernetes, whose nodes
 //! and containers are processes of this machine.
 #![forbid(unsafe_code)]
@@ -24,12 +24,14 @@ mod operator;
 mod operator_upgrade;
 mod pairs;
 mod pods;
+mod power;
 mod processes;
 mod recoveries;
 mod register;
 mod registry;
 mod report;
 mod rollouts;
+mod rough;
 mod run;
 mod scene;
 mod shortages;
@@ -44,6 +46,8 @@ use std::path::PathBuf;
 use clap::Parser;
 use pgherd_e2e::Result;
 
+use crate::rough::Workload;
+
 #[derive(Parser)]
 struct Cli {
     /// Only faults of these names or numbers; the end of a name may be left out. `pairs` alone: drawn changes and faults.
@@ -51,6 +55,9 @@ struct Cli {
     /// Only the selection that continuous integration runs.
     #[arg(long)]
     short: bool,
+    /// What runs beside the ledger during a fault of the list.
+    #[arg(long, default_value = "rough")]
+    workload: Workload,
     /// List all faults and end.
     #[arg(long)]
     list: bool,
@@ -88,5 +95,5 @@ async fn main() -> Result<()> {
     if chosen.is_empty() {
         return Err(format!("there is no fault {:?}; --list names all", cli.only).into());
     }
-    run::run_all(&chosen, cli.runs).await
+    run::run_all(&chosen, cli.runs, cli.workload).await
 }

@@ -12,6 +12,8 @@ pub(crate) enum Mode {
     Required,
     /// A commit waits for nobody.
     Off,
+    /// One instance, with the default settings.
+    Single,
     /// As `Required`, each instance on a disk of its own.
     OwnDisk,
     /// As `Required`, with an archive and backups in an object store to which the way is a proxy.
@@ -23,14 +25,15 @@ pub(crate) enum Mode {
 }
 
 impl Mode {
-    pub(crate) const ALL: [Self; 6] =
-        [Self::Required, Self::Off, Self::OwnDisk, Self::Backed, Self::Former, Self::Logical];
+    pub(crate) const ALL: [Self; 7] =
+        [Self::Required, Self::Off, Self::Single, Self::OwnDisk, Self::Backed, Self::Former, Self::Logical];
 
     /// The cluster's name.
     pub(crate) fn cluster(self) -> &'static str {
         match self {
             Self::Required => "f",
             Self::Off => "async",
+            Self::Single => "single",
             Self::OwnDisk => "disk",
             Self::Backed => "backed",
             Self::Former => "former",
@@ -38,20 +41,23 @@ impl Mode {
         }
     }
 
+    pub(crate) fn instances(self) -> u32 {
+        if self == Self::Single { 1 } else { 3 }
+    }
+
     pub(crate) fn manifest(self) -> String {
-        let mode = if self == Self::Off { "{mode: \"Off\"}" } else { "{mode: Required, replicas: 1}" };
+        let waits = !matches!(self, Self::Off | Self::Single);
+        let mode = if waits { "{mode: Required, replicas: 1}" } else { "{mode: \"Off\"}" };
         let class = if self == Self::OwnDisk { ", storageClassName: faults-disk" } else { "" };
+        let parameter = if self == Self::Logical { "wal_level: logical" } else { "max_prepared_transactions: \"2\"" };
         let store = format!("  backup:\n{}", StoreProxy::object_store_yaml(NAMESPACE, 4));
-        let more = match self {
-            Self::Backed => store.as_str(),
-            Self::Logical => "  postgresql: {parameters: {wal_level: logical}}\n",
-            _ => "",
-        };
+        let more = if self == Self::Backed { store.as_str() } else { "" };
         format!(
-            "apiVersion: pgherd.dev/v1alpha1\nkind: PostgresCluster\nmetadata: {{name: {}}}\nspec:\n  version: {}\n  instances: 3\n  \
-             storage: {{size: 1Gi{class}}}\n  synchronous: {mode}\n{more}",
+            "apiVersion: pgherd.dev/v1alpha1\nkind: PostgresCluster\nmetadata: {{name: {}}}\nspec:\n  version: {}\n  instances: {}\n  \
+             storage: {{size: 1Gi{class}}}\n  synchronous: {mode}\n  postgresql: {{parameters: {{{parameter}}}}}\n{more}",
             self.cluster(),
-            if self == Self::Former { "15".to_owned() } else { major() }
+            if self == Self::Former { "15".to_owned() } else { major() },
+            self.instances()
         )
     }
 }

@@ -6,7 +6,7 @@ use pgherd_e2e::Result;
 
 use crate::{
     archive, backups, clients, control_plane, departures, former_primary, hibernations, membership, migrations,
-    mode::Mode, network, node_faults, operator, pods, processes, recoveries, register, rollouts, scene::Scene,
+    mode::Mode, network, node_faults, operator, pods, power, processes, recoveries, register, rollouts, scene::Scene,
     shortages, slowness, standbys, succession, upgrades, volumes,
 };
 
@@ -63,9 +63,9 @@ impl Fault {
         self.name == "replica-promoted-by-hand"
     }
 
-    /// Every instance ends in an orderly way and comes back, so even mode `Off` must lose nothing.
+    /// Every instance comes back in time, so even mode `Off` must lose nothing.
     pub(crate) fn must_lose_nothing(&self) -> bool {
-        self.number == "64"
+        matches!(self.number, "64" | "66")
     }
 
     /// The fault removes the cluster, so that there is nothing to check after it.
@@ -82,6 +82,7 @@ macro_rules! faults {
     (@ required $inject:path) => { faults!(@@ Mode::Required, false, $inject) };
     (@ off $inject:path) => { faults!(@@ Mode::Off, false, $inject) };
     (@ short_off $inject:path) => { faults!(@@ Mode::Off, true, $inject) };
+    (@ short_single $inject:path) => { faults!(@@ Mode::Single, true, $inject) };
     (@ disk $inject:path) => { faults!(@@ Mode::OwnDisk, false, $inject) };
     (@ backed $inject:path) => { faults!(@@ Mode::Backed, false, $inject) };
     (@ former $inject:path) => { faults!(@@ Mode::Former, false, $inject) };
@@ -166,7 +167,7 @@ fn faults_of_decisions() -> Vec<Fault> {
     }
 }
 
-/// Numbers 31 to 46, and 56 to 64: disks, processors, clocks, networks, clients, changes.
+/// Numbers 31 to 46, and 56 to 66: disks, processors, clocks, networks, clients, changes.
 #[rustfmt::skip]
 fn faults_of_surroundings() -> Vec<Fault> {
     faults! {
@@ -233,6 +234,9 @@ fn faults_of_surroundings() -> Vec<Fault> {
         "63" "former-primary-read" "a client on the primary's node reads through -rw while that node is cut off and healed" short (former_primary::read_on_healed_node);
         "64" "pods-deleted-in-turn-off" "all pods are deleted, the primary's last" short_off (departures::primary_last);
         "64" "pods-deleted-in-every-order-off" "all pods are deleted in each order, and at once" off (departures::every_order);
+        "66" "power-cut-off" "all three instances lose their power in mode Off" short_off (power::cut);
+        "66" "power-cut-single" "the only instance loses its power" short_single (power::cut);
+        "66" "power-cut-required" "all three instances lose their power in mode Required" required (power::cut);
         "65" "move-operators-and-holder-killed" "all operators and the future primary are killed during a planned move to a standby" required (standbys::operators_and_holder_killed);
         "56" "cluster-deleted" "the cluster is deleted during a failover" required (membership::deleted_in_failover);
     }
@@ -280,7 +284,7 @@ mod tests {
     fn every_number_of_the_list_is_there_and_every_name_is_used_once() {
         let all = all();
         let numbers: BTreeSet<u32> = all.iter().filter_map(|fault| fault.number.parse().ok()).collect();
-        assert_eq!(numbers, (1..=53).chain(56..=65).collect());
+        assert_eq!(numbers, (1..=53).chain(56..=66).collect());
         let names: BTreeSet<&str> = all.iter().map(|fault| fault.name).collect();
         assert_eq!(names.len(), all.len());
     }

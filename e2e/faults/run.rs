@@ -23,6 +23,7 @@ use crate::{
     object_store,
     registry::{Fault, Inject, Plan},
     report::{self, FaultResult, Verdict},
+    rough::{RoughWorkload, Workload},
     scene::{Scene, claim},
     shortages, volumes,
 };
@@ -43,7 +44,7 @@ pub(crate) async fn prepare() -> Result<()> {
 }
 
 /// Runs the faults one after the other. A fault that fails does not keep the others from being tried.
-pub(crate) async fn run_all(chosen: &[&Fault], runs: u32) -> Result<()> {
+pub(crate) async fn run_all(chosen: &[&Fault], runs: u32, workload: Workload) -> Result<()> {
     let client = cluster::connect().await?;
     if chosen.iter().any(|fault| matches!(fault.plan, Plan::Inject { .. })) {
         prepare().await?;
@@ -55,7 +56,7 @@ pub(crate) async fn run_all(chosen: &[&Fault], runs: u32) -> Result<()> {
         if let Plan::Inject { mode, inject, .. } = &fault.plan {
             println!("\n== {} {}: {} (mode {mode:?})", fault.number, fault.name, fault.title);
             for _ in 0..runs {
-                run_once(&client, fault, *mode, *inject, &mut result).await;
+                run_once(&client, fault, *mode, workload, *inject, &mut result).await;
             }
             println!("   {:?}, {}", result.verdict, result.note);
         }
@@ -74,16 +75,27 @@ pub(crate) async fn run_all(chosen: &[&Fault], runs: u32) -> Result<()> {
     if failed.is_empty() { Ok(()) } else { Err(format!("these faults did not pass: {}", failed.join(", ")).into()) }
 }
 
-async fn run_once(client: &Client, fault: &Fault, mode: Mode, inject: Inject, result: &mut FaultResult) {
+async fn run_once(
+    client: &Client,
+    fault: &Fault,
+    mode: Mode,
+    workload: Workload,
+    inject: Inject,
+    result: &mut FaultResult,
+) {
     result.runs += 1;
-    let outcome = match begin(client, mode).await {
-        Ok(scene) => {
+    let outcome = match begin(client, mode, workload).await {
+        Ok((scene, rough)) => {
             let injected = inject(&scene).await;
             heal_everything().await;
             if let Some(backed) = &scene.backed {
                 drop(backed.proxy.heal().await);
             }
-            if let Err(error) = &injected
+            let finished = match rough.filter(|_| !fault.leaves_nothing()) {
+                Some(rough) => rough.finish(&scene.cluster).await,
+                None => Ok(()),
+            };
+            if let (Err(error), Ok(())) = (&injected, &finished)
                 && let Some(reason) = error.to_string().strip_prefix("skipped: ")
             {
                 result.verdict = Verdict::Skipped;
@@ -94,7 +106,7 @@ async fn run_once(client: &Client, fault: &Fault, mode: Mode, inject: Inject, re
             for note in scene.notes() {
                 result.add_note(&note);
             }
-            injected.and(checked)
+            injected.and(finished).and(checked)
         }
         Err(error) => Err(format!("there was no cluster to begin with: {error}").into()),
     };
@@ -112,7 +124,7 @@ async fn run_once(client: &Client, fault: &Fault, mode: Mode, inject: Inject, re
 }
 
 /// A cluster of the mode that is Ready, with clients.
-async fn begin(client: &Client, mode: Mode) -> Result<Scene> {
+async fn begin(client: &Client, mode: Mode, workload: Workload) -> Result<(Scene, Option<RoughWorkload>)> {
     let cluster = Cluster::new(client, NAMESPACE, mode.cluster());
     for other in Mode::ALL.iter().filter(|other| other.cluster() != mode.cluster()) {
         let other = Cluster::new(client, NAMESPACE, other.cluster());
@@ -131,7 +143,7 @@ async fn begin(client: &Client, mode: Mode) -> Result<Scene> {
     writer::remove(NAMESPACE).await?;
     apply(NAMESPACE, &mode.manifest()).await?;
     operators::wait_available().await?;
-    let before = cluster.wait_ready(3).await?;
+    let before = cluster.wait_ready(mode.instances()).await?;
     let primary = cluster.primary().await?;
     let table = "DROP TABLE IF EXISTS ledger, lists, probe; \
                  CREATE TABLE probe (pod text, row bigint, at timestamptz DEFAULT clock_timestamp()); \
@@ -151,8 +163,12 @@ async fn begin(client: &Client, mode: Mode) -> Result<Scene> {
         Ok(if asked { Look::Done(()) } else { Look::NotYet("it acknowledged nothing".to_string()) })
     })
     .await?;
-    writer.reset_gap().await?;
-    Scene::new(cluster, writer, probes, files.program, before, backed).await
+    let scene = Scene::new(cluster, writer, probes, files.program, before, backed).await?;
+    // A migration waits for the open transactions of its source, so it could not begin.
+    let is_rough = workload == Workload::Rough && mode != Mode::Logical;
+    let rough = if is_rough { Some(RoughWorkload::start(mode, &primary, &scene.replicas()).await?) } else { None };
+    scene.writer.reset_gap().await?;
+    Ok((scene, rough))
 }
 
 fn program() -> Result<String> {

@@ -1,0 +1,150 @@
+//! The rough workload: what real applications leave open, and what makes PostgreSQL's start, stop or promotion unusual. Each session does
+//! its work once and then waits, so the workload takes almost no processor time.
+
+use std::process::Stdio;
+
+use futures::future::try_join_all;
+use pgherd_e2e::{
+    Result,
+    cluster::{Cluster, PATIENCE},
+    postgres::{position, psql},
+    wait::{Look, until},
+};
+use tokio::{
+    io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
+    process::{Child, Command},
+    time::timeout,
+};
+
+use crate::{
+    mode::{Mode, NAMESPACE},
+    scene::claim,
+};
+
+const SCHEMA: &str = "DROP SCHEMA IF EXISTS rough CASCADE; CREATE SCHEMA rough; \
+    CREATE TABLE rough.uncommitted (id int); CREATE TABLE rough.prepared (id int); \
+    CREATE TABLE rough.altered AS SELECT 1 AS id; CREATE TABLE rough.shared AS SELECT 1 AS id; \
+    CREATE UNLOGGED TABLE rough.unlogged (id serial PRIMARY KEY); INSERT INTO rough.unlogged DEFAULT VALUES";
+
+/// A replica that restarts is not ready while the savepoints are open. Some faults wait for that replica, so the transactions end by themselves.
+const SETTINGS: &str = "SET application_name = rough; SET idle_in_transaction_session_timeout = '2min';";
+
+/// Each of these sessions stays open on the primary.
+const ON_PRIMARY: [&str; 2] = [
+    // Hundreds of savepoints, and a row that two subtransactions lock, which makes a multixact.
+    "BEGIN; SELECT FROM rough.shared FOR SHARE; SAVEPOINT again; SELECT FROM rough.shared FOR UPDATE; \
+     DO $$ BEGIN FOR i IN 1..300 LOOP \
+        BEGIN INSERT INTO rough.uncommitted VALUES (i); EXCEPTION WHEN unique_violation THEN NULL; END; END LOOP; END $$;",
+    // The state of a session, a base backup that has begun, and uncommitted DDL.
+    "CREATE TEMPORARY TABLE scratch AS SELECT generate_series(1, 1000); LISTEN news; SELECT FROM pg_advisory_lock(1); \
+     DECLARE held CURSOR WITH HOLD FOR TABLE scratch; SELECT FROM pg_backup_start('rough', true); \
+     BEGIN; TRUNCATE rough.altered; ALTER TABLE rough.altered ADD more text; CREATE UNLOGGED TABLE rough.created (id int PRIMARY KEY);",
+];
+
+/// The rows of a `COPY` whose client never sends the end.
+const COPIED_ROWS: usize = 100_000;
+
+const PREPARE: &str = "BEGIN; LOCK rough.prepared; INSERT INTO rough.prepared VALUES (1); PREPARE TRANSACTION 'rough'";
+
+/// The snapshot of this report conflicts with the replay as soon as the primary removes old rows.
+const REPORT: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM rough.shared;";
+
+const END_SESSIONS: &str =
+    "SELECT pg_terminate_backend(pid, 30000) FROM pg_stat_activity WHERE application_name = 'rough'";
+
+/// The numbers of uncommitted rows, of uncommitted tables, of rows whose deletion was not committed, and of prepared rows.
+const OUTCOME: &str = "INSERT INTO rough.unlogged DEFAULT VALUES; SELECT (SELECT count(*) FROM rough.uncommitted), \
+    num_nonnulls(to_regclass('rough.created')), (SELECT count(*) FROM rough.altered), (SELECT count(*) FROM rough.prepared)";
+
+/// What runs beside the ledger.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Workload {
+    /// Long transactions, a prepared transaction, uncommitted DDL and a long query on a replica.
+    Rough,
+    /// Nothing.
+    Tidy,
+}
+
+/// The open sessions of the workload.
+pub(crate) struct RoughWorkload {
+    sessions: Vec<Child>,
+    has_prepared: bool,
+}
+
+impl RoughWorkload {
+    /// Opens the sessions. Afterwards each instance has a checkpoint that lies within their transactions.
+    pub(crate) async fn start(mode: Mode, primary: &str, replicas: &[String]) -> Result<Self> {
+        psql(NAMESPACE, primary, "app", SCHEMA).await?;
+        // pg_upgrade refuses data with a prepared transaction.
+        let has_prepared = mode != Mode::Former;
+        if has_prepared {
+            psql(NAMESPACE, primary, "app", PREPARE).await?;
+        }
+        let mut sessions = try_join_all(ON_PRIMARY.map(|statements| open_session(primary, statements, ""))).await?;
+        let copy = format!("COPY rough.uncommitted FROM STDIN;\n{}", "1\n".repeat(COPIED_ROWS));
+        sessions.push(open_session(primary, "BEGIN;", &copy).await?);
+        wait_true(primary, "SELECT bool_or(tuples_processed > 0) FROM pg_stat_progress_copy").await?;
+        psql(NAMESPACE, primary, "app", "CHECKPOINT").await?;
+        let has_replayed = format!("SELECT pg_last_wal_replay_lsn() >= '{}'", position(NAMESPACE, primary).await?);
+        for replica in replicas {
+            wait_true(replica, &has_replayed).await?;
+            psql(NAMESPACE, replica, "app", "CHECKPOINT").await?;
+        }
+        if let Some(replica) = replicas.first() {
+            sessions.push(open_session(replica, REPORT, "SELECT pg_sleep(120);\n").await?);
+        }
+        Ok(Self { sessions, has_prepared })
+    }
+
+    /// Ends the sessions. Nothing that they left uncommitted may be there, and the prepared transaction must have survived.
+    pub(crate) async fn finish(self, cluster: &Cluster) -> Result<()> {
+        drop(self.sessions);
+        until("the rough sessions on the primary to end", PATIENCE, async || {
+            // The position can only be read on a primary. The checkpoint tells replicas that have restarted that the transactions are over.
+            let statements = format!("{END_SESSIONS}; SELECT pg_current_wal_lsn(); CHECKPOINT");
+            psql(NAMESPACE, &cluster.primary().await?, "app", &statements).await.map(Look::Done)
+        })
+        .await?;
+        for member in cluster.wait_ready(cluster.object().await?.spec.instances).await?.members {
+            psql(NAMESPACE, &member.pod, "app", END_SESSIONS).await?;
+        }
+        let primary = cluster.primary().await?;
+        if self.has_prepared {
+            psql(NAMESPACE, &primary, "app", "COMMIT PREPARED 'rough'").await?;
+        }
+        let found = psql(NAMESPACE, &primary, "app", OUTCOME).await?;
+        let expected = format!("0|0|1|{}", u8::from(self.has_prepared));
+        claim(found == expected, || format!("the rough workload has left {found} instead of {expected}: {OUTCOME}"))
+    }
+}
+
+/// Waits until `statements` have run, and then sends `unfinished`. The session stays open because psql waits for more input.
+async fn open_session(pod: &str, statements: &str, unfinished: &str) -> Result<Child> {
+    let mut session = Command::new("kubectl")
+        .args(["-n", NAMESPACE, "exec", "-i", pod, "-c", "postgres", "--"])
+        .args(["psql", "-XAtq", "-v", "ON_ERROR_STOP=1", "-U", "postgres", "app"])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()?;
+    let (input, output) = session.stdin.as_mut().zip(session.stdout.as_mut()).ok_or("kubectl has no pipes")?;
+    input.write_all(format!("{SETTINGS} {statements}\n\\echo done\n").as_bytes()).await?;
+    let (mut output, mut printed) = (BufReader::new(output), String::new());
+    while !printed.ends_with("done\n") {
+        if timeout(PATIENCE, output.read_line(&mut printed)).await?? == 0 {
+            let error = String::from_utf8(session.wait_with_output().await?.stderr)?;
+            return Err(format!("a session on {pod} has ended during {statements}: {error}").into());
+        }
+    }
+    input.write_all(unfinished.as_bytes()).await?;
+    Ok(session)
+}
+
+async fn wait_true(pod: &str, question: &str) -> Result<()> {
+    until(&format!("{question} on {pod}"), PATIENCE, async || {
+        let answer = psql(NAMESPACE, pod, "app", question).await?;
+        Ok(if answer == "t" { Look::Done(()) } else { Look::NotYet(answer) })
+    })
+    .await
+}
