@@ -5,6 +5,7 @@ mod backup_restore;
 mod bad_input;
 mod changing_store;
 mod deletion;
+mod earlier_manifest;
 mod encryption;
 mod examples;
 mod extensions;
