@@ -8,7 +8,10 @@ use crate::{
 /// True once the new copy has replayed up to `lsn` on `mine`, and that lies in the last segment of the source's present history or behind it.
 #[must_use]
 pub fn may_remove_superseded(archive: &ArchiveOutline, mine: &TimelineHistory, lsn: Lsn) -> bool {
-    archive.find_fork(mine, lsn).is_none() && archive.segment_of(lsn) + 1 >= archive.end()
+    let timeline = mine.up_to(lsn).timeline;
+    archive.history.contains(timeline, lsn)
+        && archive.find_fork(mine, lsn).is_none()
+        && archive.segment_of(lsn) + 1 >= archive.end()
 }
 
 #[cfg(test)]
@@ -25,6 +28,12 @@ mod tests {
         let archive = archive(present.clone(), &[(2, 10)], 2);
         assert!(may_remove_superseded(&archive, &present, Lsn(10 * BYTES)));
         assert!(!may_remove_superseded(&archive, &present, Lsn(8 * BYTES)));
+        assert!(!may_remove_superseded(&archive, &first(), Lsn(10 * BYTES)));
+    }
+
+    #[test]
+    fn old_data_stays_while_the_archive_lacks_the_history_file_that_would_show_a_fork() {
+        let archive = archive(TimelineHistory::root(TimelineId(2)), &[(2, 10)], 2);
         assert!(!may_remove_superseded(&archive, &first(), Lsn(10 * BYTES)));
     }
 }

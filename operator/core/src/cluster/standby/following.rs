@@ -69,21 +69,36 @@ impl ArchiveOutline {
         self.segments.iter().find(|run| run.contains(&number)).map_or(number, |run| run.end)
     }
 
-    /// Where the archive's history leaves WAL that ends at `lsn` on `mine`. None if that WAL lies on the history, or if the archive has not
-    /// come as far as that timeline, like a mirror that is behind.
+    /// The archive does not tell whether its newest timeline descends from `timeline`, because it lacks a history file. A backup can
+    /// arrive before that file.
+    #[must_use]
+    pub fn lacks_history_since(&self, timeline: TimelineId) -> bool {
+        find_oldest(&self.history) > timeline
+    }
+
+    /// Where the archive's history is known to leave WAL that ends at `lsn` on `mine`. None does not prove that the WAL lies on the
+    /// history: the archive may lack a history file, or be a mirror that is behind.
     #[must_use]
     pub fn find_fork(&self, mine: &TimelineHistory, lsn: Lsn) -> Option<Lsn> {
         let mine = mine.up_to(lsn);
-        // An archive that lacks the file of its history tells no ancestors.
-        let is_untold = self.history.timeline == mine.timeline && self.history.ancestors.is_empty();
-        if is_untold || self.history.timeline < mine.timeline {
+        if self.lacks_history_since(mine.timeline) || self.history.timeline < mine.timeline {
             return None;
         }
-        match mine.compare(lsn, &self.history, Lsn(u64::MAX)) {
+        // Either side may have lost the beginning of its history, so only the part that both know is compared.
+        let oldest = find_oldest(&mine).max(find_oldest(&self.history));
+        let [mine, theirs] = [mine, self.history.clone()].map(|mut history| {
+            history.ancestors.retain(|entry| entry.timeline >= oldest);
+            history
+        });
+        match mine.compare(lsn, &theirs, Lsn(u64::MAX)) {
             Relation::Diverged { at } => Some(at),
             _ => None,
         }
     }
+}
+
+fn find_oldest(history: &TimelineHistory) -> TimelineId {
+    history.ancestors.first().map_or(history.timeline, |entry| entry.timeline)
 }
 
 /// Decides for a follower that has replayed up to `lsn` on `mine`.
@@ -93,6 +108,11 @@ pub fn decide_following(archive: &ArchiveOutline, mine: &TimelineHistory, lsn: L
         return Course::Abandoned(fork);
     }
     let needed = archive.segment_of(lsn);
+    if archive.lacks_history_since(mine.timeline) {
+        // If the file does not arrive, only a backup of the new timeline leads on.
+        let start = Lsn(needed * archive.segment_bytes);
+        return if standstill == Standstill::Long { Course::WalGone(start) } else { Course::Follow };
+    }
     let absent = archive.find_absent(needed);
     // A record may begin in one segment and wait for the next.
     if absent > needed + 1 {
@@ -167,5 +187,23 @@ pub(crate) mod tests {
         ] {
             assert_eq!(decide_following(&archive, &mine, at(10), standstill), course, "{what}");
         }
+    }
+
+    #[test]
+    fn a_missing_history_file_is_not_taken_for_a_fork() {
+        let (at, root) = (|segment: u64| Lsn(segment * BYTES), |number| TimelineHistory::root(TimelineId(number)));
+        let second = first().fork(at(8), TimelineId(2));
+        for (theirs, mine, fork) in [
+            (root(2), first(), None),
+            (root(2).fork(at(12), TimelineId(3)), second.clone(), None),
+            (root(2).fork(at(9), TimelineId(3)), second.clone(), Some(at(9))),
+            (second.clone(), root(2), None),
+            (second.fork(at(9), TimelineId(3)), root(2), Some(at(9))),
+            (first().fork(at(5), TimelineId(3)), root(2), Some(Lsn::ZERO)),
+        ] {
+            assert_eq!(archive(theirs.clone(), &[(2, 14)], 13).find_fork(&mine, at(10)), fork, "{theirs:?} {mine:?}");
+        }
+        let decide = |standstill| decide_following(&archive(root(2), &[(13, 14)], 13), &first(), at(10), standstill);
+        assert_eq!([Standstill::Brief, Standstill::Long].map(decide), [Course::Follow, Course::WalGone(at(10))]);
     }
 }
