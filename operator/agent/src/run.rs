@@ -38,8 +38,9 @@ use crate::{
     server::Server,
     settings::{read_config, watch_config},
     slowness,
+    standby::{departure, token},
     status_board::Board,
-    steps::stop,
+    steps::{bootstrap::show_recovery, stop},
 };
 
 /// Runs the agent until SIGTERM; the supervisor has started it.
@@ -173,6 +174,8 @@ async fn run_tasks(agent: Arc<Agent>, certificates: watch::Receiver<u64>, isolat
         tokio::spawn(wake_on_ended_child(Arc::clone(&agent))),
         tokio::spawn(window::keep_window(Arc::clone(&agent))),
         tokio::spawn(unarchived::keep_bringing(Arc::clone(&agent))),
+        tokio::spawn(departure::keep_noting(Arc::clone(&agent))),
+        tokio::spawn(token::keep_withdrawing(Arc::clone(&agent))),
         tokio::spawn(catalog::keep_looking(Arc::clone(&agent))),
         tokio::spawn(health::keep_checking(Arc::clone(&agent))),
         tokio::spawn(metrics::serve(Arc::clone(&agent), METRICS_PORT)),
@@ -182,6 +185,7 @@ async fn run_tasks(agent: Arc<Agent>, certificates: watch::Receiver<u64>, isolat
         lock = lock_volume(&agent) => lock,
         () = agent.shutdown.cancelled() => None,
     };
+    show_recovery(&agent);
     Box::pin(control_loop::run(&agent)).await;
     stop::shut_down(&agent).await;
 }

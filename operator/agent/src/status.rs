@@ -82,8 +82,9 @@ pub fn show_sample(agent: &Agent, sample: &Sample) {
 
 /// Shows which configuration is in force, whether the server answers or not.
 pub fn show_config(agent: &Agent) {
-    let revision = Some(agent.config().revision.clone()).filter(|revision| !revision.is_empty());
-    agent.board.update(|status| status.config = revision);
+    let config = agent.config();
+    let revision = Some(config.revision.clone()).filter(|revision| !revision.is_empty());
+    agent.board.update(|status| (status.config, status.awaits_masking) = (revision, config.awaits_masking));
 }
 
 /// Shows that the server does not answer. What is known of its data stays.

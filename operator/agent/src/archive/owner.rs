@@ -49,6 +49,20 @@ pub async fn validate_own(agent: &Agent, store: &ObjectStore, location: &Cluster
     Box::pin(prove(agent, store, location, false)).await
 }
 
+/// Whether `owner.json` names this cluster. It writes and remembers nothing, so it suits a place to which the cluster does not archive.
+pub(crate) async fn is_named_owner(
+    agent: &Agent,
+    store: &ObjectStore,
+    location: &ClusterLocation,
+    timeline: TimelineId,
+) -> Result<bool, OwnerError> {
+    // A copy has the origin of its source until it is complete.
+    match read_history(agent, timeline).filter(|_| !agent.layout.building_marker().exists()) {
+        Some(text) => validate_owner(store, location, find_origin(&text)).await,
+        None => Ok(false),
+    }
+}
+
 async fn prove(agent: &Agent, store: &ObjectStore, location: &ClusterLocation, claims: bool) -> Result<(), Refusal> {
     let Some(history) = agent.board.status().history else {
         // A standby that has yet to say where it is asks for what its own data needs.

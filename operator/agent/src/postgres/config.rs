@@ -205,7 +205,7 @@ fn render_names(promotion: Option<&String>) -> String {
 pub fn apply_config(layout: &Layout, config: &InstanceConfig, role: &Role, pod: &str) -> Result<bool, ConfigError> {
     let conf = render_conf(&build_conf_input(layout, config, role, pod)?);
     let mut changed = write_if_changed(&layout.pgdata.join("postgresql.conf"), &conf)?;
-    let hba = match admits_clients(role) {
+    let hba = match admits_clients(role) && !config.awaits_masking {
         true => render_hba(&config.hba, observe_major(&layout.pgdata), config.admitted()),
         false => render_closed_hba(config.admitted()),
     };

@@ -21,6 +21,7 @@ use super::{
     follow::{name_archived, stop_server},
     locate_source,
     own_end::{LastWal, observe_last_wal},
+    promoted::refuse_promoted,
     record::Followed,
     show_kept,
     volume::finish_move,
@@ -45,6 +46,7 @@ pub async fn adopt(agent: &Agent, system_id: &str) -> Result<(), StepError> {
     if finish_move(&agent.layout)? {
         return Ok(());
     }
+    Box::pin(refuse_promoted(agent, system_id)).await?;
     agent.board.set_phase(Phase::Restoring, "comparing the data on its volume with the source's archive");
     let (store, plan) = plan(agent, &locate_source(agent, None)?, None).await?;
     let (store, source) = (store.with_short_patience(), plan.location.cluster);
@@ -80,8 +82,7 @@ async fn find_difference(
     last: &LastWal,
 ) -> Result<Option<String>, StepError> {
     let end = &last.end;
-    // A backup can reach the archive before the history of its timeline. Without that file, all older data would seem to have diverged.
-    if outline.history.timeline > end.history.timeline && outline.history.ancestors.is_empty() {
+    if outline.lacks_history_since(end.history.timeline) {
         let why =
             format!("the source has not archived the history of timeline {}. {OR_COPY}", outline.history.timeline.0);
         return Err(StepError::Plan { what: WHAT, why });

@@ -9,7 +9,7 @@ use pgherd_core::{
     postgres::handover_token::HandoverToken,
 };
 
-use super::{follow::name_archived, locate_source, record::Followed, watch::SourceWatch};
+use super::{follow::name_archived, locate_source, record::Followed, token::explain_used, watch::SourceWatch};
 use crate::{agent::Agent, error::StepError};
 
 /// The way on when the end of the source's WAL can't be had.
@@ -48,7 +48,10 @@ fn judge_handover(
     let location = locate_source(agent, Some(&followed.system_id))?.cluster;
     let found = watch.found(&location).filter(|_| watch.is_recent());
     let verdict = match found {
-        Some(Ok(look)) => judge_token(token, &followed.system_id, &followed.reached, &look.outline),
+        Some(Ok(look)) => match look.notes.find_user(token).and_then(|user| explain_used(agent, user)) {
+            Some(why) => Verdict::Refused(why),
+            None => judge_token(token, &followed.system_id, &followed.reached, &look.outline),
+        },
         _ if followed.handover.as_ref() == Some(token) => Verdict::Met,
         Some(Err(_)) => Verdict::Pending(format!(
             "the token can't be checked, because the source's archive can't be read. Repair what the condition Standby names. {OR_ACCEPT_LOSS}"
@@ -67,7 +70,8 @@ fn judge_handover(
     let missing = found.and_then(|found| find_missing(&found.as_ref().ok()?.outline, followed, token));
     Ok(Verdict::Pending(match missing {
         Some(name) => format!(
-            "the source's archive lacks the WAL segment {name}, which comes before the token. Put it back. {OR_ACCEPT_LOSS}"
+            "the source's archive lacks the WAL segment {name}, which comes before the token. Check that \
+             spec.bootstrap.recovery.from names the object store to which the source archived last, or put the segment back. {OR_ACCEPT_LOSS}"
         ),
         None => "the standby replays the WAL up to the token".to_owned(),
     }))

@@ -177,7 +177,7 @@ pub(super) async fn advance(
                 agent.archive.hold_backup(None);
             }
             finding = describe(course, look, &followed.reached);
-            interval = if course == Course::Follow { USUALLY } else { SOON * 4 };
+            interval = if course == Course::Follow && finding.trouble.is_none() { USUALLY } else { SOON * 4 };
         }
     }
     // WAL is fetched only after a first look, so that a follower which was away does not replay what the source has abandoned since.
@@ -261,7 +261,11 @@ pub(super) fn note_progress(agent: &Agent, followed: &mut Followed, sample: &Sam
 /// Follows a newer history of the source, which contains the follower's position.
 async fn switch_history(agent: &Agent, followed: &mut Followed, look: &SourceLook) -> Result<(), StepError> {
     let (old, new) = (&followed.history, &look.outline.history);
-    if new == old || new.timeline < old.timeline || new.ancestors.is_empty() {
+    if new == old
+        || new.timeline < old.timeline
+        || new.ancestors.is_empty()
+        || look.outline.lacks_history_since(followed.reached.timeline)
+    {
         return Ok(());
     }
     tracing::info!(timeline = new.timeline.0, "following a new timeline of the source");
@@ -303,6 +307,10 @@ fn describe(course: Course, look: &SourceLook, reached: &Reached) -> Finding {
                 "the source's newest backups are of another database, as after a major upgrade. To follow that one, delete the standby \
                  and its PersistentVolumeClaims, and create it again with spec.bootstrap.recovery.from.systemId \"{system_id}\""
             ),
+        ),
+        (Course::Follow, None) if look.notes.has_source_left(outline) => trouble(
+            TroubleKind::SourceMoved,
+            "the source no longer writes to this archive. Name its present object store in spec.bootstrap.recovery.from".to_owned(),
         ),
         (Course::Follow, None) => Finding::default(),
     }

@@ -3,7 +3,7 @@
 
 use std::{fs, io, path::Path};
 
-use pgherd_backup::wal::{PLACEHOLDER, WalName};
+use pgherd_backup::wal::{PLACEHOLDER, WalName, find_origin};
 use pgherd_core::{agent_api::Demand, postgres::timeline::TimelineId};
 
 use crate::{
@@ -57,6 +57,15 @@ pub(super) fn note_promotion(pgdata: &Path, timeline: TimelineId, demand: &Deman
         write_durably(&pg_wal.join(format!("archive_status/{name}.ready")), b"")
     };
     write().map_err(|source| StepError::Files { action: "name the promotion in", path: path.clone(), source })
+}
+
+/// The origin of this data, if a promotion gave it that origin. A restored copy of promoted data has a later one.
+pub(super) fn find_promoted_origin(pgdata: &Path) -> Option<String> {
+    let pg_wal = pgdata.join("pg_wal");
+    let histories = list(&pg_wal).into_iter().rev().filter(|name| name.ends_with(".history"));
+    let text = histories.map(|name| read_text(&pg_wal.join(name))).find(|text| find_origin(text).is_some())?;
+    let of_promotion = text.rsplit_once(PROMOTION)?.1.lines().find_map(find_origin)?;
+    (find_origin(&text) == Some(of_promotion)).then(|| of_promotion.to_owned())
 }
 
 /// The last standby in this data's history was promoted by this very demand.

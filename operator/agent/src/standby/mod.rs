@@ -5,12 +5,15 @@ pub mod adopt;
 mod answer;
 pub mod copy;
 pub mod decide;
+pub mod departure;
 pub mod follow;
 pub(crate) mod histories;
 pub mod join;
 mod own_end;
+mod promoted;
 pub mod record;
 pub mod take_over;
+pub mod token;
 mod volume;
 pub mod watch;
 
@@ -38,7 +41,10 @@ pub fn observe_order(agent: &Agent, data: &DataView) -> Option<StandbyOrder> {
     };
     if !matches!(data, DataView::Followed { .. }) {
         agent.board.update(|status| {
-            status.follower = stage.map(|stage| FollowerStatus { stage, ..FollowerStatus::default() })
+            // What `adopt` has found out about a member stays until its next attempt.
+            let is_adopted = order.is_some() && matches!(data, DataView::Ready { .. });
+            let trouble = status.follower.take().and_then(|follower| follower.trouble).filter(|_| is_adopted);
+            status.follower = stage.map(|stage| FollowerStatus { stage, trouble, ..FollowerStatus::default() });
         });
     }
     order

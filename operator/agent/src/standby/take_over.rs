@@ -15,6 +15,7 @@ use super::{
     follow::{advance, hurry_replay, leave_history, start_server},
     histories::note_promotion,
     record::Followed,
+    token::use_token,
     watch::SourceWatch,
 };
 use crate::{
@@ -67,6 +68,9 @@ pub async fn take_over(agent: &Agent, register: &Register) -> Result<(), StepErr
     if followed.stage == FollowerStage::Following {
         if matches!(demand, Demand::Reached(_)) {
             replay_the_rest(agent, &mut followed, &mut watch).await?;
+        }
+        if let Demand::Handover(token) = &demand {
+            use_token(agent, &mut followed, token).await.inspect_err(|_| watch.urge())?;
         }
         leave_history(agent, &mut followed)?;
     }

@@ -2,6 +2,7 @@
 //! only while the register says that this pod has to make one, and proves that by a compare-and-swap before it touches the volume.
 
 mod import;
+mod record;
 mod recover;
 mod replay;
 
@@ -15,6 +16,7 @@ use pgherd_core::{
 use tokio::time::Instant;
 
 pub(crate) use self::{
+    record::show_recovery,
     recover::{connect_source, plan_copy},
     replay::look_after,
 };
@@ -63,11 +65,13 @@ pub async fn bootstrap(agent: &Agent, register: &Register, source: Bootstrap) ->
     };
     report.took_ms = u64::try_from(started.elapsed().as_millis()).ok();
     let control = agent.server.postgres.control().await?;
+    let local = describe_first_member(agent, register);
     if is_copy {
         origin::give_origin(&agent.layout.pgdata, control.timeline)?;
+        record::record_recovery(agent, &local.member, &report, control.timeline)?;
     }
-    data_dir::complete(agent, &describe_first_member(agent, register), &control.system_id)?;
-    agent.board.update(|status| status.source = Some(report));
+    data_dir::complete(agent, &local, &control.system_id)?;
+    agent.board.update(|status| (status.source, status.first_timeline) = (Some(report), Some(control.timeline)));
     Ok(())
 }
 

@@ -107,9 +107,7 @@ impl Recovery<'_> {
             self.unless_cancelled(run_recovery(agent, role, self.is_copy())).await?;
         differences.extend(plan.warning.clone());
         hold.release().await;
-        if !self.is_copy() {
-            forget_partial(&pgdata.join("pg_wal"));
-        }
+        forget_partial(&pgdata.join("pg_wal"));
         let (cluster, target, timeline) = (&location.cluster.cluster, name_target(&self.target), plan.timeline.0);
         let reason = format!("recovery of {cluster} from backup {} to {target} on timeline {timeline}", record.id);
         let last_commit = plan.last_commit.map(|time| time.strftime("%F %T%.f+00").to_string());
@@ -197,8 +195,9 @@ fn name_target(target: &RecoveryTarget) -> String {
 }
 
 /// At its end a recovery keeps the last segment of the history that it leaves as `.partial`, to be archived. All of that
-/// segment came from the archive, and an earlier promotion may have put another `.partial` of the same name there.
-fn forget_partial(pg_wal: &Path) {
+/// segment came from the archive, and an earlier promotion may have put another `.partial` of the same name there. In a copy,
+/// it holds what the source wrote after the target, which does not belong into the copy's archive.
+pub(super) fn forget_partial(pg_wal: &Path) {
     for folder in [pg_wal.join("archive_status"), pg_wal.to_owned()] {
         let partial = |file: &String| file.ends_with(".partial") || file.ends_with(".partial.ready");
         for file in list(&folder).into_iter().filter(partial) {

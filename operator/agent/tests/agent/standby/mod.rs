@@ -1,7 +1,9 @@
 //! A standby cluster: instances that replay the archive of another cluster until they are promoted.
 
+mod copies;
 mod following;
 mod moves;
 mod obstacles;
+mod old_manifests;
 mod promotion;
 mod site;

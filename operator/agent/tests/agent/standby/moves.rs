@@ -17,12 +17,12 @@ use crate::{
     },
 };
 
-async fn order_retirement(site: &Site, primary: &Instance) {
+pub(super) async fn order_retirement(site: &Site, primary: &Instance) {
     site.cluster.register.edit(|register| *register = register_retiring(register).unwrap());
     wake(&[primary]).await;
 }
 
-async fn wait_token(site: &Site) -> HandoverToken {
+pub(super) async fn wait_token(site: &Site) -> HandoverToken {
     wait_register(&site.cluster, "retired", |register| register.handover_token().cloned()).await
 }
 

@@ -1,0 +1,69 @@
+//! A copy at another site, whose recovery ends by itself.
+
+use std::time::Duration;
+
+use pgherd_core::cluster::register::{Register, VoterSet};
+use tokio::time::{sleep, timeout};
+
+use super::site::{Site, insert};
+use crate::support::{
+    Instance, minio,
+    takeover::{PATIENCE, bring_up, first_register, wait_for},
+    watched::connect_as_app,
+};
+
+async fn recover_copy() -> (Site, Instance) {
+    let (_south, mut source) = Site::source(1).await;
+    let primary = source.pop().unwrap();
+    insert(&primary, 1).await;
+    let mut site = Site::standby_of(&primary, 1).await;
+    site.cluster.register.edit(|register| *register = Register { quorum: VoterSet::default(), ..first_register() });
+    let config = &mut site.cluster.config;
+    (config.standby, config.uid) = (None, "first".to_owned());
+    let copy = bring_up(&site.cluster, 1).await.pop().unwrap();
+    primary.terminate().await;
+    (site, copy)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_report_of_a_recovery_outlives_the_agent_but_not_the_cluster() {
+    if minio::ran_as_postgres("standby::copies::the_report_of_a_recovery_outlives_the_agent_but_not_the_cluster") {
+        return;
+    }
+    let (mut site, copy) = recover_copy().await;
+    let report = copy.agent.board.status().source.unwrap();
+    copy.terminate().await;
+    for (uid, expected) in [("first", Some(report)), ("second", None)] {
+        site.cluster.config.uid = uid.to_owned();
+        let again = site.start(0);
+        let status = wait_for(&again, "its data", |status| status.member.is_some()).await;
+        again.terminate().await;
+        assert_eq!(status.source, expected, "{uid}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_admits_no_clients_until_its_masking_is_proven() {
+    if minio::ran_as_postgres("standby::copies::a_copy_admits_no_clients_until_its_masking_is_proven") {
+        return;
+    }
+    let (mut site, copy) = recover_copy().await;
+    for awaits_masking in [true, false] {
+        site.cluster.config.awaits_masking = awaits_masking;
+        site.deliver(&[&copy]);
+        let is_in_force = async || match connect_as_app(&copy).await {
+            Ok(_) => !awaits_masking,
+            Err(refusal) => awaits_masking && refusal.contains("pg_hba.conf rejects"),
+        };
+        let reloaded = async {
+            while !is_in_force().await {
+                sleep(Duration::from_millis(200)).await;
+            }
+        };
+        timeout(PATIENCE, reloaded).await.unwrap();
+        wait_for(&copy, "its report", |status| status.awaits_masking == awaits_masking).await;
+        // The operator needs the records for its proof.
+        pgherd_agent::scripts::list_records(&copy.agent).await.unwrap();
+    }
+    copy.terminate().await;
+}
