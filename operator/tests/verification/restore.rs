@@ -69,6 +69,8 @@ async fn a_good_backup_passes_and_whatever_is_wrong_is_named() {
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     server.sql("CREATE DATABASE app");
     server.fill(2);
+    // pg_amcheck must still be able to create its extension there.
+    server.sql("ALTER DATABASE app SET default_transaction_read_only = on");
     let store = minio.store().await;
     let (location, _) = take(&server, &store, minio.location()).await;
     let record = read_record(&store, &location.cluster, &location.backup_id).await.unwrap().unwrap();

@@ -17,6 +17,7 @@ use pgherd_agent::{
         sql::{SUPERUSER, Session, SqlError},
     },
 };
+use pgherd_backup::replication::settings::{render_options, settings_of_superuser};
 use pgherd_core::{
     agent_api::paths,
     backup::record::BackupRecord,
@@ -237,7 +238,9 @@ impl ScratchServer {
             .to_vec();
         args.extend(["--port", &port, "--host"].map(OsStr::new));
         args.push(self.trial.sockets.as_os_str());
-        let output = self.trial.binaries.output("pg_amcheck", &args, &[]).await?;
+        // The defaults of a database, such as read-only transactions or a timeout, must not look like damage.
+        let options = render_options(&settings_of_superuser(&self.trial.sockets, PORT));
+        let output = self.trial.binaries.output("pg_amcheck", &args, &[("PGOPTIONS", &options)]).await?;
         if output.status.success() { Ok(Amcheck::Passed) } else { Err(VerifyError::Amcheck(first_words(output))) }
     }
 
