@@ -9,6 +9,9 @@ use jiff::{
 
 use crate::error::{Error, Result};
 
+/// The ways to write a time of day.
+const CLOCKS: [&str; 4] = ["%H:%M", "%T%.f", "%I:%M%p", "%I:%M:%S%.f%p"];
+
 /// `10:21`, with the date unless it is today.
 pub(crate) fn minute(time: Timestamp, now: &Zoned) -> String {
     let time = time.to_zoned(now.time_zone().clone());
@@ -83,14 +86,11 @@ fn parse_clock(text: &str, others: &str, now: &Zoned) -> std::result::Result<Tim
     let colon = text.find(':').ok_or_else(unread)?;
     let start = text[colon..].find(|c: char| c.is_alphabetic() || "+-".contains(c)).map_or(text.len(), |at| colon + at);
     let (clock, zone) = (text[..start].trim_end(), &text[start..]);
-    let offset = || ["%:::z", "%:z", "%z"].into_iter().find_map(|format| strtime::parse(format, zone).ok()?.offset());
-    let fixed = match zone.to_uppercase().as_str() {
-        "UTC" | "GMT" | "Z" => Some(TimeZone::UTC),
-        _ => offset().map(TimeZone::fixed),
-    };
+    let (half, zone) = split_half_of_day(zone);
+    let fixed = parse_fixed_zone(zone);
     let name = Some(zone).filter(|zone| fixed.is_none() && !zone.is_empty());
     let now = fixed.map_or_else(|| now.clone(), |zone| now.with_time_zone(zone));
-    let local = parse_local(clock, &now).ok_or_else(unread)?;
+    let local = parse_local(&format!("{clock}{half}"), &now).ok_or_else(unread)?;
     let moment = now.time_zone().to_ambiguous_timestamp(local);
     if let Some(name) = name {
         // Names such as IST stand for several zones, so only that of the user's own zone is understood.
@@ -107,14 +107,32 @@ fn parse_clock(text: &str, others: &str, now: &Zoned) -> std::result::Result<Tim
     moment.unambiguous().map_err(|_| "does not exist in your time zone: a clock change skips it.".to_owned())
 }
 
+/// Splits `PM CET` into its two parts. The first is empty for a 24-hour clock.
+fn split_half_of_day(text: &str) -> (&str, &str) {
+    let (first, rest) = text.split_once(' ').unwrap_or((text, ""));
+    if matches!(first.to_uppercase().as_str(), "AM" | "PM") { (first, rest.trim_start()) } else { ("", text) }
+}
+
+/// Reads UTC or an offset. Programs in Go, such as kubectl, print the zone's name after the offset.
+fn parse_fixed_zone(text: &str) -> Option<TimeZone> {
+    let is_utc = |name: &str| matches!(name.to_uppercase().as_str(), "UTC" | "GMT" | "Z");
+    if is_utc(text) {
+        return Some(TimeZone::UTC);
+    }
+    let (offset, name) = text.split_once(' ').map_or((text, None), |(offset, name)| (offset, Some(name)));
+    let offset = ["%:::z", "%:z", "%z"].into_iter().find_map(|format| strtime::parse(format, offset).ok()?.offset())?;
+    let fits = |name: &str| if is_utc(name) { offset.seconds() == 0 } else { (3..=5).contains(&name.len()) };
+    name.is_none_or(fits).then(|| TimeZone::fixed(offset))
+}
+
 fn parse_local(text: &str, now: &Zoned) -> Option<DateTime> {
-    let of_day = |text: &str| ["%H:%M", "%T%.f"].into_iter().find_map(|format| Time::strptime(format, text).ok());
+    let of_day = |text: &str| CLOCKS.into_iter().find_map(|format| Time::strptime(format, text).ok());
     match text.split_once(' ') {
         Some(("today", time)) => return Some(now.date().to_datetime(of_day(time)?)),
         Some(("yesterday", time)) => return Some(now.date().yesterday().ok()?.to_datetime(of_day(time)?)),
         _ => {}
     }
-    let mut dated = ["%F %H:%M", "%F %T%.f", "%FT%H:%M", "%FT%T%.f"].into_iter();
+    let mut dated = CLOCKS.into_iter().flat_map(|clock| [format!("%F {clock}"), format!("%FT{clock}")]);
     dated.find_map(|format| DateTime::strptime(format, text).ok()).or_else(|| {
         let today = now.date().to_datetime(of_day(text)?);
         let has_passed = now.time_zone().to_ambiguous_timestamp(today).earlier().ok()? <= now.timestamp();
@@ -147,6 +165,12 @@ mod tests {
             ("10:21+05:30", "2026-12-23T04:51:00Z"),
             ("10:30 CET", "2026-12-23T09:30:00Z"),
             ("2026-10-25 02:30 CEST", "2026-10-25T00:30:00Z"),
+            ("3:23 AM", "2026-12-23T02:23:00Z"),
+            ("12:05am", "2026-12-22T23:05:00Z"),
+            ("yesterday 3:23:10 pm UTC", "2026-12-22T15:23:10Z"),
+            ("2026-12-22 12:30 PM CET", "2026-12-22T11:30:00Z"),
+            ("2026-12-23 03:23:10 +0000 UTC", "2026-12-23T03:23:10Z"),
+            ("2026-12-23 03:23:10.5 -0500 EST", "2026-12-23T08:23:10.5Z"),
             ("5 minutes ago", "2026-12-23T09:35:00Z"),
             ("yesterday 09:30", "2026-12-22T08:30:00Z"),
         ] {
@@ -166,7 +190,10 @@ mod tests {
             ("2026-12-22", "is not a time"),
             ("5 minutes", "is not a time"),
             ("10:21 IST", "has the zone IST"),
-            ("10:21 pm", "has the zone pm"),
+            ("15:21 am", "is not a time"),
+            ("10:21 AMT", "has the zone AMT"),
+            ("3:21 +0100 pm", "has the zone"),
+            ("3:21 +0100 UTC", "has the zone"),
             ("2026-12-24 10:00", "in the future: 2026-12-24 10:00:00 CET"),
             ("2026-03-29 02:30", "skips it"),
             ("2026-10-25 02:30", "2026-10-25T02:30:00+02 or 2026-10-25T02:30:00+01"),
