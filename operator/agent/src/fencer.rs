@@ -2,13 +2,15 @@
 //! per message; whoever renews the Lease sends it, and only PID 1 acts on it.
 
 use std::{
-    io,
+    fs, io,
     os::unix::net::UnixDatagram,
     path::{Path, PathBuf},
     time::Duration,
 };
 
-use crate::clock::Boottime;
+use jiff::Timestamp;
+
+use crate::{clock::Boottime, layout::Layout};
 
 /// A message to the fencer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +39,19 @@ pub fn parse_heartbeat(message: &[u8]) -> Option<Heartbeat> {
         Some(("arm", deadline)) => deadline.parse().ok().map(|nanos| Heartbeat::Arm(Boottime(nanos))),
         Some(_) => None,
     }
+}
+
+/// The supervisor kills the agent together with PostgreSQL, so it leaves the time in this file for the next agent to report.
+const FENCED_NAME: &str = "fenced";
+
+pub(crate) fn note_fence(layout: &Layout) -> io::Result<()> {
+    fs::write(layout.run.join(FENCED_NAME), Timestamp::now().to_string())
+}
+
+/// When the supervisor of this pod last killed PostgreSQL.
+#[must_use]
+pub fn observe_last_fence(layout: &Layout) -> Option<Timestamp> {
+    fs::read_to_string(layout.run.join(FENCED_NAME)).ok()?.parse().ok()
 }
 
 /// The agent's end.

@@ -29,7 +29,7 @@ use nix::{
 
 use crate::{
     clock::Boottime,
-    fencer::{Heartbeat, parse_heartbeat},
+    fencer::{Heartbeat, note_fence, parse_heartbeat},
     file_work::remove_stale,
     layout::Layout,
     postgres::stray,
@@ -165,6 +165,9 @@ fn watch(layout: &Layout, agent: Pid, incidents: &Receiver<Incident>) -> End {
         if state.deadline.is_some_and(|deadline| Boottime::now() >= deadline) {
             say("error", "the Lease was not renewed in time: killing PostgreSQL");
             stop_everything(layout, agent);
+            if let Err(error) = note_fence(layout) {
+                say("warn", &format!("failed to note the kill for the status: {error}"));
+            }
             return if state.ends { End::Exit(EXIT_FENCED) } else { End::Fenced };
         }
     }

@@ -32,6 +32,8 @@ pub(super) struct Writer {
     pub(super) location: ClusterLocation,
     pub(super) history: TimelineHistory,
     pub(super) archived: Lsn,
+    /// It has written WAL up to here.
+    written: Lsn,
     segment_bytes: u64,
     server_version: u32,
 }
@@ -55,9 +57,15 @@ impl Writer {
             location: own_location(agent).filter(|location| location.system_id == sample.system_id)?,
             history: observe_history(&agent.layout, sample)?,
             archived: observe_archived(&agent.layout.pgdata, sample),
+            written: sample.received,
             segment_bytes: sample.segment_bytes,
             server_version: sample.server_version,
         })
+    }
+
+    /// Where the first finished segment begins that is not archived yet.
+    pub(super) fn find_waiting(&self) -> Option<Lsn> {
+        (self.written.bytes_since(self.archived) >= self.segment_bytes).then_some(self.archived)
     }
 
     pub(super) async fn look(&self, agent: &Agent, survey: &mut Survey) -> Result<Found, Refusal> {

@@ -12,6 +12,7 @@ pub mod left_over;
 mod look;
 pub mod newer;
 pub mod owner;
+mod progress;
 pub mod push;
 pub mod put_back;
 pub mod request;

@@ -139,7 +139,11 @@ fn segment_end(name: &str, segment_bytes: u64) -> Option<Lsn> {
 
 /// Shows how the archiver fares.
 pub(super) fn note(agent: &Agent, name: &str, outcome: Result<&(), &Refusal>) {
-    let end = agent.server.sample().and_then(|sample| segment_end(name, sample.segment_bytes));
+    let segment_bytes = agent.server.sample().map(|sample| sample.segment_bytes);
+    let end = segment_bytes.and_then(|bytes| segment_end(name, bytes));
+    if let (Ok(()), Some(end), Some(bytes)) = (outcome, end, segment_bytes) {
+        agent.archive.uploaded().add(Lsn(end.0 - bytes)..end);
+    }
     agent.board.update(|status| match outcome {
         Ok(()) => {
             status.archive.last_archived = Some(name.to_owned());

@@ -18,7 +18,12 @@ use pgherd_core::{
 };
 use tokio::{sync::Semaphore, time::Instant};
 
-use super::{fault::find_fault, feed::Feed, newer::Intake};
+use super::{
+    fault::find_fault,
+    feed::Feed,
+    newer::Intake,
+    progress::{Backlog, Uploaded},
+};
 use crate::{causes::describe_chain, inquiry::Inquiry};
 
 /// The archive that a recovery reads.
@@ -91,6 +96,9 @@ pub(super) struct Looks {
     /// The end of the window, and up to where WAL was searched for it.
     pub(super) end: Option<(Timestamp, Lsn)>,
     pub(super) searched: Lsn,
+    /// The agent has uploaded the WAL before this position itself, or has looked for it in the store.
+    pub(super) accounted: Lsn,
+    pub(super) backlog: Backlog,
 }
 
 /// See the module.
@@ -107,6 +115,7 @@ pub struct Archive {
     pub feed: Feed,
     /// What this member fetches during a failover.
     pub intake: tokio::sync::Mutex<Intake>,
+    uploaded: Mutex<Uploaded>,
     recovery_source: Mutex<Option<RecoverySource>>,
     held_backup: Mutex<Option<BackupHold>>,
 }
@@ -121,6 +130,7 @@ impl Default for Archive {
             local_backups: Arc::new(Semaphore::new(1)),
             feed: Feed::default(),
             intake: tokio::sync::Mutex::default(),
+            uploaded: Mutex::default(),
             recovery_source: Mutex::default(),
             held_backup: Mutex::default(),
         }
@@ -132,6 +142,10 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Archive {
+    pub(super) fn uploaded(&self) -> MutexGuard<'_, Uploaded> {
+        lock(&self.uploaded)
+    }
+
     /// The archive that restore_command reads while a new cluster is recovered from another one's.
     #[must_use]
     pub fn recovery_source(&self) -> Option<RecoverySource> {

@@ -51,6 +51,8 @@ pub async fn keep_window(agent: Arc<Agent>) {
             continue;
         };
         look_if_due(&agent, &mut looks, &writer).await;
+        let is_stalled = looks.backlog.note(writer.find_waiting(), Instant::now());
+        agent.board.update(|status| status.archive.is_stalled = is_stalled);
         if moved.elapsed() >= END_EVERY && writer.archived > looks.searched {
             move_end(&agent, &mut looks, &writer).await;
             moved = Instant::now();
@@ -79,7 +81,7 @@ fn forget(agent: &Agent, looks: &mut Looks) {
     agent.board.update(|status| {
         let archive = &mut status.archive;
         (archive.window, archive.look, archive.window_error, archive.first_look_error) = (None, None, None, None);
-        archive.look_fault = None;
+        (archive.look_fault, archive.is_stalled) = (None, false);
         // It would be taken for news at the next promotion.
         if !status.is_primary {
             (archive.last_error, archive.last_fault, archive.refused) = (None, None, false);
@@ -93,6 +95,11 @@ async fn look_if_due(agent: &Agent, looks: &mut Looks, writer: &Writer) {
         forget(agent, looks);
         looks.of = of;
     }
+    // If PostgreSQL has archived WAL without this agent, a look can still upload it before a checkpoint recycles it.
+    if !agent.archive.uploaded().covers(&(looks.accounted..writer.archived)) {
+        looks.due = None;
+    }
+    looks.accounted = writer.archived;
     let has_news = looks.awaited.is_some_and(|awaited| writer.archived > awaited);
     if !has_news && looks.due.is_some_and(|due| Instant::now() < due) {
         return;

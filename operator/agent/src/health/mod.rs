@@ -3,6 +3,7 @@
 //! Each check runs rarely, and at once when a line of PostgreSQL's log gives a reason. No check stops or restarts PostgreSQL.
 
 pub mod checksums;
+mod cleanup;
 mod extension_uses;
 pub mod own_roles;
 pub mod replay;
@@ -17,7 +18,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-use crate::agent::Agent;
+use crate::{agent::Agent, fencer::observe_last_fence};
 
 /// A check runs this often without a reason.
 const CHECK_EVERY: Duration = Duration::from_secs(120);
@@ -30,7 +31,9 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs all checks; never ends.
 pub async fn keep_checking(agent: Arc<Agent>) {
+    report_fence(&agent);
     tokio::join!(
+        cleanup::keep_reporting(&agent),
         replay::keep_explaining(&agent),
         checksums::keep_counting(&agent),
         own_roles::keep_repairing(&agent),
@@ -58,6 +61,13 @@ async fn keep_reporting_kills(agent: &Agent) {
         let what = format!("its {process} was killed by signal 9, probably because it ran out of memory");
         tracing::warn!(what, "PostgreSQL has ended");
         agent.board.update(|status| status.health.last_kill = Some(build_incident(what)));
+    }
+}
+
+fn report_fence(agent: &Agent) {
+    if let Some(at) = observe_last_fence(&agent.layout) {
+        let what = "PostgreSQL was killed because the instance had not renewed the Lease in time".to_owned();
+        agent.board.update(|status| status.health.last_fence = Some(Incident { at: at.as_second(), what }));
     }
 }
 

@@ -23,6 +23,8 @@ pub struct Clues {
     pub own_role_error: Notify,
     /// The poolers' reset has closed a connection.
     pub closing_reset: Notify,
+    /// Transaction IDs may be running out.
+    pub wraparound: Notify,
     /// The process that the log last called killed, and when.
     killed: Mutex<Option<(String, Boottime)>>,
     /// The server ended because of that.
@@ -41,6 +43,9 @@ impl Clues {
         let is_error = ["ERROR:  ", "FATAL:  ", "STATEMENT:  "].iter().any(|severity| line.contains(severity));
         if is_error && [POOLER_ROLE, REPLICATION_ROLE, METRICS_ROLE].iter().any(|role| line.contains(role)) {
             self.own_role_error.notify_one();
+        }
+        if line.contains("to avoid wraparound data loss") || line.contains("must be vacuumed within") {
+            self.wraparound.notify_one();
         }
         if is_closing_reset(line) {
             self.closing_reset.notify_one();

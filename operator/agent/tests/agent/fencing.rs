@@ -9,7 +9,7 @@ use std::{
 use crate::support::{THIS_PROGRAM, free_port, ran_as_postgres};
 use pgherd_agent::{
     clock::Boottime,
-    fencer::{Fencer, Heartbeat},
+    fencer::{Fencer, Heartbeat, observe_last_fence},
     layout::Layout,
     postgres::{binaries::Binaries, process::Process, stray},
     supervisor::{EXIT_AGENT_DIED, EXIT_FENCED, supervise_in},
@@ -80,6 +80,7 @@ fn run(behaviour: &str) -> (i32, Duration) {
         .unwrap();
     let took = started.elapsed();
     assert!(stray::processes(&root.path().join("pgdata")).is_empty(), "PostgreSQL still runs");
+    assert_eq!(observe_last_fence(&layout(root.path())).is_some(), behaviour == "hang");
     (status.code().unwrap(), took)
 }
 

@@ -1,5 +1,7 @@
 //! Faults that clients notice although PostgreSQL runs are found and reported, and pgherd repairs what is its own.
 
+mod archiver;
+mod cleanup;
 mod damage;
 mod own_roles;
 
