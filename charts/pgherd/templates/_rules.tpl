@@ -70,9 +70,10 @@ and claims that it replaces: what belongs to a cluster goes with it, by owner re
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
   verbs: [get, list, watch, create, patch{{ $owners }}]
+# A Job that has never run is replaced when its settings change.
 - apiGroups: [batch]
   resources: [jobs]
-  verbs: [get, list, watch, create]
+  verbs: [get, list, watch, create, delete]
 # The PodMonitor that spec.monitoring asks for; it goes when it is not asked for any more.
 - apiGroups: [monitoring.coreos.com]
   resources: [podmonitors]

@@ -25,6 +25,7 @@ use crate::{
             build::NewJob,
             create::create_job,
             last_run::{Run, RunState, observe_last_run},
+            outdated::delete_outdated_jobs,
             store_job::{build_store_job, render_job_name},
         },
     },
@@ -101,6 +102,9 @@ impl Round<'_> {
     }
 
     async fn wait_for_data(&self, wait: &Wait) -> Result<Action, BackupError> {
+        if wait.reason == Reason::JobNotStarting {
+            delete_outdated_jobs(self.context, &self.namespace, &self.backup.spec.cluster_ref.name).await;
+        }
         let known = self.backup.status.as_ref().is_some_and(|status| {
             status
                 .conditions

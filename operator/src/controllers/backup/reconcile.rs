@@ -19,7 +19,11 @@ use super::{
     round::{Round, WATCH_JOB, WATCH_START},
     status::{ASKING, Report, apply_status},
 };
-use crate::{context::Context, controllers::finalizer::has_finalizer, kubernetes::watched::Watched};
+use crate::{
+    context::Context,
+    controllers::{finalizer::has_finalizer, job::outdated::delete_outdated_jobs},
+    kubernetes::watched::Watched,
+};
 
 pub async fn reconcile(backup: Arc<Watched<Backup>>, context: Arc<Context>) -> Result<Action, BackupError> {
     let Some(backup) = backup.or_report(&context.recorder).await else { return Ok(Action::await_change()) };
@@ -54,6 +58,9 @@ pub async fn reconcile(backup: Arc<Watched<Backup>>, context: Arc<Context>) -> R
         Decision::Run { source_pod, trouble } => {
             let report = Report::Running { source_pod: &source_pod, trouble: trouble.as_deref() };
             round.publish(&report, false).await?;
+            if trouble.is_some() {
+                delete_outdated_jobs(&context, &round.namespace, &backup.spec.cluster_ref.name).await;
+            }
             let is_new = trouble.is_none() && observed.facts.phase == BackupPhase::Pending;
             Ok(Action::requeue(if is_new { WATCH_START } else { WATCH_JOB }))
         }

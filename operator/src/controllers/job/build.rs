@@ -22,7 +22,7 @@ use pgherd_crds::{
 use serde::Serialize;
 
 pub use self::resources::{Needs, build_resources};
-use super::{JobKind, create::JobError, end::DISRUPTED};
+use super::{JobKind, create::JobError, end::DISRUPTED, outdated::note_generation};
 use crate::pod::{
     extras::{PodExtras, inherit},
     files::{Collision, Files},
@@ -86,7 +86,7 @@ pub fn build_job<Config: Serialize>(input: &NewJob<'_, Config>, pod: PodSpec) ->
         template: PodTemplateSpec { metadata: Some(of_pod), spec: Some(pod) },
         ..JobSpec::default()
     };
-    Ok(Job { metadata: of_job, spec: Some(spec), status: None })
+    Ok(note_generation(Job { metadata: of_job, spec: Some(spec), status: None }, input.cluster))
 }
 
 fn fail_when_disrupted() -> PodFailurePolicy {

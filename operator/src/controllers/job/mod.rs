@@ -6,6 +6,7 @@ pub mod create;
 pub mod end;
 pub mod finished;
 pub mod last_run;
+pub mod outdated;
 pub mod start;
 pub mod store_job;
 

@@ -41,6 +41,7 @@ use crate::{
         job::{
             create::{JobError, create_job},
             last_run::observe_last_run,
+            outdated::{delete_outdated_jobs, note_generation},
             store_job::render_job_name,
         },
     },
@@ -172,6 +173,9 @@ async fn run_task<T: Task>(
     Ok(match decide(&task, round.is_paused, run.as_ref(), round.now) {
         Step::Rest(again) => (status, Progress { again, ..published }),
         Step::Wait(trouble) => {
+            if trouble.is_some() {
+                delete_outdated_jobs(round.context, round.namespace, &round.schedule.spec.cluster_ref.name).await;
+            }
             let progress = trouble.map_or(published, |trouble| Progress::refused::<T>(Reason::JobNotStarting, trouble));
             (status, Progress { again: look_after(WATCH_RUN), ..progress })
         }
@@ -179,7 +183,7 @@ async fn run_task<T: Task>(
             let name = render_job_name(&round.owner.name, T::LETTER, &format!("{} {run}", round.owner.uid));
             if let Some(target) = &round.target
                 && let Some(job) = task.build_job(round, target, name, &subject)?
-                && let Err(error) = create_job(round.context, &job).await
+                && let Err(error) = create_job(round.context, &note_generation(job, round.schedule)).await
             {
                 return Ok((
                     status,

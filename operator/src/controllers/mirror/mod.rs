@@ -20,6 +20,7 @@ use super::job::{
     MIRROR,
     create::{JobError, create_job},
     last_run::{RunState, observe_last_run},
+    outdated::delete_outdated_jobs,
 };
 use crate::{context::Context, telemetry::error_chain};
 
@@ -104,7 +105,10 @@ async fn advance(
     if let Some(run) = &run {
         return Ok(match &run.state {
             RunState::Active(None) => (note_running(status), Pace::Watch),
-            RunState::Active(Some(trouble)) => (refuse(Some(status), trouble.clone(), now), Pace::Watch),
+            RunState::Active(Some(trouble)) => {
+                delete_outdated_jobs(context, &namespace, &name).await;
+                (refuse(Some(status), trouble.clone(), now), Pace::Watch)
+            }
             RunState::Ended { at, outcome } => (conclude(status, settings, run, *at, outcome), Pace::Idle),
         });
     }
