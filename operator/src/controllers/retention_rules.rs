@@ -2,6 +2,7 @@
 
 use std::{cmp::Reverse, sync::Arc};
 
+use jiff::Timestamp;
 use kube::ResourceExt;
 use pgherd_core::{
     backup::{maker::Maker, retention::RetentionPolicy},
@@ -10,7 +11,7 @@ use pgherd_core::{
 use pgherd_crds::{
     Backup, BackupSchedule,
     names::{self, keys},
-    v1alpha1::backup_schedule::Retention,
+    v1alpha1::{backup::BackupPhase, backup_schedule::Retention},
 };
 
 /// The policy that the user wrote in a schedule; an error names the field.
@@ -66,6 +67,33 @@ pub fn choose_heir(schedules: &[Arc<BackupSchedule>]) -> Option<String> {
         Some((policy.keep_for, policy.keep_last, Reverse(schedule.name_any())))
     });
     ranked.max().map(|(_, _, Reverse(name))| name)
+}
+
+/// Whether retention would keep this completed Backup now, so that its absence from the store is a loss. `all` are the cluster's Backups.
+/// In doubt the answer is no, because a backup that retention has just deleted must raise no alarm.
+#[must_use]
+pub fn would_keep(backup: &Backup, all: &[Arc<Backup>], schedules: &[Arc<BackupSchedule>], now: Timestamp) -> bool {
+    let Some(completed) = find_completed(backup).filter(|_| backup.metadata.deletion_timestamp.is_none()) else {
+        return false;
+    };
+    let keeper = match find_maker(backup) {
+        Maker::Schedule { name } => Some(name),
+        Maker::Operator => choose_heir(schedules),
+        Maker::User | Maker::Unknown => None,
+    };
+    let schedule = schedules.iter().find(|schedule| schedule.metadata.name == keeper);
+    let Some(policy) = schedule.and_then(|schedule| parse_policy(schedule.spec.retention.as_ref()).ok()?) else {
+        return true;
+    };
+    let of_keeper = all.iter().filter(|other| other.labels().get(keys::SCHEDULE) == keeper.as_ref());
+    let newer = of_keeper.filter(|other| find_completed(other) > Some(completed)).count();
+    policy.keep_last.is_some_and(|count| newer < count as usize)
+        || policy.keep_for.is_some_and(|window| now.duration_since(completed) < window)
+}
+
+fn find_completed(backup: &Backup) -> Option<Timestamp> {
+    let status = backup.status.as_ref().filter(|status| status.phase == Some(BackupPhase::Completed))?;
+    status.completed_at.as_ref()?.parse().ok()
 }
 
 #[cfg(test)]

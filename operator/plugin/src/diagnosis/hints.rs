@@ -14,18 +14,25 @@ use crate::{json::Fields, time::age};
 const KILL_SHOWN: i64 = 24 * 3_600;
 
 pub(super) fn find_hints(cluster: &Value, now: &Zoned) -> Vec<Trouble> {
-    let kills = cluster.items("status.members").iter().filter_map(|member| {
-        let at = member.time("lastKill.at").filter(|at| age(*at, now) < KILL_SHOWN)?;
-        let message = format!("{}: {}", member.text("pod"), member.text("lastKill.message"));
-        Some(Trouble::new(Reason::ProcessKilled.as_str(), &message, Some(at)))
-    });
+    let kinds = [("lastKill", Reason::ProcessKilled), ("lastFence", Reason::LeaseNotRenewed)];
+    let kills = kinds.into_iter().filter_map(|(field, reason)| find_last_kill(cluster, field, reason, now));
     let conditions = [
         cluster.condition(POOLER_SECURE, "False"),
         find_missing_store(cluster),
         cluster.condition(RESOURCES_REQUESTED, "False"),
     ];
     let lasting = conditions.into_iter().flatten().map(|found| Trouble { since: None, ..Trouble::of(found) });
-    kills.max_by_key(|kill| kill.since).into_iter().chain(lasting).collect()
+    kills.chain(lasting).collect()
+}
+
+/// The newest incident that an instance has in this field, if it is recent.
+fn find_last_kill(cluster: &Value, field: &str, reason: Reason, now: &Zoned) -> Option<Trouble> {
+    let kills = cluster.items("status.members").iter().filter_map(|member| {
+        let at = member[field].time("at").filter(|at| age(*at, now) < KILL_SHOWN)?;
+        let message = format!("{}: {}", member.text("pod"), member[field].text("message"));
+        Some(Trouble::new(reason.as_str(), &message, Some(at)))
+    });
+    kills.max_by_key(|kill| kill.since)
 }
 
 /// The sentence that takes the place of "All is well" while the data is not protected by backups.

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use jiff::Timestamp;
 use kube::{
     Api, Client,
     api::{Patch, PatchParams},
@@ -19,6 +20,7 @@ use super::{
     config::BackupJobConfig,
     outcome::BackupSummary,
     progress::{Progress, build_completed_status, build_progress_status},
+    render_time,
 };
 use crate::telemetry::error_chain;
 
@@ -100,7 +102,10 @@ impl Reporter {
             stored_bytes: progress.stored_bytes,
             elapsed: self.started.elapsed(),
         };
-        build_progress_status(&self.source_pod, &self.started_at, progress)
+        BackupStatus {
+            last_progress_time: Some(render_time(Timestamp::now())),
+            ..build_progress_status(&self.source_pod, &self.started_at, progress)
+        }
     }
 
     /// True if the patch was accepted. The UID makes the API server refuse it for a Backup that only has the same name.

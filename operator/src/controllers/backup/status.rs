@@ -39,6 +39,9 @@ use crate::{
 /// The message of a completed Backup until the archive is known.
 pub const ASKING: &str = "restorable; checking whether the archive has the WAL behind it";
 
+/// Why a backup that the store does not list is gone.
+pub const NO_RECORD: &str = "its backup.json is not in the object store";
+
 /// The message of a Backup without data.
 const NO_DATA: &str = "not restorable: its data is not in the store any more";
 

@@ -7,7 +7,7 @@ use pgherd_core::{
 };
 use pgherd_crds::{BackupStatus, Reason, v1alpha1::conditions::READY};
 
-use super::status::{Report, build_status, is_good};
+use super::status::{NO_RECORD, Report, build_status, is_good};
 
 /// The reason of its condition Ready.
 pub(super) fn has_reason(status: &BackupStatus, reason: Reason) -> bool {
@@ -25,7 +25,7 @@ pub(super) fn find_verdict(check: &BackupCheck, status: &BackupStatus) -> Result
         return Err(format!("the cluster archives to {}", check.place));
     }
     let verdict = status.id.as_ref().and_then(|id| check.verdicts.get(id)).cloned();
-    Ok(verdict.unwrap_or_else(|| BackupVerdict::Gone("its backup.json is not in the object store".to_owned())))
+    Ok(verdict.unwrap_or_else(|| BackupVerdict::Gone(NO_RECORD.to_owned())))
 }
 
 /// What the barrier of an agent without verdicts comes to. After a switch of timelines it proves nothing unless the WAL was looked for.

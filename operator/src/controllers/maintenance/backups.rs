@@ -16,7 +16,7 @@ use crate::{
     },
     context::Context,
     controllers::{
-        backup::status::{Report, apply_status, build_status},
+        backup::status::{NO_RECORD, Report, apply_status, build_status},
         retention_rules::is_extra,
     },
 };
@@ -25,7 +25,11 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Finding {
     /// The store has no data of these ids any more.
-    Gone(Vec<String>),
+    Gone {
+        ids: Vec<String>,
+        /// Those that the run has deleted itself; of many, the first ones.
+        deleted: Vec<String>,
+    },
     /// The Backup that this run restored is good.
     Good {
         config: VerifyJobConfig,
@@ -40,12 +44,18 @@ pub enum Finding {
 /// Has the Backups follow what was found.
 pub(super) async fn update_backups(round: &ScheduleRound<'_>, finding: &Finding) -> Result<(), MaintenanceError> {
     match finding {
-        Finding::Gone(ids) => {
+        Finding::Gone { ids, deleted } => {
             let Some(target) = &round.target else { return Ok(()) };
             mark_descendants(round, target, ids).await?;
             let is_gone = |backup: &Backup| target.id_of(backup).is_some_and(|id| ids.iter().any(|gone| gone == id));
             for backup in target.backups.iter().filter(|backup| is_gone(backup)) {
-                remove_backup(round, backup).await?;
+                let is_deleted = deleted.iter().any(|id| target.id_of(backup) == Some(id));
+                if !is_deleted && target.would_keep(backup, round.now) {
+                    // The object stays, because it is the only evidence of the loss.
+                    mark_backup(round, backup, &Report::Gone(NO_RECORD)).await?;
+                } else {
+                    remove_backup(round, backup).await?;
+                }
             }
         }
         Finding::Good { config, summary, at } => {

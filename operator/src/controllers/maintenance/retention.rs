@@ -129,7 +129,7 @@ impl Task for RetentionTask {
             pinned: target.list_named(round.pinned),
             doomed: Vec::new(),
             damaged: target.list_damaged(),
-            known: target.list_known(),
+            known: target.list_expected(round.now),
             schedule: Some(target.describe_schedule(schedule, round.pinned)),
             ran_for: subject.to_owned(),
         };
@@ -203,7 +203,7 @@ fn conclude_success(
         status,
         condition: NewCondition::new(RETENTION_HEALTHY, true, Reason::Pruned, message),
         is_news: !summary.deleted.is_empty(),
-        finding: Some(Finding::Gone(summary.gone.clone())),
+        finding: Some(Finding::Gone { ids: summary.gone.clone(), deleted: summary.deleted.clone() }),
     }
 }
 

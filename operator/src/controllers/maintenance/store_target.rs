@@ -28,7 +28,7 @@ use crate::{
     controllers::{
         backup::status::is_good,
         postgres_cluster::validate::{ValidatedStore, store::find_store},
-        retention_rules::{choose_heir, find_maker},
+        retention_rules::{choose_heir, find_maker, would_keep},
     },
 };
 
@@ -107,6 +107,19 @@ impl StoreTarget {
         self.list_ids(|_| true)
     }
 
+    /// Whether the absence of its data is a loss.
+    pub(super) fn would_keep(&self, backup: &Backup, now: Timestamp) -> bool {
+        would_keep(backup, &self.backups, &self.schedules, now)
+    }
+
+    /// [`Self::list_known`] without the older backups that are known to be lost. Their objects stay, so each run would report them again.
+    pub(super) fn list_expected(&self, now: Timestamp) -> Vec<String> {
+        let newest = self.list_known().pop();
+        self.list_ids(|backup| {
+            self.id_of(backup) == newest.as_deref() || !(is_gone(backup) && self.would_keep(backup, now))
+        })
+    }
+
     /// Ids of those that were found unusable.
     pub(super) fn list_damaged(&self) -> Vec<String> {
         self.list_ids(|backup| !is_restorable(backup))
@@ -163,10 +176,7 @@ impl StoreTarget {
 
     /// The newest one that was found not to come back, although its objects are there.
     pub(super) fn newest_condemned(&self) -> Option<&Backup> {
-        let is_gone = |condition: &Condition| condition.type_ == READY && condition.reason == Reason::BackupGone;
-        self.newest_known(|backup| {
-            !is_restorable(backup) && !backup.status.iter().flat_map(|status| &status.conditions).any(is_gone)
-        })
+        self.newest_known(|backup| !is_restorable(backup) && !is_gone(backup))
     }
 
     fn newest_known(&self, wanted: impl Fn(&Backup) -> bool) -> Option<&Backup> {
@@ -181,6 +191,11 @@ impl StoreTarget {
     pub(super) fn list_named(&self, names: &BTreeSet<String>) -> Vec<String> {
         self.list_ids(|backup| names.contains(&backup.name_any()))
     }
+}
+
+fn is_gone(backup: &Backup) -> bool {
+    let mut conditions = backup.status.iter().flat_map(|status| &status.conditions);
+    conditions.any(|condition| condition.type_ == READY && condition.reason == Reason::BackupGone)
 }
 
 fn is_of_schedule(backup: &Backup, schedule: &str) -> bool {

@@ -10,9 +10,10 @@ use pgherd_crds::{
     PostgresClusterStatus, Reason,
     v1alpha1::{
         conditions::{
-            ARCHIVING, BACKUP_HEALTHY, CERTIFICATES_CURRENT, DATA_INTACT, FAILOVER_BLOCKED, INSTANCES_CURRENT,
-            POOLER_AVAILABLE, POOLER_SECURE, PRIMARY_AVAILABLE, READY, RECOVERY_SKIPPED, REPLICAS_READY,
-            SCRIPTS_CURRENT, SPEC_FOLLOWED, STALLED, STANDBY, VOLUMES_HAVE_ROOM, VOLUMES_STAY,
+            ARCHIVING, BACKUP_HEALTHY, BACKUPS_KEPT, CERTIFICATES_CURRENT, CLEANUP_PROCEEDS, DATA_INTACT,
+            FAILOVER_BLOCKED, INSTANCES_CURRENT, POOLER_AVAILABLE, POOLER_SECURE, PRIMARY_AVAILABLE, READY,
+            RECOVERY_SKIPPED, REPLICAS_READY, SCHEDULES_HEALTHY, SCRIPTS_CURRENT, SPEC_FOLLOWED, STALLED, STANDBY,
+            VOLUMES_HAVE_ROOM, VOLUMES_STAY,
         },
         postgres_cluster::{LastFailover, MemberStatus, RestorePhase, SwitchoverPhase},
         shared::Condition,
@@ -20,7 +21,7 @@ use pgherd_crds::{
 };
 
 /// Reasons that are a warning under their own name, by condition and with the Event's action.
-const WARNINGS: [(&str, &str, &[Reason]); 12] = [
+const WARNINGS: [(&str, &str, &[Reason]); 15] = [
     (
         STANDBY,
         "Observe",
@@ -44,7 +45,14 @@ const WARNINGS: [(&str, &str, &[Reason]); 12] = [
     (CERTIFICATES_CURRENT, "Apply", &[Reason::CertificateUnusable]),
     (VOLUMES_STAY, "Observe", &[Reason::ClaimDeleted, Reason::ReplicaClaimDeleted]),
     (VOLUMES_HAVE_ROOM, "Observe", &[Reason::VolumeNearlyFull]),
-    (BACKUP_HEALTHY, "Observe", &[Reason::BackupGone, Reason::WalMissing, Reason::EarlierDatabase]),
+    (
+        BACKUP_HEALTHY,
+        "Observe",
+        &[Reason::BackupGone, Reason::WalMissing, Reason::EarlierDatabase, Reason::BackupStalled],
+    ),
+    (BACKUPS_KEPT, "Observe", &[Reason::BackupGone]),
+    (SCHEDULES_HEALTHY, "Observe", &[Reason::BackupOverdue]),
+    (CLEANUP_PROCEEDS, "Observe", &[Reason::CleanupBlocked, Reason::WraparoundNear, Reason::WraparoundReached]),
     (POOLER_AVAILABLE, "Observe", &[Reason::PoolerFailing, Reason::PoolerLoginFails]),
     (POOLER_SECURE, "Observe", &[Reason::PoolerVulnerable]),
     (SCRIPTS_CURRENT, "Apply", &[Reason::ScriptFailed, Reason::CopyNotMasked, Reason::OldValuesRemain]),

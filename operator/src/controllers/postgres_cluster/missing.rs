@@ -1,4 +1,5 @@
-//! Checks that the objects that a new pod needs exist, before any pod restarts for a change of the spec. It only reads.
+//! Checks that the objects that a new pod needs exist: before any pod restarts for a change of the spec, and now and then
+//! because a pod can also end unplanned. It only reads.
 
 mod needed;
 #[cfg(test)]
@@ -25,6 +26,8 @@ use crate::{
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// A rollout can wait for days, and an object can be deleted meanwhile. So the check is repeated after this many milliseconds.
 const REPEAT_MS: u64 = 5_000;
+/// The same while no restart is planned.
+const REPEAT_IDLE_MS: u64 = 60_000;
 
 /// The result of the last check that the API server answered.
 #[derive(Debug, Default)]
@@ -50,7 +53,18 @@ impl MissingMemory {
         let (generation, needed) = (cluster.metadata.generation, list_needed(cluster));
         let mut is_known = self.generation == generation && self.needed == needed;
         if !is_known || !self.problems.is_empty() || self.is_repeated(cluster, now) {
-            match timeout(TIMEOUT, find_missing(client, cluster, &needed)).await {
+            // The agents report a deleted ServiceAccount themselves, and the status then has better advice.
+            let is_routine = is_known && self.problems.is_empty() && find_outdated(cluster).is_none();
+            let asked: Vec<Needed> = needed
+                .iter()
+                .filter(|needed| !is_routine || matches!(needed.object, Object::Values(..)))
+                .cloned()
+                .collect();
+            if is_routine {
+                // A slow API server must not delay every round.
+                self.at_ms = now.monotonic_ms;
+            }
+            match timeout(TIMEOUT, find_missing(client, cluster, &asked)).await {
                 Ok(Ok(problems)) => {
                     *self = Self { generation, needed, at_ms: now.monotonic_ms, problems };
                     is_known = true;
@@ -67,7 +81,8 @@ impl MissingMemory {
     /// A change that has already stopped the primary must go on, so the check is repeated only while the primary serves.
     fn is_repeated(&self, cluster: &PostgresCluster, now: Now) -> bool {
         let serves = cluster.status.as_ref().is_some_and(|status| status.is_true(PRIMARY_AVAILABLE));
-        serves && now.monotonic_ms.saturating_sub(self.at_ms) >= REPEAT_MS && find_outdated(cluster).is_some()
+        let age_ms = now.monotonic_ms.saturating_sub(self.at_ms);
+        serves && (age_ms >= REPEAT_IDLE_MS || (age_ms >= REPEAT_MS && find_outdated(cluster).is_some()))
     }
 }
 

@@ -14,6 +14,7 @@ mod failovers;
 mod figures;
 mod health;
 pub mod input;
+mod late_backups;
 pub mod members;
 mod mirror;
 mod overrides;

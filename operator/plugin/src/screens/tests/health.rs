@@ -128,3 +128,17 @@ fn a_status_that_may_be_out_of_date_does_not_say_that_all_is_well() {
     cluster["metadata"]["generation"] = json!(99);
     assert_eq!(draw(status, &cluster)[0], "old takes writes, 2/2 ready. Its last change has not been read yet.");
 }
+
+#[test]
+fn a_kill_by_the_supervisor_is_a_hint() {
+    let fenced = with_replica(cluster(), &json!({"lastFence": {"at": ago(60), "message": "killed"}}));
+    assert_eq!(draw(status, &fenced)[4..], ["hint        old-1: killed"]);
+    assert!(draw(explain, &fenced).concat().contains("LeaseNotRenewed"));
+}
+
+#[test]
+fn a_primary_without_transaction_ids_needs_a_person_at_once() {
+    let cluster = troubled("PrimaryAvailable=False WraparoundReached", "old-0 refuses writes");
+    assert_eq!(diagnose(&cluster).exit_code(), crate::error::NO_WRITES);
+    assert!(advice(&cluster).ends_with("kubectl exec old-0 -c postgres -n prod -- vacuumdb --all"));
+}

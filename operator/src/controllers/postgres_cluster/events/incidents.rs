@@ -16,6 +16,12 @@ pub(super) fn decide(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -
                 format!("PostgreSQL on {pod} ended: {}. {advice}", kill.message),
             ));
         }
+        if let Some(fence) = &member.last_fence
+            && before.is_none_or(|before| before.last_fence != member.last_fence)
+        {
+            let advice = "Check whether the pod lacked memory or CPU, or could not reach the API server";
+            events.push((Reason::LeaseNotRenewed.as_str(), format!("{pod}: {}. {advice}", fence.message)));
+        }
         if let Some(repair) = &member.last_repair
             && before.is_none_or(|before| before.last_repair != member.last_repair)
         {

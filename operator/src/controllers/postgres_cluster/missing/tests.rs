@@ -13,6 +13,7 @@ use super::*;
 use crate::{
     controllers::postgres_cluster::{
         build::{BuildInput, build_resources},
+        observe::testing::at,
         test_support::{FULL, MINIMAL, cluster, images},
         validate::{InvalidSpec, References, rolled::find_rolled_fields, validate_cluster},
     },
@@ -158,4 +159,24 @@ async fn no_pod_may_end_while_the_api_server_has_not_said_that_its_objects_exist
     let presence = MissingMemory::default().observe(&client, &changed(MINIMAL, FULL), now).await;
     assert!(presence.problems.is_empty() && !presence.is_complete);
     assert!(MissingMemory::default().observe(&client, &changed(MINIMAL, MINIMAL), now).await.is_complete);
+}
+
+#[tokio::test]
+async fn a_secret_of_the_pods_that_is_deleted_later_is_reported_without_a_change_of_the_spec() {
+    let not_found = json!({"kind": "Status", "status": "Failure", "reason": "NotFound", "message": "", "code": 404});
+    let empty = axum::Router::new().fallback((http::StatusCode::NOT_FOUND, not_found.to_string()));
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let config = kube::Config::new(format!("http://{}", listener.local_addr().unwrap()).parse().unwrap());
+    tokio::spawn(axum::serve(listener, empty).into_future());
+    let client = Client::try_from(config).unwrap();
+
+    let spec = "{instances: 1, storage: {size: 1Gi}, serviceAccount: {name: own}, env: [{name: TOKEN, secretKeyRef: {name: vault, key: token}}]}";
+    let mut cluster = changed(spec, spec);
+    let serves = json!([{"type": "PrimaryAvailable", "status": "True", "reason": "Serving", "message": "", "lastTransitionTime": ""}]);
+    cluster.status.as_mut().unwrap().conditions = serde_json::from_value(serves).unwrap();
+    let (generation, needed) = (cluster.metadata.generation, list_needed(&cluster));
+    let mut memory = MissingMemory { generation, needed, ..MissingMemory::default() };
+    assert!(memory.observe(&client, &cluster, at(30_000)).await.is_complete, "it does not ask in every round");
+    let problems = memory.observe(&client, &cluster, at(60_000)).await.problems;
+    assert!(matches!(&problems[..], [only] if only.message.contains("vault")), "{problems:?}");
 }

@@ -17,6 +17,7 @@ use super::{
     conditions::is_archiving_pending,
     draft::Draft,
     input::StatusInput,
+    late_backups::find_stalled,
     schedules::find_next_run,
     window::{find_place, find_reason, list_own, restorable_window},
 };
@@ -75,6 +76,9 @@ pub(super) fn backup_healthy(input: &StatusInput<'_>) -> Draft {
     }
     if let Some((reason, message)) = look.and_then(|look| find_loss(input, look)).or_else(|| find_bad_newest(input)) {
         return draft("False", reason, message);
+    }
+    if let Some(message) = find_stalled(input) {
+        return draft("False", Reason::BackupStalled, message);
     }
     let has_window = restorable_window(input).is_some_and(|window| window.earliest_backup.is_some());
     if !is_dismissed && let Some(earlier) = look.and_then(|look| look.earlier.as_ref()) {

@@ -35,6 +35,7 @@ pub(super) fn add_health(input: &StatusInput<'_>, status: &InstanceStatus, membe
         checksum_failures: failures.map(to_number),
         // A restarted agent has forgotten these; the status has not.
         last_kill: render_incident(health.last_kill.as_ref()).or_else(|| before?.last_kill.clone()),
+        last_fence: render_incident(health.last_fence.as_ref()).or_else(|| before?.last_fence.clone()),
         last_slow_reset: render_incident(health.last_slow_reset.as_ref()).or_else(|| before?.last_slow_reset.clone()),
         last_repair: render_incident(health.last_repair.as_ref()).or_else(|| before?.last_repair.clone()),
         ..member

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use pgherd_crds::{
     PostgresClusterStatus, Reason,
     v1alpha1::{
-        conditions::{BACKUP_HEALTHY, FAILOVER_BLOCKED, PRIMARY_AVAILABLE, READY, STANDBY},
+        conditions::{BACKUP_HEALTHY, BACKUPS_KEPT, FAILOVER_BLOCKED, PRIMARY_AVAILABLE, READY, STANDBY},
         postgres_cluster::StandbyPhase,
     },
 };
@@ -32,7 +32,8 @@ pub fn build_sample(input: StatusInput<'_>, status: &PostgresClusterStatus) -> C
         status.standby.as_ref().and_then(|standby| standby.reached_time.as_ref()?.parse::<Timestamp>().ok());
     let loss = status
         .condition(BACKUP_HEALTHY)
-        .filter(|is| is.reason == Reason::BackupGone || is.reason == Reason::WalMissing);
+        .filter(|is| is.reason == Reason::BackupGone || is.reason == Reason::WalMissing)
+        .or_else(|| status.condition(BACKUPS_KEPT));
     ClusterSample {
         namespace: cluster.namespace.clone(),
         cluster: cluster.name.clone(),

@@ -8,7 +8,7 @@ use pgherd_crds::{
     v1alpha1::conditions::{READY, RETENTION_HEALTHY, SCHEDULES_HEALTHY, VERIFIED},
 };
 
-use super::{draft::Draft, input::StatusInput};
+use super::{draft::Draft, input::StatusInput, late_backups::find_overdue};
 
 /// Only there while a schedule needs a person, or while all schedules are suspended.
 pub(super) fn schedules_healthy(input: &StatusInput<'_>) -> Option<Draft> {
@@ -19,7 +19,10 @@ pub(super) fn schedules_healthy(input: &StatusInput<'_>) -> Option<Draft> {
 /// The name of the schedule that the condition is about, and what is wrong with it.
 pub(super) fn find_unhealthy(input: &StatusInput<'_>) -> Option<(String, Reason, String)> {
     let schedules = &input.observed.schedules;
-    let faults = schedules.iter().filter_map(|schedule| Some((schedule.name_any(), find_fault(schedule)?)));
+    let faults = schedules.iter().filter_map(|schedule| {
+        let overdue = || Some((Reason::BackupOverdue, find_overdue(input, schedule)?));
+        Some((schedule.name_any(), find_fault(schedule).or_else(overdue)?))
+    });
     if let Some((name, (reason, message))) = faults.min_by(|a, b| a.0.cmp(&b.0)) {
         return Some((name, reason, message));
     }

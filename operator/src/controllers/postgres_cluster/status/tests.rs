@@ -6,6 +6,7 @@ mod health;
 mod outages;
 mod own_history;
 mod ready;
+mod results;
 mod roles;
 mod scripts;
 mod slowness;

@@ -39,6 +39,9 @@ pub(super) fn archiving(input: &StatusInput<'_>) -> Draft {
         let unknown = || Draft::new(ARCHIVING, "Unknown", Reason::NoPrimary, "there is no primary that archives");
         return input.published(ARCHIVING).map_or_else(unknown, Draft::kept);
     };
+    if let Some(message) = find_replaced_archiver(input) {
+        return Draft::new(ARCHIVING, "False", Reason::WalDiscarded, message);
+    }
     let keepers =
         input.observed.pods.iter().filter(|pod| pod.status().is_some_and(|status| status.archive.left_over > 0));
     let keepers = keepers.map(|pod| pod.name.as_str()).collect::<Vec<_>>().join(", ");
@@ -69,9 +72,19 @@ pub(super) fn archiving(input: &StatusInput<'_>) -> Draft {
         };
         return Draft::new(ARCHIVING, "False", reason, message);
     }
+    if archive.is_stalled {
+        let pod = input.holder_status().map_or("the primary", |primary| &primary.pod);
+        let message = format!("{pod} has archived nothing for five minutes, although finished WAL is waiting");
+        return Draft::new(ARCHIVING, "False", Reason::ArchiverStalled, message);
+    }
     if !worked {
         return Draft::new(ARCHIVING, "Unknown", Reason::NothingArchivedYet, "no WAL segment was complete yet");
     }
+    describe_working(archive, &keepers)
+}
+
+/// `keepers` are the instances that still have WAL from their time as the primary.
+fn describe_working(archive: &ArchiveStatus, keepers: &str) -> Draft {
     let mut message = "WAL reaches the object store".to_owned();
     if !keepers.is_empty() {
         message.push_str(&format!("; WAL from an earlier primary is still being archived by {keepers}"));
@@ -84,6 +97,20 @@ pub(super) fn archiving(input: &StatusInput<'_>) -> Draft {
     }
     let reason = if archive.window_error.is_some() { Reason::WindowUnknown } else { Reason::Archiving };
     Draft::new(ARCHIVING, "True", reason, message)
+}
+
+/// With another archiver no upload fails, because pgherd is not asked for any.
+fn find_replaced_archiver(input: &StatusInput<'_>) -> Option<String> {
+    let primary = input.holder_status()?;
+    let name = primary
+        .altered_parameters
+        .iter()
+        .find(|name| matches!(name.as_str(), "archive_command" | "archive_library"))?;
+    Some(format!(
+        "ALTER SYSTEM has set {name} on {}, so PostgreSQL discards WAL that pgherd has not archived. Run: ALTER SYSTEM RESET {name}; \
+         SELECT pg_reload_conf();",
+        primary.pod
+    ))
 }
 
 /// The cause behind `ArchiveFailing`, `NotArchiving` and `WindowUnknown`, by which the plugin chooses its advice.

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use pgherd_core::postgres::parameters::is_reserved;
+
 use super::StatusInput;
 use crate::controllers::postgres_cluster::observe::ObservedPod;
 
@@ -19,16 +21,22 @@ pub(super) fn name_refused(input: &StatusInput<'_>) -> BTreeSet<String> {
 
 /// By ALTER SYSTEM, on which instance.
 pub(super) fn name_altered(input: &StatusInput<'_>) -> Option<String> {
-    let altered = input.observed.pods.iter().filter_map(|pod| {
-        let names = pod.status().map(|status| &status.altered_parameters).filter(|names| !names.is_empty())?;
-        Some(format!("{} on {}", names.join(", "), pod.name))
-    });
-    let altered: Vec<String> = altered.collect();
-    (!altered.is_empty()).then(|| {
+    let free = list_altered(input, |name| !is_reserved(name)).map(|names| {
         format!(
-            "ALTER SYSTEM has set {}, which is lost when the server restarts or its role changes: set it in \
-             spec.postgresql.parameters, then run ALTER SYSTEM RESET",
-            altered.join("; ")
+            "ALTER SYSTEM has set {names}, which is lost when the server restarts or its role changes: set it in \
+             spec.postgresql.parameters, then run ALTER SYSTEM RESET"
         )
-    })
+    });
+    let reserved = list_altered(input, is_reserved)
+        .map(|names| format!("ALTER SYSTEM has set {names}, which pgherd manages: run ALTER SYSTEM RESET"));
+    reserved.into_iter().chain(free).reduce(|first, second| format!("{first}; {second}"))
+}
+
+fn list_altered(input: &StatusInput<'_>, is_wanted: fn(&str) -> bool) -> Option<String> {
+    let altered = input.observed.pods.iter().filter_map(|pod| {
+        let names: Vec<&str> =
+            pod.status()?.altered_parameters.iter().map(String::as_str).filter(|name| is_wanted(name)).collect();
+        (!names.is_empty()).then(|| format!("{} on {}", names.join(", "), pod.name))
+    });
+    altered.reduce(|first, second| format!("{first}; {second}"))
 }

@@ -4,9 +4,13 @@ use pgherd_core::{
     agent_api::Phase,
     cluster::register::{FailoverKind, Register},
 };
-use pgherd_crds::{Reason, names::ROLE_PRIMARY, v1alpha1::conditions::PRIMARY_AVAILABLE};
+use pgherd_crds::{
+    Reason,
+    names::ROLE_PRIMARY,
+    v1alpha1::{conditions::PRIMARY_AVAILABLE, postgres_cluster::SynchronousMode},
+};
 
-use super::{Draft, RETIRED, StatusInput, said, serving, slowness::explain_stall};
+use super::{Draft, RETIRED, StatusInput, cleanup::cleanup_proceeds, said, serving, slowness::explain_stall};
 use crate::controllers::postgres_cluster::{decide::changes::hibernation::was_asleep, observe::ObservedPod};
 
 /// A replica that connects again within so many milliseconds is not reported.
@@ -38,6 +42,9 @@ pub(super) fn primary_available(input: &StatusInput<'_>) -> Draft {
         );
     };
     if input.primary_available() {
+        if let Some(cleanup) = cleanup_proceeds(input).filter(|cleanup| cleanup.reason == Reason::WraparoundReached) {
+            return unavailable(Reason::WraparoundReached, cleanup.message);
+        }
         if let Some(why) = explain_waiting_commits(input, register) {
             return unavailable(Reason::CommitsWait, why);
         }
@@ -112,10 +119,12 @@ fn explain_holder(pod: &ObservedPod, register: &Register) -> String {
 /// Why commits hang, once they have for longer than a replica needs to connect.
 fn explain_waiting_commits(input: &StatusInput<'_>, register: &Register) -> Option<String> {
     let waited_ms = input.now.monotonic_ms.saturating_sub(input.memory.commits_wait_since_ms?);
-    let set = register.quorum_to_apply();
+    // The round may have lowered the number after it observed the wait.
+    let set = Some(register.quorum_to_apply()).filter(|set| set.acks > 0)?;
     let has_not_begun = set.voters.is_empty() && !input.was_true(PRIMARY_AVAILABLE);
     let is_known = input.published(PRIMARY_AVAILABLE).is_some_and(|known| known.reason == Reason::CommitsWait);
     (waited_ms >= TOLERATED_WAIT_MS || has_not_begun || is_known).then(|| {
+if input.cluster.synchronous_mode == SynchronousMode::Preferred { return "commits wait until pgherd has stopped counting the replicas that do not stream".to_owned(); }
         format!(
             "commits wait until {} replica(s) stream, as spec.synchronous asks. The condition ReplicasReady says what keeps them; to \
              commit without them, set spec.synchronous.mode to Preferred",
