@@ -44,6 +44,12 @@ impl Session {
         })
     }
 
+    /// A session for reading and for running SQL in another namespace or context.
+    pub(crate) async fn open_other(&self, connection: Connection) -> Result<Self> {
+        let (api, zone) = (Api::connect(&connection).await?, self.zone.clone());
+        Ok(Self { api, connection, zone, request: RefCell::default(), goes_on: RefCell::default(), ..*self })
+    }
+
     pub(crate) fn now(&self) -> Zoned {
         Timestamp::now().to_zoned(self.zone.clone())
     }
@@ -136,7 +142,12 @@ impl Session {
     }
 }
 
-async fn update(api: &Api, name: &str, build: impl Fn(&Value) -> Result<Option<Value>>) -> Result<Option<Value>> {
+/// Patches a cluster with what `build` makes of it, and begins again if the cluster has changed meanwhile.
+pub(crate) async fn update(
+    api: &Api,
+    name: &str,
+    build: impl Fn(&Value) -> Result<Option<Value>>,
+) -> Result<Option<Value>> {
     for _ in 0..TRIES {
         let cluster = api.get(CLUSTERS, name).await?;
         let Some(patch) = build(&cluster)? else { return Ok(None) };

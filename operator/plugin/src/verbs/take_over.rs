@@ -1,19 +1,26 @@
 //! `take-over`: promotes a standby. In a planned move it first retires the source, and carries the token.
 
 mod checks;
+mod losses;
 mod progress;
+mod proof;
+mod token;
 
 use serde_json::{Value, json};
 
 use self::{
     checks::{check_pair, check_standby, describe_reached, find_reached},
+    losses::{UNKNOWN_LOSSES, observe_losses},
     progress::{judge_promotion, judge_retirement},
+    proof::{await_replay, find_goal},
+    token::{Stage, build_note, note_token},
 };
 use super::gitops::refuse_if_managed;
 use crate::{
     api::{Api, CLUSTERS},
     cli::{Change, Connection, TakeOver},
-    error::Result,
+    error::{Error, Result},
+    exec::{EXEC, Instance},
     json::Fields,
     request::{Demand, Request},
     session::Session,
@@ -32,21 +39,26 @@ pub(crate) async fn run(session: &Session, call: &TakeOver) -> Result<i32> {
         }
         (None, None) => Demand::Reached(find_reached(&standby)?),
     };
-    promote_after_consent(session, change, &standby, demand).await
+    if change.dry_run {
+        return session.print_object(&Request::Promote(demand).build_patch(&standby));
+    }
+    confirm_promotion(session, change, &standby, &demand).await?;
+    finish(session, &promote(session, &standby, demand).await?)
 }
 
-async fn connect_source(session: &Session, call: &TakeOver) -> Result<Api> {
+async fn connect_source(session: &Session, call: &TakeOver) -> Result<Session> {
     let own = session.connection.clone();
     let context = call.from_context.clone().or(own.context);
     let namespace = call.from_namespace.clone().or(own.namespace);
-    Api::connect(&Connection { context, namespace, ..own }).await
+    session.open_other(Connection { context, namespace, ..own }).await
 }
 
 /// Everything that can be checked is checked before the source stops. A move that was interrupted goes on where it is.
-async fn run_move(session: &Session, change: &Change, standby: &Value, source_api: &Api) -> Result<i32> {
+async fn run_move(session: &Session, change: &Change, standby: &Value, at_source: &Session) -> Result<i32> {
+    let source_api = &at_source.api;
     let source = source_api.get(CLUSTERS, standby.text("spec.bootstrap.recovery.from.cluster")).await?;
-    if let Some(token) = source.given("status.handover") {
-        return promote_after_consent(session, change, standby, Demand::Handover(token.to_owned())).await;
+    if source.given("status.handover").is_some() {
+        return resume_move(session, change, standby, source_api, &source).await;
     }
     check_pair(&source, standby)?;
     let retire = Request::Retire { instances: source.number("spec.instances").unwrap_or_default() };
@@ -63,32 +75,83 @@ async fn run_move(session: &Session, change: &Change, standby: &Value, source_ap
     refuse_if_managed(session, standby, &later)?;
     source_api.require("patch", CLUSTERS, source.name()).await?;
     session.api.require("patch", CLUSTERS, &change.name).await?;
-    let effect = format!(
-        "{} The source {}/{} stops FOR GOOD. Then the standby takes writes, with every commit.",
-        describe_reached(standby, &session.now()),
-        source_api.namespace,
-        source.name()
-    );
-    terminal::confirm_loss(change, &effect).await?;
+    // The primary of a source that is being retired may stop at any moment.
+    let primary = if is_retiring { None } else { find_primary(at_source, &source).await? };
+    confirm_move(session, change, standby, &source, primary).await?;
 
-    let both_steps = async {
+    let all_steps = async {
+        if !is_retiring {
+            await_replay(session, &source, standby.name(), find_goal(&source, primary).await?).await?;
+        }
         session.note_unfinished("The source may have stopped. Run this command again to finish the move.".to_owned());
         if !is_retiring {
             session.submit_to(source_api, &source, &retire).await?;
         }
         let judge = async |source: &Value| judge_retirement(source);
         let retired = wait::follow_in(session, source_api, CLUSTERS, source.name(), judge).await?;
-        promote(session, standby, Demand::Handover(retired.text("status.handover").to_owned())).await
+        hand_over(session, standby, source_api, &retired).await
     };
-    wait::limit(session, both_steps).await
+    wait::limit(session, all_steps).await
 }
 
-async fn promote_after_consent(session: &Session, change: &Change, standby: &Value, demand: Demand) -> Result<i32> {
-    let request = Request::Promote(demand.clone());
+/// The source is retired already.
+async fn resume_move(
+    session: &Session,
+    change: &Change,
+    standby: &Value,
+    source_api: &Api,
+    source: &Value,
+) -> Result<i32> {
+    build_note(source, standby, Stage::Given)?;
+    let demand = Demand::Handover(source.text("status.handover").to_owned());
     if change.dry_run {
-        return session.print_object(&request.build_patch(standby));
+        return session.print_object(&Request::Promote(demand).build_patch(standby));
     }
-    refuse_if_managed(session, standby, &request)?;
+    confirm_promotion(session, change, standby, &demand).await?;
+    hand_over(session, standby, source_api, source).await
+}
+
+/// None if the user may not run SQL there. A move works without that right, with weaker checks.
+async fn find_primary<'a>(at_source: &'a Session, source: &'a Value) -> Result<Option<Instance<'a>>> {
+    let no_primary = || Error::Refused(format!("the source {} has no primary.", source.name()));
+    let pod = source.given("status.primary").ok_or_else(no_primary)?;
+    match at_source.api.require("create", EXEC, pod).await {
+        Err(error @ Error::Forbidden(_)) => {
+            terminal::warn(&format!(
+                "{error} So the standby is only compared with what the source has archived so far."
+            ));
+            Ok(None)
+        }
+        allowed => allowed.map(|()| Some(Instance { session: at_source, pod })),
+    }
+}
+
+async fn confirm_move(
+    session: &Session,
+    change: &Change,
+    standby: &Value,
+    source: &Value,
+    primary: Option<Instance<'_>>,
+) -> Result<()> {
+    let losses = match primary {
+        Some(primary) => wait::limit(session, observe_losses(primary)).await?.join(" "),
+        None => UNKNOWN_LOSSES.to_owned(),
+    };
+    let effect = format!(
+        "{} The source {}/{} stops FOR GOOD. Then the standby takes writes, with every commit. {losses}",
+        describe_reached(standby, &session.now()),
+        source.text("metadata.namespace"),
+        source.name()
+    );
+    // With --confirm, nobody sees the question.
+    if change.confirm.is_some() && !losses.is_empty() {
+        terminal::warn(&losses);
+    }
+    terminal::confirm_loss(change, effect.trim_end()).await
+}
+
+async fn confirm_promotion(session: &Session, change: &Change, standby: &Value, demand: &Demand) -> Result<()> {
+    refuse_if_managed(session, standby, &Request::Promote(demand.clone()))?;
     session.api.require("patch", CLUSTERS, &change.name).await?;
     let effect = match demand {
         Demand::Reached(_) => {
@@ -97,16 +160,36 @@ async fn promote_after_consent(session: &Session, change: &Change, standby: &Val
         }
         Demand::Handover(_) => "It takes writes once it has proved that it has every commit of the retired source.",
     };
-    terminal::confirm_loss(change, &format!("{} {effect}", describe_reached(standby, &session.now()))).await?;
-    promote(session, standby, demand).await
+    terminal::confirm_loss(change, &format!("{} {effect}", describe_reached(standby, &session.now()))).await
 }
 
-async fn promote(session: &Session, standby: &Value, demand: Demand) -> Result<i32> {
+/// Promotes the standby with the token of its retired source.
+async fn hand_over(session: &Session, standby: &Value, source_api: &Api, source: &Value) -> Result<i32> {
+    note_token(source_api, source.name(), standby, Stage::Given).await?;
+    let promoted = promote(session, standby, Demand::Handover(source.text("status.handover").to_owned())).await?;
+    if let Err(error) = note_token(source_api, source.name(), standby, Stage::Used).await {
+        terminal::warn(&format!(
+            "The move is complete, but the source could not be told that its token is used. {error}"
+        ));
+    }
+    finish(session, &promoted)
+}
+
+/// Returns the cluster once it takes writes.
+async fn promote(session: &Session, standby: &Value, demand: Demand) -> Result<Value> {
     if !demand.is_set(standby) {
         session.submit(standby, &Request::Promote(demand.clone())).await?;
     }
     let status = session.style().command(&format!("kubectl pgherd status {}", standby.name()));
     session.note_unfinished(format!("The promotion goes on: {status}"));
     let judge = async |standby: &Value| judge_promotion(standby, &demand, &session.now());
-    session.finish(&wait::follow(session, CLUSTERS, standby.name(), judge).await?)
+    wait::follow(session, CLUSTERS, standby.name(), judge).await
+}
+
+fn finish(session: &Session, promoted: &Value) -> Result<i32> {
+    session.say(&format!(
+        "Remove spec.bootstrap from the manifest of {}, which is no longer a standby.",
+        promoted.name()
+    ))?;
+    session.finish(promoted)
 }

@@ -1,7 +1,10 @@
 //! What must hold before a standby is promoted, and before its source is stopped for it. Pure.
 
 use jiff::{Timestamp, Zoned};
-use pgherd_crds::v1alpha1::conditions::{READY, STANDBY};
+use pgherd_crds::{
+    Reason,
+    v1alpha1::conditions::{READY, STALLED, STANDBY},
+};
 use serde_json::Value;
 
 use crate::{
@@ -21,6 +24,11 @@ pub(super) fn check_standby(standby: &Value) -> Result<()> {
         return Err(Error::Refused(format!(
             "{name} is no standby. Run this command for the standby, not for its source."
         )));
+    }
+    if let Some(stall) =
+        standby.condition(STALLED, "True").filter(|stall| stall["reason"] == Reason::PromotedData.as_str())
+    {
+        return Err(Error::Refused(stall.text("message").to_owned()));
     }
     Request::Promote(Demand::Reached(find_reached(standby)?)).check(standby)
 }
@@ -125,6 +133,7 @@ mod tests {
             (with(standby(), json!({"standby": {"phase": "Promoted"}})), "promoted already"),
             (with(standby(), json!({"standby": {"phase": "Following"}})), "no data yet"),
             (stopped, "is stopped"),
+            (set(standby(), "Stalled=True PromotedData", 0, "it was promoted before"), "promoted before"),
         ] {
             assert!(check_standby(&cluster).unwrap_err().to_string().contains(words), "{words}");
         }

@@ -1,0 +1,91 @@
+//! Before the source stops, its standby must replay WAL that the source has just written. No comparison of the two specs can show that
+//! they mean the same archive.
+
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+
+use crate::{
+    api::CLUSTERS,
+    entry_id::Position,
+    error::{Error, Result},
+    exec::{Instance, Server},
+    json::Fields,
+    session::Session,
+    wait::{self, Step},
+};
+
+/// A standby that advances may take as long as it needs. One that stands still gets this time.
+const STANDSTILL: Duration = Duration::from_secs(60);
+
+/// Commits a transaction that changes nothing, and has its segment archived at once.
+const WRITE: &str = "SET synchronous_commit = local;
+    SELECT json_build_object('lsn', pg_current_wal_insert_lsn(), 'transaction', pg_current_xact_id());
+    DO 'BEGIN PERFORM pg_switch_wal(); END'";
+
+/// The position that the standby must pass. If the user may not run SQL on the primary, it is the last one that the source has archived.
+pub(super) async fn find_goal(source: &Value, primary: Option<Instance<'_>>) -> Result<Position> {
+    let goal = match primary {
+        Some(primary) => Position::parse(primary.query("postgres", WRITE, &[]).await?.text("lsn")),
+        None => Position::parse(source.text("status.backup.latestLsn")),
+    };
+    let name = source.name();
+    goal.ok_or_else(|| Error::Refused(format!("the source {name} does not show how far its archive reaches, so it keeps serving. Run kubectl pgherd explain {name} there.")))
+}
+
+/// Waits until the standby has replayed the source's WAL at `goal`.
+pub(super) async fn await_replay(session: &Session, source: &Value, standby: &str, goal: Position) -> Result<()> {
+    let (mut position, mut since) = (None, Instant::now());
+    let judge = async |standby: &Value| {
+        if find_position(standby) != position {
+            (position, since) = (find_position(standby), Instant::now());
+        }
+        judge_replay(source, standby, goal, since.elapsed())
+    };
+    wait::follow(session, CLUSTERS, standby, judge).await.map(drop)
+}
+
+fn find_position(standby: &Value) -> Option<Position> {
+    Position::parse(standby.text("status.standby.reachedLsn"))
+}
+
+fn judge_replay(source: &Value, standby: &Value, goal: Position, standstill: Duration) -> Result<Step> {
+    let name = standby.name();
+    // After a restore in place, the abandoned timeline has higher positions than the source.
+    let is_on_timeline = standby.number("status.standby.timeline") == source.number("status.timeline");
+    if is_on_timeline && find_position(standby) > Some(goal) {
+        return Ok(Step::Done(format!("{name} has the source's newest WAL")));
+    }
+    if standstill < STANDSTILL {
+        return Ok(Step::Going(format!("waiting until {name} has the source's newest WAL")));
+    }
+    Err(Error::Refused(format!(
+        "{name} does not get the WAL that its source has written at {goal}, so the source keeps serving. Check that the source archives, \
+         and that spec.bootstrap.recovery.from names its present object store."
+    )))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_standby_that_passes_the_goal_on_the_timeline_of_its_source_is_proven() {
+        let judge = |timeline: u32, lsn: &str, standstill| {
+            let standby = json!({"status": {"standby": {"timeline": timeline, "reachedLsn": lsn}}});
+            judge_replay(
+                &json!({"status": {"timeline": 2}}),
+                &standby,
+                Position::parse("0/9000028").unwrap(),
+                standstill,
+            )
+        };
+        assert!(matches!(judge(2, "0/10000000", Duration::ZERO), Ok(Step::Done(_))));
+        for (timeline, lsn) in [(2, "0/9000000"), (1, "0/10000000"), (2, "")] {
+            assert!(matches!(judge(timeline, lsn, Duration::ZERO), Ok(Step::Going(_))));
+            assert!(matches!(judge(timeline, lsn, STANDSTILL), Err(Error::Refused(_))));
+        }
+    }
+}
