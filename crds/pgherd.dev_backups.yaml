@@ -73,8 +73,8 @@ spec:
                 type: object
               deletionPolicy:
                 description: |-
-                  What happens to the backup's data when this object is deleted. `Retain`: the data stays in the store, until a
-                  schedule's retention deletes it like one of its own backups. `Delete`: the data is deleted first, and then this
+                  What happens to the backup's data when this object is deleted. `Retain`: the data stays in the store, until
+                  retention deletes it. A scheduled backup is deleted only by its own schedule. `Delete`: the data is deleted first, and then this
                   object. That waits while the backup is being read, is the newest restorable one, or is needed by an incremental
                   backup. Default: `Retain`.
                 enum:
@@ -246,6 +246,11 @@ spec:
                 enum:
                 - Full
                 - Incremental
+                nullable: true
+                type: string
+              lastProgressTime:
+                description: When the backup last reported progress, RFC 3339.
+                format: date-time
                 nullable: true
                 type: string
               method:

@@ -3308,7 +3308,7 @@ spec:
                 nullable: true
                 properties:
                   running:
-                    description: '`Hibernation`, `Restore`, `VolumeChange`, `Rollout`, `Upgrade` or `Migration`.'
+                    description: '`Hibernation`, `Restore`, `VolumeChange`, `Rollout`, `Upgrade`, `Migration` or `Retirement`.'
                     type: string
                   waiting:
                     description: The changes that wait for it. The condition `ChangesProceed` says until when.
@@ -3458,7 +3458,7 @@ spec:
                   phase:
                     description: |-
                       `Checking` (the cluster serves), `Refused` (it can't be done; the cluster serves), `Stopping`, `Restoring`, `Completed`,
-                      `Failed` (it was given up, and the cluster returns to the data from before), or `Ignored` (the id is from before the cluster was made).
+                      `Failed` (it was given up, and the cluster returns to the data from before), or `Ignored` (the id was used before, or is from before the cluster was made).
                     type: string
                   pod:
                     description: The pod that restores, and is the primary then.
@@ -3775,6 +3775,21 @@ spec:
                       format: int64
                       nullable: true
                       type: integer
+                    lastFence:
+                      description: The last time that its PostgreSQL was killed because the instance had not renewed the Lease in time.
+                      nullable: true
+                      properties:
+                        at:
+                          description: When it happened, RFC 3339.
+                          format: date-time
+                          type: string
+                        message:
+                          description: What happened.
+                          type: string
+                      required:
+                      - at
+                      - message
+                      type: object
                     lastKill:
                       description: The last time that its PostgreSQL ended because one of its processes was killed.
                       nullable: true
@@ -4153,7 +4168,7 @@ spec:
                   phase:
                     description: |-
                       `Checking` (the cluster serves), `Refused` (it can't be done; the cluster serves), `Stopping`, `Restoring`, `Completed`,
-                      `Failed` (it was given up, and the cluster returns to the data from before), or `Ignored` (the id is from before the cluster was made).
+                      `Failed` (it was given up, and the cluster returns to the data from before), or `Ignored` (the id was used before, or is from before the cluster was made).
                     type: string
                   pod:
                     description: The pod that restores, and is the primary then.

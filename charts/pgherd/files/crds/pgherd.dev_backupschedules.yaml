@@ -256,6 +256,11 @@ spec:
                 description: The last Backup that became restorable.
                 nullable: true
                 type: string
+              lastSuccessfulTime:
+                description: When a backup of this schedule last completed, RFC 3339.
+                format: date-time
+                nullable: true
+                type: string
               nextScheduleTime:
                 description: The time of the next run, RFC 3339.
                 nullable: true
