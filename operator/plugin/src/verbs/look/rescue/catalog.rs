@@ -105,16 +105,19 @@ async fn dump(server: &impl Server, database: &str) -> Result<Vec<Entry>> {
 fn define_public(entries: &mut Vec<Entry>, oid: i64, owner: &str) {
     // pg_dump's own numbers are positive.
     let schema = Entry { id: -1, oid, ..build_schema("public", owner) };
-    let initial_state = Entry {
-        id: -2,
-        kind: "ACL".to_owned(),
+    let initial_state = [
+        (-2, "ACL", "GRANT USAGE ON SCHEMA public TO PUBLIC;"),
+        (-3, "COMMENT", "COMMENT ON SCHEMA public IS 'standard public schema';"),
+    ];
+    let initial_state = initial_state.map(|(id, kind, definition)| Entry {
+        id,
+        kind: kind.to_owned(),
         name: "SCHEMA public".to_owned(),
-        definition: "GRANT USAGE ON SCHEMA public TO PUBLIC;\nCOMMENT ON SCHEMA public IS 'standard public schema';"
-            .to_owned(),
+        definition: definition.to_owned(),
         ..Entry::default()
-    };
+    });
     entries.retain(|entry| (entry.catalog, entry.oid) != (SCHEMAS, oid));
-    entries.insert(0, initial_state);
+    entries.splice(..0, initial_state);
     for attribute in entries.iter_mut().filter(|entry| entry.is_attribute() && entry.name == "SCHEMA public") {
         attribute.dependencies = vec![schema.id];
     }

@@ -9,6 +9,7 @@ dependencies AS (
   LEFT JOIN pg_class used ON (used.tableoid, used.oid) = (refclassid, refobjid) AND relkind IN ('r', 'p')
   WHERE objid >= 16384
   UNION ALL SELECT tableoid, oid, NULL, NULL, NULL, xmax FROM pg_namespace
+  UNION ALL SELECT tableoid, oid, NULL, NULL, NULL, xmax FROM pg_default_acl
 ),
 objects AS (
   SELECT classid::oid, objid,

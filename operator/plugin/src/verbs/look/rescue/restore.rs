@@ -28,9 +28,15 @@ impl Restoration {
     /// `entries` are in the order of the dump. `rename` changes the names in a piece of SQL.
     pub(crate) fn new(past: &Catalog, entries: &[&Entry], rename: impl Fn(&str) -> String) -> Self {
         let ids: Ids = entries.iter().map(|entry| entry.id).collect();
+        let other_tables: Ids = past
+            .entries
+            .iter()
+            .filter(|entry| entry.kind == "TABLE" && !ids.contains(&entry.id))
+            .map(|entry| entry.id)
+            .collect();
         // A partition needs its own indexes before it joins a table that exists, or PostgreSQL would make others for it.
         let (attachments, entries): (Vec<&Entry>, Vec<&Entry>) = entries.iter().partition(|entry| {
-            entry.is(&["TABLE ATTACH", "INDEX ATTACH"]) && !entry.dependencies.iter().all(|id| ids.contains(id))
+            entry.is(&["TABLE ATTACH", "INDEX ATTACH"]) && entry.dependencies.iter().any(|id| other_tables.contains(id))
         });
         let (before_rows, after_rows) =
             entries.split_at(entries.iter().take_while(|entry| !entry.comes_after_rows).count());

@@ -68,10 +68,17 @@ BEGIN
     role := quote_ident(coalesce(d.role, session_user));
     detours := pgherd_rescue.lend_schema(role, to_regnamespace(quote_ident(d.schema)), '{USAGE, CREATE}');
     FOREACH joined IN ARRAY coalesce(d."joinedTables", '{}') LOOP
-      detours := detours || pgherd_rescue.lend_table(role, joined, '{REFERENCES}');
+      detours := detours || pgherd_rescue.lend_table(role, joined, '{REFERENCES}')
+        -- PostgreSQL may check the key as the owner of the other table.
+        || (SELECT pgherd_rescue.lend_schema(relowner, relnamespace, '{USAGE}') FROM pg_class WHERE oid = joined);
     END LOOP;
     IF d.kind = 'EXTENSION' THEN
       detours := detours || pgherd_rescue.suspend_default_privileges();
+    ELSIF d.kind = 'ACL' AND d.sql LIKE '%SET SESSION AUTHORIZATION%' AND NOT has_schema_privilege('public', d.schema, 'USAGE') THEN
+      -- A grant is repeated by the role that gave it, which must be able to name the object.
+      detours := detours || (
+        format('GRANT USAGE ON SCHEMA %I TO PUBLIC', d.schema), format('REVOKE USAGE ON SCHEMA %I FROM PUBLIC', d.schema)
+      )::pgherd_rescue.detour;
     END IF;
     PERFORM pgherd_rescue.run_as(role, format(
       E'SET default_tablespace = %L; SET default_table_access_method = %L; %s\n; SET default_table_access_method = heap',

@@ -101,12 +101,18 @@ fn require_policies(comparison: &Comparison<'_>, selection: &Selection) -> Resul
 fn describe_difference(comparison: &Comparison<'_>, selection: &Selection, entry: &Entry) -> Option<String> {
     match comparison.fate(entry)? {
         Fate::Replaced(other) if selection.affected.contains(&entry.id) => {
-            let is_same = (&entry.owner, &entry.definition, list_grants(comparison.past, entry))
-                == (&other.owner, &other.definition, list_grants(comparison.present, other));
-            (!is_same).then(|| format!(
-                "The {} was created again, and stays as it is. Its definition, its grants or its owner ({} before) differ from the look.",
-                entry.describe(), entry.owner
-            ))
+            let grants = list_grants(comparison.past, entry);
+            let has_same_access = entry.owner == other.owner && grants == list_grants(comparison.present, other);
+            let stays = format!("The {} was created again, and stays as it is.", entry.describe());
+            match (entry.definition == other.definition, has_same_access) {
+                (true, true) => None,
+                (true, false) => Some(format!(
+                    "{stays} Its owner or its grants differ. It belonged to {}, and had {}",
+                    entry.owner,
+                    if grants.is_empty() { "no grants.".to_owned() } else { format!("these grants: {}", grants.join(" ")) }
+                )),
+                (false, _) => Some(format!("{stays} It had another definition, which the look shows.")),
+            }
         }
         Fate::Survives(same) if same.definition != entry.definition => {
             entry.dependencies.iter().any(|id| selection.affected.contains(id)).then(|| format!(
@@ -120,7 +126,7 @@ fn describe_difference(comparison: &Comparison<'_>, selection: &Selection, entry
 
 fn list_grants<'a>(catalog: &'a Catalog, object: &Entry) -> Vec<&'a str> {
     let grants = catalog.entries.iter().filter(|entry| entry.kind == "ACL" && entry.dependencies.contains(&object.id));
-    grants.map(|entry| entry.definition.as_str()).collect()
+    grants.map(|entry| entry.definition.trim()).collect()
 }
 
 fn list_lost_columns(comparison: &Comparison<'_>) -> Vec<String> {

@@ -113,6 +113,21 @@ async fn what_does_not_come_back_is_named() {
 }
 
 #[tokio::test]
+async fn tables_come_back_into_a_new_schema_public_that_their_owners_may_not_use() {
+    let site = Site::new().await;
+    let (accident, look) = site.stage("DROP SCHEMA public CASCADE; CREATE SCHEMA public").await;
+    let notes = site.undo(&accident, &look).await.unwrap().0.notes.concat();
+    assert!(
+        notes.ends_with("pg_database_owner, and had these grants: GRANT USAGE ON SCHEMA public TO PUBLIC;"),
+        "{notes}"
+    );
+    assert_eq!(
+        site.live.run("SELECT count(*), has_schema_privilege('app', 'public', 'USAGE, CREATE') FROM users").await,
+        "599|f"
+    );
+}
+
+#[tokio::test]
 async fn a_burst_is_undone_in_place_unless_it_is_cut_off_or_waits_too_long() {
     let site = Site::new().await;
     let before = site.live.dump();
