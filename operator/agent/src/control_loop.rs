@@ -16,8 +16,8 @@ use crate::{
     postgres::{config::Role, process::ProcessState},
     retries::Retries,
     slowness, standby,
-    steps::{self, data_dir::observe_data, follow, stop},
-    volume,
+    steps::{self, content::observe_data, follow, stop},
+    used_restores, volume,
 };
 
 /// It looks at least this often.
@@ -107,6 +107,8 @@ async fn decide_and_act(agent: &Agent, retries: &mut Retries) -> Result<(), Step
     if retries.failures >= UNREADABLE_AFTER && steps::unreadable::replace_if_unreadable(agent).await? {
         return Ok(());
     }
+    // The operator may make a register from the first answer that shows the data, so that answer must have the ids too.
+    used_restores::keep(agent, &seen.lease.register)?;
     let data = observe_data(agent).await?;
     let next = decide(agent, &seen.lease.register, &data).await;
     let config = agent.config();

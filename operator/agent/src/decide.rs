@@ -3,7 +3,13 @@
 //!
 //! The order of the rules is the safety argument: first what forbids being primary, then what makes it so, then following.
 
-use pgherd_core::cluster::register::{Holder, Register, RestoreOrder, Term};
+use pgherd_core::{
+    agent_api::Defect,
+    cluster::{
+        register::{Holder, Register, RestoreOrder, Term},
+        removal::Lineage,
+    },
+};
 
 use crate::{
     local_state::LocalState,
@@ -15,8 +21,15 @@ use crate::{
 pub enum DataView {
     /// There is none.
     Absent,
-    /// It is being filled, or was when the last agent stopped: it must not be started.
+    /// It is our own unfinished copy, and the volume has no other data. It must not be started.
     Partial,
+    /// The volume has data that can't start, and that may be the only copy.
+    Unusable {
+        /// Why it can't start.
+        defect: Defect,
+        /// Whose data PGDATA holds.
+        lineage: Lineage,
+    },
     /// Complete, ours, and of this database system.
     Ready {
         /// What it knows of itself.
@@ -158,6 +171,9 @@ pub fn decide_local(input: &LocalInput<'_>) -> LocalStep {
     if let DataView::Foreign(what) = input.data {
         return LocalStep::Fail(what.clone());
     }
+    if let Some(step) = decide_unusable(input) {
+        return step;
+    }
     if let DataView::OtherVersion { system_id, upgraded_from } = input.data {
         return decide_other_version(input, system_id, upgraded_from.as_deref());
     }
@@ -198,6 +214,29 @@ pub fn decide_local(input: &LocalInput<'_>) -> LocalStep {
         }
         Some(holder) => decide_follower(input, holder),
     }
+}
+
+/// Data that can't start gives way only to a copy or a restore of the same database, and never to a new one (I18). None where the rules for
+/// an instance without data apply.
+fn decide_unusable(input: &LocalInput<'_>) -> Option<LocalStep> {
+    let DataView::Unusable { defect, lineage } = input.data else { return None };
+    let register = input.register;
+    let may_give_way = match defect {
+        // PGDATA holds nothing, and the guard decides on what lies beside it.
+        Defect::MovedAside | Defect::AwaitsRestore => true,
+        // An agent up to 0.5.0 did not note which database it rewound. The guard never deletes such a directory.
+        Defect::HalfRewound if lineage.system_id.is_none() => true,
+        _ => lineage.belongs_to(register),
+    };
+    let found = format!("the data on its volume can't start, because {defect}");
+    let step = match (&register.holder, &register.system_id) {
+        (None, _) => LocalStep::Wait(found),
+        (Some(_), Some(_)) if may_give_way => return None,
+        (Some(_), _) => {
+            LocalStep::Fail(format!("{found}. pgherd does not replace it, because it may belong to another database"))
+        }
+    };
+    Some(stop_first(input, step))
 }
 
 /// The holder's data stays exactly as its clean stop has left it, whichever pod has the volume.

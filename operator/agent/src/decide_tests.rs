@@ -94,6 +94,22 @@ fn a_cluster_that_has_a_system_id_is_never_initialised_again() {
 }
 
 #[test]
+fn data_that_cannot_start_gives_way_only_to_the_same_database() {
+    let step = |register: &Register, defect, system_id: Option<&str>| {
+        let lineage = Lineage { system_id: system_id.map(str::to_owned), upgraded_from: None };
+        decide(register, &DataView::Unusable { defect, lineage }, &PostgresView::Stopped)
+    };
+    let (new, serving) = (Register { system_id: None, ..register(1, "c-1") }, register(2, "c-0"));
+    for defect in [Defect::WalNotMounted, Defect::WalLost, Defect::HalfRewound, Defect::Unrecognized] {
+        assert!(matches!(step(&new, defect, Some("7")), LocalStep::Fail(_)), "{defect:?}");
+        assert!(matches!(step(&serving, defect, Some("8")), LocalStep::Fail(_)), "{defect:?}");
+        assert!(matches!(step(&serving, defect, Some("7")), LocalStep::BuildReplica { .. }), "{defect:?}");
+    }
+    assert!(matches!(step(&serving, Defect::WalLost, None), LocalStep::Fail(_)));
+    assert!(matches!(step(&new, Defect::MovedAside, None), LocalStep::Fail(_)));
+}
+
+#[test]
 fn others_wait_until_the_first_data_directory_is_there() {
     let register = Register { system_id: None, ..register(1, "c-0") };
     assert!(matches!(decide(&register, &DataView::Absent, &PostgresView::Stopped), LocalStep::Wait(_)));

@@ -44,6 +44,7 @@ pub mod status_board;
 pub mod steps;
 pub mod supervisor;
 pub mod upgrade;
+mod used_restores;
 pub mod vitals;
 pub mod volume;
 

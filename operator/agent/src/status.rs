@@ -2,7 +2,7 @@
 //! answer is shown as down, not as it last was.
 
 use pgherd_core::{
-    agent_api::{AppliedQuorum, Receiver},
+    agent_api::{AppliedQuorum, Defect, Receiver, VolumeContent},
     postgres::{
         outdated::find_outdated,
         timeline::{TimelineHistory, TimelineId},
@@ -105,11 +105,17 @@ pub fn show_silence(board: &Board) {
     });
 }
 
-/// Shows what the data directory knows of itself.
+/// Shows what a complete data directory knows of itself.
 pub fn show_local(board: &Board, local: Option<&LocalState>, system_id: Option<&str>) {
+    show_content(board, VolumeContent::Data, local, system_id);
+}
+
+/// Shows what the volume holds, and what is known of its data.
+pub fn show_content(board: &Board, content: VolumeContent, local: Option<&LocalState>, system_id: Option<&str>) {
     board.update(|status| {
         status.member = local.map(|local| local.member.clone());
-        status.has_no_data = local.is_none() && system_id.is_none();
+        status.content = Some(content);
+        status.has_no_data = !matches!(content, VolumeContent::Data | VolumeContent::Unusable(Defect::OtherVersion));
         status.term = local.map(|local| local.term).unwrap_or_default();
         status.sealed_term = local.map(|local| local.sealed_term).unwrap_or_default();
         status.system_id = system_id.map(str::to_owned);

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use pgherd_core::{
-    agent_api::{ArchiveStatus, InstanceStatus, Phase},
+    agent_api::{ArchiveStatus, InstanceStatus, Phase, VolumeContent},
     cluster::register::Term,
     postgres::lsn::Lsn,
 };
@@ -28,7 +28,7 @@ impl Board {
             boot_nonce: identity.boot_nonce.clone(),
             member: None,
             has_no_data: false,
-            content: None,
+            content: Some(VolumeContent::Unknown),
             used_restores: None,
             config: None,
             phase: Phase::Waiting,

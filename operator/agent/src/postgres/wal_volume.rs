@@ -3,7 +3,10 @@
 
 use std::{
     fs::{self, File},
-    io,
+    io::{
+        self,
+        ErrorKind::{InvalidInput, NotADirectory, NotFound},
+    },
     path::{Path, PathBuf},
 };
 
@@ -50,8 +53,17 @@ pub fn is_without_wal(pgdata: &Path) -> bool {
 /// Any error of the file system.
 pub fn remove_unused(layout: &Layout) -> io::Result<()> {
     let Some(volume) = &layout.wal_volume else { return Ok(()) };
-    let directories = list(&layout.volume).into_iter().map(|name| layout.volume.join(name).join("pg_wal"));
-    let used: Vec<PathBuf> = directories.filter_map(|link| fs::read_link(link).ok()).collect();
+    let mut used = Vec::new();
+    for entry in fs::read_dir(&layout.volume)? {
+        let entry = entry?;
+        match fs::read_link(entry.path().join("pg_wal")) {
+            Ok(folder) => used.push(folder),
+            Err(error) if matches!(error.kind(), NotFound | NotADirectory | InvalidInput) => {}
+            // The volume may have folders of others, such as lost+found.
+            Err(_) if !entry.file_name().to_string_lossy().starts_with("pgdata") => {}
+            Err(error) => return Err(error),
+        }
+    }
     let ours = list(volume).into_iter().filter(|name| name.starts_with(PREFIX)).map(|name| volume.join(name));
     ours.filter(|folder| !used.contains(folder)).try_for_each(fs::remove_dir_all)
 }
@@ -101,7 +113,7 @@ fn is_there(path: &Path) -> bool {
 
 fn remove_if_there(folder: &Path) -> io::Result<()> {
     match fs::remove_dir_all(folder) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        Err(error) if error.kind() != NotFound => Err(error),
         _ => Ok(()),
     }
 }
@@ -162,6 +174,15 @@ mod tests {
         remove_unused(&layout).unwrap();
         assert_eq!(list(&root.path().join("wal")), ["lost+found", "pg_wal-2"]);
         assert_eq!(read(&layout.pgdata), "second");
+    }
+
+    #[test]
+    fn no_wal_is_deleted_while_the_data_volume_cannot_be_read() {
+        let root = tempfile::tempdir().unwrap();
+        let layout = scene(root.path());
+        place_wal(&layout).unwrap();
+        remove_unused(&Layout { volume: root.path().join("unreadable"), ..layout.clone() }).unwrap_err();
+        assert_eq!(read(&layout.pgdata), "first");
     }
 
     #[test]

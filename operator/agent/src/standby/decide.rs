@@ -1,6 +1,8 @@
 //! The rules for an instance of a standby, and for followed data wherever it turns up. They come before all others in
 //! [`decide_local`](crate::decide::decide_local). Pure.
 
+use pgherd_core::agent_api::Defect;
+
 use crate::decide::{DataView, LocalInput, LocalStep, PostgresView};
 
 /// What the configuration asks of an instance of a standby.
@@ -22,7 +24,9 @@ pub(crate) fn decide_standby(input: &LocalInput<'_>) -> Option<LocalStep> {
         }
         (Some(_), None) => match input.data {
             DataView::Followed { .. } => Some(LocalStep::Follow),
-            DataView::Absent | DataView::Partial => Some(LocalStep::CopySource),
+            DataView::Unusable { defect: Defect::WalNotMounted, .. } => None,
+            // Data that the copy replaces stays on the volume for good.
+            DataView::Absent | DataView::Partial | DataView::Unusable { .. } => Some(LocalStep::CopySource),
             DataView::Ready { system_id, .. } => Some(LocalStep::Adopt { system_id: system_id.clone() }),
             DataView::OtherVersion { .. } | DataView::Foreign(_) => None,
         },

@@ -4,7 +4,7 @@
 use std::{fs, io, path::Path};
 
 use pgherd_core::{
-    agent_api::{FollowerStage, Reached},
+    agent_api::{FollowerStage, Reached, VolumeContent},
     postgres::{handover_token::HandoverToken, timeline::TimelineHistory},
 };
 use serde::{Deserialize, Serialize};
@@ -79,6 +79,7 @@ impl Followed {
     pub fn show(&self, agent: &Agent) {
         agent.board.update(|status| {
             (status.member, status.has_no_data) = (None, false);
+            status.content = Some(VolumeContent::Data);
             (status.term, status.sealed_term) = Default::default();
             status.system_id = Some(self.system_id.clone());
             let follower = status.follower.get_or_insert_default();

@@ -19,14 +19,14 @@ use crate::{
     layout::Layout,
     local_state::sync_folder,
     postgres::{wal_dir::list, wal_volume::remove_unused},
-    steps::data_dir::{self, Purpose},
+    steps::{
+        aside::FORMER,
+        data_dir::{self, Purpose},
+    },
 };
 
 /// Followed data that a new copy has replaced. After a promotion it is like any other data directory that was moved aside.
 const SUPERSEDED: &str = "pgdata.aside-followed-";
-
-/// Data that may hold commits which exist nowhere else. pgherd never deletes it.
-const FORMER: &str = "pgdata.former-";
 
 /// Where a new copy is made.
 pub(super) fn locate_incoming(layout: &Layout) -> PathBuf {

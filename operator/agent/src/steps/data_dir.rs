@@ -1,4 +1,4 @@
-//! The data directory as a whole: what is there, the marker of one that is being filled, and moving an old one aside.
+//! The data directory as a whole: the marker of one that is being filled, and moving an old one aside.
 //! Nothing is deleted here that may be the only copy of somebody's data.
 
 use std::{
@@ -7,11 +7,12 @@ use std::{
 };
 
 use pgherd_backup::restore::remove_scratch;
+use pgherd_core::cluster::removal::Lineage;
 use serde::{Deserialize, Serialize};
 
+use super::aside::{ASIDE, name_aside, read_lineage, read_system_id};
 use crate::{
     agent::Agent,
-    decide::DataView,
     error::StepError,
     health::checksums,
     layout::Layout,
@@ -20,10 +21,6 @@ use crate::{
     standby::record::Followed,
     status,
 };
-
-/// What a standby says whose image was changed to another major version.
-const OTHER_VERSION: &str = "the standby's data is of another major version than the image of this pod, and a standby can't be upgraded: \
-    set spec.version or spec.image back, or create the standby again";
 
 /// Why PGDATA is not complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,55 +44,15 @@ impl Purpose {
 }
 
 #[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct Marker {
     purpose: Purpose,
     /// Why a new copy is needed, where there was one before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     why: Option<String>,
-}
-
-/// Looks at the data directory and shows what it says of itself.
-///
-/// # Errors
-/// [`StepError`] when it can't be looked at.
-pub async fn observe_data(agent: &Agent) -> Result<DataView, StepError> {
-    let layout = &agent.layout;
-    if let Some(followed) = observe_followed(layout)? {
-        followed.show(agent);
-        return Ok(match agent.server.postgres.reads_data().await? {
-            true => DataView::Followed { system_id: followed.system_id },
-            false => DataView::Foreign(OTHER_VERSION.to_owned()),
-        });
-    }
-    if layout.building_marker().exists() || is_without_wal(&layout.pgdata) {
-        status::show_local(&agent.board, None, None);
-        return Ok(DataView::Partial);
-    }
-    if is_empty(&layout.pgdata)? {
-        status::show_local(&agent.board, None, None);
-        return Ok(DataView::Absent);
-    }
-    let local = LocalState::read(&layout.pgdata)?;
-    if !agent.server.postgres.reads_data().await? {
-        let system_id = read_system_id(&layout.pgdata).unwrap_or_default();
-        status::show_local(&agent.board, local.as_ref(), Some(&system_id));
-        let upgraded_from = local.and_then(|local| local.upgraded_from);
-        return Ok(DataView::OtherVersion { system_id, upgraded_from });
-    }
-    let Some(local) = local else {
-        return Ok(DataView::Foreign(format!(
-            "{} holds files that pgherd did not make: move them away, or give the instance an empty volume",
-            layout.pgdata.display()
-        )));
-    };
-    let shown = agent.board.status();
-    // pg_controldata is asked once per data directory: the identifier never changes.
-    let system_id = match (shown.member.as_ref() == Some(&local.member), shown.system_id) {
-        (true, Some(known)) => known,
-        _ => agent.server.postgres.control().await?.system_id,
-    };
-    status::show_local(&agent.board, Some(&local), Some(&system_id));
-    Ok(DataView::Ready { local, system_id })
+    /// The database that is being rewound. pg_rewind empties the files that would tell.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    system_id: Option<String>,
 }
 
 /// The record of followed data, if the data directory is that of a standby.
@@ -104,10 +61,18 @@ pub fn observe_followed(layout: &Layout) -> Result<Option<Followed>, StepError> 
     if is_followed && !is_without_wal(&layout.pgdata) { Followed::read(&layout.pgdata) } else { Ok(None) }
 }
 
-/// From where every version has it: pg_controldata of another one can't be asked.
-fn read_system_id(pgdata: &Path) -> Option<String> {
-    let control = fs::read(pgdata.join("global/pg_control")).ok()?;
-    Some(u64::from_le_bytes(*control.first_chunk()?).to_string())
+/// Why PGDATA is marked as incomplete. None without a readable marker.
+pub(super) fn observe_purpose(layout: &Layout) -> Option<Purpose> {
+    read_marker(layout).map(|marker| marker.purpose)
+}
+
+/// Whose data PGDATA holds. An unfinished copy holds nobody's.
+pub(super) fn observe_lineage(layout: &Layout) -> Lineage {
+    match read_marker(layout) {
+        Some(marker) if marker.purpose.is_disposable() => Lineage::default(),
+        Some(Marker { system_id: system_id @ Some(_), .. }) => Lineage { system_id, upgraded_from: None },
+        _ => read_lineage(&layout.pgdata),
+    }
 }
 
 /// What this data directory knows of itself; it must be there.
@@ -120,7 +85,7 @@ pub fn read_local(layout: &Layout) -> Result<LocalState, StepError> {
     Ok(LocalState::read(&layout.pgdata)?.ok_or_else(missing)?)
 }
 
-fn is_empty(folder: &Path) -> Result<bool, StepError> {
+pub(super) fn is_empty(folder: &Path) -> Result<bool, StepError> {
     match fs::read_dir(folder) {
         Ok(mut entries) => Ok(entries.next().is_none()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),
@@ -136,7 +101,8 @@ pub fn mark(layout: &Layout, purpose: Purpose) -> Result<(), StepError> {
 /// [`mark`] with the reason, which outlasts a restart.
 pub fn mark_because(layout: &Layout, purpose: Purpose, why: Option<String>) -> Result<(), StepError> {
     let path = layout.building_marker();
-    let text = serde_json::to_vec(&Marker { purpose, why }).unwrap_or_default();
+    let system_id = read_system_id(&layout.pgdata).filter(|_| purpose == Purpose::Rewind);
+    let text = serde_json::to_vec(&Marker { purpose, why, system_id }).unwrap_or_default();
     write_durably(&path, &text).map_err(|source| StepError::Files { action: "write", path, source })
 }
 
@@ -189,7 +155,7 @@ pub fn clear(layout: &Layout) -> Result<(), StepError> {
         let path = layout.pgdata.clone();
         return fs::remove_dir_all(&path).map_err(|source| StepError::Files { action: "remove", path, source });
     }
-    let aside = layout.volume.join(format!("pgdata.aside-{}", jiff::Timestamp::now().strftime("%Y%m%dT%H%M%S%.6fZ")));
+    let aside = name_aside(layout, ASIDE, &observe_lineage(layout));
     tracing::warn!(to = %aside.display(), "moving the data directory aside");
     let moved = fs::rename(&layout.pgdata, &aside).and_then(|()| sync_folder(&layout.volume));
     moved.map_err(|source| StepError::Files { action: "move aside", path: layout.pgdata.clone(), source })
@@ -199,8 +165,7 @@ pub fn clear(layout: &Layout) -> Result<(), StepError> {
 #[must_use]
 pub fn observe_aside(layout: &Layout) -> Vec<PathBuf> {
     let Ok(entries) = fs::read_dir(&layout.volume) else { return Vec::new() };
-    let is_aside =
-        |path: &PathBuf| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("pgdata.aside-"));
+    let is_aside = |path: &PathBuf| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(ASIDE));
     let mut found: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).filter(is_aside).collect();
     found.sort();
     found
@@ -213,6 +178,18 @@ mod tests {
 
     fn layout(root: &Path) -> Layout {
         Layout { volume: root.to_owned(), pgdata: root.join("pgdata"), peers: Peers::Dns, ..Layout::pod() }
+    }
+
+    #[test]
+    fn a_directory_whose_rewind_has_emptied_pg_control_still_names_its_database() {
+        let root = tempfile::tempdir().unwrap();
+        let layout = layout(root.path());
+        fs::create_dir_all(layout.pgdata.join("global")).unwrap();
+        fs::write(layout.pgdata.join("global/pg_control"), 7_u64.to_le_bytes()).unwrap();
+        mark(&layout, Purpose::Rewind).unwrap();
+        fs::write(layout.pgdata.join("global/pg_control"), "").unwrap();
+        clear(&layout).unwrap();
+        assert_eq!(read_lineage(&observe_aside(&layout)[0]).system_id.as_deref(), Some("7"));
     }
 
     #[test]

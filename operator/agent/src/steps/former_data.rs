@@ -8,7 +8,11 @@ use std::{
 
 use pgherd_core::cluster::register::Register;
 
-use super::{data_dir, stop::stop_now};
+use super::{
+    aside::{ASIDE, name_aside, read_lineage},
+    data_dir,
+    stop::stop_now,
+};
 use crate::{
     agent::Agent,
     error::StepError,
@@ -19,7 +23,7 @@ use crate::{
 };
 
 /// The name begins like that of every data directory that was moved aside.
-fn locate(layout: &Layout) -> PathBuf {
+pub(super) fn locate(layout: &Layout) -> PathBuf {
     layout.volume.join("pgdata.aside-before-restore")
 }
 
@@ -28,7 +32,7 @@ fn is_complete(layout: &Layout) -> bool {
     !layout.building_marker().exists() && layout.pgdata.join(FILE_NAME).exists()
 }
 
-fn rename(layout: &Layout, from: &Path, to: &Path) -> Result<(), StepError> {
+pub(super) fn rename(layout: &Layout, from: &Path, to: &Path) -> Result<(), StepError> {
     tracing::warn!(from = %from.display(), to = %to.display(), "renaming a data directory");
     let renamed = fs::rename(from, to).and_then(|()| sync_folder(&layout.volume));
     renamed.map_err(|source| StepError::Files { action: "rename", path: from.to_owned(), source })
@@ -53,8 +57,8 @@ pub async fn settle(agent: &Agent, register: &Register) -> Result<bool, StepErro
     }
     if is_complete(layout) {
         // The restore has succeeded, and the former data is from now on like any other that was moved aside.
-        let name = format!("pgdata.aside-{}", jiff::Timestamp::now().strftime("%Y%m%dT%H%M%S%.6fZ"));
-        return rename(layout, &locate(layout), &layout.volume.join(name)).map(|()| false);
+        let aside = name_aside(layout, ASIDE, &read_lineage(&locate(layout)));
+        return rename(layout, &locate(layout), &aside).map(|()| false);
     }
     let is_holder = register.holder.as_ref().is_some_and(|holder| holder.pod == agent.identity.pod);
     if is_holder && register.restore_of_term().is_some() {

@@ -21,6 +21,7 @@ use crate::{
         store::{RegisterError, RegisterStore},
     },
     postgres::process::StopMode,
+    used_restores,
 };
 
 /// A standby that is in the way is stopped cleanly within this time, or killed.
@@ -55,6 +56,7 @@ async fn attempt(agent: &Agent, register: &Register, order: &RestoreOrder) -> Re
     agent.lease.prepare(register.term)?;
     agent.server.postgres.stop(StopMode::Fast, STOP_PATIENCE).await;
     agent.server.set_role(None);
+    used_restores::store(&agent.layout.volume, register)?;
     former_data::set_aside(&agent.layout)?;
     Box::pin(bootstrap::restore(agent, register, order)).await
 }

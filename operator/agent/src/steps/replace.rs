@@ -2,10 +2,12 @@
 
 use std::{fs, time::Duration};
 
-use pgherd_core::cluster::removal::decide_removal;
+use pgherd_core::cluster::removal::{RemovalError, decide_directory_removal};
 
 use super::{
+    aside::{FORMER, name_aside, read_lineage},
     data_dir::{self, Purpose},
+    former_data::rename,
     upstream::{locate, meet},
 };
 use crate::{
@@ -30,7 +32,8 @@ pub async fn move_aside(agent: &Agent, why: String) -> Result<(), StepError> {
     Ok(())
 }
 
-/// Deletes the data directories that were moved aside, each only while `primary` is the holder and serves.
+/// Deletes the data directories that were moved aside, each only while `primary` is the holder and serves the same database.
+/// A directory of another or an unknown database gets a name under which it stays.
 ///
 /// # Errors
 /// [`StepError::NotYet`] says why one has to stay.
@@ -38,10 +41,18 @@ pub async fn remove_aside(agent: &Agent, primary: &str) -> Result<(), StepError>
     for path in data_dir::observe_aside(&agent.layout) {
         let register = agent.lease.refresh().await.map_err(LeaseError::from)?.lease.register;
         meet(agent, &register, &locate(agent, primary)).await?;
-        decide_removal(&register, Some(primary), &agent.identity.pod)
-            .map_err(|why| StepError::NotYet(format!("its old data directory stays: {why}")))?;
-        tracing::info!(path = %path.display(), primary, "removing an old data directory: the primary has everything");
-        fs::remove_dir_all(&path).map_err(|source| StepError::Files { action: "remove", path, source })?;
+        let lineage = read_lineage(&path);
+        match decide_directory_removal(&register, Some(primary), &agent.identity.pod, &lineage) {
+            Ok(()) => {
+                tracing::info!(path = %path.display(), primary, "removing an old data directory: the primary has everything");
+                fs::remove_dir_all(&path).map_err(|source| StepError::Files { action: "remove", path, source })?;
+            }
+            Err(why @ RemovalError::OtherDatabase) => {
+                tracing::warn!(%why, "an old data directory stays until a person deletes it");
+                rename(&agent.layout, &path, &name_aside(&agent.layout, FORMER, &lineage))?;
+            }
+            Err(why) => return Err(StepError::NotYet(format!("its old data directory stays: {why}"))),
+        }
     }
     let path = agent.layout.place_of_wal().to_owned();
     remove_unused(&agent.layout).map_err(|source| StepError::Files { action: "remove old WAL from", path, source })

@@ -13,6 +13,7 @@ pub mod routing;
 pub mod settle;
 mod stall;
 pub mod standby;
+mod unusable;
 
 use pgherd_core::{
     agent_api::{Phase, SealReport},
@@ -83,7 +84,10 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
     };
     let view = observed.view_over(&lease.register);
     let input = PlanInput { cluster, observed, view: &view, now };
-    if standby::plan_standby(&input, memory, &mut plan) || revival::plan_staying_down(&input, &mut plan) {
+    if unusable::plan_wal_volumes(&input, &mut plan)
+        || standby::plan_standby(&input, memory, &mut plan)
+        || revival::plan_staying_down(&input, &mut plan)
+    {
         return plan;
     }
     if lease.register.holder.is_none() {

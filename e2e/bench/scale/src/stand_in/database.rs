@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 
 use pgherd_agent::{identity::Identity, status_board::Board};
 use pgherd_core::{
-    agent_api::{AppliedQuorum, InstanceStatus, Phase, Receiver, SealReport, Standby, UpstreamSilence, VolumeRoom},
+    agent_api::{
+        AppliedQuorum, InstanceStatus, Phase, Receiver, SealReport, Standby, UpstreamSilence, VolumeContent, VolumeRoom,
+    },
     cluster::register::{MemberId, Register, Term},
     postgres::{
         lsn::Lsn,
@@ -108,6 +110,7 @@ impl Instance {
             config: Some(revision),
             volume: Some(VolumeRoom { size: 1 << 30, free: 900 << 20 }),
             stale_collations: Some(Vec::new()),
+            content: Some(VolumeContent::Empty),
             ..Board::new(identity).status()
         };
         Self { digest: status.digest(), status, register: Register::default(), loss: None, deaf_since: None }
@@ -166,6 +169,7 @@ impl Instance {
 
     fn enter(&mut self, phase: Phase) {
         self.status.member = Some(self.member());
+        self.status.content = Some(VolumeContent::Data);
         self.deaf_since = None;
         let (status, leads) = (&mut self.status, phase == Phase::Primary);
         status.phase = phase;

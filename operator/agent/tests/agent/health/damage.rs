@@ -62,6 +62,37 @@ async fn a_checksum_failure_is_remembered_until_the_instance_is_rebuilt() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_replica_without_its_wal_is_rebuilt_and_keeps_the_folder_of_another_database() {
+    if ran_as_postgres("health::damage::a_replica_without_its_wal_is_rebuilt_and_keeps_the_folder_of_another_database")
+    {
+        return;
+    }
+    let cluster = build_cluster(2);
+    let [primary, replica]: [Instance; 2] = bring_up(&cluster, 2).await.try_into().ok().unwrap();
+    session(&primary, "app").await.execute(FILL).await.unwrap();
+    let layout = replica.agent.layout.clone();
+    replica.terminate().await;
+    fs::remove_dir_all(layout.pgdata.join("pg_wal")).unwrap();
+    std::os::unix::fs::symlink(layout.volume.join("lost"), layout.pgdata.join("pg_wal")).unwrap();
+    // Up to 0.5.0, the names of such folders did not have the system identifier.
+    let (own, other) = (fs::read(layout.pgdata.join(CONTROL)).unwrap(), 7_u64.to_le_bytes().to_vec());
+    for (name, control) in [("pgdata.aside-1", &own), ("pgdata.aside-2", &other)] {
+        fs::create_dir_all(layout.volume.join(name).join("global")).unwrap();
+        fs::write(layout.volume.join(name).join(CONTROL), control).unwrap();
+    }
+
+    let replica = cluster.start("c-1", "uid-1b");
+    wait_for(&replica, "rebuilt", |status| streams(status) && !has_aside(&replica)).await;
+    assert_eq!(count_orders(&replica).await, 5_000);
+    let beside =
+        fs::read_dir(&layout.volume).unwrap().map(|entry| entry.unwrap().path()).filter(|path| *path != layout.pgdata);
+    let kept: Vec<Vec<u8>> = beside.filter_map(|path| fs::read(path.join(CONTROL)).ok()).collect();
+    assert_eq!(kept, [other]);
+    replica.terminate().await;
+    primary.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_replica_without_pg_control_is_rebuilt_once() {
     if ran_as_postgres("health::damage::a_replica_without_pg_control_is_rebuilt_once") {
         return;

@@ -3,19 +3,27 @@
 //! hold.
 
 use pgherd_core::{
-    agent_api::InstanceStatus,
+    agent_api::{Defect, InstanceStatus, VolumeContent},
     cluster::{
         register::{Holder, Register, Term, Voter, VoterSet},
         transitions::register_bootstrapped,
+        view::ClusterView,
     },
 };
 use pgherd_crds::{Reason, names};
 
 use super::{
     Action, ChangeKind, Plan, Stall,
-    changes::{PlannedAction, PodRestart, restore::ignored},
+    changes::{
+        PlannedAction, PodRestart,
+        restore::{ignored, list_used},
+    },
+    unusable::{find_unusable, plan_new_pods},
 };
-use crate::controllers::postgres_cluster::{observe::Observed, validate::ValidatedCluster};
+use crate::controllers::postgres_cluster::{
+    observe::{Observed, ObservedPod},
+    validate::ValidatedCluster,
+};
 
 /// Fills in who begins.
 pub fn decide_bootstrap(cluster: &ValidatedCluster, observed: &Observed, plan: &mut Plan) {
@@ -24,17 +32,25 @@ pub fn decide_bootstrap(cluster: &ValidatedCluster, observed: &Observed, plan: &
     let with_data: Vec<&InstanceStatus> =
         observed.pods.iter().filter_map(|pod| pod.status()).filter(|status| status.member.is_some()).collect();
     let old_claims = old_claims(observed);
-    if with_data.is_empty() && old_claims.is_empty() && known_system.is_none() {
+    let all_vacant =
+        observed.pods.iter().filter_map(ObservedPod::status).all(|status| status.volume_content().is_vacant());
+    if all_vacant && old_claims.is_empty() && known_system.is_none() {
         plan_first_holder(cluster, observed, register, plan);
         return;
     }
     let silent = silent_pods(cluster, observed, &old_claims);
-    if !silent.is_empty() {
-        plan.note = Some(format!(
-            "the cluster has data, but its register names no primary; waiting until every instance has said what data it holds. \
-             Missing: {}. If the volume of one is lost for good, delete its PersistentVolumeClaim",
+    let has_no_member = with_data.is_empty() && silent.is_empty();
+    plan.stalled =
+        find_unusable(observed, |defect| defect != Defect::AwaitsRestore && (has_no_member || !defect.is_superseded()));
+    plan.note = (!silent.is_empty()).then(|| {
+        format!(
+            "the register names no primary; waiting until every instance has said what its volume holds. Missing: {}. If the volume \
+             of one is lost for good, delete its PersistentVolumeClaim",
             silent.join(", ")
-        ));
+        )
+    });
+    if plan.stalled.is_some() || !silent.is_empty() {
+        plan_new_pods(cluster, observed, plan);
         return;
     }
     match (with_data.is_empty(), known_system) {
@@ -48,7 +64,7 @@ pub fn decide_bootstrap(cluster: &ValidatedCluster, observed: &Observed, plan: &
                 ),
             ));
         }
-        (false, _) => plan_rebuild(cluster, register, known_system, &with_data, plan),
+        (false, _) => plan_rebuild(cluster, &observed.view_over(register), known_system, &with_data, plan),
     }
 }
 
@@ -118,10 +134,17 @@ fn silent_pods(cluster: &ValidatedCluster, observed: &Observed, old_claims: &[u3
     let expected = old_claims.iter().map(|ordinal| names::pod(&cluster.name, *ordinal));
     let existing = observed.pods.iter().map(|pod| pod.name.clone());
     let mut silent: Vec<String> =
-        expected.chain(existing).filter(|name| observed.pod(name).is_none_or(|pod| pod.status().is_none())).collect();
+        expected.chain(existing).filter(|name| observed.pod(name).is_none_or(|pod| !has_reported(pod))).collect();
     silent.sort();
     silent.dedup();
     silent
+}
+
+/// The pod has said what its volume holds, and that is not about to change. A pod that ends may belong to a deleted cluster, and its
+/// successor may get other volumes or another image.
+fn has_reported(pod: &ObservedPod) -> bool {
+    let content = pod.status().map_or(VolumeContent::Unknown, InstanceStatus::volume_content);
+    !pod.terminating && !matches!(content, VolumeContent::Unknown | VolumeContent::Unusable(Defect::AwaitsRestore))
 }
 
 /// A register that begins with an election in which every data directory has to take part: one acknowledgement among all
@@ -129,7 +152,7 @@ fn silent_pods(cluster: &ValidatedCluster, observed: &Observed, old_claims: &[u3
 /// nobody takes itself for the holder meanwhile.
 fn plan_rebuild(
     cluster: &ValidatedCluster,
-    register: &Register,
+    view: &ClusterView<'_>,
     known_system: Option<&String>,
     members: &[&InstanceStatus],
     plan: &mut Plan,
@@ -159,7 +182,7 @@ fn plan_rebuild(
         .map(|status| status.term.max(status.sealed_term))
         .max()
         .unwrap_or_default()
-        .max(register.seal_term);
+        .max(view.register.seal_term);
     let furthest =
         members.iter().max_by_key(|status| (status.term, status.received_lsn)).map(|status| status.pod.clone());
     let rebuilt = Register {
@@ -176,6 +199,7 @@ fn plan_rebuild(
         system_id: Some(system.clone()),
         quorum: VoterSet { voters, acks: 1 },
         restore: ignored(cluster),
+        used_restores: list_used(cluster, view),
         ..Register::default()
     };
     plan.note = Some("the register was lost and is made again from what the instances hold".to_owned());

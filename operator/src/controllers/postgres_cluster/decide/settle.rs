@@ -5,14 +5,14 @@ use pgherd_core::{
     cluster::{
         preferred::decide_acks,
         quorum::{Membership, Quorums, commit_pending, plan_voters},
-        register::Voter,
+        register::{Register, Voter},
         transitions::{register_observed, register_with_voters},
         view::{ClusterView, receives},
     },
 };
 use pgherd_crds::{Reason, names, v1alpha1::postgres_cluster::SynchronousMode};
 
-use super::{Action, ChangeKind, Memory, Plan, PlanInput, Stall};
+use super::{Action, ChangeKind, Memory, Plan, PlanInput, Stall, changes::restore::list_used};
 use crate::{clock::Now, controllers::postgres_cluster::validate::ValidatedCluster};
 
 /// Fills in the change, if there is one.
@@ -23,7 +23,7 @@ pub fn decide_settle(input: &PlanInput<'_>, plan: &mut Plan) {
         return;
     }
     let Some(primary) = input.view.primary().filter(|_| register.handover.is_none()) else { return };
-    if let Some(next) = register_observed(register, primary) {
+    if let Some(next) = register_observed(register, primary).or_else(|| recall_restores(input, primary)) {
         plan.action = Action::Change { register: Box::new(next), kind: ChangeKind::Record };
         return;
     }
@@ -32,6 +32,14 @@ pub fn decide_settle(input: &PlanInput<'_>, plan: &mut Plan) {
         let register = Box::new(register_with_voters(register, quorums));
         plan.action = Action::Change { register, kind: ChangeKind::Voters };
     }
+}
+
+/// The register with the ids of restores that only a volume or the status knows, so that every volume gets them.
+fn recall_restores(input: &PlanInput<'_>, primary: &InstanceStatus) -> Option<Register> {
+    // An agent up to 0.5.0 would drop them again with each renewal.
+    primary.used_restores.as_ref()?;
+    let (register, used_restores) = (input.view.register, list_used(input.cluster, input.view));
+    (used_restores != register.list_used_restores()).then(|| Register { used_restores, ..register.clone() })
 }
 
 fn planned(input: &PlanInput<'_>, acks: u32) -> Option<Quorums> {

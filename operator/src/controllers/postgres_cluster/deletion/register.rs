@@ -33,7 +33,11 @@ pub(in crate::controllers::postgres_cluster) async fn take_over_register(
     let is_copy = cluster.status.system_id.is_none() && register.holder.is_some() && observed.holder_pod().is_none();
     if is_copy && !may_mix_versions(register) {
         // With the system identifier, a cluster whose volumes did not come back does not begin empty.
-        let emptied = Register { system_id: register.system_id.clone(), ..Register::default() };
+        let emptied = Register {
+            system_id: register.system_id.clone(),
+            used_restores: register.list_used_restores(),
+            ..Register::default()
+        };
         context.metrics.api_writes.inc();
         client.replace(&cluster.name, stored, &emptied, &cluster.timings).await?;
         // The claims are observed only while the register names no holder.

@@ -57,7 +57,7 @@ pub(crate) fn held_by_0(quorum: VoterSet) -> Register {
     }
 }
 
-/// An agent that has nothing yet.
+/// An agent that has found its volume empty.
 pub(crate) fn empty_agent(ordinal: u32) -> InstanceStatus {
     InstanceStatus {
         slowness: None,
@@ -67,7 +67,7 @@ pub(crate) fn empty_agent(ordinal: u32) -> InstanceStatus {
         pod_uid: format!("u{ordinal}"),
         boot_nonce: "n".into(),
         member: None,
-        has_no_data: false,
+        has_no_data: true,
         content: None,
         used_restores: None,
         config: None,
@@ -128,6 +128,7 @@ pub(crate) fn follower(ordinal: u32, lsn: u64) -> InstanceStatus {
         server_version: Some(170_011),
         postgres_up: true,
         follower: Some(FollowerStatus { stage: FollowerStage::Following, reached, ..FollowerStatus::default() }),
+        has_no_data: false,
         ..empty_agent(ordinal)
     }
 }
@@ -145,6 +146,7 @@ pub(crate) fn replica(ordinal: u32) -> InstanceStatus {
         received_lsn: Lsn(0x300_0000),
         replayed_lsn: Lsn(0x300_0000),
         receiver: Some(Receiver { streaming: true, silent_ms: 10, upstream: pod_name(0) }),
+        has_no_data: false,
         ..empty_agent(ordinal)
     }
 }

@@ -1,10 +1,10 @@
-//! The register names a primary, but every instance has found its volume empty. Waiting can't end that, so the status has to say it. Pure.
+//! The register names a primary, but no instance has found data that can start. Waiting can't end that, so the status has to say it. Pure.
 
 use pgherd_crds::{Reason, names};
 
 use super::PlanInput;
 use crate::{
-    controllers::postgres_cluster::decide::Stall,
+    controllers::postgres_cluster::decide::{Stall, unusable::find_unusable},
     pod::claims::{ClaimName, VolumeKind},
 };
 
@@ -18,6 +18,9 @@ pub(super) fn find_data_lost(input: &PlanInput<'_>, replicas: u32) -> Option<Sta
     let wanted = (0..replicas).map(|ordinal| names::pod(&cluster.name, ordinal));
     if !wanted.chain(observed.pods.iter().map(|pod| pod.name.clone())).all(|pod| is_empty(&pod)) {
         return None;
+    }
+    if let Some(stall) = find_unusable(observed, |_| true) {
+        return Some(stall);
     }
     let mut message = format!(
         "no instance holds the data of this cluster (system identifier {system}): the volume of {}, the last primary, is empty, and \
@@ -50,17 +53,20 @@ mod tests {
 
     #[test]
     fn the_data_is_lost_only_when_every_instance_has_found_its_volume_empty() {
-        let empty = |ordinal| InstanceStatus { has_no_data: true, ..empty_agent(ordinal) };
         let stall_with = |last: Option<InstanceStatus>| {
             let mut seen = settled(at(1), "1", 0);
-            for (pod, answer) in seen.pods.iter_mut().zip([Some(empty(0)), Some(empty(1)), last]) {
+            for (pod, answer) in seen.pods.iter_mut().zip([Some(empty_agent(0)), Some(empty_agent(1)), last]) {
                 pod.answer = answer.map(Box::new);
             }
             decide(&validated(MINIMAL), &seen, &mut Memory::default(), at(1)).stalled.map(|stall| stall.reason)
         };
-        assert_eq!(stall_with(Some(empty(2))), Some(Reason::DataLost));
+        assert_eq!(stall_with(Some(empty_agent(2))), Some(Reason::DataLost));
         assert_eq!(stall_with(Some(replica(2))), None);
-        assert_eq!(stall_with(Some(empty_agent(2))), None, "it has not looked yet");
+        assert_eq!(
+            stall_with(Some(InstanceStatus { has_no_data: false, ..empty_agent(2) })),
+            None,
+            "it has not looked yet"
+        );
         assert_eq!(stall_with(None), None);
     }
 }

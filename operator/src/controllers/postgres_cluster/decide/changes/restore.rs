@@ -1,5 +1,5 @@
 //! A restore in place, because `spec.restore` asks for it. Pure; which step comes next is decided in `pgherd_core`. Each id is
-//! carried out once: the register remembers it, and so does the status.
+//! carried out once: the register remembers it, and so do the volumes.
 
 use pgherd_core::{
     agent_api::RestoreAnswer,
@@ -9,6 +9,8 @@ use pgherd_core::{
         register::{Register, RestoreMark},
         restore::{RestoreInput, RestoreRequest, decide_restore, decide_rolling_back, is_restoring},
         rollback::Rollback,
+        used_restores::UsedRestores,
+        view::ClusterView,
     },
     quantity::render_bytes,
 };
@@ -29,12 +31,21 @@ pub fn ignored(cluster: &ValidatedCluster) -> Option<RestoreMark> {
     cluster.restore.as_ref().map(|request| RestoreMark { id: request.id.clone(), order: None, rollback: None })
 }
 
+/// The ids that must not begin a restore, from the register, the volumes and the status.
+#[must_use]
+pub fn list_used(cluster: &ValidatedCluster, view: &ClusterView<'_>) -> UsedRestores {
+    let on_volumes = view.pods.values().filter_map(|pod| pod.status?.used_restores.as_ref());
+    let stored = on_volumes.fold(view.register.list_used_restores(), UsedRestores::union);
+    list_ended(cluster).fold(stored, |all, ended| all.with(&ended.id, view.register.term))
+}
+
 /// Adds the step; true if nothing else is to be decided in this round.
 pub fn plan_restore(input: &PlanInput<'_>, memory: &Memory, plan: &mut Plan) -> bool {
     let Some(observation) = memory.observation.as_ref() else { return false };
     let is_marked = |id: &str| input.view.register.restore.as_ref().is_some_and(|mark| mark.id == id);
-    let is_open =
-        |request: &&RestoreRequest| is_marked(&request.id) || find_ended(input.cluster, &request.id).is_none();
+    let is_open = |request: &&RestoreRequest| {
+        is_marked(&request.id) || !list_used(input.cluster, input.view).contains(&request.id)
+    };
     let request = input.cluster.restore.as_ref().filter(is_open);
     let answer = request.and_then(|request| memory.changes.restore.as_ref()?.to(request, input.now));
     let (view, take_over_ms) = (input.view, input.cluster.timings.take_over_ms);
@@ -70,8 +81,11 @@ pub(super) fn name_backup(input: &PlanInput<'_>) -> Option<String> {
 
 /// A restore that has failed is often taken back by reverting the manifest, which may then name the last completed one again.
 fn find_ended<'a>(cluster: &'a ValidatedCluster, id: &str) -> Option<&'a RestoreStatus> {
-    let mut published = cluster.status.restore.iter().chain(&cluster.status.earlier_restore);
-    published.find(|known| known.id == id && known.phase.has_ended())
+    list_ended(cluster).find(|known| known.id == id)
+}
+
+fn list_ended(cluster: &ValidatedCluster) -> impl Iterator<Item = &RestoreStatus> {
+    cluster.status.restore.iter().chain(&cluster.status.earlier_restore).filter(|known| known.phase.has_ended())
 }
 
 /// For the status; times and what was reached are added there.
@@ -160,16 +174,27 @@ fn explain_rollback(why: &str) -> String {
     format!("the cluster returns to the data from before this restore, because {why}")
 }
 
+fn describe_repeated(input: &PlanInput<'_>, id: &str) -> Option<RestoreStatus> {
+    let why = "this id was used before, so it is ignored and the data stays as it is; to restore again, set a new id";
+    list_used(input.cluster, input.view).contains(id).then(|| RestoreStatus {
+        id: id.to_owned(),
+        phase: RestorePhase::Ignored,
+        message: Some(why.to_owned()),
+        ..RestoreStatus::default()
+    })
+}
+
 fn describe_ended(input: &PlanInput<'_>, wanted: &str) -> Option<RestoreStatus> {
     let published = find_ended(input.cluster, wanted);
     let Some(mark) = input.view.register.restore.as_ref().filter(|mark| mark.id == wanted) else {
-        return published.cloned();
+        return published.cloned().or_else(|| describe_repeated(input, wanted));
     };
     let (phase, message) = match (&mark.order, mark.rollback.as_deref()) {
         (Some(_), _) => (RestorePhase::Completed, None),
         (None, Some(Rollback::Taken { why, .. })) => (RestorePhase::Failed, Some(explain_rollback(why))),
         // An agent of an earlier release drops the record of a rollback from the register.
         (None, _) if published.is_some() => return published.cloned(),
+        (None, _) if input.view.register.used_restores.contains(wanted) => return describe_repeated(input, wanted),
         (None, _) => {
             let why = "this id was in the spec before the cluster had a database, so it is ignored; set a new one";
             (RestorePhase::Ignored, Some(why.to_owned()))

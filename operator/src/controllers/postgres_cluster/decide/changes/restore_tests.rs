@@ -162,6 +162,18 @@ fn an_id_that_the_status_calls_complete_is_not_carried_out_by_a_register_that_fo
 }
 
 #[test]
+fn an_id_that_only_a_volume_remembers_is_ignored_and_returns_to_the_register() {
+    let mut seen = settled(at(1), "1", 1);
+    seen.pods[2].answer.as_mut().unwrap().used_restores = Some(UsedRestores::default().with("one", Term(1)));
+    let with_old_primary = plan(&seen, &mut possible());
+    assert_eq!((phase(&with_old_primary), &with_old_primary.action), (Some("Ignored"), &Action::Nothing));
+    seen.pods[0].answer.as_mut().unwrap().used_restores = Some(UsedRestores::default());
+    let action = plan(&seen, &mut possible()).action;
+    let Action::Change { register, kind: ChangeKind::Record } = action else { panic!("{action:?}") };
+    assert!(register.used_restores.contains("one") && register.restore.is_none());
+}
+
+#[test]
 fn what_stands_in_the_spec_of_a_new_cluster_is_ignored() {
     let fresh = observed(at(1), &Register::default(), "1", vec![pod(0, None, Some(empty_agent(0)))]);
     let first = plan(&fresh, &mut Memory::default());

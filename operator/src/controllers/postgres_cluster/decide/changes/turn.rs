@@ -81,7 +81,7 @@ fn stage_of_restore(cluster: &ValidatedCluster, register: &Register) -> Option<S
     let id = &cluster.restore.as_ref()?.id;
     let published = cluster.status.restore.as_ref().filter(|known| known.id == *id);
     match published.map(|known| &known.phase) {
-        _ if register.restore.as_ref().is_some_and(|mark| mark.id == *id) => None,
+        _ if register.list_used_restores().contains(id) => None,
         Some(RestorePhase::Completed | RestorePhase::Ignored) => None,
         Some(RestorePhase::Refused) => Some(Stage::Held),
         _ => Some(Stage::Asked),

@@ -3,12 +3,12 @@
 use pgherd_core::cluster::force::is_chosen_in_vain;
 use pgherd_crds::{Reason, names::keys, v1alpha1::conditions::FAILOVER_BLOCKED};
 
-use super::{Draft, StatusInput, ready::is_data_lost};
+use super::{Draft, StatusInput, ready::lacks_usable_data};
 
 pub(super) fn failover_blocked(input: &StatusInput<'_>) -> Draft {
     let blocked = |reason: Reason, why: &str| Draft::new(FAILOVER_BLOCKED, "True", reason, why);
     // Without data there is no failover that anybody could unblock.
-    if input.cluster.instances == 0 || is_data_lost(input) {
+    if input.cluster.instances == 0 || lacks_usable_data(input) {
         return Draft::new(FAILOVER_BLOCKED, "False", Reason::NotBlocked, "");
     }
     let found = input.executed.and_then(|executed| executed.blocked.as_ref());

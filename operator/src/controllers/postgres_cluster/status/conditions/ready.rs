@@ -61,7 +61,7 @@ pub(super) fn find_unended(input: &StatusInput<'_>) -> Option<Why> {
 pub(super) fn find_unready(input: &StatusInput<'_>, parts: &Parts<'_>) -> Option<Why> {
     let of_pod = find_pod_problem(input);
     let rollout = input.rollout().filter(|rollout| rollout.phase == RolloutPhase::Running);
-    let lost = parts.stalled.filter(|_| is_data_lost(input)).cloned();
+    let lost = parts.stalled.filter(|_| lacks_usable_data(input)).cloned();
     lost.or_else(|| find_outage(input, parts, parts.stalled.or(of_pod.as_ref())))
         .or_else(|| parts.stalled.cloned())
         .or_else(|| find_held_scale_down(input))
@@ -79,9 +79,13 @@ pub(super) fn find_pod_problem(input: &StatusInput<'_>) -> Option<Why> {
     })
 }
 
-/// No instance has the data, which explains everything else.
-pub(super) fn is_data_lost(input: &StatusInput<'_>) -> bool {
-    input.plan.stalled.as_ref().is_some_and(|stall| stall.reason == Reason::DataLost)
+/// The data is lost or can't start, which explains everything else.
+pub(super) fn lacks_usable_data(input: &StatusInput<'_>) -> bool {
+    input
+        .plan
+        .stalled
+        .as_ref()
+        .is_some_and(|stall| matches!(stall.reason, Reason::DataLost | Reason::DataUnusable | Reason::WalVolumeMissing))
 }
 
 fn find_held_scale_down(input: &StatusInput<'_>) -> Option<Why> {

@@ -1,0 +1,53 @@
+//! The names of data directories that were moved aside, and which database each of them holds. Nothing is deleted here.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use pgherd_core::cluster::removal::Lineage;
+
+use crate::{error::StepError, layout::Layout, local_state::LocalState, postgres::wal_scan::observe_newest_wal};
+
+/// How the name of a data directory begins that the guard may let go.
+pub(super) const ASIDE: &str = "pgdata.aside-";
+/// How the name of a data directory begins that may hold commits which exist nowhere else. pgherd never deletes it.
+pub(crate) const FORMER: &str = "pgdata.former-";
+/// Stands before the system identifier in a name. A directory that is half rewound or half deleted may have no other record of it.
+const OF: &str = "-of-";
+
+/// A new place for a data directory of this database.
+pub(super) fn name_aside(layout: &Layout, prefix: &str, lineage: &Lineage) -> PathBuf {
+    let time = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%S%.6fZ");
+    let database = lineage.system_id.as_ref().map(|id| format!("{OF}{id}")).unwrap_or_default();
+    layout.volume.join(format!("{prefix}{time}{database}"))
+}
+
+/// Whether any data directory lies beside PGDATA.
+pub(super) fn has_data_aside(layout: &Layout) -> Result<bool, StepError> {
+    let failed = |source| StepError::Files { action: "read", path: layout.volume.clone(), source };
+    for entry in fs::read_dir(&layout.volume).map_err(failed)? {
+        let name = entry.map_err(failed)?.file_name();
+        if [ASIDE, FORMER].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Whose data a directory holds, by its name, its `pg_control` or its WAL. What can't be read stays unknown, which keeps the data.
+pub(super) fn read_lineage(directory: &Path) -> Lineage {
+    let named = directory.file_name().and_then(|name| Some(name.to_str()?.split_once(OF)?.1.to_owned()));
+    let system_id =
+        named.or_else(|| read_system_id(directory)).or_else(|| Some(observe_newest_wal(directory)?.system_id));
+    Lineage {
+        system_id,
+        upgraded_from: LocalState::read(directory).ok().flatten().and_then(|local| local.upgraded_from),
+    }
+}
+
+/// Reads it from where every version has it, because pg_controldata reads only the data of its own version.
+pub(super) fn read_system_id(directory: &Path) -> Option<String> {
+    let control = fs::read(directory.join("global/pg_control")).ok()?;
+    Some(u64::from_le_bytes(*control.first_chunk()?).to_string())
+}
