@@ -31,7 +31,8 @@ pub(crate) async fn watch_wellness(world: Arc<World>) {
     let mut right_at = elapsed();
     while !world.is_stopping() && !world.is_quiet() {
         sleep(Duration::from_secs(2)).await;
-        let is_said = world.blinding.load(Ordering::SeqCst) == 0 && says_all_is_well(&world.cluster().unwrap());
+        let is_said =
+            world.blinding.load(Ordering::SeqCst) == 0 && says_all_is_well(&world.cluster().unwrap_or_default());
         match is_said.then(|| find_complaint(&world)).flatten() {
             None => right_at = elapsed(),
             Some(complaint) if elapsed() > right_at + BOUND => {

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// From the last healing until the cluster is Ready, writable and all replicas stream.
-const HEALS_WITHIN: Duration = Duration::from_secs(240);
+pub(crate) const HEALS_WITHIN: Duration = Duration::from_secs(240);
 
 /// So much longer where the operator has to find out that the spec can't work.
 const GIVES_UP_WITHIN: Duration = Duration::from_secs(660);
@@ -30,7 +30,7 @@ pub(crate) fn condition<'a>(cluster: &'a Value, kind: &str) -> Option<&'a Value>
 }
 
 /// Ready, or it serves with what it ran with before a change that was stopped.
-fn is_ready(world: &World) -> bool {
+pub(crate) fn is_ready(world: &World) -> bool {
     let Some(cluster) = world.cluster() else { return false };
     let current = cluster["status"]["observedGeneration"] == cluster["metadata"]["generation"];
     let is_put_back = |ready: &Value| ready["reason"] == "UpdateStopped" && serves(world, &cluster["spec"]);

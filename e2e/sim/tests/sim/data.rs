@@ -100,9 +100,14 @@ impl DataDir {
 
     /// A promotion: a timeline of its own from here on, begun by an end-of-recovery record.
     pub(crate) fn switch_timeline(&mut self, occasion: u64) {
+        self.switch_above(self.history.timeline, occasion);
+    }
+
+    /// The same for a server that knows of timelines up to `highest`.
+    pub(crate) fn switch_above(&mut self, highest: TimelineId, occasion: u64) {
         let switch_lsn = self.lsn_at(self.wal.len());
         self.history.ancestors.push(HistoryEntry { timeline: self.history.timeline, switch_lsn });
-        self.history.timeline = TimelineId(self.history.timeline.0 + 1);
+        self.history.timeline = TimelineId(highest.0 + 1);
         self.append(What::Other(occasion), 56);
         self.flushed = self.wal.len();
         self.replayed = self.wal.len();

@@ -13,6 +13,7 @@ use crate::{
     changes::Change,
     claims::delete_claim,
     control::{cordon, delete_pod, evict, force_delete_pod, wipe},
+    earlier_manifests::Way,
     lockouts::{begin_long_transaction, end_long_transaction},
     operators::Operator,
     random::Random,
@@ -117,6 +118,13 @@ pub(crate) enum Fault {
     Change(Change),
     /// The same, taken back when its time is over.
     ChangeAndUndo(Change),
+    /// After all other faults, a user goes back by so many manifests, and returns to the newest one when the time is over.
+    GoBack {
+        way: Way,
+        steps: usize,
+        /// The user does not wait until the cluster is Ready.
+        is_hasty: bool,
+    },
 }
 
 impl Fault {
@@ -347,7 +355,7 @@ impl Targets {
             }
             Fault::DamagedRegister => edit_seal_term(world, 1),
             Fault::FailingRestore { .. } => set_spec(world, json!({"spec": {"restore": restore_spec()}})),
-            Fault::Restore => set_spec(world, json!({"spec": {"restore": completing_restore_spec()}})),
+            Fault::Restore => set_spec(world, json!({"spec": {"restore": completing_restore_spec(world)}})),
             Fault::Away(_) => {
                 world.away.lock().unwrap().push(ordinal);
                 delete_pod(world, &format!("shop-{ordinal}"));

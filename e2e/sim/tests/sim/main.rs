@@ -11,6 +11,8 @@ mod claims;
 mod control;
 mod data;
 mod departures;
+mod earlier_manifests;
+mod earlier_manifests_tests;
 mod faults;
 mod instance;
 mod lockouts;

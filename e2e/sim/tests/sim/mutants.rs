@@ -19,7 +19,7 @@ use pgherd_agent::{
     },
 };
 use pgherd_core::{
-    agent_api::SealReport,
+    agent_api::{InstanceStatus, SealReport, VolumeContent},
     cluster::{
         register::{LSN_ANNOTATION, LeaseView, Position, Register, Term},
         rollout::{
@@ -77,6 +77,10 @@ pub(crate) enum Mutant {
     NeedsSession,
     /// The register forgets a restore in place once it is complete.
     ForgetsRestore,
+    /// Neither the register nor the volumes tell the operator the ids of earlier restores.
+    ForgetsRestoreIds,
+    /// An agent that has not looked at its volume yet calls it empty.
+    UnknownIsEmpty,
 }
 
 impl Mutant {
@@ -96,6 +100,22 @@ impl Mutant {
         self != Self::NoAdmission
     }
 
+    /// How an agent's status is changed on its way to the operator.
+    pub(crate) fn find_status_edit(self) -> Option<fn(&mut InstanceStatus)> {
+        Some(match self {
+            _ if !self.keeps_promises() => |shown| shown.promise = None,
+            Self::IgnoresReplay => |shown| shown.health.lag = None,
+            Self::IgnoresUnarchivedWal => |shown| shown.archive.left_over = 0,
+            Self::ForgetsRestoreIds => |shown| shown.used_restores = None,
+            Self::UnknownIsEmpty => |shown| {
+                if shown.content == Some(VolumeContent::Unknown) {
+                    shown.content = Some(VolumeContent::Empty);
+                }
+            },
+            _ => return None,
+        })
+    }
+
     /// What the API server gets of a request's body.
     pub(crate) fn rewrite(self, mut sent: Value) -> Value {
         if self == Self::NoRollback {
@@ -103,6 +123,11 @@ impl Mutant {
         }
         if self == Self::ForgetsRestore {
             drop_completed_restore(&mut sent);
+        }
+        if self == Self::ForgetsRestoreIds {
+            edit_register(&mut sent, |register| {
+                (register["usedRestores"], register["earlierRestore"]) = (json!({}), Value::Null)
+            });
         }
         if self == Self::HidesOrderlyEnd {
             hide_orderly_end(&mut sent);
@@ -129,7 +154,7 @@ fn hide_orderly_end(sent: &mut Value) {
 pub(crate) async fn replace_unguarded(world: Arc<World>) {
     while !world.is_stopping() {
         sleep(Duration::from_secs(1)).await;
-        let (spec, pods) = (world.cluster().unwrap()["spec"].take(), world.api.list("pods"));
+        let (spec, pods) = (world.cluster().unwrap_or_default()["spec"].take(), world.api.list("pods"));
         let class = &spec["storage"]["storageClassName"];
         if class.is_null() || spec["instances"].as_u64() < Some(2) || world.api.trouble().down {
             continue;

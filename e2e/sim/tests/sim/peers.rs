@@ -17,13 +17,7 @@ use pgherd_core::{
 use tokio::sync::oneshot;
 use tower::ServiceExt;
 
-use crate::{
-    instance::Instance,
-    mutants::{Mutant, report_unsealed},
-    restores,
-    scope::Node,
-    world::World,
-};
+use crate::{instance::Instance, mutants::report_unsealed, restores, scope::Node, world::World};
 
 /// What the agent answers to whoever shows a certificate of this name.
 pub(crate) async fn answer(
@@ -49,16 +43,9 @@ pub(crate) async fn answer(
     let response = build_router(Arc::clone(&on.agent), client.to_owned()).oneshot(request).await.unwrap();
     let status = response.status();
     let body = response.into_body().collect().await.unwrap().to_bytes();
-    if path == "/v1/status" && !mutant.keeps_promises() {
-        let shown: InstanceStatus = serde_json::from_slice(&body).unwrap();
-        return (status, serde_json::to_vec(&InstanceStatus { promise: None, ..shown }).unwrap().into());
-    }
-    if path == "/v1/status" && matches!(mutant, Mutant::IgnoresUnarchivedWal | Mutant::IgnoresReplay) {
+    if let Some(edit) = mutant.find_status_edit().filter(|_| path == "/v1/status") {
         let mut shown: InstanceStatus = serde_json::from_slice(&body).unwrap();
-        match mutant {
-            Mutant::IgnoresReplay => shown.health.lag = None,
-            _ => shown.archive.left_over = 0,
-        }
+        edit(&mut shown);
         return (status, serde_json::to_vec(&shown).unwrap().into());
     }
     (status, body)

@@ -1,7 +1,7 @@
 //! Restores in place that pass their check and then fail. The check's answer is made up here. Everything after it is the operator's and
 //! the agent's own code, which fails when it opens the store. The data from before must serve again, whatever else breaks at any step.
 //!
-//! One restore completes: for that one, the download and the recovery are restated here.
+//! Other restores complete: for those, the download and the recovery are restated here.
 
 use std::{sync::Arc, time::Duration};
 
@@ -21,6 +21,7 @@ use crate::{
     mutants::Mutant,
     run::Report,
     trace::note,
+    watchers::list_copies,
     world::{SYSTEM_ID, World},
 };
 
@@ -32,12 +33,12 @@ pub(crate) fn restore_spec() -> Value {
     json!({"id": "first", "backupId": BACKUP})
 }
 
-/// The id of the restore that completes.
+/// How the ids of the restores that complete begin.
 const COMPLETING: &str = "completing";
 
-/// `spec.restore` for that one.
-pub(crate) fn completing_restore_spec() -> Value {
-    json!({"id": COMPLETING, "backupId": BACKUP})
+/// `spec.restore` for a new one of those.
+pub(crate) fn completing_restore_spec(world: &World) -> Value {
+    json!({"id": format!("{COMPLETING}-{}", world.next_number()), "backupId": BACKUP})
 }
 
 /// Keeps the primary's data as it is now.
@@ -50,7 +51,7 @@ pub(crate) fn take_backup(world: &World) {
 pub(crate) async fn complete_restores(instance: Arc<Instance>) {
     let (agent, world) = (&instance.agent, &instance.world);
     let is_due = |register: &Register| {
-        let is_asked = register.restore.as_ref().is_some_and(|mark| mark.id == COMPLETING);
+        let is_asked = register.restore.as_ref().is_some_and(|mark| mark.id.starts_with(COMPLETING));
         let is_ours = register.restore_of_term().is_some() && agent.lease.still_holds(register, register.term);
         is_asked && is_ours && agent.layout.building_marker().exists()
     };
@@ -62,13 +63,17 @@ pub(crate) async fn complete_restores(instance: Arc<Instance>) {
         let _acting = agent.acting.lock().await;
         let Ok(seen) = agent.lease.refresh().await else { continue };
         let Some(committed) = register_committed(&seen.lease.register).filter(is_due) else { continue };
-        let term = committed.term;
+        let (term, id) = (committed.term, committed.restore.clone().unwrap().id);
         if agent.lease.store.replace(seen.lease.version, committed, None).await.is_err() {
             continue;
         }
         let mut data = world.backup.lock().unwrap().clone().unwrap();
         discard_all_but(world, &data);
-        data.switch_timeline(world.next_number());
+        if !world.ledger.lock().unwrap().restores.insert(id.clone()) {
+            world.violate(format!("I19: the restore {id} has run twice"));
+        }
+        let highest = list_copies(world).values().map(|copy| copy.lock().unwrap().history.timeline).max();
+        data.switch_above(highest.unwrap(), world.next_number());
         instance.volume.put(data);
         let local =
             LocalState { term, was_primary: true, promoted_term: term, ..LocalState::new((agent.name_member)()) };
@@ -80,7 +85,8 @@ pub(crate) async fn complete_restores(instance: Arc<Instance>) {
 
 fn discard_all_but(world: &World, restored: &DataDir) {
     let (kept, mut ledger) = (restored.ids(), world.ledger.lock().unwrap());
-    ledger.discarded = ledger.acknowledged.keys().filter(|id| !kept.contains(id)).copied().collect();
+    let discarded: Vec<u64> = ledger.acknowledged.keys().filter(|id| !kept.contains(id)).copied().collect();
+    ledger.discarded.extend(discarded);
     ledger.acknowledged.retain(|id, _| kept.contains(id));
     ledger.seen.retain(|id| kept.contains(id));
 }
@@ -104,7 +110,7 @@ pub(crate) fn drop_completed_restore(sent: &mut Value) {
     edit_register(sent, |register| {
         let has_served = register["holder"]["member"].is_string() && register["restore"]["order"]["term"].is_u64();
         if has_served {
-            register["restore"] = json!({"id": COMPLETING});
+            register["restore"] = json!({"id": register["restore"]["id"]});
         }
     });
 }

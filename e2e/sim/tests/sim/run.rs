@@ -18,6 +18,7 @@ use crate::{
     claims::follow_advice,
     control::create_nodes,
     departures::{check_promise, draw_departures, draw_missed_restore},
+    earlier_manifests::{Way, draw_history, draw_return, go_back},
     faults::{Fault, Planned, Targets, draw},
     instance::forget_members,
     lockouts::draw_long_transaction,
@@ -63,7 +64,7 @@ impl Scenario {
     pub(crate) fn of(seed: u64) -> Self {
         let (mut scenario, random) = (Self::draw(seed), Random::new(seed ^ 0x510E));
         scenario.faults.extend(draw_long_transaction(seed));
-        if seed % 8 == 6 {
+        if matches!(seed % 8, 2 | 6) {
             // A slow instance would excuse the loss that these draws look for.
             return scenario;
         }
@@ -77,7 +78,7 @@ impl Scenario {
 
     /// Two faults, or up to three changes with a fault and perhaps a shortage. Every eighth seed puts a volume at risk,
     /// and another eighth stop the replay of a replica or begin a restore that fails. In a third eighth, pods leave and come back while
-    /// commits wait for no replica.
+    /// commits wait for no replica. A fourth eighth go back to earlier manifests, and so do half of the draws with changes.
     fn draw(seed: u64) -> Self {
         let random = Random::new(seed ^ 0xFA17);
         let mode = match random.between(0, 100) {
@@ -99,7 +100,8 @@ impl Scenario {
             return Self { mode, instances, ..Self::new(seed, Mutant::None, faults) };
         }
         let risks_volumes = seed.is_multiple_of(8);
-        if !risks_volumes && random.percent(30) {
+        let goes_back = seed % 8 == 2;
+        if !risks_volumes && !goes_back && random.percent(30) {
             let faults = (0..2).map(|_| draw(&random, mode)).collect();
             return Self { mode, acks, ..Self::new(seed, Mutant::None, faults) };
         }
@@ -108,9 +110,20 @@ impl Scenario {
         if risks_volumes {
             return Self { seed, mutant: Mutant::None, mode, acks, instances, faults: draw_volumes_at_risk(&random) };
         }
+        if goes_back {
+            return Self {
+                seed,
+                mutant: Mutant::None,
+                mode,
+                acks,
+                instances,
+                faults: draw_history(&random, seed % 16 == 2),
+            };
+        }
         let mut faults: Vec<Planned> = (0..*random.pick(&[1, 2, 2, 3])).map(|_| draw_change(&random)).collect();
         faults.push(draw(&random, mode));
         faults.extend(random.percent(60).then(|| draw_shortage(&random)));
+        faults.extend(random.percent(50).then(|| draw_return(&random, &[Way::Apply, Way::Recreate, Way::Force])));
         Self { seed, mutant: Mutant::None, mode, acks, instances, faults }
     }
 }
@@ -204,8 +217,10 @@ async fn play(world: &Arc<World>, scenario: &Scenario) {
     }
     let targets = Targets { world: Arc::clone(world), operators, instances: scenario.instances };
     let begun_at = elapsed();
-    futures::future::join_all(scenario.faults.iter().map(|planned| targets.inflict(planned))).await;
+    let concurrent = scenario.faults.iter().filter(|planned| !matches!(planned.fault, Fault::GoBack { .. }));
+    futures::future::join_all(concurrent.map(|planned| targets.inflict(planned))).await;
     follow_advice(world).await;
+    go_back(world, &scenario.faults).await;
     note("all faults are healed");
     checks::after_healing(world).await;
     check_promise(world, &scenario.faults);

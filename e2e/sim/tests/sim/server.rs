@@ -50,7 +50,7 @@ use crate::{
     store::ordinal_of,
     trace::note,
     volume::{Volume, has_room},
-    world::{SYSTEM_ID, World},
+    world::World,
 };
 
 /// The parameter that needs a restart.
@@ -278,7 +278,7 @@ impl interface::Postgres for Server {
 
     async fn initdb(&self, _options: &InitdbOptions) -> Result<(), PostgresError> {
         sleep(Duration::from_millis(self.world.random.between(500, 2_500))).await;
-        self.volume.put(DataDir::initdb(SYSTEM_ID));
+        self.volume.put(DataDir::initdb(&self.world.name_database()));
         Ok(())
     }
 

@@ -71,3 +71,8 @@ pub(crate) fn is_impossible(spec: &Value) -> bool {
     [MISSING_IMAGE, CRASHING_IMAGE].contains(&image)
         || ["storage", "walStorage"].iter().any(|volume| spec[volume]["storageClassName"] == MISSING_CLASS)
 }
+
+/// The definition would have refused this spec.
+pub(crate) fn is_invalid(spec: &Value) -> bool {
+    spec["instances"] != 0 && spec["synchronous"]["replicas"].as_u64() >= spec["instances"].as_u64()
+}

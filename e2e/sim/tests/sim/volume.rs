@@ -90,6 +90,9 @@ impl Volume {
         let _ = fs::remove_dir_all(pgdata.join("pg_wal"));
         fs::create_dir_all(pgdata.join("pg_wal")).unwrap();
         fs::write(pgdata.join(CONTENT), number.to_string()).unwrap();
+        // The agent reads the system identifier of a data directory that can't start from this file.
+        fs::create_dir_all(pgdata.join("global")).unwrap();
+        fs::write(pgdata.join("global/pg_control"), data.system_id.parse::<u64>().unwrap().to_le_bytes()).unwrap();
         self.write_history(&data.history);
         contents.insert(number, Arc::new(Mutex::new(data)));
     }

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use crate::{
     checks::condition,
     scope::elapsed,
-    truth::{all_stream, find_outdated, has_stale_replica, serves, takes_commits},
+    truth::{all_stream, find_outdated, has_stale_replica, is_invalid, serves, takes_commits},
     volume::Content,
     world::World,
 };
@@ -44,7 +44,7 @@ pub(crate) async fn watch_copies(world: Arc<World>) {
 }
 
 /// By ordinal and number.
-fn list_copies(world: &World) -> BTreeMap<(u32, u64), Content> {
+pub(crate) fn list_copies(world: &World) -> BTreeMap<(u32, u64), Content> {
     let volumes = world.volumes.lock().unwrap();
     let copies = volumes.iter().flat_map(|(ordinal, volume)| {
         volume.copies().into_iter().map(move |(number, content)| ((*ordinal, number), content))
@@ -57,7 +57,7 @@ pub(crate) async fn watch_conditions(world: Arc<World>) {
     let mut right_at = BOUNDS.map(|_| elapsed());
     while !world.is_stopping() {
         sleep(Duration::from_secs(1)).await;
-        let cluster = world.cluster().unwrap();
+        let cluster = world.cluster().unwrap_or_default();
         let is_blind = world.blinding.load(Ordering::SeqCst) > 0;
         for ((kind, bound), right_at) in BOUNDS.iter().zip(&mut right_at) {
             let said = condition(&cluster, kind).filter(|said| said["status"] == "True");
@@ -75,13 +75,11 @@ pub(crate) async fn watch_conditions(world: Arc<World>) {
 fn is_so(world: &World, cluster: &Value, kind: &str) -> bool {
     let spec = &cluster["spec"];
     let is_current = || find_outdated(world, spec).is_none();
-    // The definition would have refused it.
-    let is_invalid = spec["instances"] != 0 && spec["synchronous"]["replicas"].as_u64() >= spec["instances"].as_u64();
     match kind {
         READY => serves(world, spec),
         PRIMARY_AVAILABLE => takes_commits(world),
         FAILOVER_BLOCKED => !takes_commits(world),
-        _ if is_invalid => true,
+        _ if is_invalid(spec) => true,
         REPLICAS_READY => all_stream(world, spec),
         INSTANCES_CURRENT => is_current(),
         RECONCILING if has_stale_replica(world) => true,

@@ -56,6 +56,8 @@ pub(crate) struct Ledger {
     pub(crate) seen: BTreeSet<u64>,
     /// What a restore in place has discarded. It counts neither as acknowledged nor as seen any more.
     pub(crate) discarded: BTreeSet<u64>,
+    /// The ids of the restores that have completed.
+    pub(crate) restores: BTreeSet<String>,
     pub(crate) last_acknowledged_at: Duration,
     pub(crate) longest_gap: Duration,
 }
@@ -145,6 +147,15 @@ impl World {
 
     pub(crate) fn next_client(&self) -> u64 {
         self.clients.fetch_add(1, Ordering::SeqCst) + 1
+    }
+
+    /// The system identifier for an initdb. Only the first database of a run may be made that way (I18).
+    pub(crate) fn name_database(&self) -> String {
+        if self.ledger.lock().unwrap().acknowledged.is_empty() {
+            return SYSTEM_ID.to_owned();
+        }
+        self.violate("I18: initdb runs although the cluster has had commits");
+        self.next_number().to_string()
     }
 
     pub(crate) fn next_number(&self) -> u64 {
