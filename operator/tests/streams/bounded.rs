@@ -14,9 +14,12 @@ use pgherd_backup::{
     survey::{Archiver, Survey},
     wal::segment_name,
 };
-use pgherd_core::postgres::{
-    lsn::Lsn,
-    timeline::{TimelineHistory, TimelineId},
+use pgherd_core::{
+    backup::maker::Maker,
+    postgres::{
+        lsn::Lsn,
+        timeline::{TimelineHistory, TimelineId},
+    },
 };
 
 use crate::{
@@ -64,6 +67,10 @@ async fn run_job(desk: &Desk, pinned: &[&String], schedule: ScheduleConfig) -> P
     prune(&config, Timestamp::now()).await.unwrap()
 }
 
+fn nightly() -> Maker {
+    Maker::Schedule { name: "nightly".to_owned() }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_manual_backup_holds_the_archive_until_its_user_releases_it() {
     if without_real_parts() {
@@ -80,8 +87,8 @@ async fn a_manual_backup_holds_the_archive_until_its_user_releases_it() {
     let archived = archive_all(&desk).await;
     desk.store.put("pre/fix/shop/7441/owner.json", Bytes::from_static(b"{}")).await.unwrap();
 
-    let done =
-        run_job(&desk, &[&manual], ScheduleConfig { extra: vec![extra.clone()], ..ScheduleConfig::default() }).await;
+    let makers = vec![(Maker::Operator, vec![extra.clone()]), (nightly(), vec![newest.clone()])];
+    let done = run_job(&desk, &[&manual], ScheduleConfig { makers, is_heir: true, ..ScheduleConfig::default() }).await;
     assert_eq!((done.deleted, done.other_systems), (vec![extra], vec!["7441".to_owned()]));
     assert!(is_archived(&desk, &between).await, "the manual backup can still be recovered to any time");
     let (held, before) = (done.held_wal.unwrap(), measure_archive(&desk).await);

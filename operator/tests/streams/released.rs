@@ -6,7 +6,11 @@
 
 use std::{collections::HashMap, fs, path::Path, process::Command};
 
-use pgherd_core::backup::record::EncryptionConfig;
+use jiff::Timestamp;
+use pgherd::commands::prune::prune;
+use pgherd_backup::catalog::find_systems;
+use pgherd_core::backup::record::{ClusterLocation, EncryptionConfig};
+use serde_json::json;
 
 use crate::{
     postgres::{hand_over, major_version, run},
@@ -26,6 +30,8 @@ async fn what_released_versions_stored_restores_to_the_expected_sums() {
     assert!(!releases.is_empty());
     for release in releases {
         let mut site = load(&release).await;
+        run_retention(&site, "old").await;
+        run_retention(&site, "sealed").await;
         let text = fs::read_to_string(release.join("expected")).unwrap();
         let expected: HashMap<_, _> = text.lines().filter_map(|line| line.split_once(' ')).collect();
         let recoveries = [
@@ -46,6 +52,16 @@ async fn what_released_versions_stored_restores_to_the_expected_sums() {
             fs::remove_dir_all(data).unwrap();
         }
     }
+}
+
+/// A schedule that has made none of the backups must keep them all.
+async fn run_retention(site: &Site, cluster: &str) {
+    let named = ClusterLocation { cluster: cluster.to_owned(), system_id: String::new(), ..site.location.clone() };
+    let location = find_systems(&site.store, &named).await.unwrap().remove(0);
+    let schedule = json!({"name": "new", "clusterCreatedAt": 0, "isHeir": true});
+    let config = json!({"location": location, "policy": {"keepLast": 1}, "schedule": schedule, "ranFor": ""});
+    let done = prune(&serde_json::from_value(config).unwrap(), Timestamp::now()).await.unwrap();
+    assert!(done.deleted.is_empty() && done.kept > 0, "{done:?}");
 }
 
 async fn load(release: &Path) -> Site {
