@@ -1,4 +1,4 @@
-//! The demo's dropped table: `kubectl pgherd look` finds it, and takes it back into the running cluster.
+//! The demo's dropped table: `kubectl pgherd look` finds it, and undoes the drop in the running cluster.
 
 use pgherd_e2e::{Result, cluster::Cluster, kubectl::run, postgres::psql};
 
@@ -15,7 +15,7 @@ pub(crate) async fn drop_table_and_look(shop: &Cluster) -> Result<()> {
 }
 
 pub(crate) async fn take_back(shop: &Cluster) -> Result<()> {
-    for flags in ["--dropped", "--before last --take orders --yes", "--end"] {
+    for flags in ["--dropped", "--undo last --yes", "--end"] {
         let line = format!("pgherd look shop {flags} -n {NAMESPACE}");
         println!("\n$ kubectl {line}");
         let status = tokio::process::Command::new("kubectl").args(line.split(' ')).status().await?;
@@ -23,7 +23,7 @@ pub(crate) async fn take_back(shop: &Cluster) -> Result<()> {
             return Err(format!("kubectl {line} ended with {status}").into());
         }
     }
-    match psql(NAMESPACE, &shop.primary().await?, "app", "SELECT count(*) FROM restored.orders").await?.as_str() {
+    match psql(NAMESPACE, &shop.primary().await?, "app", "SELECT count(*) FROM orders").await?.as_str() {
         "3000" => Ok(()),
         rows => Err(format!("the table came back with {rows} of its 3000 rows").into()),
     }

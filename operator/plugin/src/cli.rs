@@ -129,7 +129,7 @@ pub(crate) enum Verb {
     },
     /// Get back the data of an earlier time, in a new cluster or in place
     Restore(Restore),
-    /// Find a dropped table, look at it, and take it back
+    /// Find what was dropped or deleted, look at it, and undo that
     Look(Look),
     /// Promote a standby cluster, after a disaster or in a planned move
     TakeOver(TakeOver),

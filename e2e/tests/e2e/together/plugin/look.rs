@@ -1,4 +1,4 @@
-//! `kubectl pgherd look`: a dropped table is found, looked at, and taken back.
+//! `kubectl pgherd look`: a dropped schema is found, looked at, and brought back by a take and by an undo.
 
 use pgherd_e2e::{
     Result,
@@ -15,18 +15,21 @@ use crate::{checks::claim, in_namespace, manifests};
 const TABLE: &str = r#""Ann's ""Big"" Orders""#;
 
 const CREATE: &str = r#"SET ROLE app;
-    CREATE TYPE state AS ENUM ('new', 'paid');
+    CREATE SCHEMA sales;
+    CREATE TYPE sales.state AS ENUM ('new', 'paid');
     CREATE FUNCTION is_valid(int) RETURNS bool LANGUAGE sql AS 'SELECT true';
     CREATE TABLE customers AS SELECT generate_series(1, 2000) AS id;
     ALTER TABLE customers ADD PRIMARY KEY (id);
-    CREATE TABLE "Ann's ""Big"" Orders" (id serial PRIMARY KEY, customer int REFERENCES customers, state state);
-    INSERT INTO "Ann's ""Big"" Orders" (customer, state) SELECT 1, 'paid' FROM generate_series(1, 3000);
+    CREATE TABLE sales."Ann's ""Big"" Orders" (id serial PRIMARY KEY, customer int REFERENCES customers, state sales.state);
+    INSERT INTO sales."Ann's ""Big"" Orders" (customer, state) SELECT 1, 'paid' FROM generate_series(1, 3000);
     ALTER TABLE customers ADD CHECK (is_valid(id));
+    CREATE VIEW paid AS SELECT id FROM sales."Ann's ""Big"" Orders" WHERE state = 'paid';
+    GRANT SELECT ON paid TO PUBLIC;
     ANALYZE"#;
 
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
-async fn a_dropped_table_is_found_and_taken_back() -> Result<()> {
+async fn a_dropped_schema_is_found_and_undone() -> Result<()> {
     in_namespace("e2e-plugin-look", async |client, namespace| {
         apply(namespace, &manifests::cluster("c", 2, &manifests::backup_to_store())).await?;
         let (view, edit) = (Plugin::with_role(namespace, "view").await?, Plugin::with_role(namespace, "edit").await?);
@@ -36,9 +39,10 @@ async fn a_dropped_table_is_found_and_taken_back() -> Result<()> {
         edit.expect("backup c", 0, "is restorable").await?;
         edit.expect("look c", 0, "No loss was found").await?;
         view.expect("look c", 1, "You may not create pods/exec").await?;
-        ask(&cluster, &format!("DROP TABLE {TABLE}; DROP TYPE state; DELETE FROM customers WHERE id > 500")).await?;
+        let definitions = dump_definitions(&cluster).await?;
+        ask(&cluster, "DROP SCHEMA sales CASCADE; DELETE FROM customers WHERE id > 500").await?;
 
-        edit.expect("look c --dropped", 0, &format!("public.{TABLE} was dropped with about 3,000 rows")).await?;
+        edit.expect("look c --dropped", 0, &format!("sales.{TABLE} was dropped with about 3,000 rows")).await?;
         edit.expect("look c --since 1h", 0, "app       public.customers had 1,500 rows deleted").await?;
         let list = look(namespace, &["--dropped"]).await?;
         let id = list["losses"][0]["id"].as_str().ok_or("the list has no id")?;
@@ -49,6 +53,7 @@ async fn a_dropped_table_is_found_and_taken_back() -> Result<()> {
             .await?;
         takes_the_table(&cluster).await?;
         a_take_that_is_cut_off_leaves_nothing(&cluster, &edit).await?;
+        undoes_the_accident(&cluster, &edit, id, &definitions).await?;
         deletes_only_its_own_copy(&cluster, &edit).await
     })
     .await
@@ -64,6 +69,14 @@ async fn await_answer(cluster: &Cluster, sql: &str, expected: &str) -> Result<()
         Ok(if answer == expected { Look::Done(()) } else { Look::NotYet(answer) })
     })
     .await
+}
+
+async fn dump_definitions(cluster: &Cluster) -> Result<String> {
+    let primary = cluster.primary().await?;
+    let dump = ["-n", &cluster.namespace, "exec", &primary, "-c", "postgres", "--", "pg_dump", "--schema-only", "app"];
+    let dump = run("kubectl", &dump, None).await?;
+    // The commands for psql have a random key.
+    Ok(dump.lines().filter(|line| !line.starts_with('\\')).collect::<Vec<_>>().join("\n"))
 }
 
 /// Runs `look c -o json`, with arguments that may have spaces.
@@ -85,16 +98,8 @@ async fn opens_the_moment(edit: &Plugin, namespace: &str, id: &str, time: &str) 
 async fn takes_the_table(cluster: &Cluster) -> Result<()> {
     let taken = look(&cluster.namespace, &["--take", r#"Ann's "Big" Orders"#, "--yes"]).await?;
     claim(taken["table"] == format!("restored.{TABLE}") && taken["rows"] == 3000, || taken.to_string())?;
-    let statements: Vec<&str> =
-        taken["statements"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
-    ask(cluster, &format!("SET ROLE app; {}", statements.join("\n"))).await?;
-    let facts = format!(
-        "INSERT INTO {TABLE} (state) VALUES ('new') RETURNING id > 3000, (SELECT count(*) FROM {TABLE}), \
-         (SELECT string_agg(contype::text, '' ORDER BY contype) FROM pg_constraint WHERE conrelid = $${TABLE}$$::regclass AND contype <> 'n'), \
-         (SELECT relowner::regrole FROM pg_class WHERE oid = $${TABLE}$$::regclass)"
-    );
-    let facts = ask(cluster, &facts).await?;
-    claim(facts == "t|3000|fp|app", || format!("the sequence, the rows, the keys or the owner are wrong: {facts}"))
+    claim(taken["statements"][0] == "CREATE SCHEMA sales;", || taken.to_string())?;
+    ask(cluster, "DROP SCHEMA restored CASCADE").await.map(drop)
 }
 
 /// The table's check holds the take up, after all rows have left the copy.
@@ -117,6 +122,24 @@ async fn a_take_that_is_cut_off_leaves_nothing(cluster: &Cluster, edit: &Plugin)
     edit.expect("look c --take public.customers --from c-look --yes", 0, "public.customers exists too").await?;
     let rows = ask(cluster, "SELECT count(*), (SELECT count(*) FROM restored.customers) FROM customers").await?;
     claim(rows == "500|2000", || format!("the table and the taken one have {rows} rows"))
+}
+
+async fn undoes_the_accident(cluster: &Cluster, edit: &Plugin, id: &str, definitions: &str) -> Result<()> {
+    ask(cluster, "DROP SCHEMA restored CASCADE; INSERT INTO customers VALUES (5000)").await?;
+    edit.expect(&format!("look c --undo {id}"), 2, "add --yes").await?;
+    let foreseen = look(&cluster.namespace, &["--undo", id, "--dry-run"]).await?;
+    claim(foreseen["result"] == "DryRun" && foreseen["tables"][0]["inserted"] == 1500, || foreseen.to_string())?;
+    edit.expect(&format!("look c --undo {id} --yes"), 0, &format!("sales.{TABLE}: 3,000 rows inserted")).await?;
+    edit.expect(&format!("look c --undo {id} --yes"), 0, "is undone already").await?;
+
+    let now = dump_definitions(cluster).await?;
+    claim(now == definitions, || format!("the definitions were\n{definitions}\nand are\n{now}"))?;
+    let facts = format!(
+        "SET ROLE app; INSERT INTO sales.{TABLE} (state) VALUES ('new') \
+         RETURNING id > 3000, (SELECT count(*) FROM paid), (SELECT count(*) FROM customers)"
+    );
+    let facts = ask(cluster, &facts).await?;
+    claim(facts == "t|3000|2001", || format!("the sequence or the rows are wrong: {facts}"))
 }
 
 async fn deletes_only_its_own_copy(cluster: &Cluster, edit: &Plugin) -> Result<()> {
