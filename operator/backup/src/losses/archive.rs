@@ -100,7 +100,7 @@ pub async fn list_losses(
     let history =
         question.timeline.map_or_else(|| inventory.find_history(None), |timeline| inventory.history(timeline))?;
     let timeline = history.timeline;
-    let backups = list_usable(&inventory, &history)?;
+    let backups = list_with_times(&inventory, &history)?;
     let before = backups.iter().rfind(|(_, stopped)| *stopped <= question.since);
     let &(mut backup, stopped) = before.or(backups.first()).ok_or(ProofError::NoBackup(timeline))?;
     let from = stopped.max(question.since);
@@ -119,17 +119,14 @@ pub async fn list_losses(
 }
 
 /// The whole backups on this history with the times of their ends, the oldest first.
-fn list_usable<'a>(
+fn list_with_times<'a>(
     inventory: &'a Inventory,
     history: &TimelineHistory,
 ) -> Result<Vec<(&'a BackupRecord, Timestamp)>, LossError> {
-    let is_usable = |backup: &&BackupRecord| {
-        history.contains(backup.timeline, backup.stop_lsn) && inventory.prove_backup(backup).is_ok()
-    };
     let with_time = |backup: &'a BackupRecord| {
         Ok((backup, backup.stopped_at.parse().map_err(|error| LossError::BackupTime(backup.id.clone(), error))?))
     };
-    inventory.found.backups.iter().filter(is_usable).map(with_time).collect()
+    inventory.list_usable(Some(history)).map(with_time).collect()
 }
 
 async fn search(

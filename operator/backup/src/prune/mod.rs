@@ -157,7 +157,7 @@ pub async fn plan_prune(
 
 /// What retention knows of these backups before it hears of pins and readers.
 pub(crate) fn list_facts(inventory: &Inventory, damaged: &BTreeSet<String>) -> Result<Vec<BackupFact>, PruneError> {
-    let usable = list_usable(inventory);
+    let usable = find_usable_ids(inventory);
     let describe = |record: &BackupRecord| {
         Ok(BackupFact { good: usable.contains(&record.id) && !damaged.contains(&record.id), ..build_fact(record)? })
     };
@@ -166,13 +166,9 @@ pub(crate) fn list_facts(inventory: &Inventory, damaged: &BTreeSet<String>) -> R
 
 /// Ids of the backups that a recovery along the present history could begin with. No other backup may take their place. Where the
 /// archive does not tell that history, every whole backup counts.
-fn list_usable(inventory: &Inventory) -> BTreeSet<String> {
+fn find_usable_ids(inventory: &Inventory) -> BTreeSet<String> {
     let history = inventory.find_history(None).ok().filter(|history| inventory.has_history(history.timeline));
-    let is_usable = |backup: &&BackupRecord| {
-        inventory.prove_backup(backup).is_ok()
-            && history.as_ref().is_none_or(|history| history.contains(backup.timeline, backup.stop_lsn))
-    };
-    inventory.found.backups.iter().filter(is_usable).map(|backup| backup.id.clone()).collect()
+    inventory.list_usable(history.as_ref()).map(|backup| backup.id.clone()).collect()
 }
 
 /// The backups that stay only because they are read.

@@ -124,6 +124,14 @@ impl Inventory {
         Ok(())
     }
 
+    /// The whole backups, the oldest first. With a history, only those that lie on it.
+    pub fn list_usable(&self, history: Option<&TimelineHistory>) -> impl Iterator<Item = &BackupRecord> {
+        self.found.backups.iter().filter(move |backup| {
+            history.is_none_or(|history| history.contains(backup.timeline, backup.stop_lsn))
+                && self.prove_backup(backup).is_ok()
+        })
+    }
+
     /// The backup's chain, the full backup first, if it fits and every object of it is there.
     pub fn prove_backup(&self, backup: &BackupRecord) -> Result<Vec<&BackupRecord>, ProofError> {
         let chain = find_chain(backup, &self.found)?;
