@@ -80,7 +80,12 @@ pub(super) async fn await_withdrawal(agent: &Agent, term: Term) {
 /// Changes the register by a compare-and-swap while this pod holds `term`. It outlasts an outage of the API server.
 async fn amend(agent: &Agent, term: Term, change: impl Fn(&Register) -> Option<Register>) -> Result<(), LeaseError> {
     let lease = &agent.lease;
-    amend_once(&*lease.store, term, |register| lease.still_holds(register, term), change).await
+    amend_once(&*lease.store, term, |register| lease.still_holds(register, term), change).await?;
+    // The next step should not decide on the register from before. The change is made, so a failed read must not fail the restore.
+    if let Err(error) = lease.refresh().await {
+        tracing::warn!(error = %describe_chain(&error), "failed to read the register after changing it");
+    }
+    Ok(())
 }
 
 /// A write whose answer was lost may have taken effect. It is not made again then, because a setback must count only once.
