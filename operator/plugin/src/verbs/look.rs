@@ -8,7 +8,8 @@ mod open;
 mod rescue;
 mod take;
 mod undo;
-#[cfg(all(test, unix))]
+#[cfg(test)]
+#[cfg(unix)]
 mod with_postgres;
 
 use super::psql;

@@ -39,7 +39,7 @@ pub(crate) struct Undo {
 pub(super) enum Target {
     /// The damaged database, by its present name.
     InPlace(String),
-    New(NewDatabase),
+    New(Box<NewDatabase>),
 }
 
 #[derive(Debug, Default)]
@@ -99,7 +99,7 @@ impl Undo {
             restoration: Restoration::new(past, &past.entries.iter().collect::<Vec<_>>(), str::to_owned),
             repairs: Repairs::default(),
             objects: vec![format!("database {}", target.name)],
-            target: Target::New(target),
+            target: Target::New(Box::new(target)),
             notes,
         }
     }
@@ -111,7 +111,8 @@ impl Undo {
     /// The database that has the data afterwards.
     pub(crate) fn database(&self) -> &str {
         match &self.target {
-            Target::InPlace(name) | Target::New(NewDatabase { name, .. }) => name,
+            Target::InPlace(name) => name,
+            Target::New(database) => &database.name,
         }
     }
 
