@@ -52,9 +52,14 @@ impl Source {
 
     /// What `pg_basebackup --format=tar --wal-method=fetch --pgdata=-` writes; the server is gone afterwards.
     fn into_tar(self) -> Vec<u8> {
+        self.into_tar_with(&[])
+    }
+
+    fn into_tar_with(self, flags: &[&str]) -> Vec<u8> {
         let mut command = Command::new(Binaries::observe().unwrap().program("pg_basebackup"));
         command.args(["--format=tar", "--wal-method=fetch", "--checkpoint=fast", "--pgdata=-", "--username=postgres"]);
-        let output = command.arg("-h").arg(&self.root).args(["-p", &self.port.to_string()]).output().unwrap();
+        let output =
+            command.args(flags).arg("-h").arg(&self.root).args(["-p", &self.port.to_string()]).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         output.stdout
     }
@@ -213,4 +218,27 @@ async fn what_is_other_than_on_the_source_is_said_by_name() {
     assert!(logs_in(&new, "new"), "it is asked by SCRAM");
     assert!(catalog::observe(&new.agent).await.unwrap().closed.roles.is_empty());
     new.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_keeps_no_partial_segment_of_its_source_for_the_archive() {
+    if minio::ran_as_postgres("imports::a_copy_keeps_no_partial_segment_of_its_source_for_the_archive") {
+        return;
+    }
+    let root = tempfile::tempdir_in("/tmp").unwrap();
+    let mut tar = Source::create(root.path(), 1).into_tar_with(&["--no-manifest"]);
+    // PostgreSQL makes such a file only of a segment that is not marked as archived. Swapping two letters of the mark's name keeps the
+    // checksum of its header.
+    let mark = tar.windows(6).rposition(|bytes| bytes == b".done\0").unwrap();
+    tar.swap(mark + 1, mark + 3);
+    let (mut cluster, minio) = import_of(tar).await;
+    let Bootstrap::Import { target, .. } = &mut cluster.config.bootstrap else { panic!("no import") };
+    *target = RecoveryTarget::Immediate;
+    // Nothing gets archived, so a file that waits for the archive stays.
+    cluster.config.store = Some(minio.config.clone());
+    let copy = bring_up(&cluster, 1).await.pop().unwrap();
+    let files = pgherd_agent::postgres::wal_dir::list(&copy.agent.layout.pgdata.join("pg_wal/archive_status"));
+    copy.terminate().await;
+    let has = |ending: &str| files.iter().any(|file| file.ends_with(ending));
+    assert!(has(".history.ready") && !has(".partial.ready"), "{files:?}");
 }

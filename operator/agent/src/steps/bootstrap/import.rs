@@ -39,6 +39,7 @@ pub(super) async fn import(
     Box::pin(origin::refuse_used_archive(agent, &system_id, None)).await?;
     let role = Role::Recovery { target, archived: false, timeline: None };
     let Recovered { disabled, differences, last_transaction } = run_recovery(agent, role, true).await?;
+    super::recover::forget_partial(&agent.layout.pgdata.join("pg_wal"));
     let checked = if outcome.verified { "checked against its manifest" } else { "without a manifest to check against" };
     Ok(SourceReport {
         source: "import".to_owned(),
