@@ -142,24 +142,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
         }
     }
     all.extend(is_following.then(|| standby::standby(input)));
-    all.extend(revival::sole_writer(input));
-    all.extend(data_intact(input, members));
-    all.extend(changes_proceed(input));
-    all.extend(responsive(input));
-    all.extend(volumes::volumes_stay(input));
-    all.extend(volumes_have_room(input));
-    all.extend(cleanup::cleanup_proceeds(input));
-    all.extend(kept_backups::backups_kept(input));
-    all.extend(collations_current(input));
-    all.extend(recovery_skipped(input));
-    all.extend(accessible(input));
-    all.extend(certificates_current(input));
-    all.extend(
-        of_problems(SPEC_FOLLOWED, &input.applied.warnings)
-            .or_else(|| find_ignored_limit(input))
-            .or_else(|| access::find_ignored_names(input)),
-    );
-    all.extend(of_problems(MONITORED, &input.applied.monitoring));
+    all.extend(list_warnings(input, members));
     all.extend(pooler);
     all.extend(pooler_secure(input));
     all.extend(roles);
@@ -170,6 +153,29 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     all.extend(credentials_current(input));
     all.extend(resources_requested(input));
     all
+}
+
+/// Conditions that have no part in `Ready`, and that a healthy cluster does not have.
+fn list_warnings(input: &StatusInput<'_>, members: &[MemberStatus]) -> impl Iterator<Item = Draft> {
+    let warnings = [
+        revival::sole_writer(input),
+        data_intact(input, members),
+        changes_proceed(input),
+        responsive(input),
+        volumes::volumes_stay(input),
+        volumes_have_room(input),
+        cleanup::cleanup_proceeds(input),
+        kept_backups::backups_kept(input),
+        collations_current(input),
+        recovery_skipped(input),
+        accessible(input),
+        certificates_current(input),
+        of_problems(SPEC_FOLLOWED, &input.applied.warnings)
+            .or_else(|| find_ignored_limit(input))
+            .or_else(|| access::find_ignored_names(input)),
+        of_problems(MONITORED, &input.applied.monitoring),
+    ];
+    warnings.into_iter().flatten()
 }
 
 fn serving(instances: u32) -> String {
