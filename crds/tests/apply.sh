@@ -7,11 +7,12 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 NAMESPACE=pgherd-crds-test
 OUT=$(mktemp -d)
 kubectl create namespace $NAMESPACE --dry-run=client -o yaml | kubectl apply -f - >/dev/null
-trap 'rm -rf "$OUT"; kubectl delete namespace $NAMESPACE --wait=false >/dev/null' EXIT
+trap 'rm -rf "$OUT"; kubectl delete namespace $NAMESPACE --timeout=2m >/dev/null' EXIT
 passed=0 failed=0
 
 kubectl apply -f . 2>&1 | tee "$OUT/applied"
-if grep -i warning "$OUT/applied"; then
+# kubectl itself warns of definitions that Helm has installed, because they lack its annotation.
+if grep -i warning "$OUT/applied" | grep -v last-applied-configuration; then
   echo "error: the API server warns of the definitions" >&2
   exit 1
 fi
@@ -35,14 +36,38 @@ split() {
   fi
 }
 
+dry_run() { k apply --dry-run=server -f "$OUT/new.yaml" >"$OUT/answer" 2>&1; }
+
+set_finalizers() { k patch -f "$OUT/old.yaml" --type=merge -p "{\"metadata\": {\"finalizers\": $1}}" >/dev/null; }
+
+# Asks while the old object has the fixture's status. An operator would overwrite that status, but it leaves alone what is being
+# deleted. A round that is under way can still write, so an answer counts only if the object has not changed meanwhile.
+dry_run_with_status() {
+  local rc version
+  for _ in 1 2 3; do
+    rc=0
+    version=$(k replace --subresource=status -f "$OUT/old.yaml" -o jsonpath='{.metadata.resourceVersion}') || continue
+    dry_run || rc=1
+    if [ "$version" = "$(k get -f "$OUT/old.yaml" -o jsonpath='{.metadata.resourceVersion}')" ]; then return $rc; fi
+  done
+  echo "the status of the old object could not be set" >"$OUT/answer"
+  return 1
+}
+
 # ask FIXTURE : what the API server says of it is in answer; false if it rejects it.
 ask() {
   local rc=0
   split "$1"
   if [ -s "$OUT/old.yaml" ]; then k apply -f "$OUT/old.yaml" >/dev/null; fi
-  if grep -q ^status: "$OUT/old.yaml"; then k replace --subresource=status -f "$OUT/old.yaml" >/dev/null; fi
-  k apply --dry-run=server -f "$OUT/new.yaml" >"$OUT/answer" 2>&1 || rc=1
-  if [ -s "$OUT/old.yaml" ]; then k delete -f "$OUT/old.yaml" >/dev/null; fi
+  if grep -q ^status: "$OUT/old.yaml"; then
+    set_finalizers '["pgherd.dev/fixture"]'
+    k delete --wait=false -f "$OUT/old.yaml" >/dev/null
+    dry_run_with_status || rc=1
+    set_finalizers null
+  else
+    dry_run || rc=1
+  fi
+  if [ -s "$OUT/old.yaml" ]; then k delete --ignore-not-found -f "$OUT/old.yaml" >/dev/null; fi
   return $rc
 }
 
