@@ -42,13 +42,7 @@ pub fn decide_bootstrap(cluster: &ValidatedCluster, observed: &Observed, plan: &
     let has_no_member = with_data.is_empty() && silent.is_empty();
     plan.stalled =
         find_unusable(observed, |defect| defect != Defect::AwaitsRestore && (has_no_member || !defect.is_superseded()));
-    plan.note = (!silent.is_empty()).then(|| {
-        format!(
-            "the register names no primary; waiting until every instance has said what its volume holds. Missing: {}. If the volume \
-             of one is lost for good, delete its PersistentVolumeClaim",
-            silent.join(", ")
-        )
-    });
+    plan.note = (!silent.is_empty()).then(|| explain_wait(observed, &silent));
     if plan.stalled.is_some() || !silent.is_empty() {
         plan_new_pods(cluster, observed, plan);
         return;
@@ -138,6 +132,18 @@ fn silent_pods(cluster: &ValidatedCluster, observed: &Observed, old_claims: &[u3
     silent.sort();
     silent.dedup();
     silent
+}
+
+fn explain_wait(observed: &Observed, silent: &[String]) -> String {
+    let describe = |name: &String| match observed.pod(name).and_then(ObservedPod::status) {
+        Some(status) if !status.message.is_empty() => format!("{name} ({})", status.message),
+        _ => name.clone(),
+    };
+    format!(
+        "the register names no primary; waiting until every instance has said what its volume holds. Missing: {}. If the volume of one \
+         is lost for good, delete its PersistentVolumeClaim",
+        silent.iter().map(describe).collect::<Vec<_>>().join(", ")
+    )
 }
 
 /// The pod has said what its volume holds, and that is not about to change. A pod that ends may belong to a deleted cluster, and its

@@ -74,7 +74,8 @@ fn replace_pod(cluster: &ValidatedCluster, observed: &Observed) -> Option<Planne
     let template = &observed.template;
     template.revision.as_ref()?;
     let pod = observed.pods.iter().filter(|pod| !pod.terminating).find(|pod| {
-        let cannot_run = pod.problem.is_some() || find_defect(pod).is_some();
+        let cannot_look = pod.status().is_some_and(|status| status.volume_content() == VolumeContent::Unknown);
+        let cannot_run = pod.problem.is_some() || cannot_look || find_defect(pod).is_some();
         pod.has_other_mounts() || (cannot_run && find_outdated(observed, pod, None) == Some(Outdated::Template))
     })?;
     if !template.gives_wanted_volumes {
@@ -145,13 +146,22 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_with_the_wrong_major_version_is_replaced_once_the_spec_is_corrected() {
-        let mut seen = beside(empty_agent(0), VolumeContent::Unusable(Defect::OtherVersion));
-        (seen.template.revision, seen.template.gives_wanted_volumes) = (Some("r1".into()), true);
-        assert_eq!(outcome(&seen), (Action::Nothing, Some(Reason::DataUnusable)));
-        seen.template.revision = Some("r2".into());
-        let restart = PodRestart { pod: "shop-1".into(), uid: "u1".into(), claims: Vec::new() };
-        assert_eq!(outcome(&seen).0, Action::Planned(PlannedAction::Restart(restart)));
+    fn a_pod_whose_image_cannot_read_the_volume_is_replaced_once_the_spec_is_corrected() {
+        for content in [VolumeContent::Unusable(Defect::OtherVersion), VolumeContent::Unknown] {
+            let mut seen = beside(empty_agent(0), content);
+            (seen.template.revision, seen.template.gives_wanted_volumes) = (Some("r1".into()), true);
+            assert_eq!(outcome(&seen).0, Action::Nothing);
+            seen.template.revision = Some("r2".into());
+            let restart = PodRestart { pod: "shop-1".into(), uid: "u1".into(), claims: Vec::new() };
+            assert_eq!(outcome(&seen).0, Action::Planned(PlannedAction::Restart(restart)));
+        }
+    }
+
+    #[test]
+    fn the_status_says_why_an_agent_has_not_read_its_volume() {
+        let denied = InstanceStatus { has_no_data: false, message: "Permission denied".into(), ..empty_agent(0) };
+        let plan = decide(&validated(MINIMAL), &beside(denied, VolumeContent::Empty), &mut Memory::default(), at(1));
+        assert!(plan.note.unwrap().contains("Missing: shop-0 (Permission denied)."));
     }
 
     #[test]

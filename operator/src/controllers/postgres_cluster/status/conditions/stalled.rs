@@ -1,6 +1,6 @@
 //! The condition `Stalled`: what a person has to change.
 
-use pgherd_core::agent_api::Phase;
+use pgherd_core::agent_api::{Phase, VolumeContent};
 use pgherd_crds::{
     Reason,
     v1alpha1::{conditions::STALLED, postgres_cluster::RolloutPhase},
@@ -52,11 +52,12 @@ pub(super) fn find_stall(input: &StatusInput<'_>) -> Option<Why> {
     })
 }
 
-/// While there is no primary, the other instances' errors are only a consequence of that.
+/// While there is no primary, the other instances' errors are only a consequence of that, unless they can't read their volumes.
 fn find_repeated_error(input: &StatusInput<'_>, pod: &ObservedPod) -> Option<Why> {
     let error = pod.status()?.health.repeated_error.as_ref()?;
     let is_holder = input.observed.holder_pod().is_some_and(|holder| holder.uid == pod.uid);
-    (is_holder || input.primary_available()).then(|| {
+    let is_unread = pod.status()?.content == Some(VolumeContent::Unknown);
+    (is_holder || is_unread || input.primary_available()).then(|| {
         why(Reason::ErrorRepeats, format!("{}: every attempt for over a minute has failed: {error}", pod.name))
     })
 }
