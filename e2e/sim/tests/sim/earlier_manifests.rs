@@ -53,7 +53,9 @@ pub(crate) fn draw_history(random: &Random, has_restores: bool) -> Vec<Planned> 
     let mut faults = if has_restores {
         vec![planned(Fault::Restore, 0), planned(Fault::Restore, 25), planned(Fault::DeletePod(Whom::Primary), 50)]
     } else {
-        vec![draw_change(random), planned(Fault::Change(Change::WalVolume(DEFAULT_CLASS)), random.between(10, 40))]
+        let first = draw_change(random);
+        let at = (first.at + first.lasts).as_secs() + random.between(1, 10);
+        vec![first, planned(Fault::Change(Change::WalVolume(DEFAULT_CLASS)), at)]
     };
     let mut returns = [draw_return(random, &[Way::Apply]), draw_return(random, &[Way::Recreate, Way::Force])];
     returns.rotate_left(usize::from(random.percent(50)));

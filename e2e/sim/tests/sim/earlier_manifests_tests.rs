@@ -67,3 +67,11 @@ fn a_cluster_that_is_recreated_in_the_middle_of_a_restore_has_the_data_from_befo
     assert!(set_aside.is_some() && set_aside < find_line(&report, "a user goes back"), "{report}");
     assert_eq!(report.remarks, Vec::<String>::new(), "nothing is lost");
 }
+
+#[test]
+fn a_recreated_cluster_does_not_return_to_a_replica_that_has_missed_a_restore() {
+    let recreate = Fault::GoBack { way: Way::Recreate, steps: 1, is_hasty: true };
+    let report = play(1, 2, &[(Fault::Away(Whom::Replica), 20, 25), (Fault::Restore, 25, 1), (recreate, 0, 20)]);
+    let restored = find_line(&report, "the restore is complete");
+    assert!(restored.is_some() && restored < find_line(&report, "HEAL Away"), "{report}");
+}

@@ -23,10 +23,11 @@ pub(crate) fn takes_commits(world: &World) -> bool {
     find_primary(world).is_some_and(|primary| primary.takes_commits())
 }
 
-/// As many replicas stream as the spec asks for.
+/// As many replicas stream and admit sessions as the spec asks for.
 pub(crate) fn all_stream(world: &World, spec: &Value) -> bool {
     let servers = world.running().into_iter().filter_map(|instance| instance.server());
-    let streaming = servers.filter(|server| server.runs() && server.receiver().is_some()).count();
+    let streaming =
+        servers.filter(|server| server.runs() && server.receiver().is_some() && !server.is_locked_out()).count();
     streaming as u64 + 1 >= spec["instances"].as_u64().unwrap()
 }
 
