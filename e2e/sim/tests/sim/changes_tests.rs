@@ -26,9 +26,17 @@ pub(crate) fn has(scenario: &Scenario, fault: &Fault) -> bool {
     scenario.faults.iter().any(|planned| planned.fault == *fault)
 }
 
+/// Few draws leave all pods without a node during a change of the class, so this case is spelled out.
 #[test]
-fn the_draws_find_volumes_that_go_without_proof_of_another_copy() {
-    assert_found(Mutant::UnguardedVolumes, "I7:", |drawn| has(drawn, &Fault::Change(Change::StorageClass("fast"))));
+fn volumes_that_go_without_proof_of_another_copy_are_noticed() {
+    let planned = |fault, at, lasts| Planned { fault, at: Duration::from_secs(at), lasts: Duration::from_secs(lasts) };
+    let faults = vec![
+        planned(Fault::ChangeAndUndo(Change::Hibernate), 0, 20),
+        planned(Fault::Change(Change::StorageClass("fast")), 10, 1),
+        planned(Fault::NoNode, 15, 90),
+    ];
+    let report = run(Scenario { instances: 2, ..Scenario::new(1, Mutant::UnguardedVolumes, faults) });
+    assert!(report.violations.iter().any(|violation| violation.starts_with("I7:")), "{report}");
 }
 
 #[test]
