@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     agent_api::{RecoveryTarget, SlowPart},
-    cluster::{retirement::Retirement, rollback::Rollback, used_restores::UsedRestores},
-    postgres::{lsn::Lsn, timeline::TimelineId},
+    cluster::{rollback::Rollback, used_restores::UsedRestores},
+    postgres::{handover_token::HandoverToken, lsn::Lsn, timeline::TimelineId},
 };
 
 /// Annotation of the Lease that holds the [`Register`] as JSON.
@@ -259,6 +259,15 @@ pub struct Handover {
     /// Set if nobody is to follow the holder, because a standby takes over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retirement: Option<Retirement>,
+}
+
+/// Makes a handover the last one of its cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Retirement {
+    /// Written by the holder, once it has stopped cleanly and the archive has all earlier WAL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token: Option<HandoverToken>,
 }
 
 /// The one record of a failover: what any replica of the operator needs to go on with it, and what the status tells once it is complete.

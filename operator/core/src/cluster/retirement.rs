@@ -3,11 +3,9 @@
 //! The primary proves that its archive has caught up, and is then asked to stop while its replicas still run. Its agent archives the rest, and
 //! writes the token into the register. Until then any fault leads to an ordinary failover, after which the retirement begins again.
 
-use serde::{Deserialize, Serialize};
-
 use super::{
     observation::Observation,
-    register::{Register, Term},
+    register::{Register, Retirement, Term},
     state::RoleState,
     transitions::register_handed_over,
     view::ClusterView,
@@ -19,15 +17,6 @@ use crate::{
 
 /// A primary that has stopped cleanly may be silent for so many milliseconds. After that a replica takes over, and retires instead.
 const SILENCE_MS: u64 = 60_000;
-
-/// Makes a handover the last one of its cluster.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Retirement {
-    /// Written by the holder, once it has stopped cleanly and the archive has all earlier WAL.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub token: Option<HandoverToken>,
-}
 
 impl Register {
     /// The retirement that is under way in this term.
