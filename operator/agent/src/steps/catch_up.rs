@@ -93,6 +93,7 @@ async fn try_batch(
         // Another member may have been elected meanwhile.
         let Some(segment) = next.transpose()?.filter(|_| find_goal() == Some(goal)) else { return Ok(Rest::Nothing) };
         validate_continuation(agent, own, &segment)?;
+        validate_room(&agent.layout)?;
         enter_history(agent, goal)?;
         let (timeline, end) = (segment.timeline, Lsn(segment.begin.0 + sample.segment_bytes));
         // PostgreSQL reads the segment of a later timeline only once it has that timeline's history.
@@ -129,7 +130,6 @@ fn enter_history(agent: &Agent, goal: Goal) -> Result<(), StepError> {
 }
 
 async fn place(agent: &Agent, Segment { timeline, begin, content }: Segment) -> Result<(), CatchUpError> {
-    validate_room(&agent.layout)?;
     let (pg_wal, name) = (agent.layout.pgdata.join("pg_wal"), segment_name(timeline, begin, content.len() as u64));
     wal::place(content, &pg_wal.join(&name)).await.map_err(NewerWalError::from)?;
     tracing::info!(segment = name, "took WAL from the archive before the election");
