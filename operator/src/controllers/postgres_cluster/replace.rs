@@ -134,9 +134,31 @@ fn has_never_run(container: &ContainerStatus) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::controllers::postgres_cluster::{
+        observe::{
+            pod::Crash,
+            testing::{at, settled},
+        },
+        test_support::{MINIMAL, validated},
+    };
+
+    #[test]
+    fn a_primary_that_hangs_after_it_ran_out_of_memory_is_replaced_unless_it_has_renewed_since() {
+        for (renewed_at_ms, silent_ms, expected) in
+            [(4_000, RESTART_MS, true), (4_000, 9_000, false), (9_000, RESTART_MS, false)]
+        {
+            let mut seen = settled(at(60_000), "1", 0);
+            seen.register.as_mut().unwrap().lease.spec.get_or_insert_default().renew_time =
+                Some(MicroTime(at(renewed_at_ms).wall));
+            let last_crash = Some(Crash { at: at(5_000).wall, why: String::new() });
+            seen.pods[0] = ObservedPod { last_crash, restarted_for_memory: true, answer: None, ..seen.pods[0].clone() };
+            assert_eq!(needs_empty_memory(&validated(MINIMAL), &seen, &seen.pods[0], Some(silent_ms)), expected);
+        }
+    }
 
     /// A pod of the template `r1` whose container is in this state.
     fn pod(phase: &str, container: Value) -> Pod {

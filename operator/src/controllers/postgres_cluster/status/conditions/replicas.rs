@@ -37,7 +37,9 @@ pub(super) fn replicas_ready(input: &StatusInput<'_>, members: &[MemberStatus]) 
             None => format!("{} is {}", member.pod, member.phase),
         })
         .collect();
-    let message = format!("{} of {wanted} replicas stream from the primary; {}", streaming.len(), states.join("; "));
+    let is_locked_out = others.iter().filter_map(|pod| pod.status()).any(|status| status.health.lockout.is_some());
+    let verb = if is_locked_out { "serve reads" } else { "stream from the primary" };
+    let message = format!("{} of {wanted} replicas {verb}; {}", streaming.len(), states.join("; "));
     Draft::new(REPLICAS_READY, "False", Reason::NotStreaming, message.trim_end_matches("; "))
 }
 
