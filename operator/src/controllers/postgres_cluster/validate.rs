@@ -83,16 +83,14 @@ pub fn validate_cluster(
     references: &References,
     images: &ImageMap,
 ) -> Result<ValidatedCluster, InvalidSpec> {
-    let mut problems = Problems::default();
-    let spec = &cluster.spec;
+    let (spec, mut problems) = (&cluster.spec, Problems::default());
     let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
     rules::check_names(&name, spec, &mut problems);
     quantities::check_resources("spec.resources", spec.resources.as_ref(), &mut problems);
     let (acks, synchronous_mode) = validate_synchronous(spec, &mut problems);
     let (failover_delay_ms, failover_max_lag) = validate_failover(spec, &mut problems);
     let (parameters, hba) = postgresql::validate_postgresql(spec, &mut problems);
-    let storage = validate_storage("spec.storage", &spec.storage, &mut problems);
-    let wal_storage = spec.wal_storage.as_ref().map(|wal| validate_storage("spec.walStorage", wal, &mut problems));
+    let (storage, wal_storage) = validate_volumes(cluster, &mut problems);
     let image = image::choose_image(cluster, references, images, &mut problems);
     let store = spec.backup.as_ref().map(|backup| validate_own_store(backup, &namespace, &mut problems));
     let (bootstrap, recovery_store) = bootstrap::validate_bootstrap(cluster, store.as_ref(), references, &mut problems);
@@ -166,6 +164,15 @@ pub fn validate_cluster(
         status: cluster.status.clone().unwrap_or_default(),
     };
     refuse(validated, problems.0)
+}
+
+/// The data volume, and the volume for WAL if the spec has one.
+fn validate_volumes(
+    cluster: &PostgresCluster,
+    problems: &mut Problems,
+) -> (ValidatedStorage, Option<ValidatedStorage>) {
+    let storage = validate_storage("spec.storage", &cluster.spec.storage, problems);
+    (storage, cluster.spec.wal_storage.as_ref().map(|wal| validate_storage("spec.walStorage", wal, problems)))
 }
 
 fn find_migration_source(cluster: &PostgresCluster, problems: &mut Problems) -> Option<String> {
