@@ -62,7 +62,7 @@ pub const RETENTION_HEALTHY: &str = "RetentionHealthy";
 pub const VERIFIED: &str = "Verified";
 /// No instance has a page that has failed its checksum. Only there while it is False.
 pub const DATA_INTACT: &str = "DataIntact";
-/// The cluster's BackupSchedules run, and their retention and test restores succeed. Only there while it is False.
+/// The cluster's BackupSchedules run, and their retention and test restores succeed. Only there while it is False, or Unknown because there is none.
 pub const SCHEDULES_HEALTHY: &str = "SchedulesHealthy";
 /// The instances request CPU and memory. Only there while it is False, as a hint.
 pub const RESOURCES_REQUESTED: &str = "ResourcesRequested";
