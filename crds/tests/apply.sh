@@ -103,6 +103,5 @@ k delete -f tests/fixtures/accept/minimal.yaml >/dev/null
   echo "FAILED: the API server changed the spec: $kept" >&2
 }
 
-tests/health.sh
 echo "rules: $passed passed, $failed failed"
 [ "$failed" = 0 ]

@@ -1,6 +1,7 @@
 # Two Argo CD Applications: the operator, and then a database from the chart postgres-cluster.
 # Replace registry.example.com/team with the registry that you published to, and register it in Argo CD as a Helm repository with OCI
-# enabled. The sync waves order the two if a parent Application holds both. See docs/gitops.md#argo-cd.
+# enabled. The sync waves order the two if a parent Application holds both, and if Argo CD has health-checks.yaml.
+# See docs/gitops.md#argo-cd.
 apiVersion: argoproj.io/v1alpha1
 kind: Application
 metadata:

@@ -7,6 +7,7 @@ metadata:
   namespace: flux-system
 spec:
   interval: 10m
+  retryInterval: 1m
   path: ./pgherd
   sourceRef:
     kind: GitRepository
@@ -21,6 +22,7 @@ metadata:
   namespace: flux-system
 spec:
   interval: 10m
+  retryInterval: 1m             # without it, Flux repeats a failed sync only after `interval`
   path: ./databases
   targetNamespace: shop         # it must exist
   sourceRef:
@@ -29,5 +31,17 @@ spec:
   dependsOn:
   - name: pgherd
   prune: true
-  wait: true                    # Flux understands pgherd's conditions without a custom health check
+  wait: true
   timeout: 10m
+  # Flux understands Ready and Stalled by itself. This check adds the failures of a cluster that is not Stalled, such as a refused change.
+  healthCheckExprs:
+  - apiVersion: pgherd.dev/v1alpha1
+    kind: PostgresCluster
+    failed: |
+      has(status.conditions) && status.conditions.exists(c, (c.type == "Stalled" && c.status == "True") || c.reason in [
+        "RestoreRefused", "RestoreRolledBack", "UpgradeRefused", "UpgradeFailed", "MigrationRefused",
+        "VolumeExpansionRefused", "VolumesLarger", "ParametersRefused", "SizeTooSmall", "LoadBalancerKept",
+        "ScriptFailed", "RoleSecretMissing", "FailoverBlocked", "EarlierDatabase", "ArchiveRefused"
+      ])
+    current: |
+      has(status.conditions) && status.conditions.exists(c, c.type == "Ready" && c.status == "True")
