@@ -16,6 +16,7 @@ cluster:
   # Any other field of a PostgresCluster's spec, as `kubectl explain postgrescluster.spec` shows them:
   # resources: {requests: {cpu: "1", memory: 2Gi}}
   # postgresql: {parameters: {work_mem: 16MB}}
+  # networkPolicy: {clients: [{podSelector: {matchLabels: {app: shop}}}]}
   # backup:
   #   objectStore:
   #     endpoint: https://minio.minio.svc:9000

@@ -14,8 +14,9 @@ const HEADER: &str = "# Generated from crds/src by `make crds`. Do not edit.\n";
 const ONE: [&str; 3] = ["items", "additionalProperties", "not"];
 /// Keys under which a schema holds a list of schemas.
 const MANY: [&str; 3] = ["allOf", "anyOf", "oneOf"];
-/// Fields whose types are those of a pod's spec.
-const OF_KUBERNETES: [&str; 4] = ["affinity", "resources", "tolerations", "topologySpreadConstraints"];
+/// Fields whose types Kubernetes defines.
+pub(crate) const OF_KUBERNETES: [&str; 6] =
+    ["affinity", "namespaceSelector", "podSelector", "resources", "tolerations", "topologySpreadConstraints"];
 
 /// A manifest could not be rendered.
 #[derive(Debug, thiserror::Error)]

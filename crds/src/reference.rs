@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use serde_json::Value;
 
-use crate::manifest::{ManifestError, build_published};
+use crate::manifest::{ManifestError, OF_KUBERNETES, build_published};
 
 const HEADER: &str = "<!-- Generated from crds/src by `make crds`. Do not edit. -->
 # The API: group `pgherd.dev`, version `v1alpha1`
@@ -44,8 +44,7 @@ fn push_fields(out: &mut String, node: &Value, part: &str, path: &str) {
         let path = if path.is_empty() { name.clone() } else { format!("{path}.{name}") };
         let must = if part == "spec" && required.contains(&name.as_str()) { ", required" } else { "" };
         push(out, format_args!("| `{path}` | {}{must} | {} |\n", type_of(field), description(field)));
-        let embedded = ["affinity", "parameters", "resources", "tolerations", "topologySpreadConstraints"]
-            .contains(&name.as_str());
+        let embedded = name == "parameters" || OF_KUBERNETES.contains(&name.as_str());
         match field.get("items") {
             _ if embedded => {}
             Some(items) => push_fields(out, items, part, &format!("{path}[]")),

@@ -6,6 +6,7 @@ mod deletion;
 mod migration;
 mod mirror;
 mod monitoring;
+mod network_policy;
 mod phases;
 mod pods;
 mod pooler;
@@ -32,6 +33,7 @@ pub use self::{
     migration::{Migration, MigrationSource, MigrationStatus, WritesGo},
     mirror::{Mirror, MirrorStatus},
     monitoring::{Monitoring, QueriesSource},
+    network_policy::{AddressBlock, NetworkClient, NetworkPolicySettings},
     phases::{
         MemberPhase, MigrationPhase, RequestPhase, RestorePhase, RolloutPhase, StandbyPhase, SwitchoverPhase,
         UpgradePhase,
@@ -162,6 +164,9 @@ pub struct PostgresClusterSpec {
     /// Kubernetes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub services: Option<Services>,
+    /// The NetworkPolicy of the instances and the poolers. Default: it lets everybody connect to PostgreSQL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network_policy: Option<NetworkPolicySettings>,
     /// PgBouncer between clients and the primary, behind the Service `<cluster>-pooler`. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pooler: Option<Pooler>,

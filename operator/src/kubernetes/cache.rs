@@ -88,7 +88,8 @@ impl Stores {
             roles: starter.start_owned(),
             role_bindings: starter.start_owned(),
             budgets: starter.start_owned(),
-            network_policies: starter.start_owned(),
+            // The users' policies too, because the policy of a copy must not open what they deny.
+            network_policies: starter.start(None, Form::Json, find_cluster),
             nodes,
             changes: starter.changes,
             cluster_feed,

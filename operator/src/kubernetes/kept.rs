@@ -109,6 +109,14 @@ impl<K: Keepable> Kept<K> {
         keys.filter_map(|(_, _, name)| all.get(namespace, name)).collect()
     }
 
+    /// The objects of this namespace, by name.
+    #[must_use]
+    pub fn of_namespace(&self, namespace: &str) -> Vec<Arc<K>> {
+        let Some(all) = &*self.0.borrow() else { return Vec::new() };
+        let from_first = all.by_name.range((namespace.to_owned(), String::new())..);
+        from_first.take_while(|(key, _)| key.0 == namespace).filter_map(|(_, (_, entry))| all.read(entry)).collect()
+    }
+
     #[must_use]
     pub fn all(&self) -> Vec<Arc<K>> {
         let Some(all) = &*self.0.borrow() else { return Vec::new() };
@@ -196,6 +204,7 @@ mod tests {
             assert_eq!([names(&kept, "shop"), names(&kept, "shop2")], [["b"], ["a"]]);
             assert_eq!(kept.get("web", "a").as_deref(), Some(&pod("web", "a", "shop2")), "not as it was read before");
             assert_eq!(kept.all().len(), 3);
+            assert_eq!(["blog", "web", "wiki"].map(|namespace| kept.of_namespace(namespace).len()), [0, 2, 1]);
         }
     }
 

@@ -204,7 +204,8 @@ fn why_no_name(name: &str) -> Option<String> {
 }
 
 /// An IP address with a prefix length.
-fn is_cidr(text: &str) -> bool {
+#[must_use]
+pub fn is_cidr(text: &str) -> bool {
     let Some((address, length)) = text.split_once('/') else {
         return false;
     };

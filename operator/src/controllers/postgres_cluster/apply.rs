@@ -1,7 +1,12 @@
 //! Applies what was built, in an order in which each object finds what it needs, and the sizes of the volumes.
 
-use k8s_openapi::api::{apps::v1::Deployment, core::v1::Service};
-use kube::{Api, Resource, ResourceExt, api::DeleteParams};
+use std::fmt::Debug;
+
+use k8s_openapi::{NamespaceResourceScope, api::core::v1::Service};
+use kube::{
+    Api, Resource, ResourceExt,
+    api::{DeleteParams, Preconditions},
+};
 use pgherd_core::agent_api::PoolerTarget;
 use pgherd_crds::{Reason, names};
 
@@ -25,6 +30,7 @@ use crate::{
     context::Context,
     kubernetes::{
         apply::{AppliedObjects, Applier, ApplyError},
+        kept::{Keepable, Kept},
         owner::is_controlled_by,
     },
     telemetry::error_chain,
@@ -90,7 +96,10 @@ pub async fn apply_resources(
     for budget in budgets {
         round.note(applier.apply(&stores.budgets, budget, objects).await);
     }
-    round.note(applier.apply(&stores.network_policies, network_policy, objects).await);
+    match network_policy {
+        Some(policy) => round.note(applier.apply(&stores.network_policies, policy, objects).await),
+        None => round.delete_own(&stores.network_policies, cluster, &names::network_policy(&cluster.name)).await,
+    }
     for target in PoolerTarget::ALL {
         let wanted = poolers.iter().find(|pooler| pooler.target == target);
         round.keep_pooler(&applier, cluster, target, wanted, objects).await;
@@ -131,19 +140,9 @@ impl Round<'_> {
         objects: &mut AppliedObjects,
     ) {
         let (stores, name) = (&self.context.stores, pooler_name(&cluster.name, target));
+        let Some(wanted) = wanted else { return self.delete_own(&stores.deployments, cluster, &name).await };
         let live = stores.deployments.get(&cluster.namespace, &name);
         let live = live.filter(|live| is_controlled_by(&live.metadata, &cluster.uid));
-        let Some(wanted) = wanted else {
-            if live.is_some_and(|live| live.metadata.deletion_timestamp.is_none()) {
-                let api: Api<Deployment> = Api::namespaced(self.context.client.clone(), &cluster.namespace);
-                self.context.metrics.api_writes.inc();
-                if let Err(error) = api.delete(&name, &DeleteParams::background()).await {
-                    let message = format!("failed to delete the Deployment {name}: {}", error_chain(&error));
-                    self.applied.problems.push(ApplyProblem::new(Reason::ApplyFailed, message));
-                }
-            }
-            return;
-        };
         self.note(applier.apply(&stores.deployments, &wanted.deployment, objects).await);
         let Some(owner) = live.and_then(|live| live.controller_owner_ref(&())) else { return };
         let PoolerResources { target: _, deployment: _, account, role, role_binding, config_map, service, budget } =
@@ -157,6 +156,29 @@ impl Round<'_> {
         self.note(applier.apply(&stores.config_maps, config_map, objects).await);
         self.note(applier.apply(&stores.services, service, objects).await);
         self.note(applier.apply(&stores.budgets, budget, objects).await);
+    }
+
+    /// Deletes an object that the spec no longer asks for. Somebody else's object of that name stays.
+    async fn delete_own<K>(&mut self, store: &Kept<K>, cluster: &ValidatedCluster, name: &str)
+    where
+        K: Keepable<Scope = NamespaceResourceScope> + Clone + Debug,
+    {
+        let Some(live) = store.get(&cluster.namespace, name) else { return };
+        if !is_controlled_by(live.meta(), &cluster.uid) || live.meta().deletion_timestamp.is_some() {
+            return;
+        }
+        let api: Api<K> = Api::namespaced(self.context.client.clone(), &cluster.namespace);
+        let same_object = Preconditions { uid: live.uid(), resource_version: None };
+        self.context.metrics.api_writes.inc();
+        match api.delete(name, &DeleteParams::background().preconditions(same_object)).await {
+            Ok(_) => {}
+            // The watch has not yet shown the deletion of the last round.
+            Err(kube::Error::Api(status)) if status.code == 404 => {}
+            Err(error) => {
+                let message = format!("failed to delete the {} {name}: {}", K::kind(&()), error_chain(&error));
+                self.applied.problems.push(ApplyProblem::new(Reason::ApplyFailed, message));
+            }
+        }
     }
 
     fn note(&mut self, outcome: Result<bool, ApplyError>) {

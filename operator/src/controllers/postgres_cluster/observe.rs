@@ -1,6 +1,7 @@
 //! All reads of one round: the register by a quorum GET, the pods, claims and backups from the watches, and what every
 //! agent says. An agent that does not answer is data, not an error. Nothing is decided here.
 
+pub mod network;
 pub mod outdated;
 pub mod pod;
 pub mod pooler;

@@ -11,6 +11,7 @@ mod initdb;
 mod keep_for;
 mod masking;
 mod monitoring;
+mod network_policy;
 mod pods;
 mod pooler;
 mod postgresql;
@@ -28,6 +29,7 @@ pub mod store;
 mod tests;
 mod updates;
 
+use k8s_openapi::api::core::v1::ResourceRequirements;
 use kube::{Resource, ResourceExt};
 use pgherd_core::{
     agent_api::Timings,
@@ -44,6 +46,7 @@ pub use self::{
     extensions::ExtensionImages,
     image::PendingUpgrade,
     monitoring::ValidatedMonitoring,
+    network_policy::{Admitted, ValidatedNetworkPolicy},
     pooler::ValidatedPooler,
     problems::Problem,
     references::References,
@@ -86,7 +89,6 @@ pub fn validate_cluster(
     let (spec, mut problems) = (&cluster.spec, Problems::default());
     let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
     rules::check_names(&name, spec, &mut problems);
-    quantities::check_resources("spec.resources", spec.resources.as_ref(), &mut problems);
     let (acks, synchronous_mode) = validate_synchronous(spec, &mut problems);
     let (failover_delay_ms, failover_max_lag) = validate_failover(spec, &mut problems);
     let (parameters, hba) = postgresql::validate_postgresql(spec, &mut problems);
@@ -129,6 +131,7 @@ pub fn validate_cluster(
         hba,
         plain_clients: spec.tls.as_ref().is_some_and(|tls| tls.mode == Some(TlsMode::Optional)),
         services: pods::validate_services(spec, &mut problems),
+        network_policy: network_policy::validate_network_policy(spec, &mut problems),
         alt_names: spec.tls.as_ref().and_then(|tls| tls.alt_names.clone()).unwrap_or_default(),
         tls_secret: spec.tls.as_ref().and_then(|tls| Some(tls.secret_ref.as_ref()?.name.clone())),
         client_ca_secret: spec.tls.as_ref().and_then(|tls| Some(tls.client_ca_secret_ref.as_ref()?.name.clone())),
@@ -150,7 +153,7 @@ pub fn validate_cluster(
         pods: pods::validate_pods(spec, &mut problems),
         storage,
         wal_storage,
-        resources: spec.resources.clone(),
+        resources: validate_resources(spec, &mut problems),
         tiny_sizes: quantities::find_tiny_sizes(spec),
         scheduling: validated_scheduling(spec),
         updates: updates::validate_updates(spec, &mut problems),
@@ -164,6 +167,11 @@ pub fn validate_cluster(
         status: cluster.status.clone().unwrap_or_default(),
     };
     refuse(validated, problems.0)
+}
+
+fn validate_resources(spec: &PostgresClusterSpec, problems: &mut Problems) -> Option<ResourceRequirements> {
+    quantities::check_resources("spec.resources", spec.resources.as_ref(), problems);
+    spec.resources.clone()
 }
 
 /// The data volume, and the volume for WAL if the spec has one.

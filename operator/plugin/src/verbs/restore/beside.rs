@@ -22,8 +22,8 @@ use crate::{
     wait::{self, Step},
 };
 
-/// What the copy needs to be scheduled, reach the store and open the data.
-const COPIED: [&str; 16] = [
+/// What the copy needs to be scheduled, reach the store and open the data, and to admit no more clients than its source.
+const COPIED: [&str; 17] = [
     "version",
     "image",
     "imagePullSecrets",
@@ -35,6 +35,7 @@ const COPIED: [&str; 16] = [
     "env",
     "files",
     "serviceAccount",
+    "networkPolicy",
     "nodeSelector",
     "tolerations",
     "affinity",
@@ -217,6 +218,14 @@ mod tests {
             expected
         );
         assert_eq!(name_copy(&"a".repeat(40), now().timestamp(), &now()), "a".repeat(35) + "-0300");
+    }
+
+    #[test]
+    fn a_copy_admits_only_the_clients_of_its_source() {
+        let mut source = cluster();
+        source["spec"]["networkPolicy"] = json!({"clients": []});
+        let copy = build_copy(&source, "copy", Goal::default()).unwrap();
+        assert_eq!(copy["spec"]["networkPolicy"], json!({"clients": []}));
     }
 
     #[test]

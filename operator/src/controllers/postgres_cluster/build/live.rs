@@ -8,7 +8,7 @@ use super::{
     BuildInput, Resources, pdb::close_budgets, rbac::bind_accounts, services::keep_leading,
     stateful_set::claims::keep_claim_templates,
 };
-use crate::pod::ids::leave_ids_out;
+use crate::{controllers::postgres_cluster::observe::network::Neighbours, pod::ids::leave_ids_out};
 
 /// What exists already, as far as it changes the objects. The default is a cluster of which nothing exists.
 #[derive(Clone, Debug, Default)]
@@ -21,6 +21,8 @@ pub struct Live<'a> {
     pub blocks_evictions: bool,
     /// The platform assigns the ids of users and groups.
     pub are_ids_assigned: bool,
+    /// What the NetworkPolicy depends on.
+    pub neighbours: Neighbours,
 }
 
 pub(super) fn fit_to_live(resources: &mut Resources, input: &BuildInput<'_>) {

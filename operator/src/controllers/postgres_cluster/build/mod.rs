@@ -70,7 +70,7 @@ pub struct Resources {
     pub config_map: ConfigMap,
     pub services: Vec<Service>,
     pub budgets: Vec<PodDisruptionBudget>,
-    pub network_policy: NetworkPolicy,
+    pub network_policy: Option<NetworkPolicy>,
     pub poolers: Vec<PoolerResources>,
     pub stateful_set: StatefulSet,
 }
@@ -97,7 +97,7 @@ pub fn build_resources(input: &BuildInput<'_>) -> Result<Resources, BuildError> 
         config_map: config_map::build_config_map(cluster, input.replicas)?,
         services: services::build_services(cluster),
         budgets: pdb::build_budgets(cluster, input.protect_primary),
-        network_policy: network_policy::build_network_policy(cluster, input.operator_namespace),
+        network_policy: network_policy::build_network_policy(cluster, input.operator_namespace, &input.live.neighbours),
         poolers: cluster.poolers.iter().map(build_pooler).collect::<Result<_, _>>()?,
         stateful_set: stateful_set::build_stateful_set(input)?,
     };

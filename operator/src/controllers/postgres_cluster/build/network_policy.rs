@@ -1,52 +1,135 @@
-//! NetworkPolicy: who may reach the instances. Egress is left alone, because the object store can be anywhere. The exception is a copy
-//! that expires, which must not reach the servers of its source's foreign tables.
+//! The NetworkPolicy, which says who may reach the instances and the poolers. Egress is left alone, because the object store can be
+//! anywhere. The exception is a copy that expires, which must not reach the servers of its source's foreign tables.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
 
 use k8s_openapi::{
     api::networking::v1::{
         NetworkPolicy, NetworkPolicyEgressRule, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
         NetworkPolicySpec,
     },
-    apimachinery::pkg::{apis::meta::v1::LabelSelector, util::intstr::IntOrString},
+    apimachinery::pkg::{
+        apis::meta::v1::{LabelSelector, LabelSelectorRequirement},
+        util::intstr::IntOrString,
+    },
 };
-use pgherd_core::agent_api::{AGENT_PORT, METRICS_PORT, PROBE_PORT};
+use kube::core::{Selector, SelectorExt};
+use pgherd_core::agent_api::{AGENT_PORT, METRICS_PORT, PROBE_PORT, PoolerTarget};
 use pgherd_crds::names::{self, BACKUP_APP, keys};
 
-use super::{metadata, selector, services::POSTGRES_PORT};
-use crate::controllers::postgres_cluster::validate::ValidatedCluster;
-
-/// A label of the operator's pods that no value of the chart changes.
-const OPERATOR_LABELS: [(&str, &str); 1] = [(keys::COMPONENT, "operator")];
+use super::{
+    APP_NAME, labels, metadata,
+    pooler::{pooler_app, pooler_labels},
+    services::POSTGRES_PORT,
+};
+use crate::controllers::postgres_cluster::{
+    observe::network::Neighbours,
+    validate::{Admitted, ValidatedCluster, ValidatedNetworkPolicy},
+};
 
 /// Where Istio's ambient mesh brings all traffic of a pod in, encrypted. Without that mesh nobody listens there.
 const MESH_PORT: u16 = 15_008;
 
-/// PostgreSQL from everywhere (pg_hba.conf demands TLS and a password or a certificate); the agents' API only from the
-/// cluster's own pods, from backup Jobs and from the operator. Probes, which tell nothing, from everywhere: most networks let the node
-/// pass anyway, but in an ambient mesh they come from another address. Metrics from everywhere where they are asked for: a Prometheus can be
-/// in any namespace.
+const EGRESS: &str = "Egress";
+
+/// None if the user has turned the policy off.
 #[must_use]
-pub fn build_network_policy(cluster: &ValidatedCluster, operator_namespace: &str) -> NetworkPolicy {
-    let own = peer([(keys::CLUSTER, cluster.name.as_str())].into_iter(), None);
-    let match_labels = Some([("kubernetes.io/metadata.name".to_owned(), operator_namespace.to_owned())].into());
-    let operator = peer(OPERATOR_LABELS.into_iter(), Some(LabelSelector { match_labels, match_expressions: None }));
-    let metrics = cluster.monitoring.is_some().then_some(METRICS_PORT);
-    let open = [POSTGRES_PORT, PROBE_PORT, MESH_PORT].into_iter().chain(metrics).map(port).collect();
-    let jobs = peer([(keys::NAME, BACKUP_APP)].into_iter(), None);
-    let egress = cluster.expires.then(|| forbid_other_servers(own.clone()));
-    let policy_types =
-        std::iter::once("Ingress").chain(cluster.expires.then_some("Egress")).map(String::from).collect();
-    NetworkPolicy {
+pub fn build_network_policy(
+    cluster: &ValidatedCluster,
+    operator_namespace: &str,
+    neighbours: &Neighbours,
+) -> Option<NetworkPolicy> {
+    let ingress = build_ingress(cluster, cluster.network_policy.as_ref()?, operator_namespace, neighbours);
+    // Policies add up. Beside another one that restricts egress, these rules would forbid nothing and open almost everything.
+    let has_egress = cluster.expires && !is_egress_restricted(cluster, neighbours);
+    let policy_types = std::iter::once("Ingress").chain(has_egress.then_some(EGRESS)).map(String::from).collect();
+    Some(NetworkPolicy {
         metadata: metadata(cluster, names::network_policy(&cluster.name)),
         spec: Some(NetworkPolicySpec {
-            pod_selector: Some(selector(&cluster.name)),
+            pod_selector: Some(select_instances_and_poolers(&cluster.name)),
             policy_types: Some(policy_types),
-            ingress: Some(vec![
-                NetworkPolicyIngressRule { ports: Some(open), from: None },
-                NetworkPolicyIngressRule { ports: Some(vec![port(AGENT_PORT)]), from: Some(vec![own, jobs, operator]) },
-            ]),
-            egress,
+            ingress: Some(ingress),
+            egress: has_egress.then(|| forbid_other_servers(pods_with(keys::CLUSTER, &cluster.name))),
         }),
+    })
+}
+
+fn build_ingress(
+    cluster: &ValidatedCluster,
+    settings: &ValidatedNetworkPolicy,
+    operator_namespace: &str,
+    neighbours: &Neighbours,
+) -> Vec<NetworkPolicyIngressRule> {
+    let own = vec![pods_with(keys::CLUSTER, &cluster.name), pods_with(keys::NAME, BACKUP_APP)];
+    let operator = NetworkPolicyPeer {
+        namespace_selector: Some(select("kubernetes.io/metadata.name", operator_namespace)),
+        ..pods_with(keys::COMPONENT, "operator")
+    };
+    let mut clients = settings.clients.clone();
+    if let Admitted::Only(peers) = &mut clients {
+        // Each side of a migration follows the other one at some time.
+        let partners = cluster.migrates_from.iter().chain(&neighbours.migration_targets);
+        peers.extend(own.iter().cloned().chain(partners.map(|name| pods_with(keys::CLUSTER, name))));
     }
+    let mut ports = vec![
+        (POSTGRES_PORT, clients),
+        (AGENT_PORT, Admitted::Only([own, vec![operator]].concat())),
+        // Probes tell nothing. Most networks admit the node anyway, but in an ambient mesh they come from another address.
+        (PROBE_PORT, Admitted::Everybody),
+    ];
+    if cluster.monitoring.is_some() {
+        ports.push((METRICS_PORT, settings.metrics_clients.clone()));
+    }
+    let rules = ports.into_iter().filter_map(|(number, admitted)| admit(number, admitted));
+    let mut rules: Vec<_> = rules.collect();
+    // The mesh's port leads to all others, so it must not be open to everybody unless PostgreSQL is.
+    let through_mesh = match settings.clients {
+        Admitted::Everybody => Admitted::Everybody,
+        Admitted::Only(_) => Admitted::Only(list_peers(&rules)),
+    };
+    rules.extend(admit(MESH_PORT, through_mesh));
+    rules
+}
+
+/// None for nobody, because a rule without peers would admit everybody.
+fn admit(number: u16, admitted: Admitted) -> Option<NetworkPolicyIngressRule> {
+    let from = match admitted {
+        Admitted::Everybody => None,
+        Admitted::Only(peers) if peers.is_empty() => return None,
+        Admitted::Only(peers) => Some(peers),
+    };
+    Some(NetworkPolicyIngressRule { ports: Some(vec![port(number)]), from })
+}
+
+/// Each peer that these rules name, once.
+fn list_peers(rules: &[NetworkPolicyIngressRule]) -> Vec<NetworkPolicyPeer> {
+    let mut peers = Vec::new();
+    for peer in rules.iter().flat_map(|rule| rule.from.iter().flatten()) {
+        if !peers.contains(peer) {
+            peers.push(peer.clone());
+        }
+    }
+    peers
+}
+
+/// Whether another policy restricts the egress of a pod that the cluster has or will have.
+fn is_egress_restricted(cluster: &ValidatedCluster, neighbours: &Neighbours) -> bool {
+    let of_poolers = cluster.poolers.iter().map(|pooler| pooler_labels(&cluster.name, pooler.target));
+    let of_new_pods = of_poolers
+        .chain([labels(&cluster.name)])
+        .map(|own| cluster.pods.labels.clone().into_iter().chain(own).collect());
+    let mut pods = of_new_pods.chain(neighbours.pod_labels.iter().cloned());
+    pods.any(|pod| neighbours.policies.iter().any(|policy| restricts_egress(policy, &pod)))
+}
+
+/// A selector that can't be read is taken to select the pod.
+fn restricts_egress(policy: &NetworkPolicySpec, pod_labels: &BTreeMap<String, String>) -> bool {
+    let selector = Selector::try_from(policy.pod_selector.clone().unwrap_or_default()).ok();
+    policy.policy_types.iter().flatten().any(|type_| type_ == EGRESS)
+        && selector.is_none_or(|selector| selector.matches(pod_labels))
 }
 
 /// A NetworkPolicy can only allow, so this allows every port but PostgreSQL's, and that one within the cluster.
@@ -60,13 +143,18 @@ fn forbid_other_servers(own: NetworkPolicyPeer) -> Vec<NetworkPolicyEgressRule> 
     ]
 }
 
-fn peer<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>, namespaces: Option<LabelSelector>) -> NetworkPolicyPeer {
-    let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-    NetworkPolicyPeer {
-        pod_selector: Some(LabelSelector { match_labels: Some(labels), ..LabelSelector::default() }),
-        namespace_selector: namespaces,
-        ..NetworkPolicyPeer::default()
-    }
+fn select_instances_and_poolers(cluster: &str) -> LabelSelector {
+    let apps = std::iter::once(APP_NAME).chain(PoolerTarget::ALL.map(pooler_app)).map(String::from).collect();
+    let is_app = LabelSelectorRequirement { key: keys::NAME.to_owned(), operator: "In".to_owned(), values: Some(apps) };
+    LabelSelector { match_expressions: Some(vec![is_app]), ..select(keys::CLUSTER, cluster) }
+}
+
+fn select(key: &str, value: &str) -> LabelSelector {
+    LabelSelector { match_labels: Some([(key.to_owned(), value.to_owned())].into()), match_expressions: None }
+}
+
+fn pods_with(key: &str, value: &str) -> NetworkPolicyPeer {
+    NetworkPolicyPeer { pod_selector: Some(select(key, value)), ..NetworkPolicyPeer::default() }
 }
 
 fn port(number: u16) -> NetworkPolicyPort {
@@ -74,37 +162,5 @@ fn port(number: u16) -> NetworkPolicyPort {
         port: Some(IntOrString::Int(i32::from(number))),
         protocol: Some("TCP".to_owned()),
         ..NetworkPolicyPort::default()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::controllers::postgres_cluster::test_support::validated;
-
-    #[test]
-    fn only_a_copy_that_expires_is_kept_from_other_servers() {
-        let mut cluster = validated("{instances: 1, storage: {size: 1Gi}}");
-        let policy =
-            |cluster: &ValidatedCluster| serde_json::json!(build_network_policy(cluster, "pgherd-system").spec);
-        assert!(policy(&cluster)["egress"].is_null());
-        cluster.expires = true;
-        let expected = serde_json::json!([
-            {"ports": [{"protocol": "TCP", "port": 1, "endPort": 5431}, {"protocol": "TCP", "port": 5433, "endPort": 65535}, {"protocol": "UDP"}]},
-            {"ports": [{"protocol": "TCP", "port": 5432}], "to": [{"podSelector": {"matchLabels": {keys::CLUSTER: cluster.name}}}]},
-        ]);
-        assert_eq!(policy(&cluster)["egress"], expected);
-        assert_eq!(policy(&cluster)["policyTypes"], serde_json::json!(["Ingress", "Egress"]));
-    }
-
-    #[test]
-    fn the_port_of_the_metrics_is_open_only_where_they_are_asked_for() {
-        let is_open = |spec: &str| {
-            let rules = build_network_policy(&validated(spec), "pgherd-system").spec.unwrap().ingress.unwrap();
-            let to_all = rules.iter().filter(|rule| rule.from.is_none()).flat_map(|rule| rule.ports.iter().flatten());
-            to_all.filter(|open| open.port == Some(IntOrString::Int(9187))).count() == 1
-        };
-        assert!(is_open("{instances: 1, storage: {size: 1Gi}, monitoring: {}}"));
-        assert!(!is_open("{instances: 1, storage: {size: 1Gi}}"));
     }
 }

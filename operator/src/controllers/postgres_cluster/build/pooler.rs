@@ -63,7 +63,7 @@ pub fn pooler_app(target: PoolerTarget) -> &'static str {
 }
 
 /// Labels of the pods, and what selects them.
-fn pooler_labels(cluster: &str, target: PoolerTarget) -> BTreeMap<String, String> {
+pub(super) fn pooler_labels(cluster: &str, target: PoolerTarget) -> BTreeMap<String, String> {
     [(keys::MANAGED_BY, MANAGER), (keys::NAME, pooler_app(target)), (keys::CLUSTER, cluster)]
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
         .into()

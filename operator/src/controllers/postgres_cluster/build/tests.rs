@@ -118,7 +118,7 @@ fn everything_is_controlled_by_the_cluster_and_labelled() {
         built.role.metadata,
         built.role_binding.metadata,
         built.config_map.metadata,
-        built.network_policy.metadata,
+        built.network_policy.unwrap().metadata,
         built.stateful_set.metadata,
     ];
     metas.extend(built.services.into_iter().map(|service| service.metadata));

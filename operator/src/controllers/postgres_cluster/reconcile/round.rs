@@ -28,7 +28,7 @@ use crate::{
         hibernation::end_pods,
         lost_slots::tell_lost_slots,
         memory::ClusterMemory,
-        observe::{Observed, observe},
+        observe::{Observed, network::observe_neighbours, observe},
         problem::ApplyProblem,
         refused_clients::tell_refused_clients,
         refused_pods::retry_refused_pods,
@@ -204,6 +204,7 @@ impl Round<'_> {
                 services: context.stores.services.of_cluster(&cluster.namespace, &cluster.name),
                 accounts: observed.pods.iter().filter_map(|pod| pod.account.as_ref()).collect(),
                 blocks_evictions: blocks_evictions(cluster, observed),
+                neighbours: observe_neighbours(&context.stores, cluster),
                 are_ids_assigned: are_assigned(
                     context.settings.assigned_ids,
                     stateful_set,

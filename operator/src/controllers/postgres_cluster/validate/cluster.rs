@@ -23,7 +23,7 @@ use pgherd_crds::{
 use serde_json::{Map, Value};
 
 use super::{
-    ExtensionImages, PendingUpgrade, ValidatedMonitoring, ValidatedPooler, ValidatedUpdates,
+    ExtensionImages, PendingUpgrade, ValidatedMonitoring, ValidatedNetworkPolicy, ValidatedPooler, ValidatedUpdates,
     former_retirement::FormerRetirement,
 };
 use crate::context::declared_script::DeclaredScript;
@@ -90,6 +90,8 @@ pub struct ValidatedCluster {
     pub plain_clients: bool,
     /// What the Services for clients have besides.
     pub services: Services,
+    /// None if the user has turned the NetworkPolicy off.
+    pub network_policy: Option<ValidatedNetworkPolicy>,
     /// Names that the server's certificate is good for besides pgherd's own.
     pub alt_names: Vec<String>,
     /// Secret with the server's certificate, where a user gives it.

@@ -116,7 +116,7 @@ fn find_owned(key: &str) -> Option<String> {
 }
 
 /// A name, or a domain, a slash and a name.
-fn find_key_fault(key: &str) -> Option<String> {
+pub(super) fn find_key_fault(key: &str) -> Option<String> {
     let (domain, name) = key.split_once('/').map_or((None, key), |(domain, name)| (Some(domain), name));
     let label = |part: &str| {
         let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
@@ -139,7 +139,7 @@ fn find_value_fault(value: &str) -> Option<String> {
 }
 
 /// Also an empty one.
-fn is_word(text: &str) -> bool {
+pub(super) fn is_word(text: &str) -> bool {
     let edge = |c: Option<char>| c.is_none_or(|c| c.is_ascii_alphanumeric());
     let allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     text.len() <= 63 && text.chars().all(allowed) && edge(text.chars().next()) && edge(text.chars().last())
