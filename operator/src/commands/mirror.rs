@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     backup::config::read_config,
+    first_connection::await_store,
     process::{build_runtime, cancel_on_signal},
     prune::config::PolicyConfig,
     termination::{ERROR_CHARS, render_message, write_message},
@@ -103,6 +104,7 @@ pub fn run(config_file: &Path) -> Result<ExitCode, Box<dyn Error>> {
 pub async fn mirror(config: &MirrorJobConfig, cancel: &CancellationToken) -> Result<MirrorSummary, MirrorError> {
     let connect = async |store| {
         let store = ObjectStore::connect(store).await.map_err(|error| Box::new(StepError::from(error)))?;
+        await_store(&store).await.map_err(|error| Box::new(StepError::from(error)))?;
         Ok(store.with_long_patience(LONG_PATIENCE, cancel))
     };
     let first = connect(&config.location.store).await.map_err(MirrorError::Source)?;

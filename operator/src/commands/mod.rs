@@ -2,6 +2,7 @@
 //! flags. None of it knows the controllers.
 
 pub mod backup;
+mod first_connection;
 pub mod mirror;
 pub mod process;
 pub mod prune;

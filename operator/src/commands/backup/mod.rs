@@ -1,7 +1,7 @@
 //! `pgherd backup --config FILE`: one base backup, streamed to the object store, in a Job's pod. It ends with its outcome
 //! in the termination message, and reports its progress to the Backup's status as well as it can.
 //!
-//! It never tries again by itself: the source may be gone, and only the controller knows another one.
+//! It repeats its first connections, but never the backup: the source may be gone, and only the controller knows another one.
 
 pub mod catch_up;
 pub mod config;
@@ -43,6 +43,7 @@ use self::{
     report::Reporter,
 };
 use super::{
+    first_connection::{await_postgres, await_store},
     process::{build_runtime, cancel_on_signal},
     termination::write_message,
 };
@@ -177,16 +178,23 @@ fn conclude(
 
 /// What can be known before the server has the cost of a checkpoint.
 async fn prepare(config: &BackupJobConfig, reporter: Option<&Reporter>) -> Result<(), BackupFailure> {
+    // The store comes first. The API server is asked only once, and the network lets the pod out by then.
+    probe(config).await.map_err(|error| describe_failure(&error))?;
     if let Some(reporter) = reporter
         && reporter.is_backup_gone().await
     {
         let error = format!("the Backup {} that this Job was made for is gone", config.backup);
         return Err(BackupFailure { reason: Reason::Deleted.to_string(), error, retry: false });
     }
-    probe(config).await.map_err(|error| describe_failure(&error))?;
+    let source = build_connect_options(&config.source);
+    await_postgres(&source).await.map_err(|error| describe_failure(&BackupError::Replication(error)))?;
     let Some(host) = config.primary_host.clone() else { return Ok(()) };
     let primary = build_connect_options(&SourceConfig { host, ..config.source.clone() });
-    await_replay(&primary, &build_connect_options(&config.source), CATCH_UP).await.map_err(|error| BackupFailure {
+    let caught_up = async {
+        await_postgres(&primary).await?;
+        await_replay(&primary, &source, CATCH_UP).await
+    };
+    caught_up.await.map_err(|error| BackupFailure {
         reason: Reason::SourceBehind.to_string(),
         error: format!("{} is not read: {}", config.source.pod, error_chain(&error)),
         retry: true,
@@ -194,7 +202,7 @@ async fn prepare(config: &BackupJobConfig, reporter: Option<&Reporter>) -> Resul
 }
 
 async fn probe(config: &BackupJobConfig) -> Result<(), BackupError> {
-    ObjectStore::connect(&config.location.store).await?.probe().await?;
+    await_store(&ObjectStore::connect(&config.location.store).await?).await?;
     Ok(())
 }
 

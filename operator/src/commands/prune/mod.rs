@@ -26,6 +26,7 @@ use self::{
 };
 use super::{
     backup::{config::read_config, failure::describe_store_failure, render_time},
+    first_connection::await_store,
     process::{build_runtime, cancel_on_signal},
     termination::write_message,
 };
@@ -110,7 +111,7 @@ pub fn run(config_file: &Path) -> Result<ExitCode, Box<dyn Error>> {
 /// [`PruneJobError`]; what was deleted until then is gone as a whole or is finished by the next run.
 pub async fn prune(config: &PruneJobConfig, now: Timestamp) -> Result<PruneSummary, PruneJobError> {
     let store = ObjectStore::connect(&config.location.store).await?;
-    store.probe().await?;
+    await_store(&store).await?;
     let Custody { deletable, extra, of_other_schedules, in_doubt, .. } = match &config.schedule {
         Some(schedule) => settle_custody(&store, &config.location, schedule).await?,
         None => Custody::default(),

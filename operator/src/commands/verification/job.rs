@@ -21,6 +21,7 @@ use super::{
 use crate::{
     commands::{
         backup::{config::read_config, millis},
+        first_connection::await_store,
         process::{build_runtime, cancel_on_signal},
         termination::write_message,
     },
@@ -68,7 +69,8 @@ async fn perform(config: VerifyJobConfig) -> Result<VerifySummary, VerifyError> 
     let cancel = CancellationToken::new();
     cancel_on_signal(&cancel);
     let store = ObjectStore::connect(&config.location.cluster.store).await.map_err(RestoreError::Store)?;
-    store.probe().await.map_err(RestoreError::Store)?;
+    let reached = cancel.run_until_cancelled(await_store(&store)).await.ok_or(RestoreError::Cancelled)?;
+    reached.map_err(RestoreError::Store)?;
     let store = store.with_long_patience(LONG_PATIENCE, &cancel);
     let trial = Trial {
         location: config.location,

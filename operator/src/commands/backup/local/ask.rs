@@ -16,11 +16,14 @@ use tokio_util::sync::CancellationToken;
 
 use super::Line;
 use crate::{
-    commands::backup::{
-        CONNECT_TIMEOUT, build_tls,
-        config::{BackupJobConfig, LocalConfig, SourceConfig},
-        failure::describe_failure,
-        outcome::{BackupFailure, BackupOutcome},
+    commands::{
+        backup::{
+            CONNECT_TIMEOUT, build_tls,
+            config::{BackupJobConfig, LocalConfig, SourceConfig},
+            failure::describe_failure,
+            outcome::{BackupFailure, BackupOutcome},
+        },
+        first_connection::await_connection,
     },
     telemetry::error_chain,
 };
@@ -108,9 +111,9 @@ async fn converse(
 /// Sends the request; the connection comes with the answer.
 async fn ask(source: &SourceConfig, port: u16, request: Bytes) -> Result<(Incoming, Connection), AskError> {
     let tls = build_tls(source).client_config()?;
-    let opened = timeout(CONNECT_TIMEOUT, Connection::open(tls, &source.host, (source.host.as_str(), port))).await;
-    let mut connection = opened
-        .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+    let open = || Connection::open(tls.clone(), &source.host, (source.host.as_str(), port));
+    let mut connection = await_connection(CONNECT_TIMEOUT, open)
+        .await
         .map_err(|error| AskError::Connect(format!("{}:{port}", source.host), error))?;
     let answer = timeout(BEGIN_TIMEOUT, connection.send(Method::POST, LOCAL_BACKUP_PATH, request));
     let answer = answer.await.map_err(|_| AskError::NoAnswer)?.map_err(|error| AskError::Http(error.into()))?;
