@@ -8,7 +8,7 @@ use std::{
     },
 };
 
-use tokio::sync::OnceCell;
+use tokio::time::{Duration, Instant};
 
 use super::ObjectStore;
 
@@ -16,6 +16,9 @@ use super::ObjectStore;
 type Known = HashMap<(String, String), Arc<Habits>>;
 
 static KNOWN: LazyLock<Mutex<Known>> = LazyLock::new(Mutex::default);
+
+/// A bucket can stop enforcing create-only writes, as Ceph's do once they keep versions. So a passed trial is trusted only for this time.
+pub(super) const TRIAL_LIFETIME: Duration = Duration::from_secs(3_600);
 
 /// What a user is told of [`ObjectStore::keeps_versions`].
 pub const OLD_VERSIONS: &str = "the bucket keeps deleted objects as old versions: no space is freed until a lifecycle rule for noncurrent versions removes them";
@@ -48,8 +51,12 @@ impl CreateOnly {
 /// Of one bucket.
 #[derive(Debug, Default)]
 pub(super) struct Habits {
-    /// What becomes of a write that must not replace anything.
-    pub(super) create_only: OnceCell<CreateOnly>,
+    /// What becomes of a write that must not replace anything, and when that was tried.
+    last_trial: Mutex<Option<(CreateOnly, Instant)>>,
+    /// Held during a trial, so that concurrent writes share one.
+    pub(super) trial_lock: tokio::sync::Mutex<()>,
+    /// The store has begun an upload without confirming the checksum that was asked for.
+    pub(super) leaves_checksums_unconfirmed: AtomicBool,
     /// A deletion only hid an object.
     pub(super) keeps_versions: AtomicBool,
     /// A listing has named an object in an archive class.
@@ -61,13 +68,27 @@ impl Habits {
         let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
         Arc::clone(known.entry((endpoint.to_owned(), bucket.to_owned())).or_default())
     }
+
+    /// The result of the last trial, or None if a trial is due. The workaround is right for any store, so only `Enforced` expires.
+    pub(super) fn trusted_create_only(&self) -> Option<CreateOnly> {
+        let (found, at) = self.last_trial()?;
+        (found != CreateOnly::Enforced || at.elapsed() < TRIAL_LIFETIME).then_some(found)
+    }
+
+    pub(super) fn record_trial(&self, found: CreateOnly) {
+        *self.last_trial.lock().unwrap_or_else(PoisonError::into_inner) = Some((found, Instant::now()));
+    }
+
+    fn last_trial(&self) -> Option<(CreateOnly, Instant)> {
+        *self.last_trial.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 impl ObjectStore {
     /// What this store makes of writes that must not replace anything; None until there was one.
     #[must_use]
     pub fn create_only(&self) -> Option<CreateOnly> {
-        self.bucket.habits.create_only.get().copied()
+        self.bucket.habits.last_trial().map(|(found, _)| found)
     }
 
     /// The bucket has answered a deletion by hiding the object, whose bytes stay.

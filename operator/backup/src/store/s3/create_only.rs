@@ -58,17 +58,25 @@ impl S3 {
         Ok(if found.e_tag() == Some(written.as_str()) { PutOutcome::Created } else { PutOutcome::Exists })
     }
 
-    /// What the store does, found out once. What is wrong with more than the condition is told by the write that this is for.
+    /// What the store does, according to a recent trial. What is wrong with more than the condition is told by the write that this is for.
     async fn find_create_only(&self, key: &str) -> Result<CreateOnly, StoreError> {
-        match self.bucket.habits.create_only.get_or_try_init(|| Box::pin(self.try_create_only(key))).await {
-            Ok(found) => Ok(*found),
+        let habits = &self.bucket.habits;
+        let _trial = habits.trial_lock.lock().await;
+        if let Some(found) = habits.trusted_create_only() {
+            return Ok(found);
+        }
+        match Box::pin(self.try_create_only(key)).await {
+            Ok(found) => {
+                habits.record_trial(found);
+                Ok(found)
+            }
             Err(error) if error.may_pass() => Err(error),
             Err(_) => Ok(CreateOnly::Enforced),
         }
     }
 
     /// Writes a small object twice, in the folder of the one that is to be written: there it may be. Its name is new each time, since two
-    /// processes that try at once would remove each other's. Where it can't be removed (objects are locked) a few bytes stay for each process.
+    /// processes that try at once would remove each other's. Where it can't be removed (objects are locked) a few bytes stay for each trial.
     async fn try_create_only(&self, key: &str) -> Result<CreateOnly, StoreError> {
         let folder = key.rfind('/').and_then(|end| key.get(..=end)).unwrap_or_default();
         let key = format!("{folder}trial-{}", Uuid::new_v4().simple());
@@ -104,7 +112,7 @@ fn is_unknown_header(code: &str) -> bool {
 mod tests {
     use super::*;
     use crate::{
-        store::fake::FakeStore,
+        store::{fake::FakeStore, habits::TRIAL_LIFETIME},
         wal::{WalError, push},
     };
 
@@ -137,5 +145,23 @@ mod tests {
         fake.let_rival_write(b"1\t0/5000060\tno recovery target specified\n");
         let error = archive("00000003.history").await.unwrap_err();
         assert!(matches!(error, WalError::WalConflict { .. }), "{error:?}");
+    }
+
+    #[tokio::test]
+    async fn a_bucket_that_stops_enforcing_the_condition_is_noticed_by_the_next_trial() {
+        let fake = FakeStore::start();
+        let store = fake.connect().await;
+        store.put_if_absent("a", "one".into()).await.unwrap();
+        let before = fake.requests();
+        store.put_if_absent("b", "one".into()).await.unwrap();
+        assert_eq!(fake.requests(), before + 1, "a recent trial is not repeated");
+
+        fake.set_create_only(CreateOnly::Ignored);
+        tokio::time::pause();
+        tokio::time::advance(TRIAL_LIFETIME).await;
+        tokio::time::resume();
+        assert_eq!(store.put_if_absent("a", "two".into()).await.unwrap(), PutOutcome::Exists);
+        assert_eq!(store.get("a").await.unwrap().unwrap(), "one");
+        assert_eq!(store.create_only(), Some(CreateOnly::Ignored));
     }
 }

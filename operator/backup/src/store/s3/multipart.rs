@@ -1,6 +1,6 @@
 //! The multipart uploads of S3, and the checksums of their parts.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 
 use async_trait::async_trait;
 use aws_sdk_s3::{
@@ -87,27 +87,36 @@ impl Upload for S3Upload {
 
 impl S3 {
     pub(super) async fn open_upload(&self, key: &str) -> Result<S3Upload, StoreError> {
-        let answer = self.request_upload(key).await?;
-        let promised = answer.checksum_algorithm() == Some(&ChecksumAlgorithm::Crc32C);
-        Ok(S3Upload {
-            store: self.clone(),
-            key: key.to_owned(),
-            id: answer.upload_id().unwrap_or_default().to_owned(),
-            proof: if promised { PartProof::Crc32c } else { PartProof::Signature },
-        })
+        let (id, proof) = match self.begin_with_crc32c(key).await? {
+            Some(id) => (id, PartProof::Crc32c),
+            None => (self.try_begin_upload(key, None).await?.upload_id.unwrap_or_default(), PartProof::Signature),
+        };
+        Ok(S3Upload { store: self.clone(), key: key.to_owned(), id, proof })
     }
 
-    /// Begins an upload. Over TLS it asks for parts with a CRC32C: a store that knows it says so in its answer, others take no notice or refuse.
-    async fn request_upload(&self, key: &str) -> Result<CreateMultipartUploadOutput, StoreError> {
-        if self.is_tls {
-            match self.try_begin_upload(key, Some(ChecksumAlgorithm::Crc32C)).await {
-                Err(StoreError::Other { passing: false, code, .. }) => {
-                    tracing::debug!(key, code, "the store takes no CRC32C for parts: their bodies are signed");
-                }
-                outcome => return outcome,
-            }
+    /// Begins an upload whose parts have a CRC32C, and returns its id. Returns None without TLS, or unless the store confirms the algorithm.
+    async fn begin_with_crc32c(&self, key: &str) -> Result<Option<String>, StoreError> {
+        let unconfirmed = &self.bucket.habits.leaves_checksums_unconfirmed;
+        if !self.is_tls || unconfirmed.load(Ordering::Relaxed) {
+            return Ok(None);
         }
-        self.try_begin_upload(key, None).await
+        let answer = match self.try_begin_upload(key, Some(ChecksumAlgorithm::Crc32C)).await {
+            Err(StoreError::Other { passing: false, code, .. }) => {
+                tracing::debug!(key, code, "the store takes no CRC32C for parts: their bodies are signed");
+                return Ok(None);
+            }
+            outcome => outcome?,
+        };
+        let id = answer.upload_id.unwrap_or_default();
+        if answer.checksum_algorithm == Some(ChecksumAlgorithm::Crc32C) {
+            return Ok(Some(id));
+        }
+        // This upload is unusable. The store may not compare a checksum, but it may also expect one: Garage crashes without it.
+        unconfirmed.store(true, Ordering::Relaxed);
+        if let Err(error) = self.abort_until_gone(key, &id).await {
+            tracing::warn!(key, error = %error, "failed to abort an empty upload, which stays open");
+        }
+        Ok(None)
     }
 
     async fn try_begin_upload(
@@ -168,13 +177,17 @@ mod tests {
         fake::{FakeStore, SumSupport},
     };
 
+    async fn connect(fake: &FakeStore, is_tls: bool) -> ObjectStore {
+        let store = fake.connect().await;
+        let backend = S3 { is_tls, ..S3::connect(&fake.location().store, &store.bucket).unwrap() };
+        ObjectStore { backend: std::sync::Arc::new(backend), ..store }
+    }
+
     /// How a part comes to a store.
     async fn upload(support: SumSupport, is_tls: bool) -> (Option<String>, String) {
         let fake = FakeStore::start();
         fake.set_sum_support(support);
-        let store = fake.connect().await;
-        let backend = S3 { is_tls, ..S3::connect(&fake.location().store, &store.bucket).unwrap() };
-        let store = ObjectStore { backend: std::sync::Arc::new(backend), ..store };
+        let store = connect(&fake, is_tls).await;
         let mut upload = MultipartUpload::begin(&store, "key", 1).await.unwrap();
         upload.push_part(Bytes::from_static(b"123456789")).await.unwrap();
         upload.complete().await.unwrap();
@@ -194,5 +207,15 @@ mod tests {
         // The check value of CRC-32C, 0xE3069283, as S3 writes it.
         let summed = (Some("4waSgw==".to_owned()), "UNSIGNED-PAYLOAD".to_owned());
         assert_eq!(upload(SumSupport::Compared, true).await, summed);
+    }
+
+    #[tokio::test]
+    async fn an_upload_whose_checksum_is_not_confirmed_is_replaced_and_the_bucket_is_not_asked_again() {
+        let fake = FakeStore::start();
+        fake.set_sum_support(SumSupport::Ignored);
+        for key in ["first", "second"] {
+            MultipartUpload::begin(&connect(&fake, true).await, key, 1).await.unwrap();
+        }
+        assert_eq!(fake.uploads(), [2, 3], "only upload 1 has asked for a checksum, and it was aborted");
     }
 }
