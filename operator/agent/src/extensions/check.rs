@@ -33,10 +33,9 @@ async fn check_images(root: &Path) -> Result<(), ExtensionError> {
     // PostgreSQL loads no module without a data directory.
     let data = root.join(".check");
     remove_stale_folder(&data).map_err(ExtensionError::file("remove", &data))?;
-    let options = ["--no-sync", "--auth=reject", "--locale=C", "--set=huge_pages=off"].map(OsStr::new);
-    // Before PostgreSQL 16, initdb can't set parameters.
-    let options = options.into_iter().take(if major >= 16 { 4 } else { 3 });
-    binaries.run("initdb", &options.chain([data.as_os_str()]).collect::<Vec<_>>(), &[]).await?;
+    binaries
+        .run_initdb(&["--no-sync".as_ref(), "--auth=reject".as_ref(), "--locale=C".as_ref(), data.as_os_str()])
+        .await?;
     let server = Trial { binaries: &binaries, data: &data, major };
 
     let mut settings = render_path("dynamic_library_path", images.iter().map(ImageFiles::libraries), "$libdir");

@@ -14,6 +14,9 @@ use tokio::process::Command;
 /// What the agent calls.
 const PROGRAMS: [&str; 4] = ["initdb", "postgres", "pg_controldata", "pg_rewind"];
 
+/// The first major version whose initdb has the option `--set`.
+const INITDB_SETS_PARAMETERS: u32 = 16;
+
 /// Why a program could not be run.
 #[derive(Debug, thiserror::Error)]
 pub enum ProgramError {
@@ -105,6 +108,19 @@ impl Binaries {
         let printed = self.run("postgres", &[OsStr::new("--version")], &[]).await?;
         let found = printed.split_whitespace().find(|word| word.starts_with(|c: char| c.is_ascii_digit()));
         Ok(found.and_then(parse_major))
+    }
+
+    /// Runs initdb, without huge pages if its version allows that. It would crash on a node that has huge pages which the pod may not use.
+    ///
+    /// # Errors
+    /// [`ProgramError`] when it can't be started or fails.
+    pub async fn run_initdb(&self, args: &[impl AsRef<OsStr>]) -> Result<(), ProgramError> {
+        let mut all = Vec::new();
+        if self.observe_major().await? >= Some(INITDB_SETS_PARAMETERS) {
+            all.push(OsStr::new("--set=huge_pages=off"));
+        }
+        all.extend(args.iter().map(AsRef::as_ref));
+        self.run("initdb", &all, &[]).await.map(drop)
     }
 
     /// Runs a program to its end and returns what it printed to stdout. It is killed when the future is dropped.

@@ -1,6 +1,6 @@
 //! Makes an empty data directory.
 
-use std::{collections::BTreeMap, ffi::OsStr, path::Path};
+use std::{collections::BTreeMap, path::Path};
 
 use pgherd_core::{
     agent_api::InitdbOptions,
@@ -24,8 +24,7 @@ pub(super) async fn initdb(pgdata: &Path, options: &InitdbOptions) -> Result<(),
         "--auth-host=reject".to_owned(),
     ];
     arguments.extend(options.render_arguments());
-    let arguments: Vec<&OsStr> = arguments.iter().map(OsStr::new).collect();
-    Binaries::observe()?.run("initdb", &arguments, &[]).await?;
+    Binaries::observe()?.run_initdb(&arguments).await?;
     if !options.is_usual() {
         let conf = inherited::read_text(&pgdata.join("postgresql.conf"));
         let kept = serde_json::to_vec(&choose_kept(&conf)).unwrap_or_default();

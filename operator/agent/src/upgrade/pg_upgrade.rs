@@ -148,7 +148,7 @@ impl Upgrade {
             // They are the default since version 18.
             arguments.push("--no-data-checksums".into());
         }
-        self.run("initdb", &arguments).await?;
+        self.binaries.run_initdb(&arguments).await?;
         let path = next.join("postgresql.conf");
         let settings = self.server(&self.volume.data).render_settings();
         fs::write(&path, settings).map_err(UpgradeError::file("write", &path))

@@ -53,6 +53,8 @@ impl PrivateServer<'_> {
     pub(super) fn render_settings(&self) -> String {
         let folder = quote_conf_value(&self.folder.display().to_string());
         let mut text = format!("port = {PORT}\nlisten_addresses = ''\nunix_socket_directories = {folder}\n");
+        // Its container may have no limit for huge pages.
+        text.push_str("huge_pages = off\n");
         for (name, value) in merge_conf(&[&read_text(&self.data.join("postgresql.conf"))]) {
             if CARRIED.contains(&name.as_str()) || INHERITED.contains(&name.as_str()) {
                 text.push_str(&format!("{name} = {}\n", quote_conf_value(&value)));

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use pgherd_agent::lease::store::MemoryRegister;
+use pgherd_agent::{lease::store::MemoryRegister, postgres::binaries::Binaries};
 use pgherd_core::agent_api::{InitdbOptions, Phase};
 
 use crate::support::{
@@ -37,5 +37,18 @@ async fn a_locale_that_is_not_there_is_told_and_a_corrected_one_makes_the_cluste
     let sql = "SELECT concat_ws(' ', current_setting('wal_segment_size'), current_setting('lc_time'), 'ä' < 'b')";
     let found: String = session(&instance, "postgres").await.query(sql, &[]).await.unwrap()[0].get(0);
     assert_eq!(found, "64MB C.UTF-8 t");
+    let rows = session(&instance, "postgres").await.query("SHOW huge_pages", &[]).await.unwrap();
+    assert_eq!(rows[0].get::<_, &str>(0), "off", "the instance has no limit for huge pages");
     instance.terminate().await;
+}
+
+#[tokio::test]
+async fn initdb_uses_no_huge_pages_from_version_16_on() {
+    if ran_as_postgres("initdb::initdb_uses_no_huge_pages_from_version_16_on") {
+        return;
+    }
+    let (binaries, data) = (Binaries::observe().unwrap(), tempfile::tempdir().unwrap());
+    binaries.run_initdb(&["--no-sync", "--locale=C", data.path().to_str().unwrap()]).await.unwrap();
+    let conf = std::fs::read_to_string(data.path().join("postgresql.conf")).unwrap();
+    assert_eq!(conf.contains("\nhuge_pages = off"), binaries.observe_major().await.unwrap() >= Some(16));
 }

@@ -120,6 +120,9 @@ pub struct InstanceSize {
     /// Bytes of the volume, as the spec has them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume: Option<u64>,
+    /// It has a limit for huge pages, and so may use them.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_huge_pages: bool,
 }
 
 /// `instance.json`: the same for every instance of a cluster.

@@ -50,6 +50,15 @@ pub fn fit_defaults(
         .collect()
 }
 
+/// Turns huge pages off, unless the instance has a limit for them or the user sets the parameter. Without a limit, the kernel grants
+/// PostgreSQL the node's huge pages, and then kills it with a bus error when it uses one.
+#[must_use]
+pub fn fit_huge_pages(size: InstanceSize, parameters: &BTreeMap<String, String>) -> Option<(String, String)> {
+    const NAME: &str = "huge_pages";
+    let is_set = parameters.keys().any(|given| given.eq_ignore_ascii_case(NAME));
+    (!size.has_huge_pages && !is_set).then(|| (NAME.to_owned(), "off".to_owned()))
+}
+
 fn count_connections(parameters: &BTreeMap<String, String>) -> u64 {
     let given = find_configured(parameters, "max_connections").and_then(|given| given.trim().parse().ok());
     given.unwrap_or(100_u64).max(1)
@@ -87,7 +96,7 @@ mod tests {
 
     fn fit(memory: Option<u64>, volume: Option<u64>, given: &[(&str, &str)]) -> BTreeMap<String, String> {
         let given = given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        fit_defaults(InstanceSize { memory, volume }, None, &given)
+        fit_defaults(InstanceSize { memory, volume, ..InstanceSize::default() }, None, &given)
     }
 
     fn megabytes(fitted: &BTreeMap<String, String>, name: &str) -> u64 {
@@ -136,7 +145,7 @@ mod tests {
 
     #[test]
     fn large_segments_have_room() {
-        let size = InstanceSize { memory: None, volume: Some(GIB) };
+        let size = InstanceSize { memory: None, volume: Some(GIB), ..InstanceSize::default() };
         let fitted = fit_defaults(size, Some(GIB), &BTreeMap::new());
         assert_eq!((fitted["max_wal_size"].as_str(), fitted["min_wal_size"].as_str()), ("5120MB", "5120MB"));
     }
@@ -153,7 +162,7 @@ mod tests {
 
         #[test]
         fn any_size_gives_values_that_postgresql_takes(memory: u64, volume: u64, power in 20_u32..=30) {
-            let size = InstanceSize { memory: Some(memory), volume: Some(volume) };
+            let size = InstanceSize { memory: Some(memory), volume: Some(volume), ..InstanceSize::default() };
             let fitted = fit_defaults(size, Some(1 << power), &BTreeMap::new());
             for name in ["shared_buffers", "effective_cache_size"] {
                 prop_assert!((8..=(i32::MAX as u64 / 2) * 8 / 1024).contains(&megabytes(&fitted, name)), "{name}");

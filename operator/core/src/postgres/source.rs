@@ -161,7 +161,7 @@ mod tests {
 
     #[test]
     fn what_pgherd_chose_for_the_source_is_nobodys_setting() {
-        let size = InstanceSize { memory: Some(1 << 30), volume: Some(2 << 30) };
+        let size = InstanceSize { memory: Some(1 << 30), volume: Some(2 << 30), ..InstanceSize::default() };
         let render = |parameters: BTreeMap<String, String>| {
             let fitted = fit_defaults(size, None, &parameters);
             render_conf(&ConfInput { fitted, parameters, ..ConfInput::default() })

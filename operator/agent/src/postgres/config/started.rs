@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, fs, io, process::Command};
 use pgherd_core::{
     agent_api::{InstanceConfig, InstanceSize},
     postgres::{
-        fitting::fit_defaults,
+        fitting::{fit_defaults, fit_huge_pages},
         logical_slots::{can_copy_slots, wants_copied_slots},
     },
 };
@@ -53,7 +53,9 @@ impl Started {
 
     /// The settings that fit its size, with the parameters as they are now.
     pub(super) fn fit(&self, config: &InstanceConfig, segment_bytes: Option<u64>) -> BTreeMap<String, String> {
-        fit_defaults(self.size, segment_bytes, &config.parameters)
+        let mut fitted = fit_defaults(self.size, segment_bytes, &config.parameters);
+        fitted.extend(fit_huge_pages(self.size, &config.parameters));
+        fitted
     }
 }
 
@@ -76,7 +78,7 @@ mod tests {
         let layout = Layout { run: folder.path().join("run"), pgdata: folder.path().into(), ..Layout::pod() };
         let mut config = InstanceConfig::new("shop", "db", 1, Bootstrap::Initdb);
         let fit = |config: &InstanceConfig| Started::read(&layout).fit(config, None);
-        assert_eq!(fit(&config), BTreeMap::new());
+        assert!(!fit(&config).contains_key("shared_buffers"));
         for (memory, expected) in [(1_u64 << 30, "256MB"), (4 << 30, "1024MB")] {
             config.size.memory = Some(memory);
             Started::observe(&layout, &config).write(&layout).unwrap();
@@ -85,5 +87,16 @@ mod tests {
         }
         config.parameters.insert("shared_buffers".to_owned(), "1GB".to_owned());
         assert!(!fit(&config).contains_key("shared_buffers"));
+    }
+
+    #[test]
+    fn huge_pages_are_off_unless_the_server_started_with_a_limit_or_the_user_sets_them() {
+        let mut config = InstanceConfig::new("shop", "db", 1, Bootstrap::Initdb);
+        config.size.has_huge_pages = true;
+        let (without_limit, with_limit) = (Started::default(), Started { size: config.size, ..Started::default() });
+        assert_eq!(without_limit.fit(&config, None)["huge_pages"], "off");
+        assert_eq!(with_limit.fit(&config, None).get("huge_pages"), None);
+        config.parameters.insert("Huge_Pages".to_owned(), "try".to_owned());
+        assert_eq!(without_limit.fit(&config, None).get("huge_pages"), None);
     }
 }

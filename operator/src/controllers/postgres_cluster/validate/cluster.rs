@@ -268,12 +268,30 @@ impl ValidatedCluster {
         let memory = resources.and_then(|all| memory(all.limits.as_ref()).or_else(|| memory(all.requests.as_ref())));
         // On a volume of its own WAL may take twice the part.
         let for_wal = self.wal_storage.as_ref().map(|storage| storage.bytes.saturating_mul(2));
-        InstanceSize { memory, volume: Some(for_wal.unwrap_or(self.storage.bytes)) }
+        let mut limits = resources.and_then(|all| all.limits.as_ref()).into_iter().flatten();
+        let has_huge_pages = limits.any(|(name, amount)| {
+            name.starts_with("hugepages-") && parse_bytes(&amount.0).is_ok_and(|bytes| bytes > 0)
+        });
+        InstanceSize { memory, volume: Some(for_wal.unwrap_or(self.storage.bytes)), has_huge_pages }
     }
 
     /// The W that a new cluster begins with: in mode `Preferred` nobody is there yet who could be waited for.
     #[must_use]
     pub fn first_acks(&self) -> u32 {
         if self.synchronous_mode == SynchronousMode::Preferred { 0 } else { self.acks }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::controllers::postgres_cluster::test_support::validated;
+
+    #[test]
+    fn an_instance_has_huge_pages_only_with_a_limit_above_zero() {
+        for (limit, expected) in [("cpu: '1'", false), ("hugepages-2Mi: '0'", false), ("hugepages-1Gi: 2Gi", true)] {
+            let spec =
+                format!("{{instances: 1, storage: {{size: 1Gi}}, resources: {{limits: {{memory: 3Gi, {limit}}}}}}}");
+            assert_eq!(validated(&spec).instance_size().has_huge_pages, expected, "{limit}");
+        }
     }
 }
