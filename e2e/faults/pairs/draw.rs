@@ -27,6 +27,9 @@ const CHANGES: [Change; 8] = {
 };
 const REAL: u64 = 3;
 
+/// From this seed on, the fault meets a retirement as well.
+const FIRST_RETIRING_SEED: u64 = 1_000;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
     PrimaryDeleted,
@@ -64,6 +67,10 @@ pub(super) enum Step {
     Lose(Loss),
     /// Adds a script, files, a secret variable and, where that is possible, an extension image.
     Add,
+    /// Asks for a retirement while the store is down. With a store, the cluster could give its token, and then there is no way back.
+    Retire,
+    /// Takes the retirement back, and then lets the store answer again.
+    StayInService,
 }
 
 #[derive(Clone, Debug)]
@@ -137,6 +144,12 @@ impl Draw {
         if seed % 5 > 2 {
             steps.insert(random.below(steps.len() as u64 + 1) as usize, (0, Step::Add));
         }
+        if seed >= FIRST_RETIRING_SEED
+            && let Some(at) = steps.iter().position(|(_, step)| *step == Step::Inject(fault))
+        {
+            steps.insert(at + 1, (random.below(8_000), Step::StayInService));
+            steps.insert(at, (0, Step::Retire));
+        }
         Self { instances, steps, loss, restores_latest }
     }
 
@@ -175,6 +188,16 @@ mod tests {
                     assert!(draws.iter().any(|draw| draw.asks(*main) && draw.has(step)), "{main:?} lacks {step:?}");
                 }
             }
+        }
+    }
+
+    #[test]
+    fn only_the_later_seeds_retire_and_each_takes_that_back_right_after_its_fault() {
+        for seed in 0..2 * FIRST_RETIRING_SEED {
+            let steps: Vec<_> = Draw::new(seed).steps.into_iter().map(|(_, step)| step).collect();
+            let is_taken_back =
+                steps.windows(3).any(|it| matches!(it, [Step::Retire, Step::Inject(_), Step::StayInService]));
+            assert_eq!([steps.contains(&Step::Retire), is_taken_back], [seed >= FIRST_RETIRING_SEED; 2], "{steps:?}");
         }
     }
 }

@@ -8,7 +8,7 @@ use pgherd_e2e::{
     containers::{self, Kind},
     kubectl::kubectl,
     operators,
-    store_faults::{Rule, StoreFault},
+    store_faults::{Rule, StoreFault, StoreProxy},
     wait::{Look, until},
 };
 use serde_json::{Value, json};
@@ -39,11 +39,42 @@ impl Trial {
             Step::Inject(fault) => self.inject(fault).await,
             Step::Lose(loss) => self.lose_archive(loss).await,
             Step::Add => self.add().await,
-            Step::Heal => match &self.proxy {
-                Some(proxy) => proxy.heal().await,
-                None => shortages::heal(&self.cluster.namespace).await,
-            },
+            Step::Retire => {
+                self.inject(Fault::NoStore).await?;
+                self.patch_and_await_operator(json!({"retired": true, "instances": 0})).await
+            }
+            Step::StayInService => self.stay_in_service().await,
+            Step::Heal if self.draw.has(Step::Inject(Fault::NoStore)) => self.require_proxy()?.heal().await,
+            Step::Heal => shortages::heal(&self.cluster.namespace).await,
         }
+    }
+
+    fn require_proxy(&self) -> Result<&StoreProxy> {
+        Ok(self.proxy.as_ref().ok_or("there is no proxy")?)
+    }
+
+    async fn stay_in_service(&self) -> Result<()> {
+        let instances = if self.wants(Change::Hibernation) { 0 } else { self.draw.instances };
+        self.patch_and_await_operator(json!({"retired": null, "instances": instances})).await?;
+        // If the store's outage is also the drawn fault, a later step ends it.
+        if !self.draw.has(Step::Inject(Fault::NoStore)) {
+            self.require_proxy()?.heal().await?;
+        }
+        Ok(())
+    }
+
+    async fn patch_and_await_operator(&self, spec: Value) -> Result<()> {
+        self.cluster.patch(json!({"spec": spec})).await?;
+        until("the operator to see the spec", PATIENCE, async || {
+            let object = self.cluster.object().await?;
+            let seen = object.status.and_then(|status| status.observed_generation);
+            Ok(if seen == object.metadata.generation {
+                Look::Done(())
+            } else {
+                Look::NotYet(format!("generation {seen:?}"))
+            })
+        })
+        .await
     }
 
     /// The part of the spec with the change, or without it.
@@ -124,9 +155,7 @@ impl Trial {
                 shortages::close_nodes(namespace).await?;
                 delete(&primary).await
             }
-            Fault::NoStore => {
-                self.proxy.as_ref().ok_or("there is no proxy")?.befall(&[Rule::always(StoreFault::Down)]).await
-            }
+            Fault::NoStore => self.require_proxy()?.befall(&[Rule::always(StoreFault::Down)]).await,
             Fault::OperatorKilled => {
                 until("a leading operator to kill", PATIENCE, async || {
                     let leader = containers::of_pod(OPERATOR_NAMESPACE, &operators::leader().await?)?;

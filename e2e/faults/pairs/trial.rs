@@ -165,7 +165,7 @@ pub(super) async fn create(client: &Client, namespace: &str, name: &str, spec: &
 }
 
 async fn provide_store(client: &Client, namespace: &str, draw: &Draw, spec: &mut Value) -> Result<Option<StoreProxy>> {
-    let fails = draw.has(Step::Inject(Fault::NoStore));
+    let fails = draw.has(Step::Inject(Fault::NoStore)) || draw.has(Step::Retire);
     if !fails && draw.loss.is_none() && !draw.asks(Change::Restore) {
         return Ok(None);
     }
