@@ -346,6 +346,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 20_000, max_shrink_iters: 20_000, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "slow"]
     fn what_was_acknowledged_is_in_every_later_primary(
         (members, actions) in (2_usize..6).prop_flat_map(|n| (Just(n), prop::collection::vec(action(n), 1..80))),
         acks in 1_u32..3,

@@ -109,6 +109,7 @@ async fn a_key_in_a_wrong_form_is_explained_and_never_shown(brand: Brand) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs another store: make second-store"]
 async fn on_azurite_a_sas_token_works_until_its_end_and_is_never_shown() {
     if without_real_parts() {
         return;
@@ -145,6 +146,7 @@ async fn on_azurite_a_sas_token_works_until_its_end_and_is_never_shown() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs another store: make second-store"]
 async fn on_azurite_retention_works_among_folders_and_with_rights_below_the_prefix_alone() {
     if without_real_parts() {
         return;
@@ -200,6 +202,7 @@ fn back_up_slowly(dir: &Path, run: impl Fn(&[&str]) -> Ended) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs another store: make second-store"]
 async fn on_azurite_a_backup_outlasts_the_tokens_of_a_workload_identity() {
     if without_real_parts() {
         return;

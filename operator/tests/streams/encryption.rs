@@ -3,6 +3,7 @@
 
 use std::{
     fs,
+    io::BufRead,
     path::{Path, PathBuf},
     process::{Command, Stdio},
 };
@@ -98,16 +99,27 @@ pub(crate) async fn restore_by_hand(store: &ObjectStore, prefix: &str, identity:
     run(Command::new("chmod").arg("0700").arg(target));
 }
 
+/// `skip_until` is optimised even in a test build, where comparing each window of the bytes would take most of a test's time.
+fn shows_marker(mut bytes: &[u8]) -> bool {
+    let (first, rest) = MARKER.as_bytes().split_first().unwrap();
+    while bytes.skip_until(*first).unwrap() > 0 {
+        if bytes.starts_with(rest) {
+            return true;
+        }
+    }
+    false
+}
+
 /// Every object that shows the marker, or that anybody can decode; those that are meant to be readable are not looked at.
 pub(crate) async fn find_plain(store: &ObjectStore, root: &str) -> Vec<String> {
     let mut plain = Vec::new();
-    let shows = |bytes: &[u8]| bytes.windows(MARKER.len()).any(|window| window == MARKER.as_bytes());
     for (key, _) in store.list(&format!("{root}/")).await.unwrap() {
         let bytes = store.get(&key).await.unwrap().unwrap();
         let decoded = zstd::decode_all(&bytes[..]);
         let readable = key.ends_with("/backup.json") || key.ends_with(".history");
         let sealed = key.ends_with(".age") && bytes.starts_with(b"age-encryption.org/v1\n-> X25519 ");
-        if shows(&bytes) || decoded.is_ok_and(|plain| shows(&plain) || !readable) || !(sealed || readable) {
+        if shows_marker(&bytes) || decoded.is_ok_and(|plain| shows_marker(&plain) || !readable) || !(sealed || readable)
+        {
             plain.push(key);
         }
     }

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     backups::back_up,
     postgres::{Postgres, workspace},
-    server::{Brand, Server, write_credentials},
+    server::{Brand, Server, USER, write_credentials},
 };
 
 on_each_server!(a_broken_off_backup_leaves_nothing);
@@ -136,7 +136,7 @@ async fn a_backup_with_a_bad_store_ends_before_it_troubles_the_instance() {
     let minio = Server::start_plain(dir.path()).await;
     let server = Postgres::create(dir.path(), "primary", 1);
     let mut location = minio.location();
-    location.store.credentials_dir = write_credentials(&dir.path().join("wrong"), "pgherd-test", "wrong");
+    location.store.credentials_dir = write_credentials(&dir.path().join("wrong"), USER, "wrong");
     let (sender, _receiver) = watch::channel(BackupProgress::default());
     let result = run_backup(BackupOptions::new(server.connect(), location), sender, CancellationToken::new()).await;
     assert!(matches!(result, Err(BackupError::Store(StoreError::WrongCredentials { .. }))), "{result:?}");

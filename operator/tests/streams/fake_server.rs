@@ -188,7 +188,7 @@ fn send_backup(stream: &mut UnixStream, fixture: &Fixture, incremental: bool) ->
     stream.write_all(&message(b'd', b"nbase.tar\0\0"))?;
     let mut manifest = String::from("{ \"PostgreSQL-Backup-Manifest-Version\": 1,\n\"Files\": [\n");
     let mut buffer = vec![0u8; 1 << 20];
-    let mut state = 88_172_645_463_325_252u64;
+    let mut state = 0;
     let mut left = megabytes << 20;
     let mut number = 0;
     while left > 0 {
@@ -239,14 +239,8 @@ fn list(manifest: &mut String, path: &str, length: usize, crc: u32) {
 
 fn fill(buffer: &mut [u8], content: Content, state: &mut u64) {
     match content {
-        Content::Noise => {
-            for chunk in buffer.chunks_exact_mut(8) {
-                *state ^= *state << 13;
-                *state ^= *state >> 7;
-                *state ^= *state << 17;
-                chunk.copy_from_slice(&state.to_le_bytes());
-            }
-        }
+        // The kernel is many times faster at this than a generator in an unoptimised build.
+        Content::Noise => std::fs::File::open("/dev/urandom").unwrap().read_exact(buffer).unwrap(),
         Content::Rows => {
             for (index, chunk) in buffer.chunks_exact_mut(128).enumerate() {
                 chunk.fill(b' ');

@@ -31,7 +31,11 @@ async fn a_store_that_has_all_is_told_so(brand: Brand) {
     let server = Server::start(brand, dir.path()).await;
     let store = server.store().await;
     let tried = check_store(&store, "pre/fix/").await;
-    assert!(tried.len() >= 9 && tried.iter().all(|tried| tried.finding == Finding::Works), "{tried:#?}");
+    let lacks: Vec<_> =
+        tried.iter().map(|tried| tried.finding.clone()).filter(|found| *found != Finding::Works).collect();
+    let risk = CreateOnly::Ignored.describe_risk().filter(|_| brand == Brand::Garage);
+    let expected = risk.map(|risk| Finding::Otherwise(risk.to_owned()));
+    assert!(tried.len() >= 9 && lacks == expected.as_slice(), "{tried:#?}");
     assert_eq!((store.list("").await.unwrap(), server.open_uploads()), (vec![], 0), "nothing is left");
     let nowhere = StoreConfig { bucket: "nowhere".to_owned(), ..server.config.clone() };
     let tried = check_store(&ObjectStore::connect(&nowhere).await.unwrap(), "").await;
@@ -138,7 +142,7 @@ async fn a_store_at_an_ipv6_address_is_reached() {
     }
     let dir = workspace();
     let server = Server::start_plain(dir.path()).await;
-    let endpoint = Proxy::start_at("[::1]:0", &server.config.endpoint).endpoint;
+    let endpoint = Proxy::start_at("[::1]:0", &server.http_endpoint()).endpoint;
     assert!(endpoint.starts_with("http://[::1]:"), "{endpoint}");
     let store = ObjectStore::connect(&StoreConfig { endpoint, ..server.config.clone() }).await.unwrap();
     store.put("a", "b".into()).await.unwrap();

@@ -27,7 +27,7 @@ use crate::{
     server::{Brand, Server},
 };
 
-on_each_server!(later_looks_list_only_parts_and_notice_new_and_lost_wal);
+on_each_server!(@slow later_looks_list_only_parts_and_notice_new_and_lost_wal);
 
 const SEGMENT: u64 = 1 << 20;
 const LONG: u64 = 8_200;

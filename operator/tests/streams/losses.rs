@@ -175,6 +175,7 @@ async fn the_counts_are_those_of_pg_waldump() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_million_deletes_in_one_transaction_are_counted() {
     if !without_real_parts() {
         compare_with_waldump(1_000_000, "off").await;

@@ -4,25 +4,47 @@
 //! `PGHERD_MINIO` and `PGHERD_VERSITYGW`, `~/.cache/pgherd/bin-*/` or the PATH. Without them the tests fail, unless `PGHERD_TEST_WITHOUT_POSTGRES=1`.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-/// Makes a test of each named function for each brand, or after `@s3` for each brand that speaks S3.
+/// Makes a test of each named function for each brand, or after `@s3` for each brand that speaks S3. Only the tests on MinIO run by
+/// default, and after `@slow` none does.
 macro_rules! on_each_server {
     ($($test:ident),+ $(,)?) => {
         on_each_server!(@s3 $($test),+);
+        on_each_server!(@clouds $($test),+);
+    };
+    (@slow $($test:ident),+) => {
+        mod on_minio {
+            $(on_each_server!(@test #[ignore = "slow"] Minio, $test);)+
+        }
+        on_each_server!(@other_s3 $($test),+);
+        on_each_server!(@clouds $($test),+);
+    };
+    (@s3 $($test:ident),+) => {
+        mod on_minio {
+            $(on_each_server!(@test Minio, $test);)+
+        }
+        on_each_server!(@other_s3 $($test),+);
+    };
+    (@other_s3 $($test:ident),+) => {
+        on_each_server!(@module on_versitygw, Versity, $($test),+);
+        on_each_server!(@module on_garage, Garage, $($test),+);
+        on_each_server!(@module on_seaweedfs, SeaweedFs, $($test),+);
+    };
+    (@clouds $($test:ident),+) => {
         on_each_server!(@module on_azurite, Azurite, $($test),+);
         on_each_server!(@module on_google, Google, $($test),+);
     };
-    (@s3 $($test:ident),+) => {
-        on_each_server!(@module on_minio, Minio, $($test),+);
-        on_each_server!(@module on_versity, Versity, $($test),+);
-    };
     (@module $module:ident, $brand:ident, $($test:ident),+) => {
         mod $module {
-            $(#[tokio::test(flavor = "multi_thread")]
-            async fn $test() {
-                if !crate::without_real_parts() {
-                    super::$test(crate::server::Brand::$brand).await;
-                }
-            })+
+            $(on_each_server!(@test #[ignore = "needs another store: make second-store"] $brand, $test);)+
+        }
+    };
+    (@test $(#[$attribute:meta])? $brand:ident, $test:ident) => {
+        #[tokio::test(flavor = "multi_thread")]
+        $(#[$attribute])?
+        async fn $test() {
+            if !crate::without_real_parts() {
+                super::$test(crate::server::Brand::$brand).await;
+            }
         }
     };
 }

@@ -1,5 +1,5 @@
 //! Figures, not a check: throughput and peak memory of a backup and a restore. Run alone, in a process of its own:
-//! `cargo test -p pgherd --test streams measure -- --ignored --nocapture`.
+//! `cargo test --workspace --test streams measure -- --ignored --nocapture`.
 
 use std::time::Instant;
 
@@ -19,7 +19,7 @@ use crate::{
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "prints figures"]
-async fn measure_a_backup_and_a_restore() {
+async fn on_request_measure_a_backup_and_a_restore() {
     let scale = std::env::var("PGHERD_MEASURE_SCALE").ok().and_then(|text| text.parse().ok()).unwrap_or(64);
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 16), Server::start_plain(dir.path()).await);

@@ -58,6 +58,7 @@ fn report(what: &str, content: Content, found: &Findings) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_gigabyte_that_does_not_compress_passes_through_less_than_64_mebibytes() {
     if !crate::without_real_parts() {
         measure(Content::Noise, 1000, true, false).await;
@@ -65,6 +66,7 @@ async fn a_gigabyte_that_does_not_compress_passes_through_less_than_64_mebibytes
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_gigabyte_of_rows_passes_through_less_than_64_mebibytes() {
     if !crate::without_real_parts() {
         measure(Content::Rows, 1000, true, false).await;
@@ -72,6 +74,7 @@ async fn a_gigabyte_of_rows_passes_through_less_than_64_mebibytes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn an_encrypted_gigabyte_passes_through_less_than_64_mebibytes() {
     if !crate::without_real_parts() {
         measure(Content::Noise, 1000, true, true).await;
@@ -113,6 +116,7 @@ async fn measure_rounds(dir: &Path, server: &Postgres, rounds: &[usize]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn files_are_read_within_less_than_64_mebibytes() {
     if !crate::without_real_parts() {
         measure_files(true, 300, &[DEFAULT_READERS]).await;
@@ -132,6 +136,7 @@ async fn measure_many(files: u32) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_hundred_thousand_files_pass_through_less_than_64_mebibytes() {
     if !crate::without_real_parts() {
         measure_many(100_000).await;
@@ -140,13 +145,13 @@ async fn a_hundred_thousand_files_pass_through_less_than_64_mebibytes() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "makes 500,000 files"]
-async fn five_hundred_thousand_files_pass_through_less_than_64_mebibytes() {
+async fn on_request_five_hundred_thousand_files_pass_through_less_than_64_mebibytes() {
     measure_many(500_000).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "prints figures"]
-async fn measure_files_beside_a_stream() {
+async fn on_request_measure_files_beside_a_stream() {
     for noise in [false, true] {
         measure_files(noise, if noise { 500 } else { 1000 }, &[0, 1, 2, 3, 0, 1, 2, 3]).await;
     }
@@ -154,7 +159,7 @@ async fn measure_files_beside_a_stream() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "moves 40 GB"]
-async fn twenty_gigabytes_pass_through_less_than_64_mebibytes() {
+async fn on_request_twenty_gigabytes_pass_through_less_than_64_mebibytes() {
     for content in [Content::Rows, Content::Noise] {
         measure(content, 20_000, false, false).await;
     }

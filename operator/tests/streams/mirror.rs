@@ -175,7 +175,7 @@ async fn a_mirror_is_refused_if_it_is_the_first_store_or_belongs_to_another_clus
     let mut stage = Stage::new(Brand::Minio).await;
     let made = [stage.back_up().await, stage.back_up().await];
     let first = &stage.site.location.store;
-    let alias = StoreConfig { endpoint: Proxy::start(&first.endpoint).endpoint, ..first.clone() };
+    let alias = StoreConfig { endpoint: Proxy::start(&stage.site.minio.http_endpoint()).endpoint, ..first.clone() };
     let refusal = run(&MirrorJobConfig { mirror: alias, ..stage.config(Some(1)) }).await.unwrap_err();
     assert!(refusal.contains("the first store under another address"), "{refusal}");
     assert_eq!(ids(&stage.site.store, &stage.site.location).await, made);

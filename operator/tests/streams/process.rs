@@ -80,7 +80,7 @@ pub(crate) struct Process(Child);
 impl Process {
     pub(crate) fn start(errand: &Errand) -> Self {
         let child = Command::new(std::env::current_exe().unwrap())
-            .args(["process::run_an_errand", "--exact", "--ignored", "--nocapture", "--test-threads=1"])
+            .args(["process::on_request_run_an_errand", "--exact", "--ignored", "--nocapture", "--test-threads=1"])
             .env(VARIABLE, serde_json::to_string(errand).unwrap())
             .stdout(Stdio::piped())
             .spawn()
@@ -117,7 +117,7 @@ impl Drop for Process {
 
 #[test]
 #[ignore = "what other tests start in a process of its own"]
-fn run_an_errand() {
+fn on_request_run_an_errand() {
     let Ok(text) = std::env::var(VARIABLE) else { return };
     let errand: Errand = serde_json::from_str(&text).unwrap();
     let runtime = pgherd::commands::process::build_runtime().unwrap();

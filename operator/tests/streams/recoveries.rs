@@ -35,7 +35,7 @@ pub(crate) const MARKS: &str = "SELECT string_agg(name, ' ' ORDER BY name) FROM 
 pub(crate) struct Site {
     pub(crate) store: ObjectStore,
     pub(crate) location: ClusterLocation,
-    _minio: Server,
+    pub(crate) minio: Server,
     pub(crate) dir: TempDir,
 }
 
@@ -46,7 +46,7 @@ impl Site {
         // PostgreSQL's user runs it as restore_command, and may not get to where it was built.
         run(Command::new("cp").arg(env!("CARGO_BIN_EXE_pgherd")).arg(dir.path()));
         hand_over(Path::new(&minio.config.credentials_dir));
-        Self { store: minio.store().await, location: minio.location(), _minio: minio, dir }
+        Self { store: minio.store().await, location: minio.location(), minio, dir }
     }
 
     /// The data directory, or what the command says against it.

@@ -23,7 +23,7 @@ const SETTINGS: &str = "fsync = off\nmax_connections = 500\nmax_wal_senders = 64
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs PGHERD_RELEASED, and PostgreSQL 17 in PGHERD_PG_BIN"]
-async fn what_released_versions_stored_restores_to_the_expected_sums() {
+async fn on_request_what_released_versions_stored_restores_to_the_expected_sums() {
     assert_eq!(major_version(), 17, "set PGHERD_PG_BIN");
     let entries = fs::read_dir(std::env::var("PGHERD_RELEASED").expect("set PGHERD_RELEASED")).unwrap();
     let releases: Vec<_> = entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()).collect();

@@ -1,4 +1,8 @@
-//! Object stores in a temporary directory: MinIO, versitygw on plain files, Azurite, and MinIO behind a proxy that speaks as Google does.
+//! Object stores in a temporary directory: MinIO, versitygw on plain files, Garage, SeaweedFS, Azurite, and MinIO behind a proxy that speaks as Google does.
+
+// The tests of verification include this file by its path, which changes where Rust looks for its modules.
+#[path = "server/secrets.rs"]
+mod secrets;
 
 use std::{
     fs,
@@ -12,25 +16,28 @@ use pgherd_core::backup::{
     record::{ClusterLocation, StoreConfig},
 };
 use pgherd_test_stores::{
-    Tls,
     azurite::{self, Azurite},
+    garage,
     google::{self, GoogleProxy},
+    s3::{S3Server, Setup},
+    seaweedfs,
 };
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+
+use self::secrets::write_certificates;
+pub(crate) use self::secrets::{CLOUD_SECRET, PASSWORD, USER, list_tls_files, write_credentials};
+use crate::postgres::free_port;
 
 pub(crate) const BUCKET: &str = "backups";
 /// Where buckets are below in virtual-hosted style.
 pub(crate) const DOMAIN: &str = "s3.pgherd.test";
-pub(crate) const USER: &str = "pgherd-test";
-pub(crate) const PASSWORD: &str = "pgherd-test-secret";
-/// What [`write_credentials`] makes of both for Azure and Google.
-pub(crate) const CLOUD_SECRET: &str = "pgherd-test:pgherd-test-secret";
 
 /// Which program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Brand {
     Minio,
     Versity,
+    Garage,
+    SeaweedFs,
     Azurite,
     Google,
 }
@@ -55,18 +62,22 @@ fn find_program(variable: &str, name: &str) -> PathBuf {
 }
 
 impl Brand {
-    /// `PGHERD_TEST_STORE`: `minio`, as without it, `versitygw`, `azurite` or `google`.
+    /// The store that `PGHERD_TEST_STORE` names, or else MinIO.
     pub(crate) fn of_this_run() -> Self {
         match std::env::var("PGHERD_TEST_STORE").as_deref() {
             Err(_) | Ok("minio") => Self::Minio,
             Ok("versitygw") => Self::Versity,
+            Ok("garage") => Self::Garage,
+            Ok("seaweedfs") => Self::SeaweedFs,
             Ok("azurite") => Self::Azurite,
             Ok("google") => Self::Google,
-            Ok(other) => panic!("PGHERD_TEST_STORE is {other}: it must be minio, versitygw, azurite or google"),
+            Ok(other) => panic!(
+                "PGHERD_TEST_STORE is {other}: it must be minio, versitygw, garage, seaweedfs, azurite or google"
+            ),
         }
     }
 
-    /// Itself if it speaks S3, and else MinIO.
+    /// Itself if it speaks S3 and tests can manage its users, and else MinIO.
     pub(crate) fn or_minio(self) -> Self {
         if self == Self::Versity { self } else { Self::Minio }
     }
@@ -92,12 +103,6 @@ impl Brand {
     fn spawn(self, address: &str, folder: &Path, tls: Option<&Path>, domain: Option<&str>) -> Child {
         let mut command = Command::new(self.program());
         match self {
-            Self::Minio | Self::Azurite | Self::Google => {
-                command.args(["server", "--quiet", "--address", address, "--console-address", "127.0.0.1:0"]);
-                command.args(tls.map(|tls| ["--certs-dir".into(), tls.as_os_str().to_owned()]).into_iter().flatten());
-                command.envs(domain.map(|domain| ("MINIO_DOMAIN", domain)));
-                command.env("MINIO_ROOT_USER", USER).env("MINIO_ROOT_PASSWORD", PASSWORD).env("MINIO_UPDATE", "off");
-            }
             Self::Versity => {
                 command.args(["--quiet", "--port", address]);
                 if let Some(tls) = tls {
@@ -109,13 +114,22 @@ impl Brand {
                 command.envs(domain.map(|domain| ("VGW_VIRTUAL_DOMAIN", domain)));
                 command.env("ROOT_ACCESS_KEY_ID", USER).env("ROOT_SECRET_ACCESS_KEY", PASSWORD);
             }
+            _ => {
+                command.args(["server", "--quiet", "--address", address, "--console-address", "127.0.0.1:0"]);
+                command.args(tls.map(|tls| ["--certs-dir".into(), tls.as_os_str().to_owned()]).into_iter().flatten());
+                command.envs(domain.map(|domain| ("MINIO_DOMAIN", domain)));
+                command.env("MINIO_ROOT_USER", USER).env("MINIO_ROOT_PASSWORD", PASSWORD).env("MINIO_UPDATE", "off");
+            }
         }
         command.arg(folder).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
     }
 }
 
 enum Program {
+    /// MinIO or versitygw, whose buckets are folders.
     S3(Child),
+    /// Garage or SeaweedFS.
+    Managed(S3Server),
     Azurite(Azurite),
 }
 
@@ -128,17 +142,20 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// What most tests need: without TLS, so that a proxy can stand before it, and MinIO unless `PGHERD_TEST_STORE` says otherwise.
+    /// What most tests need: the store of this run. Garage and SeaweedFS are reached by TLS, and the others without it.
     pub(crate) async fn start_plain(parent: &Path) -> Self {
-        Self::start_with(Brand::of_this_run(), parent, None, None).await
+        match Brand::of_this_run() {
+            brand @ (Brand::Garage | Brand::SeaweedFs) => Self::start(brand, parent).await,
+            brand => Self::start_as(brand, parent).await,
+        }
     }
 
-    /// The same for a test of what only S3 has.
+    /// Without TLS, for a test of what only S3 has.
     pub(crate) async fn start_s3(parent: &Path) -> Self {
         Self::start_as(Brand::of_this_run().or_minio(), parent).await
     }
 
-    /// The same of a certain brand.
+    /// Without TLS, so that a proxy can stand before it.
     pub(crate) async fn start_as(brand: Brand, parent: &Path) -> Self {
         Self::start_with(brand, parent, None, None).await
     }
@@ -158,6 +175,7 @@ impl Server {
         let files = tls.map(list_tls_files);
         match brand {
             Brand::Minio | Brand::Versity => Self::start_program(brand, parent, tls, domain).await,
+            Brand::Garage | Brand::SeaweedFs => Self::start_managed(brand, parent, tls, domain),
             Brand::Azurite => {
                 let folder = parent.join("store");
                 fs::create_dir_all(&folder).unwrap();
@@ -182,11 +200,9 @@ impl Server {
     async fn start_program(brand: Brand, parent: &Path, tls: Option<&Path>, domain: Option<&str>) -> Self {
         let folder = parent.join("store");
         fs::create_dir_all(&folder).unwrap();
-        let port = crate::postgres::free_port();
+        let port = free_port();
         let child = brand.spawn(&format!("127.0.0.1:{port}"), &folder, tls, domain);
-        let scheme = if tls.is_some() { "https" } else { "http" };
-        let endpoint = format!("{scheme}://{}:{port}", domain.unwrap_or("127.0.0.1"));
-        let config = StoreConfig { path_style: domain.is_none(), ..build_config(endpoint, parent, tls) };
+        let config = build_s3_config(port, parent, tls, domain);
         let server = Self { brand, program: Program::S3(child), config, folder };
         let store = server.store().await;
         crate::wait_until("the store answers", async || {
@@ -196,6 +212,25 @@ impl Server {
         fs::create_dir(server.folder.join(BUCKET)).unwrap();
         crate::wait_until("the bucket is there", async || store.probe().await.is_ok()).await;
         server
+    }
+
+    fn start_managed(brand: Brand, parent: &Path, tls: Option<&Path>, domain: Option<&str>) -> Self {
+        let (folder, files) = (parent.join("store"), tls.map(list_tls_files));
+        fs::create_dir_all(&folder).unwrap();
+        let setup =
+            Setup { folder: &folder, access_key: USER, secret_key: PASSWORD, tls: files.as_ref(), domain, free_port };
+        let server = if brand == Brand::Garage { garage::start(&setup) } else { seaweedfs::start(&setup) };
+        server.create_bucket(BUCKET);
+        let port = if tls.is_some() { server.https_port } else { server.http_port };
+        Self { brand, program: Program::Managed(server), config: build_s3_config(port, parent, tls, domain), folder }
+    }
+
+    /// Where a proxy reaches a server of [`Self::start_plain`] without TLS.
+    pub(crate) fn http_endpoint(&self) -> String {
+        match &self.program {
+            Program::Managed(server) => format!("http://127.0.0.1:{}", server.http_port),
+            Program::S3(_) | Program::Azurite(_) => self.config.endpoint.clone(),
+        }
     }
 
     pub(crate) async fn store(&self) -> ObjectStore {
@@ -211,22 +246,23 @@ impl Server {
     pub(crate) fn azurite(&self) -> Option<&Azurite> {
         match &self.program {
             Program::Azurite(server) => Some(server),
-            Program::S3(_) => None,
+            Program::S3(_) | Program::Managed(_) => None,
         }
     }
 
-    /// Multipart uploads that are open, whatever their key. The S3 servers keep a folder for each, in a folder for the key.
+    /// Multipart uploads that are open, whatever their key. MinIO and versitygw keep a folder for each, in a folder for the key.
     pub(crate) fn open_uploads(&self) -> usize {
-        let all = match (self.azurite(), self.brand) {
-            (Some(server), _) => return server.count_empty_blobs(BUCKET),
-            (None, Brand::Versity) => self.folder.join(BUCKET).join(".sgwtmp/multipart"),
-            (None, _) => self.folder.join(".minio.sys/multipart"),
+        let all = match (&self.program, self.brand) {
+            (Program::Managed(server), _) => return server.count_open_uploads(BUCKET),
+            (Program::Azurite(server), _) => return server.count_empty_blobs(BUCKET),
+            (Program::S3(_), Brand::Versity) => self.folder.join(BUCKET).join(".sgwtmp/multipart"),
+            (Program::S3(_), _) => self.folder.join(".minio.sys/multipart"),
         };
         let keys = fs::read_dir(all).into_iter().flatten().flatten();
         keys.map(|key| fs::read_dir(key.path()).into_iter().flatten().flatten().count()).sum()
     }
 
-    /// Lets another pair of keys do everything. Only for S3, and without TLS.
+    /// Lets another pair of keys do everything. Only for MinIO and versitygw, and without TLS.
     pub(crate) fn add_user(&self, key: &str, secret: &str) {
         match self.brand {
             Brand::Minio => {
@@ -278,6 +314,7 @@ impl Server {
     pub(crate) fn stop(&mut self) {
         match &mut self.program {
             Program::Azurite(server) => server.stop(),
+            Program::Managed(server) => server.stop(),
             Program::S3(child) => {
                 let _ = child.kill();
                 let _ = child.wait();
@@ -290,6 +327,12 @@ impl Drop for Server {
     fn drop(&mut self) {
         self.stop();
     }
+}
+
+fn build_s3_config(port: u16, parent: &Path, tls: Option<&Path>, domain: Option<&str>) -> StoreConfig {
+    let scheme = if tls.is_some() { "https" } else { "http" };
+    let endpoint = format!("{scheme}://{}:{port}", domain.unwrap_or("127.0.0.1"));
+    StoreConfig { path_style: domain.is_none(), ..build_config(endpoint, parent, tls) }
 }
 
 fn build_config(endpoint: String, parent: &Path, tls: Option<&Path>) -> StoreConfig {
@@ -306,36 +349,4 @@ fn build_config(endpoint: String, parent: &Path, tls: Option<&Path>) -> StoreCon
         ca_file: tls.map(|tls| tls.with_extension("ca").to_str().unwrap().to_owned()),
         encryption: None,
     }
-}
-
-/// The files that [`write_certificates`] has written for this folder.
-pub(crate) fn list_tls_files(folder: &Path) -> Tls {
-    Tls { certificate: folder.join("public.crt"), key: folder.join("private.key"), ca: folder.with_extension("ca") }
-}
-
-/// Writes the files of a credentials Secret, for every kind of store.
-pub(crate) fn write_credentials(folder: &Path, user: &str, password: &str) -> String {
-    fs::create_dir_all(folder).unwrap();
-    fs::write(folder.join("accessKeyId"), user).unwrap();
-    fs::write(folder.join("secretAccessKey"), format!("{password}\n")).unwrap();
-    let secret = format!("{user}:{password}");
-    fs::write(folder.join("accountKey"), azurite::render_key(&secret)).unwrap();
-    fs::write(folder.join("serviceAccountKey"), google::render_key_file(&secret)).unwrap();
-    folder.to_str().unwrap().to_owned()
-}
-
-/// A certificate for a host and its key under the names that MinIO knows, and beside the folder the CA that signed it.
-fn write_certificates(folder: &Path, host: &str) -> PathBuf {
-    fs::create_dir_all(folder).unwrap();
-    let ca_key = KeyPair::generate().unwrap();
-    let mut ca = CertificateParams::new(vec![]).unwrap();
-    ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    ca.distinguished_name.push(DnType::CommonName, "CA of the store");
-    fs::write(folder.with_extension("ca"), ca.self_signed(&ca_key).unwrap().pem()).unwrap();
-    let key = KeyPair::generate().unwrap();
-    let params = CertificateParams::new(vec![host.to_owned()]).unwrap();
-    let certificate = params.signed_by(&key, &Issuer::new(ca, ca_key)).unwrap();
-    fs::write(folder.join("public.crt"), certificate.pem()).unwrap();
-    fs::write(folder.join("private.key"), key.serialize_pem()).unwrap();
-    folder.to_owned()
 }

@@ -8,7 +8,7 @@ use pgherd_core::backup::record::StoreConfig;
 
 use crate::{
     postgres::workspace,
-    server::{Brand, Server, write_credentials},
+    server::{Brand, PASSWORD, Server, USER, write_credentials},
 };
 
 on_each_server!(
@@ -29,7 +29,7 @@ async fn a_probe_names_what_is_wrong(brand: Brand) {
     let minio = Server::start(brand, dir.path()).await;
     let good = minio.config.clone();
     minio.store().await.probe().await.unwrap();
-    for (user, password) in [("pgherd-test", "wrong"), ("nobody", "pgherd-test-secret")] {
+    for (user, password) in [(USER, "wrong"), ("nobody", PASSWORD)] {
         let credentials_dir = write_credentials(&dir.path().join("wrong"), user, password);
         let error = probe(StoreConfig { credentials_dir, ..good.clone() }).await;
         assert!(matches!(error, StoreError::WrongCredentials { .. }), "{error:?}");
@@ -53,10 +53,10 @@ async fn rotated_credentials_are_used_at_once(brand: Brand) {
     let dir = workspace();
     let minio = Server::start(brand, dir.path()).await;
     let folder = dir.path().join("rotating");
-    let credentials_dir = write_credentials(&folder, "pgherd-test", "old");
+    let credentials_dir = write_credentials(&folder, USER, "old");
     let store = ObjectStore::connect(&StoreConfig { credentials_dir, ..minio.config.clone() }).await.unwrap();
     assert!(matches!(store.probe().await, Err(StoreError::WrongCredentials { .. })));
-    write_credentials(&folder, "pgherd-test", "pgherd-test-secret");
+    write_credentials(&folder, USER, PASSWORD);
     store.probe().await.unwrap();
 }
 

@@ -18,7 +18,6 @@ use crate::{
     wal_archive::make_segments,
 };
 
-const TEST: &str = "a_backup_a_restore_and_the_archive_find_the_bucket_in_the_host";
 const VARIABLE: &str = "PGHERD_TEST_HOSTS";
 /// Resolves, and is in no certificate.
 const UNNAMED: &str = "unnamed";
@@ -26,7 +25,7 @@ const UNNAMED: &str = "unnamed";
 on_each_server!(@s3 a_backup_a_restore_and_the_archive_find_the_bucket_in_the_host);
 
 /// Runs this test in a process of its own, for which alone the names of the store are in `/etc/hosts`: true when it has.
-fn ran_with_hosts(brand: Brand) -> bool {
+fn ran_with_hosts() -> bool {
     if std::env::var_os(VARIABLE).is_some() {
         return false;
     }
@@ -38,16 +37,16 @@ fn ran_with_hosts(brand: Brand) -> bool {
         command.args(["--map-current-user", "--keep-caps"]);
     }
     command.args(["--mount", "sh", "-c", r#"mount --bind "$0" /etc/hosts && exec "$@""#]).arg(hosts);
-    let module = if brand == Brand::Minio { "on_minio" } else { "on_versity" };
-    command.arg(std::env::current_exe().unwrap()).arg(format!("virtual_hosted::{module}::{TEST}"));
-    let output = run(command.args(["--exact", "--nocapture"]).env(VARIABLE, "1"));
+    // The thread of a test has the name of that test.
+    command.arg(std::env::current_exe().unwrap()).arg(std::thread::current().name().unwrap());
+    let output = run(command.args(["--exact", "--include-ignored", "--nocapture"]).env(VARIABLE, "1"));
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(text.contains("1 passed"), "{text}");
     true
 }
 
 async fn a_backup_a_restore_and_the_archive_find_the_bucket_in_the_host(brand: Brand) {
-    if ran_with_hosts(brand) {
+    if ran_with_hosts() {
         return;
     }
     let dir = workspace();

@@ -68,7 +68,7 @@ fn is_done(test: &str) -> bool {
         fs::set_permissions(shared.path().join(name), fs::Permissions::from_mode(0o755)).unwrap();
     }
     let mut child = Command::new(shared.path().join("test"))
-        .args(["--exact", test, "--nocapture"])
+        .args(["--exact", test, "--include-ignored", "--nocapture"])
         .current_dir("/")
         .env("TMPDIR", "/tmp")
         .env("HOME", "/tmp")

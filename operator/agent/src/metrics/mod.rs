@@ -7,11 +7,11 @@ mod questions;
 pub(crate) mod role;
 mod scrape;
 mod server;
-#[cfg(test)]
-mod server_tests;
 mod statement;
 mod statistics;
 mod text;
+#[cfg(test)]
+mod with_postgres;
 
 use std::{sync::Arc, time::Duration};
 

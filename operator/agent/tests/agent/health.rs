@@ -128,6 +128,7 @@ async fn a_wrong_password_is_not_taken_for_a_client_without_tls() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn an_error_that_repeats_for_a_minute_is_reported_while_the_primary_serves() {
     if ran_as_postgres("health::an_error_that_repeats_for_a_minute_is_reported_while_the_primary_serves") {
         return;

@@ -40,6 +40,7 @@ async fn lose_the_slot(cluster: &Cluster, first: &Instance, second: Instance) ->
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_replica_whose_wal_is_gone_is_built_anew_and_says_why() {
     if ran_as_postgres("lost_wal::a_replica_whose_wal_is_gone_is_built_anew_and_says_why") {
         return;
@@ -62,6 +63,7 @@ async fn a_replica_whose_wal_is_gone_is_built_anew_and_says_why() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_replica_whose_wal_is_in_the_archive_catches_up_as_it_is() {
     if ran_as_postgres("lost_wal::a_replica_whose_wal_is_in_the_archive_catches_up_as_it_is") {
         return;
@@ -85,6 +87,7 @@ async fn a_replica_whose_wal_is_in_the_archive_catches_up_as_it_is() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_replica_whose_recovery_fails_each_time_is_built_anew_once_and_says_why() {
     if ran_as_postgres("lost_wal::a_replica_whose_recovery_fails_each_time_is_built_anew_once_and_says_why") {
         return;

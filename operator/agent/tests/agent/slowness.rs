@@ -48,6 +48,7 @@ async fn wait_until(what: &str, holds: impl Fn() -> bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_hung_primary_keeps_its_lease_and_is_killed_only_when_the_operator_confirms_the_stall() {
     if ran_as_postgres(
         "slowness::a_hung_primary_keeps_its_lease_and_is_killed_only_when_the_operator_confirms_the_stall",

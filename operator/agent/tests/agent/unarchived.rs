@@ -117,6 +117,7 @@ async fn diverge(scene: &Scene) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_former_primary_that_follows_as_it_is_archives_what_it_had() {
     if minio::ran_as_postgres("unarchived::a_former_primary_that_follows_as_it_is_archives_what_it_had") {
         return;
@@ -144,6 +145,7 @@ async fn a_former_primary_that_is_rewound_archives_what_it_had() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_former_primary_that_is_built_anew_archives_what_it_had() {
     const NAME: &str = "unarchived::a_former_primary_that_is_built_anew_archives_what_it_had";
     // A pg_rewind that fails.

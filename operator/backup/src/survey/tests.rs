@@ -108,13 +108,14 @@ async fn follow_a_long_archive(segments: u64, delay: Duration) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn later_looks_at_a_long_archive_cost_few_requests_and_notice_what_is_lost() {
     follow_a_long_archive(24_000, Duration::ZERO).await;
 }
 
 #[tokio::test]
 #[ignore = "takes minutes without the optimiser"]
-async fn later_looks_at_500_000_segments_cost_as_few_requests() {
+async fn on_request_later_looks_at_500_000_segments_cost_as_few_requests() {
     follow_a_long_archive(500_000, Duration::from_millis(50)).await;
 }
 

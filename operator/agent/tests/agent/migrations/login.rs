@@ -17,7 +17,11 @@ fn run_for_log(test: &str) -> Option<String> {
     if std::env::var_os(IS_CHILD).is_some() {
         return None;
     }
-    let output = Command::new(THIS_PROGRAM).args(["--exact", test, "--nocapture"]).env(IS_CHILD, "1").output().unwrap();
+    let output = Command::new(THIS_PROGRAM)
+        .args(["--exact", test, "--include-ignored", "--nocapture"])
+        .env(IS_CHILD, "1")
+        .output()
+        .unwrap();
     let log = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(output.status.success(), "{log}");
     Some(log)

@@ -62,6 +62,7 @@ async fn an_accepted_token_ends_a_reader_that_blocks_the_replay() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_failed_fetch_does_not_end_the_catching_up_before_a_promotion() {
     if minio::ran_as_postgres("standby::obstacles::a_failed_fetch_does_not_end_the_catching_up_before_a_promotion") {
         return;

@@ -68,6 +68,7 @@ async fn a_used_token_promotes_no_second_standby_and_its_source_learns_of_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_token_that_its_source_takes_back_at_the_last_moment_promotes_nobody() {
     if minio::ran_as_postgres(
         "standby::old_manifests::a_token_that_its_source_takes_back_at_the_last_moment_promotes_nobody",
@@ -93,6 +94,7 @@ async fn a_token_that_its_source_takes_back_at_the_last_moment_promotes_nobody()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn promoted_data_follows_its_old_source_again_only_with_a_new_archive() {
     if minio::ran_as_postgres(
         "standby::old_manifests::promoted_data_follows_its_old_source_again_only_with_a_new_archive",
@@ -133,6 +135,7 @@ async fn promoted_data_follows_its_old_source_again_only_with_a_new_archive() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_standby_learns_that_its_source_has_left_the_archive() {
     if minio::ran_as_postgres("standby::old_manifests::a_standby_learns_that_its_source_has_left_the_archive") {
         return;

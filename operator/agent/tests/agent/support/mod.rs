@@ -70,7 +70,7 @@ pub fn ran_as_postgres_with(test: &str, env: &[(&str, String)]) -> bool {
         passwd.lines().find(|line| line.starts_with("postgres:")).expect("a user postgres").split(':').collect();
     let (uid, gid): (u32, u32) = (fields[2].parse().unwrap(), fields[3].parse().unwrap());
     let status = Command::new(THIS_PROGRAM)
-        .args(["--exact", test, "--nocapture"])
+        .args(["--exact", test, "--include-ignored", "--nocapture"])
         .current_dir("/")
         .env("TMPDIR", "/tmp")
         .env("HOME", "/tmp")

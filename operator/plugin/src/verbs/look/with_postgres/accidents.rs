@@ -15,6 +15,7 @@ enum Repair {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn eleven_accidents_are_repaired_exactly() {
     let site = Site::new().await;
     // This is the script that `pg_restore --clean` runs for a dump without rows.

@@ -16,6 +16,7 @@ pub(super) async fn take(site: &Site, look: &Postgres, table: &str) -> (Take, i6
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn takes_and_their_statements_bring_everything_back_and_leave_the_look_unchanged() {
     let site = Site::new().await;
     let before = site.live.dump();

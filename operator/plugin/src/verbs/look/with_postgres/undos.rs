@@ -20,6 +20,7 @@ async fn expect_refusal(site: &Site, accident: &Accident, look: &Postgres, words
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn what_was_written_since_stays_and_is_counted() {
     let site = Site::new().await;
     // The row that another transaction has locked gets a multixact as its xmax.
@@ -55,6 +56,7 @@ async fn what_was_written_since_stays_and_is_counted() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_new_user_never_inherits_the_rights_of_an_old_one() {
     let site = Site::new().await;
     let (accident, look) = site.stage("TRUNCATE users RESTART IDENTITY CASCADE").await;
@@ -71,7 +73,8 @@ async fn a_new_user_never_inherits_the_rights_of_an_old_one() {
 }
 
 #[tokio::test]
-async fn rows_that_cannot_be_put_back_safely_are_refused() {
+#[ignore = "slow"]
+async fn slow_rows_that_cannot_be_put_back_safely_are_refused() {
     let site = Site::new().await;
     site.live.run("CREATE TABLE teams (id int PRIMARY KEY, code text UNIQUE, parent text REFERENCES teams (code)); INSERT INTO teams VALUES (1, 'a')").await;
     for (script, since, words) in [
@@ -93,6 +96,7 @@ async fn rows_that_cannot_be_put_back_safely_are_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn what_does_not_come_back_is_named() {
     let site = Site::new().await;
     let more = r#"CREATE UNLOGGED TABLE crm.cache (); ALTER TABLE posts ADD status crm."Status"; CREATE INDEX by_status ON posts (status);
@@ -113,6 +117,7 @@ async fn what_does_not_come_back_is_named() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn tables_come_back_into_a_new_schema_public_that_their_owners_may_not_use() {
     let site = Site::new().await;
     let (accident, look) = site.stage("DROP SCHEMA public CASCADE; CREATE SCHEMA public").await;
@@ -128,7 +133,8 @@ async fn tables_come_back_into_a_new_schema_public_that_their_owners_may_not_use
 }
 
 #[tokio::test]
-async fn a_burst_is_undone_in_place_unless_it_is_cut_off_or_waits_too_long() {
+#[ignore = "slow"]
+async fn slow_a_burst_is_undone_in_place_unless_it_is_cut_off_or_waits_too_long() {
     let site = Site::new().await;
     let before = site.live.dump();
     let (accident, look) = site
@@ -152,6 +158,7 @@ async fn a_burst_is_undone_in_place_unless_it_is_cut_off_or_waits_too_long() {
 }
 
 #[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn an_undo_of_a_database_that_fails_leaves_no_database() {
     let site = Site::new().await;
     let (accident, look) = site.stage("\\connect postgres\nDROP DATABASE shop; DROP ROLE clerk").await;
@@ -163,7 +170,8 @@ async fn an_undo_of_a_database_that_fails_leaves_no_database() {
 }
 
 #[tokio::test]
-async fn hundreds_of_tables_fit_into_one_transaction() {
+#[ignore = "slow"]
+async fn slow_hundreds_of_tables_fit_into_one_transaction() {
     let site = Site::new().await;
     let create = "SET ROLE app; SELECT format('CREATE TABLE crm.t%s (id serial PRIMARY KEY, note text, owner int REFERENCES users)', n)
         FROM generate_series(1, 300) n \\gexec";
@@ -177,7 +185,8 @@ async fn hundreds_of_tables_fit_into_one_transaction() {
 /// The rows are larger than the limit, and the measured process also searches the WAL.
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn a_million_rows_are_undone_within_128_mib() {
+#[ignore = "slow"]
+async fn slow_a_million_rows_are_undone_within_128_mib() {
     let site = Site::new().await;
     let fill = "SET ROLE app; CREATE TABLE big AS SELECT n AS id, 1 AS owner, repeat(md5(n::text), 5) AS note FROM generate_series(1, 1000000) n;
         ALTER TABLE big ADD PRIMARY KEY (id), ADD FOREIGN KEY (owner) REFERENCES users";

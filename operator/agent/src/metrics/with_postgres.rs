@@ -131,6 +131,7 @@ fn value(text: &str, beginning: &str) -> f64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn the_metrics_of_a_server_are_what_it_says_of_itself() {
     let postgres = Postgres::start().await;
     postgres.execute("shop", "CREATE TABLE goods AS SELECT generate_series(1, 1000) AS id").await;
@@ -175,6 +176,7 @@ async fn the_metrics_of_a_server_are_what_it_says_of_itself() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn a_server_that_is_not_there_is_told_as_down() {
     let folder = tempfile::tempdir().unwrap();
     let mut metrics = Exposition::default();
@@ -183,6 +185,7 @@ async fn a_server_that_is_not_there_is_told_as_down() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn a_users_query_becomes_metrics_and_a_broken_one_keeps_no_other_from_being_run() {
     let postgres = Postgres::start().await;
     let table = "CREATE TABLE orders AS SELECT g AS id, CASE WHEN g > 3 THEN 'paid' ELSE 'open\"' END AS state \
@@ -230,6 +233,7 @@ async fn a_users_query_becomes_metrics_and_a_broken_one_keeps_no_other_from_bein
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn queries_run_where_the_application_has_its_data() {
     let mut postgres = Postgres::start().await;
     postgres.layout.app = postgres.layout.socket_dir.join("app");
@@ -248,6 +252,7 @@ async fn queries_run_where_the_application_has_its_data() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn no_query_writes_or_becomes_somebody_else() {
     let postgres = Postgres::start().await;
     let open = "CREATE TABLE open (id int); GRANT ALL ON open TO pgherd_metrics; CREATE FUNCTION sneak() RETURNS int LANGUAGE plpgsql \
@@ -273,6 +278,7 @@ async fn no_query_writes_or_becomes_somebody_else() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
 async fn a_slow_query_is_ended_and_an_answer_serves_as_long_as_is_said() {
     let postgres = Postgres::start().await;
     postgres.execute("shop", "CREATE TABLE clicks (id int); GRANT SELECT ON clicks TO pgherd_metrics").await;
