@@ -69,8 +69,8 @@ fn validate_client(field: &str, client: NetworkClient, problems: &mut Problems) 
             problems.add(format!("{field}.{name}"), fault);
         }
     }
-    let mut ranges = ip_block.iter().flat_map(|block| block.except.iter().flatten().chain([&block.cidr]));
-    if let Some(range) = ranges.find(|range| !is_cidr(range)) {
+    let ranges = ip_block.iter().flat_map(|block| block.except.iter().flatten().chain([&block.cidr]));
+    for range in ranges.filter(|range| !is_cidr(range)) {
         problems.add(format!("{field}.ipBlock"), format!("{range:?} must be a CIDR such as 203.0.113.0/24"));
     }
     let ip_block = ip_block.map(|AddressBlock { cidr, except }| IPBlock { cidr, except });
