@@ -1,10 +1,15 @@
 #!/usr/bin/env bash
 # test-on.sh local|embedded COMMAND... : as with-cluster.sh, for tests. They replace CRDs and close nodes, so they refuse an
-# external cluster. With `embedded`, kind skips them.
+# external cluster. With `embedded`, kind skips them. Unlike the demo, they run on nodes that enforce NetworkPolicies.
+# Without a command, this only checks the kind of cluster.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/cluster/lib.sh"
 case ${PGHERD_ENGINE:-},$(engine),$1 in
   *external,*) die "only the demo runs on an external cluster: run \`make cluster-down\`, and unset PGHERD_ENGINE" ;;
   *,kind,embedded) echo "skipped: this needs the embedded Kubernetes (PGHERD_ENGINE=embedded)" ;;
-  *) exec "$CHECKOUT/e2e/with-cluster.sh" "${@:2}" ;;
+  *)
+    [ $# -gt 1 ] || exit 0
+    if is_embedded_up; then "$HERE/enforce.sh"; fi
+    exec "$CHECKOUT/e2e/with-cluster.sh" "${@:2}"
+    ;;
 esac

@@ -5,6 +5,7 @@
 # What is there already is skipped, and an interrupted run goes on where it stopped.
 #   build.sh               the embedded cluster's, and the tools
 #   build.sh --tools-only  the tools, all that a cluster made by others needs: MinIO, mc, and kubectl and helm unless on PATH
+#   build.sh --enforcer    the enforcer of NetworkPolicies, which only the tests need
 #   build.sh NAME...       just these
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -60,12 +61,16 @@ fetch_go() {
   mv "$own.tmp" "$own"
 }
 
+set_go_flags() {
+  # Debug information would be thrown away by the linker. Fewer collections in the compiler cost some memory: 5 % less time.
+  export GOFLAGS="-buildvcs=false -mod=readonly -trimpath -gcflags=all=-dwarf=false" GOGC=400
+}
+
 # compile NAME... : leaves them in $TMP. As one module has them all, a package that several use is compiled once; and as one
 # `go build` makes them, no processor waits while another links.
 compile() {
   local tools package packages=() version v=k8s.io/component-base/version
-  # Debug information would be thrown away by the linker. Fewer collections in the compiler cost some memory: 5 % less time.
-  export GOFLAGS="-buildvcs=false -mod=readonly -trimpath -gcflags=all=-dwarf=false" GOGC=400
+  set_go_flags
   cd "$HERE/tools"
   version=$(go list -m -f '{{.Version}}' k8s.io/kubernetes)
   # `go list tool` would download the modules of all tools.
@@ -81,6 +86,17 @@ compile() {
   if [[ " $* " = *" runc "* ]]; then
     CGO_ENABLED=1 go build -v -o "$TMP/" -tags seccomp -ldflags "-s -w" github.com/opencontainers/runc
   fi
+}
+
+# It is a module of its own, so that a change to it does not rebuild Kubernetes.
+build_enforcer() {
+  need_packages ipset
+  [ ! -x "$(enforcer_program)" ] || return 0
+  find_go
+  set_go_flags
+  with_heartbeat "compiling the enforcer of NetworkPolicies" "$LOGS/enforcer.log" \
+    env CGO_ENABLED=0 go -C "$HERE/enforcer" build -v -o "$BIN/.enforcer" -ldflags "-s -w" .
+  mv "$BIN/.enforcer" "$(enforcer_program)"
 }
 
 # Links the programs that conda-forge publishes into $BIN.
@@ -115,6 +131,10 @@ main() {
       wanted=("${CLUSTER[@]}" "${TOOLS[@]}")
       install_packages
       [ -z "$CONDA" ] || unpack_containerd
+      ;;
+    --enforcer)
+      build_enforcer
+      return
       ;;
     --tools-only)
       wanted=(minio mc)

@@ -19,6 +19,7 @@ if [ "${PGHERD_KUBERNETES:-}" != source ]; then CONDA=$(type -P micromamba || ty
 # Anything that changes a program belongs in here: a new hash is a new folder.
 bin_hash() { cat "$HERE"/tools/{go.mod,go.sum,coredns/main.go} ${CONDA:+"$HERE/tools/conda.txt"} | sha256sum | cut -c1-12; }
 BIN=${PGHERD_BIN:-$CACHE/bin-$(bin_hash)}
+enforcer_program() { echo "$BIN/enforcer-$(cat "$HERE"/enforcer/{go.mod,go.sum,main.go} | sha256sum | cut -c1-12)"; }
 
 NODES=(kn1 kn2 kn3)
 # The label of the namespaces that the demo and the tests made.
@@ -34,6 +35,7 @@ is_api_port_free() { ! (exec 3<>"/dev/tcp/127.0.0.1/$API_PORT") 2>/dev/null; }
 
 # Which kind of cluster is up: embedded, kind or external (see cluster.sh).
 engine() { cat "$STATE/engine" 2>/dev/null || echo embedded; }
+is_embedded_up() { grep -qsx embedded "$STATE/engine"; }
 
 # until_ok SECONDS WHAT COMMAND... : waits for a condition, never for a time.
 until_ok() {

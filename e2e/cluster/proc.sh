@@ -48,4 +48,8 @@ components() {
   local n
   echo etcd apiserver socat-in socat-out controller-manager scheduler coredns local-path-provisioner
   for n in "${NODES[@]}"; do echo "containerd-$n kubelet-$n kube-proxy-$n"; done
+  if has_enforcers; then echo "${NODES[@]/#/enforcer-}"; fi
 }
+
+# True once enforce.sh has run on this cluster.
+has_enforcers() { [ -e "$STATE/run/enforcer-${NODES[0]}.pid" ]; }

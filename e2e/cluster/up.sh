@@ -159,6 +159,8 @@ main() {
   until_ok 120 "all nodes Ready ($STATE/log/kubelet-*.log)" nodes_ready
   until_ok 60 "cluster DNS ($STATE/log/coredns.log)" in_control curl -fsS "http://$CONTROL_IP:8181/ready"
   until_ok 60 "the default service account" "$BIN/kubectl" get serviceaccount default
+  # The rules of a dead enforcer would refuse new pods.
+  if has_enforcers; then "$HERE/enforce.sh"; fi
   log "the cluster is up in $((SECONDS - start))s: KUBECONFIG=$KUBECONFIG"
 }
 
