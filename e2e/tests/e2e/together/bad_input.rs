@@ -93,7 +93,8 @@ async fn check_bad_store(client: &Client, namespace: &str, name: &str, expected:
     cluster.wait_ready(1).await?;
     psql(namespace, &cluster.primary().await?, "postgres", "SELECT pg_switch_wal()").await?;
     let backups: Api<Backup> = Api::namespaced(client.clone(), namespace);
-    let error = until(&format!("backup {name} to fail"), PATIENCE, async || {
+    // Each of the three attempts tries an unreachable store for a minute.
+    let error = until(&format!("backup {name} to fail"), 2 * PATIENCE, async || {
         let status = backups.get(name).await?.status.unwrap_or_default();
         let failed = status.phase == Some(BackupPhase::Failed);
         Ok(if failed {

@@ -67,12 +67,12 @@ async fn the_other_examples_with_a_store_can_be_backed_up() -> Result<()> {
     .await
 }
 
-fn read(name: &str) -> Result<Vec<Value>> {
+pub(super) fn read(name: &str) -> Result<Vec<Value>> {
     parse_documents(&fs::read_to_string(root().join(format!("examples/{name}.yaml")))?)
 }
 
 /// Applies the objects with the Secrets that they ask the reader for, and waits until clusters and roles are ready.
-async fn start(client: &Client, namespace: &str, objects: &[Value]) -> Result<()> {
+pub(super) async fn start(client: &Client, namespace: &str, objects: &[Value]) -> Result<()> {
     for object in objects {
         let spec = &object["spec"];
         let roles = spec["roles"].as_array().into_iter().flatten().chain([spec]);

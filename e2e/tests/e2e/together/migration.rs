@@ -15,6 +15,8 @@ use serde_json::json;
 use crate::{checks::claim, in_namespace, manifests};
 
 const LOGICAL: &str = "  postgresql: {parameters: {wal_level: logical}}\n";
+/// Names the writer as a client, and neither cluster: the two sides of a migration must admit each other by themselves.
+const CLIENTS: &str = "  networkPolicy: {clients: [{podSelector: {matchExpressions: [{key: pgherd.dev/cluster, operator: DoesNotExist}]}}]}\n";
 /// How long clients may wait at most, on a machine that runs two clusters.
 const LONGEST_GAP: Duration = Duration::from_secs(10);
 
@@ -22,7 +24,7 @@ const LONGEST_GAP: Duration = Duration::from_secs(10);
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn databases_move_to_another_version_and_back_while_clients_write() -> Result<()> {
     in_namespace("e2e-migration", async |client, namespace| {
-        let spec = format!("{}{LOGICAL}", manifests::REQUIRED);
+        let spec = format!("{}{LOGICAL}{CLIENTS}", manifests::REQUIRED);
         let manifest = manifests::cluster("old", 2, &spec).replace(&manifests::version(), "version: 15");
         apply(namespace, &manifest).await?;
         let old = Cluster::new(client, namespace, "old");
