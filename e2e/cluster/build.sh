@@ -6,6 +6,7 @@
 #   build.sh               the embedded cluster's, and the tools
 #   build.sh --tools-only  the tools, all that a cluster made by others needs: MinIO, mc, and kubectl and helm unless on PATH
 #   build.sh --enforcer    the enforcer of NetworkPolicies, which only the tests need
+#   build.sh --lint        builds nothing, and checks the enforcer's source with gofmt and go vet
 #   build.sh NAME...       just these
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -99,6 +100,16 @@ build_enforcer() {
   mv "$BIN/.enforcer" "$(enforcer_program)"
 }
 
+lint_enforcer() {
+  local unformatted
+  find_go
+  set_go_flags
+  cd "$HERE/enforcer"
+  unformatted=$("$(go env GOROOT)/bin/gofmt" -l "$PWD")
+  [ -z "$unformatted" ] || die "run gofmt -w on: $unformatted"
+  CGO_ENABLED=0 go vet .
+}
+
 # Links the programs that conda-forge publishes into $BIN.
 download() {
   local prefix=$BIN/conda name
@@ -134,6 +145,10 @@ main() {
       ;;
     --enforcer)
       build_enforcer
+      return
+      ;;
+    --lint)
+      lint_enforcer
       return
       ;;
     --tools-only)
