@@ -20,7 +20,8 @@ use crate::{
 };
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-const FIELD_MANAGER: &str = "kubectl-pgherd";
+/// Flux removes the fields of every manager whose name begins with `kubectl`, which would erase a request that has to wait.
+const FIELD_MANAGER: &str = "pgherd-plugin";
 
 /// A kind of object: its `apiVersion`, and its plural.
 #[derive(Clone, Copy, PartialEq)]

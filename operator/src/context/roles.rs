@@ -17,6 +17,8 @@ const REPEAT_MS: u64 = 600_000;
 pub enum Verdict {
     /// It waits; for people.
     Pending(String),
+    /// A standby can't change its roles. It has written their Secrets, unless `message` says why not.
+    OnStandby { message: String, has_secrets: bool },
     /// It was done, but for these.
     Done(Vec<RoleProblem>),
 }

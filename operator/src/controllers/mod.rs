@@ -6,6 +6,7 @@ pub mod backup_schedule;
 mod control_loop;
 pub mod declared_roles;
 mod finalizer;
+mod grace;
 pub mod job;
 pub mod lifecycle;
 pub mod maintenance;

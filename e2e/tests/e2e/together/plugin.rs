@@ -44,7 +44,7 @@ async fn every_verb_of_the_plugin_does_its_job() -> Result<()> {
 }
 
 async fn only_looks(view: &Plugin) -> Result<()> {
-    view.expect("status c", 0, "c takes writes, 2/2 ready. All is well.").await?;
+    view.expect("status c", 0, "c takes writes, 2/2 ready. No backups are scheduled.").await?;
     view.expect("explain c -o json", 0, r#""state": "writes""#).await?;
     view.expect("-A", 0, "You may not list postgresclusters in all namespaces; here is e2e-plugin.").await?;
     view.expect("status nothing", 1, "not found").await?;

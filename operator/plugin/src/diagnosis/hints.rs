@@ -42,7 +42,9 @@ pub(crate) fn describe_missing_backups(cluster: &Value) -> Option<&'static str> 
     } else if cluster.condition(BACKUP_HEALTHY, "False").is_some() {
         Some("It has no backup yet.")
     } else {
-        cluster.condition(SCHEDULES_HEALTHY, "False").map(|_| "No backups are scheduled.")
+        let unscheduled =
+            cluster.condition(SCHEDULES_HEALTHY, "False").or(cluster.condition(SCHEDULES_HEALTHY, "Unknown"));
+        unscheduled.map(|_| "No backups are scheduled.")
     }
 }
 

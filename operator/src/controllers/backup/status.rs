@@ -34,6 +34,7 @@ use crate::{
         },
         verification::outcome::{VerifyFailure, VerifySummary},
     },
+    controllers::grace::is_stalled_by,
 };
 
 /// The message of a completed Backup until the archive is known.
@@ -170,7 +171,8 @@ fn set_waiting(status: &mut BackupStatus, wait: &Wait, now: Timestamp) {
     status.phase = Some(BackupPhase::Pending);
     // `kubectl get` shows it.
     status.error = Some(wait.message.clone());
-    set_conditions(status, [false, !wait.stalled, wait.stalled, false], wait.reason, &wait.message, now);
+    let stalled = wait.stalled && is_stalled_by(wait.reason, &status.conditions, now);
+    set_conditions(status, [false, !stalled, stalled, false], wait.reason, &wait.message, now);
 }
 
 /// A Job of another version may know other words.

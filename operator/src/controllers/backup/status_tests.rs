@@ -117,3 +117,16 @@ fn the_same_report_twice_is_written_once() {
     let again = build_status(&first, &report, Some(1), now() + SignedDuration::from_secs(9));
     assert_eq!(build_patch(&first, &again), None);
 }
+
+#[test]
+fn a_backup_that_arrives_before_its_cluster_stalls_only_after_a_minute() {
+    let Decision::Wait(wait) = decide(&BackupFacts { cluster: None, ..facts() }, now()) else {
+        panic!("it does not wait")
+    };
+    let mut status = BackupStatus::default();
+    for (seconds, expected) in [(0, "Reconciling"), (59, "Reconciling"), (60, "Stalled"), (90, "Stalled")] {
+        status = build_status(&status, &Report::Waiting(&wait), Some(1), now() + SignedDuration::from_secs(seconds));
+        let holding: Vec<_> = status.conditions.iter().filter(|c| c.status == "True").map(|c| &c.type_).collect();
+        assert_eq!(holding, [expected], "after {seconds} s");
+    }
+}

@@ -7,7 +7,7 @@ use kube::{
 };
 use pgherd_crds::{
     BackupSchedule, BackupScheduleStatus, Reason,
-    v1alpha1::conditions::{READY, STALLED, SUSPENDED},
+    v1alpha1::conditions::{READY, RECONCILING, STALLED, SUSPENDED},
 };
 
 use super::{
@@ -22,6 +22,7 @@ use crate::{
             conditions::{NewCondition, build_conditions},
             status::build_patch,
         },
+        grace::is_stalled_by,
         maintenance::Maintenance,
     },
 };
@@ -37,8 +38,9 @@ pub fn build_status(
     now: Timestamp,
 ) -> BackupScheduleStatus {
     let (reason, message) = describe(facts, plan);
-    let stalled = plan.stalled.is_some();
-    let own = [(READY, !stalled), (STALLED, stalled), (SUSPENDED, facts.suspended)];
+    let ready = plan.stalled.is_none();
+    let stalled = !ready && is_stalled_by(reason, &old.conditions, now);
+    let own = [(READY, ready), (STALLED, stalled), (SUSPENDED, facts.suspended), (RECONCILING, !ready && !stalled)];
     let own = own.map(|(type_, holds)| NewCondition::new(type_, holds, reason, &message));
     let of_maintenance = maintenance.progress.iter().filter_map(|task| task.condition.clone());
     BackupScheduleStatus {

@@ -219,3 +219,24 @@ fn a_status_without_news_is_the_same_status() {
     let second = build_status(&first, &done, &decide(&done, later), &Maintenance::default(), Some(1), later);
     assert_eq!(second, first);
 }
+
+#[test]
+fn a_schedule_that_arrives_before_its_cluster_stalls_only_after_a_minute() {
+    for reason in [Reason::ClusterNotFound, Reason::ClusterDeleted, Reason::NoObjectStore] {
+        let early = ScheduleFacts { blocked: Some((reason, String::new())), ..facts() };
+        let invalid = ScheduleFacts { schedule: Schedule::parse("61 * * * *", None), ..facts() };
+        let mut status = BackupScheduleStatus::default();
+        for (facts, time, expected) in [
+            (&early, "20T12:00:00", "Reconciling"),
+            (&early, "20T12:00:59", "Reconciling"),
+            (&early, "20T12:01:00", "Stalled"),
+            (&early, "20T12:01:30", "Stalled"),
+            (&facts(), "20T12:02:00", "Ready"),
+            (&invalid, "20T12:02:01", "Stalled"),
+        ] {
+            status = build_status(&status, facts, &decide(facts, at(time)), &Maintenance::default(), Some(1), at(time));
+            let holding: Vec<_> = status.conditions.iter().filter(|c| c.status == "True").map(|c| &c.type_).collect();
+            assert_eq!(holding, [expected], "{reason} at {time}");
+        }
+    }
+}

@@ -45,7 +45,7 @@ pub(super) async fn make_login(
     let mut declared = Declared { password_secret, secrets, ..declare(true) };
     declared.wanted.attributes.valid_until = Some(choose_expiry(context.clock.now().wall));
     let why = match keep_roles(context, cluster, &key(cluster), vec![declared], RolesRequest::default()).await? {
-        Verdict::Pending(why) => Some(why),
+        Verdict::Pending(why) | Verdict::OnStandby { message: why, .. } => Some(why),
         Verdict::Done(problems) => problems.into_iter().next().map(|problem| problem.message),
     };
     Ok(why.map_or(Ok(()), |why| Err(format!("{}: {why}", cluster.name_any()))))

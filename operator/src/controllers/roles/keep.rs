@@ -72,7 +72,7 @@ pub async fn keep_roles(
     let (ca_pem, extras) = (identity.ca_pem.as_str(), PodExtras::of(&cluster.spec));
     let secrets = Secrets { context, cluster: &name, namespace: &namespace, uid: &cluster_uid, ca_pem, extras };
     if Lifecycle::of(cluster).permit(Duty::Roles) == Err(Pause::Standby) {
-        return write_secrets_ahead(&secrets, &declared).await.map(Verdict::Pending);
+        return write_secrets_ahead(&secrets, &declared).await;
     }
     let Some((primary, address)) = find_primary(&context.stores, cluster) else {
         return waits("the cluster has no primary at the moment");
@@ -125,10 +125,9 @@ pub async fn keep_roles(
     }
 }
 
-/// A standby can't change its roles, but applications need their Secrets to read from it, and to start before a disaster. Returns what the
-/// roles wait for.
-async fn write_secrets_ahead(secrets: &Secrets<'_>, declared: &[Declared]) -> Result<String, RolesError> {
-    let mut texts = vec!["a standby has the roles of its source until it is promoted".to_owned()];
+/// A standby can't change its roles, but applications need their Secrets to read from it, and to start before a disaster.
+async fn write_secrets_ahead(secrets: &Secrets<'_>, declared: &[Declared]) -> Result<Verdict, RolesError> {
+    let mut texts = Vec::new();
     for role in declared {
         match secrets.find_password(role).await? {
             Password::Known(password) => texts.extend(secrets.write(role, &password, &[]).await?),
@@ -136,7 +135,9 @@ async fn write_secrets_ahead(secrets: &Secrets<'_>, declared: &[Declared]) -> Re
             Password::Missing(message) => texts.push(message),
         }
     }
-    Ok(texts.join("; "))
+    let has_secrets = texts.is_empty();
+    texts.insert(0, "a standby has the roles of its source until it is promoted".to_owned());
+    Ok(Verdict::OnStandby { message: texts.join("; "), has_secrets })
 }
 
 fn is_held(problem: &RoleProblem) -> bool {

@@ -6,6 +6,7 @@ mod of_cluster;
 mod owners;
 mod passwords;
 mod postgres_role;
+mod state;
 
 use std::{sync::Arc, time::Duration};
 

@@ -7,10 +7,10 @@ use kube::{
     api::{Patch, PatchParams},
     runtime::controller::Action,
 };
-use pgherd_core::postgres::roles::{OWN_ROLES, RoleProblem, RolesRequest, why_not_ordinary};
+use pgherd_core::postgres::roles::{OWN_ROLES, RolesRequest, why_not_ordinary};
 use pgherd_crds::{
     PostgresCluster, PostgresRole, PostgresRoleStatus, Reason,
-    v1alpha1::{conditions::READY, postgres_role::RoleDeletionPolicy, shared::LocalReference},
+    v1alpha1::{postgres_role::RoleDeletionPolicy, shared::LocalReference},
 };
 use serde_json::json;
 
@@ -18,11 +18,12 @@ use super::{
     keep::{RolesError, expects_primary, keep_roles},
     owners::keep_owners,
     passwords::is_app_role,
+    state::RoleState,
 };
 use crate::{
     context::{Context, roles::Verdict},
     controllers::{
-        backup::conditions::{NewCondition, build_conditions},
+        backup::conditions::build_conditions,
         declared_roles::{Declared, declare_role, has_owner},
         finalizer::{has_finalizer, set_finalizer},
     },
@@ -55,13 +56,13 @@ pub(super) async fn reconcile(role: Arc<Watched<PostgresRole>>, context: Arc<Con
     if wants_finalizer != has_finalizer(&*role, FINALIZER) {
         keep_finalizer(&context, &role, wants_finalizer).await?;
     }
-    let condition = keep_role(&context, &role, cluster.as_deref(), &declared).await?;
-    let again = match condition.reason == Reason::Pending {
-        true if cluster.is_some_and(|cluster| expects_primary(&cluster)) => SOON,
-        false if !condition.holds => SELDOM,
-        _ => LOOK_AGAIN,
+    let state = keep_role(&context, &role, cluster.as_deref(), &declared).await?;
+    let again = match state {
+        RoleState::Waiting(..) if cluster.is_some_and(|cluster| expects_primary(&cluster)) => SOON,
+        RoleState::Waiting(..) | RoleState::Ready(..) => LOOK_AGAIN,
+        RoleState::Refused(..) => SELDOM,
     };
-    publish_status(&context, &role, &declared, condition).await?;
+    publish_status(&context, &role, &declared, &state).await?;
     Ok(Action::requeue(again))
 }
 
@@ -71,8 +72,8 @@ async fn keep_role(
     role: &PostgresRole,
     cluster: Option<&PostgresCluster>,
     declared: &Declared,
-) -> Result<NewCondition, RolesError> {
-    let refuse = |reason, message: String| Ok(NewCondition::new(READY, false, reason, message));
+) -> Result<RoleState, RolesError> {
+    let refuse = |reason, message: String| Ok(RoleState::Refused(reason, message));
     let name = &declared.wanted.name;
     let Some(cluster) = cluster else {
         return refuse(Reason::ClusterMissing, format!("there is no PostgresCluster {}", role.spec.cluster_ref.name));
@@ -94,18 +95,8 @@ async fn keep_role(
         keep_owners(context, cluster).await;
     }
     let uid = role.uid().unwrap_or_default();
-    match keep_roles(context, cluster, &uid, vec![declared.clone()], RolesRequest::default()).await? {
-        Verdict::Pending(why) => refuse(Reason::Pending, why),
-        Verdict::Done(problems) if problems.iter().all(RoleProblem::is_warning) => {
-            let warnings = problems.iter().map(|problem| problem.message.as_str());
-            let texts: Vec<&str> = ["the role can log in"].into_iter().chain(warnings).collect();
-            Ok(NewCondition::new(READY, true, Reason::Ready, texts.join("; ")))
-        }
-        Verdict::Done(problems) => {
-            let texts: Vec<String> = problems.into_iter().map(|problem| problem.message).collect();
-            refuse(Reason::RoleRefused, texts.join("; "))
-        }
-    }
+    let verdict = keep_roles(context, cluster, &uid, vec![declared.clone()], RolesRequest::default()).await?;
+    Ok(RoleState::of(verdict, cluster))
 }
 
 /// Who has declared the role before: the cluster itself, or the older PostgresRole.
@@ -139,12 +130,14 @@ async fn finalize(
         let request = RolesRequest { dropped: vec![name.clone()], ..RolesRequest::default() };
         let obstacle = match keep_roles(context, &cluster, &uid, Vec::new(), request).await? {
             Verdict::Done(problems) => {
-                problems.into_iter().next().map(|problem| (Reason::DropBlocked, problem.message))
+                problems.into_iter().next().map(|problem| RoleState::Refused(Reason::DropBlocked, problem.message))
             }
-            Verdict::Pending(why) => Some((Reason::Pending, why)),
+            Verdict::Pending(why) | Verdict::OnStandby { message: why, .. } => {
+                Some(RoleState::Waiting(Reason::Pending, why))
+            }
         };
-        if let Some((reason, message)) = obstacle {
-            publish_status(context, role, declared, NewCondition::new(READY, false, reason, message)).await?;
+        if let Some(state) = obstacle {
+            publish_status(context, role, declared, &state).await?;
             return Ok(Action::requeue(LOOK_AGAIN));
         }
     }
@@ -185,14 +178,19 @@ async fn publish_status(
     context: &Context,
     role: &PostgresRole,
     declared: &Declared,
-    condition: NewCondition,
+    state: &RoleState,
 ) -> Result<(), RolesError> {
     let old = role.status.clone().unwrap_or_default();
     let secrets: Vec<String> = declared.secrets.iter().map(|secret| secret.name.clone()).collect();
     let now = context.clock.now().wall;
     let status = PostgresRoleStatus {
         observed_generation: role.metadata.generation,
-        conditions: build_conditions(&old.conditions, [condition], role.metadata.generation, now),
+        conditions: build_conditions(
+            &old.conditions,
+            state.list_conditions(&old.conditions, now),
+            role.metadata.generation,
+            now,
+        ),
         name: Some(declared.wanted.name.clone()),
         binding: secrets.first().map(|name| LocalReference { name: name.clone() }),
         secrets,

@@ -63,6 +63,7 @@ fn all_is_not_well_without_backups_and_only_a_broken_schedule_changes_the_exit_c
     for (cluster, verdict, exit_code) in [
         (set(cluster(), "BackupHealthy=Unknown NotConfigured", 5, ""), "It has no backups.", 0),
         (troubled("BackupHealthy=False FirstBackupPending", ""), "It has no backup yet.", 0),
+        (set(cluster(), "SchedulesHealthy=Unknown NoSchedule", 5, ""), "No backups are scheduled.", 0),
         (troubled("SchedulesHealthy=False ScheduleSuspended", ""), "No backups are scheduled.", 0),
         (troubled("SchedulesHealthy=False InvalidSchedule", ""), "Needs you.", 3),
     ] {

@@ -10,8 +10,17 @@ use pgherd_crds::{
 
 use super::{draft::Draft, input::StatusInput, late_backups::find_overdue};
 
-/// Only there while a schedule needs a person, or while all schedules are suspended.
+/// Only there while a schedule needs a person, or while all schedules are suspended. Without any schedule it is Unknown,
+/// because something else may create the Backups.
 pub(super) fn schedules_healthy(input: &StatusInput<'_>) -> Option<Draft> {
+    if input.cluster.store.is_some() && input.observed.schedules.is_empty() {
+        return Some(Draft::new(
+            SCHEDULES_HEALTHY,
+            "Unknown",
+            Reason::NoSchedule,
+            "no BackupSchedule names this cluster",
+        ));
+    }
     let (name, reason, message) = find_unhealthy(input)?;
     Some(Draft::new(SCHEDULES_HEALTHY, "False", reason, format!("BackupSchedule {name}: {message}")))
 }

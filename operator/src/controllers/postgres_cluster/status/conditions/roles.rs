@@ -22,7 +22,9 @@ pub(super) fn roles_current(input: &StatusInput<'_>) -> Option<Draft> {
     let draft = match (found.map(|found| (&found.verdict, &found.missing_secrets)), known) {
         (Some((Verdict::Done(problems), missing_secrets)), _) => describe(problems, missing_secrets),
         (_, Some(known)) => Draft::kept(known),
-        (Some((Verdict::Pending(why), _)), None) => pending(format!("{waits}: {why}")),
+        (Some((Verdict::Pending(why) | Verdict::OnStandby { message: why, .. }, _)), None) => {
+            pending(format!("{waits}: {why}"))
+        }
         (None, None) => pending(waits.to_owned()),
     };
     (!cluster.roles.is_empty() || draft.is(ROLES_CURRENT, "False")).then_some(draft)

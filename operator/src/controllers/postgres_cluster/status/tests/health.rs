@@ -174,6 +174,14 @@ fn a_schedule_that_does_not_do_its_work_is_named_beside_one_that_does() {
 }
 
 #[test]
+fn a_missing_schedule_is_reported_but_needs_no_attention() {
+    let status = Round::new(WITH_STORE, settled(at(1), "1", 0)).next();
+    let found = status.condition("SchedulesHealthy").map(|found| (found.status.as_str(), found.reason.as_str()));
+    assert_eq!(found, Some(("Unknown", "NoSchedule")));
+    assert!(!status.attention.unwrap_or_default().contains("NoSchedule"));
+}
+
+#[test]
 fn a_first_backup_setup_raises_no_alarm_while_the_instances_restart_for_it() {
     let mut round = Round::new(WITH_STORE, settled(at(1), "1", 0));
     round.observed.pods[0].answer.as_mut().unwrap().archive.last_error = Some("this pod has no credentials".into());
