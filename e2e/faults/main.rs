@@ -31,7 +31,6 @@ mod register;
 mod registry;
 mod report;
 mod rollouts;
-mod rough;
 mod run;
 mod scene;
 mod shortages;
@@ -46,7 +45,7 @@ use std::path::PathBuf;
 use clap::Parser;
 use pgherd_e2e::Result;
 
-use crate::rough::Workload;
+use crate::run::Workload;
 
 #[derive(Parser)]
 struct Cli {

@@ -13,6 +13,7 @@ use pgherd_e2e::{
     namespace, operators,
     postgres::psql,
     probes::{ProbeFiles, Probes},
+    rough::RoughWorkload,
     wait::{Look, until},
     writer::{self, WriterPod},
 };
@@ -23,10 +24,18 @@ use crate::{
     object_store,
     registry::{Fault, Inject, Plan},
     report::{self, FaultResult, Verdict},
-    rough::{RoughWorkload, Workload},
     scene::{Scene, claim},
     shortages, volumes,
 };
+
+/// What runs beside the ledger.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Workload {
+    /// Long transactions, a prepared transaction, uncommitted DDL and a long query on a replica.
+    Rough,
+    /// Nothing.
+    Tidy,
+}
 
 /// Clients that append to lists.
 const APPENDERS: u32 = 3;
@@ -166,7 +175,13 @@ async fn begin(client: &Client, mode: Mode, workload: Workload) -> Result<(Scene
     let scene = Scene::new(cluster, writer, probes, files.program, before, backed).await?;
     // A migration waits for the open transactions of its source, so it could not begin.
     let is_rough = workload == Workload::Rough && mode != Mode::Logical;
-    let rough = if is_rough { Some(RoughWorkload::start(mode, &primary, &scene.replicas()).await?) } else { None };
+    // pg_upgrade refuses data with a prepared transaction.
+    let has_prepared = mode != Mode::Former;
+    let rough = if is_rough {
+        Some(RoughWorkload::start(NAMESPACE, &primary, &scene.replicas(), has_prepared).await?)
+    } else {
+        None
+    };
     scene.writer.reset_gap().await?;
     Ok((scene, rough))
 }

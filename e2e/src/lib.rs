@@ -19,6 +19,7 @@ pub mod partition;
 pub mod postgres;
 pub mod probes;
 pub mod regions;
+pub mod rough;
 pub mod store;
 pub mod store_faults;
 pub mod toolbox;

@@ -4,12 +4,6 @@
 use std::process::Stdio;
 
 use futures::future::try_join_all;
-use pgherd_e2e::{
-    Result,
-    cluster::{Cluster, PATIENCE},
-    postgres::{position, psql},
-    wait::{Look, until},
-};
 use tokio::{
     io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
     process::{Child, Command},
@@ -17,8 +11,10 @@ use tokio::{
 };
 
 use crate::{
-    mode::{Mode, NAMESPACE},
-    scene::claim,
+    Result,
+    cluster::{Cluster, PATIENCE},
+    postgres::{position, psql},
+    wait::{Look, until},
 };
 
 const SCHEMA: &str = "DROP SCHEMA IF EXISTS rough CASCADE; CREATE SCHEMA rough; \
@@ -56,72 +52,73 @@ const END_SESSIONS: &str =
 const OUTCOME: &str = "INSERT INTO rough.unlogged DEFAULT VALUES; SELECT (SELECT count(*) FROM rough.uncommitted), \
     num_nonnulls(to_regclass('rough.created')), (SELECT count(*) FROM rough.altered), (SELECT count(*) FROM rough.prepared)";
 
-/// What runs beside the ledger.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Workload {
-    /// Long transactions, a prepared transaction, uncommitted DDL and a long query on a replica.
-    Rough,
-    /// Nothing.
-    Tidy,
-}
-
 /// The open sessions of the workload.
-pub(crate) struct RoughWorkload {
+pub struct RoughWorkload {
     sessions: Vec<Child>,
     has_prepared: bool,
 }
 
 impl RoughWorkload {
     /// Opens the sessions. Afterwards each instance has a checkpoint that lies within their transactions.
-    pub(crate) async fn start(mode: Mode, primary: &str, replicas: &[String]) -> Result<Self> {
-        psql(NAMESPACE, primary, "app", SCHEMA).await?;
-        // pg_upgrade refuses data with a prepared transaction.
-        let has_prepared = mode != Mode::Former;
+    /// `has_prepared` adds a prepared transaction, which needs `max_prepared_transactions`.
+    ///
+    /// # Errors
+    /// A statement failed, or a replica did not replay it in time.
+    pub async fn start(namespace: &str, primary: &str, replicas: &[String], has_prepared: bool) -> Result<Self> {
+        psql(namespace, primary, "app", SCHEMA).await?;
         if has_prepared {
-            psql(NAMESPACE, primary, "app", PREPARE).await?;
+            psql(namespace, primary, "app", PREPARE).await?;
         }
-        let mut sessions = try_join_all(ON_PRIMARY.map(|statements| open_session(primary, statements, ""))).await?;
+        let mut sessions =
+            try_join_all(ON_PRIMARY.map(|statements| open_session(namespace, primary, statements, ""))).await?;
         let copy = format!("COPY rough.uncommitted FROM STDIN;\n{}", "1\n".repeat(COPIED_ROWS));
-        sessions.push(open_session(primary, "BEGIN;", &copy).await?);
-        wait_true(primary, "SELECT bool_or(tuples_processed > 0) FROM pg_stat_progress_copy").await?;
-        psql(NAMESPACE, primary, "app", "CHECKPOINT").await?;
-        let has_replayed = format!("SELECT pg_last_wal_replay_lsn() >= '{}'", position(NAMESPACE, primary).await?);
+        sessions.push(open_session(namespace, primary, "BEGIN;", &copy).await?);
+        wait_true(namespace, primary, "SELECT bool_or(tuples_processed > 0) FROM pg_stat_progress_copy").await?;
+        psql(namespace, primary, "app", "CHECKPOINT").await?;
+        let has_replayed = format!("SELECT pg_last_wal_replay_lsn() >= '{}'", position(namespace, primary).await?);
         for replica in replicas {
-            wait_true(replica, &has_replayed).await?;
-            psql(NAMESPACE, replica, "app", "CHECKPOINT").await?;
+            wait_true(namespace, replica, &has_replayed).await?;
+            psql(namespace, replica, "app", "CHECKPOINT").await?;
         }
         if let Some(replica) = replicas.first() {
-            sessions.push(open_session(replica, REPORT, "SELECT pg_sleep(120);\n").await?);
+            sessions.push(open_session(namespace, replica, REPORT, "SELECT pg_sleep(120);\n").await?);
         }
         Ok(Self { sessions, has_prepared })
     }
 
     /// Ends the sessions. Nothing that they left uncommitted may be there, and the prepared transaction must have survived.
-    pub(crate) async fn finish(self, cluster: &Cluster) -> Result<()> {
+    ///
+    /// # Errors
+    /// The data is not so, or the cluster did not become ready.
+    pub async fn finish(self, cluster: &Cluster) -> Result<()> {
+        let namespace = &cluster.namespace;
         drop(self.sessions);
         until("the rough sessions on the primary to end", PATIENCE, async || {
             // The position can only be read on a primary. The checkpoint tells replicas that have restarted that the transactions are over.
             let statements = format!("{END_SESSIONS}; SELECT pg_current_wal_lsn(); CHECKPOINT");
-            psql(NAMESPACE, &cluster.primary().await?, "app", &statements).await.map(Look::Done)
+            psql(namespace, &cluster.primary().await?, "app", &statements).await.map(Look::Done)
         })
         .await?;
         for member in cluster.wait_ready(cluster.object().await?.spec.instances).await?.members {
-            psql(NAMESPACE, &member.pod, "app", END_SESSIONS).await?;
+            psql(namespace, &member.pod, "app", END_SESSIONS).await?;
         }
         let primary = cluster.primary().await?;
         if self.has_prepared {
-            psql(NAMESPACE, &primary, "app", "COMMIT PREPARED 'rough'").await?;
+            psql(namespace, &primary, "app", "COMMIT PREPARED 'rough'").await?;
         }
-        let found = psql(NAMESPACE, &primary, "app", OUTCOME).await?;
+        let found = psql(namespace, &primary, "app", OUTCOME).await?;
         let expected = format!("0|0|1|{}", u8::from(self.has_prepared));
-        claim(found == expected, || format!("the rough workload has left {found} instead of {expected}: {OUTCOME}"))
+        if found != expected {
+            return Err(format!("the rough workload has left {found} instead of {expected}: {OUTCOME}").into());
+        }
+        Ok(())
     }
 }
 
 /// Waits until `statements` have run, and then sends `unfinished`. The session stays open because psql waits for more input.
-async fn open_session(pod: &str, statements: &str, unfinished: &str) -> Result<Child> {
+async fn open_session(namespace: &str, pod: &str, statements: &str, unfinished: &str) -> Result<Child> {
     let mut session = Command::new("kubectl")
-        .args(["-n", NAMESPACE, "exec", "-i", pod, "-c", "postgres", "--"])
+        .args(["-n", namespace, "exec", "-i", pod, "-c", "postgres", "--"])
         .args(["psql", "-XAtq", "-v", "ON_ERROR_STOP=1", "-U", "postgres", "app"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -141,9 +138,9 @@ async fn open_session(pod: &str, statements: &str, unfinished: &str) -> Result<C
     Ok(session)
 }
 
-async fn wait_true(pod: &str, question: &str) -> Result<()> {
+async fn wait_true(namespace: &str, pod: &str, question: &str) -> Result<()> {
     until(&format!("{question} on {pod}"), PATIENCE, async || {
-        let answer = psql(NAMESPACE, pod, "app", question).await?;
+        let answer = psql(namespace, pod, "app", question).await?;
         Ok(if answer == "t" { Look::Done(()) } else { Look::NotYet(answer) })
     })
     .await
