@@ -7,6 +7,7 @@
 mod alone;
 mod checks;
 mod failover;
+mod gitops;
 mod manifests;
 mod secrecy;
 mod together;

@@ -14,7 +14,7 @@ use pgherd_e2e::{
 };
 use serde_json::Value;
 
-pub(super) use self::pages::parse_documents;
+pub(crate) use self::pages::parse_documents;
 use self::{
     pages::{Command, Manual},
     shell::{Shell, Tried},
