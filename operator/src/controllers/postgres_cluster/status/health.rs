@@ -34,12 +34,21 @@ pub(super) fn add_health(input: &StatusInput<'_>, status: &InstanceStatus, membe
         blocking_pid: health.replay_obstacle.as_ref().filter(|_| is_late).and_then(|obstacle| obstacle.blocking_pid),
         checksum_failures: failures.map(to_number),
         // A restarted agent has forgotten these; the status has not.
-        last_kill: render_incident(health.last_kill.as_ref()).or_else(|| before?.last_kill.clone()),
+        last_kill: render_incident(health.last_kill.as_ref()).or_else(|| find_earlier_kill(input, &status.pod)),
         last_fence: render_incident(health.last_fence.as_ref()).or_else(|| before?.last_fence.clone()),
         last_slow_reset: render_incident(health.last_slow_reset.as_ref()).or_else(|| before?.last_slow_reset.clone()),
         last_repair: render_incident(health.last_repair.as_ref()).or_else(|| before?.last_repair.clone()),
         ..member
     }
+}
+
+/// The newest kill from before the agent's start. With cgroup v2, running out of memory kills the whole container including the agent,
+/// so only Kubernetes knows of it.
+fn find_earlier_kill(input: &StatusInput<'_>, pod: &str) -> Option<MemberIncident> {
+    let crash = input.observed.pod(pod).filter(|pod| pod.restarted_for_memory).and_then(|pod| pod.last_crash.as_ref());
+    let of_container = crash.map(|crash| MemberIncident { at: render_seconds(crash.at), message: crash.why.clone() });
+    let published = input.published_member(pod).and_then(|member| member.last_kill.clone());
+    of_container.into_iter().chain(published).max_by_key(|kill| kill.at.parse::<Timestamp>().ok())
 }
 
 /// Seconds and bytes.

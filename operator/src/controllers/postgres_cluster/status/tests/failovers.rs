@@ -122,3 +122,22 @@ fn what_a_failover_lost_is_kept_after_the_next_change_of_the_primary() {
     let earlier = fail_over(&mut round, "new").earlier_failovers.remove(0);
     assert_eq!((earlier.possible_loss_bytes, earlier.divergent_bytes), (Some(4_096), Some(120)));
 }
+
+#[test]
+fn a_container_that_ran_out_of_memory_is_reported_once_although_no_failover_follows() {
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut restart = |at_ms, for_memory| {
+        let pod = &mut round.observed.pods[1];
+        pod.last_crash = Some(Crash { at: at(at_ms).wall, why: "its container ended".into() });
+        pod.restarted_for_memory = for_memory;
+        round.next()
+    };
+    let crashed = restart(0, false);
+    assert_eq!(crashed.members[1].last_kill, None);
+    let killed = restart(1_000, true);
+    assert_eq!(events(&crashed, &killed), ["ProcessKilled"]);
+    assert_eq!(restart(1_000, true).members, killed.members);
+    let killed_again = restart(3_000, true);
+    assert_eq!(events(&killed, &killed_again), ["ProcessKilled"]);
+    assert_eq!(restart(4_000, false).members, killed_again.members, "another crash does not erase it");
+}
