@@ -74,3 +74,5 @@ pub const CREDENTIALS_CURRENT: &str = "CredentialsCurrent";
 pub const STANDBY: &str = "Standby";
 /// No standby has taken over from this cluster. Only there while it is False, on a cluster that serves again after its retirement.
 pub const SOLE_WRITER: &str = "SoleWriter";
+/// If this cluster were lost, a new one from the same manifest would get its database. Only there with `spec.backup.restoreOnCreate`.
+pub const RESTORED_ON_CREATE: &str = "RestoredOnCreate";

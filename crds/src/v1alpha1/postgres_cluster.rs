@@ -25,7 +25,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use self::{
-    backup_config::{BackupCompression, BackupConfig, BackupEncryption},
+    backup_config::{BackupCompression, BackupConfig, BackupEncryption, RestoreOnCreate},
     bootstrap::{
         BootstrapSpec, Initdb, LocaleProvider, Recovery, RecoveryEncryption, RecoverySource, RestoreSpec, Target,
     },
@@ -116,6 +116,8 @@ use super::{role::ClusterRole, shared::LocalReference};
     .message("a standby cannot have scripts with run: EachCopy, because they would mask its data at the promotion: remove those scripts"))]
 #[x_kube(validation = Rule::new("!has(self.retired) || !self.retired || (self.instances == 0 && has(self.backup))")
     .message("retired needs instances: 0, and backup.objectStore, from which the standby gets the WAL"))]
+#[x_kube(validation = Rule::new("!(has(self.backup) && has(self.backup.restoreOnCreate) && has(self.bootstrap) && has(self.bootstrap.recovery))")
+    .message("backup.restoreOnCreate cannot be combined with bootstrap.recovery: when the cluster has its database, remove bootstrap and add restoreOnCreate"))]
 pub struct PostgresClusterSpec {
     /// The major version of PostgreSQL. The operator chooses the image for it. Default: 17, or the version of the
     /// Backup that the cluster is restored from.

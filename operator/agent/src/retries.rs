@@ -48,7 +48,7 @@ impl FailedRestore {
 fn is_restore(action: &LocalStep, config: &InstanceConfig) -> bool {
     match action {
         LocalStep::Restore(_) | LocalStep::CopySource | LocalStep::Adopt { .. } => true,
-        LocalStep::Bootstrap => config.bootstrap != Bootstrap::Initdb,
+        LocalStep::Bootstrap => config.bootstrap != Bootstrap::Initdb || config.resume.is_some(),
         _ => false,
     }
 }

@@ -14,7 +14,7 @@ use pgherd_core::{
         register::{MemberId, Position},
         wal_rate::WalRate,
     },
-    postgres::{lsn::Lsn, timeline::TimelineHistory},
+    postgres::lsn::Lsn,
 };
 use tokio::sync::watch;
 
@@ -28,6 +28,7 @@ use crate::{
         roles::WantedRoles,
         sql::SqlError,
         streaming::StreamingWatch,
+        upstream::UpstreamState,
     },
     vitals::Vitals,
 };
@@ -73,7 +74,7 @@ pub struct Server {
     role: watch::Sender<Option<Role>>,
     heard: Mutex<Option<Heard>>,
     quorum: Mutex<QuorumProgress>,
-    upstream_history: Mutex<Option<TimelineHistory>>,
+    upstream: Mutex<Option<UpstreamState>>,
     applied_roles: Mutex<Option<(u64, WantedRoles)>>,
     upstream_met_at: Mutex<Option<Boottime>>,
     diverged: AtomicBool,
@@ -96,7 +97,7 @@ impl Server {
             role: watch::Sender::new(None),
             heard: Mutex::default(),
             quorum: Mutex::default(),
-            upstream_history: Mutex::default(),
+            upstream: Mutex::default(),
             applied_roles: Mutex::default(),
             upstream_met_at: Mutex::default(),
             diverged: AtomicBool::new(false),
@@ -199,14 +200,14 @@ impl Server {
         change(&mut lock(&self.quorum));
     }
 
-    /// The history of the primary that was last met. Nobody is followed who was not met before.
+    /// What the primary said when it was last met. Nobody is followed who was not met before.
     #[must_use]
-    pub fn upstream_history(&self) -> Option<TimelineHistory> {
-        lock(&self.upstream_history).clone()
+    pub fn last_upstream(&self) -> Option<UpstreamState> {
+        lock(&self.upstream).clone()
     }
 
-    pub fn note_upstream_history(&self, history: TimelineHistory) {
-        *lock(&self.upstream_history) = Some(history);
+    pub fn note_upstream_state(&self, state: UpstreamState) {
+        *lock(&self.upstream) = Some(state);
     }
 
     /// The primary that is followed, or is about to be, was found to be there and most probably has what this server lacks.

@@ -85,6 +85,7 @@ pub fn show_config(agent: &Agent) {
     let config = agent.config();
     let revision = Some(config.revision.clone()).filter(|revision| !revision.is_empty());
     agent.board.update(|status| (status.config, status.awaits_masking) = (revision, config.awaits_masking));
+    agent.board.update_resume(|resume| resume.is_configured = config.resume.is_some());
 }
 
 /// Shows that the server does not answer. What is known of its data stays.

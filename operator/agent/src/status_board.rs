@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use pgherd_core::{
-    agent_api::{ArchiveStatus, InstanceStatus, Phase, VolumeContent},
+    agent_api::{ArchiveStatus, InstanceStatus, Phase, ResumeStatus, VolumeContent},
     cluster::register::Term,
     postgres::lsn::Lsn,
 };
@@ -75,6 +75,7 @@ impl Board {
             divergent: None,
             follower: None,
             can_retire: true,
+            resume: Some(ResumeStatus::default()),
             first_timeline: None,
             token_fate: None,
             awaits_masking: false,
@@ -105,6 +106,11 @@ impl Board {
                 digest => return digest,
             }
         }
+    }
+
+    /// Changes what is shown about `spec.backup.restoreOnCreate`.
+    pub fn update_resume<T>(&self, change: impl FnOnce(&mut ResumeStatus) -> T) -> T {
+        self.update(|status| change(status.resume.get_or_insert_default()))
     }
 
     /// Says what the agent is doing.

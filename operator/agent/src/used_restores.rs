@@ -32,6 +32,12 @@ pub(crate) fn store(volume: &Path, register: &Register) -> Result<(), StepError>
     if stored.as_ref() == Some(&all) { Ok(()) } else { write(volume, &all) }
 }
 
+/// Stores the ids that a lost cluster has left in the object store.
+pub(crate) fn inherit(volume: &Path, register: &Register, ids: &UsedRestores) -> Result<(), StepError> {
+    let (_, all) = merge(volume, register)?;
+    write(volume, &all.union(ids))
+}
+
 /// What the file has, and what it should have. A damaged file is None: the register and the other volumes have the ids too.
 fn merge(volume: &Path, register: &Register) -> Result<(Option<UsedRestores>, UsedRestores), StepError> {
     let path = volume.join(FILE_NAME);

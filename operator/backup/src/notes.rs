@@ -17,7 +17,7 @@ const DEPARTURE: &str = "departure.json";
 /// Begins the name of a token's note.
 const TOKEN: &str = "token-";
 /// A longer note is refused.
-const MAX_BYTES: u64 = 64 << 10;
+const MAX_BYTES: u64 = 256 << 10;
 
 /// Who has used up the token of a retirement.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -128,11 +128,11 @@ fn render_key(location: &ClusterLocation, name: &str) -> String {
     format!("{}/notes/{name}", location.root())
 }
 
-fn render(note: &impl Serialize) -> Bytes {
+pub(crate) fn render(note: &impl Serialize) -> Bytes {
     serde_json::json!(note).to_string().into()
 }
 
-async fn read<T: DeserializeOwned>(store: &ObjectStore, key: &str) -> Result<Option<T>, NoteError> {
+pub(crate) async fn read<T: DeserializeOwned>(store: &ObjectStore, key: &str) -> Result<Option<T>, NoteError> {
     let Some(bytes) = store.get_at_most(key, MAX_BYTES).await? else { return Ok(None) };
     serde_json::from_slice(&bytes).map(Some).map_err(|error| NoteError::Damaged(key.to_owned(), error))
 }

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use pgherd_backup::{
     mirror::{KnownTime, MirrorError, MirrorOptions, Side, StepError, run_mirror},
     store::{LONG_PATIENCE, ObjectStore},
+    wal::Actor,
 };
 use pgherd_core::backup::record::{ClusterLocation, StoreConfig};
 use serde::{Deserialize, Serialize};
@@ -27,6 +28,9 @@ use crate::telemetry::{error_chain, logs};
 pub struct MirrorJobConfig {
     /// The cluster's folder in the first store.
     pub location: ClusterLocation,
+    /// The cluster's `status.origin`. The run stops if another cluster has taken over the archive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
     pub mirror: StoreConfig,
     /// Without a retention, the mirror keeps everything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -110,6 +114,7 @@ pub async fn mirror(config: &MirrorJobConfig, cancel: &CancellationToken) -> Res
     let first = connect(&config.location.store).await.map_err(MirrorError::Source)?;
     let (second, location) = (connect(&config.mirror).await.map_err(MirrorError::Target)?, config.target());
     let options = MirrorOptions {
+        actor: Actor::Cluster(config.origin.clone()),
         policy: config.policy.map(Into::into).unwrap_or_default(),
         damaged: config.damaged.clone(),
         known_time: config.known_time,

@@ -56,6 +56,7 @@ async fn archive_all(desk: &Desk) -> Lsn {
 async fn run_job(desk: &Desk, pinned: &[&String], schedule: ScheduleConfig) -> PruneSummary {
     let config = PruneJobConfig {
         location: desk.location.clone(),
+        origin: None,
         policy: Some(PolicyConfig { keep_last: Some(1), keep_for_seconds: None }),
         pinned: pinned.iter().copied().cloned().collect(),
         doomed: vec![],

@@ -16,7 +16,7 @@ use pgherd::commands::{
 use pgherd_backup::{
     mirror::KnownTime,
     prune::{apply_prune, plan_prune},
-    wal::OWNER_NAME,
+    wal::{OWNER_NAME, read_owner, replace_owner},
 };
 use pgherd_core::{backup::record::StoreConfig, postgres::timeline::TimelineId};
 use tokio_util::sync::CancellationToken;
@@ -70,6 +70,7 @@ impl Stage {
         location.store.encryption = None;
         MirrorJobConfig {
             location,
+            origin: None,
             mirror: StoreConfig { prefix: "off/site".to_owned(), ..self.second.config.clone() },
             policy: keep_last.map(|_| PolicyConfig { keep_last, keep_for_seconds: None }),
             damaged: [].into(),
@@ -239,4 +240,31 @@ async fn the_window_leaves_out_a_backup_with_tablespaces_as_that_of_the_first_st
     stage.back_up().await;
     let summary = run(&stage.config(None)).await.unwrap();
     assert_eq!((summary.backups, summary.earliest_time, stage.mirrored().await.len()), (0, None, 1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mirror_follows_takeovers_and_a_displaced_cluster_changes_nothing_in_it() {
+    if without_real_parts() {
+        return;
+    }
+    let mut stage = Stage::new(Brand::Minio).await;
+    let made = [stage.back_up().await, stage.back_up().await];
+    run(&stage.config(None)).await.unwrap();
+    let (store, location, mut origin) = (&stage.site.store, &stage.site.location, None);
+    // The second time, the mirror has missed an owner.
+    for newcomers in [&["a"][..], &["b", "c"]] {
+        let displaced = MirrorJobConfig { origin: origin.clone(), ..stage.config(Some(1)) };
+        for newcomer in newcomers {
+            let owner = read_owner(store, location).await.unwrap().unwrap();
+            let next = owner.succeeded_by(newcomer, "web/shop".to_owned(), newcomer);
+            replace_owner(store, location, &owner, &next).await.unwrap();
+            origin = next.origin;
+        }
+        let refusal = run(&displaced).await.unwrap_err();
+        assert!(refusal.contains("has taken over its archive"), "{refusal}");
+        assert_eq!(stage.mirrored().await, made);
+        run(&MirrorJobConfig { origin: origin.clone(), ..stage.config(None) }).await.unwrap();
+        let owner = read_owner(&stage.second.store().await, &displaced.target()).await.unwrap().unwrap();
+        assert_eq!(owner.origin, origin);
+    }
 }

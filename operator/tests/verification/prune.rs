@@ -28,6 +28,7 @@ use crate::{
 fn config(location: &ClusterLocation, keep_last: Option<u32>) -> PruneJobConfig {
     PruneJobConfig {
         location: location.clone(),
+        origin: None,
         policy: keep_last.map(|count| PolicyConfig { keep_last: Some(count), keep_for_seconds: None }),
         pinned: vec![],
         doomed: vec![],

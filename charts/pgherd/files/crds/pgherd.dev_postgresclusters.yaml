@@ -921,6 +921,16 @@ spec:
                         - message: memory must be a quantity such as 512Mi or 2Gi
                           rule: '!(''memory'' in self) || self[''memory''] != string(self[''memory'']) || isQuantity(self[''memory''])'
                     type: object
+                  restoreOnCreate:
+                    description: |-
+                      Makes a cluster that is created without its volumes restore its newest archived commit from the object store. The lost cluster
+                      must have had this field too. `IfFound` starts empty if the store holds nothing under the cluster's name, and `Always` never
+                      does. Default: a new cluster starts empty.
+                    enum:
+                    - IfFound
+                    - Always
+                    nullable: true
+                    type: string
                 required:
                 - objectStore
                 type: object
@@ -1626,6 +1636,188 @@ spec:
                     nullable: true
                     type: array
                 type: object
+              networkPolicy:
+                description: 'The NetworkPolicy of the instances and the poolers. Default: it lets everybody connect to PostgreSQL.'
+                nullable: true
+                properties:
+                  clients:
+                    description: |-
+                      Who may connect to PostgreSQL and to the poolers, besides the cluster's own pods and backup Jobs. An empty list admits
+                      no client. Default: everybody.
+                    items:
+                      description: Pods or addresses, written like an entry of `from` in a NetworkPolicy.
+                      properties:
+                        ipBlock:
+                          description: The addresses of clients outside Kubernetes.
+                          nullable: true
+                          properties:
+                            cidr:
+                              description: The range, such as 203.0.113.0/24.
+                              maxLength: 60
+                              type: string
+                            except:
+                              description: Smaller ranges inside it that are not admitted.
+                              items:
+                                maxLength: 60
+                                type: string
+                              maxItems: 20
+                              nullable: true
+                              type: array
+                          required:
+                          - cidr
+                          type: object
+                          x-kubernetes-validations:
+                          - message: cidr and except must be CIDRs such as 203.0.113.0/24
+                            rule: isCIDR(self.cidr) && (!has(self.except) || self.except.all(range, isCIDR(range)))
+                        namespaceSelector:
+                          description: 'Selects namespaces by `matchLabels` or `matchExpressions`. Default: the cluster''s namespace.'
+                          nullable: true
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                        podSelector:
+                          description: 'Selects pods by `matchLabels` or `matchExpressions`. Default: all pods of the selected namespaces.'
+                          nullable: true
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                      type: object
+                      x-kubernetes-validations:
+                      - message: set either ipBlock, or one or both of podSelector and namespaceSelector
+                        rule: has(self.ipBlock) != (has(self.podSelector) || has(self.namespaceSelector))
+                    maxItems: 50
+                    nullable: true
+                    type: array
+                  enabled:
+                    description: 'If false, pgherd deletes its NetworkPolicy, and only your own policies apply. Default: true.'
+                    nullable: true
+                    type: boolean
+                  metricsClients:
+                    description: 'Who may read the metrics that `monitoring` turns on. An empty list admits nobody. Default: everybody.'
+                    items:
+                      description: Pods or addresses, written like an entry of `from` in a NetworkPolicy.
+                      properties:
+                        ipBlock:
+                          description: The addresses of clients outside Kubernetes.
+                          nullable: true
+                          properties:
+                            cidr:
+                              description: The range, such as 203.0.113.0/24.
+                              maxLength: 60
+                              type: string
+                            except:
+                              description: Smaller ranges inside it that are not admitted.
+                              items:
+                                maxLength: 60
+                                type: string
+                              maxItems: 20
+                              nullable: true
+                              type: array
+                          required:
+                          - cidr
+                          type: object
+                          x-kubernetes-validations:
+                          - message: cidr and except must be CIDRs such as 203.0.113.0/24
+                            rule: isCIDR(self.cidr) && (!has(self.except) || self.except.all(range, isCIDR(range)))
+                        namespaceSelector:
+                          description: 'Selects namespaces by `matchLabels` or `matchExpressions`. Default: the cluster''s namespace.'
+                          nullable: true
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                        podSelector:
+                          description: 'Selects pods by `matchLabels` or `matchExpressions`. Default: all pods of the selected namespaces.'
+                          nullable: true
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                      type: object
+                      x-kubernetes-validations:
+                      - message: set either ipBlock, or one or both of podSelector and namespaceSelector
+                        rule: has(self.ipBlock) != (has(self.podSelector) || has(self.namespaceSelector))
+                    maxItems: 50
+                    nullable: true
+                    type: array
+                type: object
+                x-kubernetes-validations:
+                - message: 'clients and metricsClients have no effect with enabled: false: remove them, or remove enabled'
+                  rule: '!has(self.enabled) || self.enabled || (!has(self.clients) && !has(self.metricsClients))'
               nodeSelector:
                 additionalProperties:
                   type: string
@@ -3156,6 +3348,8 @@ spec:
               rule: '!(has(self.bootstrap) && has(self.bootstrap.recovery) && has(self.bootstrap.recovery.target) && has(self.bootstrap.recovery.target.standby)) || !has(self.scripts) || self.scripts.all(script, !has(script.run) || script.run != ''EachCopy'')'
             - message: 'retired needs instances: 0, and backup.objectStore, from which the standby gets the WAL'
               rule: '!has(self.retired) || !self.retired || (self.instances == 0 && has(self.backup))'
+            - message: 'backup.restoreOnCreate cannot be combined with bootstrap.recovery: when the cluster has its database, remove bootstrap and add restoreOnCreate'
+              rule: '!(has(self.backup) && has(self.backup.restoreOnCreate) && has(self.bootstrap) && has(self.bootstrap.recovery))'
           status:
             default:
               observedGeneration: -1
@@ -4038,6 +4232,10 @@ spec:
                 required:
                 - version
                 type: object
+              origin:
+                description: Tells this cluster from others that were restored from the same database. A cluster that began empty has none.
+                nullable: true
+                type: string
               primary:
                 description: The pod of the primary.
                 nullable: true
@@ -4047,7 +4245,7 @@ spec:
                 nullable: true
                 type: string
               recovery:
-                description: The result of `spec.bootstrap.recovery`.
+                description: The result of `spec.bootstrap.recovery` or of `spec.backup.restoreOnCreate`.
                 nullable: true
                 properties:
                   completedAt:

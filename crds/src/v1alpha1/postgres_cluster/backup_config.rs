@@ -2,6 +2,7 @@
 
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use kube::KubeSchema;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Mirror;
@@ -39,6 +40,20 @@ pub struct BackupConfig {
     /// Copies backups and WAL to a second object store. Default: no copy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mirror: Option<Mirror>,
+    /// Whether a new cluster restores itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore_on_create: Option<RestoreOnCreate>,
+}
+
+/// Makes a cluster that is created without its volumes restore its newest archived commit from the object store. The lost cluster
+/// must have had this field too. `IfFound` starts empty if the store holds nothing under the cluster's name, and `Always` never
+/// does. Default: a new cluster starts empty.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum RestoreOnCreate {
+    /// It starts empty if the object store holds nothing under its name.
+    IfFound,
+    /// It never starts empty.
+    Always,
 }
 
 /// Bounds of the level of zstd: it is 1, or the bound that keeps it away from 1.

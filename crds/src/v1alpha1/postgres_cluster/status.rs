@@ -60,6 +60,9 @@ pub struct PostgresClusterStatus {
     /// The database system identifier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system_id: Option<String>,
+    /// Tells this cluster from others that were restored from the same database. A cluster that began empty has none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
     /// PostgreSQL's version as the server says it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
@@ -90,7 +93,7 @@ pub struct PostgresClusterStatus {
     /// Extension images that were removed from the spec, and that no database uses. The next rollout takes them out of the pods.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unused_extension_images: Vec<String>,
-    /// The result of `spec.bootstrap.recovery`.
+    /// The result of `spec.bootstrap.recovery` or of `spec.backup.restoreOnCreate`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryStatus>,
     /// How far a standby has followed its source, or where it was promoted.

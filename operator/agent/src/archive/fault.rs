@@ -9,7 +9,7 @@ use pgherd_backup::{
 use pgherd_core::backup::fault::StoreFault;
 
 /// None if the store has not caused this error.
-pub(super) fn find_fault(error: &(dyn Error + 'static)) -> Option<StoreFault> {
+pub(crate) fn find_fault(error: &(dyn Error + 'static)) -> Option<StoreFault> {
     std::iter::successors(Some(error), |error| unwrap_cause(*error))
         .find_map(|error| error.downcast_ref().map(StoreError::fault))
 }

@@ -58,7 +58,7 @@ pub(super) async fn fetch_for_standby(agent: &Agent, shared: &Shared, name: &str
         return Answer::Failed(refusal.text);
     }
     // It follows nobody whom it has not met: what that primary's history left behind is not for it, whatever the archive has.
-    let history = if is_rewind { None } else { agent.server.upstream_history() };
+    let history = if is_rewind { None } else { agent.server.last_upstream().map(|upstream| upstream.history) };
     let source = RecoverySource { location, history };
     let answer = fetch(&source, shared, dest, name, ObjectStore::with_short_patience).await;
     *shared.failed_at.lock().await = matches!(answer, Answer::Failed(_)).then(Instant::now);

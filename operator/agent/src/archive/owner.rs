@@ -70,10 +70,17 @@ async fn prove(agent: &Agent, store: &ObjectStore, location: &ClusterLocation, c
         return if claims { Err(unknown()) } else { Ok(()) };
     };
     let Some(text) = read_history(agent, history.timeline) else { return Ok(()) };
-    let origin = find_origin(&text).map(str::to_owned);
+    // A replica from a backup of before a takeover has a former origin, until it has replayed the takeover.
+    let ahead = agent.server.last_upstream().filter(|upstream| !claims && upstream.history.timeline > history.timeline);
+    let origin = ahead.map_or_else(|| find_origin(&text).map(str::to_owned), |upstream| upstream.origin);
+    if claims {
+        agent.board.update(|status| status.archive.origin.clone_from(&origin));
+    }
+    // A cluster that can be displaced asks before each upload.
+    let is_secure = agent.config().resume.is_none();
     let mut book = agent.archive.owner.lock().await;
     let known = book.as_ref().filter(|known| known.location == *location && known.origin == origin);
-    if let Some(known) = known.filter(|known| known.until.is_none_or(|until| Instant::now() < until))
+    if let Some(known) = known.filter(|known| known.until.map_or(is_secure, |until| Instant::now() < until))
         && !(claims && known.until.is_some() && known.answer.is_ok())
     {
         return known.answer.clone();
@@ -97,7 +104,7 @@ async fn prove(agent: &Agent, store: &ObjectStore, location: &ClusterLocation, c
     let answer = found.map(|_| ()).map_err(|error| refuse(&error));
     // What the store could not tell is asked again at once.
     if answer.as_ref().map_or_else(|refusal| refusal.lasting, |()| true) {
-        let until = (!stays).then(|| Instant::now() + VALID);
+        let until = (!stays || !is_secure).then(|| Instant::now() + VALID);
         let was_owner = stays || (was_owner && answer.is_ok());
         *book = Some(OwnerFinding { location: location.clone(), origin, answer: answer.clone(), until, was_owner });
     }

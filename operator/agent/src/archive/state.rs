@@ -68,7 +68,7 @@ pub(super) struct OwnerFinding {
     pub(super) location: ClusterLocation,
     pub(super) origin: Option<String>,
     pub(super) answer: Result<(), Refusal>,
-    /// None where the archive says that it is this cluster's: that holds until the next look at the store.
+    /// None where the archive is this cluster's and can't be taken over: that holds until the next look at the store.
     pub(super) until: Option<Instant>,
     /// It said so once, and has named no other owner since.
     pub(super) was_owner: bool,

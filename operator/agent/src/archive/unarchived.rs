@@ -136,8 +136,8 @@ async fn bring_all(agent: &Agent, names: &[String], deadline: Instant) -> Result
     let location = own_location(agent).ok_or("no object store is configured")?;
     let all = async {
         let store = ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?;
-        claim_own(agent, &store, &location).await.map_err(|refusal| refusal.text)?;
         for name in names {
+            claim_own(agent, &store, &location).await.map_err(|refusal| refusal.text)?;
             bring_one(agent, &store, &location, name).await.map_err(|error| describe_chain(&error))?;
         }
         Ok(())
@@ -251,7 +251,7 @@ mod tests {
         fs::create_dir(pgdata.path().join("pg_wal")).unwrap();
         let segments = ["000000010000000000000002", "000000020000000000000003"];
         segments.iter().for_each(|name| write(name, ""));
-        for (origin, brought) in [(String::new(), &segments[..]), (wal::render_origin(), &segments[1..])] {
+        for (origin, brought) in [(String::new(), &segments[..]), (wal::render_origin("copy"), &segments[1..])] {
             let text = format!("1\t0/3000100\trestore\n{origin}2\t0/5000100\tfailover\n");
             write("00000003.history", &text);
             let history = TimelineHistory::parse(TimelineId(3), &text).unwrap();

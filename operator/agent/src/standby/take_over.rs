@@ -29,7 +29,7 @@ use crate::{
         process::{ProcessState, StopMode},
     },
     steps::{
-        bootstrap::{describe_first_member, look_after},
+        bootstrap::{RecoveryKind, describe_first_member, look_after},
         origin::give_origin,
         replay_end::await_replay_end,
         subscriptions::render_disabled,
@@ -155,7 +155,7 @@ async fn end_recovery(agent: &Agent, followed: &Followed) -> Result<(), StepErro
 /// Does what every recovered copy needs, and stops the server.
 async fn finish(agent: &Agent, followed: &Followed, demand: &Demand) -> Result<SourceReport, StepError> {
     let pgdata = &agent.layout.pgdata;
-    let recovered = look_after(agent, &SourceFiles::read_kept(pgdata)?, true).await?;
+    let recovered = look_after(agent, &SourceFiles::read_kept(pgdata)?, RecoveryKind::Copy).await?;
     agent.server.postgres.stop(StopMode::Fast, PROMOTE_PATIENCE).await;
     agent.server.set_role(None);
     let timeline = agent.server.postgres.control().await?.timeline;

@@ -6,7 +6,7 @@ use std::{fs, io, path::Path};
 use pgherd_backup::{
     catalog::list_readable,
     store::ObjectStore,
-    wal::{OwnerError, refuse_used, render_origin},
+    wal::{OwnerError, find_origin, new_origin, read_owner, refuse_used, render_origin},
 };
 use pgherd_core::{
     backup::record::{BackupRecord, ClusterLocation},
@@ -71,12 +71,37 @@ async fn advise(error: &OwnerError, location: &ClusterLocation, source: Option<&
     )
 }
 
-/// Gives the timeline that a recovery began an origin of its own. To be called while no server runs, and before anybody can have the file.
-pub fn give_origin(pgdata: &Path, timeline: TimelineId) -> Result<(), StepError> {
+/// After a restore in place. A restore to before a takeover brings back a former origin, with which the cluster could not archive.
+pub(super) async fn keep_origin(
+    agent: &Agent,
+    store: &ObjectStore,
+    location: &ClusterLocation,
+) -> Result<(), StepError> {
+    let failed = |why| StepError::Bootstrap { what: "the restored data could not archive its WAL", why };
+    let owner = read_owner(store, location).await.map_err(|error| failed(describe_chain(&error)))?;
+    let Some(owner) = owner.filter(|owner| !owner.former.is_empty()) else { return Ok(()) };
+    let config = agent.config();
+    let is_own = owner.origin == config.origin || owner.uid.as_ref() == Some(&config.uid);
+    let origin = owner.origin.filter(|_| is_own);
+    let origin = origin.ok_or_else(|| failed(format!("{} has taken over the archive", owner.cluster)))?;
+    name_origin(&agent.layout.pgdata, agent.server.postgres.control().await?.timeline, &origin)
+}
+
+/// Gives the timeline that a recovery began an origin of its own, and returns it.
+pub fn give_origin(pgdata: &Path, timeline: TimelineId) -> Result<String, StepError> {
+    let origin = new_origin();
+    name_origin(pgdata, timeline, &origin).map(|()| origin)
+}
+
+/// To be called while no server runs, and before anybody can have the file.
+fn name_origin(pgdata: &Path, timeline: TimelineId, origin: &str) -> Result<(), StepError> {
     let path = pgdata.join("pg_wal").join(format!("{timeline}.history"));
     let write = || -> io::Result<()> {
         let mut text = fs::read(&path)?;
-        text.extend(render_origin().as_bytes());
+        if find_origin(&String::from_utf8_lossy(&text)) == Some(origin) {
+            return Ok(());
+        }
+        text.extend(render_origin(origin).as_bytes());
         write_durably(&path, &text)
     };
     write().map_err(|source| StepError::Files {

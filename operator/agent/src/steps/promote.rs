@@ -58,7 +58,7 @@ pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError
     tokio::try_join!(end_clients, await_strict(agent, &*session, &names))?;
     // From here on it refuses clients: the Service may lead to it.
     agent.board.set_phase(Phase::Promoting, format!("promotion in term {}", register.term));
-    if register.sets().any(|set| set.acks == 0)
+    if (register.sets().any(|set| set.acks == 0) || agent.config().resume.is_some())
         && let Some(history) = agent.board.status().history
     {
         hold_taken_numbers(agent, history.timeline).await;

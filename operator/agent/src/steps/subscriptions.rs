@@ -32,6 +32,16 @@ pub(super) async fn disable_subscriptions(layout: &Layout) -> Result<Vec<String>
     Ok(disabled)
 }
 
+/// Warnings for a database that has returned after a loss. Its subscriptions stay enabled, and their slots may be ahead of the archive.
+pub(super) async fn warn_of_subscriptions(layout: &Layout) -> Result<Vec<String>, SqlError> {
+    let rows = Session::connect_own(layout, "postgres", PATIENCE).await?.query(ENABLED, &[]).await?;
+    let warnings = rows.iter().take(NAMED).map(|row| {
+        let (database, name): (&str, &str) = (row.get(0), row.get(1));
+        format!("the subscription {database}.{name} does not receive again what it had received after the last archived commit: compare its tables with the publisher's")
+    });
+    Ok(warnings.collect())
+}
+
 /// What is added to the words of where the data came from.
 pub(crate) fn render_disabled(disabled: &[String]) -> String {
     if disabled.is_empty() {

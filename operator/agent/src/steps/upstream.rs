@@ -77,7 +77,7 @@ async fn await_primary(
     if state.in_recovery {
         return Err(StepError::NotYet(format!("{} does not take writes yet", upstream.pod)));
     }
-    agent.server.note_upstream_history(state.history.clone());
+    agent.server.note_upstream_state(state.clone());
     Ok((session, state))
 }
 

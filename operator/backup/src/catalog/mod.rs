@@ -1,5 +1,6 @@
 //! What lies in a store: clusters and their backups. Only `backup.json` makes a backup visible.
 
+mod current;
 mod earlier;
 mod error;
 mod record;
@@ -8,6 +9,7 @@ mod resolve;
 use futures::{StreamExt, stream};
 use pgherd_core::backup::record::{BackupRecord, ClusterLocation};
 
+pub use current::ClusterFolder;
 pub use earlier::find_earlier;
 pub use error::CatalogError;
 pub use record::{parse_record, read_record, render_checksum};

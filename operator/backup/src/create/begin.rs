@@ -25,7 +25,7 @@ use crate::{
         base_backup::{BaseBackupError, Tablespace, estimate_bytes},
     },
     store::ObjectStore,
-    wal::validate_owner,
+    wal::{Actor, validate_owner},
 };
 
 /// What is known of a backup before its first byte.
@@ -61,6 +61,7 @@ pub(super) struct Begun {
     pub(super) archives: Vec<String>,
     pub(super) kind: BackupKind,
     pub(super) parent: Option<Parent>,
+    pub(super) actor: Actor,
 }
 
 impl Begun {
@@ -79,10 +80,7 @@ impl Begun {
         } else if location.system_id != system.system_id {
             return Err(BackupError::WrongSystem { expected: location.system_id, found: system.system_id });
         }
-        // Another cluster's retention and recoveries would take it for one of their own. Of a standby that has no history nothing is known.
-        if let Ok(origin) = slot.timeline_origin(system.timeline).await {
-            Box::pin(validate_owner(store, &location, origin.as_deref())).await?;
-        }
+        let actor = Box::pin(validate_origin(&mut slot, system.timeline, store, &location)).await?;
         let mut identity = BackupIdentity {
             id: String::new(),
             cluster: location.cluster.clone(),
@@ -124,8 +122,21 @@ impl Begun {
             progress.start_lsn = Some(lsn);
         });
         let archives = tablespaces.iter().map(name).collect();
-        Ok(Self { source, frames, slot, identity, location, archives, kind, parent })
+        Ok(Self { source, frames, slot, identity, location, archives, kind, parent, actor })
     }
+}
+
+/// Refuses the archive of another cluster, whose retention and recoveries would take the backup for one of their own.
+async fn validate_origin(
+    source: &mut ReplicationClient,
+    timeline: TimelineId,
+    store: &ObjectStore,
+    location: &ClusterLocation,
+) -> Result<Actor, BackupError> {
+    // A replica that was set up by hand may lack the history file. Its origin is not known then.
+    let Ok(origin) = source.timeline_origin(timeline).await else { return Ok(Actor::User) };
+    validate_owner(store, location, origin.as_deref()).await?;
+    Ok(Actor::Cluster(origin))
 }
 
 async fn begin_full(options: &BackupOptions, identity: &BackupIdentity) -> Result<Started, BackupError> {

@@ -123,7 +123,7 @@ struct Run<'a> {
 
 impl Run<'_> {
     async fn copy(&self, begun: Begun) -> Result<BackupOutcome, BackupError> {
-        let Begun { mut source, frames, mut slot, identity, location, archives, kind, parent: _ } = begun;
+        let Begun { mut source, frames, mut slot, identity, location, archives, kind, parent: _, actor } = begun;
         let marker = Marker {
             id: identity.id.clone(),
             started_at: identity.started_at.parse().unwrap_or(Timestamp::UNIX_EPOCH),
@@ -147,7 +147,9 @@ impl Run<'_> {
                 record = self.prove(identity, scanned, stored, &mut objects) => record,
             };
             objects.abort().await;
-            Ok((record?, seconds))
+            let record = record?;
+            actor.validate(self.store, &location).await?;
+            Ok((record, seconds))
         };
         let done = self.beside_renewal(&claim, &location, &own_id, work).await;
         let (record, seconds) = match done {

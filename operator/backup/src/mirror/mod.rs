@@ -34,7 +34,7 @@ use crate::{
     prune::{PruneOptions, apply_prune, plan_prune},
     recovery_plan::Inventory,
     store::ObjectStore,
-    wal::{Claimant, claim_archive, read_owner},
+    wal::{Actor, Claimant, claim_archive, read_owner, replace_owner},
 };
 
 /// A cluster's folder in one of the two stores.
@@ -47,6 +47,7 @@ pub struct Side<'a> {
 /// What the mirror keeps.
 #[derive(Clone, Debug, Default)]
 pub struct MirrorOptions {
+    pub actor: Actor,
     /// The mirror's retention. What it would delete is not copied in the first place.
     pub policy: RetentionPolicy,
     /// The ids of the backups that have failed a test restore.
@@ -80,9 +81,12 @@ pub async fn run_mirror(
 ) -> Result<MirrorOutcome, MirrorError> {
     source.store.probe().await.map_err(in_source)?;
     target.store.probe().await.map_err(in_target)?;
+    options.actor.validate(source.store, source.location).await.map_err(in_source)?;
     let offered = Inventory::observe(source.store, source.location).await.map_err(in_source)?;
     claim_mirror(source, target, &offered).await?;
     let copied = copy_all(source, target, &offered, options).await;
+    // The copy may have taken hours.
+    options.actor.validate(source.store, source.location).await.map_err(in_source)?;
     // A mirror without room takes nothing more until its retention has run.
     let may_prune = copied.as_ref().err().is_none_or(MirrorError::is_mirror_full);
     let deleted = match may_prune && prove_two_stores(source, target).await? == Proof::TwoStores {
@@ -101,6 +105,10 @@ pub async fn run_mirror(
 async fn claim_mirror(source: Side<'_>, target: Side<'_>, offered: &Inventory) -> Result<(), MirrorError> {
     let owner = read_owner(source.store, source.location).await.map_err(in_source)?;
     let owner = owner.ok_or_else(|| MirrorError::NoArchive(source.location.place()))?;
+    let present = read_owner(target.store, target.location).await.map_err(in_target)?;
+    if let Some(displaced) = present.filter(|present| owner.former.contains(&present.origin)) {
+        return replace_owner(target.store, target.location, &displaced, &owner).await.map_err(in_target);
+    }
     // Without a backup there is no history to compare, and the origin alone decides.
     let history = offered.find_history(None).unwrap_or_else(|_| TimelineHistory::root(TimelineId(1)));
     let origin = owner.origin.as_deref();
@@ -134,8 +142,8 @@ async fn copy_all(
 }
 
 async fn prune(Side { store, location }: Side<'_>, options: &MirrorOptions) -> Result<Vec<String>, StepError> {
-    let MirrorOptions { policy, damaged, now, .. } = options.clone();
-    let options = PruneOptions { policy, damaged, now, ..PruneOptions::default() };
+    let MirrorOptions { actor, policy, damaged, now, .. } = options.clone();
+    let options = PruneOptions { actor, policy, damaged, now, ..PruneOptions::default() };
     let plan = plan_prune(store, location, &options).await?;
     Ok(apply_prune(store, location, &options, &plan).await?.backups)
 }

@@ -27,6 +27,7 @@ use crate::{
     recovery_plan::{Inventory, ProofError},
     restore::observe_locks,
     store::{ObjectStore, StoreError},
+    wal::{Actor, OwnerError},
 };
 use backup::delete_backup;
 pub(crate) use backup::put_unless_full;
@@ -37,6 +38,8 @@ use wal::{lower_floor, prune_wal};
 /// What is kept, and by which clock.
 #[derive(Clone, Debug, Default)]
 pub struct PruneOptions {
+    /// It is checked before each backup and before each page of WAL is deleted.
+    pub actor: Actor,
     /// How much.
     pub policy: RetentionPolicy,
     /// Backups that stay whatever the policy says.
@@ -104,6 +107,9 @@ pub enum PruneError {
     /// What a recovery could use is not known.
     #[error(transparent)]
     Inventory(#[from] ProofError),
+    /// Another cluster has taken over the archive, or that is not known.
+    #[error(transparent)]
+    Owner(#[from] OwnerError),
     /// A record has no usable time.
     #[error("the backup {id} says it stopped at \"{stopped_at}\", which is not a time")]
     Time {
@@ -232,6 +238,7 @@ pub async fn apply_prune(
     for verdict in &plan.backups.delete {
         let Some(record) = plan.records.get(&verdict.id) else { continue };
         validate_kept(store, location, plan).await?;
+        options.actor.validate(store, location).await?;
         if !needed.contains(&record.id) && delete_backup(store, location, plan, record).await? {
             outcome.backups.push(verdict.id.clone());
             outcome.bytes = outcome.bytes.saturating_add(record.stored_bytes);
@@ -241,6 +248,7 @@ pub async fn apply_prune(
             outcome.spared.push(verdict.id.clone());
         }
     }
+    options.actor.validate(store, location).await?;
     // Such remains hold all later WAL. The next backup would remove them too, but none can begin in a full bucket.
     let scope = SweepScope { own_id: "", owner: None, silent_age: SILENT_AGE };
     outcome.abandoned = sweep_abandoned(store, location, &scope).await?;
@@ -250,7 +258,7 @@ pub async fn apply_prune(
     again.doomed.retain(|id| !outcome.spared.contains(id));
     let fresh = plan_prune(store, location, &again).await?;
     if fresh.backups.delete.is_empty() {
-        let WalTally { files, bytes } = prune_wal(store, location, &fresh).await?;
+        let WalTally { files, bytes } = prune_wal(store, location, &fresh, &options.actor).await?;
         outcome.wal = files;
         outcome.bytes = outcome.bytes.saturating_add(bytes);
     }

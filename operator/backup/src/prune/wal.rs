@@ -15,7 +15,7 @@ use super::{PruneError, PrunePlan, backup::put_unless_full, observe_unfinished};
 use crate::{
     format::names::OWN_WAL_NAME,
     store::{ObjectStore, StoreError},
-    wal::WalName,
+    wal::{Actor, WalName},
 };
 
 /// WAL objects, of whatever kind.
@@ -158,6 +158,7 @@ pub(super) async fn prune_wal(
     store: &ObjectStore,
     location: &ClusterLocation,
     plan: &PrunePlan,
+    actor: &Actor,
 ) -> Result<WalTally, PruneError> {
     let mut tally = WalTally::default();
     let Some(mut pages) = WalPages::begin(store, location, plan) else { return Ok(tally) };
@@ -170,6 +171,7 @@ pub(super) async fn prune_wal(
         lower_floor(&mut pages.sieve.wal, &observe_unfinished(store, location, &plan.records).await?);
         page.retain(|(key, _)| pages.sieve.goes(key));
         let keys: Vec<String> = page.iter().map(|(key, _)| key.clone()).collect();
+        actor.validate(store, location).await?;
         store.delete_all(&keys).await?;
         tally.add(&page);
     }

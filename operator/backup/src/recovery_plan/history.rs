@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use pgherd_core::{
-    backup::record::ClusterLocation,
+    backup::{record::ClusterLocation, strays::find_strays},
     postgres::{
         lsn::Lsn,
         timeline::{TimelineHistory, TimelineId},
@@ -49,6 +49,12 @@ impl Histories {
             })
         };
         self.contents.get(&timeline).map(Vec::as_slice).or_else(copy)
+    }
+
+    /// The timelines that a displaced cluster has added.
+    pub(super) fn strays(&self) -> BTreeSet<TimelineId> {
+        let texts: Vec<_> = self.contents.values().map(|content| String::from_utf8_lossy(content)).collect();
+        find_strays(self.contents.keys().copied().zip(texts.iter().map(|text| wal::list_origins(text).collect())))
     }
 
     /// None where the archive does not tell.

@@ -169,9 +169,11 @@ impl Inventory {
         self.choose_history(&self.select(named), &Target::EndOfArchive)
     }
 
-    /// The named backup, or all.
+    /// The named backup, or all that are not on a stray timeline.
     pub(super) fn select(&self, named: Option<&str>) -> Vec<BackupRecord> {
-        self.found.backups.iter().filter(|backup| named.is_none_or(|id| backup.id == id)).cloned().collect()
+        let strays = self.histories.strays();
+        let is_wanted = |backup: &&BackupRecord| named.map_or(!strays.contains(&backup.timeline), |id| backup.id == id);
+        self.found.backups.iter().filter(is_wanted).cloned().collect()
     }
 
     /// The newest history on which one of the backups lies. Each restore in place and each promotion begins a timeline above all others,
@@ -181,7 +183,7 @@ impl Inventory {
         backups: &[BackupRecord],
         target: &Target,
     ) -> Result<TimelineHistory, ProofError> {
-        let timelines = self.timelines();
+        let timelines = self.timelines_without_strays();
         let Some(newest) = backups.last() else {
             return Err(ProofError::NoBackup(timelines.last().copied().unwrap_or(TimelineId(1))));
         };
@@ -226,6 +228,11 @@ impl Inventory {
         };
         let forks: Vec<_> = self.timelines().split_off(&backup.timeline).into_iter().filter_map(fork).collect();
         Reach::decide(&self.segments, backup, history, &forks, written)
+    }
+
+    /// The timelines that a recovery may follow without being told to.
+    pub(super) fn timelines_without_strays(&self) -> BTreeSet<TimelineId> {
+        &self.timelines() - &self.histories.strays()
     }
 
     /// All timelines that left anything in the store.

@@ -47,7 +47,7 @@ pub async fn look_at_source(store: &ObjectStore, location: &ClusterLocation) -> 
         successor: find_successor(store, location, find_newest_start(&inventory.found.backups)).await?,
         notes: Notes::observe(store, location).await?,
         outline: ArchiveOutline {
-            newest_timeline: inventory.timelines().last().copied().unwrap_or(history.timeline),
+            newest_timeline: inventory.timelines_without_strays().last().copied().unwrap_or(history.timeline),
             segments: list_along(&inventory.segments, &history, segment_bytes),
             oldest_backup: oldest.start_lsn,
             newest_backup: newest.start_lsn,

@@ -127,3 +127,20 @@ async fn a_backup_that_is_marked_for_deletion_is_refused_and_an_older_one_stands
     let judged = crate::judge::judge(&inventory, &TimelineHistory::root(TimelineId(1)), Lsn(4 * SEGMENT));
     assert_eq!(judged.window.unwrap().backups, 1, "{:?}", judged.verdicts);
 }
+
+#[tokio::test]
+async fn a_late_promotion_of_a_displaced_cluster_does_not_capture_the_next_recovery() {
+    let place = Place::new().await;
+    let first = place.back_up(1, 3).await;
+    for (timeline, text) in [(2, "1\t0/5000000\tx\n# pgherd origin new\n"), (3, "1\t0/5000100\tx\n")] {
+        let key = place.location.wal_key(&format!("{}.history", TimelineId(timeline)));
+        place.store.put(&key, text.into()).await.unwrap();
+        place.archive(timeline, 5..8);
+    }
+    place.archive(1, 3..5);
+    let late = place.back_up(3, 7).await;
+    let question = RecoveryQuestion::new(RecoveryTarget::Latest, Timestamp::MAX);
+    let plan = prove_recovery(&place.store, &place.location, &question).await.unwrap();
+    assert_eq!((plan.backup.id, plan.followed, plan.additions.newest), (first.id, TimelineId(2), TimelineId(3)));
+    assert_eq!(place.plan(&late.id, RecoveryTarget::Latest).await.unwrap(), late.id, "it can still be named");
+}

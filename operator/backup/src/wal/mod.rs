@@ -1,7 +1,7 @@
 //! The WAL archive: one object per file, create-only. Segments are one zstd frame each, `.history` files are plain. Where there
 //! are recipients a segment is an age file of another name; readers know both, so encryption can begin and end at any segment.
 //!
-//! A push is done when the store acknowledged it; a file is absent only when the store said so. No object is ever
+//! A push is done when the store acknowledged it; a file is absent only when the store said so. No WAL is ever
 //! overwritten or deleted here.
 
 mod blocks;
@@ -21,6 +21,7 @@ mod push;
 mod records;
 mod segment;
 mod succession;
+mod takeover;
 mod timeline_switch;
 
 pub use blocks::{Block, RecordHeader, RelationFile, WholeRecord};
@@ -35,14 +36,15 @@ pub use history::PLACEHOLDER;
 pub use image::PAGE_BYTES;
 pub use name::{WalName, segment_name, segment_names};
 pub use object::is_archived;
-pub(crate) use owner::read_owner;
+pub(crate) use owner::list_origins;
 pub use owner::{
-    Claimant, OWNER_NAME, Owner, OwnerError, claim_archive, find_first_timeline, find_origin, refuse_used,
-    render_origin, validate_owner,
+    Claimant, OWNER_NAME, Owner, OwnerError, claim_archive, find_first_timeline, find_origin, new_origin, read_owner,
+    refuse_used, render_origin, validate_owner,
 };
 pub use push::{PushOutcome, push, push_divergent};
 pub use records::{Record, RecordReader, last_record};
 pub use succession::OwnWal;
+pub use takeover::{Actor, replace_owner};
 pub use timeline_switch::cut_at_switch;
 #[cfg(test)]
 pub(crate) use {blocks::tests::build_record, records::tests::segment_with};

@@ -4,6 +4,8 @@
 //! has an owner: `owner.json`, create-only, written before the first segment, names the origin of all that is archived there.
 //!
 //! A cluster that began with initdb has no such line; nor has one that was made by a version of before.
+//!
+//! The owner changes only by a [takeover](super::takeover).
 
 use bytes::Bytes;
 use jiff::Timestamp;
@@ -14,10 +16,10 @@ use pgherd_core::{
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{OwnWal, WalError, read};
+use super::{OwnWal, WalError, read, takeover::follow_successors};
 use crate::{
     catalog::CatalogError,
-    store::{ObjectStore, PutOutcome, StoreError},
+    store::{ObjectStore, StoreError},
 };
 
 /// Name of the object that says whose archive a place is.
@@ -28,7 +30,7 @@ const MAX_OWNER_BYTES: u64 = 64 << 10;
 const MARK: &str = "# pgherd origin ";
 
 /// `owner.json`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Owner {
     /// The origin of all that is archived here; none for a cluster that began with initdb.
@@ -40,6 +42,18 @@ pub struct Owner {
     /// Since when, RFC 3339, for people.
     #[serde(default)]
     pub since: String,
+    /// The origins of the owners before each takeover, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former: Vec<Option<String>>,
+    /// The UID of the PostgresCluster that took over.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uid: Option<String>,
+}
+
+impl Owner {
+    pub(super) fn encode(&self) -> Bytes {
+        format!("{:#}", serde_json::json!(self)).into()
+    }
 }
 
 /// Who wants to archive.
@@ -70,6 +84,11 @@ pub enum OwnerError {
         /// Its name, and since when.
         by: String,
     },
+    /// It was this cluster's archive, until another cluster took it over.
+    #[error(
+        "another cluster has restored this database and has taken over its archive {place}: {by}. The two may now take different writes"
+    )]
+    Displaced { place: String, by: String },
     /// Nobody says whose it is, and it can't be this cluster's.
     #[error("{place} holds WAL or backups of another cluster with the same data")]
     Used {
@@ -94,20 +113,31 @@ impl OwnerError {
     /// The place is another cluster's: that does not pass.
     #[must_use]
     pub fn is_refusal(&self) -> bool {
-        matches!(self, Self::Taken { .. } | Self::Used { .. })
+        matches!(self, Self::Taken { .. } | Self::Displaced { .. } | Self::Used { .. })
     }
 }
 
-/// The line that gives a history an origin that nobody else has.
+/// An origin that nobody else has.
 #[must_use]
-pub fn render_origin() -> String {
-    format!("{MARK}{}\n", Uuid::new_v4())
+pub fn new_origin() -> String {
+    Uuid::new_v4().to_string()
+}
+
+/// The line that gives a history this origin.
+#[must_use]
+pub fn render_origin(origin: &str) -> String {
+    format!("{MARK}{origin}\n")
+}
+
+/// All origins that the text of a `.history` names, oldest first.
+pub(crate) fn list_origins(history: &str) -> impl DoubleEndedIterator<Item = &str> {
+    history.lines().filter_map(|line| line.strip_prefix(MARK)).map(str::trim)
 }
 
 /// The origin that the text of a `.history` names: the last one, for a copy of a copy has both.
 #[must_use]
 pub fn find_origin(history: &str) -> Option<&str> {
-    history.lines().rev().find_map(|line| line.strip_prefix(MARK)).map(str::trim)
+    list_origins(history).next_back()
 }
 
 /// The timeline that got the origin which the `.history` of `timeline` names.
@@ -135,14 +165,11 @@ pub async fn claim_archive(
         return Err(OwnerError::Used { place: location.place() });
     }
     let origin = claimant.origin.map(str::to_owned);
-    let owner = Owner { origin, cluster: claimant.cluster.to_owned(), since: Timestamp::now().to_string() };
+    let owner =
+        Owner { origin, cluster: claimant.cluster.to_owned(), since: Timestamp::now().to_string(), ..Owner::default() };
     let key = render_key(location);
-    let body = serde_json::to_vec_pretty(&owner)
-        .map_err(|error| OwnerError::Damaged { key: key.clone(), problem: error.to_string() })?;
-    if store.put_if_absent(&key, Bytes::from(body)).await? == PutOutcome::Created {
-        return Ok(());
-    }
-    // Somebody else was first, or this very request was sent twice.
+    store.put_if_absent(&key, owner.encode()).await?;
+    // Somebody else may have been first, or may have taken over before `owner.json` was removed.
     match validate_owner(store, location, claimant.origin).await? {
         true => Ok(()),
         false => Err(OwnerError::Damaged { key, problem: "it comes and goes".to_owned() }),
@@ -170,23 +197,37 @@ pub async fn refuse_used(store: &ObjectStore, location: &ClusterLocation) -> Res
     }
 }
 
-pub(crate) async fn read_owner(store: &ObjectStore, location: &ClusterLocation) -> Result<Option<Owner>, OwnerError> {
-    let key = render_key(location);
+/// Who owns the archive now. None where it does not say so.
+pub async fn read_owner(store: &ObjectStore, location: &ClusterLocation) -> Result<Option<Owner>, OwnerError> {
+    let Some(named) = read_object(store, render_key(location)).await? else { return Ok(None) };
+    follow_successors(store, location, named).await.map(Some)
+}
+
+pub(super) async fn read_object(store: &ObjectStore, key: String) -> Result<Option<Owner>, OwnerError> {
     let Some(bytes) = store.get_at_most(&key, MAX_OWNER_BYTES).await? else { return Ok(None) };
     let owner = serde_json::from_slice(&bytes);
     owner.map(Some).map_err(|error| OwnerError::Damaged { key, problem: error.to_string() })
 }
 
-fn validate(owner: &Owner, location: &ClusterLocation, origin: Option<&str>) -> Result<(), OwnerError> {
-    if owner.origin.as_deref() == origin { Ok(()) } else { Err(render_taken(owner, location)) }
+pub(super) fn validate(owner: &Owner, location: &ClusterLocation, origin: Option<&str>) -> Result<(), OwnerError> {
+    if owner.origin.as_deref() == origin {
+        Ok(())
+    } else if owner.former.iter().any(|former| former.as_deref() == origin) {
+        Err(OwnerError::Displaced { place: location.place(), by: describe(owner) })
+    } else {
+        Err(render_taken(owner, location))
+    }
 }
 
 fn render_taken(owner: &Owner, location: &ClusterLocation) -> OwnerError {
-    let by = format!("{} since {}", owner.cluster, owner.since);
-    OwnerError::Taken { place: location.place(), by }
+    OwnerError::Taken { place: location.place(), by: describe(owner) }
 }
 
-fn render_key(location: &ClusterLocation) -> String {
+fn describe(owner: &Owner) -> String {
+    format!("{} since {}", owner.cluster, owner.since)
+}
+
+pub(super) fn render_key(location: &ClusterLocation) -> String {
     format!("{}/{OWNER_NAME}", location.root())
 }
 
@@ -276,7 +317,7 @@ mod tests {
 
     #[test]
     fn a_copy_of_a_copy_has_the_last_origin_and_every_later_timeline_the_same() {
-        let first = format!("1\t0/3000060\tno recovery target specified\n{}", render_origin());
+        let first = format!("1\t0/3000060\tno recovery target specified\n{}", render_origin(&new_origin()));
         let origin = find_origin(&first).unwrap().to_owned();
         assert_eq!(origin.len(), 36);
         // As PostgreSQL begins the next file: with the whole of the one before, and an empty line.
@@ -284,7 +325,7 @@ mod tests {
         assert_eq!(find_origin(&later), Some(origin.as_str()));
         assert_eq!(TimelineHistory::parse(TimelineId(3), &later).unwrap().ancestors.len(), 2);
         assert_eq!([(&first, 2), (&later, 3)].map(|(text, own)| find_first_timeline(text, TimelineId(own)).0), [2, 2]);
-        let copy = format!("{later}{}", render_origin());
+        let copy = format!("{later}{}", render_origin(&new_origin()));
         assert_ne!(find_origin(&copy), Some(origin.as_str()));
         assert_eq!(find_origin("1\t0/3000060\tat restore point \"# pgherd origin x\"\n"), None);
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{InitdbOptions, MonitoringConfig, StandbyConfig};
+use super::{InitdbOptions, MonitoringConfig, ResumeConfig, StandbyConfig};
 use crate::{
     backup::record::{BackupLocation, StoreConfig},
     postgres::{handover_token::HandoverToken, hba::Admitted, lsn::Lsn},
@@ -136,7 +136,7 @@ pub struct InstanceConfig {
     pub cluster: String,
     /// Its namespace.
     pub namespace: String,
-    /// The UID of a PostgresCluster that begins with data from elsewhere. It tells that cluster from an earlier one on the same volumes.
+    /// The UID of a PostgresCluster that may begin with data from a store. It tells that cluster from an earlier one on the same volumes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub uid: String,
     /// The number of instances asked for.
@@ -179,6 +179,12 @@ pub struct InstanceConfig {
     pub size: InstanceSize,
     /// Where the first data directory comes from.
     pub bootstrap: Bootstrap,
+    /// `spec.backup.restoreOnCreate`. It is no variant of `bootstrap`, because earlier agents could not parse one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resume: Option<ResumeConfig>,
+    /// `status.origin`. A restore in place needs it when the data that names it has been moved aside.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
     /// Set until a standby cluster has been promoted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<StandbyConfig>,
@@ -236,6 +242,8 @@ impl InstanceConfig {
             max_replica_lag_ms: None,
             size: InstanceSize::default(),
             bootstrap,
+            resume: None,
+            origin: None,
             standby: None,
             former_token: None,
             initdb: InitdbOptions::default(),

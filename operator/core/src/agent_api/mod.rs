@@ -12,6 +12,7 @@ pub mod paths;
 mod pooler;
 mod promise;
 mod restore;
+mod resume;
 mod scripts;
 mod slowness;
 mod standby;
@@ -34,6 +35,7 @@ pub use monitoring::{METRICS_ROLE, MonitoringConfig, QueriesText};
 pub use pooler::{POOLER_ROLE, PoolerConfig, PoolerPeers, PoolerTarget, lets_clients_change_roles};
 pub use promise::{Promise, PromiseRequest, SealReport, SealRequest};
 pub use restore::{RestoreAnswer, RestoreQuestion};
+pub use resume::{KNOCK_INTERVAL_MS, Presence, ResumeConfig, ResumeStatus, Standing};
 pub use scripts::{MAX_SCRIPT_BYTES, Script, ScriptPlan, ScriptRecord, ScriptRepeat, ScriptsReport, ScriptsRequest};
 pub use slowness::{SlowPart, Slowness};
 pub use standby::{

@@ -9,6 +9,7 @@ use super::{
     content::VolumeContent,
     health::Health,
     promise::Promise,
+    resume::ResumeStatus,
     slowness::Slowness,
     standby::{FollowerStatus, TokenFate},
     upgrade::UpgradeReport,
@@ -332,6 +333,9 @@ pub struct InstanceStatus {
     /// The agent knows [`crate::cluster::retirement`]. An earlier one would take that order for a switchover.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub can_retire: bool,
+    /// None from agents up to 0.5.0, which don't know `spec.backup.restoreOnCreate`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resume: Option<ResumeStatus>,
     /// The answer to [`super::InstanceConfig::former_token`], once the agent has asked the archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token_fate: Option<TokenFate>,

@@ -8,5 +8,7 @@ pub mod local;
 pub mod maker;
 pub mod record;
 pub mod replica_source;
+pub mod resume;
 pub mod retention;
 pub mod schedule;
+pub mod strays;

@@ -15,6 +15,9 @@ use serde::{Deserialize, Serialize};
 pub struct PruneJobConfig {
     /// Where.
     pub location: ClusterLocation,
+    /// The cluster's `status.origin`. The run stops if another cluster has taken over the archive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
     /// The policy; none: only what is asked for by id goes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<PolicyConfig>,

@@ -13,7 +13,7 @@ use pgherd_backup::{
     prune::{HeldWal, PruneError, PruneOptions, PruneOutcome, PrunePlan, apply_prune, measure_held_wal, plan_prune},
     recovery_plan::ProofError,
     store::{ObjectStore, StoreError},
-    wal::WalError,
+    wal::{Actor, OwnerError, WalError},
 };
 use pgherd_core::backup::{maker::Custody, record::ClusterLocation};
 use pgherd_crds::Reason;
@@ -112,11 +112,14 @@ pub fn run(config_file: &Path) -> Result<ExitCode, Box<dyn Error>> {
 pub async fn prune(config: &PruneJobConfig, now: Timestamp) -> Result<PruneSummary, PruneJobError> {
     let store = ObjectStore::connect(&config.location.store).await?;
     await_store(&store).await?;
+    let actor = Actor::Cluster(config.origin.clone());
+    actor.validate(&store, &config.location).await.map_err(PruneError::Owner)?;
     let Custody { deletable, extra, of_other_schedules, in_doubt, .. } = match &config.schedule {
         Some(schedule) => settle_custody(&store, &config.location, schedule).await?,
         None => Custody::default(),
     };
     let options = PruneOptions {
+        actor,
         policy: config.policy.map(Into::into).unwrap_or_default(),
         pinned: config.pinned.iter().cloned().collect(),
         deletable: config.schedule.is_some().then_some(deletable),
@@ -207,12 +210,16 @@ fn describe_failure(error: &PruneJobError) -> (String, String) {
         PruneJobError::Store(error)
         | PruneJobError::Prune(
             PruneError::Store(error)
+            | PruneError::Owner(OwnerError::Store(error))
             | PruneError::Catalog(CatalogError::Store(error))
             | PruneError::Inventory(
                 ProofError::Catalog(CatalogError::Store(error)) | ProofError::Wal(WalError::Store(error)),
             ),
         ) => error,
         PruneJobError::NewestIsMissing(_) => return (Reason::BackupMissing.to_string(), error_chain(error)),
+        PruneJobError::Prune(PruneError::Owner(owner)) if owner.is_refusal() => {
+            return (Reason::ForeignArchive.to_string(), error_chain(error));
+        }
         PruneJobError::Cancelled => return (Reason::Cancelled.to_string(), error_chain(error)),
         PruneJobError::Prune(_) | PruneJobError::DamagedNote { .. } => {
             return (Reason::PruneFailed.to_string(), error_chain(error));

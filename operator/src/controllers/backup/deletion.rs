@@ -148,6 +148,7 @@ mod tests {
     fn ended(outcome: &PruneJobOutcome, minutes_ago: i64) -> DeletionFacts {
         let config = PruneJobConfig {
             location: location(),
+            origin: None,
             policy: None,
             pinned: vec![],
             doomed: vec!["b".into()],

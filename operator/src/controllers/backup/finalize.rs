@@ -174,6 +174,7 @@ impl Round<'_> {
         let name = self.backup.name_any();
         let config = PruneJobConfig {
             location,
+            origin: cluster.status.as_ref().and_then(|status| status.origin.clone()),
             policy: None,
             pinned: Vec::new(),
             doomed: vec![id],

@@ -125,6 +125,7 @@ impl Task for RetentionTask {
         let schedule = round.owner.name.as_str();
         let config = PruneJobConfig {
             location: target.location.clone(),
+            origin: target.cluster.status.as_ref().and_then(|status| status.origin.clone()),
             policy: Some(self.policy.into()),
             pinned: target.list_named(round.pinned),
             doomed: Vec::new(),

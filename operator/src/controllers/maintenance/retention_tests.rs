@@ -47,6 +47,7 @@ fn decide_at(task: &RetentionTask, now: Timestamp) -> Step<RetentionStatus> {
 fn ended(outcome: &PruneJobOutcome, ran_for: &str) -> PruneRun {
     let config = PruneJobConfig {
         location: location(),
+        origin: None,
         policy: None,
         pinned: vec![],
         doomed: vec![],

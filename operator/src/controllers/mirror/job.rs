@@ -29,6 +29,7 @@ pub(super) fn build_config(cluster: &PostgresCluster, settings: &Settings, backu
     let condemned = backups.iter().filter_map(|backup| backup.status.as_ref()).filter(|status| is_condemned(status));
     MirrorJobConfig {
         location,
+        origin: cluster.status.as_ref().and_then(|status| status.origin.clone()),
         mirror: settings.second.config.clone(),
         policy: settings.policy.map(Into::into),
         damaged: condemned.filter_map(|status| status.id.clone()).collect(),

@@ -43,9 +43,20 @@ pub(super) struct Tries {
     last: Timestamp,
 }
 
-/// The primary has looked through the store and found none.
+/// The store has none, or the cluster has restored itself and has made none since.
 pub(super) fn has_no_backup(cluster: &PostgresCluster) -> bool {
+    let is_fresh = |status: &PostgresClusterStatus| status.recovery.is_some() && status.last_backup.is_none();
+    is_store_empty(cluster) || (restores_itself(cluster) && cluster.status.as_ref().is_some_and(is_fresh))
+}
+
+/// The primary has looked through the store and found no good backup.
+fn is_store_empty(cluster: &PostgresCluster) -> bool {
     cluster.status.as_ref().and_then(|status| status.backup.as_ref()?.backups) == Some(0)
+}
+
+/// Such a cluster needs a backup, also without a schedule.
+fn restores_itself(cluster: &PostgresCluster) -> bool {
+    cluster.spec.backup.as_ref().is_some_and(|backup| backup.restore_on_create.is_some())
 }
 
 /// It was made here and failed, and no schedule's history limit removes it.
@@ -68,7 +79,7 @@ pub(super) fn decide(
     let results = || backups.iter().filter_map(|backup| backup.status.as_ref());
     let schedule = choose_schedule(schedules, now);
     let had_backups = status.last_backup.is_some() || results().any(|result| result.id.is_some());
-    let is_wanted = if schedules.is_empty() { had_backups } else { schedule.is_some() };
+    let is_wanted = if schedules.is_empty() { had_backups || restores_itself(cluster) } else { schedule.is_some() };
     if !is_wanted || results().any(|result| is_enough(result, &place, now)) {
         return None;
     }
@@ -147,6 +158,11 @@ fn build_backup(cluster: &PostgresCluster, schedule: Option<&BackupSchedule>, no
     let labels = [(keys::MANAGED_BY, names::MANAGER.to_owned()), (keys::CLUSTER, name)];
     let labels = labels.into_iter().chain(schedule_name.map(|name| (keys::SCHEDULE, name)));
     backup.labels_mut().extend(labels.map(|(key, value)| (key.to_owned(), value)));
-    backup.annotations_mut().insert(keys::MADE_BECAUSE.to_owned(), "the object store held no good backup".to_owned());
+    let why = if is_store_empty(cluster) {
+        "the object store held no good backup"
+    } else {
+        "the cluster had restored itself"
+    };
+    backup.annotations_mut().insert(keys::MADE_BECAUSE.to_owned(), why.to_owned());
     backup
 }

@@ -95,3 +95,16 @@ fn tries_slow_down_to_two_a_day_also_where_their_objects_are_deleted_until_the_p
     let moved = cluster(&[("/spec/backup/objectStore/bucket", json!("other"))]);
     assert!(decide(&moved, &daily, &[], &mut tries, minute(2880)).is_some());
 }
+
+#[test]
+fn a_cluster_that_restores_itself_gets_a_backup_on_its_first_day_and_after_each_return() {
+    let settings =
+        json!({"objectStore": {"endpoint": "https://s3", "bucket": "backups"}, "restoreOnCreate": "IfFound"});
+    assert!(first(&cluster(&[("/spec/backup", settings.clone())]), &[], &[]).is_some());
+    let mut cluster = cluster(&[("/spec/backup", settings), ("/status/backup/backups", json!(1))]);
+    assert_eq!(first(&cluster, &[], &[]), None);
+    cluster.status.as_mut().unwrap().recovery = from_value(json!({"from": "a"})).unwrap();
+    assert!(first(&cluster, &[], &[]).is_some());
+    cluster.status.as_mut().unwrap().last_backup = from_value(json!({"name": "b", "completedAt": ""})).unwrap();
+    assert_eq!(first(&cluster, &[], &[]), None);
+}

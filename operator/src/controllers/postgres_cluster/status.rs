@@ -81,6 +81,7 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
         timeline: register.and_then(|register| register.timeline).map(|timeline| timeline.0).or(published.timeline),
         // Once known it is never forgotten: it is what keeps the cluster from being initialised again.
         system_id: register.and_then(|register| register.system_id.clone()).or_else(|| published.system_id.clone()),
+        origin: input.holder_status().and_then(|it| it.archive.origin.clone()).or_else(|| published.origin.clone()),
         version: version.or_else(|| published.version.clone()),
         endpoint: Some(format!("{}.{}.svc:5432", names::rw_service(&cluster.name), cluster.namespace)),
         app_secret: cluster.app_secret.clone().filter(|_| cluster.has_own_roles || !input.secrets.lacks_app),

@@ -128,3 +128,9 @@ pub(crate) fn context(client: &Client) -> Context {
         mirrors: Default::default(),
     }
 }
+
+/// A spec with `restoreOnCreate`, and with `more` fields.
+pub(crate) fn restoring_itself(instances: u32, more: &str) -> String {
+    let backup = "{objectStore: {endpoint: 'https://s3', bucket: backups}, restoreOnCreate: IfFound}";
+    format!("{{instances: {instances}, storage: {{size: 10Gi}}, backup: {backup}, {more}}}")
+}

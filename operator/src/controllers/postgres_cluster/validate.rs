@@ -19,6 +19,7 @@ mod problems;
 mod quantities;
 mod references;
 mod restore;
+mod resume;
 pub mod rolled;
 mod rules;
 pub mod scripts;
@@ -124,6 +125,7 @@ pub fn validate_cluster(
         recovery_store,
         replica_source: spec.replica_source.unwrap_or_default(),
         bootstrap,
+        resume: resume::validate_resume(cluster, &mut problems),
         kept_claims: references.kept_claims.clone(),
         expires: keep_for::validate_keep_for(spec, &mut problems),
         restore: restore::validate_restore(spec, &mut problems),

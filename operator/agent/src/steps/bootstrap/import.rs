@@ -10,7 +10,7 @@ use pgherd_core::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::replay::{Recovered, run_recovery};
+use super::replay::{Recovered, RecoveryKind, run_recovery};
 use crate::{
     agent::Agent,
     causes::describe_chain,
@@ -38,7 +38,7 @@ pub(super) async fn import(
     let system_id = agent.server.postgres.control().await?.system_id;
     Box::pin(origin::refuse_used_archive(agent, &system_id, None)).await?;
     let role = Role::Recovery { target, archived: false, timeline: None };
-    let Recovered { disabled, differences, last_transaction } = run_recovery(agent, role, true).await?;
+    let Recovered { disabled, differences, last_transaction } = run_recovery(agent, role, RecoveryKind::Copy).await?;
     super::recover::forget_partial(&agent.layout.pgdata.join("pg_wal"));
     let checked = if outcome.verified { "checked against its manifest" } else { "without a manifest to check against" };
     Ok(SourceReport {

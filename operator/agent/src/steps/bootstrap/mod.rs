@@ -5,6 +5,7 @@ mod import;
 mod record;
 mod recover;
 mod replay;
+mod resume;
 
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ use tokio::time::Instant;
 pub(crate) use self::{
     record::show_recovery,
     recover::{connect_source, plan_copy},
-    replay::look_after,
+    replay::{RecoveryKind, look_after},
 };
 use super::{
     data_dir::{self, Purpose},
@@ -49,18 +50,18 @@ pub async fn bootstrap(agent: &Agent, register: &Register, source: Bootstrap) ->
     data_dir::mark(&agent.layout, Purpose::Bootstrap)?;
     let started = Instant::now();
     let is_copy = register.restore_of_term().is_none() && source != Bootstrap::Initdb;
-    let mut report = match source {
-        Bootstrap::Initdb => begin_empty(agent).await?,
-        Bootstrap::Import { store, key, target } => {
+    let resumed = if source == Bootstrap::Initdb { Box::pin(resume::resume(agent, register)).await? } else { None };
+    let is_resumed = resumed.is_some();
+    let mut report = match (resumed, source) {
+        (Some(report), _) => report,
+        (None, Bootstrap::Initdb) => begin_empty(agent).await?,
+        (None, Bootstrap::Import { store, key, target }) => {
             let outcome = import::import(agent, &store, &key, target).await;
             agent.server.set_role(None);
             outcome?
         }
-        Bootstrap::Recovery { from, target, timeline } => {
-            let outcome = recover::recover(agent, register, &from, target, timeline).await;
-            agent.archive.set_recovery_source(None);
-            agent.server.set_role(None);
-            outcome?
+        (None, Bootstrap::Recovery { from, target, timeline }) => {
+            recover::recover(agent, register, &from, target, timeline).await?
         }
     };
     report.took_ms = u64::try_from(started.elapsed().as_millis()).ok();
@@ -68,6 +69,8 @@ pub async fn bootstrap(agent: &Agent, register: &Register, source: Bootstrap) ->
     let local = describe_first_member(agent, register);
     if is_copy {
         origin::give_origin(&agent.layout.pgdata, control.timeline)?;
+    }
+    if is_copy || is_resumed {
         record::record_recovery(agent, &local.member, &report, control.timeline)?;
     }
     data_dir::complete(agent, &local, &control.system_id)?;

@@ -16,7 +16,7 @@ use pgherd_core::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::replay::{Recovered, run_recovery};
+use super::replay::{Recovered, RecoveryKind, run_recovery};
 use crate::{
     agent::Agent,
     archive::state::RecoverySource,
@@ -43,43 +43,54 @@ pub(super) async fn recover(
     target: RecoveryTarget,
     timeline: Option<TimelineId>,
 ) -> Result<SourceReport, StepError> {
-    let cancel = CancellationToken::new();
-    let _cancelled_when_dropped = cancel.clone().drop_guard();
-    let recovery = Recovery { agent, register, from, target, timeline, cancel };
-    if recovery.is_copy() {
-        return Box::pin(recovery.run()).await;
+    let kind = if register.restore_of_term().is_some() { RecoveryKind::InPlace } else { RecoveryKind::Copy };
+    let recovery = Recovery { agent, register, kind, from, target, timeline, cancel: CancellationToken::new() };
+    if kind == RecoveryKind::Copy {
+        return recovery.run_until(std::future::pending()).await;
     }
-    let mut running = Box::pin(recovery.run());
-    tokio::select! {
-        biased;
-        () = in_place::await_withdrawal(agent, register.term) => {}
-        report = &mut running => {
-            let report = report?;
-            validate_room(&agent.layout)?;
-            in_place::commit(agent, register.term).await?;
-            return Ok(report);
-        }
-    }
-    // The former data comes back to this very path, so nothing of the restore may write any more.
-    recovery.cancel.cancel();
-    let ended = running.await.err().map(|error| describe_chain(&error));
-    tracing::warn!(ended, "the restore was given up");
-    agent.server.postgres.stop(StopMode::Immediate, Duration::ZERO).await;
-    Err(LeaseError::Lost(register.term).into())
+    let withdrawal = async {
+        in_place::await_withdrawal(agent, register.term).await;
+        LeaseError::Lost(register.term).into()
+    };
+    let report = recovery.run_until(withdrawal).await?;
+    validate_room(&agent.layout)?;
+    in_place::commit(agent, register.term).await?;
+    Ok(report)
 }
 
-struct Recovery<'a> {
-    agent: &'a Agent,
-    register: &'a Register,
-    from: &'a BackupLocation,
-    target: RecoveryTarget,
-    timeline: Option<TimelineId>,
-    cancel: CancellationToken,
+pub(super) struct Recovery<'a> {
+    pub(super) agent: &'a Agent,
+    pub(super) register: &'a Register,
+    pub(super) kind: RecoveryKind,
+    pub(super) from: &'a BackupLocation,
+    pub(super) target: RecoveryTarget,
+    pub(super) timeline: Option<TimelineId>,
+    pub(super) cancel: CancellationToken,
 }
 
 impl Recovery<'_> {
-    fn is_copy(&self) -> bool {
-        self.register.restore_of_term().is_none()
+    /// Runs the recovery, unless `interruption` ends first.
+    pub(super) async fn run_until(
+        &self,
+        interruption: impl Future<Output = StepError>,
+    ) -> Result<SourceReport, StepError> {
+        let _cancelled_when_dropped = self.cancel.clone().drop_guard();
+        let mut running = Box::pin(self.run());
+        let outcome = tokio::select! {
+            biased;
+            why = interruption => {
+                // Other data may come to this very path, so nothing of the restore may write any more.
+                self.cancel.cancel();
+                let ended = running.await.err().map(|error| describe_chain(&error));
+                tracing::warn!(ended, "the restore was given up");
+                self.agent.server.postgres.stop(StopMode::Immediate, Duration::ZERO).await;
+                Err(why)
+            }
+            outcome = &mut running => outcome,
+        };
+        self.agent.archive.set_recovery_source(None);
+        self.agent.server.set_role(None);
+        outcome
     }
 
     async fn run(&self) -> Result<SourceReport, StepError> {
@@ -104,7 +115,10 @@ impl Recovery<'_> {
         agent.archive.set_recovery_source(Some(RecoverySource { location: location.cluster.clone(), history }));
         let role = Role::Recovery { target: plan.target.clone(), archived: true, timeline: Some(plan.timeline) };
         let Recovered { disabled, mut differences, last_transaction } =
-            self.unless_cancelled(run_recovery(agent, role, self.is_copy())).await?;
+            self.unless_cancelled(run_recovery(agent, role, self.kind)).await?;
+        if self.kind == RecoveryKind::InPlace {
+            self.unless_cancelled(Box::pin(origin::keep_origin(agent, &store, &location.cluster))).await?;
+        }
         differences.extend(plan.warning.clone());
         hold.release().await;
         forget_partial(&pgdata.join("pg_wal"));
@@ -132,7 +146,7 @@ impl Recovery<'_> {
         let Self { agent, from, timeline, .. } = *self;
         let store = connect_source(from).await?;
         let question = RecoveryQuestion { timeline, ..RecoveryQuestion::new(self.target.clone(), Timestamp::now()) };
-        if !self.is_copy() {
+        if self.kind != RecoveryKind::Copy {
             let question = RecoveryQuestion { backup_id: Some(from.backup_id.clone()), ..question };
             let plan = prove_recovery(&store, &from.cluster, &question).await.map_err(refuse)?;
             return Ok((store, plan));
@@ -156,18 +170,16 @@ pub(crate) async fn plan_copy(
     question: RecoveryQuestion,
 ) -> Result<ProvenRecovery, StepError> {
     let plan = plan_recovery(store, from, question).await.map_err(refuse)?;
-    let image = async { Binaries::observe()?.observe_major().await }.await.map_err(PostgresError::from)?;
-    image.map_or(Ok(()), |image| validate_major(&plan.backup, image))?;
+    validate_major(&plan.backup).await?;
     Box::pin(origin::refuse_used_archive(agent, &plan.location.cluster.system_id, Some(&plan.backup))).await?;
     Ok(plan)
 }
 
 /// PostgreSQL opens only data of its own major version.
-fn validate_major(backup: &BackupRecord, image: u32) -> Result<(), StepError> {
+pub(super) async fn validate_major(backup: &BackupRecord) -> Result<(), StepError> {
+    let image = async { Binaries::observe()?.observe_major().await }.await.map_err(PostgresError::from)?;
     let major = backup.server_version / 10_000;
-    if major == image {
-        return Ok(());
-    }
+    let Some(image) = image.filter(|image| *image != major) else { return Ok(()) };
     let why = format!(
         "the backup {} is of PostgreSQL {major}, but the image runs {image}; set spec.version: {major}, or spec.image to such an image",
         backup.id

@@ -17,8 +17,19 @@ use crate::{
         sql::{SUPERUSER, SqlError},
     },
     scripts::copy::mask_copy,
-    steps::subscriptions::disable_subscriptions,
+    steps::subscriptions::{disable_subscriptions, warn_of_subscriptions},
 };
+
+/// Whose data is recovered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RecoveryKind {
+    /// That of another cluster, which may still run.
+    Copy,
+    /// That of this cluster, by `spec.restore`.
+    InPlace,
+    /// That of a lost cluster, which this one replaces.
+    Resume,
+}
 
 /// What became of a copy's data.
 #[derive(Default)]
@@ -38,7 +49,7 @@ pub(crate) struct Recovered {
 /// ("File exists"). When it starts again it removes them first (`ResetUnloggedRelations`).
 ///
 /// No subscription runs meanwhile. Those of a copy, which its source goes on to use, are disabled, and their names returned.
-pub(super) async fn run_recovery(agent: &Agent, role: Role, is_copy: bool) -> Result<Recovered, StepError> {
+pub(super) async fn run_recovery(agent: &Agent, role: Role, kind: RecoveryKind) -> Result<Recovered, StepError> {
     let source = SourceFiles::read(&agent.layout.pgdata);
     agent.server.set_role(Some(role.clone()));
     agent.board.set_phase(Phase::Starting, "replaying WAL");
@@ -53,24 +64,27 @@ pub(super) async fn run_recovery(agent: &Agent, role: Role, is_copy: bool) -> Re
         agent.server.postgres.resume_recovery(&role).await?;
         await_end(agent).await?;
     }
-    let recovered = finish(agent, &source, is_copy).await;
+    let recovered = finish(agent, &source, kind).await;
     agent.server.postgres.stop(StopMode::Fast, Duration::from_secs(60)).await;
     recovered
 }
 
-async fn finish(agent: &Agent, source: &SourceFiles, is_copy: bool) -> Result<Recovered, StepError> {
-    let mut recovered = look_after(agent, source, is_copy).await?;
+async fn finish(agent: &Agent, source: &SourceFiles, kind: RecoveryKind) -> Result<Recovered, StepError> {
+    let mut recovered = look_after(agent, source, kind).await?;
     // Masking restarts the server, and with it the log.
     recovered.last_transaction = agent.server.postgres.log().last_transaction();
-    if is_copy && !agent.config().copy_scripts.is_empty() {
+    if kind == RecoveryKind::Copy && !agent.config().copy_scripts.is_empty() {
         recovered.differences.extend(mask_copy(agent).await?);
     }
     Ok(recovered)
 }
 
-pub(crate) async fn look_after(agent: &Agent, source: &SourceFiles, is_copy: bool) -> Result<Recovered, SqlError> {
-    let followed = [clear_restored(agent).await?, find_half_dropped(agent).await?].concat();
-    if !is_copy {
+pub(crate) async fn look_after(agent: &Agent, source: &SourceFiles, kind: RecoveryKind) -> Result<Recovered, SqlError> {
+    let mut followed = [clear_restored(agent).await?, find_half_dropped(agent).await?].concat();
+    if kind == RecoveryKind::Resume {
+        followed.extend(warn_of_subscriptions(&agent.layout).await?);
+    }
+    if kind != RecoveryKind::Copy {
         return Ok(Recovered { differences: followed, ..Recovered::default() });
     }
     let disabled = disable_subscriptions(&agent.layout).await?;

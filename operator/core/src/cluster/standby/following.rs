@@ -12,7 +12,7 @@ use crate::postgres::{
 pub struct ArchiveOutline {
     /// The history that a recovery would follow.
     pub history: TimelineHistory,
-    /// The highest timeline that has left anything in the store.
+    /// The highest timeline that has left anything in the store, except for [`crate::backup::strays`].
     pub newest_timeline: TimelineId,
     /// Bytes per WAL segment; never zero.
     pub segment_bytes: u64,

@@ -44,6 +44,8 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
         // The queries come later, as they have to be asked for.
         monitoring: cluster.monitoring.as_ref().map(|_| MonitoringConfig::default()),
         bootstrap: cluster.bootstrap.clone(),
+        resume: cluster.resume.clone(),
+        origin: None,
         standby: cluster.standby.clone(),
         store: cluster.store.as_ref().map(|store| store.config.clone()),
         replica_source: match cluster.replica_source {
@@ -55,9 +57,10 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
     };
     let text = serde_json::to_vec(&(&config, &cluster.rolled)).unwrap_or_default();
     let revision = Sha256::digest(&text).iter().take(8).map(|byte| format!("{byte:02x}")).collect();
-    // The UID never changes, so it is no part of the revision.
-    let uid = if cluster.bootstrap == Bootstrap::Initdb { String::new() } else { cluster.uid.clone() };
-    InstanceConfig { revision, uid, ..config }
+    // The UID and the origin are no settings, so they are no part of the revision.
+    let begins_empty = cluster.bootstrap == Bootstrap::Initdb && cluster.resume.is_none();
+    let uid = if begins_empty { String::new() } else { cluster.uid.clone() };
+    InstanceConfig { revision, uid, origin: cluster.status.origin.clone(), ..config }
 }
 
 /// The ConfigMap.

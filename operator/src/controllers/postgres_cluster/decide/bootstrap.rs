@@ -54,7 +54,8 @@ pub fn decide_bootstrap(cluster: &ValidatedCluster, observed: &Observed, plan: &
                 Reason::DataLost,
                 format!(
                     "no instance holds the data of this cluster (system identifier {system}) any more, and pgherd does not begin with \
-                     an empty database: make a new PostgresCluster with bootstrap.recovery from its backup"
+                     an empty database: {}",
+                    cluster.advise_after_loss()
                 ),
             ));
         }
@@ -79,6 +80,12 @@ fn plan_first_holder(cluster: &ValidatedCluster, observed: &Observed, register: 
         .iter()
         .filter(|pod| !pod.terminating && pod.status().is_some() && pod.ordinal < cluster.instances);
     match answering.min_by_key(|pod| pod.ordinal) {
+        Some(pod) if cluster.resume.is_some() && !knows_of_resume(pod) => {
+            plan.note = Some(format!(
+                "waiting for {} to learn of spec.backup.restoreOnCreate. If it runs an earlier pgherd, delete the pod",
+                pod.name
+            ));
+        }
         Some(pod) => {
             let first = register_bootstrapped(register, &pod.name, &pod.uid, cluster.first_acks());
             let register = Box::new(Register { restore: ignored(cluster), ..first });
@@ -89,6 +96,11 @@ fn plan_first_holder(cluster: &ValidatedCluster, observed: &Observed, register: 
             plan.action = replace_unbound_claims(observed).map_or(Action::Nothing, Action::Planned);
         }
     }
+}
+
+/// Any other agent would run initdb without a look at the object store.
+fn knows_of_resume(pod: &ObservedPod) -> bool {
+    pod.status().and_then(|status| status.resume.as_ref()).is_some_and(|resume| resume.is_configured)
 }
 
 /// No rollout runs before there is a primary. So claims that never got a volume are replaced here, once the spec names another class.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use pgherd_core::{
-    agent_api::{InstanceStatus, UpstreamSilence},
+    agent_api::{InstanceStatus, ResumeStatus, UpstreamSilence},
     cluster::register::{Holder, MemberId, Register, Term},
     postgres::lsn::Lsn,
 };
@@ -18,7 +18,7 @@ use crate::controllers::postgres_cluster::{
         ObservedPod,
         testing::{at, claim, empty_agent, held_by_0, observed, pod, primary, replica, sealed, settled, voter, voters},
     },
-    test_support::{MINIMAL, validated},
+    test_support::{MINIMAL, restoring_itself, validated},
 };
 
 const REQUIRED: &str = "{instances: 3, storage: {size: 10Gi}, synchronous: {mode: Required, replicas: 1}}";
@@ -306,6 +306,32 @@ fn a_new_cluster_is_begun_by_the_lowest_ordinal_that_answers() {
     let (kind, register) = changed(&plan).unwrap();
     assert_eq!((kind, register.holder.as_ref().unwrap().pod.as_str()), (ChangeKind::Bootstrap, "shop-1"));
     assert_eq!((register.term, register.quorum.acks), (Term(1), 1));
+}
+
+#[test]
+fn a_cluster_that_restores_itself_is_begun_only_by_an_agent_that_knows_this_and_runs_no_leftover_restore() {
+    let spec = restoring_itself(1, "restore: {id: old}");
+    let begin = |resume| {
+        let seen = unborn(vec![pod(0, None, Some(InstanceStatus { resume, ..empty_agent(0) }))]);
+        plan(&spec, &seen, &mut Memory::default())
+    };
+    assert_eq!(begin(None).action, Action::Nothing, "an agent of 0.5.0");
+    assert_eq!(begin(Some(ResumeStatus::default())).action, Action::Nothing, "an earlier configuration");
+    let plan = begin(Some(ResumeStatus { is_configured: true, ..ResumeStatus::default() }));
+    let (kind, register) = changed(&plan).unwrap();
+    assert_eq!(kind, ChangeKind::Bootstrap);
+    assert!(register.list_used_restores().contains("old") && !register.awaits_restore());
+}
+
+#[test]
+fn surviving_volumes_win_over_the_object_store() {
+    let resume = Some(ResumeStatus { is_configured: true, ..ResumeStatus::default() });
+    let mut seen = unborn(vec![pod(0, None, Some(InstanceStatus { resume, ..empty_agent(0) })), pod(1, None, None)]);
+    seen.claims.insert(1, claim(-1_000));
+    let spec = restoring_itself(2, "");
+    assert_eq!(plan(&spec, &seen, &mut Memory::default()).action, Action::Nothing);
+    seen.pods[1] = settled(at(1), "1", 0).pods.remove(1);
+    assert_eq!(changed(&plan(&spec, &seen, &mut Memory::default())).unwrap().0, ChangeKind::Rebuild);
 }
 
 #[test]

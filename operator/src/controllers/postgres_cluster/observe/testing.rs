@@ -112,6 +112,7 @@ pub(crate) fn empty_agent(ordinal: u32) -> InstanceStatus {
         divergent: None,
         follower: None,
         can_retire: true,
+        resume: Some(pgherd_core::agent_api::ResumeStatus::default()),
         first_timeline: None,
         token_fate: None,
         awaits_masking: false,

@@ -68,7 +68,8 @@ pub(super) fn backup_healthy(input: &StatusInput<'_>) -> Draft {
         return draft("False", Reason::NotArchiving, format!("new changes can't be restored: {why}"));
     }
     let look = find_look(input);
-    let is_dismissed = input.earlier_database == Some(DISMISS);
+    let has_resumed = input.cluster.resume.is_some() && input.cluster.status.recovery.is_some();
+    let is_dismissed = has_resumed || input.earlier_database == Some(DISMISS);
     let lasts = |reason: Reason| OF_A_LOOK.contains(&reason) && !(is_dismissed && reason == Reason::EarlierDatabase);
     let is_of_a_look = |reason: &str| Reason::parse(reason).is_some_and(lasts);
     if let Some(known) = input.published(BACKUP_HEALTHY).filter(|known| look.is_none() && is_of_a_look(&known.reason)) {
@@ -113,6 +114,9 @@ fn describe_earlier(input: &StatusInput<'_>, EarlierDatabase { system_id, last_b
          that data back, create a cluster by spec.bootstrap.recovery with systemId \"{system_id}\". If you wanted an empty database, do \
          nothing: this report ends {end}"
     );
+    if input.cluster.resume.is_none() {
+        message.push_str(". With spec.backup.restoreOnCreate, a cluster restores itself after the next loss");
+    }
     if let Some(value) = input.earlier_database {
         message.push_str(&format!(
             ". The annotation {} is {value:?}, but its only value is {DISMISS}",

@@ -15,6 +15,7 @@ mod primary;
 mod ready;
 mod replicas;
 mod resources;
+mod resume;
 mod revival;
 mod roles;
 mod scripts;
@@ -149,6 +150,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     all.extend(scripts);
     all.extend(schedules_healthy(input));
     all.extend(input.mirror.filter(|_| !is_standby).map(|mirror| mirror_current(mirror, input.now.wall)));
+    all.extend(resume::restored_on_create(input));
     all.extend(store_usable(input));
     all.extend(credentials_current(input));
     all.extend(resources_requested(input));

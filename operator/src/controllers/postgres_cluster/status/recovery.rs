@@ -1,6 +1,9 @@
 //! What the cluster began with, if that was somebody else's data: kept once it is known. And whether it began with that at all.
 
-use pgherd_core::agent_api::{Bootstrap, SourceReport};
+use pgherd_core::{
+    agent_api::{Bootstrap, SourceReport},
+    cluster::register::Register,
+};
 use pgherd_crds::{
     Reason,
     v1alpha1::{conditions::RECOVERY_SKIPPED, postgres_cluster::RecoveryStatus},
@@ -14,7 +17,7 @@ pub(super) fn build_recovery(input: &StatusInput<'_>, now: Now) -> Option<Recove
     if let Some(known) = &input.cluster.status.recovery {
         return Some(known.clone());
     }
-    if !is_asked_for(input) || !input.primary_available() {
+    if !(is_asked_for(input) || may_have_resumed(input)) || !input.primary_available() {
         return None;
     }
     let source = find_source(input)?;
@@ -41,6 +44,14 @@ pub(super) fn describe_source(input: &StatusInput<'_>) -> (Option<u32>, Vec<Stri
 
 fn is_asked_for(input: &StatusInput<'_>) -> bool {
     matches!(input.cluster.bootstrap, Bootstrap::Recovery { .. } | Bootstrap::Import { .. })
+}
+
+/// After a restore in place, the holder reports that restore as its source.
+fn may_have_resumed(input: &StatusInput<'_>) -> bool {
+    let has_restored = |register: &Register| {
+        register.earlier_restore.is_some() || register.restore.as_ref().is_some_and(|mark| mark.order.is_some())
+    };
+    input.cluster.resume.is_some() && !input.own_register().is_some_and(has_restored)
 }
 
 /// What the holder's data was made from, as long as its agent knows that.

@@ -7,6 +7,7 @@ mod outages;
 mod own_history;
 mod ready;
 mod results;
+mod resume;
 mod roles;
 mod scripts;
 mod slowness;

@@ -7,7 +7,7 @@ use k8s_openapi::{
     apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::OwnerReference},
 };
 use pgherd_core::{
-    agent_api::{Bootstrap, HbaEntry, InitdbOptions, InstanceSize, StandbyConfig, Timings},
+    agent_api::{Bootstrap, HbaEntry, InitdbOptions, InstanceSize, ResumeConfig, StandbyConfig, Timings},
     backup::{cloud::Cloud, record::StoreConfig},
     cluster::restore::RestoreRequest,
     quantity::parse_bytes,
@@ -66,6 +66,8 @@ pub struct ValidatedCluster {
     pub replica_source: ReplicaSource,
     /// Where the first data directory comes from.
     pub bootstrap: Bootstrap,
+    /// `spec.backup.restoreOnCreate`.
+    pub resume: Option<ResumeConfig>,
     /// Set while the cluster is a standby, until the status shows its promotion.
     pub standby: Option<StandbyConfig>,
     /// Fields of a standby's spec that take effect only after its promotion.
@@ -243,6 +245,8 @@ pub enum InstancesKept {
     ForOtherChange,
     /// It is being retired. It has no token yet, or a replica still replays the last WAL.
     ForRetirement,
+    /// It has yet to note in the object store that it stops on purpose.
+    ForRestNote,
     /// Ending a pod would cost data. This is the message for the status.
     ForDeletedClaim(String),
 }

@@ -25,9 +25,10 @@ pub(super) fn find_data_lost(input: &PlanInput<'_>, replicas: u32) -> Option<Sta
     let mut message = format!(
         "no instance holds the data of this cluster (system identifier {system}): the volume of {}, the last primary, is empty, and \
          pgherd does not begin with an empty database. If the old volume still exists, hibernate the cluster and bind the claim \
-         {} to it again. Otherwise make a new PostgresCluster with bootstrap.recovery from a backup",
+         {} to it again. Otherwise {}",
         holder.pod,
-        VolumeKind::Data.name_claim(&holder.pod)
+        VolumeKind::Data.name_claim(&holder.pod),
+        cluster.advise_after_loss()
     );
     let is_unused = |claim: &&String| {
         let pod = ClaimName::parse(claim).filter(|name| name.kind == VolumeKind::Data).map(|name| name.pod);

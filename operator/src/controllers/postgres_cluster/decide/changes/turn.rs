@@ -54,6 +54,9 @@ pub fn keep_instances<'a>(cluster: &'a ValidatedCluster, observed: &Observed) ->
     let (instances, why) = match find_claim_in_the_way(cluster, observed) {
         Some((running, message)) => (running, InstancesKept::ForDeletedClaim(message)),
         None if waits_for_turn() => (observed.template.replicas, InstancesKept::ForOtherChange),
+        None if observed.template.replicas > 0 && !cluster.may_rest() => {
+            (observed.template.replicas, InstancesKept::ForRestNote)
+        }
         None => return Cow::Borrowed(cluster),
     };
     Cow::Owned(ValidatedCluster { instances, instances_kept: Some(why), ..cluster.clone() })
@@ -69,6 +72,7 @@ fn stage_of_hibernation(cluster: &ValidatedCluster, observed: &Observed) -> Opti
     match cluster.instances {
         0 if observed.template.replicas == 0 => Some(Stage::Begun),
         0 => Some(Stage::Asked),
+        _ if cluster.instances_kept == Some(InstancesKept::ForRestNote) => (!cluster.retired).then_some(Stage::Asked),
         _ => (cluster.instances_kept == Some(InstancesKept::ForOtherChange) || was_asleep(cluster))
             .then_some(Stage::Asked),
     }

@@ -89,8 +89,15 @@ pub(super) fn lacks_usable_data(input: &StatusInput<'_>) -> bool {
 }
 
 fn find_held_scale_down(input: &StatusInput<'_>) -> Option<Why> {
-    let Some(InstancesKept::ForDeletedClaim(held)) = &input.cluster.instances_kept else { return None };
-    Some(why(name_deletion(input), held).and(volumes_stay(input).map(|it| it.message).as_deref()))
+    match input.cluster.instances_kept.as_ref()? {
+        InstancesKept::ForDeletedClaim(held) => {
+            Some(why(name_deletion(input), held).and(volumes_stay(input).map(|it| it.message).as_deref()))
+        }
+        InstancesKept::ForRestNote => {
+            Some(why(Reason::Hibernating, "the hibernation is being noted in the object store"))
+        }
+        InstancesKept::ForOtherChange | InstancesKept::ForRetirement => None,
+    }
 }
 
 /// A script connects as soon as the cluster is Ready, so the Service has to work by then.

@@ -6,7 +6,7 @@ use pgherd_crds::{
     v1alpha1::{conditions::STALLED, postgres_cluster::RolloutPhase},
 };
 
-use super::{StatusInput, Why, said, why};
+use super::{StatusInput, Why, resume::find_obstacle, said, why};
 use crate::controllers::postgres_cluster::observe::{ObservedPod, storage_class::MissingClass};
 
 /// Reasons of pods that don't pass by themselves.
@@ -30,6 +30,9 @@ pub(super) fn find_stall(input: &StatusInput<'_>) -> Option<Why> {
         input.rollout().filter(|rollout| rollout.phase == RolloutPhase::Stopped && input.cluster.instances > 0)
     {
         return Some(why(Reason::UpdateStopped, rollout.message.clone().unwrap_or_default()));
+    }
+    if let Some(obstacle) = find_obstacle(input) {
+        return Some(obstacle);
     }
     if let Some(refusal) = &input.observed.refusal {
         return Some(why(Reason::PodRefused, format!("Kubernetes refuses the pod of an instance: {refusal}")));

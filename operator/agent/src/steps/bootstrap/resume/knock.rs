@@ -1,0 +1,74 @@
+//! Waits for the answer to a newcomer's knock.
+
+use std::time::Duration;
+
+use pgherd_backup::{
+    catalog::ClusterFolder,
+    store::{PutOutcome, StoreError},
+    wal::Owner,
+};
+use pgherd_core::backup::resume::Obstacle;
+use tokio::time::sleep;
+
+use crate::causes::describe_chain;
+
+/// The owner counts as lost when it has not answered for so many of its intervals.
+const SILENT_INTERVALS: u32 = 5;
+const POLLS_PER_INTERVAL: u32 = 3;
+
+/// It counts polls instead of seconds. While the store is down, the owner can't answer, so that time must not count.
+pub(super) struct Knock<'a> {
+    folder: &'a ClusterFolder,
+    uid: &'a str,
+    interval: Duration,
+    /// An earlier attempt has taken over already, so there is nobody to wait for.
+    is_owner: bool,
+    /// The polls in a row that have found the knock without an answer.
+    silent_polls: u32,
+}
+
+impl<'a> Knock<'a> {
+    pub(super) fn new(folder: &'a ClusterFolder, uid: &'a str, interval: Duration, owner: &Owner) -> Self {
+        Self { folder, uid, interval, is_owner: owner.uid.as_deref() == Some(uid), silent_polls: 0 }
+    }
+
+    /// Returns only if the owner refuses.
+    pub(super) async fn await_refusal(&mut self) -> Obstacle {
+        while !self.is_owner {
+            if let Err(refusal) = self.poll().await {
+                return refusal;
+            }
+        }
+        std::future::pending().await
+    }
+
+    /// Returns when the owner counts as lost.
+    pub(super) async fn await_silence(&mut self) -> Result<(), Obstacle> {
+        while !self.is_owner && self.silent_polls < SILENT_INTERVALS * POLLS_PER_INTERVAL {
+            self.poll().await?;
+        }
+        Ok(())
+    }
+
+    async fn poll(&mut self) -> Result<(), Obstacle> {
+        sleep(self.interval / POLLS_PER_INTERVAL).await;
+        // The count stays at zero if this poll is given up while the store hangs.
+        let before = std::mem::take(&mut self.silent_polls);
+        match self.observe().await {
+            Ok((_, true)) => return Err(Obstacle::InUse),
+            Ok((PutOutcome::Exists, false)) => self.silent_polls = before + 1,
+            Ok((PutOutcome::Created, false)) => {
+                tracing::warn!("the knock was deleted, so the wait for an answer begins again")
+            }
+            Err(error) => {
+                tracing::warn!(error = describe_chain(&error), "the wait for the former cluster begins again")
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the knock was still there, and whether it has been refused.
+    async fn observe(&self) -> Result<(PutOutcome, bool), StoreError> {
+        Ok((self.folder.knock(self.uid).await?, self.folder.is_refused(self.uid).await?))
+    }
+}

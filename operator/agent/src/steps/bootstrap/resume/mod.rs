@@ -1,0 +1,92 @@
+//! The part of a newcomer in `spec.backup.restoreOnCreate`: it restores the database of a lost cluster, and then takes over its archive.
+//! The restore comes first, so a restore that fails displaces nobody. See [`pgherd_core::backup::resume`].
+
+mod knock;
+mod survey;
+mod takeover;
+
+use std::time::Duration;
+
+use pgherd_backup::{catalog::ClusterFolder, store::LONG_PATIENCE};
+use pgherd_core::{
+    agent_api::{Phase, SourceReport},
+    backup::resume::Obstacle,
+    cluster::register::Register,
+};
+use tokio_util::sync::CancellationToken;
+
+use self::{
+    knock::Knock,
+    survey::{Estate, store_fails, survey},
+    takeover::Takeover,
+};
+use super::{
+    recover::{Recovery, validate_major},
+    replay::RecoveryKind,
+};
+use crate::{agent::Agent, error::StepError, used_restores};
+
+/// Fills the data directory. None if the cluster has to start empty: it lacks the field, or the store is proven to hold no database.
+pub(super) async fn resume(agent: &Agent, register: &Register) -> Result<Option<SourceReport>, StepError> {
+    let config = agent.config();
+    let Some((settings, store)) = config.resume.as_ref().zip(config.store.as_ref()) else { return Ok(None) };
+    let interval = Duration::from_millis(settings.interval_ms);
+    if agent.board.status().phase != Phase::Failed {
+        agent.board.set_phase(Phase::Restoring, "looking for a database of this name in the object store");
+    }
+    let folder =
+        ClusterFolder::connect(store, &config.cluster).await.map_err(|error| stall(agent, store_fails(error)))?;
+    // The network may admit a new pod late, and the store may be starting too.
+    let found = Box::pin(survey(&with_retries(&folder, interval * 2), &config.uid, settings)).await;
+    let found = found.map_err(|obstacle| stall(agent, obstacle))?;
+    agent.board.update_resume(|resume| resume.obstacle = None);
+    let Some(estate) = found else { return Ok(None) };
+    validate_major(&estate.plan.backup).await?;
+
+    let mut knock = Knock::new(&folder, &config.uid, interval, &estate.owner);
+    let mut report = restore(agent, register, &estate, &mut knock).await?;
+    report.differences.extend(estate.gap.iter().map(ToString::to_string));
+    used_restores::inherit(&agent.layout.volume, register, &estate.current.used_restores)?;
+    agent
+        .board
+        .set_phase(Phase::Restoring, "the database is restored; waiting to see whether its former cluster still runs");
+    knock.await_silence().await.map_err(|obstacle| stall(agent, obstacle))?;
+
+    agent.board.set_phase(Phase::Restoring, "the database is restored; taking over its archive");
+    // An error from here on costs the whole restore.
+    let folder = &with_retries(&folder, LONG_PATIENCE);
+    Box::pin(Takeover { agent, folder, estate: &estate, uid: &config.uid }.run(register.term, interval)).await?;
+    Ok(Some(report))
+}
+
+/// The time of the restore counts as waiting for an answer, and a refusal ends it.
+async fn restore(
+    agent: &Agent,
+    register: &Register,
+    estate: &Estate,
+    knock: &mut Knock<'_>,
+) -> Result<SourceReport, StepError> {
+    let recovery = Recovery {
+        agent,
+        register,
+        kind: RecoveryKind::Resume,
+        from: &estate.plan.location,
+        target: estate.plan.stop(),
+        timeline: Some(estate.plan.followed),
+        cancel: CancellationToken::new(),
+    };
+    recovery.run_until(async { stall(agent, knock.await_refusal().await) }).await
+}
+
+fn with_retries(folder: &ClusterFolder, budget: Duration) -> ClusterFolder {
+    let mut patient = folder.clone();
+    patient.store = folder.store.with_long_patience(budget, &CancellationToken::new());
+    patient
+}
+
+/// Shows the obstacle to the operator, and ends this attempt.
+fn stall(agent: &Agent, obstacle: Obstacle) -> StepError {
+    let why = obstacle.to_string();
+    agent.board.update_resume(|resume| resume.obstacle = Some(obstacle));
+    StepError::Plan { what: "the cluster does not start", why }
+}

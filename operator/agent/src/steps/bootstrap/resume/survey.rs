@@ -1,0 +1,105 @@
+//! Finds out what a newcomer would restore. Its only write is the knock.
+
+use std::{collections::BTreeSet, error::Error};
+
+use jiff::Timestamp;
+use pgherd_backup::{
+    catalog::ClusterFolder,
+    recovery_plan::{ProofError, ProvenRecovery, RecoveryQuestion, look_at_source, prove_recovery},
+    store::ObjectStore,
+    wal::{OWNER_NAME, Owner, read_owner},
+};
+use pgherd_core::{
+    agent_api::{RecoveryTarget, ResumeConfig},
+    backup::{
+        record::ClusterLocation,
+        resume::{CurrentDatabase, Doubt, Findings, Obstacle, Start, decide_start, validate_history},
+    },
+    cluster::standby::following::ArchiveOutline,
+};
+
+use crate::{archive::fault::find_fault, causes::describe_chain};
+
+/// What the former cluster has left, as it was before the restore.
+pub(super) struct Estate {
+    pub(super) current: CurrentDatabase,
+    pub(super) systems: BTreeSet<String>,
+    pub(super) owner: Owner,
+    pub(super) archive: ArchiveOutline,
+    pub(super) plan: ProvenRecovery,
+    /// The user has agreed that the restore ends at this gap.
+    pub(super) gap: Option<Doubt>,
+}
+
+/// None if the cluster may start empty.
+pub(super) async fn survey(
+    folder: &ClusterFolder,
+    uid: &str,
+    settings: &ResumeConfig,
+) -> Result<Option<Estate>, Obstacle> {
+    let systems = folder.list_systems().await.map_err(store_fails)?;
+    let current = folder.read_current().await.map_err(store_fails)?;
+    let mut owner = None;
+    if let Some(current) = &current {
+        // A newcomer that has to stall knocks too, so that a living owner refuses it for good.
+        folder.knock(uid).await.map_err(store_fails)?;
+        // The owner is read before the archive. So a later owner never gets a lower timeline.
+        owner = read_owner(&folder.store, &folder.locate(&current.system_id)).await.map_err(store_fails)?;
+    }
+    let is_refused = folder.is_refused(uid).await.map_err(store_fails)?;
+    let is_owner = owner.as_ref().is_some_and(|owner| owner.uid.as_deref() == Some(uid));
+    let found = Findings { systems, current, is_refused, is_owner };
+    let Start::Restore(current) = decide_start(settings, &found)? else { return Ok(None) };
+
+    let location = folder.locate(&current.system_id);
+    let owner = owner.ok_or_else(|| Obstacle::Unrestorable(format!("{} has no {OWNER_NAME}", location.place())))?;
+    let look = look_at_source(&folder.store, &location).await.map_err(unrestorable)?;
+    validate_history(&look.outline)?;
+    if look.notes.has_source_left(&look.outline) {
+        Doubt::Moved.settle(settings)?;
+    }
+    let (plan, gap) = plan(&folder.store, &location, &look.outline, settings).await?;
+    Ok(Some(Estate { current, systems: found.systems, owner, archive: look.outline, plan, gap }))
+}
+
+/// Plans a recovery to the end of the archive or, if the user has agreed, to its first gap.
+async fn plan(
+    store: &ObjectStore,
+    location: &ClusterLocation,
+    archive: &ArchiveOutline,
+    settings: &ResumeConfig,
+) -> Result<(ProvenRecovery, Option<Doubt>), Obstacle> {
+    let ask = |target| RecoveryQuestion {
+        timeline: Some(archive.history.timeline),
+        ..RecoveryQuestion::new(target, Timestamp::now())
+    };
+    let (names, reachable) = match Box::pin(prove_recovery(store, location, &ask(RecoveryTarget::Latest))).await {
+        Err(ProofError::Missing { names, reachable, .. }) => (names, reachable),
+        whole => return Ok((whole.map_err(unrestorable)?, None)),
+    };
+    let gap = Doubt::Gap(names.into_iter().next().unwrap_or_default());
+    gap.clone().settle(settings)?;
+    let target = reachable.map_or(RecoveryTarget::Immediate, RecoveryTarget::Lsn);
+    let plan = Box::pin(prove_recovery(store, location, &ask(target))).await.map_err(unrestorable)?;
+    // The user has given up the WAL after the gap, and not the WAL before it.
+    let backup_end = archive.segment_of(plan.backup.stop_lsn);
+    if reachable.is_none() && archive.find_absent(backup_end) > backup_end + 1 {
+        return Err(Obstacle::Unrestorable(format!("{gap}, and the file before it can't be read")));
+    }
+    Ok((plan, Some(gap)))
+}
+
+pub(super) fn store_fails(error: impl Error + 'static) -> Obstacle {
+    Obstacle::StoreFails(describe_chain(&error))
+}
+
+fn unrestorable(error: ProofError) -> Obstacle {
+    match error {
+        // Its usual advice is to make a backup, which a lost cluster can't.
+        ProofError::NoBackup(_) => {
+            Obstacle::Unrestorable("its cluster was lost before it had completed a backup".to_owned())
+        }
+        error if find_fault(&error).is_some() => store_fails(error),
+        error => Obstacle::Unrestorable(describe_chain(&error)),
+    }
+}
