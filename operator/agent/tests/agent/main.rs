@@ -29,6 +29,7 @@ mod pair;
 mod parameters;
 mod prepared;
 mod restores;
+mod resume;
 mod rewind_wal;
 mod scripts;
 mod sessions;

@@ -1,0 +1,5 @@
+//! `spec.backup.restoreOnCreate`: clusters from one manifest that follow each other in one store, or meet there.
+
+mod losses;
+mod rivals;
+mod site;
