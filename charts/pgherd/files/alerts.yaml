@@ -114,6 +114,13 @@ groups:
           summary: "The poolers of {{ $labels.namespace }}/{{ $labels.cluster }} refuse logins"
           description: "The condition PoolerAvailable has PostgreSQL's error. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
           runbook_url: "docs/alerts.md#postgrespoolerrefuseslogins"
+      - alert: PostgresArchiveRefused
+        expr: max by (namespace, cluster) (pgherd_cluster_attention{reason="ArchiveRefused"}) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The archive of {{ $labels.namespace }}/{{ $labels.cluster }} belongs to another cluster"
+          description: "Nothing is archived, and the other cluster may take writes too. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
+          runbook_url: "docs/alerts.md#postgresarchiverefused"
       - alert: PostgresClaimDeleted
         expr: max by (namespace, cluster) (pgherd_cluster_attention{reason="ClaimDeleted"}) == 1
         for: 1m
