@@ -31,6 +31,7 @@ mod pooler;
 mod replica_from_backup;
 mod replica_pooler;
 mod restore_in_place;
+mod restore_on_create;
 mod retention;
 mod retirement;
 mod roles;
