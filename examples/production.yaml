@@ -33,6 +33,7 @@ spec:
       bucket: backups
       credentialsSecretRef:
         name: backup-keys
+    restoreOnCreate: IfFound    # after a disaster, this manifest restores the database from the bucket
   monitoring: {}                # add `podMonitor: true` if you run the Prometheus Operator
   deletionPolicy: Forbid        # `kubectl delete` is refused until you change this
 ---
