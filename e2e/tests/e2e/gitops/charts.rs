@@ -4,7 +4,7 @@
 use pgherd_e2e::{
     Result,
     cluster::{Cluster, OPERATOR_NAMESPACE},
-    kubectl::{apply, run},
+    kubectl::{apply, kubectl, run},
 };
 use serde_json::json;
 
@@ -19,6 +19,8 @@ use crate::{checks::claim, in_namespace};
 #[ignore = "needs Argo CD: make e2e-gitops"]
 async fn a_parent_waits_for_its_children_and_neither_chart_drifts() -> Result<()> {
     in_namespace("e2e-gitops-charts", async |client, namespace| {
+        // Argo CD syncs the operator only if something differs from Git.
+        kubectl(OPERATOR_NAMESPACE, &["label", "configmap/pgherd-postgres-images", "app.kubernetes.io/name-"]).await?;
         let repository = Repository::create().await?;
         commit_children(&repository, namespace).await?;
         let [mut parent] = read_example("from-git.yaml")?;
