@@ -3,6 +3,7 @@
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
+cd "$CHECKOUT"
 need_argocd
 OBJECT=$(mktemp)
 trap 'rm -f "$OBJECT"' EXIT
@@ -72,9 +73,9 @@ expect_status Degraded argoproj.io Application '{health: {status: Healthy}, sync
 list_reasons() { sed -nE '/^ *("\w+",? ?)+$/p' "$1" | tr -d '",' | xargs; }
 
 reasons=$(list_reasons "$HEALTH_CHECKS")
-expect_equal "the reasons in examples/flux" "$reasons" "$(list_reasons "$CHECKOUT/examples/flux/kustomizations.yaml")"
+expect_equal "the reasons in examples/flux" "$reasons" "$(list_reasons examples/flux/kustomizations.yaml)"
 for reason in ${reasons:?the health checks list no reasons}; do
-  expect_equal "the entries for $reason in docs/status-words.md" 1 "$(grep -c "</a>\`$reason\`" "$CHECKOUT/docs/status-words.md")"
+  expect_equal "the entries for $reason in docs/status-words.md" 1 "$(grep -c "</a>\`$reason\`" docs/status-words.md)"
 done
 
 echo "health checks: $passed passed, $failed failed"
