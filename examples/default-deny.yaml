@@ -56,6 +56,23 @@ spec:
   #   - ipBlock: {cidr: 203.0.113.7/32}
   #   ports: [{port: 5432}]
 ---
+# A pooler asks the instances on this port whether they serve. Without an answer, it keeps its clients waiting.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: pooler-egress
+spec:
+  podSelector:
+    matchLabels: {app.kubernetes.io/managed-by: pgherd}
+    matchExpressions:
+    - {key: app.kubernetes.io/name, operator: In, values: [pgbouncer, pgbouncer-ro]}
+  policyTypes: [Egress]
+  egress:
+  - to:
+    - podSelector:
+        matchLabels: {app.kubernetes.io/managed-by: pgherd}
+    ports: [{port: 8080}]
+---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
