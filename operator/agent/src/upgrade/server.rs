@@ -123,7 +123,7 @@ mod tests {
             "max_locks_per_transaction = '512'\noutput_plugin_libraries = 'wal2json'\nwal_level = 'logical'\n";
         fs::write(data.path().join("postgresql.conf"), format!("archive_command = 'x'\n{carried}")).unwrap();
         let server = PrivateServer { data: data.path(), folder: Path::new("/f"), binaries: &Binaries::at("/") };
-        let own = "port = 5433\nlisten_addresses = ''\nunix_socket_directories = '/f'\n";
+        let own = "port = 5433\nlisten_addresses = ''\nunix_socket_directories = '/f'\nhuge_pages = off\n";
         assert_eq!(server.render_settings(), format!("{own}{carried}"));
     }
 }
