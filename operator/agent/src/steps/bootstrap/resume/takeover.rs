@@ -12,7 +12,9 @@ use pgherd_core::{backup::resume::CurrentDatabase, cluster::register::Term};
 use tokio::time::sleep;
 
 use super::survey::Estate;
-use crate::{agent::Agent, causes::describe_chain, error::StepError, lease::keep::renew, steps::origin::give_origin};
+use crate::{
+    agent::Agent, causes::describe_chain, error::StepError, lease::holding::LeaseError, steps::origin::give_origin,
+};
 
 pub(super) struct Takeover<'a> {
     pub(super) agent: &'a Agent,
@@ -31,8 +33,7 @@ impl Takeover<'_> {
         let owner =
             estate.owner.succeeded_by(&origin, format!("{}/{}", agent.identity.namespace, location.cluster), uid);
 
-        // A pod that has lost the role must not take the archive from the next holder of its own cluster.
-        renew(agent, term).await?;
+        self.validate_holder(term).await?;
         self.validate_archive(&estate.owner).await?;
         self.validate_silence().await?;
         replace_owner(store, location, &estate.owner, &owner).await.map_err(failed)?;
@@ -49,6 +50,13 @@ impl Takeover<'_> {
             tracing::warn!(error = describe_chain(&error), "failed to delete the knock, which does no harm");
         }
         Ok(())
+    }
+
+    /// A pod that has lost the role must not take the archive from the next holder of its own cluster. This only reads the Lease,
+    /// because a renewal would arm the fence.
+    async fn validate_holder(&self, term: Term) -> Result<(), LeaseError> {
+        let seen = self.agent.lease.refresh().await?;
+        if self.agent.lease.still_holds(&seen.lease.register, term) { Ok(()) } else { Err(LeaseError::Lost(term)) }
     }
 
     /// The archive has this owner, and no WAL and no backup that the restore has not seen.
