@@ -1,6 +1,7 @@
 //! Turns samples and the local state into what the status shows. Shows only what was observed: a server that does not
 //! answer is shown as down, not as it last was.
 
+use pgherd_backup::wal::find_origin;
 use pgherd_core::{
     agent_api::{AppliedQuorum, Defect, Receiver, VolumeContent},
     postgres::{
@@ -15,6 +16,7 @@ use crate::{
     local_state::LocalState,
     postgres::{
         config::{Role, observe_altered_settings},
+        inherited::read_text,
         probe::{ReceiverSample, Sample},
         slot_files::observe_logical_slots,
         wal_dir,
@@ -32,6 +34,12 @@ pub fn observe_history(layout: &Layout, sample: &Sample) -> Option<TimelineHisto
         None => wal_dir::timeline_at(&layout.pgdata, sample.received, sample.segment_bytes)?,
     };
     (timeline > TimelineId(0)).then(|| wal_dir::observe_history(&layout.pgdata, timeline))
+}
+
+/// None while the data directory is being made, because it has the origin of its source until then.
+fn observe_origin(layout: &Layout, timeline: TimelineId) -> Option<String> {
+    let text = read_text(&layout.pgdata.join("pg_wal").join(format!("{timeline}.history")));
+    find_origin(&text).filter(|_| !layout.building_marker().exists()).map(str::to_owned)
 }
 
 pub fn show_sample(agent: &Agent, sample: &Sample) {
@@ -55,6 +63,8 @@ pub fn show_sample(agent: &Agent, sample: &Sample) {
     let scarce = observe_scarcity(&agent.layout, sample.segment_bytes, agent.board.status().volume_nearly_full);
     // Files are read before the board is locked: a disk that hangs must not block the tasks that report it.
     let logical_slots = if sample.in_recovery { Vec::new() } else { observe_logical_slots(&agent.layout.pgdata) };
+    let origin =
+        history.as_ref().filter(|_| !sample.in_recovery).and_then(|it| observe_origin(&agent.layout, it.timeline));
     let refuses_clients = agent.server.role().is_some_and(|role| role.is_closed_standby());
     agent.board.update(|status| {
         status.volume_nearly_full = scarce;
@@ -68,6 +78,7 @@ pub fn show_sample(agent: &Agent, sample: &Sample) {
         status.received_lsn = sample.received;
         status.replayed_lsn = sample.replayed;
         status.history = history;
+        status.archive.origin = origin;
         status.receiver = receiver;
         status.silence = agent.server.silence();
         status.standbys.clone_from(&sample.standbys);

@@ -73,9 +73,6 @@ async fn prove(agent: &Agent, store: &ObjectStore, location: &ClusterLocation, c
     // A replica from a backup of before a takeover has a former origin, until it has replayed the takeover.
     let ahead = agent.server.last_upstream().filter(|upstream| !claims && upstream.history.timeline > history.timeline);
     let origin = ahead.map_or_else(|| find_origin(&text).map(str::to_owned), |upstream| upstream.origin);
-    if claims {
-        agent.board.update(|status| status.archive.origin.clone_from(&origin));
-    }
     // A cluster that can be displaced asks before each upload.
     let is_secure = agent.config().resume.is_none();
     let mut book = agent.archive.owner.lock().await;

@@ -15,7 +15,7 @@ use crate::{
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ArchiveStatus {
-    /// The origin under which it archives. None before its first attempt, and for a database that began with initdb.
+    /// The origin under which it archives. None on a replica, and for a database that began with initdb.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
     /// Name of the last segment that reached the store.
