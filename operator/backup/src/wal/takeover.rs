@@ -2,6 +2,8 @@
 //! origin. `owner.json` is replaced afterwards, but it only says where to begin reading. So a newcomer that was paused, and replaces it
 //! late, takes nothing away from the present owner.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use pgherd_core::backup::record::ClusterLocation;
 
@@ -65,11 +67,12 @@ pub(super) async fn follow_successors(
     location: &ClusterLocation,
     mut owner: Owner,
 ) -> Result<Owner, OwnerError> {
+    let mut seen = BTreeSet::from([owner.origin.clone()]);
     loop {
         let key = render_successor_key(location, &owner);
         match read_object(store, key.clone()).await? {
             None => return Ok(owner),
-            Some(next) if next.former.len() > owner.former.len() => owner = next,
+            Some(next) if seen.insert(next.origin.clone()) => owner = next,
             Some(_) => {
                 return Err(OwnerError::Damaged { key, problem: "it leads back to an earlier owner".to_owned() });
             }
