@@ -5,7 +5,7 @@ const LOG: &str = "`kubectl logs POD -c postgres`";
 const OPERATOR_LOG: &str = "`kubectl logs -n pgherd-system deploy/pgherd --all-pods`";
 
 /// Name, meaning and what to type, in the chart's order.
-pub(super) const ALERTS: [(&str, &str, &str); 25] = [
+pub(super) const ALERTS: [(&str, &str, &str); 26] = [
     ("PostgresWithoutPrimary", "the cluster has taken [no writes](troubleshoot.md#no-primary) for a minute", EXPLAIN),
     ("PostgresFailoverBlocked", "[no instance may take over](troubleshoot.md#no-primary)", EXPLAIN),
     ("PostgresClusterNotReady", "the cluster has not been Ready for 15 minutes", EXPLAIN),
@@ -48,6 +48,11 @@ pub(super) const ALERTS: [(&str, &str, &str); 25] = [
     ("PostgresReplayStalled", "a replica has replayed no WAL for five minutes, so its data is old", EXPLAIN),
     ("PostgresChecksumFailure", "a page of an instance has failed its checksum", EXPLAIN),
     ("PostgresPoolerRefusesLogins", "the poolers can't look up passwords", EXPLAIN),
+    (
+        "PostgresArchiveRefused",
+        "another cluster [owns the archive](backup.md#whose-archive-it-is), or has [taken it over](restore-on-create.md#if-the-old-cluster-comes-back)",
+        EXPLAIN,
+    ),
     (
         "PostgresClaimDeleted",
         "the primary's [volume claim is being deleted](volumes.md#if-a-claim-is-deleted-by-mistake)",

@@ -79,18 +79,18 @@ reasons! {
         "set another `spec.backup.objectStore.prefix`. If the other cluster has been lost since, delete this one and create it again",
         "restore-on-create.md#when-the-new-cluster-does-not-start";
     RestoreInDoubt => NeedsYou, "the new cluster has found its database, but restoring it may be wrong",
-        "read the message. If you want the restore, set the annotation that it names", "restore-on-create.md#when-the-new-cluster-does-not-start";
+        "read the message. If you want the restore, set the annotation `pgherd.dev/restore-anyway` as it says", "restore-on-create.md#when-the-new-cluster-does-not-start";
     RestoreOnCreateBlocked => NeedsYou, "the new cluster can't restore its database, and does not start empty",
-        "correct what the message names. pgherd keeps trying", "restore-on-create.md#when-the-new-cluster-does-not-start";
+        "correct what the message names. pgherd keeps trying: `kubectl pgherd status CLUSTER -w`", "restore-on-create.md#when-the-new-cluster-does-not-start";
     NotRestoredOnCreate => NeedsYou, "after a loss, another database of this name would be restored instead of this one",
-        "decide which database you want, as the message describes", "restore-on-create.md#check-that-it-would-work";
+        "to keep this database, set another `spec.backup.objectStore.prefix`", "restore-on-create.md#check-that-it-would-work";
     RecordNotWritten => NeedsYou, "the cluster can't keep `current.json` in the object store up to date",
-        "correct the error in the message. pgherd keeps trying", "restore-on-create.md#check-that-it-would-work";
+        "correct the error in the message. pgherd keeps trying: `kubectl pgherd status CLUSTER -w`", "restore-on-create.md#check-that-it-would-work";
     AgentsOutdated => NeedsYou, "`restoreOnCreate` has no effect until all instances run this version of pgherd",
         "`kubectl pgherd restart CLUSTER`", "restore-on-create.md#check-that-it-would-work";
     NotingRest => Passing, "the cluster notes in the object store that it stops on purpose", "wait: `kubectl pgherd status CLUSTER -w`";
     RestNotNoted => NeedsYou, "the cluster has stopped without a note in the object store, so a second cluster could take over its archive",
-        "when the object store works, wake the cluster and hibernate it again", "restore-on-create.md#hibernation-and-retirement";
+        "when the object store works, wake the cluster, and then hibernate it again: `kubectl scale pgc CLUSTER --replicas=N`", "restore-on-create.md#hibernation-and-retirement";
     RestoredOnCreate | RestNoted => Fine, "the object store names this database as the one to restore", "", "restore-on-create.md";
 
     // A standby and its source.

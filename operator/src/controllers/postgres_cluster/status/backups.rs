@@ -111,12 +111,9 @@ fn describe_earlier(input: &StatusInput<'_>, EarlierDatabase { system_id, last_b
         .map_or("within a day".to_owned(), |end| format!("at about {end}"));
     let mut message = format!(
         "this database is new, and the object store holds backups of an earlier one of this name, the newest of {last_backup}. To get \
-         that data back, create a cluster by spec.bootstrap.recovery with systemId \"{system_id}\". If you wanted an empty database, do \
-         nothing: this report ends {end}"
+         that data back, create a cluster by spec.bootstrap.recovery with systemId \"{system_id}\". A cluster with \
+         spec.backup.restoreOnCreate does that by itself. If you wanted an empty database, do nothing: this report ends {end}"
     );
-    if input.cluster.resume.is_none() {
-        message.push_str(". With spec.backup.restoreOnCreate, a cluster restores itself after the next loss");
-    }
     if let Some(value) = input.earlier_database {
         message.push_str(&format!(
             ". The annotation {} is {value:?}, but its only value is {DISMISS}",
