@@ -15,7 +15,11 @@ use pgherd_core::backup::{
     maker::Maker,
     record::{BackupLocation, ClusterLocation},
 };
-use tokio::sync::watch;
+use tokio::{
+    io::copy_bidirectional,
+    net::{TcpSocket, TcpStream},
+    sync::watch,
+};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -152,4 +156,29 @@ async fn without_backup_objects_retention_deletes_only_what_the_store_proves_to_
     let left: Vec<String> =
         list_backups(&store, &location).await.unwrap().into_iter().map(|record| record.id).collect();
     assert_eq!(left, [doubtful, monthly, newest]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_job_waits_for_a_store_that_refuses_its_first_connections() {
+    if is_done("prune::the_job_waits_for_a_store_that_refuses_its_first_connections") {
+        return;
+    }
+    let dir = workspace();
+    let minio = Server::start_plain(dir.path()).await;
+    let mut location = ClusterLocation { system_id: "1".to_owned(), ..minio.location() };
+    let store = location.store.endpoint.parse::<http::Uri>().unwrap().authority().unwrap().to_string();
+    // A socket refuses connections until it listens, as a node does until it knows the Job's pod.
+    let gate = TcpSocket::new_v4().unwrap();
+    gate.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    location.store.endpoint = location.store.endpoint.replace(&store, &gate.local_addr().unwrap().to_string());
+    tokio::spawn(async move {
+        // The fault lasts longer than the store's client repeats a request by itself.
+        tokio::time::sleep(std::time::Duration::from_secs(4)).await;
+        let listener = gate.listen(16).unwrap();
+        while let Ok((mut client, _)) = listener.accept().await {
+            let mut server = TcpStream::connect(&store).await.unwrap();
+            tokio::spawn(async move { copy_bidirectional(&mut client, &mut server).await });
+        }
+    });
+    assert_eq!(prune(&config(&location, Some(1)), Timestamp::now()).await.unwrap().kept, 0);
 }
