@@ -88,8 +88,7 @@ pub fn validate_cluster(
     images: &ImageMap,
 ) -> Result<ValidatedCluster, InvalidSpec> {
     let (spec, mut problems) = (&cluster.spec, Problems::default());
-    let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
-    rules::check_names(&name, spec, &mut problems);
+    let (name, namespace) = validate_names(cluster, &mut problems);
     let (acks, synchronous_mode) = validate_synchronous(spec, &mut problems);
     let (failover_delay_ms, failover_max_lag) = validate_failover(spec, &mut problems);
     let (parameters, hba) = postgresql::validate_postgresql(spec, &mut problems);
@@ -169,6 +168,13 @@ pub fn validate_cluster(
         status: cluster.status.clone().unwrap_or_default(),
     };
     refuse(validated, problems.0)
+}
+
+/// The name of the cluster, and its namespace.
+fn validate_names(cluster: &PostgresCluster, problems: &mut Problems) -> (String, String) {
+    let name = cluster.name_any();
+    rules::check_names(&name, &cluster.spec, problems);
+    (name, cluster.namespace().unwrap_or_default())
 }
 
 fn validate_resources(spec: &PostgresClusterSpec, problems: &mut Problems) -> Option<ResourceRequirements> {
