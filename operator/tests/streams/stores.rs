@@ -84,6 +84,8 @@ async fn objects_are_created_once_read_in_ranges_and_uploaded_in_parts(brand: Br
     store.delete_all(&["a/d/e", "a/b", "a/c"].map(str::to_owned)).await.unwrap();
     assert_eq!(store.list("a/").await.unwrap(), []);
     assert_eq!(store.list_dirs("").await.unwrap(), [""; 0], "a folder is what is in it");
+    store.put("a/later/f", Bytes::from_static(b"x")).await.unwrap();
+    assert_eq!(store.list_dirs("").await.unwrap(), ["a"], "an emptied folder does not hide the objects after it");
 
     let noted = store.put_if_absent_noted("noted", Bytes::from_static(b"x"), Some(("pgherd-note", "a:b"))).await;
     assert_eq!(noted.unwrap(), PutOutcome::Created);

@@ -14,7 +14,7 @@ pub async fn find_earlier(
 ) -> Result<Option<BackupRecord>, CatalogError> {
     let of = |system_id| ClusterLocation { system_id, ..own.clone() };
     // An identifier begins with the time of its initdb.
-    let systems = store.list_dirs(&of(String::new()).root()).await?.into_iter().rev();
+    let systems = store.list_dirs_even_empty(&of(String::new()).root()).await?.into_iter().rev();
     for system_id in systems.filter(|id| *id != own.system_id) {
         if let Some(newest) = list_readable(store, &of(system_id)).await?.backups.pop() {
             return Ok((newest.server_version / 10_000 == server_version / 10_000).then_some(newest));

@@ -100,7 +100,7 @@ impl ReadableBackups {
 /// # Errors
 /// [`CatalogError`] of the store alone.
 pub async fn list_readable(store: &ObjectStore, location: &ClusterLocation) -> Result<ReadableBackups, CatalogError> {
-    let mut ids = store.list_dirs(&format!("{}/base/", location.root())).await?;
+    let mut ids = store.list_dirs_even_empty(&format!("{}/base/", location.root())).await?;
     ids.sort();
     let reads = stream::iter(ids).map(|id| async move { (read_record(store, location, &id).await, id) });
     let mut reads = std::pin::pin!(reads.buffered(CONCURRENT_READS));

@@ -54,7 +54,7 @@ async fn has_new_child(
     plan: &PrunePlan,
     record: &BackupRecord,
 ) -> Result<bool, PruneError> {
-    for id in store.list_dirs(&format!("{}/base/", location.root())).await? {
+    for id in store.list_dirs_even_empty(&format!("{}/base/", location.root())).await? {
         if plan.records.contains_key(&id) {
             continue;
         }

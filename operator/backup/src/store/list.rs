@@ -72,6 +72,13 @@ impl ObjectStore {
         Ok(names)
     }
 
+    /// [`Self::list_dirs`] for a caller that looks into each folder anyway. On S3 this saves a request for each folder, and may name empty ones.
+    pub(crate) async fn list_dirs_even_empty(&self, prefix: &str) -> Result<Vec<String>, StoreError> {
+        let mut names = self.backend.list_dirs_even_empty(prefix).await?;
+        names.sort();
+        Ok(names)
+    }
+
     /// Whether the store refuses to read the object until somebody restores it from an archive class. `None` when there is no such
     /// object. It reads one byte, because some stores serve the objects that they list as [cold](StoredObject::is_cold).
     pub async fn is_frozen(&self, key: &str) -> Result<Option<bool>, StoreError> {

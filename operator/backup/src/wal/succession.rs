@@ -67,8 +67,8 @@ impl OwnWal<'_> {
 /// The last whole segment of the highest timeline.
 async fn find_newest(store: &ObjectStore, location: &ClusterLocation) -> Result<Option<String>, WalError> {
     let root = format!("{}/wal/", location.root());
-    for timeline in store.list_dirs(&root).await?.iter().rev() {
-        for log in store.list_dirs(&format!("{root}{timeline}/")).await?.iter().rev() {
+    for timeline in store.list_dirs_even_empty(&root).await?.iter().rev() {
+        for log in store.list_dirs_even_empty(&format!("{root}{timeline}/")).await?.iter().rev() {
             let objects = store.list(&format!("{root}{timeline}/{log}/")).await?;
             let mut names = objects.iter().filter_map(|(key, _)| key.rsplit('/').next()?.split_once(".zst"));
             if let Some((name, _)) = names.rfind(|(name, _)| name.len() == 24) {

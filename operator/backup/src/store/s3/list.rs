@@ -3,10 +3,14 @@
 use std::sync::atomic::Ordering;
 
 use aws_sdk_s3::types::{Object, ObjectStorageClass, OptionalObjectAttributes};
+use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 
 use super::S3;
 use crate::store::{Listing, StoreError, StoredObject, backend::Page};
+
+/// So many folders are checked for objects at a time.
+const CONCURRENT: usize = 8;
 
 impl S3 {
     pub(super) async fn list_with_restores(
@@ -40,6 +44,38 @@ impl S3 {
         let page = request.send().await.map_err(|error| self.classify("LIST", listing.prefix, error))?;
         let objects = page.contents().iter().filter_map(describe).collect();
         Ok((objects, page.next_continuation_token))
+    }
+
+    /// SeaweedFS lists a folder for minutes after its last object was deleted, and sometimes for ever. Retention would take it for a
+    /// running backup, and keep all WAL after it.
+    pub(super) async fn list_used_folders(&self, prefix: &str) -> Result<Vec<String>, StoreError> {
+        let keep_if_used = |name: String| async move {
+            match self.holds_object(&format!("{prefix}{name}/")).await {
+                // A folder that these keys may not list is not known to be empty.
+                Ok(true) | Err(StoreError::WrongCredentials { .. }) => Ok(Some(name)),
+                Ok(false) => Ok(None),
+                Err(error) => Err(error),
+            }
+        };
+        let folders = stream::iter(self.request_dirs(prefix).await?);
+        let checked: Vec<_> = folders.map(keep_if_used).buffered(CONCURRENT).try_collect().await?;
+        Ok(checked.into_iter().flatten().collect())
+    }
+
+    /// One key usually shows that a folder is used. Only a whole listing proves that it is empty.
+    async fn holds_object(&self, folder: &str) -> Result<bool, StoreError> {
+        let request = self.client.list_objects_v2().bucket(&self.bucket.name).prefix(folder);
+        let classify = |error| self.classify("LIST", folder, error);
+        if !request.clone().max_keys(1).send().await.map_err(classify)?.contents().is_empty() {
+            return Ok(true);
+        }
+        let mut pages = request.into_paginator().send();
+        while let Some(page) = pages.next().await {
+            if !page.map_err(classify)?.contents().is_empty() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     pub(super) async fn request_dirs(&self, prefix: &str) -> Result<Vec<String>, StoreError> {

@@ -80,6 +80,10 @@ impl Backend for S3 {
     }
 
     async fn list_dirs(&self, prefix: &str) -> Result<Vec<String>, StoreError> {
+        self.list_used_folders(prefix).await
+    }
+
+    async fn list_dirs_even_empty(&self, prefix: &str) -> Result<Vec<String>, StoreError> {
         self.request_dirs(prefix).await
     }
 
