@@ -260,7 +260,8 @@ reasons! {
         "wait: `kubectl pgherd status CLUSTER -w`";
     ArchivingNeedsRestart => NeedsYou, "WAL is not archived until the instances restart, and that restart is waiting",
         "restart them now: `kubectl annotate pgc CLUSTER pgherd.dev/restart=now`";
-    NoSchedule => Notice, "the cluster has an object store, but no BackupSchedule", "add a BackupSchedule, unless something else creates its Backups";
+    NoSchedule => Notice, "the cluster has an object store, but no BackupSchedule",
+        "add a BackupSchedule with `clusterRef: {name: CLUSTER}`, unless something else creates its Backups";
     ScheduleSuspended => Notice, "every BackupSchedule of the cluster is suspended", "remove its `spec.suspend`: `kubectl edit pgbs NAME`";
     EarlierDatabase => NeedsYou, "the cluster started empty, and the object store has backups of an earlier database with its name",
         "to get that data back, recover a cluster from the `systemId` in the message. Otherwise wait for a day, or dismiss this: `kubectl annotate pgc CLUSTER pgherd.dev/earlier-database=dismiss`",
