@@ -22,7 +22,7 @@ const PROGRAMS: &str = "PGHERD_LIVES_PROGRAMS";
 pub(super) const MUTANT_FILE: &str = "mutant";
 
 const INITDB: &str = r#"#!/bin/sh
-data=${1#--pgdata=}
+for argument; do case $argument in --pgdata=*) data=${argument#*=} ;; esac; done
 mkdir -p "$data" && exec cp -a "${data%/*/*/*/*}/template/." "$data"
 "#;
 const POSTGRES: &str = r#"#!/bin/sh
