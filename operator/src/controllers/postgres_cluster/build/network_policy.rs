@@ -23,7 +23,7 @@ use pgherd_crds::names::{self, BACKUP_APP, keys};
 use super::{
     APP_NAME, labels, metadata,
     pooler::{pooler_app, pooler_labels},
-    services::POSTGRES_PORT,
+    services::{POSTGRES_PORT, POSTGRES_PORT_NAME},
 };
 use crate::controllers::postgres_cluster::{
     observe::network::Neighbours,
@@ -33,6 +33,7 @@ use crate::controllers::postgres_cluster::{
 /// Where Istio's ambient mesh brings all traffic of a pod in, encrypted. Without that mesh nobody listens there.
 const MESH_PORT: u16 = 15_008;
 
+const INGRESS: &str = "Ingress";
 const EGRESS: &str = "Egress";
 
 /// None if the user has turned the policy off.
@@ -42,14 +43,20 @@ pub fn build_network_policy(
     operator_namespace: &str,
     neighbours: &Neighbours,
 ) -> Option<NetworkPolicy> {
-    let ingress = build_ingress(cluster, cluster.network_policy.as_ref()?, operator_namespace, neighbours);
+    let settings = cluster.network_policy.as_ref()?;
+    let ingress = build_ingress(cluster, settings, operator_namespace, neighbours);
+    // A pooler whose clients the user's own policy chooses must not be opened to everybody.
+    let is_covered = |target: &PoolerTarget| {
+        settings.clients != Admitted::Everybody || !has_own_policy(cluster, *target, neighbours)
+    };
+    let poolers = PoolerTarget::ALL.into_iter().filter(is_covered);
     // Policies add up. Beside another one that restricts egress, these rules would forbid nothing and open almost everything.
     let has_egress = cluster.expires && !is_egress_restricted(cluster, neighbours);
-    let policy_types = std::iter::once("Ingress").chain(has_egress.then_some(EGRESS)).map(String::from).collect();
+    let policy_types = std::iter::once(INGRESS).chain(has_egress.then_some(EGRESS)).map(String::from).collect();
     Some(NetworkPolicy {
         metadata: metadata(cluster, names::network_policy(&cluster.name)),
         spec: Some(NetworkPolicySpec {
-            pod_selector: Some(select_instances_and_poolers(&cluster.name)),
+            pod_selector: Some(select_instances_and_poolers(&cluster.name, poolers)),
             policy_types: Some(policy_types),
             ingress: Some(ingress),
             egress: has_egress.then(|| forbid_other_servers(pods_with(keys::CLUSTER, &cluster.name))),
@@ -118,17 +125,36 @@ fn list_peers(rules: &[NetworkPolicyIngressRule]) -> Vec<NetworkPolicyPeer> {
 /// Whether another policy restricts the egress of a pod that the cluster has or will have.
 fn is_egress_restricted(cluster: &ValidatedCluster, neighbours: &Neighbours) -> bool {
     let of_poolers = cluster.poolers.iter().map(|pooler| pooler_labels(&cluster.name, pooler.target));
-    let of_new_pods = of_poolers
-        .chain([labels(&cluster.name)])
-        .map(|own| cluster.pods.labels.clone().into_iter().chain(own).collect());
+    let of_new_pods = of_poolers.chain([labels(&cluster.name)]).map(|own| with_inherited(cluster, own));
     let mut pods = of_new_pods.chain(neighbours.pod_labels.iter().cloned());
-    pods.any(|pod| neighbours.policies.iter().any(|policy| restricts_egress(policy, &pod)))
+    pods.any(|pod| neighbours.policies.iter().any(|policy| restricts(policy, EGRESS, &pod)))
+}
+
+/// Whether another policy admits clients to this pooler.
+fn has_own_policy(cluster: &ValidatedCluster, target: PoolerTarget, neighbours: &Neighbours) -> bool {
+    let pod = with_inherited(cluster, pooler_labels(&cluster.name, target));
+    let policies = neighbours.policies.iter().filter(|policy| restricts(policy, INGRESS, &pod));
+    let mut rules = policies.flat_map(|policy| policy.ingress.iter().flatten());
+    rules.any(|rule| rule.ports.as_ref().is_none_or(|ports| ports.is_empty() || ports.iter().any(includes_postgres)))
+}
+
+fn includes_postgres(ports: &NetworkPolicyPort) -> bool {
+    match &ports.port {
+        _ if ports.protocol.as_ref().is_some_and(|protocol| protocol != "TCP") => false,
+        None => true,
+        Some(IntOrString::String(name)) => name == POSTGRES_PORT_NAME,
+        Some(IntOrString::Int(first)) => (*first..=ports.end_port.unwrap_or(*first)).contains(&POSTGRES_PORT.into()),
+    }
+}
+
+fn with_inherited(cluster: &ValidatedCluster, own: BTreeMap<String, String>) -> BTreeMap<String, String> {
+    cluster.pods.labels.clone().into_iter().chain(own).collect()
 }
 
 /// A selector that can't be read is taken to select the pod.
-fn restricts_egress(policy: &NetworkPolicySpec, pod_labels: &BTreeMap<String, String>) -> bool {
+fn restricts(policy: &NetworkPolicySpec, direction: &str, pod_labels: &BTreeMap<String, String>) -> bool {
     let selector = Selector::try_from(policy.pod_selector.clone().unwrap_or_default()).ok();
-    policy.policy_types.iter().flatten().any(|type_| type_ == EGRESS)
+    policy.policy_types.iter().flatten().any(|type_| type_ == direction)
         && selector.is_none_or(|selector| selector.matches(pod_labels))
 }
 
@@ -143,8 +169,8 @@ fn forbid_other_servers(own: NetworkPolicyPeer) -> Vec<NetworkPolicyEgressRule> 
     ]
 }
 
-fn select_instances_and_poolers(cluster: &str) -> LabelSelector {
-    let apps = std::iter::once(APP_NAME).chain(PoolerTarget::ALL.map(pooler_app)).map(String::from).collect();
+fn select_instances_and_poolers(cluster: &str, poolers: impl Iterator<Item = PoolerTarget>) -> LabelSelector {
+    let apps = std::iter::once(APP_NAME).chain(poolers.map(pooler_app)).map(String::from).collect();
     let is_app = LabelSelectorRequirement { key: keys::NAME.to_owned(), operator: "In".to_owned(), values: Some(apps) };
     LabelSelector { match_expressions: Some(vec![is_app]), ..select(keys::CLUSTER, cluster) }
 }

@@ -16,7 +16,7 @@ use crate::{
 pub struct Neighbours {
     /// For a cluster that names its clients: the clusters that migrate its databases.
     pub migration_targets: Vec<String>,
-    /// For a copy that expires: all NetworkPolicies but its own.
+    /// For a copy that expires, and for a cluster with a pooler: all NetworkPolicies but its own.
     pub policies: Vec<NetworkPolicySpec>,
     /// For a copy that expires: the labels of each of its pods, by which those policies may select it.
     pub pod_labels: Vec<BTreeMap<String, String>>,
@@ -32,10 +32,12 @@ pub fn observe_neighbours(stores: &Stores, cluster: &ValidatedCluster) -> Neighb
         let targets = clusters.iter().filter(|other| find_migration_source(other) == Some(name));
         neighbours.migration_targets = targets.map(|target| target.name_any()).collect();
     }
-    if cluster.expires {
+    if cluster.expires || !cluster.poolers.is_empty() {
         let policies = stores.network_policies.of_namespace(namespace);
         let others = policies.iter().filter(|policy| policy.name_any() != names::network_policy(name));
         neighbours.policies = others.filter_map(|policy| policy.spec.clone()).collect();
+    }
+    if cluster.expires {
         neighbours.pod_labels =
             stores.pods.of_cluster(namespace, name).iter().map(|pod| pod.labels().clone()).collect();
     }

@@ -60,6 +60,29 @@ fn the_policy_selects_the_instances_and_both_poolers_of_its_own_cluster() {
 }
 
 #[test]
+fn a_pooler_whose_clients_another_policy_chooses_is_not_opened_to_everybody() {
+    let of_pooler = "{matchLabels: {app.kubernetes.io/name: pgbouncer}}";
+    for (selector, rules, is_covered) in [
+        (of_pooler, format!("[{{from: {WEB}, ports: [{{port: 5432}}]}}]"), false),
+        (of_pooler, format!("[{{from: {WEB}, ports: [{{port: postgres}}]}}]"), false),
+        ("{}", format!("[{{from: {WEB}, ports: [{{port: 5000, endPort: 6000}}]}}]"), false),
+        ("{}", format!("[{{from: {WEB}}}]"), false),
+        ("{}", format!("[{{from: {WEB}, ports: [{{port: 9187}}, {{protocol: UDP}}]}}]"), true),
+        ("{}", "[]".to_owned(), true),
+        ("{matchLabels: {app: blog}}", format!("[{{from: {WEB}}}]"), true),
+    ] {
+        let other = format!("{{podSelector: {selector}, policyTypes: [Ingress], ingress: {rules}}}");
+        let neighbours = Neighbours { policies: vec![yaml_serde::from_str(&other).unwrap()], ..Neighbours::default() };
+        let covers = |fields| {
+            let selector = Selector::try_from(build(&cluster(fields), &neighbours).pod_selector.unwrap()).unwrap();
+            [labels("shop"), pooler_labels("shop", PoolerTarget::Primary)].map(|pod| selector.matches(&pod))
+        };
+        assert_eq!(covers("pooler: {}"), [true, is_covered], "{other}");
+        assert_eq!(covers("pooler: {}, networkPolicy: {clients: []}"), [true, true], "{other}");
+    }
+}
+
+#[test]
 fn a_policy_that_is_turned_off_is_not_built() {
     let cluster = cluster("networkPolicy: {enabled: false}");
     assert_eq!(build_network_policy(&cluster, "pgherd-system", &Neighbours::default()), None);
