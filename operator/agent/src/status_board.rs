@@ -29,6 +29,7 @@ impl Board {
             member: None,
             has_no_data: false,
             content: Some(VolumeContent::Unknown),
+            kept_folder: None,
             used_restores: None,
             config: None,
             phase: Phase::Waiting,

@@ -1,12 +1,16 @@
 //! Counts the WAL on this instance's volumes that the archive has yet to get. The operator lets these volumes go only after a count of
 //! zero, so a count must never be too low. It runs apart from the uploads, which may hang for minutes.
+//! The same report names a kept data directory, which also must not go with the volume.
 
 use std::{collections::BTreeSet, time::Duration};
 
 use tokio::time::sleep;
 
 use super::kept;
-use crate::{agent::Agent, file_work, layout::Layout, local_state::LocalState, postgres::config::Role};
+use crate::{
+    agent::Agent, file_work, layout::Layout, local_state::LocalState, postgres::config::Role,
+    steps::aside::find_kept_folder,
+};
 
 const EVERY: Duration = Duration::from_secs(2);
 
@@ -27,10 +31,14 @@ async fn show_count(agent: &Agent) {
     });
     // A primary archives the segments in pg_wal by itself.
     let with_pg_wal = term_of_another.is_some() && agent.config().store.is_some();
-    let layout = agent.layout.clone();
-    let Ok((segments, is_complete)) = file_work::run(move || count(&layout, with_pg_wal)).await else { return };
+    let (layout, register) = (agent.layout.clone(), agent.lease.known());
+    let observe = move || (count(&layout, with_pg_wal), find_kept_folder(&layout, register.as_ref()));
+    let Ok(((segments, is_complete), kept_folder)) = file_work::run(observe).await else { return };
     agent.board.update(|status| {
         status.archive.left_over = segments;
+        // A volume that can't be read proves nothing. The control loop reports that error.
+        let Ok(kept_folder) = kept_folder else { return };
+        status.kept_folder = kept_folder;
         if term_of_another.is_some() && is_complete {
             status.archive.left_over_term = term_of_another;
         }

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use pgherd_core::cluster::removal::Lineage;
+use pgherd_core::cluster::{register::Register, removal::Lineage};
 
 use crate::{error::StepError, layout::Layout, local_state::LocalState, postgres::wal_scan::observe_newest_wal};
 
@@ -25,14 +25,25 @@ pub(super) fn name_aside(layout: &Layout, prefix: &str, lineage: &Lineage) -> Pa
 
 /// Whether any data directory lies beside PGDATA.
 pub(super) fn has_data_aside(layout: &Layout) -> Result<bool, StepError> {
+    Ok(!list_names(layout)?.is_empty())
+}
+
+/// The name of a data directory beside PGDATA that pgherd must not delete, not even together with the volume.
+pub(crate) fn find_kept_folder(layout: &Layout, register: Option<&Register>) -> Result<Option<String>, StepError> {
+    // Such a folder gets its lasting name only when the new copy streams.
+    let is_of_other_database =
+        |name: &String| register.is_some_and(|register| !read_lineage(&layout.volume.join(name)).belongs_to(register));
+    Ok(list_names(layout)?.into_iter().filter(|name| name.starts_with(FORMER) || is_of_other_database(name)).min())
+}
+
+fn list_names(layout: &Layout) -> Result<Vec<String>, StepError> {
     let failed = |source| StepError::Files { action: "read", path: layout.volume.clone(), source };
+    let mut names = Vec::new();
     for entry in fs::read_dir(&layout.volume).map_err(failed)? {
-        let name = entry.map_err(failed)?.file_name();
-        if [ASIDE, FORMER].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
-            return Ok(true);
-        }
+        names.push(entry.map_err(failed)?.file_name().to_string_lossy().into_owned());
     }
-    Ok(false)
+    names.retain(|name| name.starts_with(ASIDE) || name.starts_with(FORMER));
+    Ok(names)
 }
 
 /// Whose data a directory holds, by its name, its `pg_control` or its WAL. What can't be read stays unknown, which keeps the data.

@@ -192,6 +192,9 @@ pub struct InstanceStatus {
     /// What its volume holds. Agents up to 0.5.0 don't send this, so decisions use [`Self::volume_content`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub content: Option<VolumeContent>,
+    /// A folder beside its data directory that may hold commits which exist nowhere else. Agents up to 0.5.0 don't send this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept_folder: Option<String>,
     /// The restores that its volume remembers. Agents up to 0.5.0 don't send this, and drop that list from the register.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used_restores: Option<UsedRestores>,

@@ -30,6 +30,9 @@ pub enum RemovalError {
     /// The primary is no copy of this data.
     #[error("it holds data that is not known to belong to this database")]
     OtherDatabase,
+    /// The primary is no copy of what this folder holds.
+    #[error("its folder {0} may hold commits that exist nowhere else")]
+    KeptFolder(String),
     /// The primary has everything, but on a volume that goes with its pod.
     #[error("a volume claim of {0}, the primary, is being deleted, so the primary is no lasting copy")]
     PrimaryDeleted(String),

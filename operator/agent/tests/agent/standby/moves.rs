@@ -3,7 +3,7 @@
 use pgherd_agent::archive::shared::own_location;
 use pgherd_backup::wal::segment_name;
 use pgherd_core::{
-    agent_api::{Demand, Verdict},
+    agent_api::{Demand, InstanceStatus, Verdict},
     cluster::{register::Register, retirement::register_retiring},
     postgres::{handover_token::HandoverToken, lsn::Lsn},
 };
@@ -152,6 +152,9 @@ async fn a_source_that_went_on_with_the_same_timeline_number_is_copied_anew_and_
     let again = return_as_standby(&mut south, source, &one).await.pop().unwrap();
     catch_up(&again, &one).await;
     assert_eq!((count(&again).await, count_former(&again)), (3, 1));
+    let names_folder =
+        |status: &InstanceStatus| status.kept_folder.as_ref().is_some_and(|name| name.starts_with("pgdata.former-"));
+    wait_for(&again, "reporting the folder, so that the volume stays", names_folder).await;
     assert!(again.agent.board.status().source.unwrap().reason.contains("has other WAL"));
     again.terminate().await;
     one.terminate().await;

@@ -26,7 +26,7 @@ pub struct VolumeRemoval<'a> {
     pub primary_is_deleted: bool,
     /// How its unarchived WAL counts.
     pub wal: UnarchivedWal,
-    /// A user has named this instance or has deleted its claim, so its volumes may go with the data of another database.
+    /// A user has named this instance or has deleted its claim, so its volumes may go with data that the primary lacks.
     pub is_requested: bool,
 }
 
@@ -42,6 +42,10 @@ pub fn decide_volume_removal(input: &VolumeRemoval<'_>) -> Result<(), RemovalErr
     }
     if !input.is_requested && may_hold_other_database(input.view, input.pod) {
         return Err(RemovalError::OtherDatabase);
+    }
+    let kept_folder = input.view.pods.get(input.pod).and_then(|pod| pod.status?.kept_folder.clone());
+    if let Some(folder) = kept_folder.filter(|_| !input.is_requested) {
+        return Err(RemovalError::KeptFolder(folder));
     }
     match (input.wal, count_unarchived(input.view, input.pod)) {
         (UnarchivedWal::Ignored, _) | (_, Some(0)) | (UnarchivedWal::KeptIfReported, None) => Ok(()),
@@ -103,20 +107,25 @@ mod tests {
     }
 
     #[test]
-    fn a_volume_with_another_database_or_unknown_content_goes_only_on_request() {
+    fn a_volume_with_another_database_a_kept_folder_or_unknown_content_goes_only_on_request() {
         let register = json!({"term": 2, "sealTerm": 2, "holder": {"pod": "c-0", "podUid": "u"}, "systemId": "7"});
         let register: Register = serde_json::from_value(register).unwrap();
         let primary = json!({"pod": "c-0", "podUid": "u", "bootNonce": "n", "member": "m", "phase": "Primary",
             "postgresUp": true, "isPrimary": true, "term": 2, "sealedTerm": 2, "systemId": "7"});
         let primary: InstanceStatus = serde_json::from_value(primary).unwrap();
-        for (content, system_id, may_go) in [
-            (VolumeContent::Data, Some("7"), true),
-            (VolumeContent::Empty, None, true),
-            (VolumeContent::Data, Some("8"), false),
-            (VolumeContent::Unknown, None, false),
+        for (content, system_id, kept_folder, may_go) in [
+            (VolumeContent::Data, Some("7"), None, true),
+            (VolumeContent::Empty, None, None, true),
+            (VolumeContent::Data, Some("8"), None, false),
+            (VolumeContent::Data, Some("7"), Some("pgdata.former-1".to_owned()), false),
+            (VolumeContent::Unknown, None, None, false),
         ] {
-            let own =
-                InstanceStatus { content: Some(content), system_id: system_id.map(Into::into), ..primary.clone() };
+            let own = InstanceStatus {
+                content: Some(content),
+                system_id: system_id.map(Into::into),
+                kept_folder,
+                ..primary.clone()
+            };
             let pods =
                 [("c-0", &primary), ("c-1", &own)].map(|(pod, it)| (pod, PodView { uid: "u", status: Some(it) }));
             let view = &ClusterView { register: &register, pods: pods.into() };

@@ -69,6 +69,7 @@ pub(crate) fn empty_agent(ordinal: u32) -> InstanceStatus {
         member: None,
         has_no_data: true,
         content: None,
+        kept_folder: None,
         used_restores: None,
         config: None,
         phase: Phase::Waiting,
