@@ -1,6 +1,6 @@
 //! Counts the WAL on this instance's volumes that the archive has yet to get. The operator lets these volumes go only after a count of
 //! zero, so a count must never be too low. It runs apart from the uploads, which may hang for minutes.
-//! The same report names a kept data directory, which also must not go with the volume.
+//! The same report names a kept data directory, which also must not be deleted with the volume.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use super::kept;
 use crate::{
-    agent::Agent, file_work, layout::Layout, local_state::LocalState, postgres::config::Role,
+    agent::Agent, causes::describe_chain, file_work, layout::Layout, local_state::LocalState, postgres::config::Role,
     steps::aside::find_kept_folder,
 };
 
@@ -25,18 +25,21 @@ pub async fn keep_counting(agent: &Agent) {
 
 async fn show_count(agent: &Agent) {
     let leads = agent.lease.led_term().is_some() || matches!(agent.server.role(), Some(Role::Primary { .. }));
-    let term_of_another = agent.lease.register.borrow().as_ref().and_then(|seen| {
-        let register = &seen.lease.register;
-        (register.holder.as_ref()?.pod != agent.identity.pod && !leads).then_some(register.term)
-    });
+    let register = agent.lease.known();
+    let term_of_another = register
+        .as_ref()
+        .and_then(|register| (register.holder.as_ref()?.pod != agent.identity.pod && !leads).then_some(register.term));
     // A primary archives the segments in pg_wal by itself.
     let with_pg_wal = term_of_another.is_some() && agent.config().store.is_some();
-    let (layout, register) = (agent.layout.clone(), agent.lease.known());
+    let layout = agent.layout.clone();
     let observe = move || (count(&layout, with_pg_wal), find_kept_folder(&layout, register.as_ref()));
     let Ok(((segments, is_complete), kept_folder)) = file_work::run(observe).await else { return };
+    if let Err(error) = &kept_folder {
+        tracing::warn!(error = describe_chain(error), "failed to look for kept data directories");
+    }
     agent.board.update(|status| {
         status.archive.left_over = segments;
-        // A volume that can't be read proves nothing. The control loop reports that error.
+        // If the volume can't be read, the report is not marked as complete for this term.
         let Ok(kept_folder) = kept_folder else { return };
         status.kept_folder = kept_folder;
         if term_of_another.is_some() && is_complete {

@@ -30,7 +30,7 @@ pub(super) fn has_data_aside(layout: &Layout) -> Result<bool, StepError> {
 
 /// The name of a data directory beside PGDATA that pgherd must not delete, not even together with the volume.
 pub(crate) fn find_kept_folder(layout: &Layout, register: Option<&Register>) -> Result<Option<String>, StepError> {
-    // Such a folder gets its lasting name only when the new copy streams.
+    // The folder of another database is renamed to `pgdata.former-TIME` only when the new copy streams.
     let is_of_other_database =
         |name: &String| register.is_some_and(|register| !read_lineage(&layout.volume.join(name)).belongs_to(register));
     Ok(list_names(layout)?.into_iter().filter(|name| name.starts_with(FORMER) || is_of_other_database(name)).min())
