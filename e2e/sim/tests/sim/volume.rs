@@ -11,7 +11,7 @@ use std::{
     },
 };
 
-use pgherd_agent::{layout::Layout, local_state::LocalState, steps::data_dir::observe_aside};
+use pgherd_agent::{layout::Layout, local_state::LocalState, steps::aside::observe_aside};
 use pgherd_core::{postgres::timeline::TimelineHistory, quantity::parse_bytes};
 
 use crate::data::DataDir;
@@ -25,7 +25,7 @@ const DATA_BYTES: u64 = 6 << 30;
 /// Whether a data directory fits beside those that were moved aside.
 pub(crate) fn has_room(layout: &Layout) -> bool {
     let size = parse_bytes(&fs::read_to_string(layout.volume.with_extension("size")).unwrap()).unwrap();
-    (observe_aside(layout).len() as u64 + 1) * DATA_BYTES <= size
+    (observe_aside(layout).unwrap().len() as u64 + 1) * DATA_BYTES <= size
 }
 
 fn read_number(directory: &Path) -> Option<u64> {

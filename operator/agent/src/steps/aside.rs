@@ -28,12 +28,21 @@ pub(super) fn has_data_aside(layout: &Layout) -> Result<bool, StepError> {
     Ok(!list_names(layout)?.is_empty())
 }
 
+/// The data directories that the guard may let go, oldest first.
+///
+/// # Errors
+/// [`StepError::Files`] if the volume can't be read.
+pub fn observe_aside(layout: &Layout) -> Result<Vec<PathBuf>, StepError> {
+    let names = list_names(layout)?.into_iter().filter(|name| name.starts_with(ASIDE));
+    Ok(names.map(|name| layout.volume.join(name)).collect())
+}
+
 /// The name of a data directory beside PGDATA that pgherd must not delete, not even together with the volume.
 pub(crate) fn find_kept_folder(layout: &Layout, register: Option<&Register>) -> Result<Option<String>, StepError> {
     // The folder of another database is renamed to `pgdata.former-TIME` only when the new copy streams.
     let is_of_other_database =
         |name: &String| register.is_some_and(|register| !read_lineage(&layout.volume.join(name)).belongs_to(register));
-    Ok(list_names(layout)?.into_iter().filter(|name| name.starts_with(FORMER) || is_of_other_database(name)).min())
+    Ok(list_names(layout)?.into_iter().find(|name| name.starts_with(FORMER) || is_of_other_database(name)))
 }
 
 fn list_names(layout: &Layout) -> Result<Vec<String>, StepError> {
@@ -43,6 +52,7 @@ fn list_names(layout: &Layout) -> Result<Vec<String>, StepError> {
         names.push(entry.map_err(failed)?.file_name().to_string_lossy().into_owned());
     }
     names.retain(|name| name.starts_with(ASIDE) || name.starts_with(FORMER));
+    names.sort();
     Ok(names)
 }
 

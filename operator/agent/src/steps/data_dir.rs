@@ -1,10 +1,7 @@
 //! The data directory as a whole: the marker of one that is being filled, and moving an old one aside.
 //! Nothing is deleted here that may be the only copy of somebody's data.
 
-use std::{
-    fs, io,
-    path::{Path, PathBuf},
-};
+use std::{fs, io, path::Path};
 
 use pgherd_backup::restore::remove_scratch;
 use pgherd_core::cluster::removal::Lineage;
@@ -161,20 +158,10 @@ pub fn clear(layout: &Layout) -> Result<(), StepError> {
     moved.map_err(|source| StepError::Files { action: "move aside", path: layout.pgdata.clone(), source })
 }
 
-/// The data directories that were moved aside, oldest first.
-#[must_use]
-pub fn observe_aside(layout: &Layout) -> Vec<PathBuf> {
-    let Ok(entries) = fs::read_dir(&layout.volume) else { return Vec::new() };
-    let is_aside = |path: &PathBuf| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(ASIDE));
-    let mut found: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).filter(is_aside).collect();
-    found.sort();
-    found
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::layout::Peers;
+    use crate::{layout::Peers, steps::aside::observe_aside};
 
     fn layout(root: &Path) -> Layout {
         Layout { volume: root.to_owned(), pgdata: root.join("pgdata"), peers: Peers::Dns, ..Layout::pod() }
@@ -189,7 +176,7 @@ mod tests {
         mark(&layout, Purpose::Rewind).unwrap();
         fs::write(layout.pgdata.join("global/pg_control"), "").unwrap();
         clear(&layout).unwrap();
-        assert_eq!(read_lineage(&observe_aside(&layout)[0]).system_id.as_deref(), Some("7"));
+        assert_eq!(read_lineage(&observe_aside(&layout).unwrap()[0]).system_id.as_deref(), Some("7"));
     }
 
     #[test]
@@ -212,7 +199,7 @@ mod tests {
             }
             clear(&layout).unwrap();
             assert!(!layout.pgdata.exists());
-            assert_eq!(observe_aside(&layout).len(), kept, "{purpose:?}");
+            assert_eq!(observe_aside(&layout).unwrap().len(), kept, "{purpose:?}");
         }
     }
 }

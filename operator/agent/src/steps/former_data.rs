@@ -87,7 +87,10 @@ fn put_back(layout: &Layout) -> Result<(), StepError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::steps::data_dir::{Purpose, mark, observe_aside};
+    use crate::steps::{
+        aside::observe_aside,
+        data_dir::{Purpose, mark},
+    };
 
     fn fill(layout: &Layout, text: &str) {
         fs::create_dir(&layout.pgdata).unwrap();
@@ -113,7 +116,7 @@ mod tests {
             set_aside(&layout).unwrap();
             put_back(&layout).unwrap();
             assert_eq!(fs::read_to_string(layout.pgdata.join(FILE_NAME)).unwrap(), "former", "after {done} steps");
-            assert!(is_complete(&layout) && observe_aside(&layout).is_empty(), "after {done} steps");
+            assert!(is_complete(&layout) && observe_aside(&layout).unwrap().is_empty(), "after {done} steps");
         }
     }
 }

@@ -2,7 +2,7 @@
 //! before it changes anything that can't be taken back, and may be cut off at any point: the next decision starts from
 //! what is then there.
 
-pub(crate) mod aside;
+pub mod aside;
 pub mod bootstrap;
 pub mod branch;
 pub mod build_replica;

@@ -5,7 +5,7 @@ use std::{fs, time::Duration};
 use pgherd_core::cluster::removal::{RemovalError, decide_directory_removal};
 
 use super::{
-    aside::{FORMER, name_aside, read_lineage},
+    aside::{FORMER, name_aside, observe_aside, read_lineage},
     data_dir::{self, Purpose},
     former_data::rename,
     upstream::{locate, meet},
@@ -38,7 +38,7 @@ pub async fn move_aside(agent: &Agent, why: String) -> Result<(), StepError> {
 /// # Errors
 /// [`StepError::NotYet`] says why one has to stay.
 pub async fn remove_aside(agent: &Agent, primary: &str) -> Result<(), StepError> {
-    for path in data_dir::observe_aside(&agent.layout) {
+    for path in observe_aside(&agent.layout)? {
         let register = agent.lease.refresh().await.map_err(LeaseError::from)?.lease.register;
         meet(agent, &register, &locate(agent, primary)).await?;
         let lineage = read_lineage(&path);
