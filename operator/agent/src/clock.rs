@@ -4,16 +4,27 @@
 
 use std::{sync::OnceLock, time::Duration};
 
+use jiff::Timestamp;
 use nix::time::{ClockId, clock_gettime};
 
-/// Stands for CLOCK_BOOTTIME where time is simulated; see [`install_source`].
-static SOURCE: OnceLock<fn() -> Boottime> = OnceLock::new();
+/// Stands for the machine's clocks where time is simulated; see [`install_source`].
+static SOURCE: OnceLock<Source> = OnceLock::new();
 
-/// Replaces the clock of the whole process, once and before its first reading: for the simulation alone. No program of
+struct Source {
+    boottime: fn() -> Boottime,
+    wall: fn() -> Timestamp,
+}
+
+/// Replaces the clocks of the whole process, once and before their first reading: for the simulation alone. No program of
 /// pgherd calls it.
-pub fn install_source(source: fn() -> Boottime) {
+pub fn install_source(boottime: fn() -> Boottime, wall: fn() -> Timestamp) {
     // A second one is ignored: what has read the clock must not see it jump.
-    let _ = SOURCE.set(source);
+    let _ = SOURCE.set(Source { boottime, wall });
+}
+
+/// The date and time for the agent's status. This clock can jump, so no deadline may depend on it.
+pub(crate) fn wall_time() -> Timestamp {
+    SOURCE.get().map_or_else(Timestamp::now, |source| (source.wall)())
 }
 
 /// Nanoseconds of CLOCK_BOOTTIME.
@@ -25,7 +36,7 @@ impl Boottime {
     #[must_use]
     pub fn now() -> Self {
         if let Some(source) = SOURCE.get() {
-            return source();
+            return (source.boottime)();
         }
         clock_gettime(ClockId::CLOCK_BOOTTIME).map_or(Self(u64::MAX), |time| Self::from_duration(Duration::from(time)))
     }

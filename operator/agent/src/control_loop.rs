@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
-use jiff::Timestamp;
 use pgherd_core::{agent_api::Phase, cluster::register::Register};
 use tokio::time::{Instant, sleep};
 
 use crate::{
     agent::Agent,
     causes::describe_chain,
+    clock::wall_time,
     decide::{DataView, LocalInput, LocalStep, PostgresView, decide_local},
     error::StepError,
     lease::holding::LeaseError,
@@ -154,7 +154,7 @@ async fn decide_and_act(agent: &Agent, retries: &mut Retries) -> Result<(), Step
     let done = Box::pin(steps::execute(agent, &register, next.clone())).await;
     let pause = retries.note(next, config, done.as_ref().err(), Instant::now());
     done.map_err(|error| match pause {
-        Some(pause) => StepError::Restore { error: Box::new(error), again_at: Timestamp::now() + pause },
+        Some(pause) => StepError::Restore { error: Box::new(error), again_at: wall_time() + pause },
         None => error,
     })
 }

@@ -10,7 +10,10 @@ use std::{
 
 use jiff::Timestamp;
 
-use crate::{clock::Boottime, layout::Layout};
+use crate::{
+    clock::{Boottime, wall_time},
+    layout::Layout,
+};
 
 /// A message to the fencer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,7 +48,7 @@ pub fn parse_heartbeat(message: &[u8]) -> Option<Heartbeat> {
 const FENCED_NAME: &str = "fenced";
 
 pub(crate) fn note_fence(layout: &Layout) -> io::Result<()> {
-    fs::write(layout.run.join(FENCED_NAME), Timestamp::now().to_string())
+    fs::write(layout.run.join(FENCED_NAME), wall_time().to_string())
 }
 
 /// When the supervisor of this pod last killed PostgreSQL.

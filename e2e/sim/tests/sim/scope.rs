@@ -51,7 +51,7 @@ thread_local! {
 pub(crate) fn start_clocks() {
     let clocks = Clocks { started: Instant::now(), lacks: [0; NODES] };
     CLOCKS.with_borrow_mut(|slot| *slot = Some(clocks));
-    pgherd_agent::clock::install_source(boottime);
+    pgherd_agent::clock::install_source(boottime, wall);
 }
 
 /// Ends them: what is drawn for the next run follows from its seed alone.

@@ -16,8 +16,8 @@ pub(crate) fn note(text: impl AsRef<str>) {
     let at = elapsed();
     let place = here().map(node_name).unwrap_or_default();
     // Where the agent moves a data directory to is named after the machine's clock.
-    let words =
-        text.as_ref().trim_end().split(' ').map(|word| if word.contains("pgdata.aside-") { "(aside)" } else { word });
+    let is_aside = |word: &str| word.contains("pgdata.aside-") || word.contains("pgdata.former-");
+    let words = text.as_ref().trim_end().split(' ').map(|word| if is_aside(word) { "(aside)" } else { word });
     let line = format!("{:>8.3} {place:<7} {}", at.as_secs_f64(), words.collect::<Vec<_>>().join(" "));
     if std::env::var_os("PGHERD_SIM_LIVE").is_some() {
         eprintln!("{line}");

@@ -17,6 +17,7 @@ use super::{
 };
 use crate::{
     agent::Agent,
+    clock::wall_time,
     postgres::{
         config::Role,
         wal_dir::{list, parse_segment_name},
@@ -148,14 +149,14 @@ pub(super) fn note(agent: &Agent, name: &str, outcome: Result<&(), &Refusal>) {
         Ok(()) => {
             status.archive.last_archived = Some(name.to_owned());
             status.archive.last_archived_lsn = end.or(status.archive.last_archived_lsn);
-            status.archive.last_archived_at_ms = Some(jiff::Timestamp::now().as_millisecond());
+            status.archive.last_archived_at_ms = Some(wall_time().as_millisecond());
             (status.archive.last_error, status.archive.refused) = (None, false);
             status.archive.last_fault = None;
         }
         Err(refusal) => {
             (status.archive.last_error, status.archive.refused) = (Some(refusal.text.clone()), refusal.lasting);
             status.archive.last_fault = refusal.fault;
-            status.archive.last_failed_at_ms = Some(jiff::Timestamp::now().as_millisecond());
+            status.archive.last_failed_at_ms = Some(wall_time().as_millisecond());
         }
     });
 }

@@ -11,14 +11,13 @@ mod slow_resets;
 
 use std::{sync::Arc, time::Duration};
 
-use jiff::Timestamp;
 use pgherd_core::agent_api::Incident;
 use tokio::{
     sync::Notify,
     time::{Instant, sleep, timeout},
 };
 
-use crate::{agent::Agent, fencer::observe_last_fence};
+use crate::{agent::Agent, clock::wall_time, fencer::observe_last_fence};
 
 /// A check runs this often without a reason.
 const CHECK_EVERY: Duration = Duration::from_secs(120);
@@ -72,5 +71,5 @@ fn report_fence(agent: &Agent) {
 }
 
 fn build_incident(what: String) -> Incident {
-    Incident { at: Timestamp::now().as_second(), what }
+    Incident { at: wall_time().as_second(), what }
 }
