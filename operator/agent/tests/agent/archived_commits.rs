@@ -93,8 +93,13 @@ async fn a_seal_needs_no_store_and_no_session_and_uses_the_archive_only_without_
     let with_quorum = wait_seal(&cluster, &replica, 2).await;
     assert!(with_quorum.reach() < end, "{with_quorum:?}");
 
-    minio.stop();
+    minio.freeze();
     cluster.register.edit(|register| register.quorum.acks = 0);
+    assert_eq!(wait_seal(&cluster, &replica, 2).await, with_quorum);
+    let timed_out_at = replica.agent.archive.intake.lock().await.timed_out_at;
+    assert!(timed_out_at.is_some(), "the seal's own timeout must end the wait, and not the longer one of the store");
+
+    minio.stop();
     assert_eq!(wait_seal(&cluster, &replica, 2).await, with_quorum);
 
     minio.start_again().await;

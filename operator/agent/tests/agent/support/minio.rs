@@ -9,6 +9,10 @@ use std::{
     time::Duration,
 };
 
+use nix::{
+    sys::signal::{Signal, kill},
+    unistd::Pid,
+};
 use pgherd_backup::store::ObjectStore;
 use pgherd_core::backup::{cloud::Cloud, record::StoreConfig};
 use pgherd_test_stores::azurite::{self, Azurite};
@@ -155,6 +159,11 @@ impl Minio {
             sleep(Duration::from_millis(50)).await;
         }
         true
+    }
+
+    /// From now on connections are accepted, but get no answer.
+    pub fn freeze(&self) {
+        kill(Pid::from_raw(self.child.id().try_into().unwrap()), Signal::SIGSTOP).unwrap();
     }
 
     /// From now on nobody answers.
