@@ -107,7 +107,7 @@ pub(crate) struct Diagnosis<'a> {
 pub(crate) enum Doubt {
     /// The status is about an earlier spec.
     UnreadSpec,
-    /// The primary has missed a renewal of its Lease. The operator waits some seconds before it reports that.
+    /// The primary has missed a renewal of its Lease, or has lost the Lease. The operator waits some seconds before it reports that.
     SilentPrimary,
 }
 

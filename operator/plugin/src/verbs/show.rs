@@ -1,5 +1,7 @@
 //! The verbs that only look: the list, `status` and `explain`.
 
+mod silence;
+
 use std::{collections::BTreeSet, time::Duration};
 
 use console::Term;
@@ -7,9 +9,10 @@ use kube::api::ListParams;
 use serde_json::Value;
 use tokio::time::sleep;
 
+use self::silence::is_primary_silent;
 use crate::{
     api::{CLUSTERS, LEASES},
-    diagnosis::{Diagnosis, State, find_state},
+    diagnosis::Diagnosis,
     error::{DONE, Error, Result},
     json::Fields,
     screens::{self, Style},
@@ -24,10 +27,6 @@ const LEASE: &str = "status.operator.lease";
 const FRESH: i64 = 15;
 /// An operator renews its Lease within this time.
 const RENEWAL: Duration = Duration::from_secs(3);
-/// A primary renews the cluster's Lease every two seconds. After this many seconds it has missed a renewal.
-const SILENT_AFTER: i64 = 3;
-/// A renewal that is only slow arrives within this time.
-const SLOW_RENEWAL: Duration = Duration::from_millis(700);
 
 pub(crate) async fn list(session: &Session, all_namespaces: bool) -> Result<i32> {
     let (here, all) = (&session.api.namespace, ListParams::default());
@@ -119,24 +118,6 @@ pub(super) async fn observe(session: &Session, name: &str) -> Result<(Value, boo
     let cluster = session.api.get(CLUSTERS, name).await?;
     let is_away = is_operator_away(session, cluster.text(LEASE)).await?;
     Ok((cluster, is_away))
-}
-
-/// Whether the status says that the cluster takes writes, although its Lease is not renewed. False for a user who may not read Leases.
-async fn is_primary_silent(session: &Session, cluster: &Value) -> Result<bool> {
-    if find_state(cluster) != State::Writes {
-        return Ok(false);
-    }
-    let read_renewal = async || match session.api.get(LEASES, cluster.name()).await {
-        Err(Error::Forbidden(_) | Error::NotFound(_)) => Ok(None),
-        outcome => outcome.map(|lease| lease.time("spec.renewTime")),
-    };
-    // The time is read first, so that a slow answer can't make the renewal look older.
-    let Some((now, renewed)) = session.api.time().await?.zip(read_renewal().await?) else { return Ok(false) };
-    if now.duration_since(renewed).as_secs() < SILENT_AFTER {
-        return Ok(false);
-    }
-    sleep(SLOW_RENEWAL).await;
-    Ok(read_renewal().await? == Some(renewed))
 }
 
 /// False also where that can't be known: the role `view` may not read Leases.
