@@ -96,7 +96,8 @@ impl Fixture {
             verify_backup(&self.store, &location, sender, CancellationToken::new()).await.unwrap();
         }
         for id in self.store.list_dirs(&format!("{}/base/", location.root())).await.unwrap() {
-            assert!(records.iter().any(|record| record.id == id), "objects of {id} are left");
+            let objects = self.store.list(&location.backup_prefix(&id)).await.unwrap();
+            assert!(records.iter().any(|record| record.id == id), "objects of {id} are left: {objects:?}");
         }
         let uploads = self.minio.open_uploads();
         assert_eq!(uploads, 0, "uploads are left open");

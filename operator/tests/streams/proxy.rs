@@ -119,11 +119,7 @@ fn converse(
 ) -> io::Result<()> {
     let head = read_head(&mut client)?;
     let text = String::from_utf8_lossy(&head).into_owned();
-    let length = text
-        .lines()
-        .filter_map(|line| line.split_once(':'))
-        .find(|(name, _)| name.eq_ignore_ascii_case("content-length"))
-        .map_or(0, |(_, value)| value.trim().parse::<u64>().unwrap());
+    let length = find_content_length(&text).unwrap_or(0);
     // The client for Google encodes every slash and dot of a key.
     let fault = decide_fault(rules, &percent_decode_str(&text).decode_utf8_lossy());
     if fault.is_some() {
@@ -183,7 +179,9 @@ fn converse(
     io::copy(&mut body, &mut store)?;
     let reply_head = read_head(&mut store)?;
     let mut reply = Vec::new();
-    store.read_to_end(&mut reply)?;
+    // SeaweedFS sometimes leaves the connection open after its answer.
+    let reply_length = find_reply_length(&text, &String::from_utf8_lossy(&reply_head));
+    store.take(reply_length.unwrap_or(u64::MAX)).read_to_end(&mut reply)?;
     match fault {
         Some(Fault::LostAnswer) => return Ok(()),
         Some(Fault::TruncateAt(hundredths)) => reply.truncate(reply.len() * usize::from(hundredths) / 100),
@@ -196,6 +194,18 @@ fn converse(
     }
     client.write_all(&reply_head)?;
     client.write_all(&reply)
+}
+
+fn find_content_length(head: &str) -> Option<u64> {
+    let mut headers = head.lines().filter_map(|line| line.split_once(':'));
+    headers
+        .find(|(name, _)| name.eq_ignore_ascii_case("content-length"))
+        .map(|(_, value)| value.trim().parse().unwrap())
+}
+
+fn find_reply_length(request_head: &str, reply_head: &str) -> Option<u64> {
+    let has_no_body = request_head.starts_with("HEAD") || reply_head.starts_with("HTTP/1.1 204");
+    if has_no_body { Some(0) } else { find_content_length(reply_head) }
 }
 
 fn read_head(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
