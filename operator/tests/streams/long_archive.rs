@@ -51,7 +51,8 @@ async fn later_looks_list_only_parts_and_notice_new_and_lost_wal(brand: Brand) {
         let archiver = Archiver { history: &history, archived: Lsn(end * SEGMENT), segment_bytes: SEGMENT };
         let judgement = survey.judge(&counted, &outcome.location, archiver).await.unwrap();
         let requests = requests.swap(0, Ordering::Relaxed);
-        assert!(requests < 17, "{requests} requests");
+        // Azurite ignores the key at which a listing is to begin, so it needs more pages.
+        assert!(requests < 17 || brand == Brand::Azurite, "{requests} requests");
         judgement.verdicts[0].1.gaps().map_or(0, |(_, count)| count)
     };
     assert_eq!(look(LONG).await, 0);

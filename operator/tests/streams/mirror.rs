@@ -132,7 +132,7 @@ async fn after_killed_runs_and_the_loss_of_the_first_store_the_promised_time_is_
     }
     let summary = run(&stage.config(None)).await.unwrap();
     assert_eq!((summary.backups, summary.gaps, stage.mirrored().await), (2, 0, made));
-    assert_eq!(stage.second.open_uploads(), 0);
+    assert_eq!(stage.second.findable_uploads(), 0);
     let expected = stage.server.sql(MARKS);
     stage.archive("not-mirrored").await;
     assert_eq!(stage.restore_without_first_store(&summary.latest_time.unwrap()).await, expected);

@@ -250,16 +250,33 @@ impl Server {
         }
     }
 
-    /// Multipart uploads that are open, whatever their key. MinIO and versitygw keep a folder for each, in a folder for the key.
+    /// Multipart uploads that are open, whatever their key.
     pub(crate) fn open_uploads(&self) -> usize {
-        let all = match (&self.program, self.brand) {
-            (Program::Managed(server), _) => return server.count_open_uploads(BUCKET),
-            (Program::Azurite(server), _) => return server.count_empty_blobs(BUCKET),
-            (Program::S3(_), Brand::Versity) => self.folder.join(BUCKET).join(".sgwtmp/multipart"),
-            (Program::S3(_), _) => self.folder.join(".minio.sys/multipart"),
+        match &self.program {
+            Program::Managed(server) => server.count_open_uploads(BUCKET),
+            Program::Azurite(server) => server.count_empty_blobs(BUCKET),
+            Program::S3(_) => self.list_upload_folders().count(),
+        }
+    }
+
+    /// The open uploads that another process should have found. On Google, nothing leads to an upload whose writer was killed
+    /// before it wrote the placeholder. Such an upload has no parts.
+    pub(crate) fn findable_uploads(&self) -> usize {
+        if self.brand != Brand::Google {
+            return self.open_uploads();
+        }
+        self.list_upload_folders()
+            .filter(|upload| list_folder(upload.clone()).flat_map(list_folder).next().is_some())
+            .count()
+    }
+
+    /// MinIO and versitygw keep a folder for each upload, in a folder for the key. MinIO keeps the parts one folder deeper.
+    fn list_upload_folders(&self) -> impl Iterator<Item = PathBuf> {
+        let all = match self.brand {
+            Brand::Versity => self.folder.join(BUCKET).join(".sgwtmp/multipart"),
+            _ => self.folder.join(".minio.sys/multipart"),
         };
-        let keys = fs::read_dir(all).into_iter().flatten().flatten();
-        keys.map(|key| fs::read_dir(key.path()).into_iter().flatten().flatten().count()).sum()
+        list_folder(all).flat_map(list_folder)
     }
 
     /// Lets another pair of keys do everything. Only for MinIO and versitygw, and without TLS.
@@ -349,4 +366,9 @@ fn build_config(endpoint: String, parent: &Path, tls: Option<&Path>) -> StoreCon
         ca_file: tls.map(|tls| tls.with_extension("ca").to_str().unwrap().to_owned()),
         encryption: None,
     }
+}
+
+/// Empty for a file, and for a folder that does not exist.
+fn list_folder(folder: PathBuf) -> impl Iterator<Item = PathBuf> {
+    fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path())
 }
