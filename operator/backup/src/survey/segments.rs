@@ -120,7 +120,7 @@ impl KnownSegments {
         Ok(())
     }
 
-    /// Lists so many pages, or more until one names a segment. Returns where the next listing would go on.
+    /// Lists so many pages, counted from the first one that names a segment. Returns where the next listing would go on.
     pub(super) async fn list(
         &mut self,
         place: Place<'_>,
@@ -128,9 +128,10 @@ impl KnownSegments {
         pages: usize,
     ) -> Result<Position, StoreError> {
         let (mut pass, mut done) = (Pass::starting_at(from), 0);
-        while pass.reached != END && (done < pages || pass.reached == from) {
+        while pass.reached != END && done < pages {
             self.list_page(place, &mut pass).await?;
-            done += 1;
+            // A store that ignores where a listing is to begin first sends the pages before `from`.
+            done += usize::from(pass.reached != from);
         }
         Ok(pass.reached)
     }
