@@ -26,8 +26,9 @@ finish() {
 prepare() {
   own_namespace $NAMESPACE
   "$HERE/store-keys.sh" $NAMESPACE
-  # Without requests, each screen would end with a hint about them.
-  sed '/resources:/d; /^  instances:/a\  resources: {requests: {cpu: 100m, memory: 256Mi}}' "$CHECKOUT/e2e/demo/quickstart.yaml" | k apply -f -
+  # Without requests, each screen would end with a hint about them. Without a new prefix, it would report the last recording's database.
+  sed '/resources:/d; /^  instances:/a\  resources: {requests: {cpu: 100m, memory: 256Mi}}' "$CHECKOUT/e2e/demo/quickstart.yaml" |
+    sed "/^    objectStore:/a\\      prefix: $NAMESPACE-$EPOCHSECONDS" | k apply -f -
   k wait --for=condition=Ready pgc/shop --timeout=300s
   k wait --for=condition=BackupHealthy pgc/shop --timeout=300s
   NODE=$(k get pod "$(primary)" -o 'jsonpath={.spec.nodeName}')
