@@ -87,7 +87,7 @@ reasons! {
     RecordNotWritten => NeedsYou, "the cluster can't keep `current.json` in the object store up to date",
         "correct the error in the message. pgherd keeps trying: `kubectl pgherd status CLUSTER -w`", "restore-on-create.md#check-that-it-would-work";
     AgentsOutdated => NeedsYou, "`restoreOnCreate` has no effect until all instances run this version of pgherd",
-        "`kubectl pgherd restart CLUSTER`", "restore-on-create.md#check-that-it-would-work";
+        "`kubectl annotate pgc CLUSTER pgherd.dev/restart=now`", "restore-on-create.md#check-that-it-would-work";
     NotingRest => Passing, "the cluster notes in the object store that it stops on purpose", "wait: `kubectl pgherd status CLUSTER -w`";
     RestNotNoted => NeedsYou, "the cluster has stopped without a note in the object store, so a second cluster could take over its archive",
         "when the object store works, wake the cluster, and then hibernate it again: `kubectl scale pgc CLUSTER --replicas=N`", "restore-on-create.md#hibernation-and-retirement";

@@ -116,6 +116,8 @@ async fn provide_values(namespace: &str, manual: &Manual) -> Result<Vec<(&'stati
     apply(namespace, &schedule.to_string()).await?;
     let backup = kubectl(namespace, &["get", "pgb", "-o=jsonpath={.items[0].metadata.name}"]).await?;
     Ok(vec![
+        // In this command, POD stands for the primary.
+        ("POD -c postgres -- vacuumdb", "svc/shop-rw -c postgres -- vacuumdb".to_owned()),
         ("POD", "shop-1".to_owned()),
         ("(PID)", "(0)".to_owned()),
         ("replicas=N", "replicas=3".to_owned()),
