@@ -49,7 +49,6 @@ fn find_program(variable: &str, name: &str) -> PathBuf {
     }
     let usual = || PathBuf::from(std::env::var("HOME").unwrap_or_default()).join(".cache/pgherd");
     let cache = std::env::var_os("PGHERD_CACHE").map_or_else(usual, PathBuf::from);
-    let entries = |folder: PathBuf| fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
     let is_it = |path: &PathBuf| {
         let file = path.file_name().and_then(|file| file.to_str()).unwrap_or_default();
         path.is_file() && (file == name || file.strip_prefix(name).is_some_and(|rest| rest.starts_with("-v")))
@@ -57,7 +56,7 @@ fn find_program(variable: &str, name: &str) -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let on_path = || std::env::split_paths(&path).map(|folder| folder.join(name)).find(|path| path.is_file());
     let is_bin = |folder: &PathBuf| folder.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"bin-"));
-    let cached = entries(cache).filter(is_bin).flat_map(entries).filter(is_it).max();
+    let cached = list_folder(cache).filter(is_bin).flat_map(list_folder).filter(is_it).max();
     cached.or_else(on_path).unwrap_or_else(|| panic!("no {name}: run `make deps`, or set {variable}"))
 }
 
@@ -368,7 +367,7 @@ fn build_config(endpoint: String, parent: &Path, tls: Option<&Path>) -> StoreCon
     }
 }
 
-/// Empty for a file, and for a folder that does not exist.
+/// The list is empty for a file, and for a folder that does not exist.
 fn list_folder(folder: PathBuf) -> impl Iterator<Item = PathBuf> {
     fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path())
 }
