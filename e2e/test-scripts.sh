@@ -148,6 +148,18 @@ test_a_release_needs_the_tag_of_its_version() {
   said "use the tag v$version,"
 }
 
+test_the_docker_build_fits_its_jobs_to_the_memory_and_the_processors() {
+  local case gib jobs
+  stand_in nproc 'echo 10'
+  for case in 64:10 7:3 1:1; do
+    IFS=: read -r gib jobs <<<"$case"
+    printf 'MemTotal: 99999999 kB\nMemAvailable: %s kB\n' $((gib * 1024 * 1024)) >meminfo
+    exits_with 0 "$CHECKOUT/release/build-jobs.sh" meminfo
+    said "^$jobs\$"
+  done
+  said 'Give Docker 8 GB'
+}
+
 TMP=$(mktemp -d)
 trap 'rm -rf "$TMP"' EXIT
 mapfile -t ALL < <(compgen -A function test_)
