@@ -1,4 +1,4 @@
-# PostgreSQL 19. The chart has no default image for it, because only a release candidate was tested. Replace the image.
+# PostgreSQL 19. pgherd was tested only with its release candidate.
 apiVersion: pgherd.dev/v1alpha1
 kind: PostgresCluster
 metadata:
@@ -10,4 +10,3 @@ spec:
     mode: Required
   storage:
     size: 10Gi
-  image: registry.example.com/postgres:19-trixie

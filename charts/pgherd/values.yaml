@@ -15,7 +15,7 @@ postgresImages:
   "16": docker.io/library/postgres:16.16-trixie
   "17": docker.io/library/postgres:17.12-trixie
   "18": docker.io/library/postgres:18.7-trixie
-  # PostgreSQL 19 was tested as a release candidate, so it has no default image. Add "19" here, or set spec.image.
+  "19": docker.io/library/postgres:19.0-trixie
 
 # Image with PgBouncer, for clusters with `spec.pooler`.
 # Set 1.26.2 or later as soon as your registry has it. Before that, in mode Transaction, a client that has logged in
