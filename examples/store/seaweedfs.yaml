@@ -42,7 +42,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: seaweedfs
-        image: docker.io/chrislusf/seaweedfs:4.18
+        image: docker.io/chrislusf/seaweedfs:4.46
         command:
         - weed
         - -logtostderr
