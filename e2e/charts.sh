@@ -5,6 +5,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 helm lint --strict --quiet charts/pgherd charts/postgres-cluster
+e2e/chart-values.sh
 
 OUT=$(mktemp -d)
 trap 'rm -rf "$OUT"' EXIT

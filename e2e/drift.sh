@@ -8,7 +8,7 @@ fail() {
   exit 1
 }
 
-"$1" --check crds docs/api.md
+"$1" --check crds docs/api.md charts/postgres-cluster/values.schema.json
 diff <(cd crds && cat ./*.yaml) <(cd charts/pgherd/files/crds && cat ./*.yaml) >/dev/null ||
   fail "charts/pgherd/files/crds differs from crds: run \`make chart\`"
 version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)

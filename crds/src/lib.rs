@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 #![allow(unreachable_pub, reason = "KubeSchema repeats each struct inside a function")]
 
+pub mod chart;
 pub mod handover;
 pub mod manifest;
 pub mod names;

@@ -1,5 +1,6 @@
 //! Writes the manifest of every custom resource into a folder, the reference for users into a file, and status-words.md and alerts.md
-//! beside it: `crdgen crds docs/api.md`. With `--check` it writes nothing and fails if a file differs. It talks to no cluster.
+//! beside it. A third argument gets the schema of the values of the chart postgres-cluster. With `--check` it writes nothing and fails
+//! if a file differs. It talks to no cluster.
 #![forbid(unsafe_code)]
 
 use std::{
@@ -9,6 +10,7 @@ use std::{
 };
 
 use pgherd_crds::{
+    chart::render_values_schema,
     manifest::{ManifestError, file_name, render_manifest},
     reasons::page::{render_alerts, render_status_words},
     reference::render_reference,
@@ -17,7 +19,7 @@ use pgherd_crds::{
 /// Why the manifests were not written.
 #[derive(Debug, thiserror::Error)]
 enum CrdgenError {
-    #[error("usage: crdgen [--check] FOLDER [REFERENCE.md]")]
+    #[error("usage: crdgen [--check] FOLDER [REFERENCE.md SCHEMA.json]")]
     Usage,
     #[error(transparent)]
     Manifest(#[from] ManifestError),
@@ -48,15 +50,16 @@ fn run() -> Result<(), CrdgenError> {
     if check {
         arguments.remove(0);
     }
-    let (folder, reference) = match arguments.as_slice() {
+    let (folder, files) = match arguments.as_slice() {
         [folder] => (folder, None),
-        [folder, reference] => (folder, Some(reference)),
+        [folder, reference, schema] => (folder, Some((Path::new(reference), Path::new(schema)))),
         _ => return Err(CrdgenError::Usage),
     };
     for definition in pgherd_crds::all() {
         write(&Path::new(folder).join(file_name(&definition)), &render_manifest(&definition)?, check)?;
     }
-    let Some(reference) = reference.map(Path::new) else { return Ok(()) };
+    let Some((reference, schema)) = files else { return Ok(()) };
+    write(schema, &render_values_schema()?, check)?;
     write(reference, &render_reference()?, check)?;
     write(&reference.with_file_name("status-words.md"), &render_status_words(), check)?;
     write(&reference.with_file_name("alerts.md"), &render_alerts(), check)

@@ -1,0 +1,41 @@
+#!/usr/bin/env bash
+# chart-values.sh : the chart postgres-cluster refuses mistakes that Helm 3 would turn into a weaker cluster, and accepts valid values.
+# It needs only Helm.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+STORE='objectStore: {endpoint: "https://s3.example.com", bucket: backups}'
+FAILURES=0
+
+render() { helm template shop charts/postgres-cluster --values - <<<"$1" 2>&1; }
+
+fail() {
+  echo "error: $*" >&2
+  FAILURES=$((FAILURES + 1))
+}
+
+# refuses FIELD VALUES : the schema refuses the values, and its error names the field.
+refuses() {
+  local said
+  if said=$(render "$2") || [[ $said != *schema*"$1"* ]]; then fail "the chart's schema must refuse $1 in $2"; fi
+}
+
+accepts() {
+  local said
+  said=$(render "$1") || fail "the chart must accept $1: $said"
+}
+
+refuses namespaceSelector 'cluster: {networkPolicy: {clients: [{namespaceSelector: {name: reports}}]}}'
+refuses matchLabels 'cluster: {networkPolicy: {clients: [{namespaceSelector: {matchLabels: null}}]}}'
+refuses clients 'cluster: {networkPolicy: {clients: null}}'
+refuses metricsClients 'cluster: {networkPolicy: {metricsClients: null}}'
+refuses restoreOnCreate "cluster: {backup: {$STORE}, restoreOnCreate: IfFound}"
+refuses keepfor "{cluster: {backup: {$STORE}}, schedules: {nightly: {schedule: '@daily', retention: {keepfor: 30d}}}}"
+
+accepts 'cluster: {networkPolicy: {clients: [{namespaceSelector: {}}], metricsClients: []}}'
+accepts 'cluster: {version: null, synchronous: null, backup: null, networkPolicy: null, nodeSelector: {disk: null}}'
+accepts 'cluster: {postgresql: {parameters: {work_mem: 16MB, max_connections: 200, jit: false, random_page_cost: 1.1}}}'
+accepts 'cluster: {resources: {requests: {cpu: 1, memory: 2Gi}}}'
+accepts "{cluster: {backup: {$STORE}}, schedules: {nightly: {schedule: '@daily', retention: {keepFor: 30d}}}}"
+
+[ "$FAILURES" = 0 ]
