@@ -1,6 +1,6 @@
 //! The reference for users, docs/api.md, rendered from the published schemas. No file is read or written here.
 
-use std::fmt::Write;
+use std::{collections::BTreeMap, fmt::Write};
 
 use serde_json::Value;
 
@@ -13,12 +13,45 @@ A field without \"required\" may be left out; what is in effect then stands in i
 `kubectl explain postgrescluster.spec` shows the same.
 ";
 
+/// The `spec` or the `status` of one kind.
+struct Table<'a> {
+    kind: &'a str,
+    part: &'a str,
+}
+
+/// Remembers where the fields of each type are listed, so that they are listed only once.
+#[derive(Default)]
+struct Listed(BTreeMap<String, Place>);
+
+struct Place {
+    /// Such as "the spec of Backup".
+    table: String,
+    path: String,
+}
+
+impl Listed {
+    /// A sentence that refers to the earlier list of this object's fields. If there is none, `path` becomes the place of that list.
+    fn refer_or_add(&mut self, object: &Value, table: &Table<'_>, path: &str) -> Option<String> {
+        // A single row is easier to read than a reference to it.
+        object["properties"].as_object().filter(|fields| fields.len() > 1)?;
+        let key = format!("{}{}", object["properties"], object["required"]);
+        let table = format!("the {} of {}", table.part, table.kind);
+        let Some(first) = self.0.get(&key) else {
+            self.0.insert(key, Place { table, path: path.to_owned() });
+            return None;
+        };
+        let elsewhere = if first.table == table { String::new() } else { format!(" in {}", first.table) };
+        Some(format!(" It has the same fields as `{}`{elsewhere}.", first.path))
+    }
+}
+
 /// Renders the reference of all kinds as Markdown.
 ///
 /// # Errors
 /// [`ManifestError::Represent`].
 pub fn render_reference() -> Result<String, ManifestError> {
     let mut out = HEADER.to_owned();
+    let mut listed = Listed::default();
     for definition in crate::all() {
         let published = build_published(&definition)?;
         let names = &definition.spec.names;
@@ -29,7 +62,7 @@ pub fn render_reference() -> Result<String, ManifestError> {
             let Some(node) = schema.get("properties").and_then(|p| p.get(part)) else { continue };
             push(&mut out, format_args!("\n### {part}\n\n{}\n\n", description(node)));
             out.push_str("| field | type | |\n|---|---|---|\n");
-            push_fields(&mut out, node, part, "");
+            push_fields(&mut out, &mut listed, node, &Table { kind: &names.kind, part }, "");
             push_rules(&mut out, node);
         }
     }
@@ -37,18 +70,26 @@ pub fn render_reference() -> Result<String, ManifestError> {
 }
 
 /// One row a field, those inside it after it.
-fn push_fields(out: &mut String, node: &Value, part: &str, path: &str) {
+fn push_fields(out: &mut String, listed: &mut Listed, node: &Value, table: &Table<'_>, path: &str) {
     let required: Vec<&str> =
         node.get("required").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str).collect();
-    for (name, field) in node.get("properties").and_then(Value::as_object).into_iter().flatten() {
+    let fields = node.get("properties").and_then(Value::as_object).into_iter().flatten();
+    // All fields of this level come first, so that a shared type is listed at `backup.objectStore` and not inside `backup.mirror`.
+    let mut rows = Vec::new();
+    for (name, field) in fields {
         let path = if path.is_empty() { name.clone() } else { format!("{path}.{name}") };
-        let must = if part == "spec" && required.contains(&name.as_str()) { ", required" } else { "" };
-        push(out, format_args!("| `{path}` | {}{must} | {} |\n", type_of(field), description(field)));
+        let must = if table.part == "spec" && required.contains(&name.as_str()) { ", required" } else { "" };
         let embedded = name == "parameters" || OF_KUBERNETES.contains(&name.as_str());
-        match field.get("items") {
-            _ if embedded => {}
-            Some(items) => push_fields(out, items, part, &format!("{path}[]")),
-            None => push_fields(out, field, part, &path),
+        let (inner, suffix) = field.get("items").map_or((field, ""), |items| (items, "[]"));
+        let reference = if embedded { None } else { listed.refer_or_add(inner, table, &path) };
+        let text = description(field) + reference.as_deref().unwrap_or_default();
+        let row = format!("| `{path}` | {}{must} | {text} |\n", type_of(field));
+        rows.push((row, (!embedded && reference.is_none()).then(|| (inner, path + suffix))));
+    }
+    for (row, inside) in rows {
+        out.push_str(&row);
+        if let Some((inner, path)) = inside {
+            push_fields(out, listed, inner, table, &path);
         }
     }
 }
@@ -93,4 +134,17 @@ fn description(node: &Value) -> String {
 fn push(out: &mut String, text: std::fmt::Arguments<'_>) {
     // Writing to a String cannot fail.
     let _ = out.write_fmt(text);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_fields_of_a_shared_type_are_listed_once() {
+        let page = render_reference().unwrap();
+        assert_eq!(page.matches("objectStore.bucket` | string, required").count(), 1);
+        let second = page.lines().find(|row| row.starts_with("| `backup.mirror.objectStore` |")).unwrap();
+        assert!(second.ends_with("It has the same fields as `backup.objectStore`. |"), "{second}");
+    }
 }
