@@ -50,7 +50,7 @@ pub(super) const ALERTS: [(&str, &str, &str); 26] = [
     ("PostgresPoolerRefusesLogins", "the poolers can't look up passwords", EXPLAIN),
     (
         "PostgresArchiveRefused",
-        "another cluster [owns the archive](backup.md#whose-archive-it-is), or has [taken it over](restore-on-create.md#if-the-old-cluster-comes-back)",
+        "another cluster [owns the archive](recover.md#give-the-new-cluster-its-own-prefix), or has [claimed it](recover.md#if-the-old-cluster-comes-back)",
         EXPLAIN,
     ),
     (

@@ -66,7 +66,7 @@ reasons! {
         r#"bring a replica back, or accept the risk: `kubectl patch pgc CLUSTER --type=merge -p '{"spec":{"synchronous":{"mode":"Preferred"}}}'`"#,
         "failures.md";
     DataLost => NeedsYou, "no instance has the data", "put the volumes back, or restore a backup: `kubectl pgherd restore CLUSTER --to TIME`",
-        "restore.md#from-a-bucket-alone";
+        "recover.md";
     WalVolumeMissing => NeedsYou, "the data has its WAL on separate volumes, but the manifest has no `walStorage`",
         "add `spec.walStorage` again: `kubectl edit pgc CLUSTER`", "volumes.md#create-a-cluster-again-on-its-volumes";
     DataUnusable => NeedsYou, "a volume holds data that can't start, and pgherd leaves it as it is",
@@ -77,11 +77,11 @@ reasons! {
     // A cluster that restores itself.
     ArchiveInUse => NeedsYou, "the new cluster does not start, because a running cluster of the same name uses its archive",
         "set another `spec.backup.objectStore.prefix`. If the other cluster has been lost since, delete this one and create it again",
-        "restore-on-create.md#when-the-new-cluster-does-not-start";
+        "recover.md#when-the-new-cluster-does-not-start";
     RestoreInDoubt => NeedsYou, "the new cluster has found its database, but restoring it may be wrong",
-        "read the message. If you want the restore, set the annotation `pgherd.dev/restore-anyway` as it says", "restore-on-create.md#when-the-new-cluster-does-not-start";
+        "read the message. If you want the restore, set the annotation `pgherd.dev/restore-anyway` as it says", "recover.md#when-the-new-cluster-does-not-start";
     RestoreOnCreateBlocked => NeedsYou, "the new cluster can't restore its database, and does not start empty",
-        "correct what the message names. pgherd keeps trying: `kubectl pgherd status CLUSTER -w`", "restore-on-create.md#when-the-new-cluster-does-not-start";
+        "correct what the message names. pgherd keeps trying: `kubectl pgherd status CLUSTER -w`", "recover.md#when-the-new-cluster-does-not-start";
     NotRestoredOnCreate => NeedsYou, "after a loss, another database of this name would be restored instead of this one",
         "to keep this database, set another `spec.backup.objectStore.prefix`", "restore-on-create.md#check-that-it-would-work";
     RecordNotWritten => NeedsYou, "the cluster can't keep `current.json` in the object store up to date",
@@ -111,7 +111,7 @@ reasons! {
     PromotionPending => Passing, "the standby does not have what `promote` demands yet",
         "wait, or change `promote` as the message says: `kubectl edit pgc CLUSTER`", "standby.md#after-a-disaster";
     PromotionRefused => NeedsYou, "the token in `promote.handover` is stale, used up, or of another database",
-        "set the source's present token, or remove `promote`: `kubectl edit pgc CLUSTER`", "standby.md#when-a-move-is-blocked";
+        "set the source's present token, or remove `promote`: `kubectl edit pgc CLUSTER`", "standby.md#when-the-switchover-is-blocked";
     LeaseLeftOver => NeedsYou, "the Lease of a standby names a primary of an earlier cluster",
         "make sure that the earlier cluster is gone, and delete its Lease: `kubectl delete lease CLUSTER`";
     StandbyData => NeedsYou, "the volumes hold the data of a standby, but the cluster is not one",
@@ -125,12 +125,12 @@ reasons! {
         "make sure that no standby was promoted, and then set the annotation `pgherd.dev/retirement` as the message says",
         "standby.md#an-old-manifest-over-the-volumes";
     Retiring => Passing, "the cluster archives its last WAL and stops, so that its standby can take over",
-        "wait, and watch it: `kubectl pgherd status CLUSTER -w`", "standby.md#a-planned-move";
+        "wait, and watch it: `kubectl pgherd status CLUSTER -w`", "standby.md#a-regional-switchover";
     RetirementBlocked => NeedsYou, "the cluster can't be retired yet",
         "correct what the message names, or remove `spec.retired` and set `spec.instances` back: `kubectl edit pgc CLUSTER`",
-        "standby.md#when-a-move-is-blocked";
+        "standby.md#when-the-switchover-is-blocked";
     Retired => Notice, "the cluster has stopped for good, and its status has the token for its standby",
-        "promote the standby: `kubectl pgherd take-over NAME --handover TOKEN`", "standby.md#a-planned-move";
+        "promote the standby: `kubectl pgherd take-over NAME --handover TOKEN`", "standby.md#a-regional-switchover";
 
     // Instances.
     NotStreaming => Passing, "a replica is not streaming from the primary", "read its log: `kubectl logs POD -c postgres`";
@@ -265,7 +265,7 @@ reasons! {
     ScheduleSuspended => Notice, "every BackupSchedule of the cluster is suspended", "remove its `spec.suspend`: `kubectl edit pgbs NAME`";
     EarlierDatabase => NeedsYou, "the cluster started empty, and the object store has backups of an earlier database with its name",
         "to get that data back, recover a cluster from the `systemId` in the message. Otherwise wait for a day, or dismiss this: `kubectl annotate pgc CLUSTER pgherd.dev/earlier-database=dismiss`",
-        "restore.md#from-a-bucket-alone";
+        "recover.md#if-the-cluster-has-started-empty";
     Copied => Notice, "a Backup object was created again without its status, and pgherd does not repeat the backup",
         "find its data with `pgherd list-backups`, and delete the Backup";
     BackupFailed | NotRestorable => NeedsYou, "the newest backup failed or can't be restored",
@@ -300,7 +300,7 @@ reasons! {
     NoSuchBucket | StoreConfig | StoreTls | BackupMissing => NeedsYou, "the object store's settings are wrong",
         "correct `spec.backup.objectStore`: `kubectl edit pgc CLUSTER`";
     ArchiveRefused | ForeignArchive => NeedsYou, "another cluster archives its WAL under the same prefix",
-        "set another `spec.backup.objectStore.prefix`", "backup.md#whose-archive-it-is";
+        "set another `spec.backup.objectStore.prefix`", "recover.md#give-the-new-cluster-its-own-prefix";
     WaitingForBackup | NoPrimary | NoSource | SourceBehind | Retrying | Evicted | LocalBackupNotBegun | LocalBackupLost | RunLeftOut | BackupRunning
         | DeletingData => Lengthy, "a backup is waiting, running or being deleted", "wait, and watch it: `kubectl get pgb -w`";
     JobNotStarting | JobNameTaken | JobFailed | OOMKilled | OutcomeLost | BadConfig | PruneFailed | DeletionFailed => NeedsYou,

@@ -1,4 +1,4 @@
-//! Without `restoreOnCreate`, a lost database starts empty. Argo CD shows that, and the repair in docs/gitops.md brings the rows back.
+//! Without `restoreOnCreate`, a lost database starts empty. Argo CD shows that, and the repair in docs/recover.md brings the rows back.
 
 use pgherd_e2e::{Result, kubectl::kubectl};
 use serde_json::json;

@@ -82,7 +82,7 @@ async fn ready(State(probes): State<Arc<Probes>>, Query(asked): Query<Asked>) ->
 
 /// Whether Services lead to a replica. Whoever was read from goes on with what it has while nobody leads.
 ///
-/// Nodes change their rules once a second: one for an endpoint that goes would hold up the next, which leads to a new primary (docs/decisions.md, no. 6).
+/// Nodes change their rules once a second: one for an endpoint that goes would hold up the next, which leads to a new primary (docs/developers/decisions.md, no. 6).
 /// Therefore it stays also while it is promoted, as one that hands over does.
 fn is_read_from(status: &InstanceStatus, somebody_leads: bool, was_read_from: bool) -> bool {
     let is_streaming = status.receiver.as_ref().is_some_and(|receiver| receiver.streaming);

@@ -24,7 +24,7 @@ use crate::{
 const CLEAN_STOP: Duration = Duration::from_secs(10);
 /// A checkpoint while clients are still served shortens the one that they wait for. The bound when the role is handed over.
 const HANDOVER_CHECKPOINT: Duration = Duration::from_secs(20);
-/// How long who is connected is still served once the operator has begun to change what Services lead to (docs/decisions.md, no. 6). A node's
+/// How long who is connected is still served once the operator has begun to change what Services lead to (docs/developers/decisions.md, no. 6). A node's
 /// kube-proxy changes its rules once a second by default (`minSyncPeriod`): the successor takes over as that second ends.
 const ROUTES_CHANGE: Duration = Duration::from_millis(700);
 /// The last check begins this long before the stop, so that it does not delay the stop.

@@ -44,7 +44,7 @@ pub enum Phase {
     Primary,
     /// Promotion is under way.
     Promoting,
-    /// A primary that stops in a moment because its role moves (docs/decisions.md, no. 6).
+    /// A primary that stops in a moment because its role moves (docs/developers/decisions.md, no. 6).
     HandingOver,
     /// Following the primary.
     Replica,

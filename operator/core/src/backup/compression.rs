@@ -4,7 +4,7 @@
 pub const LOWEST_LEVEL: i32 = -50;
 /// The highest level that may be asked for.
 pub const HIGHEST_LEVEL: i32 = 19;
-/// What higher levels save on the way to a slow store hardly pays for them, see docs/decisions.md, no. 11.
+/// What higher levels save on the way to a slow store hardly pays for them, see docs/developers/decisions.md, no. 11.
 pub const DEFAULT_LEVEL: i32 = 1;
 
 /// The bounds are not usable.

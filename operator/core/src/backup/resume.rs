@@ -1,6 +1,6 @@
 //! `spec.backup.restoreOnCreate`: whether a new cluster starts empty, or *resumes* the database that the object store holds under its name.
 //! The new cluster is the *newcomer*. It *knocks*, and takes over the archive unless the cluster that owns it refuses.
-//! docs/decisions.md, no. 7, explains the protocol.
+//! docs/developers/decisions.md, no. 7, explains the protocol.
 
 use std::collections::BTreeSet;
 

@@ -64,7 +64,7 @@ pub fn find_unproven(register: &Register, counts: impl Fn(&Voter) -> bool) -> Op
 }
 
 /// `application_name` of a member's WAL receiver. The term is the one that the member has on disk: a receiver that found a primary of
-/// a later term by itself, before its member's agent did, must not acknowledge anything there (docs/decisions.md, no. 2).
+/// a later term by itself, before its member's agent did, must not acknowledge anything there (docs/developers/decisions.md, no. 2).
 #[must_use]
 pub fn receiver_name(member: &MemberId, term: Term) -> String {
     format!("{member}/{term}")

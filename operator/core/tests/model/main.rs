@@ -5,7 +5,7 @@
 //! say. So everything that the failsafe may decide is among the orders that are tried; what fencing adds is tested elsewhere.
 //!
 //! Each run is made twice: with all rules, where nothing may be found, and without one of them, where a counterexample
-//! must be found within the same bounds. See docs/decisions.md, no. 3.
+//! must be found within the same bounds. See docs/developers/decisions.md, no. 3.
 #![allow(clippy::panic, reason = "a test fails by it; clippy knows only functions marked #[test] as tests")]
 
 mod agent;

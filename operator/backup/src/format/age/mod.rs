@@ -2,7 +2,7 @@
 //! `age -d` opens, to open what `age -r` wrote, and to open any run of chunks of a file without the rest of it.
 //!
 //! Only the framing is ours. The cipher, the key derivation and the MAC are ring's, the curve is curve25519-dalek's. Nothing
-//! here reads a file, logs, or shows a secret in an error. No. 12 of docs/decisions.md says why this is not the `age` crate.
+//! here reads a file, logs, or shows a secret in an error. No. 12 of docs/developers/decisions.md says why this is not the `age` crate.
 
 mod header;
 mod keys;

@@ -40,7 +40,7 @@ pub(super) async fn explain(session: &Session, call: &Restore, goal: Goal, why: 
     let names: Vec<&str> = usable.iter().take(NAMED).map(|backup| backup.name()).collect();
     Error::NotFound(format!(
         "{text}\nThese Backups of {name} are left: {}. The manifest above restores from their bucket. Replace the words in capitals, \
-         add the roles, the encryption and the store's caSecretRef that {name} had, and apply it. See \"From a bucket alone\" in docs/restore.md.",
+         add the roles, the encryption and the store's caSecretRef that {name} had, and apply it. See \"The bucket\" in docs/recover.md.",
         names.join(", ")
     ))
 }

@@ -49,7 +49,7 @@ fn ends_as_primary(observed: &Observed, pod: &ObservedPod) -> bool {
 }
 
 /// It says that its PostgreSQL is down until a successor serves. Then its label stays as long: a connection there is refused at once, and one that leads
-/// to nobody gets no answer for a second (docs/decisions.md, no. 6). Where commits wait for nobody it is asked to come back at once, since it may be the only one with the last of them.
+/// to nobody gets no answer for a second (docs/developers/decisions.md, no. 6). Where commits wait for nobody it is asked to come back at once, since it may be the only one with the last of them.
 #[must_use]
 pub fn awaits_successor(observed: &Observed, pod: &ObservedPod) -> bool {
     let has_released = observed

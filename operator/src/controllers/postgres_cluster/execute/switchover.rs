@@ -2,7 +2,7 @@
 //! failover in the same round, so that clients miss as little as possible. A holder that does not stop goes on.
 //!
 //! The label of the holder stays until its successor gets one, since the holder is down in between and stays so. Where its
-//! acknowledgement is needed it comes back as a standby at once: then its label goes when it is about to stop (docs/decisions.md, no. 6).
+//! acknowledgement is needed it comes back as a standby at once: then its label goes when it is about to stop (docs/developers/decisions.md, no. 6).
 
 use std::time::Duration;
 
