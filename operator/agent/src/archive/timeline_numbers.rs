@@ -16,7 +16,10 @@ use pgherd_backup::{store::ObjectStore, wal};
 use pgherd_core::postgres::timeline::TimelineId;
 use tokio::time::timeout;
 
-use crate::{agent::Agent, archive::shared::own_location, causes::describe_chain, postgres::wal_dir::list};
+use crate::{
+    agent::Agent, archive::shared::own_location, causes::describe_chain, local_state::write_durably,
+    postgres::wal_dir::list,
+};
 
 /// Nobody can write while the archive is asked: longer than this it is not waited for.
 pub(super) const PATIENCE: Duration = Duration::from_secs(2);
@@ -45,7 +48,8 @@ pub fn release_numbers(pgdata: &Path) {
     let folder = pgdata.join("pg_wal");
     for name in list(&folder).into_iter().rev().filter(|name| name.ends_with(".history")) {
         let path = folder.join(&name);
-        if !fs::read(&path).is_ok_and(|content| content == PLACEHOLDER.as_bytes()) {
+        // A power cut could leave the placeholder of an agent up to 0.6.0 empty. A real history is never empty.
+        if !fs::read(&path).is_ok_and(|content| content.is_empty() || content == PLACEHOLDER.as_bytes()) {
             return;
         }
         match fs::remove_file(&path) {
@@ -68,7 +72,7 @@ async fn find_and_hold(agent: &Agent, own: TimelineId) -> Result<(), String> {
         if !wal::is_archived(&store, &location, &name).await.map_err(|error| describe_chain(&error))? {
             return Ok(());
         }
-        fs::write(&path, PLACEHOLDER).map_err(|error| format!("{}: {error}", path.display()))?;
+        write_durably(&path, PLACEHOLDER.as_bytes()).map_err(|error| format!("{}: {error}", path.display()))?;
         tracing::warn!(
             file = name,
             "the archive has an abandoned timeline of this number; the promotion takes the next one"
@@ -87,7 +91,7 @@ mod tests {
         let folder = pgdata.path().join("pg_wal");
         fs::create_dir(&folder).unwrap();
         let real = "1\t0/3000000\tno recovery target specified\n";
-        for (number, content) in [(2, PLACEHOLDER), (3, real), (4, PLACEHOLDER), (5, PLACEHOLDER)] {
+        for (number, content) in [(2, PLACEHOLDER), (3, real), (4, PLACEHOLDER), (5, ""), (6, PLACEHOLDER)] {
             fs::write(folder.join(format!("{}.history", TimelineId(number))), content).unwrap();
         }
         fs::write(folder.join("000000030000000000000003"), "").unwrap();
