@@ -6,7 +6,14 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::replace::move_aside;
-use crate::{agent::Agent, archive::kept, error::StepError, local_state::LocalState, postgres::config::Role};
+use crate::{
+    agent::Agent,
+    archive::kept,
+    error::StepError,
+    lease::holding::LeaseError,
+    local_state::{LocalState, LocalStateError},
+    postgres::config::Role,
+};
 
 /// A step that is under way is waited for so long.
 const BUSY: Duration = Duration::from_secs(3);
@@ -31,13 +38,13 @@ pub async fn rebuild(agent: &Agent) -> Result<(), RebuildError> {
     if agent.layout.building_marker().exists() {
         return Ok(());
     }
+    let local = observe_local(agent).await.map_err(RebuildError::Action)?;
     let known = agent.lease.register.borrow().as_ref().map(|seen| seen.lease.register.clone());
     let register = known.ok_or(RebuildError::Refused("the register is not known yet"))?;
     let holds = register.holder.as_ref().is_none_or(|holder| holder.pod == agent.identity.pod);
     if holds || agent.lease.led_term().is_some() || matches!(agent.server.role(), Some(Role::Primary { .. })) {
         return Err(RebuildError::Refused("it holds the primary role"));
     }
-    let local = LocalState::read(&agent.layout.pgdata).map_err(|error| RebuildError::Action(error.into()))?;
     if register.is_sealing() || local.as_ref().is_some_and(|local| local.sealed_term > register.term) {
         return Err(RebuildError::Refused("a failover is under way"));
     }
@@ -47,4 +54,16 @@ pub async fn rebuild(agent: &Agent) -> Result<(), RebuildError> {
     move_aside(agent, "a rebuild was requested".to_owned()).await.map_err(RebuildError::Action)?;
     agent.wake.notify_one();
     Ok(())
+}
+
+/// What the data directory knows of itself. If that is damaged, it counts as a former primary, so that its unarchived WAL is kept.
+async fn observe_local(agent: &Agent) -> Result<Option<LocalState>, StepError> {
+    match LocalState::read(&agent.layout.pgdata) {
+        Err(LocalStateError::Parse { .. }) => {
+            // Its seal is lost too, but the register shows a failover before any member is sealed for it.
+            agent.lease.refresh().await.map_err(LeaseError::from)?;
+            Ok(Some(LocalState { was_primary: true, ..LocalState::new((agent.name_member)()) }))
+        }
+        read => Ok(read?),
+    }
 }

@@ -93,6 +93,27 @@ async fn a_replica_without_its_wal_is_rebuilt_and_keeps_the_folder_of_another_da
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_replica_with_an_empty_local_state_can_be_rebuilt() {
+    if ran_as_postgres("health::damage::a_replica_with_an_empty_local_state_can_be_rebuilt") {
+        return;
+    }
+    let cluster = build_cluster(2);
+    let [primary, replica]: [Instance; 2] = bring_up(&cluster, 2).await.try_into().ok().unwrap();
+    session(&primary, "app").await.execute(FILL).await.unwrap();
+    let state = replica.agent.layout.pgdata.join("pgherd.json");
+    replica.terminate().await;
+    fs::write(state, "").unwrap();
+    let replica = cluster.start("c-1", "uid-1b");
+    wait_for(&replica, "stuck", |status| status.message.contains("pgherd.json")).await;
+
+    rebuild(&replica.agent).await.unwrap();
+    wait_for(&replica, "rebuilt", streams).await;
+    assert_eq!(count_orders(&replica).await, 5_000);
+    replica.terminate().await;
+    primary.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_replica_without_pg_control_is_rebuilt_once() {
     if ran_as_postgres("health::damage::a_replica_without_pg_control_is_rebuilt_once") {
         return;
