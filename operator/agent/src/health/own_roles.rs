@@ -1,4 +1,5 @@
 //! Checks on the primary that pgherd's own roles still work, and restores them if a script has dropped them or revoked their rights.
+//! It also creates the database `postgres` again, in which these roles work.
 //! The poolers' role is checked the way PgBouncer uses it: it logs in and looks up a password. Users' roles are never changed here.
 
 use std::time::Duration;
@@ -12,6 +13,7 @@ use crate::{
     agent::Agent,
     metrics::role::ensure_role as ensure_metrics_role,
     postgres::{
+        own_database::ensure_own_database,
         roles::{FIND_VERIFIER, REWIND_FUNCTIONS, RolesError, ensure_replication_role, replace_pooler},
         sql::{Session, SqlError},
     },
@@ -113,8 +115,12 @@ struct Repairs {
 impl Repairs {
     /// True if all roles work at the end.
     async fn check_all(&mut self, agent: &Agent) -> Result<bool, SqlError> {
+        let is_new = ensure_own_database(&agent.layout).await?;
         let session = Session::connect_own(&agent.layout, "postgres", TIMEOUT).await?;
         let wanted: Vec<OwnRole> = OwnRole::list_wanted(agent).collect();
+        if is_new {
+            grant_in_new_database(agent, &session, &wanted).await;
+        }
         let expected = self.expected.replace(wanted.clone()).unwrap_or_else(|| vec![OwnRole::Replication]);
         let may_repair = self.failed_at.is_none_or(|at| at.elapsed() >= REPAIR_AGAIN_AFTER);
         let (mut all_work, mut login_error) = (true, None);
@@ -159,6 +165,17 @@ impl Repairs {
         }
         Ok(left)
     }
+}
+
+/// A role that fails here is found by the check that follows.
+async fn grant_in_new_database(agent: &Agent, session: &Session, roles: &[OwnRole]) {
+    for role in roles {
+        if let Err(error) = role.repair(session).await {
+            tracing::warn!(role = role.name(), %error, "failed to restore the role");
+        }
+    }
+    let what = "pgherd created the database postgres again, because it was dropped and pgherd needs it".to_owned();
+    agent.board.update(|status| status.health.last_repair = Some(build_incident(what)));
 }
 
 fn show_login_error(agent: &Agent, error: Option<String>) {

@@ -19,7 +19,7 @@ const ENDS_WITHIN: Duration = Duration::from_secs(30);
 pub struct Clues {
     /// A page may have failed its checksum.
     pub damaged_page: Notify,
-    /// An error may concern one of pgherd's own roles.
+    /// An error may concern one of pgherd's own roles, or its own database.
     pub own_role_error: Notify,
     /// The poolers' reset has closed a connection.
     pub closing_reset: Notify,
@@ -41,7 +41,8 @@ impl Clues {
         }
         // The user of `log_line_prefix` may be missing, but the statement of a failed lookup names the poolers' schema.
         let is_error = ["ERROR:  ", "FATAL:  ", "STATEMENT:  "].iter().any(|severity| line.contains(severity));
-        if is_error && [POOLER_ROLE, REPLICATION_ROLE, METRICS_ROLE].iter().any(|role| line.contains(role)) {
+        let clues = [POOLER_ROLE, REPLICATION_ROLE, METRICS_ROLE, "database \"postgres\" does not exist"];
+        if is_error && clues.iter().any(|clue| line.contains(clue)) {
             self.own_role_error.notify_one();
         }
         if line.contains("to avoid wraparound data loss") || line.contains("must be vacuumed within") {

@@ -19,6 +19,7 @@ mod lockout;
 pub mod log;
 pub mod log_clues;
 pub mod log_recovery;
+pub mod own_database;
 pub mod parameters;
 mod plain_clients;
 pub(crate) mod priority;

@@ -3,6 +3,7 @@
 mod archiver;
 mod cleanup;
 mod damage;
+mod own_database;
 mod own_roles;
 
 use nix::{

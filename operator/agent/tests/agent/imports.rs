@@ -128,18 +128,29 @@ async fn a_server_that_lets_nobody_in_ends_the_import_with_its_own_words() {
         return;
     }
     let closed = "UPDATE pg_database SET datcollate = 'de_DE.UTF-8', datctype = 'de_DE.UTF-8'";
-    for (statement, said) in [
-        ("DROP DATABASE postgres", "database \"postgres\" does not exist"),
-        (closed, "which is not recognized by setlocale(). Use an image that has this locale"),
-    ] {
-        let root = tempfile::tempdir_in("/tmp").unwrap();
-        let source = Source::create(root.path(), 16);
-        source.sql("template1", statement).await;
-        let (cluster, _minio) = import_of(source.into_tar()).await;
-        let new = cluster.start("c-0", "uid-0");
-        wait_for(&new, "refused", |status| status.message.contains(said)).await;
-        new.terminate().await;
+    let root = tempfile::tempdir_in("/tmp").unwrap();
+    let source = Source::create(root.path(), 16);
+    source.sql("template1", closed).await;
+    let (cluster, _minio) = import_of(source.into_tar()).await;
+    let new = cluster.start("c-0", "uid-0");
+    let said = "which is not recognized by setlocale(). Use an image that has this locale";
+    wait_for(&new, "refused", |status| status.message.contains(said)).await;
+    new.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_without_the_database_postgres_gets_one() {
+    if minio::ran_as_postgres("imports::a_server_without_the_database_postgres_gets_one") {
+        return;
     }
+    let root = tempfile::tempdir_in("/tmp").unwrap();
+    let source = Source::create(root.path(), 16);
+    source.sql("template1", "DROP DATABASE postgres").await;
+    let (cluster, _minio) = import_of(source.into_tar()).await;
+    let new = cluster.start("c-0", "uid-0");
+    let status = wait_for(&new, "serving", |status| status.admits_clients).await;
+    assert!(status.source.unwrap().differences.concat().contains("the database postgres was missing"));
+    new.terminate().await;
 }
 
 /// Whether the role gets in over the network.

@@ -15,6 +15,7 @@ use crate::postgres::{
     clients::end_all_connections,
     error::PostgresError,
     interface::LocalSession,
+    own_database::{OWN_DATABASE, STAND_IN, ensure_own_database, is_missing},
     probe::{Replication, Sample},
     roles::WantedRoles,
     session::OwnSession,
@@ -29,13 +30,13 @@ pub(in crate::postgres) struct FallbackSession {
     watch: Arc<LockoutWatch>,
     generation: u64,
     patience: Duration,
-    sql: OnceCell<OwnSession>,
+    sql: OnceCell<Arc<OwnSession>>,
     pauses: Mutex<Pauses>,
 }
 
 /// How the server can be reached at present.
-enum Access<'a> {
-    Sql(&'a OwnSession),
+enum Access {
+    Sql(Arc<OwnSession>),
     Outside(Lockout),
 }
 
@@ -51,20 +52,29 @@ impl FallbackSession {
         Ok(session)
     }
 
-    async fn access(&self) -> Result<Access<'_>, SqlError> {
+    async fn access(&self) -> Result<Access, SqlError> {
         match self.watch.observe() {
             Some(lockout) => self.watch.await_postmaster(self.patience).await.map(|()| Access::Outside(lockout)),
             None => self.sql().await.map(Access::Sql),
         }
     }
 
-    async fn sql(&self) -> Result<&OwnSession, SqlError> {
+    /// The session in pgherd's own database. While that is missing, each call gets a new session in another one.
+    async fn sql(&self) -> Result<Arc<OwnSession>, SqlError> {
+        match self.own_sql().await {
+            Err(error) if is_missing(&error) => self.connect(STAND_IN).await,
+            own => own,
+        }
+    }
+
+    async fn own_sql(&self) -> Result<Arc<OwnSession>, SqlError> {
+        self.sql.get_or_try_init(|| self.connect(OWN_DATABASE)).await.cloned()
+    }
+
+    async fn connect(&self, database: &str) -> Result<Arc<OwnSession>, SqlError> {
         let (layout, generation, patience) = (&self.watch.layout, self.generation, self.patience);
-        let connect = || async move {
-            let session = self.watch.note(Session::connect_own(layout, "postgres", patience).await)?;
-            Ok(OwnSession { session, sampling: OnceCell::new(), generation, layout: layout.clone(), patience })
-        };
-        self.sql.get_or_try_init(connect).await
+        let session = self.watch.note(Session::connect_own(layout, database, patience).await)?;
+        Ok(Arc::new(OwnSession { session, sampling: OnceCell::new(), generation, layout: layout.clone(), patience }))
     }
 
     /// Returns once the server admits sessions.
@@ -139,7 +149,10 @@ impl LocalSession for FallbackSession {
     }
 
     async fn ensure_roles(&self, wanted: &WantedRoles) -> Result<(), PostgresError> {
-        self.sql().await?.ensure_roles(wanted).await
+        if !self.sql.initialized() {
+            ensure_own_database(&self.watch.layout).await?;
+        }
+        self.own_sql().await?.ensure_roles(wanted).await
     }
 
     async fn drop_slots(&self, names: &[String]) -> Result<(), SqlError> {

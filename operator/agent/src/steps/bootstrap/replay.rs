@@ -13,6 +13,7 @@ use crate::{
         access::explain_refusal,
         config::Role,
         differences::{SourceFiles, find_differences, find_half_dropped},
+        own_database::ensure_own_database,
         process::{ProcessState, StopMode},
         sql::{SUPERUSER, SqlError},
     },
@@ -80,7 +81,9 @@ async fn finish(agent: &Agent, source: &SourceFiles, kind: RecoveryKind) -> Resu
 }
 
 pub(crate) async fn look_after(agent: &Agent, source: &SourceFiles, kind: RecoveryKind) -> Result<Recovered, SqlError> {
+    let is_new = ensure_own_database(&agent.layout).await?;
     let mut followed = [clear_restored(agent).await?, find_half_dropped(agent).await?].concat();
+    followed.extend(is_new.then(|| "the database postgres was missing, so pgherd created it".to_owned()));
     if kind == RecoveryKind::Resume {
         followed.extend(warn_of_subscriptions(&agent.layout).await?);
     }
