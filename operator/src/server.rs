@@ -72,7 +72,7 @@ async fn metrics(State(shared): State<Shared>) -> impl IntoResponse {
 mod tests {
     use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-    use pgherd_agent::api::server::bind_any;
+    use pgherd_agent::api::plain::bind_any;
     use tokio::net::TcpStream;
 
     use super::*;

@@ -3,6 +3,8 @@
 //! [`crate::steps`].
 
 use std::{
+    collections::BTreeSet,
+    path::PathBuf,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -19,8 +21,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     archive::state::Archive, clock::Boottime, identity::Identity, inquiry::Inquiry, layout::Layout,
-    lease::holding::Lease, scripts::ScriptRunner, server::Server, standby::watch::SourceWatch, status_board::Board,
-    volume::has_room_for_another,
+    lease::holding::Lease, scripts::runner::ScriptRunner, server::Server, standby::watch::SourceWatch,
+    status_board::Board, volume::has_room_for_another,
 };
 
 /// See the module.
@@ -39,6 +41,8 @@ pub struct Agent {
     pub scripts: ScriptRunner,
     /// The term in which an upgrade failed, and why.
     pub upgrade_failure: tokio::sync::Mutex<Option<(Term, String)>>,
+    /// The folders of [`crate::volume::orphans`] that have to stay. To find that out again would read their WAL at every turn.
+    pub kept_orphans: tokio::sync::Mutex<BTreeSet<PathBuf>>,
     /// Held while databases move between this and another server.
     pub migrating: tokio::sync::Mutex<()>,
     /// What an instance of a standby cluster knows of the source's archive.
@@ -80,6 +84,7 @@ impl Agent {
             upgrade_check: Arc::default(),
             scripts: ScriptRunner::default(),
             upgrade_failure: tokio::sync::Mutex::default(),
+            kept_orphans: tokio::sync::Mutex::default(),
             migrating: tokio::sync::Mutex::new(()),
             source_watch: tokio::sync::Mutex::default(),
             wake: Notify::new(),

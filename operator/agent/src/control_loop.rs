@@ -15,7 +15,7 @@ use crate::{
     lease::holding::LeaseError,
     postgres::{config::Role, process::ProcessState},
     retries::Retries,
-    slowness, standby,
+    standby,
     steps::{self, content::observe_data, follow, stop},
     used_restores, volume,
 };
@@ -136,7 +136,8 @@ async fn decide_and_act(agent: &Agent, retries: &mut Retries) -> Result<(), Step
     if !is_for_primaries(&next) && follow::stop_if_outgrown(agent).await? {
         return Ok(());
     }
-    if matches!(next, LocalStep::KeepPrimary | LocalStep::KeepReplica { .. }) && slowness::stop_if_hung(agent).await {
+    if matches!(next, LocalStep::KeepPrimary | LocalStep::KeepReplica { .. }) && steps::hung::stop_if_hung(agent).await
+    {
         return Ok(());
     }
     // What is tried again within moments is not said each time.

@@ -9,6 +9,7 @@ use crate::{
     lease::holding::LeaseError,
     local_state::LocalStateError,
     postgres::{binaries::ProgramError, error::PostgresError, log::LogWatch, sql::SqlError, upstream::UpstreamError},
+    volume::VolumeError,
 };
 
 /// See the module.
@@ -26,7 +27,10 @@ pub enum StepError {
     /// The primary.
     #[error(transparent)]
     Upstream(#[from] UpstreamError),
-    /// The volume.
+    /// The folders and records of the volumes.
+    #[error(transparent)]
+    Volume(#[from] VolumeError),
+    /// Another file on a volume.
     #[error("failed to {action} {path}")]
     Files {
         action: &'static str,
@@ -53,11 +57,6 @@ pub enum StepError {
         /// The last that it said.
         why: String,
     },
-    /// There is no room for a server to start; it is tried again by itself.
-    #[error(
-        "the volume is full: {free} bytes free, PostgreSQL needs {needed} to start. Set a larger spec.storage.size"
-    )]
-    VolumeFull { free: u64, needed: u64 },
     /// PostgreSQL can never start on the data directory.
     #[error("{damage}, and pgherd does not rebuild it because {why}")]
     Unreadable { damage: &'static str, why: &'static str },
@@ -94,7 +93,7 @@ impl StepError {
                 | Self::Bootstrap { .. }
                 | Self::Restore { .. }
                 | Self::EndsAtOnce { .. }
-                | Self::VolumeFull { .. }
+                | Self::Volume(VolumeError::Full { .. })
                 | Self::Unreadable { .. }
                 | Self::Postgres(PostgresError::Program(ProgramError::NotFound | ProgramError::UnknownVersion(_)))
         )

@@ -29,14 +29,3 @@ pub fn remove_stale(path: &Path) -> io::Result<()> {
         _ => Ok(()),
     }
 }
-
-/// The same for a folder.
-///
-/// # Errors
-/// If something of it stays.
-pub fn remove_stale_folder(path: &Path) -> io::Result<()> {
-    match fs::remove_dir_all(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
-}

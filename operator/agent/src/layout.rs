@@ -8,6 +8,9 @@ use std::{
 
 use pgherd_core::agent_api::{AGENT_PORT, PROBE_PORT, paths};
 
+/// The name of [`Layout::kept_wal`].
+pub const KEPT_WAL: &str = "pgherd.unarchived";
+
 /// How another instance is reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Peers {
@@ -115,7 +118,7 @@ impl Layout {
     /// WAL of this instance's time as primary that the archive has yet to get, for as long as there is any.
     #[must_use]
     pub fn kept_wal(&self) -> PathBuf {
-        self.place_of_wal().join("pgherd.unarchived")
+        self.place_of_wal().join(KEPT_WAL)
     }
 
     /// The user's parameters that the server last ran, or was about to run, with.

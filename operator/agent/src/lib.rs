@@ -33,6 +33,7 @@ pub mod postgres;
 pub mod postmaster_watch;
 pub mod retries;
 pub mod run;
+mod runtime;
 pub mod sampling;
 pub mod scripts;
 pub mod server;

@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use nix::sys::signal::SigSet;
 use pgherd_core::agent_api::{InstanceConfig, METRICS_PORT, Phase, paths};
 use tokio::{
-    runtime::{Handle, Runtime},
+    runtime::Handle,
     signal::unix::{SignalKind, signal},
     sync::watch,
     task::JoinHandle,
@@ -34,6 +34,7 @@ use crate::{
     metrics,
     postgres::{catalog, local::LocalPostgres, parameters::accept_parameters},
     postmaster_watch::keep_connecting,
+    runtime::{build_runtime, start_log},
     sampling::{keep_certificates, keep_proving_the_disk, keep_sampling},
     server::Server,
     settings::{read_config, watch_config},
@@ -56,19 +57,6 @@ pub fn run_main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
-}
-
-/// JSON on stdout, from `info` on where RUST_LOG says nothing else.
-pub(crate) fn start_log() {
-    let format = tracing_subscriber::fmt().json().with_writer(std::io::stdout);
-    let filter =
-        tracing_subscriber::EnvFilter::try_from_default_env().unwrap_or_else(|_| "info,kube=warn,hyper=warn".into());
-    let _ = format.with_env_filter(filter).try_init();
-}
-
-pub(crate) fn build_runtime() -> std::io::Result<Runtime> {
-    // Without the optimiser, futures need deeper stacks. Only the part in use takes memory.
-    tokio::runtime::Builder::new_multi_thread().worker_threads(2).thread_stack_size(8 << 20).enable_all().build()
 }
 
 async fn serve(isolated: &Handle) -> ExitCode {

@@ -1,5 +1,5 @@
-//! Watches whether this instance is slow, and carries out the two remedies: giving up the role for a healthy successor, and restarting a
-//! PostgreSQL that hangs. The rules are in [`pgherd_core::cluster::slowness`].
+//! Watches whether this instance is slow, and gives up the role for a healthy successor. The other remedy is in
+//! [`crate::steps::hung`]. The rules are in [`pgherd_core::cluster::slowness`].
 //!
 //! The watching task never touches a volume, because it must go on while the disk stands still.
 
@@ -9,7 +9,7 @@ use pgherd_core::{
     agent_api::{Phase, SlowPart, Slowness},
     cluster::{
         register::PrimaryStall,
-        slowness::{RECOVERING_MS, SLOW_MS, Silences, find_slowness, find_stall, is_hung},
+        slowness::{RECOVERING_MS, SLOW_MS, Silences, find_slowness, find_stall},
     },
 };
 use tokio::time::timeout;
@@ -19,7 +19,6 @@ use crate::{
     clock::Boottime,
     lease::holding::{Duty, Tenure},
     status,
-    steps::stop::stop_now,
 };
 
 /// The instance is judged this often, and whenever the register changes.
@@ -126,14 +125,4 @@ async fn give_up_if_confirmed(agent: &Agent) {
         tracing::warn!(error = %error, "failed to release the Lease; trying again");
     }
     agent.wake.notify_one();
-}
-
-/// Stops a PostgreSQL that has hung for minutes on a healthy disk, so that the next step starts it again; true then.
-pub async fn stop_if_hung(agent: &Agent) -> bool {
-    let is_due = is_hung(agent.board.status().slowness, agent.config().timings.stall_ms) && agent.server.has_answered();
-    if is_due {
-        stop_now(agent, "PostgreSQL has hung for minutes, so it is restarted").await;
-        agent.wake.notify_one();
-    }
-    is_due
 }

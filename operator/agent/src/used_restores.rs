@@ -1,18 +1,23 @@
 //! `pgherd.restores.json`: the ids of the restores in place that must not run again (I19). The file lies beside PGDATA, so that no restore,
 //! rewind or rebuild replaces it.
 
-use std::{fs, io, path::Path};
+use std::path::Path;
 
 use pgherd_core::cluster::{register::Register, used_restores::UsedRestores};
 
-use crate::{agent::Agent, causes::describe_chain, error::StepError, local_state::write_durably};
+use crate::{
+    agent::Agent,
+    causes::describe_chain,
+    error::StepError,
+    volume::stored::{Stored, write_record},
+};
 
 const FILE_NAME: &str = "pgherd.restores.json";
 
 /// Adds the register's ids to those on the volume, and shows them all in the status.
 ///
 /// # Errors
-/// [`StepError::Files`] if the file can't be read. A failed write is only logged, because a full volume must not keep a primary from giving
+/// [`StepError::Volume`] if the file can't be read. A failed write is only logged, because a full volume must not keep a primary from giving
 /// up its role. The next call tries it again.
 pub(crate) fn keep(agent: &Agent, register: &Register) -> Result<(), StepError> {
     let (stored, all) = merge(&agent.layout.volume, register)?;
@@ -40,25 +45,24 @@ pub(crate) fn inherit(volume: &Path, register: &Register, ids: &UsedRestores) ->
 
 /// What the file has, and what it should have. A damaged file is None: the register and the other volumes have the ids too.
 fn merge(volume: &Path, register: &Register) -> Result<(Option<UsedRestores>, UsedRestores), StepError> {
-    let path = volume.join(FILE_NAME);
-    let stored: Option<UsedRestores> = match fs::read(&path) {
-        Ok(text) => serde_json::from_slice(&text)
-            .inspect_err(|error| tracing::warn!(%error, path = %path.display(), "replacing a damaged file"))
-            .ok(),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Some(UsedRestores::default()),
-        Err(source) => return Err(StepError::Files { action: "read", path, source }),
+    let stored = match Stored::<UsedRestores>::read(&volume.join(FILE_NAME)) {
+        Stored::Damaged(error) => {
+            tracing::warn!(error = describe_chain(&error), "replacing a damaged file");
+            None
+        }
+        stored => Some(stored.into_result()?.unwrap_or_default()),
     };
     Ok((stored.clone(), stored.unwrap_or_default().union(&register.list_used_restores())))
 }
 
 fn write(volume: &Path, ids: &UsedRestores) -> Result<(), StepError> {
-    let path = volume.join(FILE_NAME);
-    let written = serde_json::to_vec(ids).map_err(io::Error::from).and_then(|text| write_durably(&path, &text));
-    written.map_err(|source| StepError::Files { action: "write", path, source })
+    Ok(write_record(&volume.join(FILE_NAME), ids)?)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use serde_json::json;
 
     use super::*;

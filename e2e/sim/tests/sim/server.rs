@@ -27,8 +27,8 @@ use pgherd_agent::{
         sql::SqlError,
         upstream::{Upstream, UpstreamError, UpstreamState},
         wal_dir::parse_segment_name,
-        wal_volume::place_wal,
     },
+    volume::wal::place_wal,
 };
 use pgherd_backup::restore::RestoreProgress;
 use pgherd_core::{

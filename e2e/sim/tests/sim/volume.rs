@@ -11,7 +11,7 @@ use std::{
     },
 };
 
-use pgherd_agent::{layout::Layout, local_state::LocalState, steps::aside::observe_aside};
+use pgherd_agent::{layout::Layout, local_state::LocalState, volume::aside::observe_aside};
 use pgherd_core::{postgres::timeline::TimelineHistory, quantity::parse_bytes};
 
 use crate::data::DataDir;

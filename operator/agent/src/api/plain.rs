@@ -1,6 +1,11 @@
 //! Plain HTTP on a port that every pod can reach. Idle connections must neither use up the process's files nor keep the kubelet out.
 
-use std::{collections::VecDeque, time::Duration};
+use std::{
+    collections::VecDeque,
+    io,
+    net::{Ipv4Addr, Ipv6Addr},
+    time::Duration,
+};
 
 use axum::{Router, serve::Listener};
 use hyper::server::conn::http1;
@@ -16,6 +21,17 @@ use tokio_util::task::AbortOnDropHandle;
 const MAX_CONNECTIONS: usize = 128;
 /// From the connection to the end of its one answer.
 const LONGEST: Duration = Duration::from_secs(10);
+
+/// Listens on every address; on IPv4 alone where the kernel has no IPv6.
+///
+/// # Errors
+/// When the port is taken, for example.
+pub async fn bind_any(port: u16) -> io::Result<TcpListener> {
+    match TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).await {
+        Ok(listener) => Ok(listener),
+        Err(_) => TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await,
+    }
+}
 
 /// Serves until it is dropped.
 pub async fn serve_plain(mut listener: TcpListener, router: Router) {

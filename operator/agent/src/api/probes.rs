@@ -19,7 +19,7 @@ use serde::Deserialize;
 
 use crate::{
     agent::Agent,
-    api::{plain::serve_plain, server::bind_any},
+    api::plain::{bind_any, serve_plain},
 };
 
 /// The control loop gives a sign of life far more often.

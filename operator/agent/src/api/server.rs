@@ -1,13 +1,7 @@
 //! The agent's HTTPS API. Every client shows a certificate of the cluster's CA; only the operator's may change anything.
 //! The status is a copy of what is known, so it is answered at once even when PostgreSQL is frozen.
 
-use std::{
-    convert::Infallible,
-    io,
-    net::{Ipv4Addr, Ipv6Addr},
-    sync::Arc,
-    time::Duration,
-};
+use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use axum::{
     Json, Router,
@@ -44,6 +38,7 @@ use crate::{
     agent::Agent,
     api::{
         local_backup::{LocalBackupError, begin},
+        plain::bind_any,
         restore_check,
         roles::{RolesUnavailable, apply_roles},
         tls::{build_server_config, parse_common_name},
@@ -83,17 +78,6 @@ pub async fn serve(agent: Arc<Agent>, mut certificates: watch::Receiver<u64>) {
             }
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
-    }
-}
-
-/// Listens on every address; on IPv4 alone where the kernel has no IPv6.
-///
-/// # Errors
-/// When the port is taken, for example.
-pub async fn bind_any(port: u16) -> io::Result<TcpListener> {
-    match TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)).await {
-        Ok(listener) => Ok(listener),
-        Err(_) => TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await,
     }
 }
 

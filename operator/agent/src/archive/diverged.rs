@@ -24,17 +24,19 @@ use crate::{
     agent::Agent,
     archive::shared::own_location,
     causes::describe_chain,
-    file_work::{self, remove_stale_folder},
+    file_work,
     layout::Layout,
     local_state::{LocalState, sync_folder, write_durably},
     steps::branch::OwnEnd,
-    volume::observe_room,
+    volume::{
+        folders::Kind,
+        observe_room,
+        removal::{Proof, remove},
+    },
 };
 
 /// The whole tail must be in the store within this time.
 const BOUND: Duration = Duration::from_secs(60);
-/// The folder on the volume for a tail that the store did not get.
-const LOCAL_FOLDER: &str = "divergent-wal";
 /// Such a tail may take one part in so many of the volume's free room. The instance needs the rest in order to follow.
 const PARTS_OF_ROOM: u64 = 4;
 
@@ -101,8 +103,8 @@ async fn keep_on_volume(layout: &Layout, own: &OwnEnd, fork: Lsn) -> String {
 
 /// Copies, and no second names: pg_rewind writes into the files that it finds.
 fn copy_segments(pg_wal: &Path, names: &[String], volume: &Path) -> io::Result<PathBuf> {
-    let folder = volume.join(LOCAL_FOLDER);
-    remove_stale_folder(&folder)?;
+    let folder = Kind::DivergentWal.within(volume);
+    remove(&folder, Proof::Replaced).map_err(io::Error::other)?;
     fs::create_dir(&folder)?;
     for name in names {
         fs::copy(pg_wal.join(name), folder.join(name))?;

@@ -1,6 +1,6 @@
 //! Counts the WAL on this instance's volumes that the archive has yet to get. The operator lets these volumes go only after a count of
 //! zero, so a count must never be too low. It runs apart from the uploads, which may hang for minutes.
-//! The same report names a kept data directory, which also must not be deleted with the volume.
+//! The same report names a kept folder, which also must not be deleted with the volume.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use super::kept;
 use crate::{
     agent::Agent, causes::describe_chain, file_work, layout::Layout, local_state::LocalState, postgres::config::Role,
-    steps::aside::find_kept_folder,
+    volume::aside::find_kept_folder,
 };
 
 const EVERY: Duration = Duration::from_secs(2);

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use pgherd_backup::{
     store::ObjectStore,
-    wal::{self, WalError, segment_name},
+    wal::{self, segment_name},
 };
 use pgherd_core::{
     backup::record::ClusterLocation,
     postgres::{
         lsn::Lsn,
-        timeline::{ParseHistoryError, TimelineHistory, TimelineId},
+        timeline::{TimelineHistory, TimelineId},
     },
 };
 use tokio::{
@@ -20,42 +20,12 @@ use tokio::{
 };
 use tokio_util::task::AbortOnDropHandle;
 
+pub use super::intake::{Intake, NewerWal, NewerWalError, Segment};
 use super::{owner::validate_own, timeline_numbers::PATIENCE};
 use crate::{agent::Agent, causes::describe_chain, postgres::wal_dir::is_diverged};
 
 /// The download of one segment that the store is known to have may take this long.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Why the archive's newer WAL can't be had.
-#[derive(Debug, thiserror::Error)]
-pub enum NewerWalError {
-    #[error("the object store did not answer in time")]
-    Timeout(#[from] tokio::time::error::Elapsed),
-    #[error("the archive can't be used: {0}")]
-    Unusable(String),
-    #[error(transparent)]
-    Wal(#[from] WalError),
-    #[error(transparent)]
-    History(#[from] ParseHistoryError),
-    #[error("this instance has WAL that is not on the history of the last primary")]
-    OtherBranch,
-}
-
-/// A whole segment from the archive.
-pub struct Segment {
-    pub timeline: TimelineId,
-    pub begin: Lsn,
-    pub content: Vec<u8>,
-}
-
-/// The segments from a position on. They are downloaded one ahead, also between two requests for a seal.
-pub struct NewerWal {
-    /// The history files that the member lacks, newest first.
-    pub history_files: Vec<(TimelineId, Vec<u8>)>,
-    /// The channel closes at the first segment that the archive lacks.
-    pub segments: mpsc::Receiver<Result<Segment, NewerWalError>>,
-    _download: AbortOnDropHandle<()>,
-}
 
 /// One history in the archive.
 struct Source {
@@ -150,15 +120,4 @@ impl Source {
         let content = timeout(DOWNLOAD_TIMEOUT, wal::read(&self.store, &self.location, &name)).await??;
         Ok(content.map(|content| Segment { timeline, begin, content }))
     }
-}
-
-/// What a sealed member has taken from the archive so far.
-#[derive(Default)]
-pub struct Intake {
-    /// The download that is under way.
-    pub source: Option<NewerWal>,
-    /// The end of the last segment that was put into pg_wal.
-    pub placed: Lsn,
-    /// When the store last failed to answer in time.
-    pub timed_out_at: Option<Instant>,
 }

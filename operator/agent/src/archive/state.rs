@@ -11,28 +11,18 @@ use pgherd_backup::{restore::BackupHold, survey::Survey};
 use pgherd_core::{
     agent_api::{BackupCheck, RestoreAnswer, RestoreQuestion},
     backup::{fault::StoreFault, record::ClusterLocation},
-    postgres::{
-        lsn::Lsn,
-        timeline::{TimelineHistory, TimelineId},
-    },
+    postgres::{lsn::Lsn, timeline::TimelineId},
 };
 use tokio::{sync::Semaphore, time::Instant};
 
+pub use super::feed_state::RecoverySource;
 use super::{
     fault::find_fault,
-    feed::Feed,
-    newer::Intake,
+    feed_state::Feed,
+    intake::Intake,
     progress::{Backlog, Uploaded},
 };
 use crate::{causes::describe_chain, inquiry::Inquiry};
-
-/// The archive that a recovery reads.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RecoverySource {
-    pub location: ClusterLocation,
-    /// The history that is followed; None for pg_rewind, and before a standby has met its primary.
-    pub history: Option<TimelineHistory>,
-}
 
 /// Why the archive is not to be used.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,11 +8,10 @@ use pgherd_core::{
     postgres::{quote::quote_conf_value, version::VersionLayout},
 };
 
-use super::{ExtensionError, ImageFiles, SETTINGS, list_images, list_paths, report};
+use super::{ExtensionError, ImageFiles, SETTINGS, list_images, list_paths, remove_stale_folder, report};
 use crate::{
-    file_work::remove_stale_folder,
     postgres::binaries::{Binaries, ProgramError},
-    run::build_runtime,
+    runtime::build_runtime,
 };
 
 /// How PostgreSQL's errors begin when a module does not fit the server. Any other error comes from a module that was loaded.

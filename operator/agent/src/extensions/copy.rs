@@ -10,8 +10,7 @@ use std::{
 
 use pgherd_core::agent_api::paths;
 
-use super::{ExtensionError, ImageFiles, report};
-use crate::file_work::remove_stale_folder;
+use super::{ExtensionError, ImageFiles, remove_stale_folder, report};
 
 /// Copies the files of the image that this program runs in.
 #[must_use]

@@ -22,6 +22,14 @@ use crate::{
 /// This file is in the shared folder. It can't collide with an image's folder, because no image has a dot in its name.
 const SETTINGS: &str = ".settings.conf";
 
+/// Removes what an earlier run has left in the shared folder. That folder ends with the pod, and is on neither of the instance's volumes.
+fn remove_stale_folder(path: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
+    }
+}
+
 /// Why PostgreSQL can't use the extension images.
 #[derive(Debug, thiserror::Error)]
 pub enum ExtensionError {

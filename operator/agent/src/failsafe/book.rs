@@ -13,7 +13,7 @@ use pgherd_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{clock::Boottime, file_work, local_state::write_durably};
+use crate::{clock::Boottime, file_work, local_state::write_durably, volume::stored::Stored};
 
 /// No promise lasts longer, in milliseconds.
 pub const MAX_PROMISE_MS: u64 = 60_000;
@@ -83,14 +83,8 @@ impl PromiseBook {
     #[must_use]
     pub fn open(volume: &Path) -> Self {
         let path = volume.join("pgherd.vouch");
-        let mark = match fs::read(&path) {
-            Ok(text) => {
-                let damaged = Mark { term: Term(0), for_ms: MAX_PROMISE_MS };
-                Some(serde_json::from_slice::<Mark>(&text).unwrap_or(damaged))
-            }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
-            Err(_) => Some(Mark { term: Term(0), for_ms: MAX_PROMISE_MS }),
-        };
+        let longest = Mark { term: Term(0), for_ms: MAX_PROMISE_MS };
+        let mark = Stored::read(&path).into_result().unwrap_or(Some(longest));
         let promise = mark.map(|mark| (mark.term, Boottime::now().plus_millis(mark.for_ms.min(MAX_PROMISE_MS))));
         let state = State { promise, mark, seal_asked: Term(0) };
         Self { path, state: Mutex::new(state), writing: tokio::sync::Mutex::new(()) }

@@ -4,7 +4,7 @@
 //! The file lies beside the data directory: inside, backups and pg_rewind would carry it to healthy instances.
 
 use std::{
-    fs, io,
+    io,
     path::{Path, PathBuf},
 };
 
@@ -17,8 +17,11 @@ use crate::{
     error::StepError,
     file_work::{self, remove_stale},
     layout::Layout,
-    local_state::write_durably,
     postgres::sql::Session,
+    volume::{
+        VolumeError,
+        stored::{Stored, write_record},
+    },
 };
 
 /// Includes the row of the shared catalogs. Without data checksums both columns are null.
@@ -59,11 +62,10 @@ fn locate_record(layout: &Layout) -> PathBuf {
 }
 
 /// A file that can't be parsed still shows that there was a failure.
-fn read_record(path: &Path) -> io::Result<Record> {
-    match fs::read(path) {
-        Ok(text) => Ok(serde_json::from_slice(&text).unwrap_or(Record { failures: 1, ..Record::default() })),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Record::default()),
-        Err(error) => Err(error),
+fn read_record(path: &Path) -> Result<Record, VolumeError> {
+    match Stored::read(path) {
+        Stored::Damaged(_) => Ok(Record { failures: 1, ..Record::default() }),
+        stored => Ok(stored.into_result()?.unwrap_or_default()),
     }
 }
 
@@ -94,9 +96,8 @@ pub(super) async fn keep_counting(agent: &Agent) {
 /// The number of failures, or none if PostgreSQL is down. What the file says is reported in any case.
 async fn count(agent: &Agent) -> Result<Option<u64>, StepError> {
     let path = locate_record(&agent.layout);
-    let failed = |action, source| StepError::Files { action, path: path.clone(), source };
     let show = |record: Record| agent.board.update(|status| status.health.checksum_failures = record.failures);
-    let known = read_record(&path).map_err(|source| failed("read", source))?;
+    let known = read_record(&path)?;
     if agent.server.sample().is_none_or(|sample| sample.lockout.is_some()) {
         show(known);
         return Ok(None);
@@ -108,8 +109,8 @@ async fn count(agent: &Agent) -> Result<Option<u64>, StepError> {
     if record != known {
         tracing::error!(failures = record.failures, "a page of this instance has failed its checksum");
         let target = path.clone();
-        let written = file_work::run(move || write_durably(&target, &serde_json::to_vec(&record)?)).await;
-        written.unwrap_or_else(|error| Err(io::Error::other(error))).map_err(|source| failed("write", source))?;
+        let written = file_work::run(move || write_record(&target, &record)).await;
+        written.map_err(|error| StepError::Files { action: "write", path, source: io::Error::other(error) })??;
     }
     Ok(Some(record.failures))
 }

@@ -31,7 +31,7 @@ use tokio::{
 };
 
 use self::scrape::Scraper;
-use crate::{agent::Agent, api::server::bind_any};
+use crate::{agent::Agent, api::plain::bind_any};
 
 /// Connections at a time; further ones wait.
 const MAX_CONNECTIONS: usize = 8;

@@ -44,7 +44,7 @@ pub(super) struct Declared {
 impl Declared {
     pub(super) fn new(agent: &Agent, request: &MigrationRequest) -> Self {
         // The instance's status says what is wrong with the Secret.
-        let app = read_app_credentials(agent).ok().flatten().map(|app| app.role());
+        let app = read_app_credentials(&agent.layout, &agent.config()).ok().flatten().map(|app| app.role());
         Self { roles: request.declared.iter().cloned().chain(app).collect(), keeps_locale: request.keeps_locale }
     }
 

@@ -45,7 +45,7 @@ use crate::{
     causes::describe_chain,
     end_signals::EndSignals,
     lease::{kubernetes::KubernetesRegister, store::RegisterStore},
-    run::{build_runtime, start_log},
+    runtime::{build_runtime, start_log},
 };
 
 /// The register and the files are looked at this often, also without a hint that something changed.

@@ -5,7 +5,7 @@ use std::{
     process::{Command, ExitCode},
 };
 
-use crate::{causes::describe_chain, run::start_log};
+use crate::{causes::describe_chain, runtime::start_log};
 
 /// The kubelet copies this file into the pod's status.
 const TERMINATION_LOG: &str = "/dev/termination-log";

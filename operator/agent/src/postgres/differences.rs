@@ -16,7 +16,6 @@ use serde::{Deserialize, Serialize};
 use crate::{
     agent::Agent,
     error::StepError,
-    local_state::write_durably,
     postgres::{
         access::{Closed, observe_closed},
         config::observe_major,
@@ -24,6 +23,7 @@ use crate::{
         probe::PATIENCE,
         sql::{Session, SqlError},
     },
+    volume::stored::{Stored, write_record},
 };
 
 /// So many of a kind are named.
@@ -53,20 +53,14 @@ impl SourceFiles {
 
     /// Keeps what is there in the data directory, for a standby that compares it at its promotion.
     pub(crate) fn keep(pgdata: &Path) -> Result<(), StepError> {
-        let path = pgdata.join(KEPT_SOURCE_FILES);
-        let text = serde_json::to_vec(&Self::read(pgdata)).map_err(io::Error::from);
-        text.and_then(|text| write_durably(&path, &text)).map_err(|source| StepError::Files {
-            action: "write",
-            path,
-            source,
-        })
+        Ok(write_record(&pgdata.join(KEPT_SOURCE_FILES), &Self::read(pgdata))?)
     }
 
     /// What [`Self::keep`] has kept.
     pub(crate) fn read_kept(pgdata: &Path) -> Result<Self, StepError> {
         let path = pgdata.join(KEPT_SOURCE_FILES);
-        let read = fs::read(&path).and_then(|text| Ok(serde_json::from_slice(&text)?));
-        read.map_err(|source| StepError::Files { action: "read", path, source })
+        let kept = Stored::read(&path).into_result()?;
+        kept.ok_or_else(|| StepError::Files { action: "read", path, source: io::ErrorKind::NotFound.into() })
     }
 
     /// It was no cluster of pgherd's.

@@ -4,6 +4,7 @@ use super::{
     binaries::ProgramError, config::ConfigError, control::ControlError, process::ProcessError, roles::RolesError,
     sql::SqlError,
 };
+use crate::volume::VolumeError;
 
 /// See the module.
 #[derive(Debug, thiserror::Error)]
@@ -20,6 +21,8 @@ pub enum PostgresError {
     Sql(#[from] SqlError),
     #[error(transparent)]
     Roles(#[from] RolesError),
+    #[error(transparent)]
+    Volume(#[from] VolumeError),
     /// With the whole chain of causes.
     #[error("failed to copy the primary: {0}")]
     Copy(String),

@@ -39,9 +39,8 @@ use super::{
     upstream::{Upstream, UpstreamError},
     upstream_session::TlsUpstream,
     wal_dir,
-    wal_volume::place_wal,
 };
-use crate::{causes::describe_chain, file_work, layout::Layout};
+use crate::{causes::describe_chain, file_work, layout::Layout, volume::wal::place_wal};
 
 /// Nobody waits for a copy's first byte.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -80,13 +79,12 @@ impl LocalPostgres {
 
     async fn place_wal(&self) -> Result<(), PostgresError> {
         let layout = self.layout.clone();
-        let placed = file_work::run(move || place_wal(&layout)).await.map_err(std::io::Error::other);
-        let path = self.layout.place_of_wal().to_owned();
-        placed.and_then(|placed| placed).map_err(|source| PostgresError::Files {
+        let placed = file_work::run(move || place_wal(&layout)).await.map_err(|error| PostgresError::Files {
             action: "bring the WAL to",
-            path,
-            source,
-        })
+            path: self.layout.place_of_wal().to_owned(),
+            source: std::io::Error::other(error),
+        })?;
+        Ok(placed?)
     }
 
     /// The major version of the image's programs.

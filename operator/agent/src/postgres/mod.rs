@@ -39,4 +39,3 @@ pub(crate) mod verifier;
 pub mod wal_dir;
 mod wal_limits;
 pub mod wal_scan;
-pub mod wal_volume;

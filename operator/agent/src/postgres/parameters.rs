@@ -19,9 +19,9 @@ use self::start::Candidate;
 use crate::{
     causes::describe_chain,
     layout::Layout,
-    local_state::write_durably,
     postgres::binaries::{Binaries, ProgramError},
     status_board::Board,
+    volume::stored::{Stored, write_record},
 };
 
 type Parameters = BTreeMap<String, String>;
@@ -42,8 +42,7 @@ enum CheckError {
 /// what is wrong.
 pub async fn accept_parameters(layout: &Layout, board: &Board, config: InstanceConfig) -> InstanceConfig {
     let record = layout.accepted_parameters();
-    let before: Parameters =
-        fs::read(&record).ok().and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
+    let before: Parameters = Stored::read(&record).found().unwrap_or_default();
     let Settled { parameters, changed } = settle_parameters(&config.parameters, config.instances);
     let Sorted { accepted, refused } = match sort(layout, &parameters, &before).await {
         Ok(sorted) => sorted,
@@ -55,10 +54,9 @@ pub async fn accept_parameters(layout: &Layout, board: &Board, config: InstanceC
     let changed = changed.into_iter().map(|changed| format!("{}: {}; {}", changed.name, changed.why, changed.fix));
     let refused = changed.chain(refused).collect();
     if before != accepted
-        && let Ok(text) = serde_json::to_vec(&accepted)
-        && let Err(error) = write_durably(&record, &text)
+        && let Err(error) = write_record(&record, &accepted)
     {
-        tracing::warn!(error = %error, "failed to save the accepted parameters");
+        tracing::warn!(error = %describe_chain(&error), "failed to save the accepted parameters");
     }
     board.update(|status| status.refused_parameters = refused);
     InstanceConfig { parameters: accepted, ..config }

@@ -5,7 +5,7 @@ use std::{fs, io, path::PathBuf};
 
 use pgherd_backup::replication::settings::settings_of_role;
 use pgherd_core::{
-    agent_api::{POOLER_ROLE, REPLICATION_ROLE},
+    agent_api::{InstanceConfig, POOLER_ROLE, REPLICATION_ROLE},
     postgres::{
         quote::{quote_identifier, quote_literal},
         roles::{OWN_ROLES, RoleAttributes, WantedRole, is_reserved_database, is_superuser, render_role, why_reserved},
@@ -16,7 +16,7 @@ use super::{
     sql::{SUPERUSER, Session, SqlError},
     verifier::choose_verifier,
 };
-use crate::{agent::Agent, layout::Layout};
+use crate::layout::Layout;
 
 /// In the folder `run`: the application's password was replaced, and the operator was not told yet.
 const REPLACED: &str = "app-password-replaced";
@@ -65,9 +65,9 @@ pub enum RolesError {
 }
 
 /// Reads the Secret's files; none where there is no such Secret. Without the key `dbname` the database is called like the role.
-pub fn read_app_credentials(agent: &Agent) -> Result<Option<AppCredentials>, RolesError> {
+pub fn read_app_credentials(layout: &Layout, config: &InstanceConfig) -> Result<Option<AppCredentials>, RolesError> {
     let read = |name: &str| {
-        let path = agent.layout.app.join(name);
+        let path = layout.app.join(name);
         match fs::read_to_string(&path) {
             Ok(text) => Ok(Some(text.trim_end_matches(['\n', '\r']).to_owned())),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -83,7 +83,7 @@ pub fn read_app_credentials(agent: &Agent) -> Result<Option<AppCredentials>, Rol
     if is_reserved_database(&dbname) {
         return Err(RolesError::Reserved(dbname));
     }
-    let is_external = agent.config().external_passwords.contains(&username);
+    let is_external = config.external_passwords.contains(&username);
     Ok(Some(AppCredentials { username, password, dbname, is_external }))
 }
 

@@ -51,8 +51,13 @@ pub fn parse_segment_name(name: &str, segment_bytes: u64) -> Option<(TimelineId,
 /// How long this server's WAL segments are, by the longest that there is; None where there is none.
 #[must_use]
 pub fn observe_segment_bytes(pgdata: &Path) -> Option<u64> {
-    let pg_wal = pgdata.join("pg_wal");
-    let segments = list(&pg_wal).into_iter().filter(|name| is_segment_name(name));
+    observe_segment_bytes_in(&pgdata.join("pg_wal"))
+}
+
+/// The same for a folder of WAL.
+#[must_use]
+pub fn observe_segment_bytes_in(pg_wal: &Path) -> Option<u64> {
+    let segments = list(pg_wal).into_iter().filter(|name| is_segment_name(name));
     segments.filter_map(|name| Some(fs::metadata(pg_wal.join(name)).ok()?.len())).max()
 }
 
@@ -68,7 +73,13 @@ pub fn list(folder: &Path) -> Vec<String> {
 /// The history of a timeline from its file in pg_wal; for timeline 1, and where the file is not there, a root.
 #[must_use]
 pub fn observe_history(pgdata: &Path, timeline: TimelineId) -> TimelineHistory {
-    let text = fs::read_to_string(pgdata.join("pg_wal").join(format!("{timeline}.history")));
+    observe_history_in(&pgdata.join("pg_wal"), timeline)
+}
+
+/// The same for a folder of WAL.
+#[must_use]
+pub fn observe_history_in(pg_wal: &Path, timeline: TimelineId) -> TimelineHistory {
+    let text = fs::read_to_string(pg_wal.join(format!("{timeline}.history")));
     let parsed = text.ok().and_then(|text| TimelineHistory::parse(timeline, &text).ok());
     parsed.unwrap_or_else(|| TimelineHistory::root(timeline))
 }

@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use pgherd_core::postgres::{lsn::Lsn, timeline::TimelineId};
 
-use super::wal_dir::{list, observe_segment_bytes, parse_segment_name};
+use super::wal_dir::{list, observe_segment_bytes_in, parse_segment_name};
 
 const PAGE_BYTES: usize = 8_192;
 /// Where the header of each page has the page's own position (`xlp_pageaddr`).
@@ -25,8 +25,14 @@ pub struct NewestWal {
 /// None if no segment has been written, or if one can't be read.
 #[must_use]
 pub fn observe_newest_wal(pgdata: &Path) -> Option<NewestWal> {
-    let (folder, segment_bytes) = (pgdata.join("pg_wal"), observe_segment_bytes(pgdata)?);
-    for name in list(&folder).iter().rev() {
+    observe_newest_wal_in(&pgdata.join("pg_wal"))
+}
+
+/// The same for a folder of WAL.
+#[must_use]
+pub fn observe_newest_wal_in(folder: &Path) -> Option<NewestWal> {
+    let segment_bytes = observe_segment_bytes_in(folder)?;
+    for name in list(folder).iter().rev() {
         let Some((timeline, number)) = parse_segment_name(name, segment_bytes) else { continue };
         let (bytes, start) = (fs::read(folder.join(name)).ok()?, number.checked_mul(segment_bytes)?);
         if let Some(end) = find_end(&bytes, start) {

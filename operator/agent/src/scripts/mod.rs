@@ -7,6 +7,7 @@ mod error;
 mod login;
 mod records;
 mod run;
+pub mod runner;
 
 use std::time::Duration;
 
@@ -14,33 +15,18 @@ use pgherd_core::{
     agent_api::{ScriptRecord, ScriptsReport, ScriptsRequest},
     cluster::register::Term,
 };
-use tokio::{
-    sync::{Mutex, watch},
-    task::JoinHandle,
-    time::timeout,
-};
-use tokio_util::sync::{CancellationToken, DropGuard};
+use tokio::{sync::watch, time::timeout};
+use tokio_util::sync::CancellationToken;
 
-use self::run::{Outcome, run_script};
 pub use self::{error::ScriptError, run::hash_text};
+use self::{
+    run::{Outcome, run_script},
+    runner::Run,
+};
 use crate::{agent::Agent, layout::Layout};
 
 /// An answer waits this long for the scripts to end, so that short ones need only one request.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
-
-/// The scripts that the operator has sent last, until it has fetched their result.
-#[derive(Default)]
-pub struct ScriptRunner(Mutex<Option<Run>>);
-
-struct Run {
-    request: ScriptsRequest,
-    /// The term in which the scripts were started. A result says nothing about the data of another term.
-    term: Term,
-    report: watch::Receiver<ScriptsReport>,
-    task: JoinHandle<()>,
-    /// Dropping this rolls back the script that is running.
-    _stop: DropGuard,
-}
 
 /// The records of the scripts that have run in any database, oldest first.
 ///

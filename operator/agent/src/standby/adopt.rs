@@ -1,8 +1,6 @@
 //! A new standby finds a member of an earlier cluster on its volume, as when a former source returns. That data follows the new source if it
 //! is proven to lie on the archive's history. Otherwise a copy takes its place, and it stays on the volume until a person deletes it.
 
-use std::fs;
-
 use jiff::Timestamp;
 use pgherd_backup::{
     recovery_plan::look_at_source,
@@ -24,14 +22,16 @@ use super::{
     promoted::refuse_promoted,
     record::Followed,
     show_kept,
-    volume::finish_move,
 };
 use crate::{
     agent::Agent,
     causes::describe_chain,
     error::StepError,
-    postgres::{differences::SourceFiles, wal_dir::list},
-    steps::data_dir::{self, Purpose},
+    postgres::differences::SourceFiles,
+    volume::{
+        followed::{finish_move, remove_slots},
+        marker::{Purpose, mark},
+    },
 };
 
 /// What failed, in every error of this step.
@@ -111,13 +111,7 @@ async fn find_difference(
 fn keep(agent: &Agent, system_id: &str, last: &LastWal) -> Result<(), StepError> {
     let (pgdata, end) = (&agent.layout.pgdata, &last.end);
     // Nobody will ever read from these slots again, and they would keep all WAL.
-    let slots = pgdata.join("pg_replslot");
-    let removed = list(&slots).into_iter().try_for_each(|slot| fs::remove_dir_all(slots.join(slot)));
-    removed.map_err(|source| StepError::Files {
-        action: "remove the replication slots in",
-        path: slots.clone(),
-        source,
-    })?;
+    remove_slots(pgdata)?;
     SourceFiles::keep(pgdata)?;
     let followed = Followed {
         system_id: system_id.to_owned(),
@@ -128,7 +122,7 @@ fn keep(agent: &Agent, system_id: &str, last: &LastWal) -> Result<(), StepError>
         handover: None,
     };
     followed.write(pgdata)?;
-    data_dir::mark(&agent.layout, Purpose::Follow)?;
+    mark(&agent.layout, Purpose::Follow)?;
     show_kept(agent, "the earlier data on its volume lies on the source's history, so it was kept".to_owned());
     agent.wake.notify_one();
     Ok(())

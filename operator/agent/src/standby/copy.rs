@@ -15,12 +15,7 @@ use pgherd_core::{
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    follow::stop_server,
-    locate_source,
-    record::Followed,
-    volume::{finish_move, locate_incoming, move_incoming_in, remove_incoming},
-};
+use super::{follow::stop_server, locate_source, record::Followed};
 use crate::{
     agent::Agent,
     causes::describe_chain,
@@ -31,7 +26,10 @@ use crate::{
         bootstrap::{connect_source, plan_copy},
         build_replica::{build_restore_settings, watch_progress},
     },
-    volume::observe_room,
+    volume::{
+        followed::{finish_move, locate_incoming, move_incoming_in, remove_incoming},
+        observe_room,
+    },
 };
 
 /// A download waits so long for an unreachable object store. The old data can't be promoted meanwhile.
@@ -159,7 +157,8 @@ async fn download(
         reached: Reached { timeline: backup.timeline, lsn: backup.stop_lsn, time },
         handover: None,
     };
-    followed.write(&folder).map(|()| (bytes, hold))
+    followed.write(&folder)?;
+    Ok((bytes, hold))
 }
 
 /// Returns once another instance is promoted, which is then copied instead, or once data that has `reached` that time could be promoted.

@@ -18,7 +18,6 @@ use super::{
     histories::{place_histories, remove_histories_above},
     locate_source,
     record::Followed,
-    volume::remove_superseded,
     watch::{SOON, SourceWatch, USUALLY},
 };
 use crate::{
@@ -34,7 +33,7 @@ use crate::{
         wal_dir::observe_history,
     },
     status,
-    volume::validate_room,
+    volume::{followed::remove_superseded, validate_room},
 };
 
 /// A follower is stopped cleanly within this time, or killed.
@@ -241,7 +240,7 @@ pub(super) async fn stop_server(agent: &Agent) {
 /// From now on the data may be on a timeline of its own.
 pub(super) fn leave_history(agent: &Agent, followed: &mut Followed) -> Result<(), StepError> {
     followed.stage = FollowerStage::Promoting;
-    followed.write(&agent.layout.pgdata)
+    Ok(followed.write(&agent.layout.pgdata)?)
 }
 
 /// After a restart PostgreSQL replays some WAL again, and may know no commit. So the furthest point is kept on disk.
@@ -276,7 +275,7 @@ async fn switch_history(agent: &Agent, followed: &mut Followed, look: &SourceLoo
     // In this order, a server that is started after a crash finds either the old history or all files of the new one.
     place_histories(&agent.layout.pgdata, followed.reached.timeline, &look.history_files)?;
     followed.history = new.clone();
-    followed.write(&agent.layout.pgdata)
+    Ok(followed.write(&agent.layout.pgdata)?)
 }
 
 fn describe(course: Course, look: &SourceLook, reached: &Reached) -> Finding {

@@ -9,7 +9,6 @@ use super::{
     own_end::{LastWal, observe_last_wal},
     record::Followed,
     show_kept,
-    volume::{keep_for_good, remove_incoming, supersede},
 };
 use crate::{
     agent::Agent,
@@ -18,8 +17,11 @@ use crate::{
     local_state::LocalState,
     steps::{
         branch::{Standing, compare_bytes, decide_standing},
-        data_dir::{self, Purpose},
         upstream::{locate, meet},
+    },
+    volume::{
+        followed::{keep_for_good, remove_incoming, supersede},
+        marker::{Purpose, mark_because},
     },
 };
 
@@ -77,5 +79,5 @@ pub async fn join(agent: &Agent, register: &Register, pod: &str) -> Result<(), S
         }
     };
     remove_incoming(layout)?;
-    data_dir::mark_because(layout, Purpose::Copy, Some(why))
+    Ok(mark_because(layout, Purpose::Copy, Some(why))?)
 }

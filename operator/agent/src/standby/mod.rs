@@ -14,7 +14,6 @@ mod promoted;
 pub mod record;
 pub mod take_over;
 pub mod token;
-mod volume;
 pub mod watch;
 
 use pgherd_core::{

@@ -22,16 +22,15 @@ use tokio::{sync::watch, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    data_dir::{self, Purpose},
+    data_dir,
     relink::relink,
-    replace::remove_aside,
+    replace::{remove_aside, remove_orphans},
     upstream::{locate, meet},
 };
 use crate::{
     agent::Agent,
     causes::describe_chain,
     error::StepError,
-    file_work::remove_stale_folder,
     layout::slot_name,
     local_state::LocalState,
     postgres::{
@@ -40,7 +39,12 @@ use crate::{
         upstream::{Upstream, UpstreamState},
     },
     status_board::Board,
-    upgrade::place_of_next,
+    volume::{
+        folders::Kind,
+        marker::{self, Purpose},
+        pgdata,
+        removal::{Proof, remove},
+    },
 };
 
 /// A restore waits for so long for a store that is away: then an instance is copied.
@@ -55,7 +59,7 @@ pub async fn build(agent: &Agent, register: &Register, pod: &str) -> Result<(), 
     let upstream = locate(agent, pod);
     let (session, theirs) = meet(agent, register, &upstream).await?;
     let slot_lsn = session.ensure_slot(&slot_name(&agent.identity.pod)).await?;
-    let (mut again, started) = (data_dir::observe_reason(&agent.layout), Instant::now());
+    let (mut again, started) = (marker::observe_reason(&agent.layout), Instant::now());
     if !agent.server.postgres.reads_data().await? {
         match relink(agent, session.as_ref(), slot_lsn).await? {
             Ok(report) => return finish(agent, &theirs, report, started),
@@ -64,14 +68,14 @@ pub async fn build(agent: &Agent, register: &Register, pod: &str) -> Result<(), 
     }
     // A copy may take hours, and the primary has few connections for replicas.
     drop(session);
-    let unfit = place_of_next(&agent.layout);
-    remove_stale_folder(&unfit).map_err(|source| StepError::Files { action: "remove", path: unfit, source })?;
-    data_dir::clear(&agent.layout)?;
+    remove(&Kind::NextVersion.within(&agent.layout.volume), Proof::Unused)?;
+    pgdata::clear(&agent.layout)?;
+    remove_orphans(agent, pod).await?;
     // Old data stays until the new copy streams, unless it takes the room that the copy needs.
     if !(agent.has_room)(&agent.layout) {
         remove_aside(agent, pod).await?;
     }
-    data_dir::mark_because(&agent.layout, Purpose::Copy, again.clone())?;
+    marker::mark_because(&agent.layout, Purpose::Copy, again.clone())?;
     let mut report = match choose_source(agent, &theirs, slot_lsn).await {
         Ok(chosen) => restore_or_fall_back(agent, &upstream, chosen).await?,
         Err(reason) => copy_instance(agent, &upstream, reason).await?,
@@ -190,7 +194,7 @@ async fn restore_or_fall_back(agent: &Agent, upstream: &Upstream, chosen: Chosen
         Err(error) => {
             let why = describe_chain(&error);
             tracing::warn!(why, backup = %report.from, "the backup could not be restored; copying an instance instead");
-            data_dir::clear(&agent.layout)?;
+            pgdata::clear(&agent.layout)?;
             copy_instance(agent, upstream, format!("backup {} could not be restored: {why}", report.from)).await
         }
     }

@@ -93,7 +93,7 @@ async fn try_batch(
         // Another member may have been elected meanwhile.
         let Some(segment) = next.transpose()?.filter(|_| find_goal() == Some(goal)) else { return Ok(Rest::Nothing) };
         validate_continuation(agent, own, &segment)?;
-        validate_room(&agent.layout)?;
+        validate_room(&agent.layout).map_err(StepError::from)?;
         enter_history(agent, goal)?;
         let (timeline, end) = (segment.timeline, Lsn(segment.begin.0 + sample.segment_bytes));
         // PostgreSQL reads the segment of a later timeline only once it has that timeline's history.

@@ -3,14 +3,22 @@
 
 use pgherd_core::agent_api::{Defect, VolumeContent};
 
-use super::{
-    aside::{has_data_aside, read_system_id},
-    data_dir::{Purpose, is_empty, may_be_unique, observe_followed, observe_lineage, observe_purpose},
-    former_data,
-};
 use crate::{
-    agent::Agent, decide::DataView, error::StepError, layout::Layout, local_state::LocalState,
-    postgres::wal_volume::is_without_wal, status,
+    agent::Agent,
+    decide::DataView,
+    error::StepError,
+    layout::Layout,
+    local_state::LocalState,
+    status,
+    volume::{
+        aside::has_data_aside,
+        before_restore::is_set_aside,
+        folders::{is_empty, is_without_wal},
+        followed::observe_followed,
+        lineage::read_system_id,
+        marker::{Purpose, observe_lineage, observe_purpose},
+        pgdata::may_be_unique,
+    },
 };
 
 /// What a standby says whose image was changed to another major version.
@@ -50,7 +58,7 @@ pub async fn observe_data(agent: &Agent) -> Result<DataView, StepError> {
 /// Why the data on the volume can't start with any image. None if it can, or if there is none.
 fn observe_defect(layout: &Layout) -> Result<Option<Defect>, StepError> {
     if !may_be_unique(layout)? {
-        let defect = if former_data::locate(layout).exists() { Defect::AwaitsRestore } else { Defect::MovedAside };
+        let defect = if is_set_aside(layout)? { Defect::AwaitsRestore } else { Defect::MovedAside };
         return Ok(has_data_aside(layout)?.then_some(defect));
     }
     Ok(match (is_without_wal(&layout.pgdata), &layout.wal_volume) {

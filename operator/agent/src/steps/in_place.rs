@@ -9,7 +9,7 @@ use pgherd_core::cluster::{
 };
 use tokio::time::sleep;
 
-use super::{bootstrap, former_data};
+use super::bootstrap;
 use crate::{
     agent::Agent,
     causes::describe_chain,
@@ -22,6 +22,7 @@ use crate::{
     },
     postgres::process::StopMode,
     used_restores,
+    volume::before_restore,
 };
 
 /// A standby that is in the way is stopped cleanly within this time, or killed.
@@ -57,7 +58,7 @@ async fn attempt(agent: &Agent, register: &Register, order: &RestoreOrder) -> Re
     agent.server.postgres.stop(StopMode::Fast, STOP_PATIENCE).await;
     agent.server.set_role(None);
     used_restores::store(&agent.layout.volume, register)?;
-    former_data::set_aside(&agent.layout)?;
+    before_restore::set_aside(&agent.layout)?;
     Box::pin(bootstrap::restore(agent, register, order)).await
 }
 

@@ -2,7 +2,6 @@
 //! before it changes anything that can't be taken back, and may be cut off at any point: the next decision starts from
 //! what is then there.
 
-pub mod aside;
 pub mod bootstrap;
 pub mod branch;
 pub mod build_replica;
@@ -12,6 +11,7 @@ pub mod data_dir;
 pub mod failing;
 pub mod follow;
 pub mod former_data;
+pub mod hung;
 pub mod in_place;
 pub mod lead;
 pub mod lower;

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::{
     branch::{OwnEnd, Standing, compare_bytes, decide_standing},
-    data_dir::{self, Purpose, read_local},
+    data_dir::{self, read_local},
     follow,
     replace::move_aside,
     replay_end::await_replay_end,
@@ -34,6 +34,7 @@ use crate::{
         wal_dir,
     },
     status,
+    volume::marker::{Purpose, mark},
 };
 
 /// A standby that is about to be rewound is stopped cleanly within this time, or killed.
@@ -229,7 +230,7 @@ fn report(agent: &Agent, pod: &str, started: Instant) {
 }
 
 async fn rewind(agent: &Agent, upstream: &Upstream, history: &TimelineHistory) -> Result<(), StepError> {
-    data_dir::mark(&agent.layout, Purpose::Rewind)?;
+    mark(&agent.layout, Purpose::Rewind)?;
     // One that was killed recovers first, from what pg_wal holds.
     if agent.server.postgres.control().await?.shut_down {
         kept::take_out(&agent.layout)?;

@@ -7,17 +7,17 @@ use pgherd_core::{
     postgres::lsn::Lsn,
 };
 
-use super::data_dir::{self, Purpose};
 use crate::{
     agent::Agent,
     causes::describe_chain,
     error::StepError,
-    file_work::{self, remove_stale, remove_stale_folder},
-    local_state::sync_folder,
+    file_work::{self, remove_stale},
     postgres::interface::UpstreamSession,
-    upgrade::{
-        place_of_next,
-        rest::{ARCHIVE, assemble},
+    upgrade::rest::{ARCHIVE, assemble},
+    volume::{
+        folders::Kind,
+        pgdata::move_next_version_in,
+        removal::{Proof, remove},
     },
 };
 
@@ -31,7 +31,7 @@ pub(super) async fn relink(
     slot_lsn: Lsn,
 ) -> Result<Result<SourceReport, String>, StepError> {
     agent.board.set_phase(Phase::Cloning, "upgrading its own data with what the primary kept for it");
-    let (layout, next) = (&agent.layout, place_of_next(&agent.layout));
+    let (layout, next) = (&agent.layout, Kind::NextVersion.within(&agent.layout.volume));
     let archive = layout.volume.join(ARCHIVE);
     let made = make(session, &archive, &layout.pgdata, &next).await;
     remove_stale(&archive).map_err(|source| StepError::Files { action: "remove", path: archive, source })?;
@@ -42,11 +42,7 @@ pub(super) async fn relink(
         }
         Err(why) => return Ok(Err(why)),
     };
-    // The former one is moved aside, and takes little room there: its tables are links.
-    data_dir::clear(layout)?;
-    data_dir::mark(layout, Purpose::Copy)?;
-    let moved = fs::rename(&next, &layout.pgdata).and_then(|()| sync_folder(&layout.volume));
-    moved.map_err(|source| StepError::Files { action: "put into its place", path: next, source })?;
+    move_next_version_in(layout)?;
     Ok(Ok(SourceReport {
         source: "upgrade".to_owned(),
         reason: "it kept its tables, and got the catalogs from the upgraded primary".to_owned(),
@@ -59,11 +55,10 @@ async fn make(session: &dyn UpstreamSession, archive: &Path, former: &Path, next
     let bytes = fetch(session, archive).await?;
     let (archive, former, next) = (archive.to_owned(), former.to_owned(), next.to_owned());
     let made = file_work::run(move || {
-        remove_stale_folder(&next)?;
-        assemble(&archive, &former, &next)
+        remove(&next, Proof::Unused).map_err(|error| describe_chain(&error))?;
+        assemble(&archive, &former, &next).map_err(|error| error.to_string())
     });
-    let made = made.await.map_err(|error| error.to_string())?;
-    made.map(|begin| (begin, bytes)).map_err(|error| error.to_string())
+    made.await.map_err(|error| error.to_string())?.map(|begin| (begin, bytes))
 }
 
 async fn fetch(session: &dyn UpstreamSession, archive: &Path) -> Result<u64, String> {

@@ -1,20 +1,23 @@
 //! Gives a standby's data directory up: it is moved aside, the next step makes a new copy, and the old one is deleted once that is safe.
 
-use std::{fs, time::Duration};
+use std::{path::Path, time::Duration};
 
-use pgherd_core::cluster::removal::{RemovalError, decide_directory_removal};
+use pgherd_core::cluster::removal::RemovalError;
 
-use super::{
-    aside::{FORMER, name_aside, observe_aside, read_lineage},
-    data_dir::{self, Purpose},
-    former_data::rename,
-    upstream::{locate, meet},
-};
+use super::upstream::{locate, meet};
 use crate::{
     agent::Agent,
     error::StepError,
     lease::holding::LeaseError,
-    postgres::{process::StopMode, wal_volume::remove_unused},
+    postgres::process::StopMode,
+    volume::{
+        VolumeError,
+        aside::{keep_aside, observe_aside},
+        marker::{Purpose, mark_because},
+        orphans::observe_orphans,
+        pgdata,
+        removal::{Proof, Serving, remove},
+    },
 };
 
 /// A standby is stopped cleanly within this time, or killed.
@@ -24,8 +27,8 @@ const STOP_PATIENCE: Duration = Duration::from_secs(10);
 pub async fn move_aside(agent: &Agent, why: String) -> Result<(), StepError> {
     agent.server.postgres.stop(StopMode::Fast, STOP_PATIENCE).await;
     agent.server.set_role(None);
-    data_dir::clear(&agent.layout)?;
-    data_dir::mark_because(&agent.layout, Purpose::Copy, Some(why))?;
+    pgdata::clear(&agent.layout)?;
+    mark_because(&agent.layout, Purpose::Copy, Some(why))?;
     agent.server.set_diverged(false);
     agent.server.streaming.note_streaming();
     agent.archive.hold_backup(None);
@@ -39,21 +42,48 @@ pub async fn move_aside(agent: &Agent, why: String) -> Result<(), StepError> {
 /// [`StepError::NotYet`] says why one has to stay.
 pub async fn remove_aside(agent: &Agent, primary: &str) -> Result<(), StepError> {
     for path in observe_aside(&agent.layout)? {
-        let register = agent.lease.refresh().await.map_err(LeaseError::from)?.lease.register;
-        meet(agent, &register, &locate(agent, primary)).await?;
-        let lineage = read_lineage(&path);
-        match decide_directory_removal(&register, Some(primary), &agent.identity.pod, &lineage) {
-            Ok(()) => {
-                tracing::info!(path = %path.display(), primary, "removing an old data directory: the primary has everything");
-                fs::remove_dir_all(&path).map_err(|source| StepError::Files { action: "remove", path, source })?;
-            }
+        match remove_with_primary(agent, primary, &path).await? {
+            Ok(()) => {}
             Err(why @ RemovalError::OtherDatabase) => {
                 tracing::warn!(%why, "an old data directory stays until a person deletes it");
-                rename(&agent.layout, &path, &name_aside(&agent.layout, FORMER, &lineage))?;
+                keep_aside(&path)?;
             }
             Err(why) => return Err(StepError::NotYet(format!("its old data directory stays: {why}"))),
         }
     }
-    let path = agent.layout.place_of_wal().to_owned();
-    remove_unused(&agent.layout).map_err(|source| StepError::Files { action: "remove old WAL from", path, source })
+    remove_orphans(agent, primary).await
+}
+
+/// Deletes the WAL that a lost data volume has left, if `primary` and the archive have all of it.
+pub(super) async fn remove_orphans(agent: &Agent, primary: &str) -> Result<(), StepError> {
+    let mut kept = agent.kept_orphans.lock().await;
+    for path in observe_orphans(&agent.layout)? {
+        if kept.contains(&path) {
+            continue;
+        }
+        // The guard's other refusals pass, so the next turn asks again.
+        if let Err(why @ (RemovalError::OtherDatabase | RemovalError::KeptFolder(_) | RemovalError::Unarchived)) =
+            remove_with_primary(agent, primary, &path).await?
+        {
+            tracing::warn!(path = %path.display(), %why, "a folder of WAL stays until a person deletes it");
+            kept.insert(path);
+        }
+    }
+    Ok(())
+}
+
+/// Reads the register again, meets the primary, and deletes the folder unless the guard refuses.
+async fn remove_with_primary(
+    agent: &Agent,
+    primary: &str,
+    folder: &Path,
+) -> Result<Result<(), RemovalError>, StepError> {
+    let register = &agent.lease.refresh().await.map_err(LeaseError::from)?.lease.register;
+    let (_, theirs) = meet(agent, register, &locate(agent, primary)).await?;
+    let serving =
+        Serving { register, primary, history: &theirs.history, pod: &agent.identity.pod, layout: &agent.layout };
+    match remove(folder, Proof::Primary(serving)) {
+        Err(VolumeError::Refused(why)) => Ok(Err(why)),
+        removed => Ok(Ok(removed?)),
+    }
 }

@@ -15,10 +15,8 @@ use crate::{
     lease::keep::renew,
     local_state::LocalState,
     postgres::{binaries::Binaries, config::observe_major, process::StopMode},
-    upgrade::{
-        UpgradeError, finish::finish, helper::Errand, meeting_place, record::Record, run_errand, server::PrivateServer,
-        volume::Volume,
-    },
+    upgrade::{UpgradeError, finish::finish, helper::Errand, meeting_place, run_errand, server::PrivateServer},
+    volume::{VolumeError, upgrade::Volume, upgrade_record::Record},
 };
 
 /// A standby that is in the way is stopped cleanly within this time, or killed.
@@ -86,10 +84,10 @@ async fn finish_here(agent: &Agent) -> Result<(), UpgradeError> {
     Ok(())
 }
 
-fn explain(error: UpgradeError) -> StepError {
-    match error {
-        UpgradeError::Busy => StepError::NotYet(error.to_string()),
-        _ => failed(describe_chain(&error)),
+fn explain(error: impl Into<UpgradeError>) -> StepError {
+    match error.into() {
+        UpgradeError::Volume(error @ VolumeError::Busy) => StepError::NotYet(error.to_string()),
+        error => failed(describe_chain(&error)),
     }
 }
 

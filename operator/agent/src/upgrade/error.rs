@@ -6,8 +6,8 @@ use std::{
 };
 
 use crate::{
-    local_state::LocalStateError,
     postgres::{binaries::ProgramError, control::ControlError, sql::SqlError},
+    volume::VolumeError,
 };
 
 #[derive(Debug, thiserror::Error)]
@@ -31,8 +31,6 @@ pub enum UpgradeError {
     OldStringSyntax(u32),
     #[error("PostgreSQL failed to {action}: {why}")]
     Server { action: &'static str, why: String },
-    #[error("the container with the next version still works on the data")]
-    Busy,
     #[error(transparent)]
     Control(#[from] ControlError),
     #[error(transparent)]
@@ -45,7 +43,7 @@ pub enum UpgradeError {
         source: io::Error,
     },
     #[error(transparent)]
-    LocalState(#[from] LocalStateError),
+    Volume(#[from] VolumeError),
 }
 
 impl UpgradeError {

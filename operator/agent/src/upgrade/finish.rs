@@ -3,14 +3,13 @@
 
 use std::{sync::Mutex, time::Duration};
 
-use super::{
-    UpgradeError,
-    record::{Pending, Record},
-    server::PrivateServer,
-};
-use crate::postgres::{
-    sort_order::{BYTE_ORDER, list_databases, observe_orders},
-    sql::{Session, SqlError},
+use super::{UpgradeError, server::PrivateServer};
+use crate::{
+    postgres::{
+        sort_order::{BYTE_ORDER, list_databases, observe_orders},
+        sql::{Session, SqlError},
+    },
+    volume::upgrade_record::{Pending, Record},
 };
 
 /// From its first record on.
@@ -79,7 +78,7 @@ pub async fn finish(server: &PrivateServer<'_>) -> Result<(), UpgradeError> {
         let more = warnings.split_off(MAX_WARNINGS).len();
         warnings.push(format!("and {more} more: pg_index.indisvalid shows which indexes are invalid"));
     }
-    Record { warnings, ..Record::default() }.write(server.data)
+    Ok(Record { warnings, ..Record::default() }.write(server.data)?)
 }
 
 /// Returns the warnings.

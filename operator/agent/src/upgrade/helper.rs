@@ -16,8 +16,11 @@ use pgherd_core::{
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
 
-use super::{pg_upgrade::Upgrade, volume::Volume};
-use crate::{causes::describe_chain, end_signals::EndSignals, file_work::remove_stale, postgres::binaries::Binaries};
+use super::pg_upgrade::Upgrade;
+use crate::{
+    causes::describe_chain, end_signals::EndSignals, file_work::remove_stale, postgres::binaries::Binaries,
+    volume::upgrade::Volume,
+};
 
 const SOCKET: &str = "next.sock";
 /// The image may have to come first.

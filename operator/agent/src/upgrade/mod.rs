@@ -7,11 +7,9 @@ pub mod finish;
 pub mod former;
 pub mod helper;
 pub mod pg_upgrade;
-pub mod record;
 mod refusal;
 pub mod rest;
 pub mod server;
-pub mod volume;
 
 use std::{
     path::{Path, PathBuf},
@@ -21,14 +19,8 @@ use std::{
 use pgherd_core::agent_api::{UpgradeAnswer, UpgradeQuestion};
 
 pub use self::error::UpgradeError;
-use self::{former::FormerPrograms, helper::Errand, volume::Volume};
+use self::{former::FormerPrograms, helper::Errand};
 use crate::{agent::Agent, file_work, layout::Layout};
-
-/// Where a data directory is made that is to take the place of this one.
-#[must_use]
-pub fn place_of_next(layout: &Layout) -> PathBuf {
-    Volume::of(&layout.pgdata).next
-}
 
 /// Where both containers meet.
 #[must_use]

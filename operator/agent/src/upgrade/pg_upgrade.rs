@@ -1,5 +1,5 @@
 //! A data directory's way to the next version: a new one is made beside it, takes over its files by links, and then its place.
-//! [`super::volume`] says what an interruption leaves.
+//! [`crate::volume::upgrade`] says what an interruption leaves.
 
 use std::{
     ffi::{OsStr, OsString},
@@ -17,11 +17,9 @@ use super::{
     UpgradeError,
     finish::{finish, observe_pending},
     former,
-    record::Record,
     refusal::{describe_refusal, read_reports},
     rest,
     server::PrivateServer,
-    volume::Volume,
 };
 use crate::{
     causes::describe_chain,
@@ -34,6 +32,7 @@ use crate::{
         slot_files::observe_logical_slots,
         sql::SUPERUSER,
     },
+    volume::{upgrade::Volume, upgrade_record::Record},
 };
 
 /// pg_upgrade keeps the logical slots of this version and later ones, and drops others without a word.

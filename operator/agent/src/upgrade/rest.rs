@@ -13,11 +13,12 @@ use nix::unistd::syncfs;
 use pgherd_core::postgres::{lsn::Lsn, version::VersionLayout};
 use serde::{Deserialize, Serialize};
 
+use crate::volume::upgrade::CONTROL;
+
 /// In the upgraded data directory.
 pub const ARCHIVE: &str = "pgherd.upgraded.tar.zst";
 /// In the archive: [`Contents`].
 const CONTENTS: &str = "pgherd.linked.json";
-pub(super) const CONTROL: &str = "global/pg_control";
 /// Where the control file has the position of the last checkpoint, and the copy of that checkpoint.
 const POSITION_AT: usize = 32;
 const COPY_AT: usize = 40;

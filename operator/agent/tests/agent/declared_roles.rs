@@ -258,7 +258,8 @@ async fn a_rotated_password_outlives_a_failover_or_is_replaced_and_reported() {
         seal_all(&cluster, &[&second], 2).await;
         claim(&cluster, &second, &[], 2, 0).await;
         wait_for(&second, "primary", |status| status.phase == Phase::Primary).await;
-        let (server, app) = (&second.agent.server, read_app_credentials(&second.agent).unwrap());
+        let (server, app) =
+            (&second.agent.server, read_app_credentials(&second.agent.layout, &second.agent.config()).unwrap());
         let (wanted, end) = (WantedRoles { app, pooler: false }, Instant::now() + PATIENCE);
         while !server.roles_are_applied(server.postgres.generation(), &wanted) {
             assert!(Instant::now() < end, "the new primary does not make its roles");

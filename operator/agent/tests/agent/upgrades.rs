@@ -6,7 +6,8 @@ use nix::sys::signal::{Signal, kill};
 use pgherd_agent::{
     lease::store::MemoryRegister,
     postgres::{binaries::Binaries, sql::Session, stray},
-    upgrade::{UpgradeError, former, meeting_place, pg_upgrade::Upgrade, volume::Volume},
+    upgrade::{UpgradeError, former, meeting_place, pg_upgrade::Upgrade},
+    volume::upgrade::Volume,
 };
 use pgherd_core::{
     agent_api::Phase,

@@ -53,7 +53,7 @@ pub(super) async fn check_app_password(
     declared: &[WantedRole],
 ) -> Result<Option<String>, SqlError> {
     // The instance's status says what is wrong with the Secret.
-    let Ok(Some(app)) = read_app_credentials(agent) else { return Ok(None) };
+    let Ok(Some(app)) = read_app_credentials(&agent.layout, &agent.config()) else { return Ok(None) };
     // The request is newer than the mounted Secret.
     let is_declared = declared.iter().any(|role| role.name == app.username);
     let is_replaced = !is_declared && has_role(session, &app.username).await? && put_role(session, &app.role()).await?;
@@ -66,7 +66,7 @@ pub(super) async fn find_app_problems(
     sessions: &Sessions<'_>,
     declared: &[WantedRole],
 ) -> Result<Vec<RoleProblem>, SqlError> {
-    let app = read_app_credentials(sessions.agent).ok().flatten();
+    let app = read_app_credentials(&sessions.agent.layout, &sessions.agent.config()).ok().flatten();
     let Some(app) = app.filter(|app| declared.iter().all(|role| role.name != app.username)) else {
         return Ok(Vec::new());
     };

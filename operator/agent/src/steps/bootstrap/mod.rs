@@ -21,10 +21,7 @@ pub(crate) use self::{
     recover::{connect_source, plan_copy},
     replay::{RecoveryKind, look_after},
 };
-use super::{
-    data_dir::{self, Purpose},
-    origin,
-};
+use super::{data_dir, origin};
 use crate::{
     agent::Agent,
     archive::shared::own_location,
@@ -32,6 +29,11 @@ use crate::{
     lease::keep::renew,
     local_state::LocalState,
     postgres::{binaries::ProgramError, error::PostgresError, process::StopMode},
+    volume::{
+        marker::{Purpose, mark},
+        orphans::describe_orphans,
+        pgdata,
+    },
 };
 
 /// A standby that is in the way is stopped cleanly within this time, or killed.
@@ -46,8 +48,8 @@ pub async fn bootstrap(agent: &Agent, register: &Register, source: Bootstrap) ->
     agent.lease.prepare(register.term)?;
     agent.server.postgres.stop(StopMode::Fast, STOP_PATIENCE).await;
     agent.server.set_role(None);
-    data_dir::clear(&agent.layout)?;
-    data_dir::mark(&agent.layout, Purpose::Bootstrap)?;
+    pgdata::clear(&agent.layout)?;
+    mark(&agent.layout, Purpose::Bootstrap)?;
     let started = Instant::now();
     let is_copy = register.restore_of_term().is_none() && source != Bootstrap::Initdb;
     let resumed = if source == Bootstrap::Initdb { Box::pin(resume::resume(agent, register)).await? } else { None };
@@ -64,6 +66,7 @@ pub async fn bootstrap(agent: &Agent, register: &Register, source: Bootstrap) ->
             recover::recover(agent, register, &from, target, timeline).await?
         }
     };
+    report.differences.extend(describe_orphans(&agent.layout)?);
     report.took_ms = u64::try_from(started.elapsed().as_millis()).ok();
     let control = agent.server.postgres.control().await?;
     let local = describe_first_member(agent, register);

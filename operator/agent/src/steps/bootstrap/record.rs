@@ -1,8 +1,6 @@
 //! `pgherd.recovery.json` on the volume: how a copy was recovered. The operator may ask only after this agent has ended, and it never
 //! deletes a copy with `keepFor` without this report. The file is outside the data directory, so no backup or replica inherits it.
 
-use std::{fs, io};
-
 use pgherd_core::{agent_api::SourceReport, cluster::register::MemberId, postgres::timeline::TimelineId};
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +8,8 @@ use crate::{
     agent::Agent,
     causes::describe_chain,
     error::StepError,
-    local_state::{LocalState, write_durably},
+    local_state::LocalState,
+    volume::stored::{Stored, write_record},
 };
 
 const FILE_NAME: &str = "pgherd.recovery.json";
@@ -36,10 +35,7 @@ pub(super) fn record_recovery(
 ) -> Result<(), StepError> {
     let record =
         Record { cluster_uid: agent.config().uid.clone(), member: member.clone(), report: report.clone(), timeline };
-    let path = agent.layout.volume.join(FILE_NAME);
-    let written =
-        serde_json::to_vec_pretty(&record).map_err(io::Error::from).and_then(|text| write_durably(&path, &text));
-    written.map_err(|source| StepError::Files { action: "write", path, source })
+    Ok(write_record(&agent.layout.volume.join(FILE_NAME), &record)?)
 }
 
 /// Shows the report that an earlier agent has left. The database can serve without it.
@@ -54,11 +50,7 @@ pub(crate) fn show_recovery(agent: &Agent) {
 
 fn read_record(agent: &Agent) -> Result<Option<Record>, StepError> {
     let path = agent.layout.volume.join(FILE_NAME);
-    let record: Record = match fs::read(&path).and_then(|text| Ok(serde_json::from_slice(&text)?)) {
-        Ok(record) => record,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(source) => return Err(StepError::Files { action: "read", path, source }),
-    };
+    let Some(record) = Stored::<Record>::read(&path).into_result()? else { return Ok(None) };
     let is_same_data = LocalState::read(&agent.layout.pgdata)?.is_some_and(|local| local.member == record.member);
     Ok((is_same_data && record.cluster_uid == agent.config().uid).then_some(record))
 }

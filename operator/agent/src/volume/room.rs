@@ -6,7 +6,7 @@ use std::path::Path;
 use nix::sys::statvfs::{Statvfs, statvfs};
 use pgherd_core::agent_api::VolumeRoom;
 
-use super::error::StepError;
+use super::VolumeError;
 use crate::{layout::Layout, postgres::wal_dir::observe_segment_bytes};
 
 /// One to finish recovery in, one to go on.
@@ -53,7 +53,7 @@ pub fn describe_full(layout: &Layout) -> String {
 }
 
 /// Refuses while there is no room for a start.
-pub fn validate_room(layout: &Layout) -> Result<(), StepError> {
+pub fn validate_room(layout: &Layout) -> Result<(), VolumeError> {
     decide_room(observe_least(layout), observe_segment_bytes(&layout.pgdata))
 }
 
@@ -65,10 +65,10 @@ fn observe_least(layout: &Layout) -> Option<u64> {
         .min()
 }
 
-fn decide_room(free: Option<u64>, segment_bytes: Option<u64>) -> Result<(), StepError> {
+fn decide_room(free: Option<u64>, segment_bytes: Option<u64>) -> Result<(), VolumeError> {
     let needed = NEEDED_SEGMENTS * segment_bytes.unwrap_or(DEFAULT_SEGMENT_BYTES);
     match free {
-        Some(free) if free < needed => Err(StepError::VolumeFull { free, needed }),
+        Some(free) if free < needed => Err(VolumeError::Full { free, needed }),
         _ => Ok(()),
     }
 }

@@ -3,90 +3,86 @@
 
 use std::{
     fs::{self, File},
-    io::{
-        self,
-        ErrorKind::{InvalidInput, NotADirectory, NotFound},
-    },
+    io,
+    os::unix::fs::symlink,
     path::{Path, PathBuf},
 };
 
-use crate::{layout::Layout, local_state::sync_folder, postgres::wal_dir::list};
-
-/// In the data directory: what was here until the link was in its place.
-const MOVED: &str = "pg_wal.moved";
-/// Folders on the volume are named with it and a number.
-const PREFIX: &str = "pg_wal-";
+use super::{
+    VolumeError,
+    folders::{Kind, exists, list_wal_links, rename},
+    orphans::{UNFINISHED, describe_orphans, list_unlinked, may_hold_commits},
+    removal::{Proof, remove},
+};
+use crate::{layout::Layout, local_state::sync_folder};
 
 /// Brings the WAL of a stopped server to the volume for it, if there is one; a move that was interrupted begins anew.
 ///
 /// # Errors
 /// Any error of the file systems; the WAL is then where it was.
-pub fn place_wal(layout: &Layout) -> io::Result<()> {
+pub fn place_wal(layout: &Layout) -> Result<(), VolumeError> {
     let Some(volume) = &layout.wal_volume else { return Ok(()) };
-    let (link, moved) = (layout.pgdata.join("pg_wal"), layout.pgdata.join(MOVED));
-    if !is_there(&link) && is_there(&moved) {
-        fs::rename(&moved, &link)?;
-    }
+    let (link, moved) = (layout.pgdata.join("pg_wal"), Kind::MovedWal.within(&layout.pgdata));
+    let failed = || VolumeError::file("bring the WAL to", volume);
     if !link.is_symlink() {
-        remove_unused(layout)?;
-        let folder = make_folder(volume)?;
-        copy_folder(&link, &folder)?;
-        fs::rename(&link, &moved)?;
-        std::os::unix::fs::symlink(&folder, &link)?;
-        sync_folder(&layout.pgdata)?;
+        if !exists(&link)? && exists(&moved)? {
+            rename(&moved, &link)?;
+        }
+        remove_unfinished(layout)?;
+        let folder = name_folder(layout, volume)?;
+        copy_unfinished(&link, &folder, volume).map_err(failed())?;
+        rename(&link, &moved)?;
+        symlink(&folder, &link).and_then(|()| sync_folder(&layout.pgdata)).map_err(failed())?;
+    }
+    // The mark must be gone before a server writes WAL that only this folder has.
+    if exists(&link.join(UNFINISHED))? {
+        fs::remove_file(link.join(UNFINISHED)).and_then(|()| sync_folder(&link)).map_err(failed())?;
     }
     move_kept(layout)?;
-    remove_if_there(&moved)?;
-    remove_unused(layout)
+    remove(&moved, Proof::Replaced)?;
+    describe_orphans(layout)?.iter().for_each(|why| tracing::warn!(why, "a folder of WAL stays"));
+    Ok(())
 }
 
-/// The data directory's WAL was on a volume that the pod has no more.
-#[must_use]
-pub fn is_without_wal(pgdata: &Path) -> bool {
-    let link = pgdata.join("pg_wal");
-    link.is_symlink() && !link.exists()
-}
-
-/// Removes folders to which no data directory leads any more.
-///
-/// # Errors
-/// Any error of the file system.
-pub fn remove_unused(layout: &Layout) -> io::Result<()> {
-    let Some(volume) = &layout.wal_volume else { return Ok(()) };
-    let mut used = Vec::new();
-    for entry in fs::read_dir(&layout.volume)? {
-        let entry = entry?;
-        match fs::read_link(entry.path().join("pg_wal")) {
-            Ok(folder) => used.push(folder),
-            Err(error) if matches!(error.kind(), NotFound | NotADirectory | InvalidInput) => {}
-            // The volume may have folders of others, such as lost+found.
-            Err(_) if !entry.file_name().to_string_lossy().starts_with("pgdata") => {}
-            Err(error) => return Err(error),
+/// Deletes the copies of moves that were interrupted.
+fn remove_unfinished(layout: &Layout) -> Result<(), VolumeError> {
+    for folder in list_unlinked(layout)? {
+        if !may_hold_commits(&folder)? {
+            remove(&folder, Proof::Incomplete(layout))?;
         }
     }
-    let ours = list(volume).into_iter().filter(|name| name.starts_with(PREFIX)).map(|name| volume.join(name));
-    ours.filter(|folder| !used.contains(folder)).try_for_each(fs::remove_dir_all)
+    Ok(())
 }
 
-fn make_folder(volume: &Path) -> io::Result<PathBuf> {
+/// A place that is free, and that no data directory names whose WAL was lost.
+fn name_folder(layout: &Layout, volume: &Path) -> Result<PathBuf, VolumeError> {
+    let links = list_wal_links(&layout.volume)?;
     let mut number = 1_u32;
     loop {
-        let folder = volume.join(format!("{PREFIX}{number}"));
-        match fs::create_dir(&folder) {
-            Ok(()) => return Ok(folder),
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => number = number.saturating_add(1),
-            Err(error) => return Err(error),
+        let folder = volume.join(format!("{}{number}", Kind::Wal.name()));
+        if !exists(&folder)? && links.iter().all(|(_, wal)| *wal != folder) {
+            return Ok(folder);
         }
+        number = number.saturating_add(1);
     }
+}
+
+/// Copies `pg_wal` into a new folder of `volume`, which is marked as unfinished before it has a segment.
+fn copy_unfinished(pg_wal: &Path, folder: &Path, volume: &Path) -> io::Result<()> {
+    fs::create_dir(folder)?;
+    File::create(folder.join(UNFINISHED))?;
+    sync_folder(folder)?;
+    sync_folder(volume)?;
+    copy_folder(pg_wal, folder)
 }
 
 /// What the archive has yet to get was kept beside the data directory, where there was no volume for WAL.
-fn move_kept(layout: &Layout) -> io::Result<()> {
-    let before = Layout { wal_volume: None, ..layout.clone() }.kept_wal();
-    if before.is_dir() {
-        fs::create_dir_all(layout.kept_wal())?;
-        copy_folder(&before, &layout.kept_wal())?;
-        fs::remove_dir_all(&before)?;
+fn move_kept(layout: &Layout) -> Result<(), VolumeError> {
+    let (before, kept) = (Kind::Unarchived.within(&layout.volume), layout.kept_wal());
+    if exists(&before)? {
+        let copied = fs::create_dir_all(&kept).and_then(|()| copy_folder(&before, &kept));
+        copied.and_then(|()| sync_folder(layout.place_of_wal())).map_err(VolumeError::file("copy WAL to", &kept))?;
+        remove(&before, Proof::Replaced)?;
     }
     Ok(())
 }
@@ -107,20 +103,13 @@ fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
     sync_folder(to)
 }
 
-fn is_there(path: &Path) -> bool {
-    fs::symlink_metadata(path).is_ok()
-}
-
-fn remove_if_there(folder: &Path) -> io::Result<()> {
-    match fs::remove_dir_all(folder) {
-        Err(error) if error.kind() != NotFound => Err(error),
-        _ => Ok(()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{
+        postgres::wal_dir::list,
+        volume::{aside::find_kept_folder, folders::is_without_wal},
+    };
 
     const SEGMENT: &str = "000000010000000000000001";
 
@@ -161,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_that_was_moved_aside_keeps_its_wal_until_it_goes() {
+    fn a_directory_that_was_moved_aside_keeps_its_wal() {
         let root = tempfile::tempdir().unwrap();
         let layout = scene(root.path());
         place_wal(&layout).unwrap();
@@ -170,10 +159,21 @@ mod tests {
         make_wal(&layout, "second");
         place_wal(&layout).unwrap();
         assert_eq!((read(&aside), read(&layout.pgdata)), ("first".to_owned(), "second".to_owned()));
-        fs::remove_dir_all(&aside).unwrap();
-        remove_unused(&layout).unwrap();
-        assert_eq!(list(&root.path().join("wal")), ["lost+found", "pg_wal-2"]);
-        assert_eq!(read(&layout.pgdata), "second");
+        assert_eq!(find_kept_folder(&layout, None).unwrap(), None);
+    }
+
+    #[test]
+    fn wal_that_has_lost_its_data_volume_stays_and_is_reported() {
+        let root = tempfile::tempdir().unwrap();
+        let layout = scene(root.path());
+        place_wal(&layout).unwrap();
+        fs::remove_dir_all(&layout.volume).unwrap();
+        make_wal(&layout, "restored");
+        place_wal(&layout).unwrap();
+        assert_eq!(fs::read_to_string(root.path().join("wal/pg_wal-1").join(SEGMENT)).unwrap(), "first");
+        assert_eq!(read(&layout.pgdata), "restored");
+        assert_eq!(find_kept_folder(&layout, None).unwrap().as_deref(), Some("pg_wal-1"));
+        assert!(describe_orphans(&layout).unwrap().concat().contains("wal/pg_wal-1 has the WAL"));
     }
 
     #[test]
@@ -181,7 +181,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let layout = scene(root.path());
         place_wal(&layout).unwrap();
-        remove_unused(&Layout { volume: root.path().join("unreadable"), ..layout.clone() }).unwrap_err();
+        remove_unfinished(&Layout { volume: root.path().join("unreadable"), ..layout.clone() }).unwrap_err();
         assert_eq!(read(&layout.pgdata), "first");
     }
 
@@ -190,15 +190,18 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let layout = scene(root.path());
         // Half a copy; then the folder was out of the way and no link there yet; then only the rest had to go.
-        fs::create_dir(root.path().join("wal/pg_wal-1")).unwrap();
+        let wal = root.path().join("wal");
+        copy_unfinished(&layout.pgdata.join("pg_wal"), &wal.join("pg_wal-1"), &wal).unwrap();
+        assert_eq!(find_kept_folder(&layout, None).unwrap(), None);
         place_wal(&layout).unwrap();
+        assert_eq!(list(&wal), ["lost+found", "pg_wal-1"]);
         assert_eq!(read(&layout.pgdata), "first");
         fs::remove_file(layout.pgdata.join("pg_wal")).unwrap();
         make_wal(&layout, "again");
-        fs::rename(layout.pgdata.join("pg_wal"), layout.pgdata.join(MOVED)).unwrap();
+        fs::rename(layout.pgdata.join("pg_wal"), Kind::MovedWal.within(&layout.pgdata)).unwrap();
         place_wal(&layout).unwrap();
         assert_eq!(read(&layout.pgdata), "again");
-        fs::create_dir(layout.pgdata.join(MOVED)).unwrap();
+        fs::create_dir(Kind::MovedWal.within(&layout.pgdata)).unwrap();
         place_wal(&layout).unwrap();
         assert_eq!((read(&layout.pgdata).as_str(), list(&layout.pgdata).len()), ("again", 1));
     }

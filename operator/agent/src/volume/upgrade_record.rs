@@ -1,11 +1,13 @@
 //! `pgherd.upgrade.json` in an upgraded data directory: the work that is left after pg_upgrade, so that another pod can do it.
 
-use std::{collections::BTreeMap, fs, io, path::Path};
+use std::{collections::BTreeMap, path::Path};
 
 use serde::{Deserialize, Serialize};
 
-use super::UpgradeError;
-use crate::local_state::write_durably;
+use super::{
+    VolumeError,
+    stored::{Stored, write_record},
+};
 
 const FILE_NAME: &str = "pgherd.upgrade.json";
 
@@ -20,7 +22,7 @@ pub struct Record {
     pub warnings: Vec<String>,
 }
 
-/// What [`super::finish`] has to know.
+/// What [`crate::upgrade::finish`] has to know.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Pending {
@@ -40,17 +42,11 @@ impl Record {
     }
 
     /// None if the data directory has none.
-    pub fn read(data: &Path) -> Result<Option<Self>, UpgradeError> {
-        let path = data.join(FILE_NAME);
-        match fs::read(&path).and_then(|text| Ok(serde_json::from_slice(&text)?)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            read => read.map(Some).map_err(UpgradeError::file("read", &path)),
-        }
+    pub fn read(data: &Path) -> Result<Option<Self>, VolumeError> {
+        Stored::read(&data.join(FILE_NAME)).into_result()
     }
 
-    pub(super) fn write(&self, data: &Path) -> Result<(), UpgradeError> {
-        let path = data.join(FILE_NAME);
-        let text = serde_json::to_vec(self).map_err(io::Error::from);
-        text.and_then(|text| write_durably(&path, &text)).map_err(UpgradeError::file("write", &path))
+    pub(crate) fn write(&self, data: &Path) -> Result<(), VolumeError> {
+        write_record(&data.join(FILE_NAME), self)
     }
 }

@@ -4,18 +4,23 @@
 //! has changed these files, and the old directory goes on. After it the old one must never start again, and the new one takes its place.
 
 use std::{
-    fs::{self, File, TryLockError},
-    io,
+    fs::{File, TryLockError},
     path::{Path, PathBuf},
 };
 
-use super::{UpgradeError, record::Record, rest::CONTROL};
+use super::{
+    VolumeError,
+    folders::{Kind, exists, rename},
+    removal::{Proof, remove},
+    upgrade_record::Record,
+};
 use crate::{
-    file_work::remove_stale_folder,
     local_state::{FILE_NAME, LocalState, sync_folder},
     postgres::inherited::copy_inherited,
 };
 
+/// The control file of a data directory.
+pub(crate) const CONTROL: &str = "global/pg_control";
 /// pg_upgrade gives the control file this name before the first link, so that the old server does not start.
 const CONTROL_KEPT: &str = "global/pg_control.old";
 
@@ -33,34 +38,35 @@ impl Volume {
     /// The volume of this data directory.
     #[must_use]
     pub fn of(data: &Path) -> Self {
-        let (next, former) = (data.with_file_name("pgdata.upgrade"), data.with_file_name("pgdata.former"));
+        let (next, former) =
+            (data.with_file_name(Kind::NextVersion.name()), data.with_file_name(Kind::OldVersion.name()));
         Self { data: data.to_owned(), next, former }
     }
 
     /// Ends what an interrupted upgrade has left.
     ///
     /// # Errors
-    /// [`UpgradeError::Busy`] while the upgrade still runs: its container can outlive the agent. No server may be started then.
-    pub fn recover(&self) -> Result<(), UpgradeError> {
-        if !self.next.exists() && !self.former.exists() && !self.is_disabled() {
+    /// [`VolumeError::Busy`] while the upgrade still runs: its container can outlive the agent. No server may be started then.
+    pub fn recover(&self) -> Result<(), VolumeError> {
+        if !exists(&self.next)? && !exists(&self.former)? && !self.is_disabled()? {
             return Ok(());
         }
         match self.lock(File::try_lock) {
             Ok(_lock) => self.settle(),
             // A check holds a shared lock, and leaves the data alone.
-            Err(UpgradeError::Busy) => self.lock(File::try_lock_shared).map(drop),
+            Err(VolumeError::Busy) => self.lock(File::try_lock_shared).map(drop),
             Err(error) => Err(error),
         }
     }
 
     /// Keeps other containers from these directories until the file is closed.
-    pub(super) fn lock(&self, take: fn(&File) -> Result<(), TryLockError>) -> Result<File, UpgradeError> {
+    pub(crate) fn lock(&self, take: fn(&File) -> Result<(), TryLockError>) -> Result<File, VolumeError> {
         let path = self.data.with_file_name("pgherd.upgrade.lock");
         let file = File::options().read(true).append(true).create(true).open(&path);
-        let file = file.map_err(UpgradeError::file("open", &path))?;
+        let file = file.map_err(VolumeError::file("open", &path))?;
         match take(&file) {
             Ok(()) => Ok(file),
-            Err(TryLockError::WouldBlock) => Err(UpgradeError::Busy),
+            Err(TryLockError::WouldBlock) => Err(VolumeError::Busy),
             Err(TryLockError::Error(error)) => {
                 tracing::warn!(error = %error, "the volume's file system does not support file locks");
                 Ok(file)
@@ -69,56 +75,52 @@ impl Volume {
     }
 
     /// Makes the new directory the one that counts.
-    pub(super) fn commit(&self, local: &LocalState) -> Result<(), UpgradeError> {
+    pub(crate) fn commit(&self, local: &LocalState) -> Result<(), VolumeError> {
         // pg_upgrade does not sync its rename of the control file.
         let global = self.data.join("global");
-        sync_folder(&global).map_err(UpgradeError::file("sync", &global))?;
+        sync_folder(&global).map_err(VolumeError::file("sync", &global))?;
         Ok(local.write(&self.next)?)
     }
 
     /// Leaves one data directory. It can be interrupted and called again. The caller holds the lock.
-    pub(super) fn settle(&self) -> Result<(), UpgradeError> {
-        let is_moved = !self.data.exists() && self.former.exists();
+    pub(crate) fn settle(&self) -> Result<(), VolumeError> {
+        let is_moved = !exists(&self.data)? && exists(&self.former)?;
         // An old directory that has its control file again was repaired by hand, and may have newer commits.
-        if self.next.join(FILE_NAME).exists() && (self.is_disabled() || is_moved) {
+        if exists(&self.next.join(FILE_NAME))? && (self.is_disabled()? || is_moved) {
             self.take_place()?;
-        } else if self.is_disabled() {
+        } else if self.is_disabled()? {
             rename(&self.data.join(CONTROL_KEPT), &self.data.join(CONTROL))?;
         }
         // Nothing is deleted unless a data directory is in place.
-        if self.data.join(CONTROL).exists() {
-            for folder in [&self.next, &self.former] {
-                remove_stale_folder(folder).map_err(UpgradeError::file("remove", folder))?;
-            }
+        if exists(&self.data.join(CONTROL))? {
+            remove(&self.next, Proof::Unused)?;
+            remove(&self.former, Proof::Replaced)?;
         }
         Ok(())
     }
 
-    fn is_disabled(&self) -> bool {
-        self.data.join(CONTROL_KEPT).exists() && !self.data.join(CONTROL).exists()
+    fn is_disabled(&self) -> Result<bool, VolumeError> {
+        Ok(exists(&self.data.join(CONTROL_KEPT))? && !exists(&self.data.join(CONTROL))?)
     }
 
-    fn take_place(&self) -> Result<(), UpgradeError> {
-        if self.data.exists() {
-            remove_stale_folder(&self.former).map_err(UpgradeError::file("remove", &self.former))?;
+    fn take_place(&self) -> Result<(), VolumeError> {
+        if exists(&self.data)? {
+            remove(&self.former, Proof::Replaced)?;
             rename(&self.data, &self.former)?;
         }
         // Earlier releases wrote neither of these files.
         if Record::read(&self.next)?.is_none() {
-            copy_inherited(&self.former, &self.next).map_err(UpgradeError::file("copy settings to", &self.next))?;
+            copy_inherited(&self.former, &self.next).map_err(VolumeError::file("copy settings to", &self.next))?;
             Record::of_earlier_release().write(&self.next)?;
         }
         rename(&self.next, &self.data)
     }
 }
 
-fn rename(from: &Path, to: &Path) -> Result<(), UpgradeError> {
-    let sync = |()| -> io::Result<()> { to.parent().map_or(Ok(()), sync_folder) };
-    fs::rename(from, to).and_then(sync).map_err(UpgradeError::file("rename", from))
-}
-
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     const OLD: (&str, &str) = ("pgdata/global/pg_control", "old");
@@ -162,9 +164,9 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let volume = volume(root.path(), &[DISABLED, NEXT]);
         let lock = volume.lock(File::try_lock).unwrap();
-        assert!(matches!(volume.recover(), Err(UpgradeError::Busy)));
+        assert!(matches!(volume.recover(), Err(VolumeError::Busy)));
         lock.lock_shared().unwrap();
         volume.recover().unwrap();
-        assert!(volume.next.exists() && volume.is_disabled());
+        assert!(volume.next.exists() && volume.is_disabled().unwrap());
     }
 }

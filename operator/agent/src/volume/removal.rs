@@ -1,0 +1,227 @@
+//! The only place that deletes a folder on a volume. The caller brings a proof, and [`remove`] checks that it holds for this kind of folder.
+//! `docs/developers/safeguards.md` lists each deletion.
+
+use std::{fs, io, path::Path};
+
+use pgherd_core::{
+    cluster::{
+        register::Register,
+        removal::{Lineage, decide_directory_removal, superseded::may_remove_superseded},
+        standby::following::ArchiveOutline,
+    },
+    postgres::{lsn::Lsn, timeline::TimelineHistory},
+};
+
+use super::{
+    VolumeError,
+    folders::{Kind, exists, list_wal_links, name_of},
+    lineage::read_lineage,
+    marker::is_disposable,
+    orphans::{list_unlinked, may_hold_commits, prove_redundant},
+};
+use crate::layout::Layout;
+
+/// Why a folder may go.
+#[derive(Clone, Copy, Debug)]
+pub enum Proof<'a> {
+    /// Its marker says that it was never complete, so no client has written to it.
+    Incomplete(&'a Layout),
+    /// No server works with it, and none will.
+    Unused,
+    /// Its successor takes its place.
+    Replaced,
+    /// A primary has everything, if the guard agrees.
+    Primary(Serving<'a>),
+    /// A standby's new copy has replayed up to `lsn` on `history`, if the guard finds that enough.
+    CaughtUp { archive: &'a ArchiveOutline, history: &'a TimelineHistory, lsn: Lsn },
+}
+
+/// A primary that has just answered.
+#[derive(Clone, Copy, Debug)]
+pub struct Serving<'a> {
+    /// It was read right before the primary was asked.
+    pub register: &'a Register,
+    pub primary: &'a str,
+    pub history: &'a TimelineHistory,
+    /// The instance that wants to delete, and its volumes.
+    pub pod: &'a str,
+    pub layout: &'a Layout,
+}
+
+impl Serving<'_> {
+    fn ask_guard(&self, lineage: &Lineage) -> Result<(), VolumeError> {
+        Ok(decide_directory_removal(self.register, Some(self.primary), self.pod, lineage)?)
+    }
+}
+
+/// Deletes a folder if it exists. A data directory takes its folder on the volume for WAL along.
+///
+/// # Errors
+/// [`VolumeError::Refused`] or [`VolumeError::Unproven`] if it has to stay. After another error, the next call deletes the rest.
+pub fn remove(folder: &Path, proof: Proof<'_>) -> Result<(), VolumeError> {
+    if !exists(folder)? {
+        return Ok(());
+    }
+    if !is_proven(folder, proof)? {
+        return Err(VolumeError::Unproven(folder.to_owned()));
+    }
+    // The WAL goes first, because nothing would tell whose it is once the link is gone.
+    delete_wal_of(folder)?;
+    delete(folder)
+}
+
+/// Deletes the parts of an incremental backup that an interrupted restore has left beside `target`. The object store has them all.
+pub(super) fn remove_scratch(target: &Path) -> Result<(), VolumeError> {
+    pgherd_backup::restore::remove_scratch(target).map_err(VolumeError::file("remove the scratch directory of", target))
+}
+
+fn is_proven(folder: &Path, proof: Proof<'_>) -> Result<bool, VolumeError> {
+    let Some(kind) = Kind::of(folder) else { return Ok(false) };
+    let is_unlinked = |layout: &Layout| list_unlinked(layout).map(|all| all.iter().any(|it| it == folder));
+    let is_replaced = matches!(proof, Proof::Replaced);
+    Ok(match kind {
+        Kind::Data => matches!(proof, Proof::Incomplete(layout) if layout.pgdata == folder && is_disposable(layout)),
+        Kind::Aside | Kind::BeforeRestore | Kind::Superseded => match proof {
+            Proof::Primary(serving) => serving.ask_guard(&read_lineage(folder)).map(|()| true)?,
+            Proof::CaughtUp { archive, history, lsn } => {
+                kind == Kind::Superseded && may_remove_superseded(archive, history, lsn)
+            }
+            _ => false,
+        },
+        Kind::Wal => match proof {
+            Proof::Incomplete(layout) => is_unlinked(layout)? && !may_hold_commits(folder)?,
+            Proof::Primary(serving) if is_unlinked(serving.layout)? => {
+                serving.ask_guard(&prove_redundant(folder, serving.history)?).map(|()| true)?
+            }
+            _ => false,
+        },
+        Kind::Incoming | Kind::Copied | Kind::NextVersion | Kind::Slot => matches!(proof, Proof::Unused),
+        Kind::OldVersion => is_replaced && exists(&folder.with_file_name(Kind::Data.name()))?,
+        Kind::MovedWal => is_replaced && exists(&folder.with_file_name("pg_wal"))?,
+        Kind::Unarchived | Kind::DivergentWal => is_replaced,
+        Kind::Former | Kind::FormerWal => false,
+    })
+}
+
+/// A link whose WAL was lost can name the folder of a later data directory, so only the last link takes a folder along.
+fn delete_wal_of(directory: &Path) -> Result<(), VolumeError> {
+    let Some(volume) = directory.parent().filter(|_| directory.join("pg_wal").is_symlink()) else { return Ok(()) };
+    let (own, others): (Vec<_>, Vec<_>) = list_wal_links(volume)?.into_iter().partition(|(of, _)| of == directory);
+    match own.first() {
+        Some((_, wal)) if Kind::of(wal) == Some(Kind::Wal) && others.iter().all(|(_, other)| other != wal) => {
+            delete(wal)
+        }
+        _ => Ok(()),
+    }
+}
+
+fn delete(folder: &Path) -> Result<(), VolumeError> {
+    tracing::info!(folder = %name_of(folder), "deleting a folder on the volume");
+    match fs::remove_dir_all(folder) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        deleted => deleted.map_err(VolumeError::file("remove", folder)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{os::unix::fs::symlink, path::PathBuf};
+
+    use pgherd_core::{cluster::removal::RemovalError, postgres::timeline::TimelineId};
+    use serde_json::json;
+
+    use super::*;
+
+    const SEGMENT: &str = "000000010000000000000001";
+    const SEGMENT_BYTES: u64 = 1 << 20;
+
+    /// The replica c-1 of the database 7, whose primary has left timeline 1 within the first page of [`SEGMENT`].
+    struct Scene {
+        layout: Layout,
+        register: Register,
+        history: TimelineHistory,
+        root: tempfile::TempDir,
+    }
+
+    impl Scene {
+        fn new() -> Self {
+            let root = tempfile::tempdir().unwrap();
+            let (volume, wal_volume) = (root.path().join("data"), root.path().join("wal"));
+            fs::create_dir(&volume).unwrap();
+            let layout =
+                Layout { pgdata: volume.join("pgdata"), volume, wal_volume: Some(wal_volume), ..Layout::pod() };
+            let register = json!({"term": 2, "sealTerm": 2, "holder": {"pod": "c-0", "podUid": "u"}, "systemId": "7"});
+            let history = TimelineHistory::root(TimelineId(1)).fork(Lsn(SEGMENT_BYTES + 100), TimelineId(2));
+            Self { layout, register: serde_json::from_value(register).unwrap(), history, root }
+        }
+
+        fn primary(&self) -> Proof<'_> {
+            let Self { layout, register, history, .. } = self;
+            Proof::Primary(Serving { register, primary: "c-0", history, pod: "c-1", layout })
+        }
+
+        fn make(&self, path: &str) -> PathBuf {
+            let folder = self.root.path().join(path);
+            fs::create_dir_all(&folder).unwrap();
+            folder
+        }
+
+        /// A folder whose WAL ends after so many bytes of [`SEGMENT`].
+        fn make_wal(&self, number: u32, system_id: u64, length: usize) -> PathBuf {
+            let mut segment = vec![1; length];
+            segment[8..16].copy_from_slice(&SEGMENT_BYTES.to_ne_bytes());
+            segment[24..32].copy_from_slice(&system_id.to_ne_bytes());
+            segment.resize(usize::try_from(SEGMENT_BYTES).unwrap(), 0);
+            let folder = self.make(&format!("wal/pg_wal-{number}"));
+            fs::write(folder.join(SEGMENT), segment).unwrap();
+            folder
+        }
+    }
+
+    #[test]
+    fn no_proof_deletes_complete_data_a_kept_folder_or_a_folder_of_somebody_else() {
+        let scene = Scene::new();
+        let in_use = scene.make_wal(1, 7, 100);
+        symlink(&in_use, scene.make("data/pgdata").join("pg_wal")).unwrap();
+        let others = ["data/pgdata", "data/pgdata.former-1-of-7", "wal/pgherd.former-wal-1", "data/lost+found"];
+        for folder in others.map(|path| scene.make(path)).into_iter().chain([in_use]) {
+            for proof in [Proof::Incomplete(&scene.layout), Proof::Unused, Proof::Replaced, scene.primary()] {
+                assert!(matches!(remove(&folder, proof), Err(VolumeError::Unproven(_))), "{folder:?} {proof:?}");
+            }
+            assert!(folder.exists());
+        }
+    }
+
+    #[test]
+    fn a_data_directory_takes_its_wal_along_unless_another_one_uses_that() {
+        let scene = Scene::new();
+        let wal = scene.make_wal(1, 7, 100);
+        let [first, second] = ["data/pgdata.aside-1-of-7", "data/pgdata.aside-2-of-7"].map(|path| scene.make(path));
+        for directory in [&first, &second] {
+            symlink(&wal, directory.join("pg_wal")).unwrap();
+        }
+        remove(&first, Proof::Unused).unwrap_err();
+        remove(&first, scene.primary()).unwrap();
+        assert!(!first.exists() && wal.exists());
+        remove(&second, scene.primary()).unwrap();
+        assert!(!second.exists() && !wal.exists());
+    }
+
+    #[test]
+    fn wal_without_a_data_directory_goes_only_if_the_primary_and_the_archive_have_all_of_it() {
+        let scene = Scene::new();
+        let unarchived = scene.make_wal(1, 7, 100);
+        fs::write(scene.make("wal/pg_wal-1/archive_status").join(format!("{SEGMENT}.ready")), "").unwrap();
+        for (folder, why) in [
+            (unarchived, RemovalError::Unarchived),
+            (scene.make_wal(2, 8, 100), RemovalError::OtherDatabase),
+            (scene.make_wal(3, 7, 101), RemovalError::KeptFolder("pg_wal-3".to_owned())),
+        ] {
+            assert!(matches!(remove(&folder, scene.primary()), Err(VolumeError::Refused(said)) if said == why));
+        }
+        let redundant = scene.make_wal(4, 7, 100);
+        remove(&redundant, Proof::Incomplete(&scene.layout)).unwrap_err();
+        remove(&redundant, scene.primary()).unwrap();
+        assert!(!redundant.exists());
+    }
+}
