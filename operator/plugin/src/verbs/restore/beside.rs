@@ -1,5 +1,7 @@
 //! A restore into a new cluster: one instance, which writes nothing to the store and draws none of the source's clients.
 
+mod inherit;
+
 use std::time::{Duration, Instant};
 
 use jiff::{Timestamp, Zoned};
@@ -21,27 +23,6 @@ use crate::{
     terminal,
     wait::{self, Step},
 };
-
-/// What the copy needs to be scheduled, reach the store and open the data, and to admit no more clients than its source.
-const COPIED: [&str; 17] = [
-    "version",
-    "image",
-    "imagePullSecrets",
-    "storage",
-    "walStorage",
-    "resources",
-    "roles",
-    "postgresql",
-    "env",
-    "files",
-    "serviceAccount",
-    "networkPolicy",
-    "nodeSelector",
-    "tolerations",
-    "affinity",
-    "topologySpreadConstraints",
-    "priorityClassName",
-];
 
 /// The claims of a copy that was just deleted are waited for this long.
 const DELETION_PATIENCE: Duration = Duration::from_secs(120);
@@ -92,19 +73,7 @@ fn build_copy(source: &Value, name: &str, goal: Goal) -> Result<Value> {
     if let Some(identity) = source.at("spec.backup.encryption").get("identitySecretRef") {
         from["encryption"] = json!({"identitySecretRef": identity});
     }
-    let mut spec: Value =
-        COPIED.iter().filter_map(|field| Some((*field, source["spec"].get(field)?.clone()))).collect();
-    // The spec may name no version, or one that an upgrade has not reached.
-    let running = source.text("status.version").split('.').next().and_then(|major| major.parse::<u32>().ok());
-    if let Some(major) = running.filter(|_| spec["image"].is_null()) {
-        spec["version"] = json!(major);
-    }
-    // Other scripts would change the data of the moment that was asked for.
-    let scripts: Vec<&Value> =
-        source.items("spec.scripts").iter().filter(|script| script["run"] == "EachCopy").collect();
-    if !scripts.is_empty() {
-        spec["scripts"] = json!(scripts);
-    }
+    let mut spec = inherit::build_spec(source);
     spec["instances"] = json!(1);
     spec["deletionPolicy"] = json!("Delete");
     spec["bootstrap"] = json!({"recovery": {"from": from}});

@@ -1,0 +1,194 @@
+//! Decides what a copy gets from the spec of its source. Pure.
+
+use pgherd_crds::names::keys;
+use serde_json::{Value, json};
+
+use crate::json::Fields;
+
+const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
+const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
+
+#[derive(Clone, Copy)]
+enum Rule {
+    /// The copy needs it to be scheduled, to reach the store, to open the data, or to admit no more clients than its source.
+    Copied,
+    /// The function makes it from the whole source. Null leaves it out.
+    Adapted(fn(&Value) -> Value),
+    /// It is about other instances, clients or changes of the source, or the copy has its own value.
+    LeftOut,
+}
+
+/// Every field of the spec.
+const RULES: &[(&str, Rule)] = &[
+    ("affinity", Rule::Adapted(adapt_affinity)),
+    ("backup", Rule::LeftOut),
+    ("bootstrap", Rule::LeftOut),
+    ("deletionPolicy", Rule::LeftOut),
+    ("env", Rule::Copied),
+    ("failover", Rule::LeftOut),
+    ("files", Rule::Copied),
+    ("image", Rule::Copied),
+    ("imagePullSecrets", Rule::Copied),
+    ("inheritedMetadata", Rule::Adapted(adapt_metadata)),
+    ("instances", Rule::LeftOut),
+    ("migration", Rule::LeftOut),
+    ("monitoring", Rule::LeftOut),
+    ("networkPolicy", Rule::Copied),
+    ("nodeSelector", Rule::Copied),
+    ("pooler", Rule::LeftOut),
+    ("postgresql", Rule::Copied),
+    ("priorityClassName", Rule::Copied),
+    ("replicaPooler", Rule::LeftOut),
+    ("replicaSource", Rule::LeftOut),
+    ("resources", Rule::Copied),
+    ("restore", Rule::LeftOut),
+    ("retired", Rule::LeftOut),
+    ("roles", Rule::Copied),
+    ("scripts", Rule::Adapted(adapt_scripts)),
+    ("serviceAccount", Rule::Copied),
+    ("services", Rule::LeftOut),
+    ("storage", Rule::Copied),
+    ("suspend", Rule::LeftOut),
+    ("synchronous", Rule::LeftOut),
+    ("tls", Rule::LeftOut),
+    ("tolerations", Rule::Copied),
+    ("topologySpreadConstraints", Rule::Adapted(adapt_spreading)),
+    ("updates", Rule::LeftOut),
+    ("version", Rule::Adapted(adapt_version)),
+    ("walStorage", Rule::Copied),
+];
+
+pub(super) fn build_spec(source: &Value) -> Value {
+    let inherit = |&(field, rule): &(&'static str, Rule)| match rule {
+        Rule::Copied => (field, source["spec"][field].clone()),
+        Rule::Adapted(adapt) => (field, adapt(source)),
+        Rule::LeftOut => (field, Value::Null),
+    };
+    RULES.iter().map(inherit).filter(|(_, value)| !value.is_null()).collect()
+}
+
+/// The spec may name no version, or one that an upgrade has not reached.
+fn adapt_version(source: &Value) -> Value {
+    let running = source.text("status.version").split('.').next().and_then(|major| major.parse::<u32>().ok());
+    running.filter(|_| source.at("spec.image").is_null()).map_or_else(|| source.at("spec.version").clone(), Value::from)
+}
+
+/// Other scripts would change the data of the moment that was asked for.
+fn adapt_scripts(source: &Value) -> Value {
+    let scripts: Vec<&Value> =
+        source.items("spec.scripts").iter().filter(|script| script["run"] == "EachCopy").collect();
+    if scripts.is_empty() { Value::Null } else { json!(scripts) }
+}
+
+/// The source's instances may take up all of its nodes, so the copy only prefers to avoid them.
+fn adapt_affinity(source: &Value) -> Value {
+    let mut affinity = source.at("spec.affinity").clone();
+    let (own, others): (Vec<&Value>, Vec<&Value>) =
+        list_avoided(source).iter().partition(|term| selects_source(term, source));
+    if !own.is_empty() {
+        let mut preferred = affinity["podAntiAffinity"].items(PREFERRED).to_vec();
+        preferred.extend(own.iter().map(|term| json!({"weight": 100, "podAffinityTerm": term})));
+        affinity["podAntiAffinity"] = json!({REQUIRED: others, PREFERRED: preferred});
+    }
+    affinity
+}
+
+/// A label that the source's pods must avoid would keep the copy away from them too.
+fn adapt_metadata(source: &Value) -> Value {
+    let mut metadata = source.at("spec.inheritedMetadata").clone();
+    if let Some(labels) = metadata.get_mut("labels").and_then(Value::as_object_mut) {
+        let conditions: Vec<_> = list_avoided(source).iter().flat_map(list_conditions).collect();
+        labels.retain(|key, value| !conditions.iter().any(|condition| condition.matches(key, value)));
+    }
+    metadata
+}
+
+/// Without a selector, a constraint counts the copy's own instance.
+fn adapt_spreading(source: &Value) -> Value {
+    let mut constraints = source.at("spec.topologySpreadConstraints").clone();
+    for constraint in constraints.as_array_mut().into_iter().flatten() {
+        if selects_source(constraint, source)
+            && let Some(fields) = constraint.as_object_mut()
+        {
+            fields.retain(|field, _| !["labelSelector", "matchLabelKeys"].contains(&field.as_str()));
+        }
+    }
+    constraints
+}
+
+fn list_avoided(source: &Value) -> &[Value] {
+    source.at("spec.affinity.podAntiAffinity").items(REQUIRED)
+}
+
+/// A selector asks for a label with one of the values, or with any value if there are none.
+struct Condition<'a> {
+    key: &'a str,
+    values: &'a [Value],
+}
+
+impl Condition<'_> {
+    fn matches(&self, key: &str, value: &Value) -> bool {
+        self.key == key && (self.values.is_empty() || self.values.contains(value))
+    }
+}
+
+fn list_conditions(term: &Value) -> Vec<Condition<'_>> {
+    let labels = term.at("labelSelector.matchLabels").as_object().into_iter().flatten();
+    let labels = labels.map(|(key, value)| Condition { key, values: std::slice::from_ref(value) });
+    let expressions = term.items("labelSelector.matchExpressions").iter();
+    let expressions = expressions.filter(|expression| ["In", "Exists"].contains(&expression.text("operator")));
+    labels
+        .chain(
+            expressions.map(|expression| Condition { key: expression.text("key"), values: expression.items("values") }),
+        )
+        .collect()
+}
+
+/// Whether the selector asks for the source's name under any key, or for a label that its pods inherit.
+fn selects_source(term: &Value, source: &Value) -> bool {
+    let name = source.at("metadata.name");
+    let inherited = source.at("spec.inheritedMetadata.labels").as_object();
+    list_conditions(term).iter().any(|condition| {
+        condition.values.contains(name)
+            || condition.matches(keys::CLUSTER, name)
+            || inherited.into_iter().flatten().any(|(key, value)| condition.matches(key, value))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use kube::CustomResourceExt;
+    use pgherd_crds::PostgresCluster;
+
+    use super::*;
+
+    #[test]
+    fn every_field_of_the_spec_has_a_rule() {
+        let crd = json!(PostgresCluster::crd());
+        let fields = crd.items("spec.versions")[0].at("schema.openAPIV3Schema.properties.spec.properties");
+        let fields: BTreeSet<&str> = fields.as_object().unwrap().keys().map(String::as_str).collect();
+        assert_eq!(RULES.iter().map(|(field, _)| *field).collect::<BTreeSet<_>>(), fields);
+    }
+
+    #[test]
+    fn a_copy_may_share_a_node_with_its_source_but_with_nothing_else_that_the_source_avoids() {
+        let avoid = |labels: Value| json!({"topologyKey": "node", "labelSelector": {"matchLabels": labels}});
+        let [by_name, by_label, other] =
+            [json!({keys::CLUSTER: "shop"}), json!({"tier": "db"}), json!({"team": "ads"})].map(avoid);
+        let annotations = json!({"sidecar.istio.io/inject": "false"});
+        let source = json!({"metadata": {"name": "shop"}, "spec": {
+            "affinity": {"podAntiAffinity": {REQUIRED: [by_name, by_label, other]}},
+            "topologySpreadConstraints": [by_name, other],
+            "inheritedMetadata": {"labels": {"tier": "db", "team": "shop"}, "annotations": annotations},
+        }});
+        let preferred = [&by_name, &by_label].map(|term| json!({"weight": 100, "podAffinityTerm": term}));
+        let expected = json!({
+            "affinity": {"podAntiAffinity": {REQUIRED: [other], PREFERRED: preferred}},
+            "topologySpreadConstraints": [{"topologyKey": "node"}, other],
+            "inheritedMetadata": {"labels": {"team": "shop"}, "annotations": annotations},
+        });
+        assert_eq!(build_spec(&source), expected);
+    }
+}
