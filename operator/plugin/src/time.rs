@@ -133,7 +133,8 @@ fn parse_local(text: &str, now: &Zoned) -> Option<DateTime> {
         _ => {}
     }
     let mut dated = CLOCKS.into_iter().flat_map(|clock| [format!("%F {clock}"), format!("%FT{clock}")]);
-    dated.find_map(|format| DateTime::strptime(format, text).ok()).or_else(|| {
+    // `%F` also reads a year of two digits, and `26-12-29` could begin with the day just as well.
+    dated.find_map(|format| DateTime::strptime(format, text).ok().filter(|time| time.year() >= 1000)).or_else(|| {
         let today = now.date().to_datetime(of_day(text)?);
         let has_passed = now.time_zone().to_ambiguous_timestamp(today).earlier().ok()? <= now.timestamp();
         if has_passed { Some(today) } else { today.yesterday().ok() }
@@ -188,6 +189,7 @@ mod tests {
     fn an_unclear_target_is_refused() {
         for (text, expected) in [
             ("2026-12-22", "is not a time"),
+            ("26-12-22 03:23", "is not a time"),
             ("5 minutes", "is not a time"),
             ("10:21 IST", "has the zone IST"),
             ("15:21 am", "is not a time"),
