@@ -43,6 +43,9 @@ pub struct LossQuestion {
     pub min_rows: u64,
     /// The transaction with this position is reported even if it has fewer rows.
     pub include: Option<Lsn>,
+    /// See [`Wanted`].
+    pub include_until: Option<Lsn>,
+    pub with_spans: bool,
     /// Whose history is searched. None for the newest one.
     pub timeline: Option<TimelineId>,
 }
@@ -134,10 +137,11 @@ async fn search(
     location: &ClusterLocation,
     backup: &BackupRecord,
     reach: &Reach,
-    LossQuestion { since, min_rows, include, .. }: LossQuestion,
+    LossQuestion { since, min_rows, include, include_until, with_spans, .. }: LossQuestion,
 ) -> Result<Stretch, LossError> {
     let layout = VersionLayout::of(backup.server_version / 10_000)?;
-    let begin = || LossSearch::new(layout, Wanted { reachable_from: backup.stop_lsn, since, min_rows, include });
+    let wanted = Wanted { reachable_from: backup.stop_lsn, since, min_rows, include, include_until, with_spans };
+    let begin = || LossSearch::new(layout, wanted);
     let (mut search, mut end) = (begin(), reach.end);
     let mut gap = reach.gaps.first().cloned().map(GapCause::Missing);
     let mut reads = read_ahead(store, location, reach, backup.start_lsn, REQUESTS);

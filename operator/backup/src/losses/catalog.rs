@@ -8,8 +8,8 @@ use pgherd_core::postgres::{lsn::Lsn, version::VersionLayout};
 use super::{
     FIRST_USER_OID, Loss,
     rows::{
-        Relation, RelationKind, StoredRow, is_dependency, is_invalid_database, list_rows, read_logged_columns,
-        read_name,
+        Relation, RelationKind, StoredRow, has_dropped_name, is_dependency, is_invalid_database, list_rows,
+        may_be_column, read_logged_columns, read_name,
     },
     search::RowOperation,
 };
@@ -18,8 +18,9 @@ use crate::wal::{Block, Cursor, RelationFile, WholeRecord};
 /// The OID of the schema `public` in a new database.
 const PUBLIC_SCHEMA: u32 = 2200;
 
-/// The file that `initdb` gives to `pg_depend`.
+// The files that `initdb` gives to `pg_depend` and to `pg_attribute`.
 const FIRST_DEPENDENCY_FILE: u32 = 2608;
+const FIRST_COLUMN_FILE: u32 = 1249;
 
 // The flags of an update whose record leaves out the bytes that the new row shares with the old one.
 const PREFIX_FROM_OLD: u8 = 0x20;
@@ -80,6 +81,8 @@ pub(super) struct Catalogs {
     moved_catalogs: BTreeMap<RelationFile, Catalog>,
     /// The files to which `VACUUM FULL` has moved `pg_depend`.
     moved_dependencies: BTreeSet<RelationFile>,
+    /// Those to which it may have moved `pg_attribute`.
+    moved_columns: BTreeSet<RelationFile>,
     /// The images of these files need not be unpacked again.
     other_files: HashSet<RelationFile>,
     pages: HashMap<(RelationFile, u32), Page>,
@@ -97,6 +100,7 @@ impl Catalogs {
             layout,
             moved_catalogs: BTreeMap::new(),
             moved_dependencies: BTreeSet::new(),
+            moved_columns: BTreeSet::new(),
             other_files: HashSet::new(),
             pages: HashMap::new(),
             tables: HashMap::new(),
@@ -120,6 +124,8 @@ impl Catalogs {
         let Some(catalog) = known.or_else(|| Catalog::recognize(file, first, &self.layout)) else {
             if rows.iter().all(is_dependency) {
                 self.moved_dependencies.insert(file);
+            } else if rows.iter().all(may_be_column) {
+                self.moved_columns.insert(file);
             }
             self.other_files.insert(file);
             return;
@@ -170,6 +176,18 @@ impl Catalogs {
         file.number == FIRST_DEPENDENCY_FILE || self.moved_dependencies.contains(&file)
     }
 
+    /// Whether this record of an update marks a column as dropped. A record with an image has the new row only there.
+    pub(super) fn is_column_drop(&self, record: &WholeRecord<'_>) -> bool {
+        let is_of_columns =
+            |block: &&Block| block.file.number == FIRST_COLUMN_FILE || self.moved_columns.contains(&block.file);
+        let Some(block) = record.block(0).filter(is_of_columns) else { return false };
+        if !block.has_image() {
+            return has_dropped_name(record.data(block));
+        }
+        let (page, item) = (record.unpack_page(block).unwrap_or_default(), Cursor::at(record.main_data, 12).u16());
+        list_rows(&page).unwrap_or_default().iter().any(|row| Some(row.item) == item && has_dropped_name(row.columns))
+    }
+
     /// False if the WAL has shown that the file belongs to something else than a user's table.
     pub(super) fn may_be_table(&self, file: RelationFile) -> bool {
         self.tables.get(&file).is_none_or(|table| table.kind == RelationKind::Table)
@@ -182,7 +200,8 @@ impl Catalogs {
             if table.kind != RelationKind::Table {
                 return None;
             }
-            (loss.schema_oid, loss.table) = (Some(table.schema), Some(table.name.clone()));
+            (loss.schema_oid, loss.table_oid, loss.table) =
+                (Some(table.schema), Some(table.oid), Some(table.name.clone()));
         }
         loss.database = self.databases.get(&database).cloned();
         loss.schema = loss.schema_oid.and_then(|oid| {

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, slice::ChunksExact};
 
-use pgherd_core::postgres::version::VersionLayout;
+use pgherd_core::postgres::{lsn::Lsn, version::VersionLayout};
 
 use crate::wal::{Cursor, RelationFile, WholeRecord};
 
@@ -24,6 +24,9 @@ const OF_RELATION: u32 = 2;
 /// A commit or a rollback.
 #[derive(Debug, Default)]
 pub(super) struct Ending {
+    /// Where this record begins, and where the record before it begins.
+    pub(super) begin: Lsn,
+    pub(super) previous: Lsn,
     /// The transaction that ends. `COMMIT PREPARED` names another one than its own.
     pub(super) transaction: u32,
     /// Its subtransactions, without those that were rolled back before.
@@ -42,7 +45,8 @@ impl Ending {
         if flags & DATABASE != 0 {
             cursor.take(8)?;
         }
-        let mut ending = Self { transaction: record.header.transaction, ..Self::default() };
+        let (begin, previous) = (record.begin, record.header.previous);
+        let mut ending = Self { begin, previous, transaction: record.header.transaction, ..Self::default() };
         for item in read_list(&mut cursor, flags & SUBTRANSACTIONS, 4)? {
             ending.subtransactions.push(Cursor(item).u32()?);
         }

@@ -9,7 +9,9 @@ mod archive;
 mod bursts;
 mod catalog;
 mod commit;
+mod ledger;
 mod rows;
+mod runs;
 mod search;
 mod transactions;
 mod work;
@@ -33,6 +35,21 @@ pub enum LossKind {
     Truncated,
     Deleted,
     Updated,
+    // The other kinds lose no table and no row. They say what else an accident did, and are only reported `with_spans`.
+    Inserted,
+    /// The transaction dropped a table, a column, or another object that it did not replace.
+    ObjectDropped,
+    /// It changed definitions without such a drop.
+    ObjectCreated,
+}
+
+/// Small transactions that deleted rows of one table in quick succession. The [`Loss`] has the sum of their rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Run {
+    /// The position of its last transaction.
+    pub last_lsn: Lsn,
+    pub commits: u64,
 }
 
 /// What one committed transaction did to one table or database. A name is None if the WAL that was read does not have it.
@@ -41,6 +58,10 @@ pub enum LossKind {
 pub struct Loss {
     /// A recovery with this `target.lsn` has the data from right before the loss.
     pub lsn: Lsn,
+    /// A recovery with this `target.lsn` has the data from right after it.
+    pub commit_lsn: Lsn,
+    /// The `commit_lsn` of the last transaction that wrote to the table before this one.
+    pub previous_write_lsn: Option<Lsn>,
     /// The time of the commit.
     pub time: Timestamp,
     pub kind: LossKind,
@@ -53,11 +74,13 @@ pub struct Loss {
     pub file: Option<u32>,
     /// The exact number of deleted or updated rows. For a dropped or truncated table it is PostgreSQL's last estimate, if there is one.
     pub rows: Option<u64>,
-    /// The OID of a dropped or truncated table.
+    /// So many of the updated rows went to another partition.
+    pub moved_rows: u64,
+    /// It is known whenever the table's name is.
     pub table_oid: Option<u32>,
     /// The transaction and those of its subtransactions that changed the table's rows, or that dropped something.
     pub transactions: Vec<u32>,
-    /// If the table was dropped in a burst of drops, a recovery with this `target.lsn` has everything that the burst dropped.
+    /// If the transaction belongs to a burst, a recovery with this `target.lsn` has everything that the burst dropped.
     pub burst_lsn: Option<Lsn>,
     /// Rows of the table were written after `burst_lsn`, so a recovery to there lacks them.
     pub is_written_in_burst: bool,
@@ -67,6 +90,9 @@ pub struct Loss {
     pub has_moved_rows: bool,
     /// `kubectl pgherd look --undo` has undone the loss.
     pub is_undone: bool,
+    /// It has undone a part, and has said what is left.
+    pub is_partly_undone: bool,
+    pub run: Option<Run>,
 }
 
 impl Loss {
@@ -74,6 +100,8 @@ impl Loss {
     fn new(lsn: Lsn, time: Timestamp, kind: LossKind, database_oid: u32) -> Self {
         Self {
             lsn,
+            commit_lsn: lsn,
+            previous_write_lsn: None,
             time,
             kind,
             database_oid,
@@ -83,6 +111,7 @@ impl Loss {
             table: None,
             file: None,
             rows: None,
+            moved_rows: 0,
             table_oid: None,
             transactions: Vec::new(),
             burst_lsn: None,
@@ -90,6 +119,8 @@ impl Loss {
             is_refilled: false,
             has_moved_rows: false,
             is_undone: false,
+            is_partly_undone: false,
+            run: None,
         }
     }
 }

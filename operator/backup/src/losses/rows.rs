@@ -80,6 +80,17 @@ pub(super) fn is_dependency(row: &StoredRow<'_>) -> bool {
     row.column_count == 7 && ends_with_letter && is_catalog(0) && is_catalog(12)
 }
 
+/// Whether this may be a row of `pg_attribute`, which begins with the OID of its table and its own name.
+pub(super) fn may_be_column(row: &StoredRow<'_>) -> bool {
+    (20..30).contains(&row.column_count) && read_name(row.columns).is_some()
+}
+
+/// Whether these bytes of a row of `pg_attribute` have the name that `DROP COLUMN` gives to a column.
+pub(super) fn has_dropped_name(bytes: &[u8]) -> bool {
+    const NAME: &[u8] = b"........pg.dropped.";
+    bytes.windows(NAME.len()).any(|window| window == NAME)
+}
+
 /// Whether `DROP DATABASE` has marked this row of `pg_database`.
 pub(super) fn is_invalid_database(columns: &[u8]) -> bool {
     Cursor::at(columns, 80).u32().map(u32::cast_signed) == Some(INVALID_DATABASE)

@@ -8,8 +8,12 @@ use jiff::Timestamp;
 use pgherd_core::postgres::{lsn::Lsn, version::VersionLayout};
 
 use super::{
-    FIRST_USER_OID, Loss, LossKind, bursts::Bursts, catalog::Catalogs, commit::Ending, transactions::OpenTransactions,
-    work::Action,
+    FIRST_USER_OID, Loss,
+    catalog::Catalogs,
+    commit::Ending,
+    ledger::Ledger,
+    transactions::OpenTransactions,
+    work::{Action, UndoMark},
 };
 use crate::wal::{Cursor, Event, Record, RecordHeader, RecordReader, RelationFile, WholeRecord};
 
@@ -17,6 +21,8 @@ use crate::wal::{Cursor, Event, Record, RecordHeader, RecordReader, RelationFile
 const RECORD_LIMIT_BYTES: usize = 16 << 20;
 /// The prefix of the logical message with which the plugin marks the transaction of an undo. The message is the undone position.
 const UNDO_PREFIX: &[u8] = b"pgherd.undo\0";
+/// This follows the position if the undo has left damage. Versions before 0.7.0 ignore such a message.
+const PARTLY: &str = " partly";
 
 // The flags of a delete that loses no row: `ON CONFLICT` takes back its own insert, or an update moves the row to another partition.
 const IS_TAKEN_BACK: u8 = 0x08;
@@ -76,6 +82,10 @@ pub struct Wanted {
     pub min_rows: u64,
     /// The transaction with this position is reported even if it has fewer rows.
     pub include: Option<Lsn>,
+    /// So is each transaction that deletes rows, from `include` up to this position.
+    pub include_until: Option<Lsn>,
+    /// Also report runs of small deletes, all that a reported transaction or a burst did, and the small deletes during a burst.
+    pub with_spans: bool,
 }
 
 /// Why the search could not go on.
@@ -103,15 +113,15 @@ pub struct Findings {
 #[derive(Debug)]
 pub struct LossSearch {
     layout: VersionLayout,
-    wanted: Wanted,
     reader: RecordReader,
     catalogs: Catalogs,
     transactions: OpenTransactions,
-    bursts: Bursts,
+    ledger: Ledger,
     last_record: Option<Lsn>,
     /// The last record has ended its segment early.
     has_switched: bool,
-    findings: Findings,
+    last_time: Option<Timestamp>,
+    flaw: Option<Flaw>,
 }
 
 impl LossSearch {
@@ -120,14 +130,14 @@ impl LossSearch {
     pub fn new(layout: VersionLayout, wanted: Wanted) -> Self {
         Self {
             layout,
-            wanted,
             reader: RecordReader::keeping(RECORD_LIMIT_BYTES),
             catalogs: Catalogs::new(layout),
             transactions: OpenTransactions::default(),
-            bursts: Bursts::default(),
+            ledger: Ledger::new(wanted),
             last_record: None,
             has_switched: false,
-            findings: Findings { losses: Vec::new(), last_time: None, flaw: None },
+            last_time: None,
+            flaw: None,
         }
     }
 
@@ -138,11 +148,11 @@ impl LossSearch {
         self.has_switched = false;
         reader.read(segment, span.start, |record| {
             if self.flaw().is_none() {
-                self.findings.flaw = self.note(record).err();
+                self.flaw = self.note(record).err();
             }
         });
         if self.flaw().is_none() && !self.has_switched && reader.pages_end() < span.end {
-            self.findings.flaw = Some(Flaw::BreaksOff(self.last_record.unwrap_or(span.start)));
+            self.flaw = Some(Flaw::BreaksOff(self.last_record.unwrap_or(span.start)));
         }
         Self { reader, ..self }
     }
@@ -150,7 +160,7 @@ impl LossSearch {
     /// After a flaw the search reads no further.
     #[must_use]
     pub fn flaw(&self) -> Option<Flaw> {
-        self.findings.flaw
+        self.flaw
     }
 
     /// Where the last record begins that the search has come to.
@@ -162,8 +172,8 @@ impl LossSearch {
     /// Names are added only now, because the WAL may show a name long after the loss.
     #[must_use]
     pub fn finish(self) -> Findings {
-        let losses = self.findings.losses.into_iter().filter_map(|loss| self.catalogs.name(loss)).collect();
-        Findings { losses, ..self.findings }
+        let losses = self.ledger.finish().into_iter().filter_map(|loss| self.catalogs.name(loss)).collect();
+        Findings { losses, last_time: self.last_time, flaw: self.flaw }
     }
 
     fn note(&mut self, record: Record<'_>) -> Result<(), Flaw> {
@@ -180,7 +190,7 @@ impl LossSearch {
             (true, _) => return Ok(()),
         };
         let time = Event::parse(record).map(|event| event.time);
-        self.findings.last_time = self.findings.last_time.max(time);
+        self.last_time = self.last_time.max(time);
         self.follow(&whole, operation, time).ok_or(damaged)
     }
 
@@ -191,7 +201,10 @@ impl LossSearch {
         }
         match operation {
             Operation::Row(operation) => self.note_row(record, operation),
-            Operation::InsertRows => self.count_row(record, RowOperation::Insert),
+            // An `xl_heap_multi_insert` has the number of its rows behind its flags.
+            Operation::InsertRows => {
+                self.count_rows(record, RowOperation::Insert, Cursor::at(record.main_data, 2).u16()?)
+            }
             Operation::TruncateFile => {
                 let mut cursor = Cursor(record.main_data);
                 if let (0, file) = (cursor.u32()?, RelationFile::read(&mut cursor)?) {
@@ -199,11 +212,14 @@ impl LossSearch {
                 }
             }
             Operation::Message => {
-                if let Some(lsn) = read_undone(record.main_data) {
-                    self.note_action(record, Action::Undo(lsn));
+                if let Some(mark) = read_undo_mark(record.main_data) {
+                    self.note_action(record, Action::Undo(mark));
                 }
             }
-            Operation::Commit => self.note_commit(&Ending::parse(record, &self.layout)?, record.header.previous, time?),
+            Operation::Commit => {
+                let commit = Ending::parse(record, &self.layout)?;
+                self.ledger.note_commit(&commit, self.transactions.remove(&commit), time?, &self.catalogs);
+            }
             Operation::Rollback => _ = self.transactions.remove(&Ending::parse(record, &self.layout)?),
             Operation::Prepare => self.transactions.note_prepared(record.header.transaction, record.header.previous),
             Operation::Checkpoint => self.catalogs.note_checkpoint(Lsn(Cursor(record.main_data).u64()?)),
@@ -219,16 +235,22 @@ impl LossSearch {
     fn note_row(&mut self, record: &WholeRecord<'_>, operation: RowOperation) {
         match self.catalogs.note_change(record, operation) {
             Some(change) => self.note_action(record, Action::ChangeRelation(Box::new(change))),
-            None => self.count_row(record, operation),
+            None if operation == RowOperation::Update && self.catalogs.is_column_drop(record) => {
+                if let Some(block) = record.block(0) {
+                    let (database, previous) = (block.file.database, record.header.previous);
+                    self.note_action(record, Action::DropColumn { database, previous });
+                }
+            }
+            None => self.count_rows(record, operation, 1),
         }
     }
 
-    fn count_row(&mut self, record: &WholeRecord<'_>, operation: RowOperation) {
+    fn count_rows(&mut self, record: &WholeRecord<'_>, operation: RowOperation, inserted: u16) {
         let Some(file) = record.block(0).map(|block| block.file) else { return };
         if self.catalogs.has_dependencies(file) {
             let (database, previous) = (file.database, record.header.previous);
             match operation {
-                RowOperation::Insert => self.note_action(record, Action::CreateObject),
+                RowOperation::Insert => self.note_action(record, Action::CreateObject { database }),
                 RowOperation::Delete => self.note_action(record, Action::DropObject { database, previous }),
                 RowOperation::Update | RowOperation::UpdateInPlace => {}
             }
@@ -236,58 +258,26 @@ impl LossSearch {
             let counts = self.transactions.find_counts(record.header.transaction, file);
             let has_flag = |flag: u8| record.main_data.get(7).is_some_and(|flags| flags & flag != 0);
             match operation {
-                RowOperation::Insert => counts.has_inserted = true,
+                RowOperation::Insert => counts.inserted += u64::from(inserted),
                 RowOperation::Delete if has_flag(IS_PARTITION_MOVE) => counts.moved += 1,
-                RowOperation::Delete if !has_flag(IS_TAKEN_BACK) => counts.deleted += 1,
+                RowOperation::Delete if has_flag(IS_TAKEN_BACK) => counts.inserted = counts.inserted.saturating_sub(1),
+                RowOperation::Delete => counts.deleted += 1,
                 RowOperation::Update => counts.updated += 1,
-                RowOperation::Delete | RowOperation::UpdateInPlace => {}
+                RowOperation::UpdateInPlace => {}
             }
-        }
-    }
-
-    /// A recovery that stops at the record before the commit rolls the transaction back, and has all commits before it.
-    fn note_commit(&mut self, commit: &Ending, previous: Lsn, time: Timestamp) {
-        let Wanted { reachable_from, since, min_rows, include } = self.wanted;
-        let mut work = self.transactions.remove(commit);
-        if time < since {
-            return;
-        }
-        let losses = &mut self.findings.losses;
-        if let Some(undone) = work.find_undone() {
-            for loss in losses.iter_mut().filter(|loss| loss.lsn == undone || loss.burst_lsn == Some(undone)) {
-                loss.is_undone = true;
-            }
-            // The updates of an undo are no new accident.
-            work.rows.values_mut().flatten().for_each(|(_, counts)| counts.updated = 0);
-        }
-        work.rows.retain(|file, _| self.catalogs.may_be_table(*file));
-        // A prepared transaction would survive the recovery with its locks.
-        let lsn = work.unprepared_until.filter(|lsn| *lsn >= reachable_from).unwrap_or(previous);
-        let databases = commit.dropped_databases.iter().map(|&database| {
-            Loss::new(
-                self.catalogs.find_intact_until(database).unwrap_or(lsn),
-                time,
-                LossKind::DatabaseDropped,
-                database,
-            )
-        });
-        let mut lost = work.decide_lost_tables(commit, lsn, time);
-        let rows = work.decide_lost_rows(&lost, lsn, time);
-        if !lost.is_empty() || include == Some(lsn) || rows.iter().filter_map(|loss| loss.rows).sum::<u64>() >= min_rows
-        {
-            lost.extend(rows);
-        }
-        let first_new = losses.len();
-        losses.extend(databases.chain(lost).filter(|loss| loss.lsn >= reachable_from));
-        if work.find_pure_drop().is_none_or(|(_, start)| start >= reachable_from) {
-            self.bursts.note_commit(&work, time, losses, first_new);
         }
     }
 }
 
-/// The position in an `xl_logical_message`, if an undo has written it.
-fn read_undone(message: &[u8]) -> Option<Lsn> {
-    str::from_utf8(message.get(24..)?.strip_prefix(UNDO_PREFIX)?).ok()?.parse().ok()
+/// Reads an `xl_logical_message`, if an undo has written it.
+fn read_undo_mark(message: &[u8]) -> Option<UndoMark> {
+    let text = str::from_utf8(message.get(24..)?.strip_prefix(UNDO_PREFIX)?).ok()?;
+    let position = text.strip_suffix(PARTLY);
+    Some(UndoMark {
+        database: Cursor(message).u32()?,
+        lsn: position.unwrap_or(text).parse().ok()?,
+        is_whole: position.is_none(),
+    })
 }
 
 #[cfg(test)]

@@ -47,6 +47,7 @@ impl OpenTransactions {
                 if matches!(action, Action::DropObject { .. }) {
                     work.dropping_transactions.insert(id);
                 }
+                work.defining_transactions.insert(id);
                 work.actions.insert(at, action);
             }
         }

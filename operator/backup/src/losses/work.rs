@@ -16,7 +16,7 @@ use crate::wal::RelationFile;
 /// What one transaction or subtransaction did to the rows in one file.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct RowCounts {
-    pub(super) has_inserted: bool,
+    pub(super) inserted: u64,
     pub(super) deleted: u64,
     pub(super) updated: u64,
     /// An update moved these rows to another partition.
@@ -30,14 +30,37 @@ pub(super) enum Action {
     /// `TRUNCATE` empties a file in place if the same transaction has created that file.
     EmptyFile(RelationFile),
     /// A row of `pg_depend` is inserted. Nearly every kind of object has such rows.
-    CreateObject,
+    CreateObject {
+        database: u32,
+    },
     /// A row of `pg_depend` is deleted, right after the record at `previous`.
     DropObject {
         database: u32,
         previous: Lsn,
     },
-    /// The transaction is the undo of the entry or burst with this position.
-    Undo(Lsn),
+    /// A row of `pg_attribute` is marked as dropped, right after the record at `previous`.
+    DropColumn {
+        database: u32,
+        previous: Lsn,
+    },
+    Undo(UndoMark),
+}
+
+/// The transaction undoes the entry or burst with the position `lsn`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct UndoMark {
+    pub(super) database: u32,
+    pub(super) lsn: Lsn,
+    /// It has left no damage.
+    pub(super) is_whole: bool,
+}
+
+/// A transaction has created or dropped permanent objects.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SchemaChange {
+    pub(super) database: u32,
+    /// The position before its last drop, if it has destroyed something. Replacing a default or rewriting a table destroys nothing.
+    pub(super) before_drop: Option<Lsn>,
 }
 
 /// What a transaction and its subtransactions have done.
@@ -47,6 +70,8 @@ pub(super) struct Work {
     pub(super) rows: BTreeMap<RelationFile, Vec<(u32, RowCounts)>>,
     pub(super) actions: BTreeMap<Lsn, Action>,
     pub(super) dropping_transactions: BTreeSet<u32>,
+    /// The transaction and those of its subtransactions that have any action.
+    pub(super) defining_transactions: BTreeSet<u32>,
     pub(super) unprepared_until: Option<Lsn>,
 }
 
@@ -101,38 +126,59 @@ impl Work {
                 rows: Some(rows),
                 transactions: writers.iter().map(|(transaction, _)| *transaction).collect(),
                 has_moved_rows: kind == LossKind::Updated && moved > 0,
+                moved_rows: if kind == LossKind::Updated { moved } else { 0 },
                 ..Loss::new(lsn, time, kind, file.database)
             }));
         }
         lost
     }
 
-    /// If the transaction drops permanent objects and creates none: its database, and the position before its last drop.
-    pub(super) fn find_pure_drop(&self) -> Option<(u32, Lsn)> {
-        let is_temporary = |relation: &Relation| relation.kind == RelationKind::Temporary;
-        let mut found = None;
+    /// The inserted rows, in tables that existed before the transaction and still exist after it.
+    pub(super) fn decide_added_rows(&self, commit: &Ending, lsn: Lsn, time: Timestamp) -> Vec<Loss> {
+        let originals = self.find_originals();
+        let is_new = |(oid, file): &(u32, RelationFile)| originals.get(&(file.database, *oid)) == Some(&None);
+        let new: BTreeSet<RelationFile> = self.list_table_files().filter(is_new).map(|(_, file)| file).collect();
+        let lasting =
+            self.rows.iter().filter(|(file, _)| !new.contains(*file) && !commit.deleted_files.contains(*file));
+        let added = lasting.map(|(file, writers)| Loss {
+            file: Some(file.number),
+            rows: Some(writers.iter().map(|(_, counts)| counts.inserted).sum()),
+            transactions: writers.iter().map(|(transaction, _)| *transaction).collect(),
+            ..Loss::new(lsn, time, LossKind::Inserted, file.database)
+        });
+        added.filter(|loss| loss.rows != Some(0)).collect()
+    }
+
+    /// A transaction that uses temporary tables changes the catalogs too, so it counts only if it `has_dropped_table`.
+    pub(super) fn find_schema_change(&self, has_dropped_table: bool) -> Option<SchemaChange> {
+        let (mut found, mut last_drop, mut creates, mut drops_column) = (None, None, false, false);
         for action in self.actions.values() {
-            match action {
-                Action::CreateObject => return None,
-                Action::ChangeRelation(change) if change.before.as_ref().is_some_and(is_temporary) => return None,
-                Action::DropObject { database, previous } => found = Some((*database, *previous)),
-                _ => {}
+            match *action {
+                Action::CreateObject { database } => (found, creates) = (Some(database), true),
+                Action::DropObject { database, previous } => (found, last_drop) = (Some(database), Some(previous)),
+                Action::DropColumn { database, previous } => {
+                    (found, last_drop, drops_column) = (Some(database), Some(previous), true);
+                }
+                Action::ChangeRelation(_) | Action::EmptyFile(_) | Action::Undo(_) => {}
             }
         }
-        found
+        let mut relations = self.list_changes().flat_map(|change| change.before.iter().chain(&change.after));
+        if !has_dropped_table && relations.any(|relation| relation.kind == RelationKind::Temporary) {
+            return None;
+        }
+        let destroys = has_dropped_table || drops_column || !creates;
+        Some(SchemaChange { database: found?, before_drop: last_drop.filter(|_| destroys) })
     }
 
-    pub(super) fn find_database_of_changed_table(&self) -> Option<u32> {
-        self.list_table_files().next().map(|(_, file)| file.database)
-    }
-
-    /// The position of the entry or burst that this transaction undoes.
-    pub(super) fn find_undone(&self) -> Option<Lsn> {
-        self.actions.values().find_map(|action| if let Action::Undo(lsn) = action { Some(*lsn) } else { None })
+    pub(super) fn list_undo_marks(&self) -> Vec<UndoMark> {
+        self.actions
+            .values()
+            .filter_map(|action| if let Action::Undo(mark) = action { Some(*mark) } else { None })
+            .collect()
     }
 
     /// The OIDs of the tables whose definitions the transaction has changed, and that had such a file at some time.
-    pub(super) fn find_tables(&self, is_wanted: impl Fn(&RelationFile) -> bool) -> BTreeSet<u32> {
+    fn find_tables(&self, is_wanted: impl Fn(&RelationFile) -> bool) -> BTreeSet<u32> {
         self.list_table_files().filter(|(_, file)| is_wanted(file)).map(|(oid, _)| oid).collect()
     }
 
@@ -144,7 +190,7 @@ impl Work {
     }
 
     /// The OID and the file of each table before and after each change, the oldest first.
-    fn list_table_files(&self) -> impl Iterator<Item = (u32, RelationFile)> {
+    pub(super) fn list_table_files(&self) -> impl Iterator<Item = (u32, RelationFile)> {
         self.list_changes().flat_map(|RelationChange { database, before, after }| {
             let tables = before.iter().chain(after).filter(|relation| relation.kind == RelationKind::Table);
             tables.map(|table| (table.oid, RelationFile { database: *database, number: table.file }))
@@ -175,7 +221,7 @@ impl Work {
     fn find_refilled(&self) -> BTreeSet<u32> {
         let mut last_files = BTreeMap::new();
         last_files.extend(self.list_table_files());
-        last_files.retain(|_, file| self.rows.get(&*file).into_iter().flatten().any(|(_, counts)| counts.has_inserted));
+        last_files.retain(|_, file| self.rows.get(&*file).into_iter().flatten().any(|(_, counts)| counts.inserted > 0));
         last_files.into_keys().collect()
     }
 

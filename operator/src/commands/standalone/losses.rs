@@ -25,7 +25,10 @@ const NICENESS: i32 = 19;
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Entry<'a> {
+    /// That of a run is a range, such as `1:0/E02858..1:0/E13A70`.
     id: String,
+    /// A recovery to this id has the data from right after the loss.
+    after_id: String,
     burst_id: Option<String>,
     timeline: TimelineId,
     #[serde(flatten)]
@@ -47,6 +50,8 @@ pub fn list_losses(args: &LossesArgs) -> Outcome {
         since: args.since,
         min_rows: args.min_rows,
         include: args.include,
+        include_until: args.include_until,
+        with_spans: args.spans,
         timeline: args.timeline.map(TimelineId),
     };
     build_runtime()?.block_on(async {
@@ -61,7 +66,9 @@ fn print(list: &LossList) -> Outcome {
     let build_id = |lsn| format!("{}:{lsn}", list.history.timeline_at(lsn).0);
     for loss in &list.losses {
         let timeline = list.history.timeline_at(loss.lsn);
-        let entry = Entry { id: build_id(loss.lsn), burst_id: loss.burst_lsn.map(build_id), timeline, loss };
+        let end = loss.run.map(|run| format!("..{}", build_id(run.last_lsn))).unwrap_or_default();
+        let (id, after_id) = (build_id(loss.lsn) + &end, build_id(loss.commit_lsn));
+        let entry = Entry { id, after_id, burst_id: loss.burst_lsn.map(build_id), timeline, loss };
         writeln!(out, "{}", serde_json::to_string(&entry)?)?;
     }
     let mut gaps = Vec::new();

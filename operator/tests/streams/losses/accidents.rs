@@ -1,4 +1,4 @@
-//! The list shows accidents as people think of them: whole transactions, and bursts of drops.
+//! The list shows accidents as people think of them: whole transactions, bursts of drops, and runs of small deletes.
 
 use serde_json::{Value, json};
 
@@ -70,22 +70,43 @@ async fn a_burst_of_drops_has_an_id_from_before_its_first_change() {
         return;
     }
     let drops = "
+        BEGIN; ALTER TABLE orders DROP note; COMMIT;
         BEGIN; ALTER TABLE orders DROP CONSTRAINT positive; COMMIT;
         BEGIN; ALTER TABLE orders DROP CONSTRAINT orders_pkey; COMMIT;
         BEGIN; INSERT INTO items VALUES (0); COMMIT;
         BEGIN; DROP TABLE orders; COMMIT;
         BEGIN; DROP TABLE items; COMMIT;
-        BEGIN; CREATE TABLE orders (); CREATE TEMPORARY TABLE scratch (); COMMIT;
-        BEGIN; DROP TABLE scratch; COMMIT;
+        BEGIN; CREATE TABLE orders (); COMMIT;
         BEGIN; DROP TABLE kept; COMMIT";
-    for vacuum in ["", "VACUUM FULL pg_depend"] {
+    for vacuum in ["", "VACUUM FULL pg_depend, pg_attribute"] {
         let check = "ALTER TABLE orders ADD CONSTRAINT positive CHECK (id > 0)";
         let (site, list) = stage(&[TABLES, check, vacuum], &[drops]).await;
         let id = list.losses[0]["burstId"].as_str().expect("the first drop belongs to a burst");
         let bursts: Value = list.losses.iter().map(|loss| loss["burstId"].clone()).collect();
-        assert_eq!(bursts, json!([id, id, null]));
+        assert_eq!(bursts, json!([id, id, id]));
         assert_eq!(list_tables_with(&list, "isWrittenInBurst"), ["items"]);
         let before = site.recover("before", "", &["--target-lsn", id.split_once(':').unwrap().1]).await;
         assert_eq!(before.sql("SELECT count(*) FROM pg_constraint WHERE conname IN ('positive', 'orders_pkey')"), "2");
+        assert_eq!(before.sql("SELECT count(note) FROM orders"), "3000");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_loop_of_small_deletes_is_one_entry_whose_id_is_a_range() {
+    if without_real_parts() {
+        return;
+    }
+    let purge = "DO $$ BEGIN FOR n IN 1..1200 LOOP DELETE FROM orders WHERE id = n; COMMIT; END LOOP; END $$";
+    let (site, list) = stage(&[TABLES], &[purge, "DELETE FROM items; INSERT INTO kept TABLE twice"]).await;
+    assert_eq!(list.losses.len(), 1);
+    let list = List::read(&site, &["--spans"]);
+    let run = &list.losses[0];
+    let counts: Value = list.losses.iter().map(|loss| json!([loss["kind"], loss["rows"]])).collect();
+    assert_eq!(counts, json!([["Deleted", 1200], ["Deleted", 3000], ["Inserted", 70]]));
+
+    let [first, last] = [&run["lsn"], &run["run"]["lastLsn"]].map(|lsn| lsn.as_str().unwrap());
+    assert_eq!(run["id"], format!("1:{first}..1:{last}"));
+    assert_eq!(List::read(&site, &["--include", first, "--include-until", last]).losses.len(), 1201);
+    let after = site.recover("after", "", &["--target-lsn", run["commitLsn"].as_str().unwrap()]).await;
+    assert_eq!(after.sql("SELECT count(*), (SELECT count(*) FROM items) FROM orders"), "1800|3000");
 }

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::{
-    losses::work::Work,
+    losses::LossKind,
     wal::{PAGE_BYTES, build_record, segment_with},
 };
 
@@ -54,9 +54,17 @@ fn build_segment(drafts: &[Draft]) -> Vec<u8> {
     segment
 }
 
+const WANTED: Wanted = Wanted {
+    reachable_from: Lsn(BEGIN),
+    since: Timestamp::UNIX_EPOCH,
+    min_rows: 2,
+    include: None,
+    include_until: None,
+    with_spans: true,
+};
+
 fn search(segment: &[u8]) -> Findings {
-    let wanted = Wanted { reachable_from: Lsn(BEGIN), since: Timestamp::UNIX_EPOCH, min_rows: 2, include: None };
-    LossSearch::new(VersionLayout::nearest(17), wanted).read(segment, Lsn(BEGIN)..Lsn(BEGIN + (1 << 20))).finish()
+    LossSearch::new(VersionLayout::nearest(17), WANTED).read(segment, Lsn(BEGIN)..Lsn(BEGIN + (1 << 20))).finish()
 }
 
 #[test]
@@ -91,23 +99,9 @@ fn a_commit_above_the_limit_is_reported_and_another_record_of_that_size_is_skipp
     let note = |manager: u8| {
         let mut head = build_record(0, manager, 0, &[]);
         head[..4].copy_from_slice(&words(&[17 << 20]));
-        let wanted = Wanted { reachable_from: Lsn::ZERO, since: Timestamp::UNIX_EPOCH, min_rows: 1, include: None };
-        LossSearch::new(VersionLayout::nearest(17), wanted).note(Record { begin: Lsn(8), head: &head })
+        LossSearch::new(VersionLayout::nearest(17), WANTED).note(Record { begin: Lsn(8), head: &head })
     };
     assert_eq!((note(1), note(21)), (Err(Flaw::TooLarge(Lsn(8))), Ok(())));
-}
-
-#[test]
-fn a_pause_of_more_than_five_seconds_ends_a_burst() {
-    let (mut bursts, mut losses) = (Bursts::default(), Vec::new());
-    for second in [1u32, 6, 12] {
-        let (lsn, time) = (Lsn(second.into()), Timestamp::from_second(second.into()).unwrap());
-        let actions = [(lsn, Action::DropObject { database: 5, previous: lsn })].into();
-        let first_new = losses.len();
-        losses.push(Loss::new(lsn, time, LossKind::Dropped, 5));
-        bursts.note_commit(&Work { actions, ..Work::default() }, time, &mut losses, first_new);
-    }
-    assert_eq!(losses.iter().map(|loss| loss.burst_lsn).collect::<Vec<_>>(), [Some(Lsn(1)), Some(Lsn(1)), None]);
 }
 
 /// Bytes that are often small, as lengths and offsets are.
@@ -117,7 +111,7 @@ fn bytes(most: usize) -> impl Strategy<Value = Vec<u8>> {
 
 /// Changes of catalogs and ends of transactions, with random content behind right headers.
 fn random_draft() -> impl Strategy<Value = Draft> {
-    let files = prop::sample::select(vec![1259, 1262, 2608, 2615, 16_400]);
+    let files = prop::sample::select(vec![1249, 1259, 1262, 2608, 2615, 16_400]);
     let change =
         (files, any::<u8>(), bytes(200), bytes(200), bytes(20)).prop_map(|(file, info, mut image, data, main)| {
             if let Some(header) = image.get_mut(12..18) {

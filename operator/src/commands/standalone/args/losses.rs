@@ -35,6 +35,12 @@ pub struct LossesArgs {
     /// List the transaction with this `lsn` even if it has fewer rows.
     #[arg(long, value_name = "LSN")]
     pub include: Option<Lsn>,
+    /// Also list each transaction that deletes rows, from the `lsn` of --include up to this one.
+    #[arg(long, value_name = "LSN", requires = "include")]
+    pub include_until: Option<Lsn>,
+    /// Also list runs of small deletes, and what else each accident did, such as inserts and dropped columns.
+    #[arg(long)]
+    pub spans: bool,
     /// The number of the timeline whose history is searched; the newest one when absent.
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
     pub timeline: Option<u32>,

@@ -142,7 +142,14 @@ impl Site {
     /// The entries of `pgherd list-losses --min-rows 1`.
     pub(super) fn list(&self) -> Vec<Value> {
         let end: Lsn = self.live.sql("SELECT pg_switch_wal() FROM pg_create_restore_point('test')").parse().unwrap();
-        let wanted = Wanted { reachable_from: self.start, since: Timestamp::UNIX_EPOCH, min_rows: 1, include: None };
+        let wanted = Wanted {
+            reachable_from: self.start,
+            since: Timestamp::UNIX_EPOCH,
+            min_rows: 1,
+            include: None,
+            include_until: None,
+            with_spans: false,
+        };
         let mut search = LossSearch::new(VersionLayout::of(major_version()).unwrap(), wanted);
         for number in self.start.0 / SEGMENT_BYTES..end.0.div_ceil(SEGMENT_BYTES) {
             let segment = fs::read(self.live.data.join(format!("pg_wal/00000001{number:016X}"))).unwrap();

@@ -87,8 +87,8 @@ async fn slow_rows_that_cannot_be_put_back_safely_are_refused() {
         ("DROP TABLE notes", "DROP TABLE docs CASCADE", "the policy of_visible_docs"),
         ("DROP TABLE ledger", "CREATE PUBLICATION everything FOR ALL TABLES", "the publication everything"),
     ] {
-        // A new table ends the burst of the case before.
-        site.live.run("BEGIN; CREATE TABLE pause (); DROP TABLE pause; COMMIT").await;
+        // The mark of an undo ends the burst of the case before.
+        site.live.run("SELECT pg_logical_emit_message(true, 'pgherd.undo', '0/0')").await;
         let (accident, look) = site.stage(script).await;
         site.live.run(since).await;
         expect_refusal(&site, &accident, &look, words).await;

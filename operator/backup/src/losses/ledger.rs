@@ -1,0 +1,157 @@
+//! Keeps the losses of the committed transactions, and decides which of them are reported. Pure.
+
+use std::collections::HashMap;
+
+use jiff::Timestamp;
+use pgherd_core::postgres::lsn::Lsn;
+
+use super::{
+    Loss, LossKind, Wanted,
+    bursts::Bursts,
+    catalog::Catalogs,
+    commit::Ending,
+    runs::Runs,
+    work::{SchemaChange, Work},
+};
+use crate::wal::RelationFile;
+
+#[derive(Debug)]
+pub(super) struct Ledger {
+    wanted: Wanted,
+    losses: Vec<Loss>,
+    bursts: Bursts,
+    runs: Runs,
+    /// Where the last transaction that wrote to each file has committed.
+    last_writes: HashMap<RelationFile, Lsn>,
+    /// For each position that an undo has marked, whether the last such undo was whole.
+    undone: HashMap<Lsn, bool>,
+}
+
+impl Ledger {
+    pub(super) fn new(wanted: Wanted) -> Self {
+        Self {
+            wanted,
+            losses: Vec::new(),
+            bursts: Bursts::default(),
+            runs: Runs::new(wanted.min_rows),
+            last_writes: HashMap::new(),
+            undone: HashMap::new(),
+        }
+    }
+
+    pub(super) fn note_commit(&mut self, commit: &Ending, mut work: Work, time: Timestamp, catalogs: &Catalogs) {
+        if time < self.wanted.since {
+            return;
+        }
+        work.rows.retain(|file, _| catalogs.may_be_table(*file));
+        let marks = work.list_undo_marks();
+        // What an undo changes is no new accident, and what follows it does not belong to an earlier one.
+        if marks.is_empty() {
+            self.note_losses(commit, &work, time, catalogs);
+        }
+        for mark in marks {
+            self.undone.insert(mark.lsn, mark.is_whole);
+            self.bursts.end(mark.database);
+            self.runs.end(mark.database);
+        }
+        self.bursts.note_time(commit, time);
+        self.note_writes(commit, &work);
+    }
+
+    /// The losses in the order of their commits.
+    pub(super) fn finish(self) -> Vec<Loss> {
+        let mut losses = self.losses;
+        losses.extend(self.runs.finish());
+        losses.sort_by_key(|loss| loss.commit_lsn);
+        for loss in &mut losses {
+            // Version 0.6.0 marked a burst instead of its transactions.
+            let first = self.undone.get(&loss.lsn).or(loss.burst_lsn.and_then(|lsn| self.undone.get(&lsn)));
+            let last = loss.run.map_or(first, |run| self.undone.get(&run.last_lsn));
+            loss.is_undone = (first, last) == (Some(&true), Some(&true));
+            loss.is_partly_undone = !loss.is_undone && first.or(last).is_some();
+            if !self.wanted.with_spans && loss.kind != LossKind::Dropped {
+                // The plugin of 0.6.0 can only undo the drops of a burst.
+                loss.burst_lsn = None;
+            }
+        }
+        losses
+    }
+
+    /// A recovery that stops at the record before the commit rolls the transaction back, and has all commits before it.
+    fn note_losses(&mut self, commit: &Ending, work: &Work, time: Timestamp, catalogs: &Catalogs) {
+        let Wanted { reachable_from, min_rows, include, with_spans, .. } = self.wanted;
+        // A prepared transaction would survive the recovery with its locks.
+        let lsn = work.unprepared_until.filter(|lsn| *lsn >= reachable_from).unwrap_or(commit.previous);
+        let mut found = work.decide_lost_tables(commit, lsn, time);
+        let rows = work.decide_lost_rows(&found, lsn, time);
+        let change = work.find_schema_change(found.iter().any(|loss| loss.kind == LossKind::Dropped));
+        let change = change.filter(|change| change.before_drop.unwrap_or(lsn) >= reachable_from);
+        let burst = change.filter(|change| self.bursts.admit(*change, commit.transaction, time));
+        let is_large = !found.is_empty() || rows.iter().filter_map(|loss| loss.rows).sum::<u64>() >= min_rows;
+        let deletes = || rows.iter().filter(|loss| loss.kind == LossKind::Deleted && lsn >= reachable_from);
+        if with_spans && !is_large && burst.is_none() {
+            deletes().for_each(|loss| self.runs.note_delete(loss, commit.begin));
+        }
+        let is_listed = is_large
+            || include == Some(lsn)
+            || with_spans && burst.is_some()
+            || deletes().next().is_some_and(|loss| self.wants_small_delete(loss));
+        if is_listed {
+            found.extend(rows);
+            if with_spans {
+                found.extend(work.decide_added_rows(commit, lsn, time));
+                found.extend(change.map(|change| describe_change(change, work, lsn, time)));
+            }
+        }
+        let databases = commit.dropped_databases.iter().map(|&database| {
+            Loss::new(catalogs.find_intact_until(database).unwrap_or(lsn), time, LossKind::DatabaseDropped, database)
+        });
+        let first_new = self.losses.len();
+        self.add(databases.chain(found).filter(|loss| loss.lsn >= reachable_from), commit, work);
+        if let Some(change) = burst {
+            self.bursts.label(change.database, &mut self.losses, first_new);
+        }
+    }
+
+    fn wants_small_delete(&mut self, loss: &Loss) -> bool {
+        let range = self.wanted.include.zip(self.wanted.include_until);
+        range.is_some_and(|(first, last)| (first..=last).contains(&loss.lsn))
+            || self.wanted.with_spans && self.bursts.admit_neighbour(loss.database_oid, loss.time)
+    }
+
+    fn add(&mut self, losses: impl Iterator<Item = Loss>, commit: &Ending, work: &Work) {
+        // A table had the first of its files before the transaction.
+        let mut files = HashMap::new();
+        for (oid, file) in work.list_table_files() {
+            files.entry(oid).or_insert(file);
+        }
+        for loss in losses {
+            let file = loss.file.map(|number| RelationFile { database: loss.database_oid, number });
+            let file = file.or_else(|| files.get(&loss.table_oid?).copied());
+            let previous_write_lsn = file.and_then(|file| self.last_writes.get(&file).copied());
+            self.losses.push(Loss { commit_lsn: commit.begin, previous_write_lsn, ..loss });
+        }
+    }
+
+    /// A table that gets a new file keeps the position of its last write.
+    fn note_writes(&mut self, commit: &Ending, work: &Work) {
+        let mut inherited = HashMap::new();
+        for (oid, file) in work.list_table_files() {
+            if let Some(written) = *inherited.entry(oid).or_insert(self.last_writes.get(&file).copied()) {
+                self.last_writes.insert(file, written);
+            }
+        }
+        self.last_writes.extend(work.rows.keys().map(|file| (*file, commit.begin)));
+        for file in &commit.deleted_files {
+            self.last_writes.remove(file);
+        }
+    }
+}
+
+fn describe_change(change: SchemaChange, work: &Work, lsn: Lsn, time: Timestamp) -> Loss {
+    let kind = if change.before_drop.is_some() { LossKind::ObjectDropped } else { LossKind::ObjectCreated };
+    Loss {
+        transactions: work.defining_transactions.iter().copied().collect(),
+        ..Loss::new(lsn, time, kind, change.database)
+    }
+}
