@@ -36,6 +36,7 @@ async fn check(agent: &Agent, question: &RestoreQuestion) -> Result<RestoreAnswe
     validate_own(agent, &store, &location).await.map_err(|refusal| refusal.text)?;
     let asked = RecoveryQuestion {
         backup_id: question.backup_id.clone(),
+        failed: agent.archive.damaged_backups.list(),
         timeline: question.timeline,
         present: observe_present(agent).await?,
         room: observe_room(&agent.layout.volume).map(|room| room.free),

@@ -3,6 +3,7 @@
 mod ahead;
 pub mod barrier;
 pub mod client;
+pub mod damaged_backups;
 pub mod diverged;
 pub(crate) mod fault;
 pub mod feed;

@@ -17,6 +17,7 @@ use tokio::{sync::Semaphore, time::Instant};
 
 pub use super::feed_state::RecoverySource;
 use super::{
+    damaged_backups::DamagedBackups,
     fault::find_fault,
     feed_state::Feed,
     intake::Intake,
@@ -99,6 +100,8 @@ pub struct Archive {
     pub(crate) restore_check: Arc<Inquiry<RestoreQuestion, RestoreAnswer>>,
     /// How far the last search for a recovery's target has come.
     pub(crate) search: pgherd_backup::recovery_plan::SearchLog,
+    /// The backups that a restore passes over.
+    pub damaged_backups: DamagedBackups,
     /// One backup from local files at a time.
     pub local_backups: Arc<Semaphore>,
     /// What an instance of a standby cluster fetches.
@@ -117,6 +120,7 @@ impl Default for Archive {
             looks: tokio::sync::Mutex::default(),
             restore_check: Arc::default(),
             search: pgherd_backup::recovery_plan::SearchLog::default(),
+            damaged_backups: DamagedBackups::default(),
             local_backups: Arc::new(Semaphore::new(1)),
             feed: Feed::default(),
             intake: tokio::sync::Mutex::default(),

@@ -118,7 +118,12 @@ async fn copy(
         source: "backup".to_owned(),
         from: plan.backup.id.clone(),
         reason: why.to_owned(),
-        differences: plan.warning.iter().cloned().collect(),
+        differences: plan
+            .warning
+            .iter()
+            .cloned()
+            .chain(agent.archive.damaged_backups.describe(&plan.backup.id))
+            .collect(),
         copy_bytes: Some(bytes),
         took_ms: u64::try_from(started.elapsed().as_millis()).ok(),
         ..SourceReport::default()
@@ -135,16 +140,15 @@ async fn download(
     plan: &ProvenRecovery,
     cancel: &CancellationToken,
 ) -> Result<(u64, BackupHold), StepError> {
-    let failed = |error: &dyn std::error::Error| StepError::Bootstrap {
-        what: "failed to restore the backup",
-        why: describe_chain(error),
-    };
+    let failed_with = |why| StepError::Bootstrap { what: "failed to restore the backup", why };
+    let failed = |error: &dyn std::error::Error| failed_with(describe_chain(error));
     let (folder, backup) = (locate_incoming(&agent.layout), &plan.backup);
     let settings = build_restore_settings().map_err(PostgresError::from)?;
     let hold = BackupHold::take(store, &plan.location).await.map_err(|error| failed(&error))?;
     let restored =
         restore_backup_with(store, &plan.location, &folder, &settings, watch_progress(&agent.board), cancel.clone());
-    let bytes = restored.await.map_err(|error| failed(&error))?.bytes;
+    let damaged = &agent.archive.damaged_backups;
+    let bytes = restored.await.map_err(|error| failed_with(damaged.note_failure(&backup.id, &error)))?.bytes;
     plan.cut_own_wal(&folder.join("pg_wal")).await.map_err(|error| failed(&error))?;
     SourceFiles::keep(&folder)?;
     // Commits from the last moments of a backup may lie behind its WAL, so only its start is certain.

@@ -16,6 +16,8 @@ mod target;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use pgherd_core::{
     agent_api::RecoveryTarget,
@@ -56,6 +58,8 @@ use crate::{
 pub struct RecoveryQuestion {
     /// The backup; None for the newest one from before the target.
     pub backup_id: Option<String>,
+    /// The ids of backups whose restore has failed. One of them is chosen only if it is named, or if no other leads to the same data.
+    pub failed: BTreeSet<String>,
     /// Where recovery stops.
     pub target: RecoveryTarget,
     /// Whose history it follows. None for the one that was being written at a target's time. For other targets that is the present
@@ -76,8 +80,18 @@ impl RecoveryQuestion {
     /// Asks for a target, and leaves all else to the archive.
     #[must_use]
     pub fn new(target: RecoveryTarget, now: Timestamp) -> Self {
-        let search = SearchLog::default();
-        Self { backup_id: None, target, timeline: None, present: None, tablespaces: false, room: None, now, search }
+        let (failed, search) = Default::default();
+        Self {
+            backup_id: None,
+            failed,
+            target,
+            timeline: None,
+            present: None,
+            tablespaces: false,
+            room: None,
+            now,
+            search,
+        }
     }
 }
 
@@ -209,7 +223,8 @@ fn decide_backup(
     let leads_past = |backup: &&BackupRecord| {
         let reach = || inventory.reach(backup, history.timeline);
         let has_place = question.tablespaces || refuse_tablespaces(backup).is_ok();
-        has_place && target.is_after(backup) && reach().is_ok_and(|reach| reach.end >= newest.stop_lsn)
+        let may_work = has_place && !question.failed.contains(&backup.id);
+        may_work && target.is_after(backup) && reach().is_ok_and(|reach| reach.end >= newest.stop_lsn)
     };
     let whole = backups.iter().rfind(leads_past).filter(|_| *target != Target::EndOfBackup);
     Ok(whole.unwrap_or(newest).clone())

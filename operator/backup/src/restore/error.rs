@@ -141,3 +141,23 @@ pub enum RestoreError {
     #[error("the restore was cancelled")]
     Cancelled,
 }
+
+impl RestoreError {
+    /// The fault lies in the objects of this backup or of its parents, so the restore of another backup may succeed.
+    #[must_use]
+    pub fn lies_in_backup(&self) -> bool {
+        matches!(
+            self,
+            Self::Index(_)
+                | Self::Manifest(_)
+                | Self::Key(KeyError::Object { .. })
+                | Self::Tar(_)
+                | Self::Chain(_)
+                | Self::Combine { .. }
+                | Self::Frame { .. }
+                | Self::Damaged { .. }
+                | Self::Inconsistent(_)
+                | Self::MissingObject(_)
+        )
+    }
+}

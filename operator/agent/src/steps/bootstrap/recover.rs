@@ -108,7 +108,9 @@ impl Recovery<'_> {
         let hold = self.unless_cancelled(async { Ok(BackupHold::take(&store, location).await) }).await?;
         let hold = hold.map_err(|error| failed("failed to restore the backup")(describe_chain(&error)))?;
         let outcome = restore_backup_with(&store, location, pgdata, &settings, progress, self.cancel.clone()).await;
-        let outcome = outcome.map_err(|error| failed("failed to restore the backup")(describe_chain(&error)))?;
+        let damaged = &agent.archive.damaged_backups;
+        let outcome = outcome
+            .map_err(|error| failed("failed to restore the backup")(damaged.note_failure(&record.id, &error)))?;
         let prepared = Box::pin(plan.prepare(&store, pgdata)).await;
         prepared.map_err(|error| failed("failed to prepare the recovery")(describe_chain(&error)))?;
         let history = Some(plan.history.clone());
@@ -120,6 +122,7 @@ impl Recovery<'_> {
             self.unless_cancelled(Box::pin(origin::keep_origin(agent, &store, &location.cluster))).await?;
         }
         differences.extend(plan.warning.clone());
+        differences.extend(damaged.describe(&record.id));
         hold.release().await;
         forget_partial(&pgdata.join("pg_wal"));
         let (cluster, target, timeline) = (&location.cluster.cluster, name_target(&self.target), plan.timeline.0);
@@ -169,6 +172,7 @@ pub(crate) async fn plan_copy(
     from: &BackupLocation,
     question: RecoveryQuestion,
 ) -> Result<ProvenRecovery, StepError> {
+    let question = RecoveryQuestion { failed: agent.archive.damaged_backups.list(), ..question };
     let plan = plan_recovery(store, from, question).await.map_err(refuse)?;
     validate_major(&plan.backup).await?;
     Box::pin(origin::refuse_used_archive(agent, &plan.location.cluster.system_id, Some(&plan.backup))).await?;

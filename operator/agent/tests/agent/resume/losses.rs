@@ -4,7 +4,7 @@ use std::fs;
 
 use jiff::Timestamp;
 use pgherd_agent::archive::shared::own_location;
-use pgherd_backup::wal::OWNER_NAME;
+use pgherd_backup::{catalog::list_readable, wal::OWNER_NAME};
 use pgherd_core::{
     agent_api::{InstanceStatus, Phase, RecoveryTarget, ReplicaSourcePolicy, ScriptPlan, ScriptRepeat},
     backup::{
@@ -14,11 +14,14 @@ use pgherd_core::{
 };
 
 use super::site::{Site, archive_row, first_day, reconfigure, serve, wait_obstacle};
-use crate::support::{
-    Cluster, minio,
-    restoring::{has_ended, operate, request},
-    rough::{SAVEPOINTS, begin_batch},
-    takeover::{streams, wait_for, wait_write},
+use crate::{
+    restores::back_up,
+    support::{
+        Cluster, minio,
+        restoring::{has_ended, operate, request},
+        rough::{SAVEPOINTS, begin_batch},
+        takeover::{streams, wait_for, wait_write},
+    },
 };
 
 /// The test has no identity for it.
@@ -196,5 +199,55 @@ async fn a_gap_in_the_archive_waits_for_the_user_and_then_ends_the_restore() {
     assert!(status.source.unwrap().differences.concat().contains(&lost));
     assert_eq!(newcomer.count_rows().await, 1);
     archive_row(&newcomer).await;
+    newcomer.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_older_backup_stands_in_for_a_damaged_one() {
+    if minio::ran_as_postgres("resume::losses::an_older_backup_stands_in_for_a_damaged_one") {
+        return;
+    }
+
+    let site = Site::new().await;
+    let [first, second] = ["first", "second"].map(|uid| site.cluster(uid));
+    let primary = first_day(&first).await;
+    back_up(&primary).await;
+    archive_row(&primary).await;
+    let (store, location) = (&site.folder.store, own_location(&primary.agent).unwrap());
+    primary.lose_power().await;
+    let backups = list_readable(store, &location).await.unwrap().backups;
+    let (older, newer) = (&backups[0].id, &backups[1].id);
+    let key = format!("{}base.tar.zst.0000", location.backup_prefix(newer));
+    let mut bytes = store.get(&key).await.unwrap().unwrap().to_vec();
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
+    store.put(&key, bytes.into()).await.unwrap();
+
+    let primary = serve(&second).await;
+    let source = primary.agent.board.status().source.unwrap();
+    assert!(source.from == *older && source.differences.concat().contains(newer), "{source:?}");
+    assert_eq!(primary.count_rows().await, 2);
+    primary.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_wait_for_the_former_cluster_names_the_backup_and_the_time_that_is_left() {
+    if minio::ran_as_postgres(
+        "resume::losses::the_wait_for_the_former_cluster_names_the_backup_and_the_time_that_is_left",
+    ) {
+        return;
+    }
+
+    let site = Site::new().await;
+    let [first, mut second] = ["first", "second"].map(|uid| site.cluster(uid));
+    let primary = first_day(&first).await;
+    let backups = list_readable(&site.folder.store, &own_location(&primary.agent).unwrap()).await.unwrap().backups;
+    primary.lose_power().await;
+
+    // The restore ends before the first poll, so all five intervals are left.
+    second.config.resume.as_mut().unwrap().interval_ms = 600_000;
+    let newcomer = second.start("c-0", "uid-0");
+    let wait = wait_for(&newcomer, "waiting", |status| status.message.contains("former cluster")).await.message;
+    assert!(wait.contains(&backups[0].id) && wait.contains("3000 more seconds"), "{wait}");
     newcomer.terminate().await;
 }

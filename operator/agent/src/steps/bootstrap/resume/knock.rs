@@ -42,9 +42,11 @@ impl<'a> Knock<'a> {
         std::future::pending().await
     }
 
-    /// Returns when the owner counts as lost.
-    pub(super) async fn await_silence(&mut self) -> Result<(), Obstacle> {
-        while !self.is_owner && self.silent_polls < SILENT_INTERVALS * POLLS_PER_INTERVAL {
+    /// Returns when the owner counts as lost. Before each poll, `show` gets the time that is left if all polls succeed.
+    pub(super) async fn await_silence(&mut self, show: impl Fn(Duration)) -> Result<(), Obstacle> {
+        let needed = SILENT_INTERVALS * POLLS_PER_INTERVAL;
+        while !self.is_owner && self.silent_polls < needed {
+            show(self.interval / POLLS_PER_INTERVAL * (needed - self.silent_polls));
             self.poll().await?;
         }
         Ok(())

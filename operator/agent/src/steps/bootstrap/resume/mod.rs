@@ -36,8 +36,9 @@ pub(super) async fn resume(agent: &Agent, register: &Register) -> Result<Option<
     }
     let folder =
         ClusterFolder::connect(store, &config.cluster).await.map_err(|error| stall(agent, store_fails(error)))?;
+    let damaged = agent.archive.damaged_backups.list();
     // The network may admit a new pod late, and the store may be starting too.
-    let found = Box::pin(survey(&with_retries(&folder, interval * 2), &config.uid, settings)).await;
+    let found = Box::pin(survey(&with_retries(&folder, interval * 2), &config.uid, settings, &damaged)).await;
     let found = found.map_err(|obstacle| stall(agent, obstacle))?;
     agent.board.update_resume(|resume| resume.obstacle = None);
     let Some(estate) = found else { return Ok(None) };
@@ -47,10 +48,15 @@ pub(super) async fn resume(agent: &Agent, register: &Register) -> Result<Option<
     let mut report = restore(agent, register, &estate, &mut knock).await?;
     report.differences.extend(estate.gap.iter().map(ToString::to_string));
     used_restores::inherit(&agent.layout.volume, register, &estate.current.used_restores)?;
-    agent
-        .board
-        .set_phase(Phase::Restoring, "the database is restored; waiting to see whether its former cluster still runs");
-    knock.await_silence().await.map_err(|obstacle| stall(agent, obstacle))?;
+    let show_wait = |left: Duration| {
+        let message = format!(
+            "the database is restored from the backup {}; waiting {} more seconds to see whether its former cluster still runs",
+            estate.plan.backup.id,
+            left.as_secs().max(1)
+        );
+        agent.board.set_phase(Phase::Restoring, message);
+    };
+    knock.await_silence(show_wait).await.map_err(|obstacle| stall(agent, obstacle))?;
 
     agent.board.set_phase(Phase::Restoring, "the database is restored; taking over its archive");
     // An error from here on costs the whole restore.

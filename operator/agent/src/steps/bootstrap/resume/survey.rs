@@ -31,11 +31,12 @@ pub(super) struct Estate {
     pub(super) gap: Option<Doubt>,
 }
 
-/// None if the cluster may start empty.
+/// None if the cluster may start empty. `damaged` has the ids of the backups that an earlier attempt could not restore.
 pub(super) async fn survey(
     folder: &ClusterFolder,
     uid: &str,
     settings: &ResumeConfig,
+    damaged: &BTreeSet<String>,
 ) -> Result<Option<Estate>, Obstacle> {
     let systems = folder.list_systems().await.map_err(store_fails)?;
     let current = folder.read_current().await.map_err(store_fails)?;
@@ -58,7 +59,7 @@ pub(super) async fn survey(
     if look.notes.has_source_left(&look.outline) {
         Doubt::Moved.settle(settings)?;
     }
-    let (plan, gap) = plan(&folder.store, &location, &look.outline, settings).await?;
+    let (plan, gap) = plan(&folder.store, &location, &look.outline, settings, damaged).await?;
     Ok(Some(Estate { current, systems: found.systems, owner, archive: look.outline, plan, gap }))
 }
 
@@ -68,8 +69,10 @@ async fn plan(
     location: &ClusterLocation,
     archive: &ArchiveOutline,
     settings: &ResumeConfig,
+    damaged: &BTreeSet<String>,
 ) -> Result<(ProvenRecovery, Option<Doubt>), Obstacle> {
     let ask = |target| RecoveryQuestion {
+        failed: damaged.clone(),
         timeline: Some(archive.history.timeline),
         ..RecoveryQuestion::new(target, Timestamp::now())
     };
