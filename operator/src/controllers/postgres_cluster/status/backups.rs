@@ -98,10 +98,22 @@ pub(super) fn backup_healthy(input: &StatusInput<'_>) -> Draft {
     if is_archiving_pending(input) {
         return draft("False", Reason::ArchivingPending, "backups begin when the instances have restarted".to_owned());
     }
+    if look.is_none() && may_restore_itself(input) {
+        let message = "the backups in the object store are listed when the first primary serves".to_owned();
+        return draft("Unknown", Reason::Bootstrapping, message);
+    }
     match find_coming_backup(input) {
         Some(coming) => draft("False", Reason::FirstBackupPending, format!("{}; {coming}", explain_none(input))),
         None => draft("False", Reason::NoBackup, explain_none(input)),
     }
+}
+
+/// A new cluster with `restoreOnCreate` may have the backups of a lost one, and no Backup object tells of those.
+fn may_restore_itself(input: &StatusInput<'_>) -> bool {
+    let has_database = input.cluster.status.system_id.is_some()
+        || input.observed.register().is_some_and(|register| register.system_id.is_some());
+    let was_unknown = input.published(BACKUP_HEALTHY).is_some_and(|known| known.reason == Reason::Bootstrapping);
+    input.cluster.resume.is_some() && (!has_database || was_unknown)
 }
 
 fn describe_earlier(input: &StatusInput<'_>, EarlierDatabase { system_id, last_backup }: &EarlierDatabase) -> String {

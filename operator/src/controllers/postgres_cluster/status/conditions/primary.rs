@@ -112,6 +112,7 @@ fn explain_holder(pod: &ObservedPod, register: &Register) -> String {
             format!("{name} runs, but no Service leads to it yet")
         }
         Phase::Primary => format!("{name} runs, but the cluster's Lease does not confirm it as primary"),
+        Phase::Restoring => format!("{name} is Restoring and takes no writes: {}", said(&status.message)),
         phase => format!("{name} is {phase:?} and takes no writes"),
     }
 }
