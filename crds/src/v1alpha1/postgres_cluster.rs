@@ -244,7 +244,8 @@ pub struct PostgresClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_pull_secrets: Option<Vec<LocalReference>>,
     /// If true, the operator changes nothing and does not fail over. PostgreSQL keeps running. Requests by annotation
-    /// are carried out once this is removed.
+    /// are carried out once this is removed. Backups and test restores go on, but retention deletes nothing and the mirror pauses.
+    /// This field counts even while the rest of the spec is invalid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub suspend: Option<bool>,
 }

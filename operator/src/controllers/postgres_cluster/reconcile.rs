@@ -5,7 +5,7 @@
 
 mod round;
 
-use std::{borrow::Cow, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use kube::{ResourceExt, runtime::controller::Action};
 use pgherd_crds::{PostgresCluster, PostgresClusterStatus, Reason, v1alpha1::postgres_cluster::ClusterDeletionPolicy};
@@ -14,16 +14,16 @@ use self::round::{Outcome, Round};
 use super::{
     build::BuildError,
     deletion::keep_claims,
+    effective::{Limits, SpecFacts, SpecInForce, decide_spec, put_back},
     execute::ExecuteError,
     memory::{ClusterMemory, Memories},
     observe::ObserveError,
     problem::ApplyProblem,
     references::observe_references,
     rest::Rest,
-    rollout::put_back,
     secrets::{SecretsError, Secured, apply_secrets},
     status::{StatusError, build_stalled_status, build_waiting_status},
-    validate::{Problem, Requests, ValidatedCluster, refuse_unread, validate_cluster},
+    validate::Problem,
 };
 use crate::{clock::Now, context::Context, kubernetes::register::StoredRegister};
 
@@ -104,7 +104,7 @@ async fn run_round(
     let cluster = &*memory.status.catch_up(cluster, now);
     let deletion = keep_claims(context, cluster, &mut memory.deletion, now).await;
     let Outcome { mut status, executed, again_after, rest } =
-        follow_spec(context, cluster, unread, watched, memory, now).await?;
+        follow_spec(context, cluster, &unread, watched, memory, now).await?;
     tell_deletion(&mut status, deletion);
     memory.status.apply(context, cluster, status).await.map_err(ReconcileError::Status)?;
     executed.map_err(ReconcileError::Execute)?;
@@ -114,33 +114,29 @@ async fn run_round(
 async fn follow_spec(
     context: &Context,
     cluster: &PostgresCluster,
-    mut unread: Vec<Problem>,
+    unread: &[Problem],
     watched: Option<StoredRegister>,
     memory: &mut ClusterMemory,
     now: Now,
 ) -> Result<Outcome, ReconcileError> {
     let references = observe_references(context, cluster);
-    let followed = put_back(cluster);
-    let presence = memory.missing.observe(&context.client, &followed, now).await;
-    unread.extend(presence.problems);
-    let is_put_back = matches!(followed, Cow::Owned(_));
-    let validated = validate_cluster(&followed, &references, &context.settings.postgres_images);
-    let validated = validated.map(|cluster| ValidatedCluster { is_put_back, ..cluster });
-    let (validated, invalid) = match refuse_unread(validated, unread) {
-        Ok(valid) => (valid, None),
-        Err(invalid) => {
-            // After a restart of the operator there is no last one; then what failovers go by must do.
-            let last = with_current_status(memory.last_valid.clone(), cluster);
-            match (last.or_else(|| invalid.watchable.as_deref().cloned()), invalid.to_string()) {
-                (Some(last), problems) => (last, Some(problems)),
-                (None, message) if invalid.is_passing() => {
-                    let status = build_waiting_status(cluster, Reason::WaitingForBackup, &message, now);
-                    // All that it looks at is in memory.
-                    return Ok(Outcome { status, executed: Ok(()), again_after: ROUND, rest: None });
-                }
-                (None, problems) => return Ok(stall(cluster, Reason::InvalidSpec, &problems, now)),
-            }
+    let presence = memory.missing.observe(&context.client, &put_back(cluster), now).await;
+    let facts = SpecFacts {
+        object: cluster,
+        unread,
+        missing: &presence.problems,
+        references: &references,
+        images: &context.settings.postgres_images,
+        last_valid: memory.last_valid.as_ref(),
+    };
+    let SpecInForce { cluster: validated, problems: invalid } = match decide_spec(&facts) {
+        Ok(in_force) => in_force,
+        Err(invalid) if invalid.is_passing() => {
+            let status = build_waiting_status(cluster, Reason::WaitingForBackup, &invalid.to_string(), now);
+            // All that it looks at is in memory.
+            return Ok(Outcome { status, executed: Ok(()), again_after: ROUND, rest: None });
         }
+        Err(invalid) => return Ok(stall(cluster, Reason::InvalidSpec, &invalid.to_string(), now)),
     };
     if invalid.is_none() {
         memory.last_valid = Some(validated.clone());
@@ -152,7 +148,7 @@ async fn follow_spec(
         }
         Err(error) => return Err(ReconcileError::Secrets(error)),
     };
-    let may_apply = invalid.is_none();
+    let limits = Limits { is_valid: invalid.is_none(), can_start_pods: presence.is_complete };
     let problem = invalid.map(|message| ApplyProblem::new(Reason::InvalidSpec, message)).or(problem);
     let round = Round {
         context,
@@ -160,20 +156,12 @@ async fn follow_spec(
         cluster: &validated,
         identity: &identity,
         problem: problem.as_ref(),
-        may_apply,
-        may_restart: presence.is_complete,
+        limits,
         now,
     };
     let mut outcome = round.run(watched, memory).await?;
     outcome.status.migration = context.migrations.status(cluster);
     Ok(outcome)
-}
-
-/// The last valid spec with the status and the requests as they are now.
-fn with_current_status(last: Option<ValidatedCluster>, cluster: &PostgresCluster) -> Option<ValidatedCluster> {
-    let status = cluster.status.clone().unwrap_or_default();
-    let (requests, generation) = (Requests::of(cluster), cluster.metadata.generation.unwrap_or_default());
-    last.map(|last| ValidatedCluster { status, generation, requests, ..last })
 }
 
 /// Ends a round in which there is nothing to work on.

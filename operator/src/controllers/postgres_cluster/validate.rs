@@ -46,11 +46,13 @@ pub use self::{
     cluster::{InstancesKept, Requests, Scheduling, ValidatedCluster, ValidatedStorage, ValidatedStore},
     extensions::ExtensionImages,
     image::PendingUpgrade,
+    masking::awaits_masking,
     monitoring::ValidatedMonitoring,
     network_policy::{Admitted, ValidatedNetworkPolicy},
     pooler::ValidatedPooler,
     problems::Problem,
     references::References,
+    restore::read_restore,
     updates::ValidatedUpdates,
 };
 use self::{problems::Problems, quantities::validate_storage, rolled::find_rolled_fields, store::validate_own_store};
@@ -143,7 +145,7 @@ pub fn validate_cluster(
         standby,
         retired: standby::validate_retired(cluster, &mut problems),
         former_retirement: former_retirement::find_former_retirement(cluster, references, &mut problems),
-        awaits_masking: masking::awaits_masking(cluster, references),
+        awaits_masking: awaits_masking(cluster, references),
         superuser_clients: spec.roles.iter().flatten().any(|role| is_superuser(&role.name)),
         external_passwords: find_external_passwords(spec),
         has_own_roles: has_owner(spec),
@@ -161,6 +163,7 @@ pub fn validate_cluster(
         rolled: find_rolled_fields(cluster),
         image_kept: image::explain_kept_image(cluster, images),
         is_put_back: false,
+        is_stand_in: false,
         instances_kept: None,
         migration: spec.migration.as_ref().map(|migration| migration.writes.unwrap_or_default()),
         suspended: spec.suspend.unwrap_or(false),
@@ -209,7 +212,7 @@ fn refuse(cluster: ValidatedCluster, problems: Vec<Problem>) -> Result<Validated
         return Ok(cluster);
     }
     let is_watchable = cluster.status.system_id.is_some() && !problems.iter().any(Problem::is_of_failover);
-    let watchable = is_watchable.then(|| Box::new(without_new_restore(cluster)));
+    let watchable = is_watchable.then(|| Box::new(cluster));
     Err(InvalidSpec { problems, watchable })
 }
 
@@ -226,13 +229,6 @@ pub fn refuse_unread(
             Err(InvalidSpec { problems: unread, watchable })
         }
     }
-}
-
-/// A restore in place is not begun by a spec that is refused. One that is under way goes on.
-fn without_new_restore(cluster: ValidatedCluster) -> ValidatedCluster {
-    let known = cluster.status.restore.as_ref().map(|restore| restore.id.clone());
-    let restore = cluster.restore.filter(|restore| known.as_ref() == Some(&restore.id));
-    ValidatedCluster { restore, ..cluster }
 }
 
 fn validate_synchronous(spec: &PostgresClusterSpec, problems: &mut Problems) -> (u32, SynchronousMode) {

@@ -16,12 +16,12 @@ use crate::{
         build::{BuildError, BuildInput, Live, Resources, build_resources},
         decide::{
             Action, Plan,
-            bootstrap::hold_back_first,
-            changes::{PlannedAction, claims::blocks_evictions, turn::keep_instances, upgrade::hold_back},
+            changes::{PlannedAction, claims::blocks_evictions},
             decide,
         },
         deletion::take_over_register,
         deliver_config::deliver_config,
+        effective::{Limits, fit_to_cluster},
         execute::{ExecuteError, Executed, execute},
         expiry::warn_if_overdue,
         guard::Guard,
@@ -62,14 +62,12 @@ pub(super) struct Outcome {
 pub(super) struct Round<'a> {
     pub(super) context: &'a Context,
     pub(super) object: &'a PostgresCluster,
-    /// The object's spec, or the last valid one.
+    /// The spec in force.
     pub(super) cluster: &'a ValidatedCluster,
     pub(super) identity: &'a OperatorIdentity,
     /// What is wrong with the spec or with a Secret.
     pub(super) problem: Option<&'a ApplyProblem>,
-    pub(super) may_apply: bool,
-    /// All objects that a new pod needs are known to exist.
-    pub(super) may_restart: bool,
+    pub(super) limits: Limits,
     pub(super) now: Now,
 }
 
@@ -87,8 +85,7 @@ impl Round<'_> {
             take_over_register(self.context, self.cluster, &mut observed, &mut memory.deletion)
                 .await
                 .map_err(|error| ReconcileError::Execute(error.into()))?;
-            let cluster = &*hold_back(self.cluster, observed.register());
-            let cluster = &*keep_instances(cluster, &observed);
+            let cluster = &*fit_to_cluster(self.cluster, &observed);
             let plan = decide(cluster, &observed, &mut memory.decide, self.now);
             // It reads again before it acts.
             if is_read || plan.is_idle() {
@@ -104,12 +101,8 @@ impl Round<'_> {
         memory: &mut ClusterMemory,
     ) -> Result<Outcome, ReconcileError> {
         let Self { context, cluster, now, .. } = *self;
-        if !self.may_apply {
-            hold_back_first(&mut plan);
-            plan.keep_stateful_set();
-        }
-        if !self.may_restart {
-            plan.keep_pods();
+        if !self.limits.permit(&plan.action) {
+            plan.action = Action::Nothing;
         }
         let executed: Result<Option<Executed>, ExecuteError> =
             if cluster.suspended { Ok(None) } else { self.execute(&plan, &observed, memory).await.map(Some) };
@@ -221,7 +214,7 @@ impl Round<'_> {
         memory: &mut ClusterMemory,
     ) -> Result<Applied, ReconcileError> {
         let Self { context, cluster, now, .. } = *self;
-        if cluster.suspended || !self.may_apply {
+        if cluster.suspended || !self.limits.is_valid {
             return Ok(Applied::default());
         }
         let guard = Guard { context, cluster, observed };

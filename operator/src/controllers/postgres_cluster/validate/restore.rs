@@ -7,6 +7,12 @@ use super::{Problems, bootstrap::validate_target};
 
 const FIELD: &str = "spec.restore";
 
+/// What `spec.restore` asks for, whatever is wrong with it.
+#[must_use]
+pub fn read_restore(spec: &PostgresClusterSpec) -> Option<RestoreRequest> {
+    validate_restore(spec, &mut Problems::default())
+}
+
 pub(super) fn validate_restore(spec: &PostgresClusterSpec, problems: &mut Problems) -> Option<RestoreRequest> {
     let restore = spec.restore.as_ref()?;
     let inner = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);

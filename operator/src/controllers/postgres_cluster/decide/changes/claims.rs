@@ -51,7 +51,7 @@ pub fn blocks_evictions(cluster: &ValidatedCluster, observed: &Observed) -> bool
 }
 
 /// Why a hibernation or a scale-down must wait, and how many instances run. It would delete needed data, or stop the only lasting copies.
-pub(super) fn find_claim_in_the_way(cluster: &ValidatedCluster, observed: &Observed) -> Option<(u32, String)> {
+pub fn find_claim_in_the_way(cluster: &ValidatedCluster, observed: &Observed) -> Option<(u32, String)> {
     let running = count_running(observed);
     let mut ending = list_ending(observed, cluster.instances).filter(|pod| pod.ordinal < running).peekable();
     ending.peek()?;
@@ -113,7 +113,10 @@ mod tests {
         }
         deleted.iter().for_each(|ordinal| delete_claim(&mut seen.pods[*ordinal]));
         let cluster = validated(&format!("{{instances: {asked}, storage: {{size: 1Gi}}}}"));
-        (super::super::turn::keep_instances(&cluster, &seen).instances, blocks_evictions(&cluster, &seen))
+        (
+            crate::controllers::postgres_cluster::effective::keep_instances(&cluster, &seen).instances,
+            blocks_evictions(&cluster, &seen),
+        )
     }
 
     #[test]

@@ -11,6 +11,9 @@ use crate::controllers::postgres_cluster::decide::routing::decide_roles;
 /// While the primary stops, the register is looked at this often, in milliseconds.
 pub(super) const STOPPING_MS: u64 = 200;
 
+/// Why a stand-in for an invalid spec begins neither of the two.
+pub(super) const AWAITS_VALID_SPEC: &str = "it begins once the spec is valid: see the condition Stalled";
+
 /// How far a restore in place or a major upgrade is. Each of the two statuses has its own words for this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StepPhase {

@@ -3,7 +3,7 @@
 use pgherd_core::cluster::changes::Turn;
 use pgherd_crds::v1alpha1::postgres_cluster::{RestoreStatus, RolloutStatus, SwitchoverStatus, UpgradeStatus};
 
-use super::{Action, Answer, Check, Plan, PodResize, PodRestart, Request, SwitchoverStep};
+use super::{Answer, Check, PodResize, PodRestart, Request, SwitchoverStep};
 
 /// How far they have come.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -52,20 +52,4 @@ pub enum PlannedAction {
     ArchiveNow,
     /// A Backup of the restored, upgraded or promoted data is made.
     BackUp { name: String },
-}
-
-impl Plan {
-    /// For a round that applies nothing: it could not make the StatefulSet again.
-    pub fn keep_stateful_set(&mut self) {
-        if matches!(self.action, Action::Planned(PlannedAction::ReplaceStatefulSet { .. })) {
-            self.action = Action::Nothing;
-        }
-    }
-
-    /// For a round in which a new pod may lack an object that the spec names.
-    pub fn keep_pods(&mut self) {
-        if matches!(self.action, Action::Planned(PlannedAction::Restart(_))) {
-            self.action = Action::Nothing;
-        }
-    }
 }

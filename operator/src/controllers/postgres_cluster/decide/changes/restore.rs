@@ -18,7 +18,7 @@ use pgherd_crds::v1alpha1::postgres_cluster::{RestorePhase, RestoreStatus};
 
 use super::{
     Action, Memory, Plan, PlanInput, PlannedAction,
-    in_place::{Question, StepPhase, describe_step, plan_step},
+    in_place::{AWAITS_VALID_SPEC, Question, StepPhase, describe_step, plan_step},
 };
 use crate::controllers::postgres_cluster::{
     decide::{is_forced, settle::decide_settle},
@@ -47,13 +47,19 @@ pub fn plan_restore(input: &PlanInput<'_>, memory: &Memory, plan: &mut Plan) -> 
         is_marked(&request.id) || !list_used(input.cluster, input.view).contains(&request.id)
     };
     let request = input.cluster.restore.as_ref().filter(is_open);
-    let answer = request.and_then(|request| memory.changes.restore.as_ref()?.to(request, input.now));
+    // A restore begins only on an instance's answer, so a stand-in for an invalid spec takes none.
+    let may_begin = !input.cluster.is_stand_in;
+    let answer =
+        request.filter(|_| may_begin).and_then(|request| memory.changes.restore.as_ref()?.to(request, input.now));
     let (view, take_over_ms) = (input.view, input.cluster.timings.take_over_ms);
     let is_forced = is_forced(input.cluster, view.register);
     let asked = RestoreInput { request, view, observation, answer, take_over_ms, is_forced };
     let step = match plan.changes.turn.why_waiting(Change::Restore) {
         Some(why) => decide_rolling_back(&asked).unwrap_or(InPlaceStep::Wait { why }),
-        None => decide_restore(&asked),
+        None => match decide_restore(&asked) {
+            InPlaceStep::Check { .. } if !may_begin => InPlaceStep::Wait { why: AWAITS_VALID_SPEC.to_owned() },
+            step => step,
+        },
     };
     plan.changes.restore = describe(input, &step, answer);
     let note = plan.changes.restore.as_ref().map(|restore| format!("restore {}: {}", restore.id, restore.phase));

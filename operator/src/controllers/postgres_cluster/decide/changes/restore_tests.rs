@@ -14,9 +14,10 @@ use super::*;
 use crate::controllers::postgres_cluster::{
     decide::{
         ChangeKind,
-        changes::{Answered, Check, memory::VALID_MS, turn::keep_instances},
+        changes::{Answered, Check, memory::VALID_MS},
         decide,
     },
+    effective::keep_instances,
     observe::{
         Observed,
         testing::{at, empty_agent, held_by_0, observed, pod, primary, replica, settled, voters},

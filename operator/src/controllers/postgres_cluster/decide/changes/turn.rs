@@ -1,7 +1,5 @@
 //! How far each planned change has come, from the spec, the status and the register. Pure; whose turn it is is decided in `pgherd_core`.
 
-use std::borrow::Cow;
-
 use pgherd_core::cluster::{
     changes::{Change, Stage, Turn, decide_turn},
     register::{Register, UpgradeMark},
@@ -14,12 +12,10 @@ use pgherd_crds::v1alpha1::postgres_cluster::{
 };
 
 use super::{
-    claims::find_claim_in_the_way,
     hibernation::was_asleep,
     rollout::{is_asked_for, is_due, kind_of_rollout},
 };
 use crate::controllers::postgres_cluster::{
-    decide::retirement::count_retiring,
     observe::Observed,
     validate::{InstancesKept, ValidatedCluster},
 };
@@ -37,29 +33,6 @@ pub fn find_turn(cluster: &ValidatedCluster, observed: &Observed) -> Turn {
         (Change::Retirement, (cluster.retired && cluster.instances > 0).then_some(Stage::Asked)),
     ];
     decide_turn(&stages.into_iter().filter_map(|(change, stage)| Some((change, stage?))).collect())
-}
-
-/// The cluster as it is worked on: while a hibernation, a retirement or a scale-down has to wait, it keeps the instances that it has.
-#[must_use]
-pub fn keep_instances<'a>(cluster: &'a ValidatedCluster, observed: &Observed) -> Cow<'a, ValidatedCluster> {
-    if cluster.retired {
-        let instances = count_retiring(cluster, observed);
-        if instances > 0 || cluster.instances > 0 {
-            let instances_kept = (instances > 0).then_some(InstancesKept::ForRetirement);
-            return Cow::Owned(ValidatedCluster { instances, instances_kept, ..cluster.clone() });
-        }
-    }
-    let waits_for_turn =
-        || cluster.instances == 0 && find_turn(cluster, observed).waiting.contains(&Change::Hibernation);
-    let (instances, why) = match find_claim_in_the_way(cluster, observed) {
-        Some((running, message)) => (running, InstancesKept::ForDeletedClaim(message)),
-        None if waits_for_turn() => (observed.template.replicas, InstancesKept::ForOtherChange),
-        None if observed.template.replicas > 0 && !cluster.may_rest() => {
-            (observed.template.replicas, InstancesKept::ForRestNote)
-        }
-        None => return Cow::Borrowed(cluster),
-    };
-    Cow::Owned(ValidatedCluster { instances, instances_kept: Some(why), ..cluster.clone() })
 }
 
 /// Whether the published status says that this change waits for another one.
@@ -88,6 +61,7 @@ fn stage_of_restore(cluster: &ValidatedCluster, register: &Register) -> Option<S
         _ if register.list_used_restores().contains(id) => None,
         Some(RestorePhase::Completed | RestorePhase::Ignored) => None,
         Some(RestorePhase::Refused) => Some(Stage::Held),
+        _ if cluster.is_stand_in => Some(Stage::Held),
         _ => Some(Stage::Asked),
     }
 }

@@ -1,15 +1,12 @@
 //! A major upgrade in place, because `spec.version` is above the data's and `spec.updates.majorVersion` lets it. Pure; which step comes next is decided in
-//! `pgherd_core`. Until the data has that version, instances run with what they had ([`hold_back`]); then the new image reaches them as any change does.
+//! `pgherd_core`. Until the data has that version, instances run with what they had (see `effective/held.rs`); then the new image reaches them as any change does.
 
 mod status;
-
-use std::borrow::Cow;
 
 use pgherd_core::{
     agent_api::UpgradeAnswer,
     cluster::{
         changes::Change,
-        register::Register,
         rollout::window::{is_time, next_opening},
         upgrade::{UpgradeInput, decide_upgrade},
     },
@@ -24,46 +21,9 @@ use self::status::{describe, new_status};
 use super::{
     Action, Answer, ChangeKind, Memory, Plan, PlanInput, PlannedAction, PodRestart, Request,
     claims::find_indispensable,
-    in_place::{Question, STOPPING_MS, plan_step},
+    in_place::{AWAITS_VALID_SPEC, Question, STOPPING_MS, plan_step},
 };
-use crate::controllers::postgres_cluster::{
-    decide::Stall,
-    observe::ObservedPod,
-    validate::{PendingUpgrade, ValidatedCluster},
-};
-
-/// The cluster as it runs until its data has the version that is asked for.
-#[must_use]
-pub fn hold_back<'a>(cluster: &'a ValidatedCluster, register: Option<&Register>) -> Cow<'a, ValidatedCluster> {
-    if let Some(held) = register.and_then(|register| hold_upgraded(cluster, register)) {
-        return Cow::Owned(held);
-    }
-    let is_open = |pending: &&PendingUpgrade| register.and_then(Register::upgraded_to) != Some(pending.version);
-    let Some(pending) = cluster.upgrade.as_ref().filter(is_open) else { return Cow::Borrowed(cluster) };
-    let mut held = ValidatedCluster { image: pending.image_before.clone(), ..cluster.clone() };
-    for (field, value) in &pending.rolled_before {
-        match value {
-            Some(value) => _ = held.rolled.insert(field.clone(), value.clone()),
-            None => _ = held.rolled.remove(field),
-        }
-    }
-    Cow::Owned(held)
-}
-
-/// The cluster with the image of its upgraded data, if `spec.version` was changed again too late: no other image starts that data.
-fn hold_upgraded(cluster: &ValidatedCluster, register: &Register) -> Option<ValidatedCluster> {
-    let version = register.upgraded_to()?;
-    let known = cluster.status.upgrade.as_ref().filter(|known| known.version == version)?;
-    let served = cluster.served_version();
-    let asked = cluster.rolled.get("/version").and_then(serde_json::Value::as_u64).or(served.map(u64::from));
-    let is_next_upgrade = cluster.upgrade.is_some() && served == Some(version);
-    if asked == Some(u64::from(version)) || is_next_upgrade {
-        return None;
-    }
-    let mut held = ValidatedCluster { image: known.image.clone()?, upgrade: None, ..cluster.clone() };
-    held.rolled.insert("/version".to_owned(), version.into());
-    Some(held)
-}
+use crate::controllers::postgres_cluster::{decide::Stall, observe::ObservedPod, validate::PendingUpgrade};
 
 /// Adds the step; true if nothing else is to be decided in this round.
 pub fn plan_upgrade(input: &PlanInput<'_>, memory: &Memory, plan: &mut Plan) -> bool {
@@ -192,6 +152,9 @@ fn find_hold(input: &PlanInput<'_>, pending: &PendingUpgrade, waiting: Option<St
         return Some(UpgradeStatus { generation, image, ..failed.clone() });
     }
     let waits = |why: String| Some(new_status(input, pending.version, UpgradePhase::Pending, Some(why)));
+    if input.cluster.is_stand_in {
+        return waits(AWAITS_VALID_SPEC.to_owned());
+    }
     if let Some(why) = waiting {
         return waits(why);
     }

@@ -15,10 +15,8 @@ use pgherd_crds::v1alpha1::postgres_cluster::{MigrationPhase, MigrationStatus, S
 
 use super::*;
 use crate::controllers::postgres_cluster::{
-    decide::{
-        changes::{PlannedAction, turn::keep_instances},
-        decide,
-    },
+    decide::{changes::PlannedAction, decide},
+    effective::keep_instances,
     observe::testing::{
         SYSTEM, at, claim, empty_agent, follower, held_by_0, observed, pod, primary, replica, settled, voters,
     },
@@ -185,6 +183,15 @@ fn a_retired_cluster_serves_until_its_archive_has_caught_up() {
     let level =
         plan(&retired(), &serving(|status| status.archive.last_archived_lsn = Some(Lsn(0x400_0000))), &mut memory);
     assert!(written(&level).unwrap().retirement().is_some());
+}
+
+#[test]
+fn a_retirement_does_not_begin_while_the_spec_is_invalid() {
+    let begins = |is_stand_in| {
+        let cluster = ValidatedCluster { is_stand_in, ..retired() };
+        plan(&cluster, &serving(|_| ()), &mut Memory::default()).action != Action::Nothing
+    };
+    assert_eq!([false, true].map(begins), [true, false]);
 }
 
 #[test]

@@ -96,7 +96,7 @@ fn find_held_scale_down(input: &StatusInput<'_>) -> Option<Why> {
         InstancesKept::ForRestNote => {
             Some(why(Reason::Hibernating, "the hibernation is being noted in the object store"))
         }
-        InstancesKept::ForOtherChange | InstancesKept::ForRetirement => None,
+        InstancesKept::ForOtherChange | InstancesKept::ForRetirement | InstancesKept::ForInvalidSpec => None,
     }
 }
 

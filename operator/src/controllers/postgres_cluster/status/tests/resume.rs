@@ -9,7 +9,7 @@ use pgherd_crds::{PostgresCluster, names::keys};
 
 use super::*;
 use crate::controllers::postgres_cluster::{
-    decide::changes::turn::keep_instances,
+    effective::keep_instances,
     test_support::{images, restoring_itself},
     validate::{References, validate_cluster},
 };

@@ -1,13 +1,15 @@
 //! What follows an upgrade that failed, or that was cancelled.
 
-use pgherd_core::cluster::register::UpgradeMark;
+use pgherd_core::cluster::register::{Register, UpgradeMark};
 use pgherd_crds::v1alpha1::postgres_cluster::RolloutStatus;
 
 use super::*;
 use crate::controllers::postgres_cluster::{
     decide::{changes::Answered, decide},
+    effective::hold_back,
     observe::testing::{at, settled},
     test_support::validated,
+    validate::ValidatedCluster,
 };
 
 /// A cluster of version 15 whose upgrade to 17 is in `phase`. Its spec has changed since, and asks for `image` or for no upgrade.
@@ -68,6 +70,11 @@ fn an_upgrade_that_the_spec_no_longer_asks_for_is_cancelled() {
         assert_eq!(next_phase(&cluster(phase, None)), "Cancelled");
     }
     assert_eq!(next_phase(&cluster("Cancelled", Some("next"))), "Checking");
+}
+
+#[test]
+fn an_upgrade_does_not_begin_while_the_spec_is_invalid() {
+    assert_eq!(next_phase(&ValidatedCluster { is_stand_in: true, ..cluster("Checking", Some("next")) }), "Pending");
 }
 
 #[test]

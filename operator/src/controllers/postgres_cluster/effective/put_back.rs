@@ -8,7 +8,7 @@ use pgherd_crds::{
 };
 use serde_json::{Map, Value};
 
-use super::validate::rolled::{find_rolled_fields, replace_fields};
+use crate::controllers::postgres_cluster::validate::rolled::{find_rolled_fields, replace_fields};
 
 /// The cluster as it is to be worked on: where a rollout was stopped, with what the instances ran with before.
 #[must_use]
