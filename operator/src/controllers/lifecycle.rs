@@ -23,6 +23,10 @@ pub enum Duty {
     /// The backup that the operator makes by itself when a cluster has no good one.
     MissingBackup,
     Mirror,
+    Retention,
+    TestRestore,
+    /// Deleting the data of a deleted Backup that has `deletionPolicy: Delete`.
+    BackupDeletion,
     Roles,
     Scripts,
     Migration,
@@ -55,18 +59,24 @@ impl Lifecycle {
 
     /// Whether the duty runs in this state.
     pub fn permit(self, duty: Duty) -> Result<(), Pause> {
-        use Duty::{Migration, Mirror, MissingBackup, Roles, ScheduledBackup, Scripts};
+        use Duty::{
+            BackupDeletion, Migration, Mirror, MissingBackup, Retention, Roles, ScheduledBackup, Scripts, TestRestore,
+        };
         match (self, duty) {
             // While a cluster is stopping, its writes need backups, and the migration that it may wait for must be able to end.
             (
                 Self::Serving | Self::Stopping,
-                ScheduledBackup | MissingBackup | Mirror | Roles | Scripts | Migration,
+                ScheduledBackup | MissingBackup | Mirror | Retention | TestRestore | BackupDeletion | Roles | Scripts
+                | Migration,
             ) => Ok(()),
-            (Self::Standby, ScheduledBackup | MissingBackup | Mirror | Roles | Scripts | Migration) => {
-                Err(Pause::Standby)
-            }
-            // The mirror needs no instance, and has yet to get the last WAL.
-            (Self::Hibernated | Self::Retired, Mirror) => Ok(()),
+            // A former source still has the backups from before it became a standby.
+            (Self::Standby, BackupDeletion) => Ok(()),
+            (
+                Self::Standby,
+                ScheduledBackup | MissingBackup | Mirror | Retention | TestRestore | Roles | Scripts | Migration,
+            ) => Err(Pause::Standby),
+            // These need no instance, and the mirror has yet to get the last WAL.
+            (Self::Hibernated | Self::Retired, Mirror | Retention | TestRestore | BackupDeletion) => Ok(()),
             (Self::Hibernated, ScheduledBackup | MissingBackup | Roles | Scripts | Migration) => Err(Pause::Hibernated),
             (Self::Retired, ScheduledBackup | MissingBackup | Roles | Scripts | Migration) => Err(Pause::Retired),
         }
@@ -76,9 +86,15 @@ impl Lifecycle {
 /// Whether the duty runs for this cluster now, given its state and `spec.suspend`.
 pub fn permit(duty: Duty, cluster: &PostgresCluster) -> Result<(), Pause> {
     let can_be_suspended = match duty {
-        // A BackupSchedule has a `suspend` of its own.
-        Duty::ScheduledBackup => false,
-        Duty::MissingBackup | Duty::Mirror | Duty::Roles | Duty::Scripts | Duty::Migration => true,
+        // These change nothing that exists, and a BackupSchedule has a `suspend` of its own.
+        Duty::ScheduledBackup | Duty::TestRestore => false,
+        Duty::MissingBackup
+        | Duty::Mirror
+        | Duty::Retention
+        | Duty::BackupDeletion
+        | Duty::Roles
+        | Duty::Scripts
+        | Duty::Migration => true,
     };
     if can_be_suspended && cluster.spec.suspend == Some(true) {
         return Err(Pause::Suspended);

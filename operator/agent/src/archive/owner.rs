@@ -21,6 +21,14 @@ pub const REMEDY: &str = "set another spec.backup.objectStore.prefix";
 /// What may change is asked again after this time: PostgreSQL tries all the time.
 pub const VALID: Duration = Duration::from_secs(30);
 
+/// Keeps the WAL of a copy out of the store until its data is proven to be masked.
+pub(crate) fn refuse_unmasked(agent: &Agent) -> Result<(), String> {
+    match agent.config().awaits_masking {
+        true => Err("the data of this copy is not proven to be masked".to_owned()),
+        false => Ok(()),
+    }
+}
+
 /// Makes the archive this cluster's own, or says whose it is.
 ///
 /// # Errors
@@ -30,6 +38,7 @@ pub async fn claim_own(agent: &Agent, store: &ObjectStore, location: &ClusterLoc
     if agent.layout.building_marker().exists() {
         return Err(Refusal::passing("the data directory is still being made"));
     }
+    refuse_unmasked(agent).map_err(Refusal::passing)?;
     Box::pin(prove(agent, store, location, true)).await
 }
 

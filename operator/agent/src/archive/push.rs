@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{
-    owner::{REMEDY, VALID, claim_own},
+    owner::{REMEDY, VALID, claim_own, refuse_unmasked},
     shared::{Conflict, Shared, Upload, connect, count_ahead, own_location, resolve},
     state::Refusal,
 };
@@ -36,6 +36,7 @@ pub(super) async fn await_turn(agent: &Agent) -> Result<(), String> {
     if !leads(agent) {
         return Err("only the primary archives".to_owned());
     }
+    refuse_unmasked(agent)?;
     agent.board.status().history.map(drop).ok_or_else(|| "the timeline is not known yet".to_owned())
 }
 

@@ -47,6 +47,8 @@ pub struct ClusterFacts {
     pub missing_secret: Option<String>,
     /// The database system identifier is known.
     pub has_system_id: bool,
+    /// It is a copy whose data is not proven to be masked.
+    pub awaits_masking: bool,
     /// Without the one that keeps the data from before a major upgrade.
     pub pods: Vec<PodFacts>,
 }
@@ -237,6 +239,12 @@ fn decide_start(facts: &BackupFacts, attempt: u32) -> Decision {
     }
     if cluster.primary().is_none() || !cluster.has_system_id {
         return wait(Reason::NoPrimary, format!("the PostgresCluster {name} has no ready primary yet"), false);
+    }
+    if cluster.awaits_masking {
+        let message = format!(
+            "the data of the PostgresCluster {name} is not proven to be masked: see its condition ScriptsCurrent"
+        );
+        return wait(Reason::CopyNotMasked, message, true);
     }
     match decide_source(&cluster.pods, facts.target, &facts.attempts) {
         Some(source_pod) => Decision::Start { attempt, source_pod },

@@ -96,6 +96,7 @@ fn what_is_missing_is_named() {
         wait_reason(&with(ClusterFacts { missing_secret: Some("minio".to_owned()), ..cluster() })),
         ("SecretNotFound", true)
     );
+    assert_eq!(wait_reason(&with(ClusterFacts { awaits_masking: true, ..cluster() })), ("CopyNotMasked", true));
     assert_eq!(wait_reason(&with(ClusterFacts { deleting: true, ..cluster() })), ("ClusterDeleted", true));
     assert_eq!(wait_reason(&with(ClusterFacts { has_system_id: false, ..cluster() })), ("NoPrimary", false));
     assert_eq!(wait_reason(&with(ClusterFacts { pods: Vec::new(), ..cluster() })), ("NoPrimary", false));

@@ -23,6 +23,7 @@ const WATCH_JOB: SignedDuration = SignedDuration::from_secs(5);
 const TRY_AGAIN: SignedDuration = SignedDuration::from_mins(5);
 /// How soon it is seen that another backup has become the newest.
 const LOOK_AGAIN: SignedDuration = SignedDuration::from_secs(20);
+const PAUSED: &str = "its data is not deleted while the PostgresCluster is suspended. To delete the object alone, set deletionPolicy: Retain";
 
 /// Everything that the decision depends on.
 #[derive(Clone, Debug)]
@@ -34,6 +35,8 @@ pub struct DeletionFacts {
     pub id: Option<String>,
     /// Why the data can't be deleted by anybody: its store is not known.
     pub out_of_reach: Option<String>,
+    /// The cluster's state lets no deletion begin.
+    pub is_paused: bool,
     /// The last run of the Job that deletes.
     pub run: Option<Run<PruneJobConfig, PruneJobOutcome>>,
     /// When the cluster's newest restorable backup was complete: it may be what was waited for.
@@ -68,7 +71,11 @@ pub fn decide_deletion(facts: &DeletionFacts, now: Timestamp) -> DeletionStep {
     if let Some(why) = &facts.out_of_reach {
         return DeletionStep::Release(Some(why.clone()));
     }
-    let Some(run) = &facts.run else { return DeletionStep::Start(0) };
+    let start = |number| match facts.is_paused {
+        true => wait(Reason::DataKept, PAUSED.to_owned(), LOOK_AGAIN),
+        false => DeletionStep::Start(number),
+    };
+    let Some(run) = &facts.run else { return start(0) };
     match &run.state {
         RunState::Active(None) => wait(Reason::DeletingData, "its data is being deleted".to_owned(), WATCH_JOB),
         RunState::Active(Some(trouble)) => wait(Reason::JobNotStarting, trouble.clone(), WATCH_JOB),
@@ -85,7 +92,7 @@ pub fn decide_deletion(facts: &DeletionFacts, now: Timestamp) -> DeletionStep {
             if left.is_positive() && !is_newest_no_more {
                 wait(reason, text, left.min(LOOK_AGAIN))
             } else {
-                DeletionStep::Start(run.count)
+                start(run.count)
             }
         }
     }
@@ -140,6 +147,7 @@ mod tests {
             being_made: false,
             id: Some("b".into()),
             out_of_reach: None,
+            is_paused: false,
             run: None,
             newest_complete: None,
         }
@@ -167,6 +175,13 @@ mod tests {
         assert_eq!(decide_deletion(&facts(), now()), DeletionStep::Start(0));
         let done = ended(&PruneJobOutcome::Completed(PruneSummary::default()), 0);
         assert_eq!(decide_deletion(&done, now()), DeletionStep::Release(None));
+    }
+
+    #[test]
+    fn no_deletion_begins_while_the_cluster_is_suspended() {
+        let paused = |facts| decide_deletion(&DeletionFacts { is_paused: true, ..facts }, now());
+        assert!(matches!(paused(facts()), DeletionStep::Wait(wait) if wait.message.contains("suspended")));
+        assert_eq!(paused(ended(&PruneJobOutcome::Completed(PruneSummary::default()), 0)), DeletionStep::Release(None));
     }
 
     #[test]

@@ -28,6 +28,7 @@ use crate::{
             outdated::delete_outdated_jobs,
             store_job::{build_store_job, render_job_name},
         },
+        lifecycle::{Duty, permit},
     },
     kubernetes::owner::controller_reference,
 };
@@ -67,6 +68,7 @@ impl Round<'_> {
             being_made: matches!(last, Some(AttemptState::Active { .. })),
             id,
             out_of_reach: location.as_ref().err().cloned(),
+            is_paused: observed.cluster.as_ref().is_some_and(|cluster| permit(Duty::BackupDeletion, cluster).is_err()),
             run: if location.is_ok() { self.observe_deletion(&observed).await? } else { None },
             newest_complete: self.find_newest_complete(),
         };

@@ -30,7 +30,10 @@ use crate::{
             parse_config,
             start::observe_trouble,
         },
-        postgres_cluster::validate::{ValidatedStore, store::find_store},
+        postgres_cluster::{
+            references::observe_references,
+            validate::{ValidatedStore, awaits_masking, store::find_store},
+        },
     },
     kubernetes::{owner::is_controlled_by, watched::Watched},
 };
@@ -56,6 +59,7 @@ pub async fn observe(context: &Context, backup: &Backup, namespace: &str, uid: &
             deleting: cluster.metadata.deletion_timestamp.is_some(),
             has_store: cluster.spec.backup.is_some(),
             has_system_id: cluster.status.as_ref().is_some_and(|status| status.system_id.is_some()),
+            awaits_masking: awaits_masking(cluster, &observe_references(context, cluster)),
             pods: observe_pods(context, namespace, &cluster_name),
             ..ClusterFacts::default()
         };

@@ -13,6 +13,7 @@ use crate::controllers::{
         create::JobError,
         last_run::{Run, RunState},
     },
+    lifecycle::Duty,
 };
 
 /// The pause after the first failure; it doubles with each.
@@ -29,6 +30,8 @@ pub trait Task {
     type Status;
 
     const KIND: JobKind;
+    /// Says in which states of the cluster it runs.
+    const DUTY: Duty;
     /// Stands before the hash in the names of its Jobs.
     const LETTER: char;
     /// The schedule's condition.

@@ -93,7 +93,7 @@ pub struct ScheduleRound<'a> {
     pub owner: OwnerReference,
     /// None while the cluster or its store is not known.
     pub target: Option<StoreTarget>,
-    /// No run begins while no backups can be made.
+    /// The schedule is suspended, or lacks its cluster or its store, so no run begins.
     pub is_paused: bool,
     /// Names of Backups that a new cluster is to be restored from.
     pub pinned: &'a BTreeSet<String>,
@@ -170,7 +170,8 @@ async fn run_task<T: Task>(
     let run = observe_last_run(round.context, T::KIND, cluster, &round.owner.uid, label, task.last_run().job).await?;
     let published = Progress::published::<T>(conditions);
     let look_after = |pause| Some(later(round.now, pause));
-    Ok(match decide(&task, round.is_paused, run.as_ref(), round.now) {
+    let is_paused = round.is_paused || round.target.as_ref().is_some_and(|target| !target.permits::<T>());
+    Ok(match decide(&task, is_paused, run.as_ref(), round.now) {
         Step::Rest(again) => (status, Progress { again, ..published }),
         Step::Wait(trouble) => {
             if trouble.is_some() {

@@ -33,6 +33,7 @@ use crate::{
     controllers::{
         backup::conditions::NewCondition,
         job::{JobKind, RETENTION, build::NewJob, create::JobError, last_run::Run, store_job::build_store_job},
+        lifecycle::Duty,
         retention_rules::parse_policy,
     },
 };
@@ -92,6 +93,7 @@ impl Task for RetentionTask {
     type Status = RetentionStatus;
 
     const KIND: JobKind = RETENTION;
+    const DUTY: Duty = Duty::Retention;
     const LETTER: char = 'r';
     const CONDITION: &'static str = RETENTION_HEALTHY;
     const INVALID: Reason = Reason::InvalidRetention;
@@ -239,7 +241,7 @@ fn render_message(summary: &PruneSummary, task: &RetentionTask) -> String {
     }
     if summary.in_doubt > 0 {
         message.push_str(&format!(
-            "; kept {} that may not be this schedule's: they stay, with all WAL since, until you delete them with pgherd prune",
+            "; kept {} that may not be this schedule's: they stay, with all WAL since, until you delete them with pgherd prune --delete ID",
             summary.in_doubt
         ));
     }

@@ -22,11 +22,13 @@ use pgherd_crds::{
     },
 };
 
+use super::decide::Task;
 use crate::{
     commands::prune::config::ScheduleConfig,
     context::Context,
     controllers::{
         backup::status::is_good,
+        lifecycle::permit,
         postgres_cluster::validate::{ValidatedStore, store::find_store},
         retention_rules::{choose_heir, find_maker, would_keep},
     },
@@ -54,6 +56,11 @@ impl StoreTarget {
         let backups = context.stores.backups.of_cluster(namespace, cluster);
         let schedules = context.stores.schedules.of_cluster(namespace, cluster);
         Some(Self { cluster: found, store, location, backups, schedules })
+    }
+
+    /// Whether the cluster's state lets this task begin a run.
+    pub(super) fn permits<T: Task>(&self) -> bool {
+        permit(T::DUTY, &self.cluster).is_ok()
     }
 
     pub(super) fn find(&self, name: &str) -> Option<&Backup> {

@@ -6,7 +6,7 @@ use pgherd_core::backup::maker::Maker;
 use pgherd_crds::{Backup, BackupSchedule, v1alpha1::backup::WalRetention};
 use serde_json::{Value, json};
 
-use super::StoreTarget;
+use super::{StoreTarget, retention::RetentionTask, verification::VerificationTask};
 use crate::controllers::{
     backup::tests::location,
     postgres_cluster::{
@@ -127,4 +127,15 @@ fn a_backup_that_pgherd_made_is_left_to_one_schedule_and_a_manual_one_to_none() 
     assert_eq!(target.list_own_wal_only(&none), ["a"]);
     assert_eq!(target.list_named(&both), ["a", "b"], "new clusters are to be restored from them");
     assert_eq!(target.list_own_wal_only(&both), [""; 0]);
+}
+
+#[test]
+fn a_suspended_cluster_gets_test_restores_but_no_retention() {
+    for (fields, expected) in
+        [("instances: 1", (true, true)), ("instances: 0", (true, true)), ("instances: 1, suspend: true", (true, false))]
+    {
+        let cluster = Arc::new(cluster(&format!("{{storage: {{size: 1Gi}}, {fields}}}")));
+        let target = StoreTarget { cluster, ..target(Vec::new()) };
+        assert_eq!((target.permits::<VerificationTask>(), target.permits::<RetentionTask>()), expected, "{fields}");
+    }
 }

@@ -28,6 +28,7 @@ use crate::{
     controllers::{
         backup::conditions::NewCondition,
         job::{JobKind, VERIFICATION, build::NewJob, create::JobError, last_run::Run},
+        lifecycle::Duty,
     },
 };
 
@@ -73,6 +74,7 @@ impl Task for VerificationTask {
     type Status = VerificationStatus;
 
     const KIND: JobKind = VERIFICATION;
+    const DUTY: Duty = Duty::TestRestore;
     const LETTER: char = 'v';
     const CONDITION: &'static str = VERIFIED;
     const INVALID: Reason = Reason::InvalidVerify;

@@ -2,14 +2,18 @@
 
 use std::time::Duration;
 
+use pgherd_agent::postgres::sql::Session;
 use pgherd_core::cluster::register::{Register, VoterSet};
 use tokio::time::{sleep, timeout};
 
 use super::site::{Site, insert};
-use crate::support::{
-    Instance, minio,
-    takeover::{PATIENCE, bring_up, first_register, wait_for},
-    watched::connect_as_app,
+use crate::{
+    origins::write_and_archive,
+    support::{
+        Instance, minio,
+        takeover::{PATIENCE, bring_up, first_register, wait_for},
+        watched::connect_as_app,
+    },
 };
 
 async fn recover_copy() -> (Site, Instance) {
@@ -65,5 +69,34 @@ async fn a_copy_admits_no_clients_until_its_masking_is_proven() {
         // The operator needs the records for its proof.
         pgherd_agent::scripts::list_records(&copy.agent).await.unwrap();
     }
+    copy.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_archives_nothing_until_its_masking_is_proven() {
+    if minio::ran_as_postgres("standby::copies::a_copy_archives_nothing_until_its_masking_is_proven") {
+        return;
+    }
+    let (mut site, copy) = recover_copy().await;
+    write_and_archive(&copy).await;
+    site.cluster.config.awaits_masking = true;
+    site.deliver(&[&copy]);
+    let session = Session::connect_own(&copy.agent.layout, "postgres", PATIENCE).await.unwrap();
+    session.query("SELECT pg_create_restore_point('unmasked')::text", &[]).await.unwrap();
+    let segment: String = session.query("SELECT pg_walfile_name(pg_switch_wal() - 1)", &[]).await.unwrap()[0].get(0);
+    let outcome = "SELECT last_archived_wal IS NOT DISTINCT FROM $1 FROM pg_stat_archiver \
+        WHERE $1 IN (last_archived_wal, last_failed_wal)";
+    let tried = async {
+        loop {
+            if let Some(row) = session.query(outcome, &[&segment]).await.unwrap().first() {
+                return row.get::<_, bool>(0);
+            }
+            sleep(Duration::from_millis(200)).await;
+        }
+    };
+    assert!(!timeout(PATIENCE, tried).await.unwrap(), "{segment} was archived");
+    site.cluster.config.awaits_masking = false;
+    site.deliver(&[&copy]);
+    write_and_archive(&copy).await;
     copy.terminate().await;
 }

@@ -11,8 +11,9 @@ use pgherd_crds::{
 
 use super::References;
 
-/// Whether the instances must refuse clients.
-pub(super) fn awaits_masking(cluster: &PostgresCluster, references: &References) -> bool {
+/// Whether the instances must refuse clients, and keep their data out of the object store.
+#[must_use]
+pub fn awaits_masking(cluster: &PostgresCluster, references: &References) -> bool {
     let (spec, status) = (&cluster.spec, cluster.status.as_ref());
     let condition = |type_| status.and_then(|status| status.condition(type_));
     let is_masked_copy = spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.recovery.is_some())

@@ -35,6 +35,10 @@ pub(super) fn archiving(input: &StatusInput<'_>) -> Draft {
             "no object store is configured: WAL is not archived",
         );
     }
+    if input.cluster.awaits_masking {
+        let message = "archiving begins when the data is proven to be masked: see the condition ScriptsCurrent";
+        return Draft::new(ARCHIVING, "Unknown", Reason::ArchivingPending, message);
+    }
     let Some(archive) = input.holder_status().filter(|status| status.is_primary).map(|status| &status.archive) else {
         let unknown = || Draft::new(ARCHIVING, "Unknown", Reason::NoPrimary, "there is no primary that archives");
         return input.published(ARCHIVING).map_or_else(unknown, Draft::kept);
