@@ -11,13 +11,10 @@ use pgherd_core::{
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use crate::store::{ObjectStore, PutOutcome, StoreError};
-
-const DEPARTURE: &str = "departure.json";
-/// Begins the name of a token's note.
-const TOKEN: &str = "token-";
-/// A longer note is refused.
-const MAX_BYTES: u64 = 256 << 10;
+use crate::{
+    layout::{Deleter, ObjectKind},
+    store::{ObjectStore, PutOutcome, StoreError},
+};
 
 /// Who has used up the token of a retirement.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,7 +36,7 @@ pub struct Departure {
 /// All notes of one archive.
 #[derive(Clone, Debug, Default)]
 pub struct Notes {
-    /// By the name of the note.
+    /// By the id of the token.
     token_users: BTreeMap<String, TokenUser>,
     departure: Option<Departure>,
 }
@@ -59,11 +56,12 @@ impl Notes {
     /// Reads them. It skips the kinds of notes that a later version has added.
     pub async fn observe(store: &ObjectStore, location: &ClusterLocation) -> Result<Self, NoteError> {
         let mut notes = Self::default();
-        for (key, _) in store.list(&render_key(location, "")).await? {
-            match key.rsplit('/').next() {
-                Some(DEPARTURE) => notes.departure = read(store, &key).await?,
-                Some(name) if name.starts_with(TOKEN) => {
-                    notes.token_users.extend(read(store, &key).await?.map(|user| (name.to_owned(), user)));
+        for (key, _) in store.list(&ObjectKind::TokenNote.folder(location)).await? {
+            match ObjectKind::of(location, &key) {
+                Some(kind @ ObjectKind::Departure) => notes.departure = read(store, kind, &key).await?,
+                Some(kind @ ObjectKind::TokenNote) => {
+                    let id = ObjectKind::TokenNote.find_name(location, &key).unwrap_or_default().to_owned();
+                    notes.token_users.extend(read(store, kind, &key).await?.map(|user| (id, user)));
                 }
                 _ => {}
             }
@@ -74,7 +72,7 @@ impl Notes {
     /// Who has noted a use of this token.
     #[must_use]
     pub fn find_user(&self, token: &HandoverToken) -> Option<&TokenUser> {
-        self.token_users.get(&name_note(token))
+        self.token_users.get(&token.id())
     }
 
     /// The source has noted its departure, and the archive has got no later WAL.
@@ -94,15 +92,15 @@ pub async fn claim_token(
     token: &HandoverToken,
     user: &TokenUser,
 ) -> Result<TokenUser, NoteError> {
-    let key = render_key(location, &name_note(token));
+    let key = ObjectKind::TokenNote.key_of(location, &token.id());
     // Reading comes first, so that a caller who may not write still learns of an earlier user.
-    if let Some(first) = read(store, &key).await? {
+    if let Some(first) = read(store, ObjectKind::TokenNote, &key).await? {
         return Ok(first);
     }
     if store.put_if_absent(&key, render(user)).await? == PutOutcome::Created {
         return Ok(user.clone());
     }
-    read(store, &key).await?.ok_or(NoteError::Vanished(key))
+    read(store, ObjectKind::TokenNote, &key).await?.ok_or(NoteError::Vanished(key))
 }
 
 /// Notes that the source archives elsewhere from now on.
@@ -111,28 +109,25 @@ pub async fn note_departure(
     location: &ClusterLocation,
     departure: &Departure,
 ) -> Result<(), StoreError> {
-    store.put(&render_key(location, DEPARTURE), render(departure)).await
+    store.put(&ObjectKind::Departure.key(location), render(departure)).await
 }
 
 /// Removes the note of a departure, if there is one.
 pub async fn note_return(store: &ObjectStore, location: &ClusterLocation) -> Result<(), StoreError> {
-    let key = render_key(location, DEPARTURE);
-    if store.head(&key).await?.is_some() { store.delete(&key).await } else { Ok(()) }
-}
-
-fn name_note(token: &HandoverToken) -> String {
-    format!("{TOKEN}{}.json", token.id())
-}
-
-fn render_key(location: &ClusterLocation, name: &str) -> String {
-    format!("{}/notes/{name}", location.root())
+    let key = ObjectKind::Departure.key(location);
+    if store.head(&key).await?.is_some() { Deleter::Writer.delete(store, location, &key).await } else { Ok(()) }
 }
 
 pub(crate) fn render(note: &impl Serialize) -> Bytes {
     serde_json::json!(note).to_string().into()
 }
 
-pub(crate) async fn read<T: DeserializeOwned>(store: &ObjectStore, key: &str) -> Result<Option<T>, NoteError> {
-    let Some(bytes) = store.get_at_most(key, MAX_BYTES).await? else { return Ok(None) };
+/// Reads any small JSON object of the bucket. None only if the store says that it is absent: a damaged one is an error.
+pub(crate) async fn read<T: DeserializeOwned>(
+    store: &ObjectStore,
+    kind: ObjectKind,
+    key: &str,
+) -> Result<Option<T>, NoteError> {
+    let Some(bytes) = store.get_at_most(key, kind.max_bytes()).await? else { return Ok(None) };
     serde_json::from_slice(&bytes).map(Some).map_err(|error| NoteError::Damaged(key.to_owned(), error))
 }

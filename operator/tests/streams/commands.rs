@@ -6,9 +6,12 @@ use std::{
     process::{Command, Output},
 };
 
-use pgherd_backup::store::ObjectStore;
-use pgherd_core::backup::record::{BackupLocation, ClusterLocation};
-use serde_json::Value;
+use pgherd_backup::{layout::ObjectKind, prune::write_noted_makers, store::ObjectStore};
+use pgherd_core::backup::{
+    maker::Maker,
+    record::{BackupLocation, ClusterLocation},
+};
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::{
@@ -123,6 +126,41 @@ async fn prune_deletes_only_where_and_what_its_flags_say() {
     let text = fs::read_to_string(desk.file()).unwrap();
     fs::write(desk.file(), text.replace("\"prefix\"", "\"prefx\"")).unwrap();
     desk.run(&["list-backups"]).assert_refused("unknown key store.prefx");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn prune_names_each_schedule_and_deletes_one_schedule_s_backups_or_a_single_one() {
+    if without_real_parts() {
+        return;
+    }
+    let mut desk = Desk::new().await;
+    let mut made = Vec::new();
+    for _ in 0..4 {
+        made.push(desk.back_up().await.0);
+    }
+    let [manual, monthly, old, newest] = [0, 1, 2, 3].map(|index| made[index].as_str());
+    note_schedules(&desk.store, &desk.location, &[(monthly, "monthly"), (old, "nightly"), (newest, "nightly")]).await;
+    let planned = desk.run(&["prune", "--keep-last=1"]);
+    let line = planned.lines.iter().find(|line| line["delete"] == monthly).unwrap();
+    assert_eq!(line["madeBy"]["name"], "monthly", "{planned:?}");
+
+    let prune = |flags: &[&str]| desk.run(&[&["prune", "--apply"][..], flags].concat());
+    prune(&["--delete", newest]).assert_refused("because it is the newest restorable backup");
+    prune(&["--delete", "typo"]).assert_refused("there is no such backup");
+    prune(&["--delete", manual, "--pin", manual]).assert_refused("choose one");
+    prune(&["--schedule=typo", "--keep-last=1"]).assert_refused("no backup here is of that schedule");
+    assert_eq!(prune(&["--schedule=nightly", "--keep-last=1"]).result()["deleted"], json!([old]));
+    assert_eq!(prune(&["--delete", manual]).result()["deleted"], json!([manual]));
+
+    desk.store.put(&ObjectKind::Makers.key(&desk.location), "{".into()).await.unwrap();
+    prune(&["--keep-last=1"]).assert_refused("_makers.json is damaged");
+    assert_eq!(ids(&desk.store, &desk.location).await, [monthly, newest]);
+}
+
+/// Notes the schedules of these backups, as a run of retention does.
+pub(crate) async fn note_schedules(store: &ObjectStore, location: &ClusterLocation, schedules: &[(&str, &str)]) {
+    let note = |(id, name): &(&str, &str)| ((*id).to_owned(), Maker::Schedule { name: (*name).to_owned() });
+    write_noted_makers(store, location, &schedules.iter().map(note).collect()).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -14,6 +14,7 @@ use pgherd::commands::{
     prune::config::PolicyConfig,
 };
 use pgherd_backup::{
+    layout::ObjectKind,
     mirror::KnownTime,
     prune::{apply_prune, plan_prune},
     wal::{OWNER_NAME, read_owner, replace_owner},
@@ -22,6 +23,7 @@ use pgherd_core::{backup::record::StoreConfig, postgres::timeline::TimelineId};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
+    commands::note_schedules,
     encryption::{Pair, with_keys},
     faults::chain,
     postgres::{Postgres, hand_over},
@@ -166,6 +168,35 @@ async fn each_store_has_its_own_retention_and_a_short_one_tears_no_gap_into_the_
     config.mirror.endpoint.clone_from(&proxy.endpoint);
     run(&config).await.unwrap();
     assert_eq!(proxy.heal(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nightly_backups_do_not_push_a_monthly_one_out_of_the_mirror() {
+    if without_real_parts() {
+        return;
+    }
+    let mut stage = Stage::new(Brand::Minio).await;
+    let (marks, monthly) = (stage.server.sql(MARKS), stage.back_up().await);
+    let [first, second] = [stage.back_up().await, stage.back_up().await];
+    let mut schedules = vec![(monthly.as_str(), "monthly"), (&first, "nightly"), (&second, "nightly")];
+    note_schedules(&stage.site.store, &stage.site.location, &schedules).await;
+    let summary = run(&stage.config(Some(1))).await.unwrap();
+    assert_eq!(stage.mirrored().await, [monthly.as_str(), &second]);
+    assert_eq!((summary.backups, summary.gaps), (1, 0), "the monthly backup keeps only its own WAL");
+
+    let third = stage.back_up().await;
+    stage.site.store.put(&ObjectKind::Makers.key(&stage.site.location), "{".into()).await.unwrap();
+    let refusal = run(&stage.config(Some(1))).await.unwrap_err();
+    assert!(refusal.contains("_makers.json is damaged"), "{refusal}");
+    assert_eq!(stage.mirrored().await, [monthly.as_str(), &second, &third], "it copies, and deletes nothing");
+    schedules.push((&third, "nightly"));
+    note_schedules(&stage.site.store, &stage.site.location, &schedules).await;
+    run(&stage.config(Some(1))).await.unwrap();
+    assert_eq!(stage.mirrored().await, [monthly.as_str(), &third]);
+
+    stage.site.location.store = stage.config(None).mirror;
+    let restored = stage.site.recover("restored", &monthly, &["--target-immediate"]).await;
+    assert_eq!(restored.sql(MARKS), marks);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -17,7 +17,8 @@ pub struct Mirror {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 8))]
     pub every: Option<String>,
-    /// What the mirror keeps. Deletions in the first store are never copied. Default: everything.
+    /// What the mirror keeps. keepLast counts for each schedule, and for manual backups, separately.
+    /// Deletions in the first store are never copied. Default: everything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<Retention>,
 }

@@ -10,14 +10,11 @@ use pgherd_core::backup::{
 
 use super::resolve::list_systems;
 use crate::{
+    layout::{Deleter, ObjectKind},
     notes::{NoteError, read, render},
     store::{ObjectStore, PutOutcome, StoreError},
 };
 
-const CURRENT: &str = "current.json";
-const KNOCKS: &str = "knocks/";
-/// Ends the name of the answer to a knock.
-const REFUSED: &str = ".refused";
 /// Only the names of a knock and of its answer matter, but some stores take an empty object for a folder.
 const NO_CONTENT: Bytes = Bytes::from_static(b"{}");
 
@@ -44,27 +41,27 @@ impl ClusterFolder {
 
     /// The system identifiers of its databases.
     pub async fn list_systems(&self) -> Result<BTreeSet<String>, StoreError> {
-        Ok(list_systems(&self.store, &self.key("")).await?.into_iter().collect())
+        Ok(list_systems(&self.store, &self.location.root()).await?.into_iter().collect())
     }
 
     pub async fn read_current(&self) -> Result<Option<CurrentDatabase>, NoteError> {
-        read(&self.store, &self.key(CURRENT)).await
+        read(&self.store, ObjectKind::CurrentDatabase, &self.current_key()).await
     }
 
     /// Writes the first record, unless another cluster was faster. Returns the one that counts.
     pub async fn create_current(&self, record: &CurrentDatabase) -> Result<CurrentDatabase, NoteError> {
-        match self.store.put_if_absent(&self.key(CURRENT), render(record)).await? {
+        match self.store.put_if_absent(&self.current_key(), render(record)).await? {
             PutOutcome::Created => Ok(record.clone()),
-            PutOutcome::Exists => self.read_current().await?.ok_or_else(|| NoteError::Vanished(self.key(CURRENT))),
+            PutOutcome::Exists => self.read_current().await?.ok_or_else(|| NoteError::Vanished(self.current_key())),
         }
     }
 
     pub async fn replace_current(&self, record: &CurrentDatabase) -> Result<(), StoreError> {
-        self.store.put(&self.key(CURRENT), render(record)).await
+        self.store.put(&self.current_key(), render(record)).await
     }
 
     pub async fn delete_current(&self) -> Result<(), StoreError> {
-        self.store.delete(&self.key(CURRENT)).await
+        Deleter::Writer.delete(&self.store, &self.location, &self.current_key()).await
     }
 
     /// Writes the knock of a newcomer, unless it is there.
@@ -77,32 +74,33 @@ impl ClusterFolder {
     }
 
     pub async fn delete_knock(&self, uid: &str) -> Result<(), StoreError> {
-        self.store.delete(&self.knock_key(uid)).await
+        Deleter::Writer.delete(&self.store, &self.location, &self.knock_key(uid)).await
     }
 
     /// The UIDs of the newcomers that have no answer yet.
     pub async fn list_knocks(&self) -> Result<Vec<String>, StoreError> {
-        let folder = self.key(KNOCKS);
-        let objects = self.store.list(&folder).await?;
-        let names: BTreeSet<&str> = objects.iter().filter_map(|(key, _)| key.strip_prefix(&folder)).collect();
-        let is_open = |name: &&&str| !name.ends_with(REFUSED) && !names.contains(format!("{name}{REFUSED}").as_str());
-        Ok(names.iter().filter(is_open).map(ToString::to_string).collect())
+        let objects = self.store.list(&ObjectKind::Knock.folder(&self.location)).await?;
+        let list_uids = |kind: ObjectKind| -> BTreeSet<&str> {
+            let of_kind = objects.iter().filter(|(key, _)| ObjectKind::of(&self.location, key) == Some(kind));
+            of_kind.filter_map(|(key, _)| kind.find_name(&self.location, key)).collect()
+        };
+        let (knocks, refused) = (list_uids(ObjectKind::Knock), list_uids(ObjectKind::KnockRefusal));
+        Ok(knocks.difference(&refused).map(ToString::to_string).collect())
     }
 
     pub async fn refuse(&self, uid: &str) -> Result<(), StoreError> {
-        self.store.put(&(self.knock_key(uid) + REFUSED), NO_CONTENT).await
+        self.store.put(&ObjectKind::KnockRefusal.key_of(&self.location, uid), NO_CONTENT).await
     }
 
     pub async fn is_refused(&self, uid: &str) -> Result<bool, StoreError> {
-        Ok(self.store.head(&(self.knock_key(uid) + REFUSED)).await?.is_some())
+        Ok(self.store.head(&ObjectKind::KnockRefusal.key_of(&self.location, uid)).await?.is_some())
     }
 
     fn knock_key(&self, uid: &str) -> String {
-        self.key(KNOCKS) + uid
+        ObjectKind::Knock.key_of(&self.location, uid)
     }
 
-    /// Without a system identifier, the root ends with the slash after the cluster's name.
-    fn key(&self, name: &str) -> String {
-        self.location.root() + name
+    fn current_key(&self) -> String {
+        ObjectKind::CurrentDatabase.key(&self.location)
     }
 }

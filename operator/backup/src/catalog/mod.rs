@@ -15,7 +15,7 @@ pub use error::CatalogError;
 pub use record::{parse_record, read_record, render_checksum};
 pub use resolve::{StoredCluster, find_systems, list_clusters, resolve, resolve_system};
 
-use crate::store::ObjectStore;
+use crate::{layout::ObjectKind, store::ObjectStore};
 
 /// Records read at the same time.
 const CONCURRENT_READS: usize = 8;
@@ -100,7 +100,7 @@ impl ReadableBackups {
 /// # Errors
 /// [`CatalogError`] of the store alone.
 pub async fn list_readable(store: &ObjectStore, location: &ClusterLocation) -> Result<ReadableBackups, CatalogError> {
-    let mut ids = store.list_dirs_even_empty(&format!("{}/base/", location.root())).await?;
+    let mut ids = store.list_dirs_even_empty(&ObjectKind::BackupData.folder(location)).await?;
     ids.sort();
     let reads = stream::iter(ids).map(|id| async move { (read_record(store, location, &id).await, id) });
     let mut reads = std::pin::pin!(reads.buffered(CONCURRENT_READS));

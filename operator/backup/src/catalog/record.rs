@@ -10,11 +10,10 @@ use sha2::{Digest, Sha256};
 use super::CatalogError;
 use crate::{
     format::{manifest::render_hex, names::RECORD_NAME},
+    layout::ObjectKind,
     store::ObjectStore,
 };
 
-/// A longer record is refused: it names 100,000 objects in a tenth of this.
-const MAX_RECORD_BYTES: u64 = 16 << 20;
 /// What a WAL segment can have.
 const WAL_SEGMENT_BYTES: RangeInclusive<u64> = 1 << 20..=1 << 30;
 /// No backup is larger: of thousands of them the sum is still a number.
@@ -27,7 +26,7 @@ pub async fn read_record(
     id: &str,
 ) -> Result<Option<BackupRecord>, CatalogError> {
     let key = format!("{}{RECORD_NAME}", location.backup_prefix(id));
-    let Some(bytes) = store.get_at_most(&key, MAX_RECORD_BYTES).await? else { return Ok(None) };
+    let Some(bytes) = store.get_at_most(&key, ObjectKind::BackupRecord.max_bytes()).await? else { return Ok(None) };
     parse_record(&bytes, location, id).map(Some).map_err(|problem| CatalogError::Record { key, problem })
 }
 

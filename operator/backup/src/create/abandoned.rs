@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use pgherd_core::backup::record::ClusterLocation;
+use pgherd_core::backup::record::{BackupLocation, ClusterLocation};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -15,6 +15,7 @@ use super::{
 };
 use crate::{
     format::names::{INDEX_NAME, MANIFEST_NAME, MARKER_NAME, RECORD_NAME, render_object_name, render_stored_name},
+    layout::{Deleter, ObjectKind},
     store::{ObjectStore, StoreError, StoredObject},
 };
 
@@ -65,15 +66,25 @@ fn decide_fate(marker: Option<&Marker>, silent_for: Option<Duration>, scope: &Sw
 
 /// Removes everything of one backup that failed, but the object of a record that was completed in spite of it is removed
 /// first.
-pub(super) async fn remove_failed(store: &ObjectStore, prefix: &str, archives: &[String]) -> Result<(), StoreError> {
-    let record = format!("{prefix}{RECORD_NAME}");
+pub(super) async fn remove_failed(
+    store: &ObjectStore,
+    backup: &BackupLocation,
+    archives: &[String],
+) -> Result<(), StoreError> {
+    let record = ObjectKind::BackupRecord.key_of(&backup.cluster, &backup.backup_id);
     store.abort_stale_uploads(std::slice::from_ref(&record)).await?;
-    store.delete(&record).await?;
-    remove_rest(store, prefix, archives).await
+    Deleter::Writer.delete(store, &backup.cluster, &record).await?;
+    remove_rest(store, backup, archives, Deleter::Writer).await
 }
 
 /// Removes all but the record: open uploads, objects, and the marker last, so that another sweep finds the rest.
-pub(crate) async fn remove_rest(store: &ObjectStore, prefix: &str, archives: &[String]) -> Result<(), StoreError> {
+pub(crate) async fn remove_rest(
+    store: &ObjectStore,
+    backup: &BackupLocation,
+    archives: &[String],
+    deleter: Deleter,
+) -> Result<(), StoreError> {
+    let prefix = &backup.cluster.backup_prefix(&backup.backup_id);
     let present = store.list(prefix).await?;
     let keys = decide_keys(prefix, archives, present.iter().map(|(key, _)| key.as_str()));
     for key in keys {
@@ -85,8 +96,8 @@ pub(crate) async fn remove_rest(store: &ObjectStore, prefix: &str, archives: &[S
     }
     let marker = format!("{prefix}{MARKER_NAME}");
     let rest: Vec<String> = present.into_iter().map(|(key, _)| key).filter(|key| *key != marker).collect();
-    store.delete_all(&rest).await?;
-    store.delete(&marker).await?;
+    deleter.delete_all(store, &backup.cluster, &rest).await?;
+    deleter.delete(store, &backup.cluster, &marker).await?;
     store.delete_folder(prefix).await
 }
 
@@ -97,9 +108,10 @@ pub async fn sweep_abandoned(
     scope: &SweepScope<'_>,
 ) -> Result<Vec<String>, StoreError> {
     let (now, mut removed) = (store.observe_time().await?, Vec::new());
-    for id in store.list_dirs(&format!("{}/base/", location.root())).await? {
-        if id != scope.own_id && sweep_one(store, &location.backup_prefix(&id), scope, now).await? {
-            removed.push(id);
+    for id in store.list_dirs(&ObjectKind::BackupData.folder(location)).await? {
+        let backup = BackupLocation { cluster: location.clone(), backup_id: id };
+        if backup.backup_id != scope.own_id && sweep_one(store, &backup, scope, now).await? {
+            removed.push(backup.backup_id);
         }
     }
     Ok(removed)
@@ -126,10 +138,11 @@ pub(super) async fn sweep_beside(
 
 async fn sweep_one(
     store: &ObjectStore,
-    prefix: &str,
+    backup: &BackupLocation,
     scope: &SweepScope<'_>,
     now: Timestamp,
 ) -> Result<bool, StoreError> {
+    let prefix = &backup.cluster.backup_prefix(&backup.backup_id);
     let record_key = format!("{prefix}{RECORD_NAME}");
     if store.head(&record_key).await?.is_some() {
         return Ok(false);
@@ -147,7 +160,7 @@ async fn sweep_one(
         return Ok(false);
     }
     let archives = marker.map_or_else(|| observe_archives(prefix, &present), |marker| marker.archives);
-    remove_rest(store, prefix, &archives).await?;
+    remove_rest(store, backup, &archives, Deleter::Sweeper).await?;
     Ok(true)
 }
 
@@ -209,10 +222,11 @@ mod tests {
     async fn objects_go_although_the_store_keeps_listing_an_upload() {
         let fake = FakeStore::start();
         let store = fake.connect().await;
-        fake.hold(["p/base.tar.zst.0000".to_owned(), format!("p/{MARKER_NAME}")]);
-        MultipartUpload::begin(&store, "p/base.tar.zst.0001", 1).await.unwrap();
+        fake.hold(["c/7/base/p/base.tar.zst.0000".to_owned(), format!("c/7/base/p/{MARKER_NAME}")]);
+        MultipartUpload::begin(&store, "c/7/base/p/base.tar.zst.0001", 1).await.unwrap();
         fake.ignore_aborts();
-        remove_rest(&store, "p/", &["base".to_owned()]).await.unwrap();
+        let backup = BackupLocation { cluster: fake.location(), backup_id: "p".to_owned() };
+        remove_rest(&store, &backup, &["base".to_owned()], Deleter::Sweeper).await.unwrap();
         assert_eq!((fake.keys(), fake.uploads()), (vec![], vec![1]));
     }
 

@@ -9,9 +9,10 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::BackupOwner;
+use crate::layout::ObjectKind;
 
 /// A longer marker is refused: it names a cluster's tablespaces.
-pub(crate) const MAX_MARKER_BYTES: u64 = 1 << 20;
+pub(crate) const MAX_MARKER_BYTES: u64 = ObjectKind::BackupMarker.max_bytes();
 
 /// What a running backup writes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,11 +8,12 @@ use tokio::sync::watch;
 use super::{BackupError, BackupProgress};
 use crate::{
     format::age::{MAX_HEADER_BYTES, Recipient, Sealer, sealed_bytes},
+    layout::ObjectKind,
     store::{MultipartUpload, ObjectStore, PartBuffer, PartBuffers},
 };
 
 /// However many parts it may have: 8 GiB. With the defaults it is 4.9 GiB long.
-const MAX_OBJECT_BYTES: u64 = 8 << 30;
+const MAX_OBJECT_BYTES: u64 = ObjectKind::BackupData.max_bytes();
 
 /// Writes objects. Whoever has it ends it by [`Self::finish`] or [`Self::abort`]: a multipart upload must not stay open.
 pub(super) struct ObjectWriter {

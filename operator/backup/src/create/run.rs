@@ -6,7 +6,7 @@ use std::{
 };
 
 use jiff::Timestamp;
-use pgherd_core::backup::record::{BackupRecord, ClusterLocation};
+use pgherd_core::backup::record::{BackupLocation, BackupRecord, ClusterLocation};
 use tokio::sync::watch;
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 use uuid::Uuid;
@@ -33,6 +33,7 @@ use crate::{
         frames::{FramePool, pipeline},
         names::MARKER_NAME,
     },
+    layout::Deleter,
     replication::ReplicationClient,
     store::{ObjectStore, PartBuffers},
 };
@@ -80,6 +81,7 @@ async fn run(
         begun = Begun::begin(&options, &keys, &store, &progress) => begun?,
     };
     let prefix = begun.location.backup_prefix(&begun.identity.id);
+    let backup = BackupLocation { cluster: begun.location.clone(), backup_id: begun.identity.id.clone() };
     let archives = begun.archives.clone();
     // Of its own, so that the backup can end itself without ending its caller.
     let cancel = cancel.child_token();
@@ -103,7 +105,7 @@ async fn run(
         && !matches!(error, BackupError::IdTaken(_))
     {
         // Not under `cancel`: this is what a cancelled backup still has to do.
-        match tokio::time::timeout(CLEANUP_TIMEOUT, remove_failed(&store, &prefix, &archives)).await {
+        match tokio::time::timeout(CLEANUP_TIMEOUT, remove_failed(&store, &backup, &archives)).await {
             Ok(Ok(())) => {}
             Ok(Err(cleanup)) => tracing::warn!(error = %cleanup, "failed to remove a failed backup"),
             Err(_) => tracing::warn!("removing a failed backup took too long"),
@@ -165,7 +167,9 @@ impl Run<'_> {
         }
         // Not to be cancelled: a request on its way could make the backup appear after it was cleaned up.
         claim.commit(&record).await?;
-        if let Err(error) = self.store.delete(&format!("{}{MARKER_NAME}", self.prefix)).await {
+        if let Err(error) =
+            Deleter::Writer.delete(self.store, &location, &format!("{}{MARKER_NAME}", self.prefix)).await
+        {
             tracing::warn!(error = %error, "failed to remove the marker of a finished backup");
         }
         self.progress.send_modify(|progress| {

@@ -10,7 +10,8 @@ use super::{MirrorError, Side, files::copy_whole, in_source, in_target};
 use crate::{
     catalog::read_record,
     create::{MIN_PART_BYTES, Marker, OBJECT_PARTS},
-    format::names::{MARKER_NAME, OWN_WAL_NAME, RECORD_NAME},
+    format::names::{MARKER_NAME, RECORD_NAME},
+    layout::{Deleter, is_mirrored},
     restore::{BackupHold, RestoreError},
     store::MultipartUpload,
 };
@@ -57,7 +58,7 @@ async fn copy_backup(source: Side<'_>, target: Side<'_>, backup: &BackupRecord) 
         never = renew(target, &key, marker) => match never {},
     }
     copy_whole(source, target, &format!("{folder}{RECORD_NAME}")).await?;
-    target.store.delete(&key).await.map_err(in_target)
+    Deleter::Writer.delete(target.store, target.location, &key).await.map_err(in_target)
 }
 
 async fn renew(target: Side<'_>, key: &str, marker: Bytes) -> Infallible {
@@ -75,7 +76,7 @@ async fn copy_data(source: Side<'_>, target: Side<'_>, folder: &str) -> Result<(
     for (key, size) in source.store.list(&source.key(folder)).await.map_err(in_source)? {
         let Some(name) = key.strip_prefix(&source.key(folder)) else { continue };
         let path = format!("{folder}{name}");
-        if [RECORD_NAME, MARKER_NAME, OWN_WAL_NAME].contains(&name) || present.contains_key(&target.key(&path)) {
+        if name == RECORD_NAME || !is_mirrored(source.location, &key) || present.contains_key(&target.key(&path)) {
             continue;
         }
         if size <= PART_BYTES {

@@ -7,6 +7,7 @@ use tokio::sync::Semaphore;
 
 use super::{MirrorError, Side, in_source, in_target};
 use crate::{
+    layout::{ObjectKind, is_mirrored},
     store::{MAX_WHOLE_BYTES, PutOutcome, StoreError},
     survey::list_histories,
 };
@@ -44,17 +45,19 @@ pub(super) async fn copy_histories(source: Side<'_>, target: Side<'_>) -> Result
     Ok(())
 }
 
-/// Copies the objects below `folder` that the mirror lacks and whose names are wanted, and returns their number.
+/// Copies the objects in the folder of this kind that the mirror lacks and whose names are wanted, and returns their number.
 ///
 /// It walks through both listings side by side, so a long archive takes no more memory than a short one. If a store lists in another
 /// order, some objects are read in vain, but none is left out.
 pub(super) async fn copy_missing(
     source: Side<'_>,
     target: Side<'_>,
-    folder: &str,
+    kind: ObjectKind,
     is_wanted: impl Fn(&str) -> bool,
 ) -> Result<usize, MirrorError> {
-    let select = |(name, _): &(String, u64)| ready(is_wanted(name));
+    let folder = kind.relative_folder();
+    let is_copied = |name: &str| is_mirrored(source.location, &source.key(&format!("{folder}{name}")));
+    let select = |(name, _): &(String, u64)| ready(is_wanted(name) && is_copied(name));
     let offered = pin!(list_below(source, folder).try_filter(select).map_err(in_source));
     let present = pin!(list_below(target, folder).try_filter(select).map_err(in_target));
     let missing = stream::try_unfold(

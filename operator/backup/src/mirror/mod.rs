@@ -8,13 +8,14 @@ mod error;
 mod files;
 mod plan;
 mod progress;
+mod rare;
 mod window;
 
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use pgherd_core::{
-    backup::{record::ClusterLocation, retention::RetentionPolicy},
+    backup::{maker::Makers, record::ClusterLocation, retention::RetentionPolicy},
     postgres::timeline::{TimelineHistory, TimelineId},
 };
 
@@ -24,6 +25,7 @@ use self::{
     files::{copy_histories, copy_missing},
     plan::MirrorPlan,
     progress::{Proof, prove_two_stores},
+    rare::find_rare,
     window::observe_window,
 };
 pub use self::{
@@ -31,7 +33,8 @@ pub use self::{
     window::{KnownTime, MirrorWindow},
 };
 use crate::{
-    prune::{PruneOptions, apply_prune, plan_prune},
+    layout::ObjectKind,
+    prune::{PruneOptions, apply_prune, find_makers, list_facts, plan_prune, read_noted_makers},
     recovery_plan::Inventory,
     store::ObjectStore,
     wal::{Actor, Claimant, claim_archive, read_owner, replace_owner},
@@ -84,13 +87,19 @@ pub async fn run_mirror(
     options.actor.validate(source.store, source.location).await.map_err(in_source)?;
     let offered = Inventory::observe(source.store, source.location).await.map_err(in_source)?;
     claim_mirror(source, target, &offered).await?;
-    let copied = copy_all(source, target, &offered, options).await;
+    // A damaged note must stop deletions, but not the copy.
+    let noted = match options.policy.keep_last {
+        Some(_) => read_noted_makers(source.store, source.location).await,
+        None => Ok(Makers::new()),
+    };
+    let copied = copy_all(source, target, &offered, noted.as_ref().unwrap_or(&Makers::new()), options).await;
+    let noted = noted.map_err(in_source)?;
     // The copy may have taken hours.
     options.actor.validate(source.store, source.location).await.map_err(in_source)?;
     // A mirror without room takes nothing more until its retention has run.
     let may_prune = copied.as_ref().err().is_none_or(MirrorError::is_mirror_full);
     let deleted = match may_prune && prove_two_stores(source, target).await? == Proof::TwoStores {
-        true => prune(target, options).await.map_err(in_target)?,
+        true => prune(target, &noted, options).await.map_err(in_target)?,
         false => Vec::new(),
     };
     let mut outcome = MirrorOutcome { deleted, ..copied? };
@@ -121,29 +130,48 @@ async fn copy_all(
     source: Side<'_>,
     target: Side<'_>,
     offered: &Inventory,
+    noted: &Makers,
     options: &MirrorOptions,
 ) -> Result<MirrorOutcome, MirrorError> {
     copy_histories(source, target).await?;
     let present = Inventory::observe(target.store, target.location).await.map_err(in_target)?;
-    let (mut plan, mut outcome) = (MirrorPlan::decide(offered, &present, options)?, MirrorOutcome::default());
-    outcome.wal += copy_missing(source, target, "wal/", plan.select_wal()).await?;
+    let (mut plan, mut outcome) = (MirrorPlan::decide(offered, &present, noted, options)?, MirrorOutcome::default());
+    outcome.wal += copy_missing(source, target, ObjectKind::Wal, plan.select_wal()).await?;
     while let Some(chain) = plan.next_chain() {
         let Some(hold) = copy_chain(source, target, &chain).await? else { continue };
         plan.note_copied(&chain);
         outcome.backups.extend(chain.iter().map(|backup| backup.id.clone()));
-        let copied = copy_missing(source, target, "wal/", plan.select_wal()).await;
+        let copied = copy_missing(source, target, ObjectKind::Wal, plan.select_wal()).await;
         hold.release().await;
         outcome.wal += copied?;
     }
     // The primary may have changed during a long copy, and WAL without its history is of no use.
     copy_histories(source, target).await?;
-    outcome.wal += copy_missing(source, target, "divergent/", |_| true).await?;
+    outcome.wal += copy_missing(source, target, ObjectKind::DivergentWal, |_| true).await?;
     Ok(outcome)
 }
 
-async fn prune(Side { store, location }: Side<'_>, options: &MirrorOptions) -> Result<Vec<String>, StepError> {
+async fn prune(
+    Side { store, location }: Side<'_>,
+    noted: &Makers,
+    options: &MirrorOptions,
+) -> Result<Vec<String>, StepError> {
     let MirrorOptions { actor, policy, damaged, now, .. } = options.clone();
-    let options = PruneOptions { actor, policy, damaged, now, ..PruneOptions::default() };
+    let mut rare = BTreeSet::new();
+    if policy.keep_last.is_some() {
+        // Only a backup that has arrived may take the place of an older one.
+        let present = Inventory::observe(store, location).await?;
+        rare = find_rare(&list_facts(&present, &damaged)?, &find_makers(&present.found.backups, noted), &policy, now);
+    }
+    let options = PruneOptions {
+        actor,
+        policy,
+        damaged,
+        now,
+        pinned: rare.clone(),
+        own_wal_only: rare,
+        ..PruneOptions::default()
+    };
     let plan = plan_prune(store, location, &options).await?;
     Ok(apply_prune(store, location, &options, &plan).await?.backups)
 }

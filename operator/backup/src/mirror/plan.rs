@@ -4,13 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use pgherd_core::backup::{
+    maker::Makers,
     record::BackupRecord,
-    retention::{BackupFact, plan_retention, plan_wal, wal_is_needed},
+    retention::{BackupFact, RetentionPlan, plan_retention, plan_wal},
 };
 
-use super::{MirrorError, MirrorOptions, in_source, in_target};
+use super::{MirrorError, MirrorOptions, in_source, in_target, rare::find_rare};
 use crate::{
-    prune::{list_facts, parse_segment_end},
+    prune::{find_makers, keeps_segment, list_facts, parse_segment_end},
     recovery_plan::Inventory,
 };
 
@@ -20,6 +21,7 @@ pub(super) struct MirrorPlan<'a> {
     options: &'a MirrorOptions,
     /// The backups of both stores, by id.
     facts: BTreeMap<String, BackupFact>,
+    makers: Makers,
     /// The ids of the backups that are complete in the mirror.
     present: BTreeSet<String>,
     /// The ids of the backups that the mirror should have, oldest first.
@@ -31,6 +33,7 @@ impl<'a> MirrorPlan<'a> {
     pub(super) fn decide(
         offered: &'a Inventory,
         mirrored: &Inventory,
+        noted: &Makers,
         options: &'a MirrorOptions,
     ) -> Result<Self, MirrorError> {
         let of_source = list_facts(offered, &options.damaged).map_err(in_source)?;
@@ -40,7 +43,8 @@ impl<'a> MirrorPlan<'a> {
             let is_good = fact.good;
             facts.entry(fact.id.clone()).or_insert(fact).good |= is_good;
         }
-        let kept = plan_retention(&Vec::from_iter(facts.values().cloned()), &options.policy, options.now).keep;
+        let makers = find_makers(offered.found.backups.iter().chain(&mirrored.found.backups), noted);
+        let kept = plan_kept(&mut Vec::from_iter(facts.values().cloned()), &makers, options).keep;
         let wanted = kept.into_iter().rev().map(|verdict| verdict.id).filter(|id| !options.damaged.contains(id));
         let complete = mirrored.found.backups.iter().filter(|backup| mirrored.prove_backup(backup).is_ok());
         let any = offered.found.backups.last().or(mirrored.found.backups.last());
@@ -48,6 +52,7 @@ impl<'a> MirrorPlan<'a> {
             offered,
             options,
             facts,
+            makers,
             present: complete.map(|backup| backup.id.clone()).collect(),
             wanted: wanted.collect(),
             segment_bytes: any.map_or(0, |backup| backup.wal_segment_bytes),
@@ -74,12 +79,21 @@ impl<'a> MirrorPlan<'a> {
 
     /// Tells by its name below `wal/` whether the mirror's present backups need a file.
     pub(super) fn select_wal(&self) -> impl Fn(&str) -> bool + use<> {
-        let facts: Vec<BackupFact> = self.present.iter().filter_map(|id| self.facts.get(id)).cloned().collect();
-        let floor = plan_wal(&facts, &plan_retention(&facts, &self.options.policy, self.options.now)).floor;
-        let segment_bytes = self.segment_bytes;
+        let mut facts: Vec<BackupFact> = self.present.iter().filter_map(|id| self.facts.get(id)).cloned().collect();
+        let kept = plan_kept(&mut facts, &self.makers, self.options);
+        let (wal, segment_bytes) = (plan_wal(&facts, &kept), self.segment_bytes);
         move |path| {
-            let end = parse_segment_end(path, segment_bytes).filter(|_| !floor.is_empty());
-            end.is_some_and(|(timeline, end)| wal_is_needed(&floor, timeline, end))
+            let end = parse_segment_end(path, segment_bytes).filter(|_| !wal.floor.is_empty());
+            end.is_some_and(|end| keeps_segment(&wal, end, segment_bytes))
         }
     }
+}
+
+/// Pins the rare ones among these backups, and says what the mirror's retention then keeps.
+fn plan_kept(facts: &mut [BackupFact], makers: &Makers, options: &MirrorOptions) -> RetentionPlan {
+    let rare = find_rare(facts, makers, &options.policy, options.now);
+    for fact in facts.iter_mut().filter(|fact| rare.contains(&fact.id)) {
+        (fact.pinned, fact.own_wal_only) = (true, true);
+    }
+    plan_retention(facts, &options.policy, options.now)
 }

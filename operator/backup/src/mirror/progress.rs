@@ -6,17 +6,17 @@ use uuid::Uuid;
 
 use super::{MirrorError, Side, StepError, in_source, in_target};
 use crate::{
+    layout::{Deleter, ObjectKind},
     prune::{mirrored::Mirrored, put_unless_full},
     store::StoreError,
 };
 
 /// The object with which a run tells the two stores apart.
-const PROBE_NAME: &str = "mirror-probe";
-const MAX_BYTES: u64 = 64 << 10;
+const PROBE: ObjectKind = ObjectKind::MirrorProbe;
 
 pub(super) async fn note_mirrored(source: Side<'_>, (timeline, lsn): (TimelineId, Lsn)) -> Result<(), StepError> {
     let note = serde_json::to_vec(&Mirrored { timeline, lsn })?;
-    put_unless_full(source.store, &Mirrored::key(source.location), note.into()).await?;
+    put_unless_full(source.store, &ObjectKind::Mirrored.key(source.location), note.into()).await?;
     Ok(())
 }
 
@@ -37,9 +37,10 @@ pub(super) async fn prove_two_stores(source: Side<'_>, target: Side<'_>) -> Resu
     for (writer, in_writer, reader, in_reader) in
         [(target, as_target, source, as_source), (source, as_source, target, as_target)]
     {
-        if put_unless_full(writer.store, &writer.key(PROBE_NAME), token.clone()).await.map_err(in_writer)? {
-            let seen = reader.store.get_at_most(&reader.key(PROBE_NAME), MAX_BYTES).await.map_err(in_reader)?;
-            writer.store.delete(&writer.key(PROBE_NAME)).await.map_err(in_writer)?;
+        let (written, read) = (PROBE.key(writer.location), PROBE.key(reader.location));
+        if put_unless_full(writer.store, &written, token.clone()).await.map_err(in_writer)? {
+            let seen = reader.store.get_at_most(&read, PROBE.max_bytes()).await.map_err(in_reader)?;
+            Deleter::Writer.delete(writer.store, writer.location, &written).await.map_err(in_writer)?;
             return if seen == Some(token) { Err(MirrorError::SameStore) } else { Ok(Proof::TwoStores) };
         }
     }

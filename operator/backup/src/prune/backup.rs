@@ -1,13 +1,14 @@
 //! Deletes one backup, unless somebody has begun to use it.
 
 use bytes::Bytes;
-use pgherd_core::backup::record::{BackupRecord, ClusterLocation};
+use pgherd_core::backup::record::{BackupLocation, BackupRecord, ClusterLocation};
 
 use super::{PruneError, PrunePlan};
 use crate::{
     catalog::read_record,
     create::{Marker, remove_rest},
     format::names::{MARKER_NAME, RECORD_NAME},
+    layout::{Deleter, ObjectKind},
     restore::observe_locks,
     store::{ObjectStore, StoreError},
 };
@@ -28,11 +29,12 @@ pub(super) async fn delete_backup(
     let now = store.observe_time().await?;
     let is_read = observe_locks(store, location, now).await?.contains(&record.id);
     if is_read || has_new_child(store, location, plan, record).await? {
-        store.delete(&marker_key).await?;
+        Deleter::Retention.delete(store, location, &marker_key).await?;
         return Ok(false);
     }
-    store.delete(&format!("{prefix}{RECORD_NAME}")).await?;
-    remove_rest(store, &prefix, &marker.archives).await?;
+    Deleter::Retention.delete(store, location, &format!("{prefix}{RECORD_NAME}")).await?;
+    let backup = BackupLocation { cluster: location.clone(), backup_id: record.id.clone() };
+    remove_rest(store, &backup, &marker.archives, Deleter::Retention).await?;
     Ok(true)
 }
 
@@ -54,7 +56,7 @@ async fn has_new_child(
     plan: &PrunePlan,
     record: &BackupRecord,
 ) -> Result<bool, PruneError> {
-    for id in store.list_dirs_even_empty(&format!("{}/base/", location.root())).await? {
+    for id in store.list_dirs_even_empty(&ObjectKind::BackupData.folder(location)).await? {
         if plan.records.contains_key(&id) {
             continue;
         }

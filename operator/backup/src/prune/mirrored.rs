@@ -8,9 +8,12 @@ use pgherd_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::store::{ObjectStore, StoreError};
+use crate::{
+    layout::ObjectKind,
+    notes::{NoteError, read},
+    store::{ObjectStore, StoreError},
+};
 
-const MAX_BYTES: u64 = 64 << 10;
 /// Retention ignores an older note. A mirror that fails, or that was removed, must not fill the first store.
 const HOLDS_FOR: SignedDuration = SignedDuration::from_hours(72);
 
@@ -21,25 +24,23 @@ pub(crate) struct Mirrored {
     pub(crate) lsn: Lsn,
 }
 
-impl Mirrored {
-    pub(crate) fn key(location: &ClusterLocation) -> String {
-        format!("{}/mirrored.json", location.root())
-    }
-}
-
 /// The position from which a mirror still needs the WAL of this store. `now` is by the store's clock.
 pub(crate) async fn observe_mirrored(
     store: &ObjectStore,
     location: &ClusterLocation,
     now: Timestamp,
 ) -> Result<Option<(TimelineId, Lsn)>, StoreError> {
-    let key = Mirrored::key(location);
-    let listed = store.find_listed(&key).await?;
-    if listed.and_then(|object| object.modified).is_none_or(|written| now.duration_since(written) > HOLDS_FOR) {
+    let key = ObjectKind::Mirrored.key(location);
+    let Some(listed) = store.find_listed(&key).await? else { return Ok(None) };
+    if listed.modified.is_some_and(|written| now.duration_since(written) > HOLDS_FOR) {
         return Ok(None);
     }
-    let Some(bytes) = store.get_at_most(&key, MAX_BYTES).await? else { return Ok(None) };
-    let note =
-        serde_json::from_slice(&bytes).inspect_err(|error| tracing::warn!(key, %error, "a damaged note is ignored"));
-    Ok(note.ok().map(|Mirrored { timeline, lsn }| (timeline, lsn)))
+    match read(store, ObjectKind::Mirrored, &key).await {
+        Ok(note) => Ok(note.map(|Mirrored { timeline, lsn }| (timeline, lsn))),
+        Err(NoteError::Store(error)) => Err(error),
+        Err(error) => {
+            tracing::warn!(%error, "all WAL stays until the mirror has written its note again");
+            Ok(Some((TimelineId(0), Lsn(0))))
+        }
+    }
 }

@@ -103,3 +103,20 @@ async fn a_backup_that_lacks_an_object_or_was_left_by_a_restore_replaces_no_othe
     store.put(&location.wal_key("00000002.history"), "1\t1/9000000\trestored\n".into()).await.unwrap();
     assert!(doomed().await.is_empty());
 }
+
+#[tokio::test]
+async fn a_damaged_note_of_the_mirror_keeps_all_wal_until_it_expires() {
+    let (fake, store) = store_with(&[FIRST, SECOND]).await;
+    let location = fake.location();
+    fake.hold([location.wal_key("000000010000000100000005")]);
+    store.put(&ObjectKind::Mirrored.key(&location), Bytes::from_static(b"{\"timeline\": 1, \"l")).await.unwrap();
+    for (hours, deleted) in [(0, 0), (73, 1)] {
+        fake.set_clock(SignedDuration::from_hours(hours));
+        let plan = plan_prune(&store, &location, &keep_one()).await.unwrap();
+        assert_eq!(
+            apply_prune(&store, &location, &keep_one(), &plan).await.unwrap().wal,
+            deleted,
+            "after {hours} hours"
+        );
+    }
+}

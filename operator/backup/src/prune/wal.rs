@@ -14,6 +14,7 @@ use pgherd_core::{
 use super::{PruneError, PrunePlan, backup::put_unless_full, observe_unfinished};
 use crate::{
     format::names::OWN_WAL_NAME,
+    layout::Deleter,
     store::{ObjectStore, StoreError},
     wal::{Actor, WalName},
 };
@@ -59,13 +60,16 @@ impl Sieve {
     fn goes(&self, key: &str) -> bool {
         let path = key.strip_prefix(&self.root).and_then(|rest| rest.strip_prefix("/wal/"));
         let end = path.and_then(|path| parse_segment_end(path, self.segment_bytes));
-        end.is_some_and(|(timeline, end)| {
-            let is_own = |backup: &BackupFact| {
-                backup.timeline == timeline && end > backup.start_lsn && end.0 - self.segment_bytes <= backup.stop_lsn.0
-            };
-            !wal_is_needed(&self.wal.floor, timeline, end) && !self.wal.released.iter().any(is_own)
-        })
+        end.is_some_and(|end| !keeps_segment(&self.wal, end, self.segment_bytes))
     }
+}
+
+/// Whether a plan keeps the segment that ends at this position.
+pub(crate) fn keeps_segment(wal: &WalPlan, (timeline, end): (TimelineId, Lsn), segment_bytes: u64) -> bool {
+    let is_own = |backup: &BackupFact| {
+        backup.timeline == timeline && end > backup.start_lsn && end.0 - segment_bytes <= backup.stop_lsn.0
+    };
+    wal_is_needed(&wal.floor, timeline, end) || wal.released.iter().any(is_own)
 }
 
 /// The size of WAL segments, where all backups agree.
@@ -172,7 +176,7 @@ pub(super) async fn prune_wal(
         page.retain(|(key, _)| pages.sieve.goes(key));
         let keys: Vec<String> = page.iter().map(|(key, _)| key.clone()).collect();
         actor.validate(store, location).await?;
-        store.delete_all(&keys).await?;
+        Deleter::Retention.delete_all(store, location, &keys).await?;
         tally.add(&page);
     }
     if !is_marked {

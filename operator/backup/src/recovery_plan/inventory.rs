@@ -20,6 +20,7 @@ use super::{
 use crate::{
     catalog::{CatalogError, ReadableBackups, list_readable},
     format::names::{INDEX_NAME, MANIFEST_NAME, MARKER_NAME, render_object_name, render_stored_name},
+    layout::ObjectKind,
     restore::observe_deletion,
     store::ObjectStore,
     wal::{WalError, WalName},
@@ -50,7 +51,7 @@ impl Inventory {
     pub(crate) async fn observe_backups(store: &ObjectStore, location: &ClusterLocation) -> Result<Self, CatalogError> {
         // Records first: each is written after its objects.
         let found = list_readable(store, location).await?;
-        let base = format!("{}/base/", location.root());
+        let base = ObjectKind::BackupData.folder(location);
         let keys = store.list(&base).await?;
         let objects = keys.iter().filter_map(|(key, _)| key.strip_prefix(&base).map(str::to_owned)).collect();
         let mut inventory = Self::default();
@@ -78,7 +79,7 @@ impl Inventory {
     async fn list_wal(&mut self, store: &ObjectStore, location: &ClusterLocation) -> Result<(), WalError> {
         let segment_bytes = self.found.backups.last().map(|backup| backup.wal_segment_bytes.max(1));
         let per_log = segment_bytes.map_or(0, |bytes| (1 << 32) / bytes);
-        let (folder, mut token) = (format!("{}/wal/", location.root()), None);
+        let (folder, mut token) = (ObjectKind::Wal.folder(location), None);
         loop {
             let (page, next) = store.list_page(&folder, token).await?;
             for (key, _) in page.iter().filter(|(_, size)| *size > 0) {

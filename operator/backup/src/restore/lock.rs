@@ -14,6 +14,7 @@ use super::RestoreError;
 use crate::{
     create::{MAX_MARKER_BYTES, Marker},
     format::names::MARKER_NAME,
+    layout::{Deleter, ObjectKind},
     store::{ObjectStore, StoreError},
 };
 
@@ -27,17 +28,14 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 /// A reader's lock. It must be released.
 pub(crate) struct RestoreLock {
     store: ObjectStore,
+    location: ClusterLocation,
     key: Option<String>,
-}
-
-fn render_folder(location: &ClusterLocation) -> String {
-    format!("{}/locks/", location.root())
 }
 
 impl RestoreLock {
     pub(crate) async fn take(store: &ObjectStore, location: &BackupLocation) -> Result<Self, RestoreError> {
         let nonce = Uuid::new_v4().simple();
-        let key = format!("{}{}.{nonce}.json", render_folder(&location.cluster), location.backup_id);
+        let key = ObjectKind::Lock.key_of(&location.cluster, &format!("{}.{nonce}", location.backup_id));
         // A restore must not depend on a right to write, nor on room in the store.
         let put = tokio::time::timeout(TAKE_TIMEOUT, store.put(&key, Bytes::from_static(b"{}"))).await;
         let key = match put {
@@ -51,7 +49,7 @@ impl RestoreLock {
                 None
             }
         };
-        let lock = Self { store: store.clone(), key };
+        let lock = Self { store: store.clone(), location: location.cluster.clone(), key };
         if observe_deletion(store, location).await? {
             lock.release().await;
             return Err(RestoreError::BeingDeleted(location.backup_id.clone()));
@@ -73,7 +71,7 @@ impl RestoreLock {
 
     pub(crate) async fn release(self) {
         let Some(key) = self.key else { return };
-        match tokio::time::timeout(RELEASE_TIMEOUT, self.store.delete(&key)).await {
+        match tokio::time::timeout(RELEASE_TIMEOUT, Deleter::Writer.delete(&self.store, &self.location, &key)).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => tracing::warn!(error = %error, "failed to remove the lock of the backup"),
             Err(_) => tracing::warn!("removing the lock of the backup took too long"),
@@ -109,7 +107,7 @@ pub(crate) async fn observe_locks(
     location: &ClusterLocation,
     now: Timestamp,
 ) -> Result<BTreeSet<String>, StoreError> {
-    let folder = render_folder(location);
+    let folder = ObjectKind::Lock.folder(location);
     let objects = store.list_objects(&folder).await?;
     let fresh = objects.iter().filter(|object| is_fresh(object.modified, now));
     let id = |key: &str| Some(key.strip_prefix(&folder)?.split_once('.')?.0.to_owned());

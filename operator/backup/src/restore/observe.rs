@@ -15,11 +15,12 @@ use crate::{
         manifest::{Manifest, render_hex},
         names::{INDEX_NAME, MANIFEST_NAME, RECORD_NAME, render_stored_name},
     },
+    layout::ObjectKind,
     store::ObjectStore,
 };
 
 /// An index or a manifest of more stored bytes is refused: no backup can have been made with one.
-const MAX_COMPANION_BYTES: u64 = 600 << 20;
+const MAX_COMPANION_BYTES: u64 = ObjectKind::BackupIndex.max_bytes();
 
 /// What is known of a backup before its data is read.
 pub(super) struct ObservedBackup {

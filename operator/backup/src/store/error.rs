@@ -58,6 +58,9 @@ pub enum StoreError {
     /// The object is not there where it must be.
     #[error("the object {0} does not exist")]
     NoSuchObject(String),
+    /// The table in [`crate::layout`] forbids this deletion, so no request was sent.
+    #[error("pgherd refuses to delete the object {0}, because this task may not delete objects of that kind")]
+    Undeletable(String),
     /// No answer: name not resolved, connection refused, timeout.
     #[error("the object store at {endpoint} cannot be reached for {what}: {reason}")]
     Unreachable {
@@ -118,7 +121,11 @@ impl StoreError {
             Self::Config(_) => StoreFault::Settings,
             Self::Tls { .. } => StoreFault::Tls,
             Self::Unreachable { .. } => StoreFault::Unreachable,
-            Self::Aborted(_) | Self::NoSuchObject(_) | Self::Other { .. } | Self::Damaged { .. } => StoreFault::Other,
+            Self::Aborted(_)
+            | Self::NoSuchObject(_)
+            | Self::Undeletable(_)
+            | Self::Other { .. }
+            | Self::Damaged { .. } => StoreFault::Other,
         }
     }
 

@@ -9,6 +9,7 @@ use crate::{
     catalog::{CatalogError, ReadableBackups, UnreadableBackup, read_record},
     format::names::{OWN_WAL_NAME, RECORD_NAME},
     judge::Exceptions,
+    layout::ObjectKind,
     store::StoredObject,
 };
 
@@ -46,7 +47,7 @@ impl KnownBackups {
 
     /// True if it found a new backup.
     async fn list(&mut self, place: Place<'_>) -> Result<bool, CatalogError> {
-        let base = format!("{}/base/", place.location.root());
+        let base = ObjectKind::BackupData.folder(place.location);
         let mut listed: BTreeMap<String, Vec<StoredObject>> = BTreeMap::new();
         for object in place.store.list_objects(&base).await? {
             if let Some((id, _)) = object.key.strip_prefix(&base).and_then(|path| path.split_once('/')) {

@@ -14,6 +14,7 @@ use pgherd_core::{
 
 use super::runs::Runs;
 use crate::{
+    layout::ObjectKind,
     store::{Listing, ObjectStore, StoreError, StoredObject},
     wal::{WalName, segment_name},
 };
@@ -138,7 +139,7 @@ impl KnownSegments {
 
     /// Replaces what is known of the segments that the next page covers.
     async fn list_page(&mut self, Place { store, location }: Place<'_>, pass: &mut Pass) -> Result<(), StoreError> {
-        let (folder, first) = (format!("{}/wal/", location.root()), location.wal_key(&render_name(pass.from)));
+        let (folder, first) = (ObjectKind::Wal.folder(location), location.wal_key(&render_name(pass.from)));
         // Without its suffix, the key sorts right before the segment's own.
         let after = first.strip_suffix(".zst").filter(|_| pass.from != 0);
         let listing = Listing { prefix: &folder, after, is_shallow: false };

@@ -13,7 +13,7 @@ use pgherd_core::{
 use sha2::{Digest, Sha256};
 
 use super::WalError;
-use crate::{format::manifest::render_hex, store::ObjectStore};
+use crate::{format::manifest::render_hex, layout::ObjectKind, store::ObjectStore};
 
 /// Name of the entry in the object's metadata that [`render_note`] fills.
 pub(super) const HISTORY_NOTE: &str = "pgherd-sha256";
@@ -21,7 +21,7 @@ pub(super) const HISTORY_NOTE: &str = "pgherd-sha256";
 /// its own, and counts it. The file stays in pg_wal, since a replica asks its primary for the histories of all numbers in between.
 pub const PLACEHOLDER: &str = "# pgherd: the archive has a timeline of this number that nobody follows\n";
 /// A longer one is refused: it tells of thousands of promotions.
-const MAX_HISTORY_BYTES: u64 = 1 << 20;
+const MAX_HISTORY_BYTES: u64 = ObjectKind::History.max_bytes();
 
 /// The `.history` of a timeline, proven by its digest, or else by its form and by its parent's.
 pub(super) async fn read_history(

@@ -19,13 +19,13 @@ use uuid::Uuid;
 use super::{OwnWal, WalError, read, takeover::follow_successors};
 use crate::{
     catalog::CatalogError,
+    layout::ObjectKind,
+    notes::{self, NoteError},
     store::{ObjectStore, StoreError},
 };
 
 /// Name of the object that says whose archive a place is.
 pub const OWNER_NAME: &str = "owner.json";
-/// A longer one is refused.
-const MAX_OWNER_BYTES: u64 = 64 << 10;
 /// Begins the line that names an origin. To PostgreSQL it is a comment.
 const MARK: &str = "# pgherd origin ";
 
@@ -199,14 +199,16 @@ pub async fn refuse_used(store: &ObjectStore, location: &ClusterLocation) -> Res
 
 /// Who owns the archive now. None where it does not say so.
 pub async fn read_owner(store: &ObjectStore, location: &ClusterLocation) -> Result<Option<Owner>, OwnerError> {
-    let Some(named) = read_object(store, render_key(location)).await? else { return Ok(None) };
+    let Some(named) = read_object(store, ObjectKind::Owner, &render_key(location)).await? else { return Ok(None) };
     follow_successors(store, location, named).await.map(Some)
 }
 
-pub(super) async fn read_object(store: &ObjectStore, key: String) -> Result<Option<Owner>, OwnerError> {
-    let Some(bytes) = store.get_at_most(&key, MAX_OWNER_BYTES).await? else { return Ok(None) };
-    let owner = serde_json::from_slice(&bytes);
-    owner.map(Some).map_err(|error| OwnerError::Damaged { key, problem: error.to_string() })
+pub(super) async fn read_object(store: &ObjectStore, kind: ObjectKind, key: &str) -> Result<Option<Owner>, OwnerError> {
+    notes::read(store, kind, key).await.map_err(|error| match error {
+        NoteError::Store(error) => error.into(),
+        NoteError::Damaged(key, problem) => OwnerError::Damaged { key, problem: problem.to_string() },
+        NoteError::Vanished(key) => StoreError::NoSuchObject(key).into(),
+    })
 }
 
 pub(super) fn validate(owner: &Owner, location: &ClusterLocation, origin: Option<&str>) -> Result<(), OwnerError> {
@@ -228,7 +230,7 @@ fn describe(owner: &Owner) -> String {
 }
 
 pub(super) fn render_key(location: &ClusterLocation) -> String {
-    format!("{}/{OWNER_NAME}", location.root())
+    ObjectKind::Owner.key(location)
 }
 
 async fn is_used(store: &ObjectStore, location: &ClusterLocation) -> Result<bool, StoreError> {

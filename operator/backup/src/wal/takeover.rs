@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use pgherd_core::backup::record::ClusterLocation;
 
 use super::owner::{Owner, OwnerError, read_object, read_owner, render_key, validate};
-use crate::store::ObjectStore;
+use crate::{layout::ObjectKind, store::ObjectStore};
 
 /// For whom something is deleted or copied.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -70,7 +70,7 @@ pub(super) async fn follow_successors(
     let mut seen = BTreeSet::from([owner.origin.clone()]);
     loop {
         let key = render_successor_key(location, &owner);
-        match read_object(store, key.clone()).await? {
+        match read_object(store, ObjectKind::Successor, &key).await? {
             None => return Ok(owner),
             Some(next) if seen.insert(next.origin.clone()) => owner = next,
             Some(_) => {
@@ -81,7 +81,7 @@ pub(super) async fn follow_successors(
 }
 
 fn render_successor_key(location: &ClusterLocation, owner: &Owner) -> String {
-    format!("{}/successors/{}.json", location.root(), owner.origin.as_deref().unwrap_or("initdb"))
+    ObjectKind::Successor.key_of(location, owner.origin.as_deref().unwrap_or("initdb"))
 }
 
 #[cfg(test)]

@@ -47,15 +47,6 @@ pub enum PruneJobError {
          spec.backup.objectStore changed?"
     )]
     NewestIsMissing(String),
-    /// It is not known which backups users have handed to another schedule.
-    #[error(
-        "{key} is damaged, so nothing was deleted. Delete that object, and the next run writes it from the Backup objects"
-    )]
-    DamagedNote {
-        key: String,
-        #[source]
-        source: serde_json::Error,
-    },
     /// The pod was told to end.
     #[error("it was cancelled")]
     Cancelled,
@@ -221,7 +212,7 @@ fn describe_failure(error: &PruneJobError) -> (String, String) {
             return (Reason::ForeignArchive.to_string(), error_chain(error));
         }
         PruneJobError::Cancelled => return (Reason::Cancelled.to_string(), error_chain(error)),
-        PruneJobError::Prune(_) | PruneJobError::DamagedNote { .. } => {
+        PruneJobError::Prune(_) => {
             return (Reason::PruneFailed.to_string(), error_chain(error));
         }
     };

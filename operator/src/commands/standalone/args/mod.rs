@@ -57,6 +57,12 @@ pub struct PruneArgs {
     /// Keep what is needed to restore to any time of so many hours.
     #[arg(long)]
     pub keep_for_hours: Option<u32>,
+    /// Apply --keep-last and --keep-for-hours only to the backups of this BackupSchedule, and keep all others.
+    #[arg(long, value_name = "NAME")]
+    pub schedule: Option<String>,
+    /// Delete this backup, and no other unless it is named too. May be given again.
+    #[arg(long, value_name = "ID", conflicts_with_all = ["keep_last", "keep_for_hours", "schedule"])]
+    pub delete: Vec<String>,
     /// Keep this backup whatever else is said, with all WAL since. May be given again.
     #[arg(long, value_name = "ID")]
     pub pin: Vec<String>,
