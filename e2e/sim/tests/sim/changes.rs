@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use crate::{
     control::{CRASHING_IMAGE, MISSING_IMAGE},
     faults::{Fault, Planned, Whom},
+    orders::MISSING_SECRET,
     random::Random,
     server::SHARED_BUFFERS,
     stateful_set::{DEFAULT_CLASS, MISSING_CLASS},
@@ -24,6 +25,9 @@ pub(crate) enum Change {
     Image(&'static str),
     /// An extension image and a variable.
     Additions,
+    Suspend,
+    /// A variable from a Secret that does not exist, which makes the spec invalid.
+    MissingSecret,
 }
 
 impl Change {
@@ -38,6 +42,10 @@ impl Change {
                 "postgresql": {"extensionImages": [{"name": "vector", "image": "other/pgvector:17"}]},
                 "env": [{"name": "TZ", "value": "UTC"}],
             }),
+            Self::Suspend => json!({"suspend": true}),
+            Self::MissingSecret => {
+                json!({"env": [{"name": "TOKEN", "secretKeyRef": {"name": MISSING_SECRET, "key": "token"}}]})
+            }
         }
     }
 
@@ -51,6 +59,8 @@ impl Change {
             Self::Parameter => json!({"postgresql": null}),
             Self::Image(_) => json!({"image": null}),
             Self::Additions => json!({"postgresql": {"extensionImages": null}, "env": null}),
+            Self::Suspend => json!({"suspend": null}),
+            Self::MissingSecret => json!({"env": null}),
         }
     }
 }
