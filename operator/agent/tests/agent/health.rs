@@ -5,6 +5,7 @@ mod cleanup;
 mod damage;
 mod own_database;
 mod own_roles;
+mod wal_volume;
 
 use nix::{
     sys::signal::{Signal, kill},

@@ -193,7 +193,7 @@ impl Cluster {
         };
         let peers = self.ports.iter().flat_map(both).collect();
         Layout {
-            wal_volume: None,
+            wal_volume: Some(home.join("wal")).filter(|folder| folder.is_dir()),
             volume: folder("volume"),
             pgdata: home.join("volume/pgdata"),
             run: folder("run"),
