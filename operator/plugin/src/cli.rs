@@ -10,7 +10,7 @@ use jiff::SignedDuration;
 pub(crate) use self::look::{Before, Look};
 
 const EXIT_CODES: &str = "Exit codes: 0 all is well, or done; 1 error; 2 wrong call; 3 needs you;
-4 no writes, or commits wait; 5 refused; 6 --timeout is over; 130 Ctrl-C";
+4 no writes, or commits wait; 5 refused; 6 --timeout is over; 7 partly undone; 130 Ctrl-C";
 
 /// Inspect and operate PostgreSQL clusters. Without a verb: which cluster needs you?
 #[derive(Debug, Parser)]

@@ -3,10 +3,19 @@
 
 use std::{fmt, str::FromStr};
 
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct EntryId {
     pub timeline: u32,
     pub position: Position,
+}
+
+/// One id, or a range such as `1:0/E02858..1:0/E13A70`, which includes both of its ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct EntrySpan {
+    pub first: EntryId,
+    pub last: Option<EntryId>,
 }
 
 /// A WAL position, which PostgreSQL writes as two hexadecimal halves.
@@ -44,6 +53,59 @@ impl fmt::Display for EntryId {
         write!(f, "{}:{}", self.timeline, self.position)
     }
 }
+
+impl FromStr for Position {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        Self::parse(text).ok_or("not a WAL position")
+    }
+}
+
+impl From<EntryId> for EntrySpan {
+    fn from(first: EntryId) -> Self {
+        Self { first, last: None }
+    }
+}
+
+impl FromStr for EntrySpan {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let Some((first, last)) = text.split_once("..") else { return text.parse::<EntryId>().map(Self::from) };
+        let (first, last): (EntryId, EntryId) = (first.parse()?, last.parse()?);
+        if first.position > last.position {
+            Err("a range begins with the older id")
+        } else {
+            Ok(Self { first, last: Some(last) })
+        }
+    }
+}
+
+impl fmt::Display for EntrySpan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.first)?;
+        self.last.map_or(Ok(()), |last| write!(f, "..{last}"))
+    }
+}
+
+/// JSON has these types as the texts that people see.
+macro_rules! serialize_as_text {
+    ($($name:ty),*) => {$(
+        impl Serialize for $name {
+            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                serializer.collect_str(self)
+            }
+        }
+
+        impl<'de> Deserialize<'de> for $name {
+            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+                String::deserialize(deserializer)?.parse().map_err(de::Error::custom)
+            }
+        }
+    )*};
+}
+serialize_as_text!(Position, EntryId, EntrySpan);
 
 #[cfg(test)]
 mod tests {

@@ -8,6 +8,8 @@ pub(crate) const DONE: i32 = 0;
 pub(crate) const NEEDS_YOU: i32 = 3;
 /// A cluster takes no writes, or its commits wait.
 pub(crate) const NO_WRITES: i32 = 4;
+/// An undo has left damage.
+pub(crate) const PARTLY_UNDONE: i32 = 7;
 
 /// Lists the pods of the operator, wherever it is installed.
 pub(crate) const FIND_OPERATOR: &str = "kubectl get pods -A -l pgherd.dev/component=operator";

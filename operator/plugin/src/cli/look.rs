@@ -3,7 +3,7 @@
 use clap::Args;
 
 use super::parse_cluster;
-use crate::entry_id::EntryId;
+use crate::entry_id::EntrySpan;
 
 #[derive(Debug, Args)]
 pub(crate) struct Look {
@@ -19,9 +19,12 @@ pub(crate) struct Look {
     /// List a transaction that deletes or updates at least so many rows [default: 1000]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..))]
     pub min_rows: Option<u64>,
-    /// Undo this entry of the list in the running cluster; "last" is the newest entry
+    /// Undo this entry of the list, or the range FIRST..LAST, in the running cluster; "last" is the newest entry
     #[arg(long, value_name = "ID", value_parser = parse_before, conflicts_with_all = ["dropped", "before", "at", "take", "from", "end"])]
     pub undo: Option<Before>,
+    /// Let --undo also revert columns of rows that were written since, and remove rows that the accident added. It saves the rows that it changes or can't put back
+    #[arg(long)]
+    pub merge: bool,
     /// Only show what --undo would do. This restores the copy too
     #[arg(long)]
     pub dry_run: bool,
@@ -53,7 +56,7 @@ pub(crate) struct Look {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Before {
-    Entry(EntryId),
+    Entry(EntrySpan),
     LastEntry,
 }
 

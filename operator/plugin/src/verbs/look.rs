@@ -1,9 +1,10 @@
 //! `look`: lists what was dropped, opens the database as it was right before that, and undoes the accident or takes a table from there.
 //!
-//! A look is an ordinary restored copy, `NAME-look`, that the operator deletes after two hours.
+//! The temporary copy `NAME-look` is an ordinary restored copy that the operator deletes after two hours.
 
 mod accident;
 mod list;
+mod loss;
 mod open;
 mod rescue;
 mod take;
@@ -12,20 +13,20 @@ mod undo;
 #[cfg(unix)]
 mod with_postgres;
 
+use self::open::Moment;
 use super::psql;
 use crate::{
     api::CLUSTERS,
     cli::{Before, Change, Look},
     error::{Error, Result},
     exec::name_database,
-    json::Fields,
     request::Goal,
     session::Session,
     terminal, time, wait,
 };
 
-/// The databases that accept connections, as a JSON object with their OIDs as keys.
-const DATABASES: &str = include_str!("look/databases.sql");
+/// A sentence names so many things, and counts the rest.
+const MOST_NAMES: usize = 5;
 
 pub(crate) async fn run(session: &Session, call: &Look) -> Result<i32> {
     refuse_unused_flags(call, session.wants_json)?;
@@ -38,12 +39,12 @@ pub(crate) async fn run(session: &Session, call: &Look) -> Result<i32> {
     }
     let mut database = call.database.clone();
     let goal = match (call.before, &call.at) {
-        (Some(Before::Entry(id)), _) => Some(Goal::before(id)),
+        (Some(Before::Entry(id)), _) => Some(Goal::before(id.first)),
         (Some(Before::LastEntry), _) => {
             let last = wait::limit(session, list::find_last(session, call, &cluster)).await?;
-            last.list_warnings().iter().for_each(|warning| terminal::warn(warning));
-            database = database.or(last.newest().given("database").map(String::from));
-            Some(Goal::before(last.id))
+            last.warnings.iter().for_each(|warning| terminal::warn(warning));
+            database = database.or(last.newest.database);
+            Some(Goal::before(last.id.first))
         }
         (None, Some(at)) => {
             Some(Goal { time: Some(time::parse_moment("--at", "", at, &session.now())?), ..Goal::default() })
@@ -51,7 +52,7 @@ pub(crate) async fn run(session: &Session, call: &Look) -> Result<i32> {
         (None, None) => None,
     };
     let look = match goal {
-        Some(goal) => Some(open::open(session, call, &cluster, goal).await?),
+        Some(goal) => Some(open::open(session, call, &cluster, goal, None).await?.0),
         None => None,
     };
     match (&call.take, look) {
@@ -60,7 +61,7 @@ pub(crate) async fn run(session: &Session, call: &Look) -> Result<i32> {
         (None, Some(_)) => {
             let database = database.iter().flat_map(|database| ["-d".to_owned(), name_database(database)]);
             let arguments: Vec<String> = database.chain(call.arguments.iter().cloned()).collect();
-            psql::run(session, &open::name_look(&call.name), None, &arguments).await
+            psql::run(session, &Moment::Before.name_copy(&call.name), None, &arguments).await
         }
         (None, None) => wait::limit(session, list::run(session, call, &cluster)).await,
     }
@@ -72,8 +73,8 @@ fn refuse_unused_flags(call: &Look, wants_json: bool) -> Result<()> {
     let searches = call.before == Some(Before::LastEntry) || !(opens || takes || call.end);
     let problem = if !searches && (call.since.is_some() || call.min_rows.is_some()) {
         "--since and --min-rows go only with --dropped, --undo or --before last."
-    } else if call.dry_run && call.undo.is_none() {
-        "--dry-run goes only with --undo."
+    } else if (call.dry_run || call.merge) && call.undo.is_none() {
+        "--dry-run and --merge go only with --undo."
     } else if call.database.is_some() && !opens && !takes {
         "--database goes only with --before, --at or --take."
     } else if !call.arguments.is_empty() && (!opens || takes || wants_json) {
@@ -102,12 +103,24 @@ fn print_statements(statements: &[String]) -> Result<()> {
 }
 
 /// Such as `1 row` or `3,000 rows`.
-fn count_rows(count: i64) -> String {
-    let mut digits = count.to_string();
+fn count_rows(rows: i64) -> String {
+    count(rows, "row")
+}
+
+fn count(number: i64, noun: &str) -> String {
+    let mut digits = number.to_string();
     for at in (1..digits.len()).rev().skip(2).step_by(3) {
         digits.insert(at, ',');
     }
-    format!("{digits} {}", if count == 1 { "row" } else { "rows" })
+    format!("{digits} {noun}{}", if number == 1 { "" } else { "s" })
+}
+
+/// Such as `a, b, c, d, e and 3 more`.
+fn join_names(names: &[String]) -> String {
+    match names.split_at_checked(MOST_NAMES) {
+        Some((named, rest)) if !rest.is_empty() => format!("{} and {} more", named.join(", "), rest.len()),
+        _ => names.join(", "),
+    }
 }
 
 #[cfg(test)]
@@ -130,6 +143,7 @@ mod tests {
             "--at 10:21 -d x -- -l",
             "--take t --from c",
             "--undo last --since 7d --dry-run",
+            "--undo 1:0/8..2:0/10 --min-rows 1 --merge",
         ] {
             assert!(is_valid(flags), "{flags}");
         }
@@ -140,6 +154,8 @@ mod tests {
             "--end --take t",
             "--from c",
             "--take t --dry-run",
+            "--take t --merge",
+            "--undo 1:0/10..1:0/8",
             "--undo last --take t",
             "--undo last -d x",
             "--undo last --from c",

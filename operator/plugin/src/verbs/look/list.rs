@@ -1,18 +1,23 @@
 //! `look --dropped`: runs `pgherd list-losses` in an instance, which has the store's settings and keys. A list that lacks any time up to
 //! now ends with an error.
 
-mod names;
+pub(super) mod names;
 mod render;
 
 use jiff::{Span, Timestamp, Zoned};
 use pgherd_crds::Reason;
 use serde_json::{Value, json};
 
-use self::names::{add_names, apply_limit};
-use super::{accident::Accident, count_rows, undo};
+use self::names::add_names;
+use super::{
+    accident::Accident,
+    count_rows,
+    loss::{Loss, list_shown},
+    undo,
+};
 use crate::{
-    cli::Look,
-    entry_id::{EntryId, Position},
+    cli::{Before, Look},
+    entry_id::{EntrySpan, Position},
     error::{DONE, Error, Result},
     exec::{EXEC, Instance, Server, describe_failure, failed_to_run},
     json::Fields,
@@ -27,9 +32,9 @@ const PROGRAM: &str = "/run/pgherd/bin/pgherd";
 const UNKNOWN_COMMAND: i32 = 2;
 const DEFAULT_MIN_ROWS: u64 = 1000;
 
-/// The objects are those that `pgherd list-losses` prints.
 struct List {
-    losses: Vec<Value>,
+    losses: Vec<Loss>,
+    /// As `pgherd list-losses` prints it.
     covered: Value,
     /// Sentences that say what the list lacks.
     omissions: Vec<String>,
@@ -46,21 +51,22 @@ impl List {
 
 pub(super) async fn run(session: &Session, call: &Look, cluster: &Value) -> Result<i32> {
     let (list, now) = (observe_list(session, call, cluster, None).await?, session.now());
+    let min_rows = find_min_rows(call);
+    let shown = list_shown(&list.losses, min_rows);
     if session.wants_json {
-        session.print_object(
-            &json!({"losses": list.losses, "covered": list.covered, "complete": list.omissions.is_empty()}),
-        )?;
-    } else if list.losses.is_empty() {
+        session
+            .print_object(&json!({"losses": shown, "covered": list.covered, "complete": list.omissions.is_empty()}))?;
+    } else if shown.is_empty() {
         session.say(&format!("No loss was found {}.", render::describe_times(&list.covered, &now)))?;
     } else {
-        terminal::print(&render::build_table(&list.losses, &now).join("\n"))?;
+        terminal::print(&render::build_table(&shown, &now).join("\n"))?;
         session.say(&format!("The list goes {}.", render::describe_times(&list.covered, &now)))?;
         let command = |flags: &str| session.style().command(&format!("kubectl pgherd look {} {flags}", call.name));
         let since = call.since.as_ref().map(|_| format!(" --since {}", list.covered.text("from"))).unwrap_or_default();
-        session.say(&format!("To undo an entry: {}", command(&format!("--undo ID{since}"))))?;
+        let min_rows = call.min_rows.map(|rows| format!(" --min-rows {rows}")).unwrap_or_default();
+        session.say(&format!("To undo an entry: {}", command(&format!("--undo ID{since}{min_rows}"))))?;
         session.say(&format!("To see the data from right before it: {}", command("--before ID")))?;
     }
-    let min_rows = call.min_rows.unwrap_or(DEFAULT_MIN_ROWS);
     if min_rows > 1 && !session.wants_json {
         let rows = count_rows(min_rows.try_into().unwrap_or(i64::MAX));
         session.say(&format!("Deletes and updates of fewer than {rows} are left out. --min-rows 1 lists them too."))?;
@@ -72,23 +78,41 @@ pub(super) async fn find_last(session: &Session, call: &Look, cluster: &Value) -
     let (list, now) = (observe_list(session, call, cluster, None).await?, session.now());
     list.require_complete().map_err(|error| Error::Failed(format!("{error} Choose an id from --dropped instead.")))?;
     let none = || Error::Failed(format!("No loss was found {}.", render::describe_times(&list.covered, &now)));
-    let last = Accident::find_last(&list.losses).ok_or_else(none)?;
-    session.say(&format!("The last entry is {}, {}.", last.id, render::describe_accident(&last, &now)))?;
+    let id = Accident::find_last_id(&list.losses, find_min_rows(call)).ok_or_else(none)?;
+    // This list has only the sum of a run.
+    let Some(last) = Accident::find(&list.losses, id, find_min_rows(call)).filter(|_| id.last.is_none()) else {
+        return find_id(session, call, cluster, id).await;
+    };
+    session.say(&format!("The last entry is {id}, {}.", render::describe_accident(&last, &now)))?;
     Ok(last)
 }
 
-/// Finds an entry however few rows it has.
-pub(super) async fn find(session: &Session, call: &Look, cluster: &Value, id: EntryId) -> Result<Accident> {
+pub(super) async fn find(session: &Session, call: &Look, cluster: &Value, entry: Before) -> Result<Accident> {
+    match entry {
+        Before::Entry(id) => find_id(session, call, cluster, id).await,
+        Before::LastEntry => find_last(session, call, cluster).await,
+    }
+}
+
+/// Finds a single entry however few rows it has.
+async fn find_id(session: &Session, call: &Look, cluster: &Value, id: EntrySpan) -> Result<Accident> {
     let (list, now) = (observe_list(session, call, cluster, Some(id)).await?, session.now());
     if let Err(error) = list.require_complete() {
         terminal::warn(&format!("{error} So an earlier undo of this entry may go unnoticed."));
     }
-    let accident = Accident::find(&list.losses, id).ok_or_else(|| {
+    let accident = Accident::find(&list.losses, id, find_min_rows(call)).ok_or_else(|| {
         let times = render::describe_times(&list.covered, &now);
-        Error::NotFound(format!("The list {times} has no entry {id}. For an older entry, add --since."))
+        Error::NotFound(match id.last {
+            Some(_) => format!("The list {times} lacks an end of {id}, or has them in two databases. Give the same --since and --min-rows as for the list."),
+            None => format!("The list {times} has no entry {id}. For an older entry, add --since."),
+        })
     })?;
     session.say(&format!("The entry is {id}, {}.", render::describe_accident(&accident, &now)))?;
     Ok(accident)
+}
+
+fn find_min_rows(call: &Look) -> u64 {
+    call.min_rows.unwrap_or(DEFAULT_MIN_ROWS)
 }
 
 pub(super) fn refuse_old_instances(session: &Session, cluster: &Value, needed: &str) -> Error {
@@ -99,7 +123,7 @@ pub(super) fn refuse_old_instances(session: &Session, cluster: &Value, needed: &
     ))
 }
 
-async fn observe_list(session: &Session, call: &Look, cluster: &Value, include: Option<EntryId>) -> Result<List> {
+async fn observe_list(session: &Session, call: &Look, cluster: &Value, include: Option<EntrySpan>) -> Result<List> {
     require_store(cluster)?;
     let now = session.now();
     let since = parse_since(call.since.as_deref().unwrap_or("24h"), &now)?;
@@ -114,18 +138,20 @@ async fn observe_list(session: &Session, call: &Look, cluster: &Value, include: 
         written.as_ref().ok().and_then(|written| written.number("timeline")).or(cluster.number("status.timeline"));
     let mut flags = vec![format!("--system-id={}", cluster.text("status.systemId")), format!("--since={since}")];
     flags.extend(timeline.map(|timeline| format!("--timeline={timeline}")));
-    let min_rows = call.min_rows.unwrap_or(DEFAULT_MIN_ROWS);
-    flags.push(format!("--min-rows={min_rows}"));
-    flags.extend(include.map(|id| format!("--include={}", id.position)));
-    let (mut losses, covered) = search(reader, cluster, &flags).await?;
-    if let Err(error) = add_names(primary.unwrap_or(reader), &mut losses).await {
+    flags.push(format!("--min-rows={}", find_min_rows(call)));
+    flags.extend(include.map(|id| format!("--include={}", id.first.position)));
+    flags.extend(include.and_then(|id| id.last).map(|last| format!("--include-until={}", last.position)));
+    // An instance before 0.7.0 refuses --spans, but can still make a list. Only an undo includes an entry.
+    let found = match search(reader, cluster, &[&flags[..], &["--spans".to_owned()]].concat()).await? {
+        None if include.is_none() => search(reader, cluster, &flags).await?,
+        found => found,
+    };
+    let (mut losses, covered) = found.ok_or_else(|| refuse_old_instances(session, cluster, "0.7.0"))?;
+    if let Err(error) = add_names(&primary.unwrap_or(reader), &mut losses).await {
         terminal::warn(&format!("Some names may be missing. {error}"));
     }
-    if include.is_none() {
-        apply_limit(&mut losses, min_rows);
-    }
     // An undo that fails drops the database that it had begun to fill.
-    losses.retain(|loss| !loss.text("database").starts_with(undo::PREFIX));
+    losses.retain(|loss| !loss.database.as_ref().is_some_and(|name| name.starts_with(undo::PREFIX)));
     Ok(List { losses, omissions: list_omissions(&covered, &written, &now), covered })
 }
 
@@ -152,7 +178,8 @@ fn choose_reader(cluster: &Value) -> Result<&str> {
 }
 
 /// Returns the losses, and what the search has covered. The program prints that last, so a list that was cut off lacks it.
-async fn search(reader: Instance<'_>, cluster: &Value, flags: &[String]) -> Result<(Vec<Value>, Value)> {
+/// None if the program is too old for one of the flags.
+async fn search(reader: Instance<'_>, cluster: &Value, flags: &[String]) -> Result<Option<(Vec<Loss>, Value)>> {
     let program: Vec<&str> =
         [PROGRAM, "list-losses", "--instance"].into_iter().chain(flags.iter().map(String::as_str)).collect();
     let output = reader.start(&program, None)?.wait_with_output().await.map_err(failed_to_run)?;
@@ -160,13 +187,14 @@ async fn search(reader: Instance<'_>, cluster: &Value, flags: &[String]) -> Resu
     let mut losses: Vec<Value> = objects.map_while(std::result::Result::ok).collect();
     let (pod, failure) = (reader.pod, describe_failure(&output));
     match losses.pop().and_then(|mut last| last.get_mut("covered").map(Value::take)) {
-        Some(covered) => Ok((losses, covered)),
+        Some(covered) => match serde_json::from_value(Value::Array(losses)) {
+            Ok(losses) => Ok(Some((losses, covered))),
+            Err(error) => Err(Error::Failed(format!("The list from {pod} can't be read: {error}"))),
+        },
         None if output.status.code() == Some(UNKNOWN_COMMAND) && failure.contains("unrecognized subcommand") => {
             Err(refuse_old_instances(reader.session, cluster, "0.5.0"))
         }
-        None if output.status.code() == Some(UNKNOWN_COMMAND) && failure.contains("unexpected argument") => {
-            Err(refuse_old_instances(reader.session, cluster, "0.6.0"))
-        }
+        None if output.status.code() == Some(UNKNOWN_COMMAND) && failure.contains("unexpected argument") => Ok(None),
         None => Err(Error::Failed(format!("The search in {pod} did not come to its end: {failure}"))),
     }
 }

@@ -1,9 +1,12 @@
-//! `look --before`, `--at` and `--end`: makes and deletes the copy `NAME-look`. It deletes no cluster but an expiring copy of NAME.
+//! `look --before`, `--at` and `--end`: makes and deletes the temporary copies. It deletes no cluster but an expiring copy of NAME.
+
+use std::time::{Duration, Instant};
 
 use jiff::{SignedDuration, Timestamp};
+use pgherd_crds::{Reason, v1alpha1::conditions::STALLED};
 use serde_json::{Value, json};
 
-use super::confirm;
+use super::{confirm, rescue::ask};
 use crate::{
     api::CLUSTERS,
     cli::Look,
@@ -14,7 +17,7 @@ use crate::{
     session::Session,
     terminal, time,
     verbs::{require_store, restore::beside},
-    wait,
+    wait::{self, Step},
 };
 
 const KEEP_FOR: &str = "2h";
@@ -22,37 +25,75 @@ const RECOVERY: &str = "spec.bootstrap.recovery";
 /// How often the deletion is tried while the look's status keeps changing.
 const TRIES: usize = 8;
 
-/// A cluster's name has at most 40 characters.
-pub(super) fn name_look(source: &str) -> String {
-    format!("{source:.35}-look")
+/// How long a new copy may fail to create its objects, while Kubernetes deletes those of its predecessor.
+const CLEANUP_PATIENCE: Duration = Duration::from_secs(60);
+
+/// Which of a cluster's two temporary copies is meant.
+#[derive(Clone, Copy)]
+pub(super) enum Moment {
+    Before,
+    /// Only an undo makes this one, to see which values the accident has written.
+    After,
 }
 
-/// Returns the look once it is ready. A look at the same moment is used again.
-pub(super) async fn open(session: &Session, call: &Look, source: &Value, goal: Goal) -> Result<Value> {
+impl Moment {
+    /// A cluster's name has at most 40 characters.
+    pub(super) fn name_copy(self, source: &str) -> String {
+        match self {
+            Self::Before => format!("{source:.35}-look"),
+            Self::After => format!("{source:.29}-look-after"),
+        }
+    }
+}
+
+/// Restores the copies at the same time, and returns them once they are ready. A copy of the same moment is used again.
+pub(super) async fn open(
+    session: &Session,
+    call: &Look,
+    source: &Value,
+    before: Goal,
+    after: Option<Goal>,
+) -> Result<(Value, Option<Value>)> {
     require_store(source)?;
-    let name = name_look(source.name());
+    let look = begin(session, call, source, Moment::Before, before).await?;
+    let Some(after) = after else { return Ok((await_ready(session, source, &look).await?, None)) };
+    let later = begin(session, call, source, Moment::After, after).await?;
+    Ok((await_ready(session, source, &look).await?, Some(await_ready(session, source, &later).await?)))
+}
+
+/// Returns the name of the copy.
+async fn begin(session: &Session, call: &Look, source: &Value, moment: Moment, goal: Goal) -> Result<String> {
+    let name = moment.name_copy(source.name());
     let mut unmasked = source.clone();
     unmasked["spec"]["scripts"] = Value::Null;
     let wanted = build_look(beside::prepare(session, &unmasked, &name, goal).await?);
     if source.items("spec.scripts").iter().any(|script| script["run"] == "EachCopy") {
-        terminal::warn(&format!("{name} is not masked: the scripts with run: EachCopy don't run in a look."));
+        terminal::warn(&format!("{name} is not masked: the scripts with run: EachCopy don't run in a temporary copy."));
     }
-    let existing = find(session, source.name()).await?;
+    let existing = find(session, source.name(), moment).await?;
     if !existing.as_ref().is_some_and(|look| shows_same_moment(look, &wanted)) {
         session.api.require("create", CLUSTERS, "").await?;
         if existing.is_some() {
             confirm(call, &format!("{name} shows another moment, and will be replaced.")).await?;
-            delete(session, source.name()).await?;
+            delete(session, source.name(), moment).await?;
         }
         create(session, &wanted).await?;
     }
-    session.note_begun(&name, &format!("kubectl pgherd status {name}"));
+    Ok(name)
+}
+
+async fn await_ready(session: &Session, source: &Value, name: &str) -> Result<Value> {
+    session.note_begun(name, &format!("kubectl pgherd status {name}"));
     let end = session.style().command(&format!("kubectl pgherd look {} --end", source.name()));
+    let began = Instant::now();
     let judge = async |look: &Value| {
+        if may_await_cleanup(look) && began.elapsed() < CLEANUP_PATIENCE {
+            return Ok(Step::Going("waiting until the objects of an earlier copy are deleted".to_owned()));
+        }
         beside::judge(look, &session.now())
             .map_err(|why| Error::Refused(format!("{why}. {name} keeps trying. To delete it: {end}")))
     };
-    let look = wait::follow(session, CLUSTERS, &name, judge).await?;
+    let look = wait::follow(session, CLUSTERS, name, judge).await?;
     if let Err(error) = roll_back_prepared(&Instance { session, pod: look.text("status.primary") }).await {
         terminal::warn(&format!("Prepared transactions may still hold locks in {name}. {error}"));
     }
@@ -65,18 +106,29 @@ pub(super) async fn open(session: &Session, call: &Look, source: &Value, goal: G
     Ok(look)
 }
 
-/// They were not committed at the look's moment, so this changes none of its data.
+/// The user may lack the right to see these objects, but the operator reports them, and tries again by itself.
+fn may_await_cleanup(look: &Value) -> bool {
+    let reason = look.condition(STALLED, "True").and_then(|stalled| Reason::parse(stalled.text("reason")));
+    matches!(reason, Some(Reason::ApplyFailed | Reason::ForeignObject))
+}
+
+/// They were not committed at the copy's moment, so this changes none of its data.
 pub(super) async fn roll_back_prepared(look: &impl Server) -> Result<()> {
     let script = include_str!("prepared.sql");
-    let databases = look.query("postgres", script, &[]).await?;
-    for database in databases.as_array().into_iter().flatten().filter_map(Value::as_str) {
-        look.query(database, script, &[]).await?;
+    for database in ask::<Vec<String>>(look, "postgres", script, &[]).await? {
+        look.query(&database, script, &[]).await?;
     }
     Ok(())
 }
 
 pub(super) async fn end(session: &Session, source: &str) -> Result<i32> {
-    let (name, was_there) = (name_look(source), delete(session, source).await?);
+    match delete(session, source, Moment::After).await {
+        Ok(true) => session.say(&format!("{} is deleted with its volume.", Moment::After.name_copy(source)))?,
+        // Somebody else's cluster may have that name.
+        Ok(false) | Err(Error::Refused(_)) => {}
+        Err(error) => return Err(error),
+    }
+    let (name, was_there) = (Moment::Before.name_copy(source), delete(session, source, Moment::Before).await?);
     session.say(&if was_there {
         format!("{name} is deleted with its volume.")
     } else {
@@ -89,9 +141,9 @@ pub(super) fn summarize(look: &Value) -> Value {
     json!({"name": look.name(), "expiresAt": find_expiry(look).map(|expiry| expiry.to_string())})
 }
 
-/// The look at `source`. Another cluster with that name is refused.
-pub(super) async fn find(session: &Session, source: &str) -> Result<Option<Value>> {
-    match session.api.get(CLUSTERS, &name_look(source)).await {
+/// The temporary copy of `source`. Another cluster with that name is refused.
+pub(super) async fn find(session: &Session, source: &str, moment: Moment) -> Result<Option<Value>> {
+    match session.api.get(CLUSTERS, &moment.name_copy(source)).await {
         Ok(look) if is_look_at(&look, source) => Ok(Some(look)),
         Ok(other) => Err(Error::Refused(format!(
             "{} is no copy of {source} that expires, so look leaves it alone. Delete it yourself, or use restore and --take with --from.",
@@ -118,15 +170,15 @@ async fn create(session: &Session, look: &Value) -> Result<()> {
 }
 
 /// False if there was no look.
-async fn delete(session: &Session, source: &str) -> Result<bool> {
+async fn delete(session: &Session, source: &str, moment: Moment) -> Result<bool> {
     for _ in 0..TRIES {
-        let Some(look) = find(session, source).await? else { return Ok(false) };
+        let Some(look) = find(session, source, moment).await? else { return Ok(false) };
         match session.api.delete(CLUSTERS, &look).await {
             Err(Error::Conflict(_)) => {}
             outcome => return outcome.map(|()| true),
         }
     }
-    Err(Error::Conflict(format!("{} keeps changing. Try again.", name_look(source))))
+    Err(Error::Conflict(format!("{} keeps changing. Try again.", moment.name_copy(source))))
 }
 
 /// Makes a copy expire, and keeps it from changing by itself or by mistake.
@@ -182,6 +234,16 @@ mod tests {
         copy["spec"]["postgresql"]["parameters"] = json!({"shared_preload_libraries": "vector, pg_cron.so", "Default_Transaction_Read_Only": "off", "work_mem": "8MB"});
         let expected = json!({"shared_preload_libraries": "vector", "default_transaction_read_only": "on", "autovacuum": "off", "work_mem": "8MB"});
         assert_eq!(build_look(copy).at("spec.postgresql.parameters"), &expected);
+    }
+
+    #[test]
+    fn only_a_stall_that_a_predecessor_can_cause_is_waited_out() {
+        let stalled =
+            |reason: &str| json!({"status": {"conditions": [{"type": "Stalled", "status": "True", "reason": reason}]}});
+        assert_eq!(
+            ["ApplyFailed", "ForeignObject", "InstanceFailed"].map(|reason| may_await_cleanup(&stalled(reason))),
+            [true, true, false]
+        );
     }
 
     #[test]

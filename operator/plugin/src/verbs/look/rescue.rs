@@ -11,17 +11,19 @@ pub(super) mod checks;
 pub(super) mod restore;
 pub(super) mod selection;
 pub(super) mod sql;
+pub(super) mod tables;
 pub(super) mod transaction;
 pub(super) mod transfer;
 
-use std::process::Stdio;
+use std::{collections::BTreeMap, process::Stdio};
 
 use jiff::Timestamp;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::process::Child;
 
 use crate::{
-    error::Result,
+    error::{Error, Result},
     exec::{EXEC, Instance, Server, name_own_connection},
     session::Session,
 };
@@ -29,10 +31,12 @@ use crate::{
 /// Shows a line of progress.
 pub(super) type Progress<'a> = &'a dyn Fn(&str) -> Result<()>;
 
-/// The two sides of one take or undo.
+/// The servers of one take or undo.
 pub(super) struct Rescue<'a, S> {
     /// The restored copy.
     pub from: &'a S,
+    /// A second copy, from right after the accident. Only some undos need it.
+    pub later: Option<&'a S>,
     /// The primary of the running cluster.
     pub into: &'a S,
     pub progress: Progress<'a>,
@@ -42,7 +46,7 @@ pub(super) struct Rescue<'a, S> {
 
 impl<'a, S: Server> Rescue<'a, S> {
     pub(super) fn new(prefix: &str, from: &'a S, into: &'a S, progress: Progress<'a>) -> Self {
-        Self { from, into, progress, name: format!("{prefix}{}", Timestamp::now().as_microsecond()) }
+        Self { from, later: None, into, progress, name: format!("{prefix}{}", Timestamp::now().as_microsecond()) }
     }
 
     pub(super) fn name_connection(&self, database: &str) -> String {
@@ -74,4 +78,24 @@ pub(super) async fn find_instances<'a>(
         session.api.require("create", EXEC, pod).await?;
     }
     Ok((Instance { session, pod: from }, Instance { session, pod: into }))
+}
+
+/// Like [`Server::query`], but an answer that lacks a field is an error.
+pub(super) async fn ask<T: DeserializeOwned>(
+    server: &impl Server,
+    database: &str,
+    script: &str,
+    variables: &[(&str, &str)],
+) -> Result<T> {
+    serde_json::from_value(server.query(database, script, variables).await?)
+        .map_err(|error| describe_bad_answer(server.name(), &error))
+}
+
+fn describe_bad_answer(server: &str, error: &serde_json::Error) -> Error {
+    Error::Failed(format!("The answer of psql in {server} can't be read: {error}"))
+}
+
+/// The names of the databases that accept connections, by their OIDs.
+pub(super) async fn list_databases(server: &impl Server) -> Result<BTreeMap<i64, String>> {
+    ask(server, "postgres", include_str!("databases.sql"), &[]).await
 }

@@ -5,12 +5,17 @@ mod plan;
 
 use serde_json::{Value, json};
 
-use self::objects::Taken;
+use self::{
+    objects::Taken,
+    plan::{Destination, Found},
+};
 use super::{
-    DATABASES, confirm, count_rows, open, print_statements,
+    confirm, count_rows,
+    open::{self, Moment},
+    print_statements,
     rescue::{
-        Rescue, catalog::Catalog, checks::require_room, find_instances, restore::Restoration, selection::Comparison,
-        transfer::Transfer,
+        Rescue, ask, catalog::Catalog, checks::require_room, find_instances, list_databases, restore::Restoration,
+        selection::Comparison, transfer::Transfer,
     },
 };
 use crate::{
@@ -45,7 +50,7 @@ pub(super) async fn run(
     let bytes = take.restoration.count_bytes();
     require_room(cluster, bytes)?;
     let Take { table, schema, database, .. } = &take;
-    let (name, size) = (table.text("name"), size(bytes));
+    let (name, size) = (&table.name, size(bytes));
     confirm(
         call,
         &format!("{name} ({size}) goes into the new schema {schema} of the database {database} in {}.", cluster.name()),
@@ -61,8 +66,7 @@ pub(super) async fn run(
 pub(super) struct Take {
     database: String,
     schema: String,
-    /// An answer of `find.sql`.
-    table: Value,
+    table: Found,
     /// The running cluster has a table with the same name.
     has_namesake: bool,
     restoration: Restoration,
@@ -81,22 +85,20 @@ impl Take {
         database: Option<&str>,
     ) -> Result<Self> {
         let (database, table) = find_table(rescue.from, copy, wanted, database).await?;
-        let target =
-            rescue.into.query(&database, include_str!("take/inspect.sql"), &[("table", &table.to_string())]).await?;
+        let script = include_str!("take/inspect.sql");
+        let target: Destination = ask(rescue.into, &database, script, &[("table", &json!(table).to_string())]).await?;
         plan::validate_take(&table, &target)?;
-        let (past, present) = tokio::try_join!(
-            Catalog::observe_past(rescue.from, &database),
-            Catalog::observe_present(rescue.into, &database)
-        )?;
+        let (past, present) =
+            tokio::try_join!(Catalog::observe(rescue.from, &database), Catalog::observe(rescue.into, &database))?;
         let (comparison, schema) = (Comparison::new(&past, &present), plan::name_schema(&target));
         let taken = Taken::select(&comparison, &table, &schema)?;
-        let has_namesake = target["hasTable"] == true;
+        let has_namesake = target.has_table;
         let (statements, missing) = if has_namesake {
             (vec![format!("DROP SCHEMA {schema} CASCADE;")], Vec::new())
         } else {
             taken.list_next_steps()
         };
-        let restoration = taken.build_restoration(table.text("owner"));
+        let restoration = taken.build_restoration(&table.owner);
         Ok(Self { database, schema, table, has_namesake, restoration, statements, missing })
     }
 
@@ -118,23 +120,24 @@ async fn find_copy(session: &Session, call: &Look) -> Result<Value> {
         return session.api.get(CLUSTERS, name).await;
     }
     let advice = "Add --before or --at, or name a restored copy with --from.";
-    let none =
-        || Error::Refused(format!("there is no {} to take the table from. {advice}", open::name_look(&call.name)));
-    open::find(session, &call.name).await?.ok_or_else(none)
+    let none = || {
+        Error::Refused(format!("there is no {} to take the table from. {advice}", Moment::Before.name_copy(&call.name)))
+    };
+    open::find(session, &call.name, Moment::Before).await?.ok_or_else(none)
 }
 
 /// Looks in the named database. Without one it looks in the application's database, and then in all others.
-async fn find_table(from: &impl Server, copy: &Value, wanted: &str, named: Option<&str>) -> Result<(String, Value)> {
-    let all = from.query("postgres", DATABASES, &[]).await?;
+async fn find_table(from: &impl Server, copy: &Value, wanted: &str, named: Option<&str>) -> Result<(String, Found)> {
+    let all = list_databases(from).await?;
     let mut databases: Vec<&str> = match named {
         Some(named) => vec![named],
-        None => all.as_object().into_iter().flatten().filter_map(|(_, name)| name.as_str()).collect(),
+        None => all.values().map(String::as_str).collect(),
     };
     databases.sort_by_key(|database| *database != find_database(copy));
     let (variables, mut found) = ([("wanted", wanted)], Vec::new());
     for database in databases {
-        let tables = from.query(database, include_str!("take/find.sql"), &variables).await?;
-        found.extend(tables.as_array().into_iter().flatten().map(|table| (database.to_owned(), table.clone())));
+        let tables: Vec<Found> = ask(from, database, include_str!("take/find.sql"), &variables).await?;
+        found.extend(tables.into_iter().map(|table| (database.to_owned(), table)));
         if database == find_database(copy) && !found.is_empty() {
             break;
         }
@@ -144,7 +147,7 @@ async fn find_table(from: &impl Server, copy: &Value, wanted: &str, named: Optio
 
 fn report(session: &Session, take: &Take, rows: i64) -> Result<i32> {
     let Take { database, schema, table, statements, missing, .. } = take;
-    let (name, taken) = (table.text("name"), format!("{schema}.{}", table.text("table")));
+    let (name, taken) = (&table.name, format!("{schema}.{}", table.table));
     if session.wants_json {
         return session.print_object(&json!({
             "database": database, "schema": schema, "table": taken, "rows": rows, "statements": statements, "missing": missing,

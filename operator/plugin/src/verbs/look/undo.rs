@@ -1,5 +1,5 @@
 //! `look --undo`: shows what it takes to undo one accident, asks, and does it in one transaction. It never drops or overwrites what
-//! was written after the accident.
+//! was written after the accident, and it calls an accident undone only if none of its damage is left.
 //!
 //! `drops` brings back objects, and `rows` repairs tables that still exist. If that is impossible, because the database is gone or
 //! the names are in use again, `database` restores the whole database.
@@ -7,9 +7,15 @@
 mod database;
 mod drops;
 pub(super) mod plan;
+pub(super) mod repair;
 mod report;
 mod rows;
 mod verdict;
+
+use std::{
+    cell::Cell,
+    time::{Duration, Instant},
+};
 
 use serde_json::Value;
 
@@ -29,29 +35,38 @@ use crate::{
 
 /// The names of an undo's sessions begin with this, and so does the name of a database while an undo fills it.
 pub(super) const PREFIX: &str = "pgherd_undo_";
+/// Each table has several steps, and hundreds of quick ones would push the plan off the screen.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(super) async fn run(session: &Session, call: &Look, cluster: &Value, entry: Before) -> Result<i32> {
-    let mut accident = match entry {
-        Before::Entry(id) => wait::limit(session, list::find(session, call, cluster, id)).await?,
-        Before::LastEntry => wait::limit(session, list::find_last(session, call, cluster)).await?,
-    };
-    if accident.newest()["transactions"].is_null() {
-        return Err(list::refuse_old_instances(session, cluster, "0.6.0"));
-    }
-    accident.losses.retain(|loss| loss["isUndone"] != true);
-    if accident.losses.is_empty() {
+    let accident = wait::limit(session, list::find(session, call, cluster, entry)).await?;
+    let end = accident.find_end().ok_or_else(|| list::refuse_old_instances(session, cluster, "0.7.0"))?;
+    // A merge goes on, because version 0.6.0 also marked accidents of which it left damage.
+    if !call.merge && accident.losses.iter().all(|loss| loss.is_undone || loss.is_detail()) {
         return report::finish_undone(session, accident.id);
     }
-    let look = open::open(session, call, cluster, Goal::before(accident.id)).await?;
+    let after = repair::needs_later_copy(&accident, call.merge).then(|| Goal::before(end));
+    let (look, later) = open::open(session, call, cluster, Goal::before(accident.id.first), after).await?;
     // The restore may have taken long enough for the primary or the free space to change.
     let cluster = session.api.get(CLUSTERS, &call.name).await?;
     let (from, into) = find_instances(session, &look, &cluster).await?;
-    let progress = |step: &str| session.say_step(step);
-    let rescue = Rescue::new(PREFIX, &from, &into, &progress);
+    let later = match &later {
+        Some(copy) => Some(find_instances(session, copy, &cluster).await?.0),
+        None => None,
+    };
+    let shown = Cell::new(None::<Instant>);
+    let progress = |step: &str| {
+        if shown.get().is_some_and(|time| time.elapsed() < PROGRESS_INTERVAL) {
+            return Ok(());
+        }
+        shown.set(Some(Instant::now()));
+        session.say_step(step)
+    };
+    let rescue = Rescue { later: later.as_ref(), ..Rescue::new(PREFIX, &from, &into, &progress) };
     let explain = |error| explain_failure(session, call, error);
-    let mut undo = wait::limit(session, Undo::prepare(&rescue, &accident)).await.map_err(explain)?;
+    let mut undo = wait::limit(session, Undo::prepare(&rescue, &accident, call.merge)).await.map_err(explain)?;
     require_room(&cluster, undo.count_bytes())?;
-    report::show_plan(session, &undo)?;
+    report::show_plan(session, call, &undo)?;
     let outcome = if call.dry_run {
         wait::limit(session, undo.rehearse(&rescue)).await
     } else {
@@ -60,14 +75,14 @@ pub(super) async fn run(session: &Session, call: &Look, cluster: &Value, entry: 
             .note_unfinished("An undo happens either completely or not at all. You can repeat the command.".to_owned());
         wait::limit(session, undo.apply(&rescue)).await
     };
-    report::finish(session, &undo, &outcome.map_err(explain)?, call.dry_run)
+    report::finish(session, call, &undo, &outcome.map_err(explain)?)
 }
 
 fn explain_failure(session: &Session, call: &Look, error: Error) -> Error {
     let take = session.style().command(&format!("kubectl pgherd look {} --take TABLE", call.name));
     let advice = format!("Nothing was changed. To get the old rows of a table into a schema of their own: {take}");
     match error {
-        Error::Refused(why) => Error::Refused(format!("{why} {advice}")),
+        Error::Refused(why) => Error::Refused(format!("{}. {advice}", why.trim_end_matches('.'))),
         Error::Failed(why) => Error::Failed(format!("{}. {advice}", why.trim_end_matches('.'))),
         error => error,
     }

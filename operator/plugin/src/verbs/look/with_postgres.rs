@@ -2,9 +2,11 @@
 //! repaired from a real recovery. pg_dump judges the result.
 
 mod accidents;
+mod leftovers;
 #[expect(dead_code, reason = "the tests of backups use the rest")]
 #[path = "../../../../tests/streams/postgres.rs"]
 mod postgres;
+mod random;
 mod site;
 mod takes;
 mod undos;

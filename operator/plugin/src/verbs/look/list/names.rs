@@ -1,83 +1,83 @@
 //! Adds the names that the WAL lacks, and removes the entries that then turn out not to belong in the list.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::json;
 
 use crate::{
     error::Result,
-    exec::{Instance, Server},
-    json::Fields,
-    verbs::look::DATABASES,
+    exec::Server,
+    verbs::look::{
+        loss::Loss,
+        rescue::{ask, list_databases},
+    },
 };
 
+/// The answer of `names.sql`.
+#[derive(Deserialize)]
+struct Names {
+    schemas: BTreeMap<i64, String>,
+    files: BTreeMap<i64, FileName>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct FileName {
+    schema: String,
+    table: String,
+    is_users: bool,
+}
+
 /// The WAL has only the names on pages that have changed. The running cluster knows those of everything that still exists.
-pub(super) async fn add_names(instance: Instance<'_>, losses: &mut Vec<Value>) -> Result<()> {
-    let concerned: BTreeSet<i64> = losses.iter().filter_map(|loss| loss.number("databaseOid")).collect();
+pub(crate) async fn add_names(server: &impl Server, losses: &mut Vec<Loss>) -> Result<()> {
+    let concerned: BTreeSet<i64> = losses.iter().map(|loss| loss.database_oid).collect();
     if concerned.is_empty() {
         return Ok(());
     }
-    let databases = instance.query("postgres", DATABASES, &[]).await?;
+    let databases = list_databases(server).await?;
     for oid in concerned {
-        let Some(database) = databases[oid.to_string()].as_str() else { continue };
-        let list = |field: &str| {
-            let own = losses.iter().filter(|loss| loss["databaseOid"] == oid);
-            json!(own.filter_map(|loss| loss.number(field)).collect::<BTreeSet<_>>()).to_string()
+        let Some(database) = databases.get(&oid) else { continue };
+        let list = |field: fn(&Loss) -> Option<i64>| {
+            let own = losses.iter().filter(|loss| loss.database_oid == oid);
+            json!(own.filter_map(field).collect::<BTreeSet<_>>()).to_string()
         };
-        let (schemas, files) = (list("schemaOid"), list("file"));
+        let (schemas, files) = (list(|loss| loss.schema_oid), list(|loss| loss.file));
         let names =
-            instance.query(database, include_str!("names.sql"), &[("schemas", &schemas), ("files", &files)]).await?;
-        losses.retain_mut(|loss| loss["databaseOid"] != oid || apply_names(loss, database, &names));
+            ask(server, database, include_str!("names.sql"), &[("schemas", &schemas), ("files", &files)]).await?;
+        losses.retain_mut(|loss| loss.database_oid != oid || apply_names(loss, database, &names));
     }
     Ok(())
 }
 
 /// False if the rows are not those of a user's table.
-fn apply_names(loss: &mut Value, database: &str, names: &Value) -> bool {
-    let (schema, table) = (&names["schemas"][loss["schemaOid"].to_string()], &names["files"][loss["file"].to_string()]);
-    loss["database"] = json!(database);
-    if schema.is_string() {
-        loss["schema"] = schema.clone();
+fn apply_names(loss: &mut Loss, database: &str, names: &Names) -> bool {
+    loss.database = Some(database.to_owned());
+    if let Some(schema) = loss.schema_oid.and_then(|oid| names.schemas.get(&oid)) {
+        loss.schema = Some(schema.clone());
     }
-    if table.is_object() {
-        (loss["schema"], loss["table"]) = (table["schema"].clone(), table["table"].clone());
-    }
-    table["isUsers"] != false
-}
-
-/// The search may have counted rows that [`add_names`] has removed since, such as the pieces of long values.
-pub(super) fn apply_limit(losses: &mut Vec<Value>, min_rows: u64) {
-    let mut sums = HashMap::<String, u64>::new();
-    for loss in losses.iter() {
-        let rows = if loss["file"].is_null() { min_rows } else { loss["rows"].as_u64().unwrap_or_default() };
-        let sum = sums.entry(loss.text("id").to_owned()).or_default();
-        *sum = sum.saturating_add(rows);
-    }
-    losses.retain(|loss| sums[loss.text("id")] >= min_rows);
+    let Some(name) = loss.file.and_then(|file| names.files.get(&file)) else { return true };
+    (loss.schema, loss.table) = (Some(name.schema.clone()), Some(name.table.clone()));
+    name.is_users
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::verbs::look::loss::tests::loss;
 
     #[test]
     fn the_running_cluster_names_files_and_hides_those_that_are_no_users_tables() {
-        let files = json!({"7": {"schema": "public", "table": "items", "isUsers": true}, "8": {"isUsers": false}});
-        let names = json!({"schemas": {"9": "billing"}, "files": files});
-        let apply =
-            |mut loss: Value| apply_names(&mut loss, "app", &names).then(|| json!([loss["schema"], loss["table"]]));
-        assert_eq!(apply(json!({"file": 7})), Some(json!(["public", "items"])));
+        let file = |is_users: bool| json!({"schema": "public", "table": "items", "isUsers": is_users});
+        let names = json!({"schemas": {"9": "billing"}, "files": {"7": file(true), "8": file(false)}});
+        let names = serde_json::from_value(names).unwrap();
+        let apply = |fields| {
+            let mut loss = loss("1:0/8", "Deleted", fields);
+            apply_names(&mut loss, "app", &names).then(|| loss.name_table())
+        };
+        assert_eq!(apply(json!({"file": 7})).unwrap(), "public.items");
         assert_eq!(apply(json!({"file": 8})), None);
-        assert_eq!(apply(json!({"file": 6})), Some(json!([null, null])));
-        assert_eq!(apply(json!({"schemaOid": 9, "table": "gone"})), Some(json!(["billing", "gone"])));
-    }
-
-    #[test]
-    fn the_limit_counts_the_rows_of_a_whole_transaction() {
-        let deleted = |id: &str, rows: u32| json!({"id": id, "file": 7, "rows": rows});
-        let listed = [deleted("a", 6), deleted("a", 4), json!({"id": "b", "kind": "Dropped"}), deleted("b", 1)];
-        let mut losses = [&listed[..], &[deleted("c", 9)]].concat();
-        apply_limit(&mut losses, 10);
-        assert_eq!(losses, listed);
+        assert_eq!(apply(json!({"file": 6})).unwrap(), "a table with an unknown name");
+        assert_eq!(apply(json!({"schemaOid": 9, "table": "gone"})).unwrap(), "billing.gone");
     }
 }

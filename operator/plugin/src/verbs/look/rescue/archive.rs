@@ -5,12 +5,9 @@
 
 use std::ops::RangeInclusive;
 
-use serde_json::Value;
+use serde::Deserialize;
 
-use crate::{
-    error::{Error, Result},
-    json::Fields,
-};
+use crate::error::{Error, Result};
 
 /// The minor versions of format 1 that PostgreSQL 15 and later write.
 const VERSIONS: RangeInclusive<u8> = 14..=16;
@@ -36,8 +33,37 @@ pub(crate) struct Entry {
     pub comes_after_rows: bool,
     /// The numbers of the entries that it needs.
     pub dependencies: Vec<i64>,
-    /// What `objects.sql` says about it.
-    pub facts: Value,
+    pub facts: Facts,
+}
+
+/// What `objects.sql` says about an object. It leaves out what does not apply.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+pub(crate) struct Facts {
+    pub identity: Option<String>,
+    /// As SQL writes it.
+    pub schema: Option<String>,
+    /// The OID of the table of which it is a part.
+    pub table: Option<i64>,
+    pub used_columns: Vec<UsedColumn>,
+    /// In a copy, the transaction that was about to drop it is among these.
+    pub dropped_by: Vec<u32>,
+    /// The transactions that have written its present rows in the catalogs.
+    pub written_by: Vec<u32>,
+    pub is_empty_view: bool,
+    /// The index of a constraint.
+    pub index: Option<String>,
+    /// The two tables of a foreign key.
+    pub joined_tables: Vec<String>,
+    pub is_unconditional_trigger: bool,
+    pub extension_owner: Option<String>,
+    pub extension_schema: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize)]
+pub(crate) struct UsedColumn {
+    pub table: i64,
+    pub number: i64,
 }
 
 impl Entry {
@@ -52,7 +78,7 @@ impl Entry {
 
     /// Its name in SQL, with the schema.
     pub(crate) fn identity(&self) -> &str {
-        self.facts.given("identity").unwrap_or(&self.name)
+        self.facts.identity.as_deref().unwrap_or(&self.name)
     }
 
     /// Such as `view public.titles`.

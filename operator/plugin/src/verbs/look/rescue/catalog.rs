@@ -2,70 +2,60 @@
 
 use std::collections::HashMap;
 
-use serde_json::{Value, json};
-
-use super::archive::{self, Entry};
+use super::{
+    archive::{self, Entry, Facts},
+    ask,
+    tables::{Database, Table},
+};
 use crate::{
     error::{Error, Result},
     exec::{Server, describe_failure, failed_to_run, name_own_connection},
-    json::Fields,
 };
 
 /// The OID of `pg_namespace`.
 const SCHEMAS: i64 = 2615;
 
-#[derive(Default)]
 pub(crate) struct Catalog {
     /// The objects in the database.
     pub entries: Vec<Entry>,
     /// The database itself, and then its grants, settings and comment.
     pub own_entries: Vec<Entry>,
-    /// The answer of `tables.sql`.
-    pub facts: Value,
+    pub database: Database,
 }
 
 impl Catalog {
-    /// The entries of the running cluster need no facts, because they are only compared.
-    pub(crate) async fn observe_present(server: &impl Server, database: &str) -> Result<Self> {
-        let (entries, facts) =
-            tokio::try_join!(dump(server, database), server.query(database, include_str!("tables.sql"), &[]))?;
-        Ok(Self::build(entries, facts))
-    }
-
-    pub(crate) async fn observe_past(server: &impl Server, database: &str) -> Result<Self> {
-        let (mut catalog, mut objects) = tokio::try_join!(
-            Self::observe_present(server, database),
-            server.query(database, include_str!("objects.sql"), &[])
+    pub(crate) async fn observe(server: &impl Server, database: &str) -> Result<Self> {
+        let (entries, description, mut objects) = tokio::try_join!(
+            dump(server, database),
+            ask(server, database, include_str!("tables.sql"), &[]),
+            ask::<HashMap<String, Facts>>(server, database, include_str!("objects.sql"), &[])
         )?;
+        let mut catalog = Self::build(entries, description);
         for entry in catalog.entries.iter_mut().filter(|entry| !entry.is_attribute()) {
-            entry.facts = objects[format!("{}/{}", entry.catalog, entry.oid)].take();
-            if let Some(owner) = entry.facts.given("extensionOwner") {
-                (entry.owner, entry.schema) = (owner.to_owned(), entry.facts.text("extensionSchema").to_owned());
+            entry.facts = objects.remove(&format!("{}/{}", entry.catalog, entry.oid)).unwrap_or_default();
+            if let Some(extension) = entry.facts.extension_owner.clone().zip(entry.facts.extension_schema.clone()) {
+                (entry.owner, entry.schema) = extension;
             }
         }
         complete_dependencies(&mut catalog.entries);
         Ok(catalog)
     }
 
-    fn build(mut entries: Vec<Entry>, facts: Value) -> Self {
+    fn build(mut entries: Vec<Entry>, description: Database) -> Self {
         entries.retain(|entry| !entry.is(&["ENCODING", "STDSTRINGS", "SEARCHPATH"]));
         let database = entries.iter().find(|entry| entry.kind == "DATABASE").map(|entry| entry.id);
         let (own_entries, mut entries): (Vec<_>, Vec<_>) = entries.into_iter().partition(|entry| {
             entry.is(&["DATABASE", "DATABASE PROPERTIES"])
                 || database.is_some_and(|id| entry.dependencies.contains(&id))
         });
-        if let Some(oid) = facts.number("public.oid") {
-            define_public(&mut entries, oid, facts.text("public.owner"));
+        if let Some(public) = &description.public {
+            define_public(&mut entries, public.oid, &public.owner);
         }
-        Self { entries, own_entries, facts }
+        Self { entries, own_entries, database: description }
     }
 
-    pub(crate) fn tables(&self) -> &[Value] {
-        self.facts.items("tables")
-    }
-
-    pub(crate) fn find_table(&self, field: &str, value: &Value) -> Option<&Value> {
-        self.tables().iter().find(|table| table[field] == *value)
+    pub(crate) fn find_table(&self, oid: i64) -> Option<&Table> {
+        self.database.tables.iter().find(|table| table.oid == oid)
     }
 }
 
@@ -77,7 +67,7 @@ pub(crate) fn build_schema(name: &str, owner: &str) -> Entry {
         name: name.to_owned(),
         owner: owner.to_owned(),
         definition: format!("CREATE SCHEMA {name};"),
-        facts: json!({"identity": name}),
+        facts: Facts { identity: Some(name.to_owned()), ..Facts::default() },
         ..Entry::default()
     }
 }

@@ -1,12 +1,13 @@
 //! Creates objects of the copy in the running cluster, and fills the new tables. It never drops or replaces an object.
 
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 
-use super::{archive::Entry, catalog::Catalog, selection::Ids, sql::quote_name, transfer::Transfer};
-use crate::{
-    error::{Error, Result},
-    json::Fields,
+use super::{
+    archive::Entry, catalog::Catalog, selection::Ids, sql::quote_name, tables::Table, transaction::Transaction,
+    transfer::Transfer,
 };
+use crate::error::{Error, Result};
 
 /// These definitions can't run users' code, and an owner may lack the rights for them. All others run as the object's owner.
 const RUN_BY_SUPERUSER: [&str; 7] =
@@ -15,13 +16,40 @@ const RUN_BY_SUPERUSER: [&str; 7] =
 /// The objects to create, in the order of the fields. A name in a pair is that in the copy.
 #[derive(Default)]
 pub(crate) struct Restoration {
-    before_rows: Vec<Value>,
-    tables: Vec<(String, Value)>,
-    sequences: Vec<(String, Value)>,
-    indexes: Vec<Value>,
+    before_rows: Vec<Definition>,
+    tables: Vec<(String, Table)>,
+    sequences: Vec<(String, Sequence)>,
+    indexes: Vec<Definition>,
     /// Foreign keys, triggers, policies, and whatever else may lock tables that are in use.
-    links: Vec<Value>,
+    links: Vec<Definition>,
     materialized_views: Vec<String>,
+}
+
+/// What `define` in `restore.sql` runs.
+#[derive(Clone, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Definition {
+    kind: String,
+    sql: String,
+    /// None for the superuser.
+    role: Option<String>,
+    schema: Option<String>,
+    tablespace: String,
+    access_method: String,
+    joined_tables: Vec<String>,
+    grant_kind: Option<String>,
+    identity: String,
+}
+
+/// The answer of `read_sequence` in `restore.sql`.
+#[derive(Default, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Sequence {
+    name: String,
+    /// The column that it fills, if that was asked for.
+    column: Option<String>,
+    value: i64,
+    is_called: bool,
 }
 
 impl Restoration {
@@ -42,7 +70,7 @@ impl Restoration {
             entries.split_at(entries.iter().take_while(|entry| !entry.comes_after_rows).count());
         let last_index = after_rows.iter().rposition(|entry| entry.is(&["CONSTRAINT", "INDEX", "INDEX ATTACH"]));
         let (indexes, links) = after_rows.split_at(last_index.map_or(0, |last| last + 1));
-        let build = |entries: &[&Entry]| -> Vec<Value> {
+        let build = |entries: &[&Entry]| -> Vec<Definition> {
             entries.iter().map(|entry| build_definition(entry, &rename)).collect()
         };
         let mut restoration = Self {
@@ -54,15 +82,13 @@ impl Restoration {
         for entry in &entries {
             let (origin, name) = (entry.identity().to_owned(), rename(entry.identity()));
             match entry.kind.as_str() {
-                "SEQUENCE" => restoration.sequences.push((origin, json!({"name": name}))),
-                "MATERIALIZED VIEW" if entry.facts["isEmptyView"] != true => restoration.materialized_views.push(name),
+                "SEQUENCE" => restoration.sequences.push((origin, Sequence { name, ..Sequence::default() })),
+                "MATERIALIZED VIEW" if !entry.facts.is_empty_view => restoration.materialized_views.push(name),
                 "TABLE" => {
-                    let table =
-                        past.find_table("oid", &json!(entry.oid)).filter(|table| table["isPartitioned"] != true);
-                    if let Some(mut table) = table.cloned() {
-                        table["name"] = json!(name);
-                        for column in table["columns"].as_array_mut().into_iter().flatten() {
-                            column["type"] = json!(rename(column.text("type")));
+                    if let Some(table) = past.find_table(entry.oid).filter(|table| !table.is_partitioned) {
+                        let mut table = Table { name, ..table.clone() };
+                        for column in &mut table.columns {
+                            column.type_ = rename(&column.type_);
                         }
                         restoration.tables.push((origin, table));
                     }
@@ -73,54 +99,70 @@ impl Restoration {
         restoration
     }
 
+    /// The new tables that get rows.
+    pub(crate) fn list_tables(&self) -> impl Iterator<Item = &Table> {
+        self.tables.iter().map(|(_, table)| table)
+    }
+
     /// The size of the new tables with their indexes.
     pub(crate) fn count_bytes(&self) -> i64 {
-        self.tables.iter().filter_map(|(_, table)| table.number("bytes")).sum()
+        self.list_tables().map(|table| table.bytes).sum()
     }
 
     /// Fetches all that is needed from the copy.
     pub(crate) async fn stage(&mut self, transfer: &mut Transfer<'_>) -> Result<()> {
         for (origin, table) in &self.tables {
+            require_unpublished(&mut transfer.into, &table.name).await?;
             transfer.stage(origin, table).await?;
         }
         for (origin, sequence) in &mut self.sequences {
-            let mut state = transfer.from.call("read_sequence", &json!({"name": origin})).await?;
-            state["name"] = sequence["name"].take();
-            *sequence = state;
+            let state = transfer.from.call("read_sequence", &json!({"name": origin})).await?;
+            *sequence = Sequence { name: sequence.name.clone(), ..state };
         }
         Ok(())
     }
 
     /// Returns the name of each new table with the number of its rows.
     pub(crate) async fn create_tables(&self, transfer: &mut Transfer<'_>) -> Result<Vec<(String, i64)>> {
-        transfer.into.call("define", &json!(self.before_rows)).await?;
+        transfer.into.perform("define", &self.before_rows).await?;
         let mut counts = Vec::new();
-        for (_, table) in &self.tables {
-            let name = table.text("name");
-            (transfer.progress)(&format!("filling {name}"))?;
-            let filled = transfer.into.call("fill", table).await?;
-            if let Some(publication) = filled.given("publication") {
-                return Err(Error::Refused(format!(
-                    "the publication {publication} would send all rows of {name} again, which can stop its subscribers. \
-                     Replace it with a publication that names its tables."
-                )));
-            }
-            counts.push((name.to_owned(), filled.number("rows").unwrap_or_default()));
+        for table in self.list_tables() {
+            (transfer.progress)(&format!("filling {}", table.name))?;
+            counts.push((table.name.clone(), transfer.into.call("fill", table).await?));
         }
         for (_, sequence) in &self.sequences {
-            transfer.into.call("set_sequence", sequence).await?;
+            transfer.into.perform("set_sequence", sequence).await?;
         }
-        define(transfer, "building indexes", &self.indexes).await?;
+        if !self.indexes.is_empty() {
+            (transfer.progress)("building indexes")?;
+            transfer.into.perform("define", &self.indexes).await?;
+        }
+        Ok(counts)
+    }
+
+    /// Returns what [`Self::create_tables`] would, and creates nothing.
+    pub(crate) async fn count_staged(&self, transfer: &mut Transfer<'_>) -> Result<Vec<(String, i64)>> {
+        let mut counts = Vec::new();
+        for table in self.list_tables() {
+            counts.push((table.name.clone(), transfer.into.call("count_staged", table).await?));
+        }
         Ok(counts)
     }
 
     /// Returns a sentence for each materialized view that stays empty.
     pub(crate) async fn link_tables(&self, transfer: &mut Transfer<'_>) -> Result<Vec<String>> {
-        define(transfer, "adding foreign keys, triggers and policies", &self.links).await?;
+        if !self.links.is_empty() {
+            (transfer.progress)("adding foreign keys, triggers and policies")?;
+            if let Some(error) = transfer.into.call::<Option<String>>("define_links", &self.links).await? {
+                return Err(Error::Refused(format!(
+                    "a foreign key can't come back, because rows were changed since: {error}"
+                )));
+            }
+        }
         let mut notes = Vec::new();
         for view in &self.materialized_views {
             (transfer.progress)(&format!("refreshing {view}"))?;
-            if let Some(error) = transfer.into.call("refresh", &json!({"name": view})).await?.as_str() {
+            if let Some(error) = transfer.into.call::<Option<String>>("refresh", &json!({"name": view})).await? {
                 notes.push(format!("The materialized view {view} is empty, because its refresh has failed: {error}"));
             }
         }
@@ -128,32 +170,33 @@ impl Restoration {
     }
 }
 
-async fn define(transfer: &mut Transfer<'_>, step: &str, definitions: &[Value]) -> Result<()> {
-    if !definitions.is_empty() {
-        (transfer.progress)(step)?;
-        transfer.into.call("define", &json!(definitions)).await?;
+/// A subscriber still has the rows of a dropped table, and it lacks a table that is new.
+pub(crate) async fn require_unpublished(into: &mut Transaction, table: &str) -> Result<()> {
+    match into.call::<Option<String>>("find_publication", &table).await? {
+        Some(publication) => Err(Error::Refused(format!(
+            "the publication {publication} would send all rows of {table}, which can stop its subscribers. \
+             Replace it with a publication that names its tables."
+        ))),
+        None => Ok(()),
     }
-    Ok(())
 }
 
-/// The argument of `define` in `restore.sql`.
-fn build_definition(entry: &Entry, rename: &impl Fn(&str) -> String) -> Value {
+fn build_definition(entry: &Entry, rename: &impl Fn(&str) -> String) -> Definition {
     let mut sql = rename(&entry.definition);
     if entry.kind == "SCHEMA" {
         sql += &format!("ALTER SCHEMA {} OWNER TO {};", entry.identity(), quote_name(&entry.owner));
     }
     let is_for_superuser =
-        entry.is(&RUN_BY_SUPERUSER) || entry.facts["isUnconditionalTrigger"] == true || entry.owner.is_empty();
-    let joined: Vec<String> = entry.facts.items("joinedTables").iter().filter_map(Value::as_str).map(rename).collect();
-    json!({
-        "kind": entry.kind,
-        "sql": sql,
-        "role": (!is_for_superuser).then_some(&entry.owner),
-        "schema": Some(&entry.schema).filter(|schema| !schema.is_empty()),
-        "tablespace": entry.tablespace,
-        "accessMethod": entry.access_method,
-        "joinedTables": joined,
-        "grantKind": entry.find_grant_kind(),
-        "identity": rename(entry.identity()),
-    })
+        entry.is(&RUN_BY_SUPERUSER) || entry.facts.is_unconditional_trigger || entry.owner.is_empty();
+    Definition {
+        kind: entry.kind.clone(),
+        sql,
+        role: (!is_for_superuser).then(|| entry.owner.clone()),
+        schema: Some(entry.schema.clone()).filter(|schema| !schema.is_empty()),
+        tablespace: entry.tablespace.clone(),
+        access_method: entry.access_method.clone(),
+        joined_tables: entry.facts.joined_tables.iter().map(|table| rename(table)).collect(),
+        grant_kind: entry.find_grant_kind().map(String::from),
+        identity: rename(entry.identity()),
+    }
 }

@@ -19,22 +19,25 @@ CREATE FUNCTION pgherd_rescue.build_insert(source jsonb) RETURNS text RETURN for
   '(' || pgherd_rescue.list_columns(source, '%s') || ')', pgherd_rescue.list_columns(source, 'past.%s::%s'), pgherd_rescue.name_stage(source)
 );
 
--- Moves the staged rows into a table that this transaction has created, and returns their number.
-CREATE FUNCTION pgherd_rescue.fill(source jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$
+-- A publication that would send the rows of a new table with this name.
+CREATE FUNCTION pgherd_rescue.find_publication(name jsonb) RETURNS text RETURN (
+  SELECT min(pubname) FROM pg_publication p WHERE puballtables OR EXISTS (
+    SELECT FROM pg_publication_namespace JOIN pg_namespace n ON n.oid = pnnspid WHERE pnpubid = p.oid AND nspname = (parse_ident(name #>> '{}'))[1]
+  )
+);
+
+CREATE FUNCTION pgherd_rescue.count_staged(source jsonb, OUT rows bigint) LANGUAGE plpgsql AS $$
+BEGIN
+  EXECUTE format('SELECT count(*) FROM %s', pgherd_rescue.name_stage(source)) INTO rows;
+END $$;
+
+-- Copies the staged rows into a table that this transaction has created, and returns their number.
+CREATE FUNCTION pgherd_rescue.fill(source jsonb, OUT rows bigint) LANGUAGE plpgsql AS $$
 DECLARE
   target regclass := source ->> 'name';
-  publication name;
-  count jsonb;
 BEGIN
-  SELECT pubname INTO publication FROM pg_publication p WHERE puballtables OR EXISTS (
-    SELECT FROM pg_publication_namespace JOIN pg_class c ON relnamespace = pnnspid WHERE pnpubid = p.oid AND c.oid = target
-  );
-  IF FOUND THEN
-    RETURN jsonb_build_object('publication', publication);
-  END IF;
-  count := pgherd_rescue.run_on(target, pgherd_rescue.name_stage(source), pgherd_rescue.build_insert(source));
-  EXECUTE format('DROP TABLE %s; ANALYZE %s', pgherd_rescue.name_stage(source), target);
-  RETURN jsonb_build_object('rows', count);
+  rows := pgherd_rescue.run_on(target, pgherd_rescue.name_stage(source), pgherd_rescue.build_insert(source));
+  EXECUTE format('ANALYZE %s', target);
 END $$;
 
 -- The objects of an extension can't have their privileges reset, because its script sets some. So these must not get any by default.
@@ -90,6 +93,18 @@ BEGIN
   END LOOP;
 END $$;
 
+-- Like define, but returns the error if the rows break a new constraint.
+CREATE FUNCTION pgherd_rescue.define_links(definitions jsonb) RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+  detail text;
+BEGIN
+  PERFORM pgherd_rescue.define(definitions);
+  RETURN NULL;
+EXCEPTION WHEN integrity_constraint_violation THEN
+  GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL;
+  RETURN concat_ws('. ', SQLERRM, nullif(detail, ''));
+END $$;
+
 CREATE FUNCTION pgherd_rescue.read_sequence(sequence jsonb, OUT state jsonb) LANGUAGE plpgsql AS $$
 BEGIN
   EXECUTE format($q$SELECT $1 || jsonb_build_object('value', last_value, 'isCalled', is_called) FROM %s$q$, sequence ->> 'name')
@@ -107,3 +122,6 @@ BEGIN
 EXCEPTION WHEN OTHERS THEN
   RETURN SQLERRM;
 END $$;
+
+CREATE FUNCTION pgherd_rescue.mark_undone(marks jsonb) RETURNS bigint
+RETURN (SELECT count(pg_logical_emit_message(true, 'pgherd.undo', mark)) FROM jsonb_array_elements_text(marks) mark);

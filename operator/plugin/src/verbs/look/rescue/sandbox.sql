@@ -120,7 +120,8 @@ $$;
 CREATE FUNCTION pgherd_rescue.lend_table(role regrole, target regclass, privileges text[]) RETURNS pgherd_rescue.detour[] LANGUAGE sql AS $$
   SELECT pgherd_rescue.lend_schema(role, relnamespace, '{USAGE}') || ARRAY(
     SELECT (format('GRANT %s ON %s TO %s', privilege, target, role), format('REVOKE %s ON %s FROM %s', privilege, target, role))::pgherd_rescue.detour
-    FROM unnest(privileges) privilege WHERE NOT has_any_column_privilege(role, target, privilege)
+    FROM unnest(privileges) privilege
+    WHERE NOT CASE privilege WHEN 'DELETE' THEN has_table_privilege(role, target, privilege) ELSE has_any_column_privilege(role, target, privilege) END
     UNION ALL
     SELECT (format('ALTER TABLE %s NO FORCE ROW LEVEL SECURITY', target), format('ALTER TABLE %s FORCE ROW LEVEL SECURITY', target))::pgherd_rescue.detour
     WHERE relrowsecurity AND relforcerowsecurity AND relowner = role
@@ -132,7 +133,7 @@ $$;
 CREATE FUNCTION pgherd_rescue.run_on(
   target regclass, scratch text, sql text, has_value bool DEFAULT false, detours pgherd_rescue.detour[] DEFAULT '{}'
 ) RETURNS jsonb LANGUAGE sql AS $$
-  SELECT pgherd_rescue.run_as(owner, sql, detours || pgherd_rescue.lend_table(owner, target, '{SELECT, INSERT, UPDATE}') || (
+  SELECT pgherd_rescue.run_as(owner, sql, detours || pgherd_rescue.lend_table(owner, target, '{SELECT, INSERT, UPDATE, DELETE}') || (
     format('GRANT SELECT, INSERT ON %s TO %s', scratch, owner), format('REVOKE SELECT, INSERT ON %s FROM %s', scratch, owner)
   )::pgherd_rescue.detour, has_value)
   FROM (SELECT relowner::regrole FROM pg_class WHERE oid = target) found (owner)

@@ -4,10 +4,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use serde_json::Value;
-
 use super::{archive::Entry, catalog::Catalog};
-use crate::json::Fields;
 
 /// The numbers of entries of the copy.
 pub(crate) type Ids = BTreeSet<i64>;
@@ -110,13 +107,14 @@ impl<'a> Comparison<'a> {
     }
 
     /// Whether a table that survives has lost the column with this number.
-    pub(crate) fn is_lost_column(&self, table_oid: &Value, number: &Value) -> bool {
-        let table = self.present.find_table("oid", table_oid);
-        table.is_some_and(|table| table.items("columns").iter().all(|column| column["number"] != *number))
+    pub(crate) fn is_lost_column(&self, table_oid: i64, number: i64) -> bool {
+        self.present
+            .find_table(table_oid)
+            .is_some_and(|table| table.columns.iter().all(|column| column.number != number))
     }
 
     fn uses_lost_column(&self, entry: &Entry) -> bool {
-        entry.facts.items("usedColumns").iter().any(|column| self.is_lost_column(&column["table"], &column["number"]))
+        entry.facts.used_columns.iter().any(|column| self.is_lost_column(column.table, column.number))
     }
 
     fn spread<'b>(
@@ -136,15 +134,17 @@ impl<'a> Comparison<'a> {
         found
     }
 
-    /// Names the missing objects among these. A table stands for its own indexes, constraints and triggers.
     pub(crate) fn describe_missing(&self, ids: &Ids) -> Vec<String> {
+        self.list_missing(ids).into_iter().map(Entry::describe).collect()
+    }
+
+    /// The missing objects among these. A table stands for its own indexes, constraints and triggers.
+    pub(crate) fn list_missing(&self, ids: &Ids) -> Vec<&'a Entry> {
         let mut missing = self.list(ids);
         missing.retain(|entry| self.is_missing(entry));
         let tables: BTreeSet<i64> =
             missing.iter().filter(|entry| entry.kind == "TABLE").map(|entry| entry.oid).collect();
-        missing.retain(|entry| {
-            entry.kind == "TABLE" || entry.facts.number("table").is_none_or(|oid| !tables.contains(&oid))
-        });
-        missing.into_iter().map(Entry::describe).collect()
+        missing.retain(|entry| entry.kind == "TABLE" || entry.facts.table.is_none_or(|oid| !tables.contains(&oid)));
+        missing
     }
 }

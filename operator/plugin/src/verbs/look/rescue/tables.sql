@@ -1,10 +1,9 @@
--- Describes this database and its tables, and changes nothing. Names are quoted as SQL needs them, except those of owners.
+-- Describes this database and its tables, and changes nothing. tables.rs explains the answer.
 SELECT jsonb_build_object(
   'name', quote_ident(current_database()),
   'public', (SELECT jsonb_build_object('oid', oid::bigint, 'owner', pg_get_userbyid(nspowner)) FROM pg_namespace WHERE nspname = 'public'),
   'subscriptions', ARRAY(SELECT subname FROM pg_subscription JOIN pg_database d ON d.oid = subdbid WHERE datname = current_database()),
   'hasLargeObjects', EXISTS (SELECT FROM pg_largeobject_metadata),
-  -- ALTER DEFAULT PRIVILEGES gives these roles rights on new objects.
   'defaultGrantees', ARRAY(
     SELECT DISTINCT CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END FROM pg_default_acl, aclexplode(defaclacl)
   ),
@@ -13,11 +12,14 @@ SELECT jsonb_build_object(
       'oid', c.oid::bigint,
       'name', c.oid::regclass,
       'file', relfilenode::bigint,
-      'bytes', pg_total_relation_size(c.oid),
+      'bytes', coalesce(pg_total_relation_size(c.oid), 0),
       'estimate', reltuples::bigint,
       'isPartitioned', relkind = 'p',
       'isUnlogged', relpersistence = 'u',
       'isOfExtension', EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = (c.tableoid, c.oid, 'e')),
+      'isUnused', coalesce(pg_relation_size(c.oid) = 0, false),
+      'hasRowSecurity', relrowsecurity,
+      'ancestors', ARRAY(SELECT relid FROM pg_partition_ancestors(c.oid)),
       'inherits', ARRAY(SELECT inhparent::regclass FROM pg_inherits WHERE inhrelid = c.oid AND NOT relispartition ORDER BY inhseqno),
       'columns', ARRAY(
         SELECT jsonb_build_object(
@@ -28,6 +30,5 @@ SELECT jsonb_build_object(
     )
     FROM pg_class c WHERE relkind IN ('r', 'p') AND relpersistence <> 't' AND c.oid >= 16384 ORDER BY c.oid
   ),
-  -- The files of catalogs, of long values, and of materialized views.
-  'otherFiles', ARRAY(SELECT pg_relation_filenode(oid)::bigint FROM pg_class WHERE relkind IN ('t', 'm') OR relkind = 'r' AND oid < 16384)
+  'otherFiles', array_remove(ARRAY(SELECT pg_relation_filenode(oid)::bigint FROM pg_class WHERE relkind IN ('t', 'm') OR relkind = 'r' AND oid < 16384), NULL)
 );

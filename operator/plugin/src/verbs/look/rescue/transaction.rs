@@ -2,13 +2,14 @@
 
 use std::{io, process::Stdio};
 
-use serde_json::Value;
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::json;
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
     process::{Child, ChildStdout},
 };
 
-use super::sql::quote_text;
+use super::{describe_bad_answer, sql::quote_text};
 use crate::{
     error::{Error, Result},
     exec::{Server, failed_to_run},
@@ -32,13 +33,18 @@ impl Transaction {
 
     /// Runs statements that print nothing, and waits for their end.
     pub(crate) async fn execute(&mut self, statements: &str) -> Result<()> {
-        self.ask(&format!("{statements}; SELECT 'null'")).await.map(drop)
+        self.ask(&format!("{statements}; SELECT 'null'")).await
     }
 
     /// Calls a function of the schema `pgherd_rescue`.
-    pub(crate) async fn call(&mut self, function: &str, argument: &Value) -> Result<Value> {
-        let argument = quote_text(&argument.to_string());
+    pub(crate) async fn call<T: DeserializeOwned>(&mut self, function: &str, argument: &impl Serialize) -> Result<T> {
+        let argument = quote_text(&json!(argument).to_string());
         self.ask(&format!("SELECT coalesce(to_jsonb(pgherd_rescue.{function}({argument})), 'null')")).await
+    }
+
+    /// Calls a function whose result is of no interest.
+    pub(crate) async fn perform(&mut self, function: &str, argument: &impl Serialize) -> Result<()> {
+        self.call::<serde::de::IgnoredAny>(function, argument).await.map(drop)
     }
 
     pub(crate) async fn commit(mut self) -> Result<()> {
@@ -67,14 +73,13 @@ impl Transaction {
     }
 
     /// The statements must print one line of JSON.
-    async fn ask(&mut self, statements: &str) -> Result<Value> {
+    async fn ask<T: DeserializeOwned>(&mut self, statements: &str) -> Result<T> {
         self.send(format!("{statements};\n").as_bytes()).await?;
         let mut line = String::new();
         if self.output.read_line(&mut line).await.map_err(failed_to_run)? == 0 {
             return Err(self.explain_end().await);
         }
-        serde_json::from_str(&line)
-            .map_err(|error| Error::Failed(format!("The answer of psql in {} can't be read: {error}", self.server)))
+        serde_json::from_str(&line).map_err(|error| describe_bad_answer(&self.server, &error))
     }
 
     /// psql ends at the first error, which it has printed by then.

@@ -2,19 +2,18 @@
 
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
-
-use super::{Progress, Rescue, transaction::Transaction};
-use crate::{error::Result, exec::Server, json::Fields, screens::layout::size};
+use super::{Progress, Rescue, tables::Table, transaction::Transaction};
+use crate::{error::Result, exec::Server, screens::layout::size};
 
 const BUFFER_BYTES: usize = 64 << 10;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// The line that ends the rows of `COPY`. No row looks like it, because a backslash in a value is doubled.
 const END_OF_ROWS: &[u8] = b"\n\\.\n";
 
-/// One transaction on each side. The one in the copy is never committed.
+/// One transaction on each server. Those in the copies are never committed.
 pub(crate) struct Transfer<'a> {
     pub from: Transaction,
+    pub later: Option<Transaction>,
     pub into: Transaction,
     pub progress: Progress<'a>,
 }
@@ -25,36 +24,50 @@ impl<'a> Transfer<'a> {
         from_database: &str,
         into_database: &str,
     ) -> Result<Self> {
-        let (from, into) = (rescue.name_connection(from_database), rescue.name_connection(into_database));
+        let (source, target) = (rescue.name_connection(from_database), rescue.name_connection(into_database));
         let (from, into) =
-            tokio::try_join!(Transaction::begin(rescue.from, &from), Transaction::begin(rescue.into, &into))?;
-        Ok(Self { from, into, progress: rescue.progress })
+            tokio::try_join!(Transaction::begin(rescue.from, &source), Transaction::begin(rescue.into, &target))?;
+        let later = match rescue.later {
+            Some(server) => Some(Transaction::begin(server, &source).await?),
+            None => None,
+        };
+        Ok(Self { from, later, into, progress: rescue.progress })
     }
 
     /// Copies all rows of the copy's table `origin` into a stage for `table`. That locks none of the users' tables.
-    pub(crate) async fn stage(&mut self, origin: &str, table: &Value) -> Result<()> {
-        let step = format!("copying the rows for {}", table.text("name"));
-        (self.progress)(&step)?;
-        let stage = self.into.call("create_stage", table).await?;
-        self.into.send(format!("COPY {} FROM STDIN;\n", stage.as_str().unwrap_or_default()).as_bytes()).await?;
-        self.from.send(format!("COPY {origin} TO STDOUT; SELECT '\\.';\n").as_bytes()).await?;
-        let (mut buffer, mut tail, mut bytes, mut shown) = (vec![0; BUFFER_BYTES], vec![b'\n'], 0, Instant::now());
-        while tail != END_OF_ROWS {
-            let received = self.from.receive(&mut buffer).await?;
-            self.into.send(received).await?;
-            tail.extend(&received[received.len().saturating_sub(END_OF_ROWS.len())..]);
-            tail.drain(..tail.len().saturating_sub(END_OF_ROWS.len()));
-            bytes += received.len() as i64;
-            if shown.elapsed() >= PROGRESS_INTERVAL {
-                (self.progress)(&format!("{step}: {}", size(bytes)))?;
-                shown = Instant::now();
-            }
-        }
-        Ok(())
+    pub(crate) async fn stage(&mut self, origin: &str, table: &Table) -> Result<()> {
+        let stage: String = self.into.call("create_stage", table).await?;
+        copy_rows((&mut self.from, origin), (&mut self.into, &stage), &table.name, self.progress).await
     }
 
     /// From here on the transaction takes locks, which must not outlive a plugin whose network has failed silently.
     pub(crate) async fn end_staging(&mut self) -> Result<()> {
         self.into.execute("SET idle_in_transaction_session_timeout = '30s'").await
     }
+}
+
+/// Copies all rows from a table of one transaction into a table of another. The progress names the `subject`.
+pub(crate) async fn copy_rows(
+    (from, origin): (&mut Transaction, &str),
+    (into, destination): (&mut Transaction, &str),
+    subject: &str,
+    progress: Progress<'_>,
+) -> Result<()> {
+    let step = format!("copying the rows for {subject}");
+    progress(&step)?;
+    into.send(format!("COPY {destination} FROM STDIN;\n").as_bytes()).await?;
+    from.send(format!("COPY {origin} TO STDOUT; SELECT '\\.';\n").as_bytes()).await?;
+    let (mut buffer, mut tail, mut bytes, mut shown) = (vec![0; BUFFER_BYTES], vec![b'\n'], 0, Instant::now());
+    while tail != END_OF_ROWS {
+        let received = from.receive(&mut buffer).await?;
+        into.send(received).await?;
+        tail.extend(&received[received.len().saturating_sub(END_OF_ROWS.len())..]);
+        tail.drain(..tail.len().saturating_sub(END_OF_ROWS.len()));
+        bytes += received.len() as i64;
+        if shown.elapsed() >= PROGRESS_INTERVAL {
+            progress(&format!("{step}: {}", size(bytes)))?;
+            shown = Instant::now();
+        }
+    }
+    Ok(())
 }

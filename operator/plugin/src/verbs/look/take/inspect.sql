@@ -1,6 +1,5 @@
 -- Says whether the running cluster can receive the :table that find.sql has described, and changes nothing.
 SELECT jsonb_build_object(
-  'hasOwner', r.oid IS NOT NULL,
   'ownerMayCreate', has_database_privilege(r.oid, current_database(), 'CREATE'),
   'grant', format('GRANT CREATE ON DATABASE %I TO %I', current_database(), found ->> 'owner'),
   'hasTable', to_regclass(found ->> 'name') IS NOT NULL,

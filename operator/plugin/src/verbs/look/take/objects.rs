@@ -2,11 +2,9 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use serde_json::{Value, json};
-
+use super::plan::Found;
 use crate::{
     error::Result,
-    json::Fields,
     verbs::look::rescue::{
         archive::Entry,
         catalog::build_schema,
@@ -33,15 +31,12 @@ pub(super) struct Taken<'a> {
 }
 
 impl<'a> Taken<'a> {
-    /// `table` is an answer of `find.sql`.
-    pub(super) fn select(comparison: &'a Comparison<'a>, table: &Value, schema: &'a str) -> Result<Self> {
-        let tree: BTreeSet<i64> = table.items("tree").iter().filter_map(Value::as_i64).collect();
+    pub(super) fn select(comparison: &'a Comparison<'a>, table: &Found, schema: &'a str) -> Result<Self> {
+        let tree: BTreeSet<i64> = table.tree.iter().copied().collect();
         let tables = comparison.find(|entry| entry.kind == "TABLE" && tree.contains(&entry.oid));
         let names: BTreeSet<&str> = comparison.list(&tables).into_iter().map(Entry::identity).collect();
         let parts = comparison.find(|entry| match entry.kind.as_str() {
-            "FK CONSTRAINT" => {
-                entry.facts.items("joinedTables").iter().filter_map(Value::as_str).all(|name| names.contains(name))
-            }
+            "FK CONSTRAINT" => entry.facts.joined_tables.iter().all(|name| names.contains(name.as_str())),
             _ => entry.is(&PARTS) && belongs_to(entry, &tree),
         });
         let objects = comparison
@@ -86,7 +81,7 @@ impl<'a> Taken<'a> {
                     "ALTER {} {} SET SCHEMA {};",
                     entry.kind,
                     self.renaming.apply(name),
-                    entry.facts.text("schema")
+                    entry.facts.schema.as_deref().unwrap_or(&entry.schema)
                 ));
                 statements.extend(
                     self.list_other_parents(entry).iter().map(|parent| format!("ALTER TABLE {name} INHERIT {parent};")),
@@ -97,7 +92,7 @@ impl<'a> Taken<'a> {
         let views = comparison
             .list(&rest)
             .into_iter()
-            .filter(|entry| entry.kind == "MATERIALIZED VIEW" && entry.facts["isEmptyView"] != true);
+            .filter(|entry| entry.kind == "MATERIALIZED VIEW" && !entry.facts.is_empty_view);
         statements.extend(views.map(|view| format!("REFRESH MATERIALIZED VIEW {};", view.identity())));
         statements.push(format!("DROP SCHEMA {};", self.schema));
         (statements, comparison.describe_missing(&(&selection.affected - &selection.created)))
@@ -110,8 +105,7 @@ impl<'a> Taken<'a> {
         if entry.find_grant_kind().is_some() || entry.is(&OWNED) {
             statements.push(format!("ALTER {} {name} OWNER TO {owner};", entry.kind));
         }
-        let grantees: Vec<&str> =
-            self.comparison.present.facts.items("defaultGrantees").iter().filter_map(Value::as_str).collect();
+        let grantees = &self.comparison.present.database.default_grantees;
         if let Some(kind) = entry.find_grant_kind().filter(|_| !grantees.is_empty()) {
             let public = if ["ROUTINE", "TYPE"].contains(&kind) { "PUBLIC, " } else { "" };
             statements.push(format!("REVOKE ALL ON {kind} {name} FROM {};", grantees.join(", ")));
@@ -122,21 +116,21 @@ impl<'a> Taken<'a> {
 
     /// The tables from which this entry inherits, and which are not taken.
     fn list_other_parents(&self, entry: &Entry) -> Vec<&'a str> {
-        let table = self.comparison.past.find_table("oid", &json!(entry.oid)).filter(|_| entry.kind == "TABLE");
-        let parents = table.into_iter().flat_map(|table| table.items("inherits")).filter_map(Value::as_str);
+        let table = self.comparison.past.find_table(entry.oid).filter(|_| entry.kind == "TABLE");
+        let parents = table.into_iter().flat_map(|table| &table.inherits).map(String::as_str);
         parents.filter(|parent| self.renaming.apply(parent) == *parent).collect()
     }
 }
 
 fn belongs_to(entry: &Entry, tables: &BTreeSet<i64>) -> bool {
-    entry.facts.number("table").is_some_and(|oid| tables.contains(&oid))
+    entry.facts.table.is_some_and(|oid| tables.contains(&oid))
 }
 
 fn list_new_names(entries: &[&Entry], schema: &str) -> HashMap<String, String> {
     let rename = |entry: &&Entry| {
         let has_own_name = entry.is(&["TABLE", "INDEX"]) || entry.is(&COMPANIONS);
-        let name = if has_own_name { entry.identity() } else { entry.facts.given("index")? };
-        Some((name.to_owned(), format!("{schema}{}", name.strip_prefix(entry.facts.given("schema")?)?)))
+        let name = if has_own_name { entry.identity() } else { entry.facts.index.as_deref()? };
+        Some((name.to_owned(), format!("{schema}{}", name.strip_prefix(entry.facts.schema.as_deref()?)?)))
     };
     entries.iter().filter_map(rename).collect()
 }

@@ -1,17 +1,42 @@
-//! Decides whether a table may be taken, and where it goes. Pure. `table` is an answer of `find.sql`, and `target` that of `inspect.sql`.
+//! Decides whether a table may be taken, and where it goes. Pure.
 
-use serde_json::Value;
+use serde::{Deserialize, Serialize};
 
-use crate::{
-    error::{Error, Result},
-    json::Fields,
-};
+use crate::error::{Error, Result};
+
+/// An answer of `find.sql`.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Found {
+    /// The OIDs of the table, and of its partitions or heirs.
+    pub tree: Vec<i64>,
+    /// With its schema.
+    pub name: String,
+    /// Without it.
+    pub table: String,
+    pub owner: String,
+    is_unlogged: bool,
+    is_of_extension: bool,
+}
+
+/// The answer of `inspect.sql`.
+#[derive(Clone, Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Destination {
+    /// None if the owner is gone.
+    owner_may_create: Option<bool>,
+    /// The statement that allows it.
+    grant: String,
+    pub has_table: bool,
+    publication: Option<String>,
+    schemas: Vec<String>,
+}
 
 /// `found` has each table with its database.
-pub(super) fn choose_table(mut found: Vec<(String, Value)>, copy: &str, wanted: &str) -> Result<(String, Value)> {
+pub(super) fn choose_table(mut found: Vec<(String, Found)>, copy: &str, wanted: &str) -> Result<(String, Found)> {
     if found.len() > 1 {
         let names: Vec<String> =
-            found.iter().map(|(database, table)| format!("{} in {database}", table.text("name"))).collect();
+            found.iter().map(|(database, table)| format!("{} in {database}", table.name)).collect();
         let advice = "Write the schema before its name, or add --database.";
         return Err(Error::WrongCall(format!("{copy} has several tables {wanted}: {}. {advice}", names.join(", "))));
     }
@@ -20,17 +45,16 @@ pub(super) fn choose_table(mut found: Vec<(String, Value)>, copy: &str, wanted: 
     })
 }
 
-pub(super) fn validate_take(table: &Value, target: &Value) -> Result<()> {
-    let (name, owner) = (table.text("name"), table.text("owner"));
-    Err(Error::Refused(match target.given("publication") {
-        _ if table["isUnlogged"] == true => format!("{name} is unlogged, so no backup has its rows."),
-        _ if table["isOfExtension"] == true => format!("{name} belongs to an extension, so pg_dump leaves it out."),
-        _ if target["hasOwner"] != true => format!("the role {owner}, which owns {name}, is gone. Create it first."),
-        _ if target["ownerMayCreate"] != true => {
-            format!(
-                "the role {owner}, which owns {name}, may not create a schema. Allow it first: {}",
-                target.text("grant")
-            )
+pub(super) fn validate_take(table: &Found, target: &Destination) -> Result<()> {
+    let Found { name, owner, .. } = table;
+    Err(Error::Refused(match &target.publication {
+        _ if table.is_unlogged => format!("{name} is unlogged, so no backup has its rows."),
+        _ if table.is_of_extension => format!("{name} belongs to an extension, so pg_dump leaves it out."),
+        _ if target.owner_may_create.is_none() => {
+            format!("the role {owner}, which owns {name}, is gone. Create it first.")
+        }
+        _ if target.owner_may_create == Some(false) => {
+            format!("the role {owner}, which owns {name}, may not create a schema. Allow it first: {}", target.grant)
         }
         Some(publication) => {
             format!("the publication {publication} is FOR ALL TABLES, so a new table would stop its subscribers.")
@@ -40,10 +64,9 @@ pub(super) fn validate_take(table: &Value, target: &Value) -> Result<()> {
 }
 
 /// `restored`, `restored_2` and so on: the first name that the running cluster does not use.
-pub(super) fn name_schema(target: &Value) -> String {
-    let used: Vec<&str> = target.items("schemas").iter().filter_map(Value::as_str).collect();
+pub(super) fn name_schema(target: &Destination) -> String {
     let (mut name, mut number) = ("restored".to_owned(), 1);
-    while used.contains(&name.as_str()) {
+    while target.schemas.contains(&name) {
         number += 1;
         name = format!("restored_{number}");
     }
@@ -52,37 +75,37 @@ pub(super) fn name_schema(target: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
     fn a_table_is_refused_if_it_would_arrive_incomplete_or_do_harm() {
-        let both = json!({"table": {}, "target": {"hasOwner": true, "ownerMayCreate": true, "grant": "GRANT"}});
-        validate_take(&both["table"], &both["target"]).unwrap();
-        for (side, field, value, words) in [
-            ("table", "isUnlogged", json!(true), "unlogged"),
-            ("table", "isOfExtension", json!(true), "extension"),
-            ("target", "hasOwner", json!(false), "is gone"),
-            ("target", "ownerMayCreate", json!(false), "GRANT"),
-            ("target", "publication", json!("all"), "FOR ALL TABLES"),
+        let table = Found::default;
+        let target =
+            || Destination { owner_may_create: Some(true), grant: "GRANT".to_owned(), ..Destination::default() };
+        validate_take(&table(), &target()).unwrap();
+        for (table, target, words) in [
+            (Found { is_unlogged: true, ..table() }, target(), "unlogged"),
+            (Found { is_of_extension: true, ..table() }, target(), "extension"),
+            (table(), Destination { owner_may_create: None, ..target() }, "is gone"),
+            (table(), Destination { owner_may_create: Some(false), ..target() }, "GRANT"),
+            (table(), Destination { publication: Some("all".to_owned()), ..target() }, "FOR ALL TABLES"),
         ] {
-            let mut both = both.clone();
-            both[side][field] = value;
-            let refusal = validate_take(&both["table"], &both["target"]).unwrap_err().to_string();
+            let refusal = validate_take(&table, &target).unwrap_err().to_string();
             assert!(refusal.contains(words), "{refusal}");
         }
     }
 
     #[test]
     fn each_take_gets_a_new_schema() {
-        assert_eq!(name_schema(&json!({})), "restored");
-        assert_eq!(name_schema(&json!({"schemas": ["restored_2", "restored"]})), "restored_3");
+        assert_eq!(name_schema(&Destination::default()), "restored");
+        let schemas = vec!["restored_2".to_owned(), "restored".to_owned()];
+        assert_eq!(name_schema(&Destination { schemas, ..Destination::default() }), "restored_3");
     }
 
     #[test]
     fn a_name_that_fits_two_tables_is_refused_with_both() {
-        let found = ["a.t", "b.t"].map(|name| ("app".to_owned(), json!({"name": name}))).to_vec();
+        let found =
+            ["a.t", "b.t"].map(|name| ("app".to_owned(), Found { name: name.to_owned(), ..Found::default() })).to_vec();
         assert!(choose_table(found, "copy", "t").unwrap_err().to_string().contains("a.t in app, b.t in app"));
     }
 }

@@ -6,7 +6,6 @@ use std::process::Stdio;
 use crate::{
     error::{Error, Result},
     exec::{Server, describe_failure, failed_to_run},
-    json::Fields,
     verbs::look::rescue::{
         Rescue,
         archive::Entry,
@@ -45,10 +44,10 @@ impl NewDatabase {
             name: wanted.to_owned(),
             explanation: None,
             renames: Vec::new(),
-            former_name: past.facts.text("name").to_owned(),
+            former_name: past.database.name.clone(),
             creation: creation.clone(),
             properties: properties.iter().map(|entry| entry.definition.as_str()).collect(),
-            has_large_objects: past.facts["hasLargeObjects"] == true,
+            has_large_objects: past.database.has_large_objects,
         };
         if in_use.contains(&wanted) {
             let (restored, damaged) = (name_beside(wanted, "restored", in_use), name_beside(wanted, "damaged", in_use));

@@ -1,39 +1,43 @@
 //! Plans an undo, and carries it out. It knows nothing of Kubernetes.
 
-use serde_json::Value;
+use std::collections::BTreeSet;
 
 use super::{
     database::NewDatabase,
-    drops::{self, Drops},
+    drops::{self, Drops, Restorable},
+    repair::{Repair, Setting},
     rows::Repairs,
     verdict::Counts,
 };
 use crate::{
-    entry_id::EntryId,
+    entry_id::{EntrySpan, Position},
     error::{Error, Result},
     exec::Server,
-    json::Fields,
     verbs::look::{
-        DATABASES,
         accident::Accident,
+        loss::{Kind, Loss},
         rescue::{
-            Rescue, catalog::Catalog, restore::Restoration, selection::Comparison, transaction::Transaction,
-            transfer::Transfer,
+            Rescue, catalog::Catalog, list_databases, restore::Restoration, selection::Comparison,
+            transaction::Transaction, transfer::Transfer,
         },
     },
 };
 
 pub(crate) struct Undo {
-    pub id: EntryId,
-    /// The name of the database in the look.
+    pub id: EntrySpan,
+    /// Those of the accident's transactions.
+    positions: BTreeSet<Position>,
+    /// The name of the database in the copy.
     origin: String,
     pub(super) target: Target,
     restoration: Restoration,
     pub(super) repairs: Repairs,
     /// What is created again, for people to read.
     pub objects: Vec<String>,
-    /// Sentences about what does not come back.
+    /// Sentences about changes that don't belong to the accident as it was given.
     pub notes: Vec<String>,
+    /// Sentences about the damage of which the plan already shows that it stays.
+    pub(super) left: Vec<String>,
 }
 
 pub(super) enum Target {
@@ -42,70 +46,105 @@ pub(super) enum Target {
     New(Box<NewDatabase>),
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Outcome {
     pub tables: Vec<(String, Counts)>,
-    pub notes: Vec<String>,
+    /// Sentences about all damage that stays. The accident is undone only if there are none.
+    pub left: Vec<String>,
+    /// A merge could repair more.
+    pub can_merge: bool,
+    /// The schema in which rows are saved.
+    pub saved_in: Option<String>,
 }
 
 impl Undo {
     /// Changes nothing.
-    pub(crate) async fn prepare(rescue: &Rescue<'_, impl Server>, accident: &Accident) -> Result<Self> {
-        let (then, now) = tokio::try_join!(
-            rescue.from.query("postgres", DATABASES, &[]),
-            rescue.into.query("postgres", DATABASES, &[])
-        )?;
-        let oid = accident.newest()["databaseOid"].to_string();
+    pub(crate) async fn prepare(rescue: &Rescue<'_, impl Server>, accident: &Accident, merges: bool) -> Result<Self> {
+        if let Some(loss) = accident.losses.iter().find(|loss| matches!(loss.kind, Kind::Unknown(_))) {
+            return Err(Error::Refused(format!(
+                "{}, which this plugin does not know. Upgrade the plugin.",
+                loss.describe()
+            )));
+        }
+        let (then, now) = tokio::try_join!(list_databases(rescue.from), list_databases(rescue.into))?;
+        let oid = accident.newest.database_oid;
         let origin = then
-            .given(&oid)
+            .get(&oid)
             .ok_or_else(|| Error::Refused("the database accepted no connections before this entry.".to_owned()))?;
-        let in_use: Vec<&str> =
-            now.as_object().into_iter().flat_map(|all| all.values()).filter_map(Value::as_str).collect();
-        let past = Catalog::observe_past(rescue.from, origin).await?;
-        if accident.newest()["kind"] == "DatabaseDropped" {
+        let in_use: Vec<&str> = now.values().map(String::as_str).collect();
+        let exists = in_use.contains(&origin.as_str());
+        let past = Catalog::observe(rescue.from, origin).await?;
+        if accident.newest.kind == Kind::DatabaseDropped {
+            if exists && accident.newest.has_had_undo() {
+                return Err(Error::Refused(format!(
+                    "an earlier undo has restored {origin} as far as that is possible."
+                )));
+            }
             let target = NewDatabase::plan(&past, origin, &in_use, &format!("A database {origin} exists again"))?;
             return Ok(Self::of_database(accident, origin, &past, target));
         }
         // An earlier undo may have given the database a new OID.
         let gone = || Error::Refused(format!("the database {origin} was dropped later. Undo that first."));
-        let database = now.given(&oid).or(in_use.contains(&origin).then_some(origin)).ok_or_else(gone)?;
-        let present = Catalog::observe_present(rescue.into, database).await?;
+        let database = now.get(&oid).or(exists.then_some(origin)).ok_or_else(gone)?;
+        let present = Catalog::observe(rescue.into, database).await?;
         match drops::decide(&Comparison::new(&past, &present), accident)? {
             Drops::NameInUse(name) => {
                 let target = NewDatabase::plan(&past, database, &in_use, &format!("The name {name} is in use again"))?;
                 Ok(Self::of_database(accident, origin, &past, target))
             }
-            Drops::Restorable { entries, objects, notes } => {
-                let repairs = Repairs::plan(accident, &past, &present)?;
-                if entries.is_empty() && repairs.is_empty() {
-                    return Err(Error::Refused("the look has nothing of this entry that is missing now.".to_owned()));
-                }
-                let (target, restoration) =
-                    (Target::InPlace(database.to_owned()), Restoration::new(&past, &entries, str::to_owned));
-                let notes = [accident.list_warnings(), notes].concat();
-                Ok(Self { id: accident.id, origin: origin.to_owned(), target, restoration, repairs, objects, notes })
+            Drops::Restorable(drops) => {
+                Self::in_place(&Setting { accident, past: &past, present: &present, merges }, origin, database, drops)
             }
         }
     }
 
+    fn in_place(setting: &Setting<'_>, origin: &str, database: &str, drops: Restorable<'_>) -> Result<Self> {
+        let (accident, tables) = (setting.accident, setting.decide_repairs(&drops.refills)?);
+        if drops.entries.is_empty() && tables.is_empty() && drops.left.is_empty() && !accident.newest.has_had_undo() {
+            return Err(Error::Refused("the temporary copy has nothing of this entry that is missing now.".to_owned()));
+        }
+        let restoration = Restoration::new(setting.past, &drops.entries, str::to_owned);
+        Ok(Self {
+            id: accident.id,
+            positions: accident.losses.iter().map(Loss::position).collect(),
+            origin: origin.to_owned(),
+            target: Target::InPlace(database.to_owned()),
+            repairs: Repairs::new(tables, restoration.list_tables()),
+            restoration,
+            objects: drops.objects,
+            notes: accident.warnings.iter().cloned().chain(drops.note).collect(),
+            left: drops.left,
+        })
+    }
+
     fn of_database(accident: &Accident, origin: &str, past: &Catalog, target: NewDatabase) -> Self {
-        let mut notes = accident.list_warnings();
-        notes.extend(past.tables().iter().filter_map(drops::describe_lost_rows));
-        let subscriptions = past.facts.items("subscriptions").iter().filter_map(Value::as_str);
-        notes.extend(subscriptions.map(|name| format!("The subscription {name} does not come back.")));
+        let beside = format!(
+            "The damaged database stays as it is. The data from before the accident is only in {}.",
+            target.name
+        );
+        let mut left: Vec<String> = (!target.renames.is_empty()).then_some(beside).into_iter().collect();
+        left.extend(accident.list_contested().into_iter().filter_map(drops::describe_missed_writes));
+        left.extend(past.database.tables.iter().filter_map(drops::describe_lost_rows));
+        left.extend(
+            past.database.subscriptions.iter().map(|name| format!("The subscription {name} does not come back.")),
+        );
+        // A database beside the damaged one repairs nothing there, so a later undo must begin anew.
+        let marked = accident.losses.iter().filter(|_| target.renames.is_empty());
         Self {
             id: accident.id,
+            positions: marked.map(Loss::position).collect(),
             origin: origin.to_owned(),
             restoration: Restoration::new(past, &past.entries.iter().collect::<Vec<_>>(), str::to_owned),
             repairs: Repairs::default(),
             objects: vec![format!("database {}", target.name)],
             target: Target::New(Box::new(target)),
-            notes,
+            notes: accident.warnings.clone(),
+            left,
         }
     }
 
     pub(super) fn count_bytes(&self) -> i64 {
-        self.restoration.count_bytes() + self.repairs.count_bytes()
+        self.restoration.count_bytes() + self.repairs.tables.iter().map(Repair::count_bytes).sum::<i64>()
     }
 
     /// The database that has the data afterwards.
@@ -124,16 +163,14 @@ impl Undo {
         }
     }
 
-    /// Compares the rows of the tables that still exist, and changes nothing.
+    /// Makes the same comparisons as [`Self::apply`], but keeps no writer waiting, and changes nothing.
     pub(crate) async fn rehearse(&mut self, rescue: &Rescue<'_, impl Server>) -> Result<Outcome> {
-        if self.repairs.is_empty() {
-            return Ok(Outcome::default());
-        }
+        let Target::InPlace(database) = &self.target else { return Ok(self.complete(Outcome::default(), Vec::new())) };
         let _watchdog = rescue.start_watchdog(None)?;
-        let mut transfer = Transfer::begin(rescue, &self.origin, self.database()).await?;
-        self.repairs.stage(&mut transfer).await?;
-        transfer.end_staging().await?;
-        self.repairs.judge(&mut transfer).await
+        let mut transfer = Transfer::begin(rescue, &self.origin, database).await?;
+        self.stage(&mut transfer).await?;
+        let outcome = self.repairs.judge(&mut transfer).await?;
+        Ok(self.complete(outcome, self.restoration.count_staged(&mut transfer).await?))
     }
 
     pub(crate) async fn apply(&mut self, rescue: &Rescue<'_, impl Server>) -> Result<Outcome> {
@@ -143,28 +180,38 @@ impl Undo {
             Target::InPlace(database) => Transfer::begin(rescue, &self.origin, database).await?,
             Target::New(database) => database.begin(rescue, &self.origin).await?,
         };
-        self.restoration.stage(&mut transfer).await?;
-        self.repairs.stage(&mut transfer).await?;
-        transfer.end_staging().await?;
+        self.stage(&mut transfer).await?;
         let created = self.restoration.create_tables(&mut transfer).await?;
         let mut outcome = self.repairs.apply(&mut transfer).await?;
-        outcome.notes.extend(self.restoration.link_tables(&mut transfer).await?);
-        outcome
-            .tables
-            .extend(created.into_iter().map(|(table, inserted)| (table, Counts { inserted, ..Counts::default() })));
+        outcome.left.extend(self.restoration.link_tables(&mut transfer).await?);
+        let outcome = self.complete(outcome, created);
         let last = match &self.target {
             Target::InPlace(_) => transfer.into,
             Target::New(database) => database.finish(rescue, &self.origin, transfer.into).await?,
         };
-        self.commit(last).await.map(|()| outcome)
+        self.commit(last, outcome.left.is_empty()).await.map(|()| outcome)
     }
 
-    /// The message in the WAL tells later lists that the accident is undone. `backup/src/losses/search.rs` reads it.
-    async fn commit(&self, mut transaction: Transaction) -> Result<()> {
-        let position = self.id.position;
-        transaction
-            .execute(&format!("DO $$ BEGIN PERFORM pg_logical_emit_message(true, 'pgherd.undo', '{position}'); END $$"))
-            .await?;
+    async fn stage(&mut self, transfer: &mut Transfer<'_>) -> Result<()> {
+        self.restoration.stage(transfer).await?;
+        self.repairs.stage(transfer).await?;
+        transfer.end_staging().await
+    }
+
+    /// Adds the `created` tables, and the damage that the plan has shown.
+    fn complete(&self, mut outcome: Outcome, created: Vec<(String, i64)>) -> Outcome {
+        outcome
+            .tables
+            .extend(created.into_iter().map(|(table, inserted)| (table, Counts { inserted, ..Counts::default() })));
+        outcome.left.extend(self.left.iter().cloned());
+        outcome
+    }
+
+    /// The messages in the WAL tell later lists how far the accident is undone. `backup/src/losses/search.rs` reads them.
+    async fn commit(&self, mut transaction: Transaction, is_whole: bool) -> Result<()> {
+        let extent = if is_whole { "" } else { " partly" };
+        let marks: Vec<String> = self.positions.iter().map(|position| format!("{position}{extent}")).collect();
+        transaction.perform("mark_undone", &marks).await?;
         transaction.commit().await
     }
 }

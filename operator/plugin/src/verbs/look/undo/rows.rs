@@ -1,202 +1,210 @@
-//! Puts truncated, deleted and updated rows back into tables that still exist. It never deletes a row.
+//! Repairs the rows of tables that still exist, with the functions in `sql/`. Only a merge removes rows, and it saves them first.
+//!
+//! 1. `collect.sql` finds in the copies the rows that the accident has touched, and these are staged in the running cluster.
+//! 2. `compare.sql` makes a plan for each table, and `obstacles.sql` marks the rows that would break a constraint.
+//! 3. [`verdict`] decides whether the plan is safe, and what it leaves. A dry run ends here.
+//! 4. `save.sql` and `write.sql` carry it out.
 
-use std::collections::{BTreeMap, btree_map::Entry};
-
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use super::{
     plan::Outcome,
-    verdict::{self, Damage, Survey},
+    repair::Repair,
+    verdict::{self, Method, Survey, Tally},
 };
 use crate::{
     error::{Error, Result},
-    json::Fields,
     verbs::look::{
-        accident::Accident,
-        count_rows,
-        rescue::{catalog::Catalog, transfer::Transfer},
+        join_names,
+        rescue::{
+            restore::require_unpublished,
+            tables::Table,
+            transfer::{Transfer, copy_rows},
+        },
     },
 };
 
-const FUNCTIONS: &str = include_str!("rows.sql");
+const FOR_COPIES: &str = concat!(include_str!("sql/common.sql"), include_str!("sql/collect.sql"));
+const FOR_CLUSTER: &str = concat!(
+    include_str!("sql/common.sql"),
+    include_str!("sql/save.sql"),
+    include_str!("sql/compare.sql"),
+    include_str!("sql/obstacles.sql"),
+    include_str!("sql/write.sql")
+);
+/// A refusal explains so many groups of conflicts.
+const MOST_CONFLICTS: usize = 3;
 
-struct Repair {
-    /// The table's name in the look.
-    origin: String,
-    /// The `source` of the functions in `rows.sql`, with the table's present name.
-    table: Value,
-    damage: Damage,
+/// A foreign key, as `describe_link` in `common.sql` has it.
+#[derive(Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Link {
+    name: String,
+    parent: String,
+    child_columns: Vec<String>,
+    parent_columns: Vec<String>,
+    types: Vec<String>,
+    operators: Vec<String>,
+}
+
+/// Rows of a dropped table refer by the foreign key `link` to rows of `parent` that are missing. These are some of their `keys`.
+#[derive(Deserialize)]
+struct Orphans {
+    link: String,
+    parent: String,
+    keys: Vec<String>,
 }
 
 #[derive(Default)]
-pub(super) struct Repairs(Vec<Repair>);
+pub(super) struct Repairs {
+    pub tables: Vec<Repair>,
+    /// The tables that the undo creates again, with their foreign keys.
+    new_tables: Vec<(Table, Vec<Link>)>,
+}
 
 impl Repairs {
-    pub(super) fn plan(accident: &Accident, past: &Catalog, present: &Catalog) -> Result<Self> {
-        let mut repairs = BTreeMap::new();
-        for loss in &accident.losses {
-            let Some(table) = find_damaged_table(past, loss)? else { continue };
-            let repair = match repairs.entry(table.text("name")) {
-                Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(place) => place.insert(Repair::plan(table, present)?),
-            };
-            repair.add(loss)?;
-        }
-        Ok(Self(repairs.into_values().collect()))
+    pub(super) fn new<'a>(tables: Vec<Repair>, new_tables: impl Iterator<Item = &'a Table>) -> Self {
+        Self { tables, new_tables: new_tables.map(|table| (table.clone(), Vec::new())).collect() }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// A line for each table.
-    pub(super) fn describe(&self) -> Vec<String> {
-        let describe = |repair: &Repair| {
-            let what = match repair.damage {
-                Damage { is_truncated: true, .. } => "was truncated".to_owned(),
-                Damage { deleted, updated: 0, .. } => format!("had {} deleted", count_rows(deleted)),
-                Damage { deleted: 0, updated, .. } => format!("had {} updated", count_rows(updated)),
-                Damage { deleted, updated, .. } => {
-                    format!("had {} deleted and {} updated", count_rows(deleted), count_rows(updated))
-                }
-            };
-            format!("{}, which {what}", repair.name())
-        };
-        self.0.iter().map(describe).collect()
-    }
-
-    /// An estimate of the size of the rows that come back.
-    pub(super) fn count_bytes(&self) -> i64 {
-        let estimate = |Repair { table, damage, .. }: &Repair| {
-            let [bytes, rows] = ["bytes", "estimate"].map(|field| table.number(field).unwrap_or_default());
-            let touched = damage.deleted + damage.updated;
-            if damage.is_truncated || touched >= rows { bytes } else { bytes / rows * touched }
-        };
-        self.0.iter().map(estimate).sum()
-    }
-
-    /// Fetches all that is needed from the look.
+    /// Fetches all that is needed from the copies.
     pub(super) async fn stage(&mut self, transfer: &mut Transfer<'_>) -> Result<()> {
-        tokio::try_join!(transfer.from.execute(FUNCTIONS), transfer.into.execute(FUNCTIONS))?;
-        for Repair { origin, table, damage } in &mut self.0 {
-            let mut in_look = table.clone();
-            in_look["name"] = json!(origin);
-            table["sequences"] = transfer.from.call("read_sequences", &in_look).await?;
-            let rows = if damage.is_truncated {
-                json!(origin)
-            } else {
-                transfer.from.call("collect_changed", &in_look).await?
+        tokio::try_join!(transfer.from.execute(FOR_COPIES), transfer.into.execute(FOR_CLUSTER))?;
+        if let Some(later) = &mut transfer.later {
+            later.execute(FOR_COPIES).await?;
+        }
+        for (table, links) in &mut self.new_tables {
+            *links = transfer.from.call("read_links", table).await?;
+        }
+        for repair in &mut self.tables {
+            repair.sequences = transfer.from.call("read_sequences", repair).await?;
+            let later_stage: String = transfer.into.call("create_later_stage", repair).await?;
+            if repair.damage.method == Method::Difference {
+                stage_later_rows(transfer, repair, &later_stage).await?;
+            }
+            let rows: String = match repair.damage.method {
+                _ if !repair.damage.has_lost_rows() => "(SELECT WHERE false)".to_owned(),
+                Method::Whole => repair.origin.clone(),
+                Method::Marks => transfer.from.call("collect_marked", repair).await?,
+                Method::Difference => transfer.from.call("collect_past", repair).await?,
             };
-            transfer.stage(rows.as_str().unwrap_or_default(), table).await?;
+            transfer.stage(&rows, &repair.table).await?;
         }
         Ok(())
     }
 
     /// Compares the staged rows with the tables, and changes none of these.
     pub(super) async fn judge(&mut self, transfer: &mut Transfer<'_>) -> Result<Outcome> {
-        let mut outcome = Outcome::default();
-        for repair in &mut self.0 {
-            let (name, damage) = (repair.name().to_owned(), repair.damage);
-            (transfer.progress)(&format!("comparing the rows of {name}"))?;
-            let survey = Survey::parse(&transfer.into.call("survey", &repair.table).await?);
-            let counts = verdict::decide(&name, damage, survey)?;
-            (repair.table["inserted"], repair.table["reverted"]) = (json!(counts.inserted), json!(counts.reverted));
-            if survey.staged < damage.deleted + damage.updated {
-                outcome.notes.push(format!(
-                    "The accident changed {} of {name}, but the look shows only {} as changed. That is right if it changed rows twice, or rows that it had inserted itself.",
-                    count_rows(damage.deleted + damage.updated), count_rows(survey.staged)
-                ));
-            }
-            outcome.tables.push((name, counts));
+        let mut surveys: Vec<Survey> = Vec::new();
+        for repair in &self.tables {
+            (transfer.progress)(&format!("comparing the rows of {}", repair.name()))?;
+            surveys.push(transfer.into.call("compare", repair).await?);
         }
-        Ok(outcome)
+        // Without a merge, the first obstacle already ends the undo.
+        let merges = self.tables.iter().any(|repair| repair.damage.merges);
+        while transfer.into.call::<i64>("find_obstacles", &self.tables).await? > 0 && merges {
+            (transfer.progress)("finding the rows that depend on rows that can't come back")?;
+        }
+        let (mut outcome, mut conflicts) = (Outcome::default(), Vec::new());
+        for (repair, survey) in self.tables.iter_mut().zip(surveys) {
+            let tallies: Vec<Tally> = transfer.into.call("tally", repair).await?;
+            let verdict = verdict::decide(repair.name(), repair.damage, &survey, &tallies)?;
+            (repair.counts, repair.saves) = (verdict.counts, verdict.saves);
+            if repair.saves {
+                require_unpublished(&mut transfer.into, &format!("{}.saved", repair.saved_in)).await?;
+                outcome.saved_in = Some(repair.saved_in.clone());
+            }
+            outcome.tables.push((repair.name().to_owned(), verdict.counts));
+            outcome.can_merge |= verdict.can_merge;
+            outcome.left.extend(verdict.left);
+            outcome.left.extend(describe_lost_objects(transfer, repair.name(), &survey).await?);
+            conflicts.extend(verdict.conflicts);
+        }
+        // A row whose key is in use is the cause of the conflicts of all rows that refer to it.
+        conflicts.sort_by_key(|conflict| !conflict.is_taken);
+        let conflicts: Vec<String> = conflicts.into_iter().map(|conflict| conflict.sentence).collect();
+        if !merges && !conflicts.is_empty() {
+            return Err(Error::Refused(format!(
+                "{} Change the rows that are in the way and repeat the undo, or add --merge, which saves these old rows and repairs the rest.",
+                conflicts[..conflicts.len().min(MOST_CONFLICTS)].join(" ")
+            )));
+        }
+        outcome.left.splice(..0, conflicts);
+        self.require_parents(transfer).await.map(|()| outcome)
     }
 
     /// Triggers don't fire, so the order of the tables does not matter. The foreign keys are checked once all rows are back.
     pub(super) async fn apply(&mut self, transfer: &mut Transfer<'_>) -> Result<Outcome> {
-        for repair in &self.0 {
+        for repair in self.list_written() {
             (transfer.progress)(&format!("locking {}", repair.name()))?;
-            transfer.into.call("lock", &repair.table).await?;
+            transfer.into.perform("lock", repair).await?;
         }
         let outcome = self.judge(transfer).await?;
-        for repair in &self.0 {
+        for repair in self.list_written() {
             (transfer.progress)(&format!("repairing {}", repair.name()))?;
-            if let Some(error) = transfer.into.call("put_back", &repair.table).await?.as_str() {
-                return Err(Error::Refused(format!("an old row no longer fits into {}: {error}.", repair.name())));
+            transfer.into.perform("save", repair).await?;
+            if let Some(error) = transfer.into.call::<Option<String>>("put_back", repair).await? {
+                return Err(Error::Refused(format!("an old row no longer fits into {}: {error}", repair.name())));
             }
         }
-        for repair in &self.0 {
-            if let Some(key) = transfer.into.call("find_broken_key", &repair.table).await?.as_str() {
+        for repair in self.list_written() {
+            if let Some(key) = transfer.into.call::<Option<String>>("find_broken_key", repair).await? {
                 return Err(Error::Refused(format!(
                     "the foreign key {key} would not hold, because rows were deleted or changed since. If that was an accident too, undo it first."
                 )));
             }
-            if repair.damage.is_truncated || repair.damage.deleted > 0 {
-                transfer.into.call("advance_sequences", &repair.table).await?;
+            if repair.damage.is_emptied || repair.damage.deleted > 0 {
+                transfer.into.perform("advance_sequences", repair).await?;
             }
         }
         Ok(outcome)
     }
-}
 
-impl Repair {
-    /// The table may have a new name by now, or an earlier undo may have given it a new OID.
-    fn plan(past: &Value, present: &Catalog) -> Result<Self> {
-        let origin = past.text("name");
-        let found = present.find_table("oid", &past["oid"]).or_else(|| present.find_table("name", &past["name"]));
-        let found = found.ok_or_else(|| Error::Refused(format!("{origin} was dropped later. Undo that first.")))?;
-        let is_kept = |column: &Value| {
-            found
-                .items("columns")
-                .iter()
-                .any(|other| ["name", "type", "isGenerated"].iter().all(|field| other[field] == column[field]))
-        };
-        if let Some(column) = past.items("columns").iter().find(|column| !is_kept(column)) {
-            return Err(Error::Refused(format!(
-                "{origin} no longer has the column {} with the type {}.",
-                column.text("name"),
-                column.text("type")
-            )));
-        }
-        let mut table = past.clone();
-        table["name"] = found["name"].clone();
-        Ok(Self { origin: origin.to_owned(), table, damage: Damage::default() })
+    fn list_written(&self) -> impl Iterator<Item = &Repair> {
+        self.tables.iter().filter(|repair| repair.may_write())
     }
 
-    fn add(&mut self, loss: &Value) -> Result<()> {
-        if loss["hasMovedRows"] == true {
-            return Err(Error::Refused(format!(
-                "the accident has moved rows of {} to another partition, so they can't be matched with the old ones.",
-                self.name()
-            )));
-        }
-        let rows = loss.number("rows").unwrap_or_default();
-        match loss.text("kind") {
-            "Deleted" => self.damage.deleted += rows,
-            "Updated" => self.damage.updated += rows,
-            _ => self.damage.is_truncated = true,
-        }
-        if !self.damage.is_truncated {
-            (self.table["transactions"], self.table["updated"]) =
-                (loss["transactions"].clone(), json!(self.damage.updated));
+    async fn require_parents(&self, transfer: &mut Transfer<'_>) -> Result<()> {
+        let growing: Vec<&String> =
+            self.new_tables.iter().flat_map(|(table, _)| table.ancestors.iter().chain([&table.name])).collect();
+        for (table, links) in
+            self.new_tables.iter().filter(|(_, links)| links.iter().any(|link| !growing.contains(&&link.parent)))
+        {
+            let question = json!({"table": table, "links": links, "growing": growing, "sources": self.tables});
+            if let Some(Orphans { link, parent, keys }) = transfer.into.call("check_new_table", &question).await? {
+                return Err(Error::Refused(format!(
+                    "rows of {} refer by {link} to rows of {parent} that were deleted since, such as {}. Put those back, and repeat the undo.",
+                    table.name,
+                    keys.join(", ")
+                )));
+            }
         }
         Ok(())
     }
-
-    fn name(&self) -> &str {
-        self.table.text("name")
-    }
 }
 
-/// None if the loss is not about the rows of a user's table that still existed after the accident.
-fn find_damaged_table<'a>(past: &'a Catalog, loss: &Value) -> Result<Option<&'a Value>> {
-    let table = match loss.text("kind") {
-        "Truncated" => past.find_table("oid", &loss["tableOid"]),
-        "Deleted" | "Updated" if !past.facts.items("otherFiles").contains(&loss["file"]) => {
-            past.find_table("file", &loss["file"])
-        }
-        _ => return Ok(None),
+/// Lets the two copies find the pages that differ, and stages the rows of those pages from the later copy.
+async fn stage_later_rows(transfer: &mut Transfer<'_>, repair: &Repair, stage: &str) -> Result<()> {
+    let Transfer { from, later: Some(later), into, progress } = transfer else {
+        return Err(Error::Failed("The undo lacks the copy from after the accident.".to_owned()));
     };
-    let name = loss.given("table").unwrap_or("a table");
-    table.map(Some).ok_or_else(|| Error::Refused(format!("the accident has rewritten {name} before it changed the rows, so the look does not show which rows these were.")))
+    let (own, other, name) = ("pg_temp.own_pages", "pg_temp.other_pages", repair.name());
+    progress(&format!("finding the changed rows of {name}"))?;
+    tokio::try_join!(from.perform("digest_pages", repair), later.perform("digest_pages", repair))?;
+    copy_rows((&mut *from, own), (&mut *later, other), name, *progress).await?;
+    copy_rows((&mut *later, own), (&mut *from, other), name, *progress).await?;
+    let rows: String = later.call("collect_later", repair).await?;
+    copy_rows((later, &rows), (into, stage), name, *progress).await
+}
+
+async fn describe_lost_objects(transfer: &mut Transfer<'_>, table: &str, survey: &Survey) -> Result<Option<String>> {
+    let lost: Vec<i64> = transfer.from.call("filter_large_objects", &survey.dangling_numbers).await?;
+    let lost: Vec<String> = lost.iter().map(i64::to_string).collect();
+    Ok((!lost.is_empty()).then(|| {
+        format!(
+            "Old rows of {table} refer to large objects that are deleted, and don't come back: {}.",
+            join_names(&lost)
+        )
+    }))
 }

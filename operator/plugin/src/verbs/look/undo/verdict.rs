@@ -1,109 +1,263 @@
-//! Decides whether the old rows of one table can be put back without harm. Pure.
+//! Decides whether the plan for one table can be carried out without harm, and names the damage that it leaves. Pure.
 
-use serde_json::Value;
+use serde::{Deserialize, Serialize};
 
 use crate::{
     error::{Error, Result},
-    json::Fields,
     verbs::look::count_rows,
 };
 
-/// What the WAL says that the accident did to one table.
-#[derive(Clone, Copy, Debug, Default)]
+/// How the undo finds the rows that the accident has touched.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub(super) enum Method {
+    /// The table has lost all of its rows.
+    Whole,
+    /// The copy from before the accident has the accident's marks on them.
+    #[default]
+    Marks,
+    /// They differ between the copies from before and after the accident.
+    Difference,
+}
+
+/// What the WAL says that the accident did to one table, and how the undo treats it.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct Damage {
-    pub is_truncated: bool,
+    /// It was truncated, or dropped and created again.
+    pub is_emptied: bool,
     pub deleted: i64,
     pub updated: i64,
+    /// So many of the updated rows went to another partition.
+    pub moved: i64,
+    pub inserted: i64,
+    /// Others wrote to it between the accident's transactions. The old rows lack those writes.
+    pub is_contested: bool,
+    /// An earlier undo has inserted the missing rows already.
+    pub is_repeated: bool,
+    pub method: Method,
+    /// The user has given `--merge`.
+    pub merges: bool,
 }
 
-/// How the rows that the accident has touched compare with the table now, key by key.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Survey {
-    /// The table has a key, or is empty.
-    is_comparable: bool,
-    /// The rows from the look.
-    pub staged: i64,
-    /// No row has their key.
-    missing: i64,
-    /// The row with their key is different, and the accident has written it.
-    overwritten: i64,
-    /// The row with their key is different, and was written after the accident.
-    changed: i64,
-    /// Some keys are missing after an update, and the accident has written rows with other keys.
-    has_new_keys: bool,
-}
-
-impl Survey {
-    /// Reads the answer of `survey` in `rows.sql`.
-    pub(super) fn parse(answer: &Value) -> Self {
-        let [staged, missing, overwritten, changed] =
-            ["staged", "missing", "overwritten", "changed"].map(|field| answer.number(field).unwrap_or_default());
-        Self {
-            is_comparable: answer["isComparable"] == true,
-            staged,
-            missing,
-            overwritten,
-            changed,
-            has_new_keys: answer["hasNewKeys"] == true,
-        }
+impl Damage {
+    pub(super) fn has_lost_rows(&self) -> bool {
+        self.is_emptied || self.deleted + self.updated > 0
     }
 }
 
+/// The answer of `compare` in `compare.sql`.
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Survey {
+    /// The table has a key, or no rows but those that the accident wrote.
+    is_comparable: bool,
+    /// The added rows were looked up by their keys, so those that were changed since are found too.
+    is_traced: bool,
+    /// The rows from before the accident.
+    staged: i64,
+    /// With two copies: so many keys are only in the first, and so many that the accident wrote are only in the second.
+    vanished: i64,
+    appeared: i64,
+    /// An earlier merge has removed so many added rows.
+    removed_earlier: i64,
+    /// The old rows have these OIDs, and no large object has them now.
+    pub dangling_numbers: Vec<i64>,
+}
+
+/// What a row of the plan stands for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+enum State {
+    /// The old row is missing.
+    Insert,
+    /// The row is as the accident left it, and gets its old values.
+    Revert,
+    /// The row was written since. The columns that still have the accident's values get their old ones.
+    Merge,
+    /// The row as it is before such a merge, which is only saved.
+    Replaced,
+    /// The accident added the row, and nobody has changed it.
+    Remove,
+    /// The same without a merge, so the row stays.
+    Added,
+    /// The accident added the row, and somebody has changed it since.
+    Adopted,
+    /// The row was written or deleted since, and may still have the accident's values.
+    Changed,
+    /// A column that the accident changed has a third value now, which may have been computed from the wrong one.
+    Overwritten,
+    /// Somebody else may have written the row during the accident.
+    Contested,
+    /// The row was deleted or corrected since, so none of the damage is left.
+    Settled,
+}
+
+/// The rows of the plan that have one state and one obstacle.
+#[derive(Debug, Deserialize)]
+pub(super) struct Tally {
+    state: State,
+    /// Why the state's action is impossible, as a clause.
+    obstacle: Option<String>,
+    /// The obstacle is another row with the same key.
+    #[serde(rename = "isTaken")]
+    is_taken: bool,
+    rows: i64,
+    /// Those of the first few rows.
+    keys: Vec<String>,
+}
+
 /// What an undo does with the rows of one table.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct Counts {
     pub inserted: i64,
     pub reverted: i64,
-    /// Somebody has changed or deleted these rows since the accident, so they stay as they are.
+    pub removed: i64,
+    /// Somebody has changed or deleted these rows since the accident, and what they wrote stays.
     pub changed_since: i64,
 }
 
-pub(super) fn decide(table: &str, damage: Damage, survey: Survey) -> Result<Counts> {
-    let Survey { missing, overwritten: reverted, changed, .. } = survey;
-    let removed = if damage.is_truncated { survey.staged } else { damage.deleted };
-    Err(Error::Refused(if !survey.is_comparable && survey.staged > 0 {
-        format!("{table} has no primary key and is not empty, so its old rows can't be matched with the present ones.")
-    } else if survey.has_new_keys {
-        format!(
-            "the accident may have changed keys in {table}, so its old rows can't be matched with the present ones."
-        )
-    } else if removed == 0 {
-        return Ok(Counts { inserted: 0, reverted, changed_since: changed + missing });
-    } else if missing > removed {
-        format!(
-            "further rows of {table} were deleted since, and they can't be told from those that the accident deleted."
-        )
-    } else if missing < removed && changed > 0 {
-        format!(
-            "for {} of {table}, the key is now in use by another row. Whatever referred to the old row would then refer to the new one. \
-             Give the new rows other keys, and repeat the undo.",
-            count_rows(changed.min(removed - missing))
-        )
-    } else {
-        return Ok(Counts { inserted: missing, reverted, changed_since: changed });
-    }))
+#[derive(Debug)]
+pub(super) struct Verdict {
+    pub counts: Counts,
+    pub conflicts: Vec<Conflict>,
+    /// Sentences about the other damage that stays.
+    pub left: Vec<String>,
+    /// A merge could repair more.
+    pub can_merge: bool,
+    /// This is a merge, and it has rows to save.
+    pub saves: bool,
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// Rows that have an obstacle.
+#[derive(Debug)]
+pub(super) struct Conflict {
+    pub sentence: String,
+    pub is_taken: bool,
+}
 
-    #[test]
-    fn after_deletes_and_updates_in_one_table_exactly_the_deleted_rows_must_be_missing() {
-        let judge = |missing, changed| {
-            let survey = Survey {
-                is_comparable: true,
-                staged: 10,
-                missing,
-                overwritten: 10 - missing - changed,
-                changed,
-                has_new_keys: false,
-            };
-            decide("t", Damage { is_truncated: false, deleted: 4, updated: 6 }, survey)
-                .map_err(|error| error.to_string())
-        };
-        assert_eq!(judge(4, 1), Ok(Counts { inserted: 4, reverted: 5, changed_since: 1 }));
-        assert!(judge(5, 0).unwrap_err().contains("were deleted since"));
-        assert!(judge(3, 2).unwrap_err().contains("for 1 row of t, the key is now in use"));
+pub(super) fn decide(table: &str, damage: Damage, survey: &Survey, tallies: &[Tally]) -> Result<Verdict> {
+    if let Some(why) = find_refusal(table, damage, survey, tallies) {
+        return Err(Error::Refused(why));
+    }
+    let done = |states: &[State]| sum(tallies, states, |tally| tally.obstacle.is_none());
+    let counts = Counts {
+        inserted: done(&[State::Insert]),
+        reverted: done(&[State::Revert, State::Merge]),
+        removed: done(&[State::Remove]),
+        changed_since: done(&[State::Changed, State::Overwritten, State::Settled]),
+    };
+    let conflicts: Vec<Conflict> = tallies.iter().filter_map(|tally| describe_conflict(table, tally)).collect();
+    let mut left: Vec<String> = tallies.iter().filter_map(|tally| describe_left(table, damage, tally)).collect();
+    let untraced = count_untraced(damage, survey, tallies);
+    if untraced > 0 {
+        left.push(format!(
+            "{table} may still have {} that the accident added, and that were changed or deleted since.",
+            count_rows(untraced)
+        ));
+    }
+    if count_surplus(damage, survey) != 0 {
+        left.push(format!("The copies don't show all rows of {table} that the accident deleted or added."));
+    }
+    if damage.is_contested && damage.has_lost_rows() {
+        left.push(format!("Others wrote to {table} during the accident. The rows that came back lack those writes."));
+    }
+    let held_back = sum(tallies, &[State::Insert, State::Revert, State::Merge], |tally| tally.obstacle.is_some());
+    let to_save =
+        held_back + done(&[State::Replaced, State::Remove, State::Changed, State::Overwritten, State::Contested]);
+    let can_merge = !damage.merges && to_save + untraced + done(&[State::Added]) > 0;
+    Ok(Verdict { counts, conflicts, left, can_merge, saves: damage.merges && to_save > 0 })
+}
+
+fn sum(tallies: &[Tally], states: &[State], is_wanted: impl Fn(&Tally) -> bool) -> i64 {
+    tallies.iter().filter(|tally| states.contains(&tally.state) && is_wanted(tally)).map(|tally| tally.rows).sum()
+}
+
+fn find_refusal(table: &str, damage: Damage, survey: &Survey, tallies: &[Tally]) -> Option<String> {
+    let (missing, added) =
+        (sum(tallies, &[State::Insert], |_| true), sum(tallies, &[State::Added, State::Adopted], |_| true));
+    let is_marked = damage.method == Method::Marks;
+    // The marks are also on rows that the accident has only locked.
+    let has_locked_rows = is_marked && damage.deleted > 0 && survey.staged > damage.deleted && !damage.is_repeated;
+    Some(if !survey.is_comparable && survey.staged > 0 && !(damage.is_repeated && damage.updated == 0) {
+        format!("{table} has no primary key and is not empty, so its old rows can't be matched with the present ones.")
+    } else if is_marked && damage.updated > 0 && added > 0 {
+        format!(
+            "the accident may have changed keys in {table}. Add --merge, which replaces its rows with the old ones."
+        )
+    } else if has_locked_rows && (missing != damage.deleted || tallies.iter().any(|tally| tally.is_taken)) {
+        format!(
+            "rows of {table} were changed or deleted since, and one copy can't tell them from those that the accident deleted. Add --merge."
+        )
+    } else if count_surplus(damage, survey) > 0 && survey.vanished > 0 && !damage.is_repeated {
+        format!(
+            "others deleted or changed rows of {table} during the accident, and these can't be told from the accident's. \
+             Undo its entries one by one, or include the others with a range and --min-rows 1."
+        )
+    } else if missing > 0 && added > 0 && !damage.merges {
+        format!(
+            "the accident has also added {} to {table}, which would then have both the old and the new ones. Add --merge, which removes them.",
+            count_rows(added)
+        )
+    } else {
+        return None;
+    })
+}
+
+/// By how many rows the copies show a larger loss than the WAL does.
+fn count_surplus(damage: Damage, survey: &Survey) -> i64 {
+    match damage.method {
+        Method::Difference if !damage.is_emptied => {
+            (survey.vanished - survey.appeared) - (damage.deleted + damage.moved - damage.inserted)
+        }
+        Method::Marks => (survey.staged - damage.deleted).min(0),
+        Method::Difference | Method::Whole => 0,
+    }
+}
+
+/// The added rows of which the undo can't tell whether they still exist.
+fn count_untraced(damage: Damage, survey: &Survey, tallies: &[Tally]) -> i64 {
+    let added = if damage.method == Method::Difference { survey.appeared } else { damage.inserted };
+    let found = sum(tallies, &[State::Added, State::Remove], |_| true) + survey.removed_earlier;
+    if survey.is_traced { 0 } else { (added - found).max(0) }
+}
+
+fn describe_conflict(table: &str, tally: &Tally) -> Option<Conflict> {
+    let action = match tally.state {
+        State::Insert => "come back",
+        State::Remove => "be removed",
+        _ => "be reverted",
+    };
+    let (rows, obstacle) = (count_rows(tally.rows), tally.obstacle.as_ref()?);
+    Some(Conflict {
+        sentence: format!("{rows} of {table} can't {action}, because {obstacle}{}.", describe_keys(tally)),
+        is_taken: tally.is_taken,
+    })
+}
+
+fn describe_left(table: &str, damage: Damage, tally: &Tally) -> Option<String> {
+    let (rows, keys) = (count_rows(tally.rows), describe_keys(tally));
+    Some(match tally.state {
+        State::Added => format!("{table} still has {rows} that the accident added{keys}."),
+        State::Adopted => format!("{table} still has {rows} that the accident added and somebody changed since{keys}."),
+        State::Changed if damage.method == Method::Marks => {
+            format!(
+                "{table} may still have the accident's values in {rows} that somebody changed or deleted since{keys}."
+            )
+        }
+        State::Changed => format!("{table} still has the accident's values in {rows}{keys}."),
+        State::Overwritten => {
+            format!("{table} has newer values in {rows}, which may be computed from the accident's{keys}.")
+        }
+        State::Contested => format!(
+            "{table} may still have the accident's values in {rows} that others may have written during it{keys}."
+        ),
+        State::Insert | State::Revert | State::Merge | State::Replaced | State::Remove | State::Settled => return None,
+    })
+}
+
+fn describe_keys(Tally { keys, rows, .. }: &Tally) -> String {
+    match keys.len() as i64 {
+        0 => String::new(),
+        shown => format!(": {}{}", keys.join(", "), if shown < *rows { " and more" } else { "" }),
     }
 }

@@ -1,4 +1,4 @@
-//! A running server with the database `shop`, and looks at its past.
+//! A running server with the database `shop`, and copies of its past.
 
 use std::{
     fs,
@@ -8,23 +8,27 @@ use std::{
 };
 
 use jiff::Timestamp;
-use pgherd_backup::losses::{Loss, LossSearch, Wanted};
+use pgherd_backup::losses::{self, LossSearch, Wanted};
 use pgherd_core::postgres::{lsn::Lsn, version::VersionLayout};
-use serde_json::{Value, json};
+use serde_json::json;
 use tempfile::TempDir;
-use tokio::io::AsyncWriteExt;
+use tokio::{io::AsyncWriteExt, sync::OnceCell};
 
 use super::postgres::{Postgres, major_version, run, workspace};
 use crate::{
+    entry_id::EntrySpan,
     error::Result,
     exec::Server,
     verbs::look::{
         accident::Accident,
+        list::names::add_names,
+        loss::Loss,
         open::roll_back_prepared,
         rescue::Rescue,
         undo::{
             PREFIX,
             plan::{Outcome, Undo},
+            repair::needs_later_copy,
         },
     },
 };
@@ -70,7 +74,10 @@ impl Postgres {
     }
 
     pub(super) fn dump(&self) -> Dump {
-        let text = String::from_utf8(run(self.client("pg_dump").args(["--create", "shop"])).stdout).unwrap();
+        let text = String::from_utf8(
+            run(self.client("pg_dump").args(["--create", "--exclude-schema=pgherd_saved_*", "shop"])).stdout,
+        )
+        .unwrap();
         let (mut dump, mut heading) = (Dump::default(), "");
         for line in text.lines().filter(|line| !line.starts_with("\\restrict") && !line.starts_with("\\unrestrict")) {
             if let Some(call) = line.strip_prefix("SELECT pg_catalog.setval(") {
@@ -126,11 +133,16 @@ pub(super) struct Site {
 
 impl Site {
     pub(super) async fn new() -> Self {
+        Self::with(include_str!("shop.sql")).await
+    }
+
+    /// The script fills the database `shop`.
+    pub(super) async fn with(script: &str) -> Self {
         let dir = workspace();
         let mut live = Postgres::create(dir.path(), "live", 1);
         live.sql("CREATE ROLE app; CREATE ROLE clerk; CREATE ROLE reader");
         live.sql("CREATE DATABASE shop OWNER app ENCODING UTF8 TEMPLATE template0");
-        live.run(include_str!("shop.sql")).await;
+        live.run(script).await;
         live.sql("SELECT pg_switch_wal()");
         live.stop("fast");
         run(Command::new("cp").arg("-a").arg(&live.data).arg(dir.path().join("backup")));
@@ -139,16 +151,18 @@ impl Site {
         Self { live, start, dir }
     }
 
-    /// The entries of `pgherd list-losses --min-rows 1`.
-    pub(super) fn list(&self) -> Vec<Value> {
+    /// The list as the plugin gets it when it looks for this id.
+    pub(super) async fn list(&self, min_rows: u64, id: Option<EntrySpan>) -> Vec<Loss> {
         let end: Lsn = self.live.sql("SELECT pg_switch_wal() FROM pg_create_restore_point('test')").parse().unwrap();
+        let [include, include_until] = [id.map(|id| id.first), id.and_then(|id| id.last)]
+            .map(|id| id.map(|id| id.position.to_string().parse().unwrap()));
         let wanted = Wanted {
             reachable_from: self.start,
             since: Timestamp::UNIX_EPOCH,
-            min_rows: 1,
-            include: None,
-            include_until: None,
-            with_spans: false,
+            min_rows,
+            include,
+            include_until,
+            with_spans: true,
         };
         let mut search = LossSearch::new(VersionLayout::of(major_version()).unwrap(), wanted);
         for number in self.start.0 / SEGMENT_BYTES..end.0.div_ceil(SEGMENT_BYTES) {
@@ -156,33 +170,51 @@ impl Site {
             search = search.read(&segment, Lsn(number * SEGMENT_BYTES)..Lsn((number + 1) * SEGMENT_BYTES));
         }
         assert_eq!(search.flaw(), None);
-        let add_ids = |loss: &Loss| {
+        let add_ids = |loss: &losses::Loss| {
             let mut entry = json!(loss);
-            entry["id"] = json!(format!("1:{}", loss.lsn));
+            entry["id"] = json!(format!(
+                "1:{}{}",
+                loss.lsn,
+                loss.run.map(|run| format!("..1:{}", run.last_lsn)).unwrap_or_default()
+            ));
+            entry["afterId"] = json!(format!("1:{}", loss.commit_lsn));
             entry["burstId"] = json!(loss.burst_lsn.map(|lsn| format!("1:{lsn}")));
-            entry
+            serde_json::from_value(entry).unwrap()
         };
-        search.finish().losses.iter().map(add_ids).collect()
+        let mut list = search.finish().losses.iter().map(add_ids).collect();
+        add_names(&self.live, &mut list).await.unwrap();
+        list
     }
 
-    /// Runs the script, and returns the last accident with the look before it.
-    pub(super) async fn stage(&self, script: &str) -> (Accident, Postgres) {
+    /// Runs the script, and restores the moment before the last accident.
+    pub(super) async fn stage(&self, script: &str) -> Scene<'_> {
+        self.stage_with(script, 1).await
+    }
+
+    pub(super) async fn stage_with(&self, script: &str, min_rows: u64) -> Scene<'_> {
+        // The mark of an undo ends the burst or the run of the case before.
+        self.live.run("SELECT pg_logical_emit_message(true, 'pgherd.undo', '0/0')").await;
         self.live.run(script).await;
-        let accident = Accident::find_last(&self.list()).unwrap();
-        let look = self.open_look(&accident.id.position.to_string()).await;
-        (accident, look)
+        self.open_scene(Accident::find_last_id(&self.list(min_rows, None).await, min_rows).unwrap(), min_rows).await
     }
 
-    pub(super) async fn undo(&self, accident: &Accident, look: &Postgres) -> Result<(Undo, Outcome)> {
-        let rescue = Rescue::new(PREFIX, look, &self.live, &|_| Ok(()));
-        let mut undo = Undo::prepare(&rescue, accident).await?;
-        let outcome = undo.apply(&rescue).await?;
-        Ok((undo, outcome))
+    pub(super) async fn open_scene(&self, id: EntrySpan, min_rows: u64) -> Scene<'_> {
+        Scene {
+            site: self,
+            id,
+            min_rows,
+            look: self.open_look(&id.first.position.to_string()).await,
+            later: OnceCell::new(),
+        }
     }
 
-    /// The look before it must have been dropped.
+    /// The copy before it must have been dropped.
     pub(super) async fn open_look(&self, lsn: &str) -> Postgres {
-        let data = self.dir.path().join("look");
+        self.open_copy("look", lsn).await
+    }
+
+    async fn open_copy(&self, name: &str, lsn: &str) -> Postgres {
+        let data = self.dir.path().join(name);
         run(Command::new("rm").arg("-rf").arg(&data));
         run(Command::new("cp").arg("-a").arg(self.dir.path().join("backup")).arg(&data));
         let settings = format!(
@@ -192,9 +224,63 @@ impl Site {
         );
         fs::write(data.join("postgresql.auto.conf"), settings).unwrap();
         fs::write(data.join("recovery.signal"), "").unwrap();
-        let look = Postgres::on(self.dir.path(), "look");
+        let look = Postgres::on(self.dir.path(), name);
         look.await_answer("SELECT pg_is_in_recovery()", "f").await;
         roll_back_prepared(&look).await.unwrap();
         look
     }
+}
+
+/// An accident with its temporary copies.
+pub(super) struct Scene<'a> {
+    site: &'a Site,
+    pub id: EntrySpan,
+    min_rows: u64,
+    look: Postgres,
+    later: OnceCell<Postgres>,
+}
+
+impl Scene<'_> {
+    /// As the list shows it now.
+    pub(super) async fn find_accident(&self) -> Accident {
+        Accident::find(&self.site.list(self.min_rows, Some(self.id)).await, self.id, self.min_rows).unwrap()
+    }
+
+    pub(super) async fn undo(&self) -> Result<(Undo, Outcome)> {
+        self.run(Flags::default()).await
+    }
+
+    pub(super) async fn merge(&self) -> Result<(Undo, Outcome)> {
+        self.run(Flags { merge: true, ..Flags::default() }).await
+    }
+
+    /// Also checks that a dry run predicts the result or the refusal.
+    pub(super) async fn undo_as_predicted(&self, merge: bool) -> Result<Outcome> {
+        let foreseen = self.run(Flags { merge, dry_run: true }).await.map(|(_, outcome)| outcome);
+        let outcome = self.run(Flags { merge, dry_run: false }).await.map(|(_, outcome)| outcome);
+        assert_eq!(
+            foreseen.as_ref().map_err(ToString::to_string),
+            outcome.as_ref().map_err(ToString::to_string),
+            "the dry run"
+        );
+        outcome
+    }
+
+    pub(super) async fn run(&self, Flags { merge, dry_run }: Flags) -> Result<(Undo, Outcome)> {
+        let accident = self.find_accident().await;
+        let mut rescue = Rescue::new(PREFIX, &self.look, &self.site.live, &|_| Ok(()));
+        if needs_later_copy(&accident, merge) {
+            let end = accident.find_end().unwrap().position.to_string();
+            rescue.later = Some(self.later.get_or_init(|| self.site.open_copy("later", &end)).await);
+        }
+        let mut undo = Undo::prepare(&rescue, &accident, merge).await?;
+        let outcome = if dry_run { undo.rehearse(&rescue).await } else { undo.apply(&rescue).await }?;
+        Ok((undo, outcome))
+    }
+}
+
+#[derive(Clone, Copy, Default)]
+pub(super) struct Flags {
+    pub merge: bool,
+    pub dry_run: bool,
 }

@@ -3,10 +3,7 @@
 use serde_json::Value;
 
 use super::{postgres::Postgres, site::Site};
-use crate::{
-    json::Fields,
-    verbs::look::{rescue::Rescue, take::Take},
-};
+use crate::verbs::look::{rescue::Rescue, take::Take};
 
 pub(super) async fn take(site: &Site, look: &Postgres, table: &str) -> (Take, i64) {
     let rescue = Rescue::new("pgherd_take_", look, &site.live, &|_| Ok(()));
@@ -24,7 +21,7 @@ async fn takes_and_their_statements_bring_everything_back_and_leave_the_look_unc
     site.live.run("BEGIN; LOCK visits; PREPARE TRANSACTION 'unfinished'").await;
     site.live.run("BEGIN; DROP TABLE docs, events_2025 CASCADE; DROP SCHEMA crm CASCADE; COMMIT").await;
     site.live.run("COMMIT PREPARED 'unfinished'").await;
-    let look = site.open_look(site.list()[0].text("lsn")).await;
+    let look = site.open_look(&site.list(1, None).await[0].position().to_string()).await;
 
     for (table, rows, missing) in [
         ("docs", 100, ""),

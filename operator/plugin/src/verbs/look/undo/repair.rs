@@ -1,0 +1,212 @@
+//! Decides which of the tables that still exist an undo repairs, and how it finds their old rows. Pure.
+
+use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
+
+use serde::Serialize;
+
+use super::verdict::{Counts, Damage, Method};
+use crate::{
+    error::{Error, Result},
+    verbs::look::{
+        accident::Accident,
+        count_rows,
+        loss::{Kind, Loss},
+        rescue::{catalog::Catalog, restore::Sequence, tables::Table},
+    },
+};
+
+/// The SQL functions of an undo get it as their `source`.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Repair {
+    /// As it was before the accident, but with its present name.
+    #[serde(flatten)]
+    pub table: Table,
+    /// Its name before the accident.
+    pub origin: String,
+    #[serde(flatten)]
+    pub damage: Damage,
+    /// The transactions and subtransactions of the accident that wrote to it.
+    transactions: BTreeSet<u32>,
+    /// The schema for the rows that a merge saves.
+    pub saved_in: String,
+    // The undo learns the rest as it goes.
+    pub sequences: Vec<Sequence>,
+    pub counts: Counts,
+    pub saves: bool,
+}
+
+/// What the repairs of one undo have in common.
+pub(super) struct Setting<'a> {
+    pub accident: &'a Accident,
+    pub past: &'a Catalog,
+    pub present: &'a Catalog,
+    pub merges: bool,
+}
+
+/// The copy from before the accident shows which rows one transaction has touched, but neither how, nor what it wrote. That is enough
+/// if it did only one thing to each table.
+pub(crate) fn needs_later_copy(accident: &Accident, merges: bool) -> bool {
+    let dropped: BTreeSet<i64> = accident.list_of_kind(Kind::Dropped).filter_map(|loss| loss.table_oid).collect();
+    let mut kinds = BTreeMap::new();
+    let lasting = accident.losses.iter().filter(|loss| loss.table_oid.is_none_or(|oid| !dropped.contains(&oid)));
+    lasting.filter(|loss| is_about_rows(loss)).any(|loss| {
+        let first = *kinds.entry(loss.table_oid.ok_or(loss.file)).or_insert(&loss.kind);
+        match loss.kind {
+            _ if *first != loss.kind => true,
+            Kind::Deleted | Kind::Updated => merges || accident.is_span(),
+            Kind::Inserted => merges,
+            _ => false,
+        }
+    })
+}
+
+fn is_about_rows(loss: &Loss) -> bool {
+    matches!(loss.kind, Kind::Truncated | Kind::Deleted | Kind::Updated | Kind::Inserted)
+}
+
+impl Setting<'_> {
+    /// The `refills` were dropped, and empty tables have their names now.
+    pub(super) fn decide_repairs(&self, refills: &[&Table]) -> Result<Vec<Repair>> {
+        let dropped: BTreeSet<i64> =
+            self.accident.list_of_kind(Kind::Dropped).filter_map(|loss| loss.table_oid).collect();
+        let mut repairs = BTreeMap::new();
+        for table in refills {
+            let mut repair = self.begin_repair(table, false)?;
+            repair.damage.is_emptied = true;
+            repairs.insert(&table.name, repair);
+        }
+        let has_later_copy = needs_later_copy(self.accident, self.merges);
+        for loss in self.accident.losses.iter().filter(|loss| is_about_rows(loss)) {
+            let Some(table) =
+                self.find_damaged_table(loss, has_later_copy)?.filter(|table| !dropped.contains(&table.oid))
+            else {
+                continue;
+            };
+            let repair = match repairs.entry(&table.name) {
+                Entry::Occupied(known) => known.into_mut(),
+                Entry::Vacant(place) => place.insert(self.begin_repair(table, loss.has_had_undo())?),
+            };
+            repair.add(loss)?;
+        }
+        for loss in self.accident.list_contested() {
+            let table = self.find_damaged_table(loss, true)?.filter(|table| !dropped.contains(&table.oid));
+            if let Some(repair) = table.and_then(|table| repairs.get_mut(&table.name)) {
+                repair.damage.is_contested = true;
+            }
+        }
+        for Repair { damage, .. } in repairs.values_mut() {
+            damage.method = match (has_later_copy, damage.is_emptied) {
+                (_, true) if damage.inserted == 0 => Method::Whole,
+                (true, _) => Method::Difference,
+                (false, _) => Method::Marks,
+            };
+        }
+        Ok(repairs.into_values().collect())
+    }
+
+    pub(super) fn name_saved_schema(&self) -> String {
+        format!("pgherd_saved_{}", self.accident.id.first.position).replace('/', "_").to_lowercase()
+    }
+
+    /// The table may have a new name by now, or an earlier undo may have given it a new OID.
+    fn begin_repair(&self, past: &Table, is_repeated: bool) -> Result<Repair> {
+        let origin = past.name.clone();
+        let namesake = || self.present.database.tables.iter().find(|table| table.name == origin);
+        let found = self.present.find_table(past.oid).or_else(namesake);
+        let found = found.ok_or_else(|| Error::Refused(format!("{origin} was dropped later. Undo that first.")))?;
+        if let Some(column) = past.find_column_missing_in(found) {
+            return Err(Error::Refused(format!(
+                "{origin} no longer has the column {} with the type {}.",
+                column.name, column.type_
+            )));
+        }
+        Ok(Repair {
+            table: Table { name: found.name.clone(), ..past.clone() },
+            origin,
+            damage: Damage { is_repeated, merges: self.merges, ..Damage::default() },
+            transactions: BTreeSet::new(),
+            saved_in: self.name_saved_schema(),
+            sequences: Vec::new(),
+            counts: Counts::default(),
+            saves: false,
+        })
+    }
+
+    /// None if the rows are not those of a user's table that existed before the accident.
+    fn find_damaged_table(&self, loss: &Loss, has_later_copy: bool) -> Result<Option<&Table>> {
+        let database = &self.past.database;
+        if let Some(table) = database.tables.iter().find(|table| Some(table.file) == loss.file) {
+            return Ok(Some(table));
+        }
+        let needs_marks = matches!(loss.kind, Kind::Deleted | Kind::Updated) && !has_later_copy;
+        let name = loss.name_table();
+        match loss.table_oid.map(|oid| self.past.find_table(oid)) {
+            _ if loss.file.is_some_and(|file| database.other_files.contains(&file)) => Ok(None),
+            Some(Some(_)) if needs_marks && !self.accident.is_span() => Err(Error::Refused(format!(
+                "the accident has rewritten {name} before it changed the rows, so one copy does not show which rows these were. Add --merge."
+            ))),
+            Some(table) => Ok(table),
+            None if loss.kind == Kind::Dropped => Ok(None),
+            None => {
+                Err(Error::Refused(format!("the accident has changed rows of {name}, which the copy does not have.")))
+            }
+        }
+    }
+}
+
+impl Repair {
+    pub(super) fn name(&self) -> &str {
+        &self.table.name
+    }
+
+    /// Without a merge, the rows that the accident added are only counted.
+    pub(super) fn may_write(&self) -> bool {
+        self.damage.has_lost_rows() || self.damage.merges
+    }
+
+    pub(super) fn describe(&self) -> String {
+        let Damage { is_emptied, deleted, updated, inserted, .. } = self.damage;
+        let counts = [(deleted, "deleted"), (updated, "updated"), (inserted, "inserted")]
+            .into_iter()
+            .filter(|(rows, _)| *rows > 0);
+        let counts = counts.map(|(rows, what)| format!("had {} {what}", count_rows(rows)));
+        let parts: Vec<String> = is_emptied.then(|| "was emptied".to_owned()).into_iter().chain(counts).collect();
+        format!("{}, which {}", self.name(), parts.join(" and "))
+    }
+
+    /// An estimate of the size of the rows that come back.
+    pub(super) fn count_bytes(&self) -> i64 {
+        let (Table { bytes, estimate, .. }, touched) = (&self.table, self.damage.deleted + self.damage.updated);
+        match touched {
+            _ if self.damage.is_emptied => *bytes,
+            0 => 0,
+            _ if touched >= *estimate => *bytes,
+            _ => bytes / estimate * touched,
+        }
+    }
+
+    fn add(&mut self, loss: &Loss) -> Result<()> {
+        let name = &self.table.name;
+        if loss.has_had_undo() != self.damage.is_repeated {
+            return Err(Error::Refused(format!(
+                "some of these changes of {name} have had an undo already. Undo the others without them."
+            )));
+        }
+        if loss.moved_rows > 0 && !self.damage.merges {
+            return Err(Error::Refused(format!(
+                "the accident has moved rows of {name} to another partition. Add --merge, which removes them there."
+            )));
+        }
+        let rows = loss.rows.unwrap_or_default();
+        match loss.kind {
+            Kind::Deleted => self.damage.deleted += rows,
+            Kind::Updated => self.damage.updated += rows,
+            Kind::Inserted => self.damage.inserted += rows,
+            _ => self.damage.is_emptied = true,
+        }
+        self.damage.moved += loss.moved_rows;
+        self.transactions.extend(&loss.transactions);
+        Ok(())
+    }
+}

@@ -1,0 +1,159 @@
+//! An undo that leaves damage says so, and a merge repairs what can be repaired.
+
+use super::{site::Site, undos::expect_refusal};
+use crate::{entry_id::EntrySpan, verbs::look::undo::plan::Outcome};
+
+fn expect_left(outcome: &Outcome, words: &[&str]) {
+    let left = outcome.left.join("\n");
+    assert!(outcome.left.len() == words.len() && words.iter().all(|words| left.contains(words)), "{words:?}: {left}");
+}
+
+/// Counts the saved rows of a table by their reasons.
+async fn count_saved(site: &Site, outcome: &Outcome, table: &str) -> String {
+    let schema = outcome.saved_in.as_ref().unwrap();
+    let find = format!(
+        "SELECT format('SELECT pgherd_reason, count(*) FROM {schema}.{table}_%s GROUP BY 1 ORDER BY 1', '{table}'::regclass::oid)"
+    );
+    site.live.run(&format!("{find} \\gexec")).await
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_merge_reverts_the_columns_of_rows_that_are_in_use() {
+    let site = Site::new().await;
+    let scene = site.stage("UPDATE users SET phone = 'same', score = score * 100").await;
+    site.live
+        .run("UPDATE users SET profile = '[]' WHERE id <= 150; UPDATE users SET score = score + 1 WHERE id = 200")
+        .await;
+    expect_left(&scene.undo_as_predicted(false).await.unwrap(), &["may still have the accident's values in 151 rows"]);
+    assert!(scene.find_accident().await.newest.is_partly_undone);
+
+    let outcome = scene.undo_as_predicted(true).await.unwrap();
+    expect_left(&outcome, &["newer values in 1 row, which may be computed from the accident's: (id)=(200)."]);
+    let facts = "SELECT count(*) FILTER (WHERE phone = '555-' || id), count(*) FILTER (WHERE profile::text = '[]'),
+        string_agg(score::text, ' ') FILTER (WHERE score <> id) FROM users";
+    assert_eq!(site.live.run(facts).await, "599|150|20001");
+    assert_eq!(count_saved(&site, &outcome, "users").await, "before the merge|151\nnot repaired|1");
+    // The default privileges of the shop would give it to others.
+    let readers = "SELECT relrowsecurity, has_table_privilege('reader', oid, 'SELECT'), has_schema_privilege('clerk', relnamespace, 'USAGE')
+        FROM pg_class WHERE relnamespace::regnamespace::text LIKE 'pgherd_saved%'";
+    assert_eq!(site.live.run(readers).await, "t|f|f");
+
+    site.live.run("UPDATE users SET score = 200 WHERE id = 200").await;
+    expect_left(&scene.merge().await.unwrap().1, &[]);
+    assert!(scene.find_accident().await.newest.is_undone);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_same_wrong_update_twice_is_undone_by_a_merge_or_as_a_range() {
+    let site = Site::new().await;
+    let (before, update) = (site.live.dump(), "UPDATE comments SET body = 'lost'");
+    let scene = site.stage(update).await;
+    site.live.run(update).await;
+    expect_left(&scene.undo().await.unwrap().1, &["values in 1,900 rows"]);
+    expect_left(&scene.merge().await.unwrap().1, &[]);
+    site.live.dump().assert_same(&before, "the merge");
+    drop(scene);
+
+    let first = site.stage(update).await.id.first;
+    let last = site.stage(&format!("{update}; DELETE FROM comments WHERE id < 9")).await;
+    assert!(last.find_accident().await.warnings[0].contains("had 1,900 rows updated. If the accident began there"));
+    let range = EntrySpan { first, last: Some(last.id.first) };
+    drop(last);
+    expect_left(&site.open_scene(range, 1).await.undo_as_predicted(false).await.unwrap(), &[]);
+    site.live.dump().assert_same(&before, "the range");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_merge_sets_a_row_whose_key_is_taken_aside_with_all_that_refers_to_it() {
+    let site = Site::new().await;
+    let before = site.live.dump();
+    let scene = site.stage("TRUNCATE users RESTART IDENTITY CASCADE").await;
+    site.live.run("INSERT INTO users (email) VALUES ('newcomer')").await;
+    let outcome = scene.undo_as_predicted(true).await.unwrap();
+    assert!(outcome.left[0].ends_with("the key is now in use by another row: (id)=(1)."), "{outcome:?}");
+    let facts =
+        "SELECT count(*), (SELECT string_agg(team, ' ') FROM memberships), (SELECT count(*) FROM comments) FROM users";
+    assert_eq!(site.live.run(facts).await, "599|guests|0");
+    assert_eq!(count_saved(&site, &outcome, "memberships").await, "not restored|1");
+
+    site.live.run("DELETE FROM users WHERE id = 1").await;
+    expect_left(&scene.undo_as_predicted(false).await.unwrap(), &[]);
+    site.live.dump().assert_same(&before, "the repeated undo");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn rows_that_the_accident_added_are_never_doubled_and_stay_if_they_are_in_use() {
+    let site = Site::new().await;
+    let scene = site.stage("BEGIN; DELETE FROM posts; INSERT INTO posts (id) VALUES (201), (202), (203); COMMIT").await;
+    site.live.run("INSERT INTO comments (post) VALUES (201); UPDATE posts SET author = 9 WHERE id = 202").await;
+    expect_refusal(&site, &scene, "has also added 3 rows to public.posts").await;
+    let outcome = scene.undo_as_predicted(true).await.unwrap();
+    expect_left(
+        &outcome,
+        &["refers to it by comments_post_fkey: (id)=(201).", "added and somebody changed since: (id)=(202)."],
+    );
+    assert_eq!(
+        site.live.run("SELECT count(*), max(id), (SELECT count(*) FROM comments) FROM posts").await,
+        "102|202|1901"
+    );
+    assert_eq!(count_saved(&site, &outcome, "posts").await, "removed|1");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn all_else_that_the_accident_did_is_named() {
+    let site = Site::new().await;
+    site.live
+        .run("CREATE TABLE files (id int PRIMARY KEY, content oid); INSERT INTO files VALUES (1, 4711), (2, 99)")
+        .await;
+    let script = "BEGIN; DELETE FROM files; SELECT lo_unlink(4711); INSERT INTO visits (page) VALUES ('marker');
+        CREATE TABLE extra (); REVOKE SELECT ON notes FROM reader; COMMIT";
+    let outcome = site.stage(script).await.undo_as_predicted(false).await.unwrap();
+    let left = [
+        "don't come back: 4711.",
+        "public.visits still has 1 row",
+        "stay: table public.extra.",
+        "table public.notes stays as it is",
+    ];
+    expect_left(&outcome, &left);
+
+    let script = "DELETE FROM comments WHERE id <= 60; UPDATE comments SET body = 'new' WHERE id = 70; DELETE FROM comments WHERE id <= 120";
+    let scene = site.stage_with(script, 100).await;
+    expect_left(&scene.undo().await.unwrap().1, &["Others wrote to public.comments during the accident"]);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn an_undo_beside_the_damaged_database_can_be_repeated_in_place() {
+    let site = Site::new().await;
+    let before = site.live.dump();
+    let scene = site.stage("DROP TABLE memberships").await;
+    site.live.run("CREATE TABLE memberships AS SELECT 1 AS member").await;
+    expect_left(&scene.undo().await.unwrap().1, &["only in shop_restored"]);
+    site.live.run("DROP TABLE memberships").await;
+    expect_left(&scene.undo().await.unwrap().1, &[]);
+    site.live.dump().assert_same(&before, "the second undo");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_key_without_overlaps_is_a_key() {
+    if super::postgres::major_version() < 18 {
+        return;
+    }
+    let site = Site::with(
+        "CREATE TABLE rates (room int4range, days daterange, price int, PRIMARY KEY (room, days WITHOUT OVERLAPS));
+        INSERT INTO rates VALUES ('[1,2)', '[2026-01-01,2026-02-01)', 1), ('[1,2)', '[2026-02-01,2026-03-01)', 2)",
+    )
+    .await;
+    let before = site.live.dump();
+    expect_left(&site.stage("UPDATE rates SET price = 0").await.undo().await.unwrap().1, &[]);
+    site.live.dump().assert_same(&before, "the update");
+    let scene = site.stage("DELETE FROM rates").await;
+    site.live.run("INSERT INTO rates VALUES ('[1,2)', '[2026-01-10,2026-01-20)', 3)").await;
+    expect_refusal(&site, &scene, "rates_pkey allows only once").await;
+}
