@@ -2,7 +2,7 @@
 #![allow(clippy::panic, reason = "a test fails by it; clippy knows only functions marked #[test] as tests")]
 
 use pgherd_core::{
-    agent_api::SealReport,
+    agent_api::{ArchiveFinding, SealReport},
     cluster::{
         election::{Election, ElectionRules, elect},
         promotions::register_promoted,
@@ -60,6 +60,8 @@ fn report(ordinal: u32, lsn: u64) -> SealReport {
         history: history(3, &[(1, 100), (2, 200)]),
         received_lsn: Lsn(lsn),
         replayed_lsn: Lsn(lsn),
+        archive: ArchiveFinding::NotAsked,
+        origin: None,
     }
 }
 
@@ -288,12 +290,12 @@ fn chosen_in_vain(quorum: VoterSet) -> (Register, SealReport, SealReport) {
 #[test]
 fn without_a_promise_who_was_chosen_in_vain_is_chosen_again_only_where_nobody_else_answers() {
     let rules = ElectionRules {
-        last: Position { flushed: Lsn(1001), limit: Lsn(101_000) },
+        last: Position { flushed: Lsn(1001), limit: Lsn(101_000), mark: None },
         max_lag: Some(50),
         ..ElectionRules::default()
     };
     let choose = |register: &Register, reports: &[SealReport]| match elect(register, reports, rules) {
-        Election::Winner { winner, possible_loss_bytes, .. } => (winner.pod, possible_loss_bytes),
+        Election::Winner { winner, possible_loss_bytes, .. } => (winner.pod, possible_loss_bytes.unwrap()),
         Election::Blocked { why, .. } => panic!("{why}"),
     };
     let (register, vain, other) = chosen_in_vain(set(&[1, 2], 0));
@@ -336,13 +338,13 @@ fn replayed_counts_where_a_restarted_replica_forgot_what_it_received() {
 fn without_a_promise_the_furthest_member_wins_within_the_lag_bound() {
     let off = register(set(&[], 0));
     let rules = ElectionRules {
-        last: Position { flushed: Lsn(2000), limit: Lsn(101_600) },
+        last: Position { flushed: Lsn(2000), limit: Lsn(101_600), mark: None },
         max_lag: Some(500),
         ..ElectionRules::default()
     };
     match elect(&off, &[report(1, 1600), report(2, 1400)], rules) {
         Election::Winner { winner, possible_loss_bytes, .. } => {
-            assert_eq!((winner.pod.as_str(), possible_loss_bytes), ("shop-1", 100_000))
+            assert_eq!((winner.pod.as_str(), possible_loss_bytes), ("shop-1", Some(100_000)))
         }
         Election::Blocked { why, .. } => panic!("{why}"),
     }

@@ -5,7 +5,8 @@ mod pods;
 
 use pgherd_core::{
     agent_api::{
-        InstanceStatus, Phase, Promise, Receiver, SealReport, SlowPart, Slowness, Standby, Timings, UpstreamSilence,
+        ArchiveFinding, InstanceStatus, Phase, Promise, Receiver, SealReport, SlowPart, Slowness, Standby, Timings,
+        UpstreamSilence,
     },
     cluster::{
         election::{ElectionRules, Obstacle},
@@ -145,6 +146,8 @@ fn seal(ordinal: u32, lsn: u64) -> SealReport {
         history: TimelineHistory::root(TimelineId(3)),
         received_lsn: Lsn(lsn),
         replayed_lsn: Lsn(lsn),
+        archive: ArchiveFinding::NotAsked,
+        origin: None,
     }
 }
 

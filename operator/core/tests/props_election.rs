@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use pgherd_core::{
-    agent_api::SealReport,
+    agent_api::{ArchiveFinding, SealReport},
     cluster::{
         election::{Election, ElectionRules, elect},
         quorum::proves,
@@ -80,6 +80,8 @@ impl Scene {
             history: TimelineHistory::root(TimelineId(1)),
             received_lsn: Lsn(lsn),
             replayed_lsn: Lsn(lsn),
+            archive: ArchiveFinding::NotAsked,
+            origin: None,
         };
         let sealed = self.sealed.iter().map(|index| report(*index, self.flushed[*index]));
         sealed.chain(self.outsider.map(|lsn| report(7, lsn))).collect()

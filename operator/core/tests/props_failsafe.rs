@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use pgherd_core::{
-    agent_api::{Promise, SealReport},
+    agent_api::{ArchiveFinding, Promise, SealReport},
     cluster::{
         election::{Election, ElectionRules, elect},
         failsafe::{Failsafe, PeerPromise, build_others, is_promised, may_go_on},
@@ -70,6 +70,8 @@ fn is_elected(register: &Register, sealing: &BTreeSet<u32>, lsn: u64) -> bool {
         history: TimelineHistory::root(TimelineId(1)),
         received_lsn: Lsn(lsn + u64::from(*ordinal)),
         replayed_lsn: Lsn(lsn),
+        archive: ArchiveFinding::NotAsked,
+        origin: None,
     };
     let reports: Vec<SealReport> = sealing.iter().map(report).collect();
     matches!(elect(&sealed, &reports, ElectionRules::default()), Election::Winner { .. })

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use pgherd_core::{
-    agent_api::{AppliedQuorum, SealReport},
+    agent_api::{AppliedQuorum, ArchiveFinding, SealReport},
     cluster::{
         election::{Election, ElectionRules, elect},
         promotions::register_promoted,
@@ -275,6 +275,8 @@ impl Cluster {
                 history: member.history.clone(),
                 received_lsn: Lsn(member.log.len() as u64),
                 replayed_lsn: Lsn(member.log.len() as u64),
+                archive: ArchiveFinding::NotAsked,
+                origin: None,
             }
         };
         let reports: Vec<SealReport> = promising.iter().map(report).collect();

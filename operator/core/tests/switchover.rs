@@ -6,7 +6,7 @@ mod pods;
 use std::collections::BTreeMap;
 
 use pgherd_core::{
-    agent_api::{InstanceStatus, Phase, Receiver, SealReport, Standby},
+    agent_api::{ArchiveFinding, InstanceStatus, Phase, Receiver, SealReport, Standby},
     cluster::{
         election::{Election, ElectionRules, elect},
         force::{ForceError, decide_force, parse_force},
@@ -235,6 +235,8 @@ fn report(ordinal: u32, lsn: u64) -> SealReport {
         history: TimelineHistory::root(TimelineId(3)),
         received_lsn: Lsn(lsn),
         replayed_lsn: Lsn(lsn),
+        archive: ArchiveFinding::NotAsked,
+        origin: None,
     }
 }
 

@@ -6,7 +6,7 @@ mod example;
 mod pods;
 
 use pgherd_core::{
-    agent_api::{InstanceStatus, Phase, RecoveryTarget, SealReport, SlowPart, Timings, VolumeRoom},
+    agent_api::{ArchiveFinding, InstanceStatus, Phase, RecoveryTarget, SealReport, SlowPart, Timings, VolumeRoom},
     cluster::{
         election::{ElectionRules, Obstacle},
         failover::{FailoverInput, Step, decide_step},
@@ -92,6 +92,8 @@ impl Case {
             history: TimelineHistory::root(TimelineId(3)),
             received_lsn: Lsn(lsn),
             replayed_lsn: Lsn(lsn),
+            archive: ArchiveFinding::NotAsked,
+            origin: None,
         };
         self.decide(&register, Some(&positions.iter().map(report).collect::<Vec<_>>()))
     }
@@ -136,7 +138,7 @@ fn after_a_crash_the_election_waits_for_the_recovery_of_the_former_primary() {
     assert_eq!(case.winner(&[(1, COMPLETE)]), WAITS);
     assert_eq!(case.winner(&[(1, COMPLETE), (0, COMPLETE + 1)]), pod(0));
     let level = case.elect(&[(1, COMPLETE), (0, COMPLETE)]);
-    assert!(matches!(&level, Step::Claim { pod, possible_loss_bytes: 0, .. } if pod == "c-1"), "{level:?}");
+    assert!(matches!(&level, Step::Claim { pod, possible_loss_bytes: Some(0), .. } if pod == "c-1"), "{level:?}");
     case.waited_ms = POSSIBLE_LOSS_WAIT_MS;
     assert_eq!(case.winner(&[(1, COMPLETE)]), pod(1));
 }
@@ -200,7 +202,7 @@ fn a_holder_with_more_wal_is_passed_over_only_after_it_has_tried_and_failed() {
     let both = [(0, COMPLETE), (1, BEHIND)];
     let first_chance = regranted().elect(&both);
     assert!(
-        matches!(&first_chance, Step::Claim { pod, possible_loss_bytes: 0, .. } if pod == "c-0"),
+        matches!(&first_chance, Step::Claim { pod, possible_loss_bytes: Some(0), .. } if pod == "c-0"),
         "{first_chance:?}"
     );
 

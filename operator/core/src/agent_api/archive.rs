@@ -6,9 +6,9 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    backup::fault::StoreFault,
+    backup::{fault::StoreFault, lost::LostBranch},
     cluster::register::Term,
-    postgres::{lsn::Lsn, timeline::TimelineId},
+    postgres::{content::Content, lsn::Lsn, timeline::TimelineId},
 };
 
 /// The archiver as the agent of the primary sees it.
@@ -84,6 +84,50 @@ pub struct ArchiveLook {
     /// When the store's SAS token expires, RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials_expire_at: Option<String>,
+    /// The lost commits that the store keeps.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost: Vec<LostBranch>,
+}
+
+/// How the archive relates to the content of one data directory.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum ArchiveFinding {
+    /// The cluster has no archive, or the instance had no reason to ask it. Agents up to 0.6.0 never say more.
+    #[default]
+    NotAsked,
+    /// The instance had a reason to ask, but the object store did not answer in time.
+    Unreachable,
+    /// The archive has nothing that the data directory lacks.
+    Level,
+    /// The same, after the data directory has taken WAL from the archive.
+    Replayed,
+    /// An error has ended the replay of the archive, which may have more.
+    Interrupted,
+    /// The archive's newest history has WAL that the data directory lacks.
+    Further(Content),
+    /// Another cluster has taken over the archive. The text names that cluster.
+    Displaced(String),
+}
+
+impl ArchiveFinding {
+    /// The finding for a member that has got the archive's WAL up to `placed`, and has replayed it. The archive can end within a record,
+    /// which no replay passes.
+    #[must_use]
+    pub fn after_replay(self, own: &Content, placed: Lsn) -> Self {
+        let received = Content { lsn: own.lsn.max(placed), ..own.clone() };
+        match self {
+            Self::Further(archive) if received.covers(&archive) => Self::Replayed,
+            Self::Level if placed > Lsn::ZERO => Self::Replayed,
+            other => other,
+        }
+    }
+
+    /// Another member may get WAL from the archive that this one lacks.
+    #[must_use]
+    pub fn may_have_more(&self) -> bool {
+        matches!(self, Self::Unreachable | Self::Interrupted | Self::Further(_))
+    }
 }
 
 /// Another database that has backups under this cluster's name.

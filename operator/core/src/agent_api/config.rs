@@ -185,6 +185,9 @@ pub struct InstanceConfig {
     /// `status.origin`. A restore in place needs it when the data that names it has been moved aside.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
+    /// The annotation by which a user dismisses lost commits; see [`crate::backup::lost::find_dismissed`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dismissal: Option<String>,
     /// Set until a standby cluster has been promoted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<StandbyConfig>,
@@ -244,6 +247,7 @@ impl InstanceConfig {
             bootstrap,
             resume: None,
             origin: None,
+            dismissal: None,
             standby: None,
             former_token: None,
             initdb: InitdbOptions::default(),

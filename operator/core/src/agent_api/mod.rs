@@ -22,8 +22,8 @@ mod upgrade;
 use serde::{Deserialize, Serialize};
 
 pub use archive::{
-    ArchiveBarrier, ArchiveLook, ArchiveStatus, BackupCheck, BackupVerdict, EarlierDatabase, EarlyBackup,
-    RestorableWindow, WalSpan, WindowEnd,
+    ArchiveBarrier, ArchiveFinding, ArchiveLook, ArchiveStatus, BackupCheck, BackupVerdict, EarlierDatabase,
+    EarlyBackup, RestorableWindow, WalSpan, WindowEnd,
 };
 pub use config::{Bootstrap, HbaEntry, InstanceConfig, InstanceSize, RecoveryTarget, ReplicaSourcePolicy, Timings};
 pub use content::{Defect, VolumeContent};

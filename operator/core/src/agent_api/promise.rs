@@ -2,9 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::ArchiveFinding;
 use crate::{
     cluster::register::{MemberId, Term},
-    postgres::{lsn::Lsn, timeline::TimelineHistory},
+    postgres::{content::Content, lsn::Lsn, timeline::TimelineHistory},
 };
 
 /// `POST /v1/vouch`, from a holder that cannot reach the API server to each other instance: promise not to seal against
@@ -45,6 +46,15 @@ pub struct Promise {
 pub struct SealRequest {
     /// The register's `sealTerm`.
     pub term: Term,
+    /// The member must replay the archive before it reports, even if a quorum could decide without that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replays_archive: bool,
+}
+
+impl From<Term> for SealRequest {
+    fn from(term: Term) -> Self {
+        Self { term, replays_archive: false }
+    }
 }
 
 /// The answer to a seal, given only once the promise is on disk, the WAL receiver is gone and what was received is
@@ -68,9 +78,21 @@ pub struct SealReport {
     pub received_lsn: Lsn,
     /// Replayed.
     pub replayed_lsn: Lsn,
+    /// What the archive has beyond that.
+    #[serde(default)]
+    pub archive: ArchiveFinding,
+    /// The origin that its timeline's history names. None for a database that began with initdb.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<String>,
 }
 
 impl SealReport {
+    /// What it holds. The beginning of a record that was received only in part does not count.
+    #[must_use]
+    pub fn content(&self) -> Content {
+        Content { history: self.history.clone(), lsn: self.replayed_lsn }
+    }
+
     /// How far its WAL reaches. A restarted replica forgets what it received before, but not what it replayed.
     #[must_use]
     pub fn reach(&self) -> Lsn {

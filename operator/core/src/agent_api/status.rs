@@ -15,6 +15,7 @@ use super::{
     upgrade::UpgradeReport,
 };
 use crate::{
+    backup::lost::LostBranch,
     cluster::{
         register::{MemberId, Term},
         used_restores::UsedRestores,
@@ -381,4 +382,10 @@ pub struct DivergentTail {
     /// Why it could not be kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// Set if it has commits on which clients may rely.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost: Option<LostBranch>,
+    /// The WAL archive has got these commits too, so a recovery along `timeline` reaches them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_archived: bool,
 }

@@ -5,6 +5,7 @@ pub mod cloud;
 pub mod compression;
 pub mod fault;
 pub mod local;
+pub mod lost;
 pub mod maker;
 pub mod record;
 pub mod replica_source;

@@ -1,11 +1,14 @@
-//! Which WAL of the archive a sealed member replays before it reports its position (I15). While commits wait for no replica, the archive
-//! can have commits that no replica has received. Pure.
+//! Which WAL of the archive a sealed member replays before it reports its position (I15, I20). While commits wait for no replica, the
+//! archive can have commits that no replica has received. It can also have what a volume has lost by going back in time. Pure.
 
 use super::{
     promotions::{present_promotion, same_promotion},
     register::{Register, Term},
 };
-use crate::{agent_api::SealReport, postgres::timeline::TimelineId};
+use crate::{
+    agent_api::{ArchiveFinding, SealReport},
+    postgres::timeline::TimelineId,
+};
 
 /// The first record of a WAL segment begins after a header of so many bytes.
 const SEGMENT_HEADER_BYTES: u64 = 40;
@@ -21,16 +24,30 @@ pub struct Goal {
     pub timeline: TimelineId,
 }
 
-/// The history along which this member replays the archive. None if the member needs nothing, or may be on another branch.
+/// The history along which this member replays the archive. None if the member needs nothing, or may be on another branch. `is_asked`
+/// says that the operator asks for the replay: an election by quorum does not wait for it otherwise.
 #[must_use]
-pub fn decide_catch_up(register: &Register, member: &SealReport) -> Option<Goal> {
+pub fn decide_catch_up(register: &Register, member: &SealReport, is_asked: bool) -> Option<Goal> {
     let own = member.history.timeline;
     // The request for a seal can reach an agent before the sealed register does.
     let is_electing = register.term.next() == member.sealed_term;
     let has_led = register.is_holder(&member.member) && register.timeline.is_some();
-    let needs_nothing = register.every_commit_waits() || has_led || has_every_commit(register, member);
-    if !is_electing || needs_nothing || register.find_missed_restore(&member.member, member.term, Some(own)).is_some() {
+    let may_lack = match &member.archive {
+        ArchiveFinding::NotAsked => !has_led && !has_every_commit(register, member),
+        ArchiveFinding::Further(_) => true,
+        _ => false,
+    };
+    let is_wanted = may_lack && (is_asked || !register.every_commit_waits());
+    if !is_electing || !is_wanted || register.find_missed_restore(&member.member, member.term, Some(own)).is_some() {
         return None;
+    }
+    // The register has never heard of the archive's newest timeline if it was lost, or has gone back in time itself.
+    let known = register.timeline.or_else(|| Some(present_promotion(register)?.parent_timeline));
+    if let ArchiveFinding::Further(archive) = &member.archive
+        && Some(archive.history.timeline) > known
+    {
+        let timeline = archive.history.timeline;
+        return (own <= timeline).then_some(Goal { term: register.term, timeline });
     }
     let goal = match register.timeline {
         Some(timeline) => Goal { term: register.term, timeline },
@@ -63,7 +80,7 @@ mod tests {
     use super::*;
     use crate::{
         cluster::register::{CompletedRestore, Holder, MemberId, Promotion, VoterSet},
-        postgres::{lsn::Lsn, timeline::TimelineHistory},
+        postgres::{content::Content, lsn::Lsn, timeline::TimelineHistory},
     };
 
     const END: u64 = 0x300_0000;
@@ -90,6 +107,8 @@ mod tests {
             history: TimelineHistory::root(TimelineId(timeline)),
             received_lsn: Lsn(END),
             replayed_lsn: Lsn(END),
+            archive: ArchiveFinding::NotAsked,
+            origin: None,
         }
     }
 
@@ -98,7 +117,7 @@ mod tests {
         let goal = Some(Goal { term: Term(3), timeline: TimelineId(2) });
         for (term, timeline, expected) in [(3, 2, goal), (1, 1, goal), (0, 2, goal), (2, 2, None), (2, 3, None)] {
             assert_eq!(
-                decide_catch_up(&register(), &member(term, timeline)),
+                decide_catch_up(&register(), &member(term, timeline), false),
                 expected,
                 "term {term}, timeline {timeline}"
             );
@@ -113,15 +132,28 @@ mod tests {
             Register { term: Term(4), ..register() },
             Register { earlier_restore: Some(restore), ..register() },
         ] {
-            assert_eq!(decide_catch_up(&register, &member(1, 1)), None, "{register:?}");
+            assert_eq!(decide_catch_up(&register, &member(1, 1), false), None, "{register:?}");
         }
+    }
+
+    #[test]
+    fn with_a_quorum_a_member_replays_the_newest_history_of_the_archive_once_it_is_asked() {
+        let history = TimelineHistory::root(TimelineId(2)).fork(Lsn(END), TimelineId(5));
+        let behind =
+            SealReport { archive: ArchiveFinding::Further(Content { history, lsn: Lsn(2 * END) }), ..member(3, 2) };
+        let register = Register { quorum: VoterSet { voters: Vec::new(), acks: 1 }, ..register() };
+        let goal = Some(Goal { term: Term(3), timeline: TimelineId(5) });
+        assert_eq!([false, true].map(|is_asked| decide_catch_up(&register, &behind, is_asked)), [None, goal]);
     }
 
     #[test]
     fn after_a_claim_that_never_served_only_a_member_that_has_not_followed_it_catches_up() {
         let claimed = Register { timeline: None, ..register() };
-        assert_eq!(decide_catch_up(&claimed, &member(1, 1)), Some(Goal { term: Term(1), timeline: TimelineId(1) }));
-        assert_eq!(decide_catch_up(&claimed, &member(3, 1)), None);
+        assert_eq!(
+            decide_catch_up(&claimed, &member(1, 1), false),
+            Some(Goal { term: Term(1), timeline: TimelineId(1) })
+        );
+        assert_eq!(decide_catch_up(&claimed, &member(3, 1), false), None);
     }
 
     #[test]

@@ -3,19 +3,22 @@
 //!
 //! The safety argument: a commit was acknowledged when W of N voters had
 //! flushed it, so with R sealed voters and R + W > N one of them has it, and the furthest of them has every such commit.
-//! After a clean stop one voter is enough, if it has the primary's last record.
+//! After a clean stop one voter is enough, if it has the primary's last record. That argument trusts each member to have
+//! what it once had, so the winner must pass [`super::gate`] too.
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
 use crate::{
-    agent_api::SealReport,
+    agent_api::{ArchiveFinding, SealReport},
     cluster::{
         catch_up::has_every_commit,
         divergence::sort,
+        gate::Shortfall,
         promotions::came_to_nothing,
         quorum::{Unproven, find_unproven},
         register::{CandidateVerdict, CompletedRestore, MemberId, Position, Register, Voter},
         wal_rate::estimate_loss,
+        witnesses::{Witnesses, explain_old_data},
     },
     postgres::{
         lsn::Lsn,
@@ -46,6 +49,8 @@ pub enum Obstacle {
     FormerPrimaryAwaited,
     /// Those that answer hold the data from before a restore in place.
     RestoreWouldBeUndone,
+    /// The best of those that answer lacks WAL that a witness knows.
+    OldData,
 }
 
 /// The outcome of an election.
@@ -57,8 +62,9 @@ pub enum Election {
         winner: SealReport,
         /// Everyone that was looked at, the winner first.
         candidates: Vec<CandidateVerdict>,
-        /// 0 with a quorum; without one, bytes between the winner's LSN and how far the primary may have come.
-        possible_loss_bytes: u64,
+        /// 0 with a quorum; without one, bytes between the winner's LSN and how far the primary may have come. None if
+        /// nobody can tell.
+        possible_loss_bytes: Option<u64>,
     },
     /// Nobody may be promoted now.
     Blocked {
@@ -84,29 +90,22 @@ pub enum Election {
 /// Who may be on a branch that was left, or has missed a restore in place, counts as if it had not answered.
 #[must_use]
 pub fn elect(register: &Register, reports: &[SealReport], rules: ElectionRules) -> Election {
-    let ballot = Ballot::count(register, reports, rules.is_holder_excused);
-    let winner = if register.quorum.acks > 0 { ballot.with_quorum() } else { ballot.without_quorum(rules) };
-    match winner {
-        Ok(winner) => {
-            // A pending set with W = 0 is applied by the primary before it is committed: then commits waited for nobody.
-            let promised = register.quorum.acks > 0 && register.quorum_to_apply().acks > 0;
-            let has_everything =
-                promised || has_every_commit(register, winner) || ballot.has_all_of_holder(winner, rules.last);
-            let loss = if has_everything { 0 } else { estimate_loss(register, rules.last, winner.reach()) };
-            Election::Winner {
-                winner: winner.clone(),
-                candidates: ballot.verdicts(Some(winner)),
-                possible_loss_bytes: loss,
-            }
+    let ballot = Ballot::count(register, reports, rules);
+    let best = if register.quorum.acks > 0 { ballot.with_quorum() } else { ballot.without_quorum(rules) };
+    let (obstacle, why) = match best.map(|best| (best, ballot.witnesses.find_shortfall(best))) {
+        Ok((winner, None)) => {
+            let (candidates, possible_loss_bytes) =
+                (ballot.verdicts(Some(winner)), ballot.estimate_loss(winner, rules.last));
+            return Election::Winner { winner: winner.clone(), candidates, possible_loss_bytes };
         }
-        Err(why) => {
-            let (obstacle, why) = match ballot.why_restore_blocks() {
-                Some(why) => (Obstacle::RestoreWouldBeUndone, why),
-                None => (Obstacle::QuorumMissing, why),
-            };
-            Election::Blocked { obstacle, missing: ballot.missing(), why, candidates: ballot.verdicts(None) }
-        }
-    }
+        Ok((best, Some(shortfall))) => (Obstacle::OldData, ballot.explain_old_data(best, &shortfall)),
+        Err(why) => match (ballot.why_restore_blocks(), ballot.excluded.first()) {
+            (Some(why), _) => (Obstacle::RestoreWouldBeUndone, why),
+            (None, Some((report, shortfall))) => (Obstacle::OldData, explain_old_data(&report.pod, shortfall)),
+            (None, None) => (Obstacle::QuorumMissing, why),
+        },
+    };
+    Election::Blocked { obstacle, missing: ballot.missing(), why, candidates: ballot.verdicts(None) }
 }
 
 /// The reports of one election.
@@ -120,11 +119,14 @@ struct Ballot<'a> {
     doubtful: Vec<&'a SealReport>,
     /// Reports of members that have missed a restore in place, each with that restore.
     discarded: Vec<(&'a SealReport, CompletedRestore)>,
+    /// Sealed members that can't stand because their data is old, furthest first.
+    excluded: Vec<(&'a SealReport, Shortfall)>,
+    witnesses: Witnesses<'a>,
     is_holder_excused: bool,
 }
 
 impl<'a> Ballot<'a> {
-    fn count(register: &'a Register, reports: &'a [SealReport], is_holder_excused: bool) -> Self {
+    fn count(register: &'a Register, reports: &'a [SealReport], rules: ElectionRules) -> Self {
         let (sealed, mut unsealed): (Vec<_>, Vec<_>) =
             reports.iter().partition(|report| report.sealed_term == register.seal_term);
         let mut by_member: BTreeMap<&MemberId, &SealReport> = BTreeMap::new();
@@ -144,7 +146,11 @@ impl<'a> Ballot<'a> {
                 None => sealed.push(report),
             }
         }
-        Self { register, sealed, unsealed, doubtful: Vec::new(), discarded, is_holder_excused }.without_doubtful()
+        let witnesses = Witnesses { register, mark: register.known_mark(rules.last.mark), reports: sealed.clone() };
+        let excluded = sealed.iter().filter_map(|report| Some((*report, witnesses.find_exclusion(report)?))).collect();
+        let (doubtful, is_holder_excused) = (Vec::new(), rules.is_holder_excused);
+        Self { register, sealed, unsealed, doubtful, discarded, excluded, witnesses, is_holder_excused }
+            .without_doubtful()
     }
 
     /// Found among those that may stand without the holder, which never needs them for its own proof.
@@ -158,7 +164,7 @@ impl<'a> Ballot<'a> {
 
     /// The winner by quorum, or why there is none.
     fn with_quorum(&self) -> Result<&'a SealReport, String> {
-        let holder = self.sealed.iter().copied().find(|report| self.is_holder(report));
+        let holder = self.find_whole_holder();
         let has_sealed = |voter: &Voter| self.sealed.iter().any(|report| report.member == voter.member);
         let has_everything = |report: &&SealReport| {
             let is_voter = self.is_registered(report) && !self.is_holder(report);
@@ -183,7 +189,8 @@ impl<'a> Ballot<'a> {
 
     /// The winner without a quorum, or why there is none.
     fn without_quorum(&self, rules: ElectionRules) -> Result<&'a SealReport, String> {
-        let standing = sort(self.register, &self.sealed).on_history;
+        let standing: Vec<_> = self.sealed.iter().copied().filter(|report| self.stands(report)).collect();
+        let standing = sort(self.register, &standing).on_history;
         let (idle, others): (Vec<_>, Vec<_>) = standing.into_iter().partition(|report| self.is_idle(report));
         let winner = self.within_lag(&others, rules);
         // It would win again and again by what it is ahead, and never serve.
@@ -217,6 +224,37 @@ impl<'a> Ballot<'a> {
         self.register.is_holder(&report.member)
     }
 
+    /// The holder, if its answer proves that nothing is missing.
+    fn find_whole_holder(&self) -> Option<&'a SealReport> {
+        self.sealed.iter().copied().find(|report| self.is_holder(report) && self.witnesses.is_holder_whole(report))
+    }
+
+    fn find_exclusion(&self, report: &SealReport) -> Option<&Shortfall> {
+        self.excluded.iter().find(|(excluded, _)| excluded.member == report.member).map(|(_, shortfall)| shortfall)
+    }
+
+    /// Names the member with which the least is lost. That may be the holder, although it could not stand.
+    fn explain_old_data(&self, best: &SealReport, shortfall: &Shortfall) -> String {
+        match self.excluded.iter().find(|(other, _)| self.is_holder(other) && other.content().covers(&best.content())) {
+            Some((holder, shortfall)) => explain_old_data(&holder.pod, shortfall),
+            None => explain_old_data(&best.pod, shortfall),
+        }
+    }
+
+    /// How many bytes of WAL the winner may lack. That is 0 only with proof, and None if a witness could not be asked.
+    fn estimate_loss(&self, winner: &SealReport, last: Position) -> Option<u64> {
+        let register = self.register;
+        // A pending set with W = 0 is applied by the primary before it is committed: then commits waited for nobody.
+        let promised = register.quorum.acks > 0 && register.quorum_to_apply().acks > 0;
+        let has_everything = promised
+            || has_every_commit(register, winner)
+            || self.witnesses.has_final_commit(winner)
+            || self.has_all_of_holder(winner, last);
+        let loss = if has_everything { 0 } else { estimate_loss(register, last, winner.reach()) };
+        let is_unknown = register.is_rebuilt() || (loss == 0 && winner.archive == ArchiveFinding::Unreachable);
+        (!is_unknown).then_some(loss)
+    }
+
     /// It is the holder, and has failed to become primary in its term.
     fn is_idle(&self, report: &SealReport) -> bool {
         !self.is_holder_excused && came_to_nothing(self.register, &report.member, report.history.timeline)
@@ -224,7 +262,7 @@ impl<'a> Ballot<'a> {
 
     /// The holder has answered, has every commit of the cluster, and has none that the winner lacks.
     fn has_all_of_holder(&self, winner: &SealReport, last: Position) -> bool {
-        let Some(holder) = self.sealed.iter().find(|report| self.is_holder(report)) else { return false };
+        let Some(holder) = self.find_whole_holder() else { return false };
         // A holder that has never led may itself lack commits of the primary before it.
         let has_led = !came_to_nothing(self.register, &holder.member, holder.history.timeline);
         let is_complete = has_led || (self.is_holder_excused && holder.reach() >= last.limit);
@@ -249,7 +287,9 @@ impl<'a> Ballot<'a> {
 
     fn stands(&self, report: &SealReport) -> bool {
         let is_predecessor = self.register.predecessor.as_ref().is_some_and(|former| former.member == report.member);
-        self.register.quorum.acks == 0 || self.is_registered(report) || self.is_holder(report) || is_predecessor
+        let is_eligible =
+            self.register.quorum.acks == 0 || self.is_registered(report) || self.is_holder(report) || is_predecessor;
+        is_eligible && self.find_exclusion(report).is_none()
     }
 
     fn voters(&self) -> impl Iterator<Item = &'a Voter> {
@@ -316,11 +356,15 @@ impl<'a> Ballot<'a> {
     }
 
     fn why_sealed(&self, report: &SealReport, winner: Option<&SealReport>) -> String {
+        if let Some(shortfall) = self.find_exclusion(report) {
+            return shortfall.to_string();
+        }
         if !self.stands(report) {
             return "not a registered voter: it may miss acknowledged commits".to_owned();
         }
         let Some(winner) = winner else {
-            return "answered and could become primary".to_owned();
+            let shortfall = self.witnesses.find_shortfall(report);
+            return shortfall.map_or_else(|| "answered and could become primary".to_owned(), |it| it.to_string());
         };
         if self.is_idle(report) {
             let term = self.register.term;

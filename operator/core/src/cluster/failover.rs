@@ -8,9 +8,10 @@ use super::{
     view::ClusterView,
 };
 use crate::{
-    agent_api::{SealReport, Timings},
+    agent_api::{InstanceStatus, SealReport, Timings},
     cluster::{
         election::{Election, ElectionRules, Obstacle, elect, pod_order},
+        mark::Mark,
         promotions::promote,
         register::{CandidateVerdict, MemberId, Promotion, Term, Voter},
     },
@@ -89,7 +90,9 @@ pub enum Step {
         /// Everyone that was looked at, the winner first.
         candidates: Vec<CandidateVerdict>,
         /// See [`crate::cluster::election::Election::Winner`].
-        possible_loss_bytes: u64,
+        possible_loss_bytes: Option<u64>,
+        /// The register's next mark.
+        mark: Mark,
     },
     /// Nobody may be promoted: condition `FailoverBlocked`. Seal again after a while.
     Blocked {
@@ -148,14 +151,16 @@ fn decide_sealed(input: &FailoverInput<'_>) -> Step {
         None if !members.is_empty() => return Step::CollectSeals { term: register.seal_term, pods: members },
         seals => seals.unwrap_or_default(),
     };
-    if seals.is_empty()
-        && let Some(status) = input.view.others().find(|status| status.health.is_catching_up)
-    {
+    let rules = ElectionRules { is_holder_excused: is_holder_excused(input.view), ..input.rules };
+    let election = elect(register, seals, rules);
+    let could_improve = !matches!(&election, Election::Winner { winner, .. } if !winner.archive.may_have_more());
+    let is_replaying =
+        |status: &&InstanceStatus| status.health.is_catching_up && seals.iter().all(|it| it.pod != status.pod);
+    if could_improve && let Some(status) = pods.values().filter_map(|pod| pod.status).find(is_replaying) {
         let why = format!("{} replays the commits that the WAL archive has, before it can be elected", status.pod);
         return Step::Wait { why, recheck_after_ms: Some(0) };
     }
-    let rules = ElectionRules { is_holder_excused: is_holder_excused(input.view), ..input.rules };
-    let (winner, candidates, possible_loss_bytes) = match elect(register, seals, rules) {
+    let (winner, candidates, possible_loss_bytes) = match election {
         Election::Winner { winner, candidates, possible_loss_bytes } => (winner, candidates, possible_loss_bytes),
         Election::Blocked { obstacle, missing, why, candidates } => {
             return Step::Blocked { obstacle, missing, why, candidates };
@@ -170,6 +175,7 @@ fn decide_sealed(input: &FailoverInput<'_>) -> Step {
     match pods.get(winner.pod.as_str()) {
         Some(view) => Step::Claim {
             promotion: promote(register.seal_term, &winner),
+            mark: register.known_mark(rules.last.mark).after_claim(register.seal_term, &winner.content()),
             pod: winner.pod,
             pod_uid: view.uid.to_owned(),
             member: winner.member,

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     agent_api::{RecoveryTarget, SlowPart},
-    cluster::{rollback::Rollback, used_restores::UsedRestores},
+    cluster::{mark::Mark, rollback::Rollback, state::RoleState, used_restores::UsedRestores},
     postgres::{handover_token::HandoverToken, lsn::Lsn, timeline::TimelineId},
 };
 
@@ -30,13 +30,15 @@ pub struct Position {
     pub flushed: Lsn,
     /// How far it may come without another renewal, by [`crate::cluster::wal_rate`].
     pub limit: Lsn,
+    /// What no primary may lack. Agents up to 0.6.0 write none, and leave an earlier one as it is.
+    pub mark: Option<Mark>,
 }
 
 impl Position {
     /// The end of the WAL of a server that is down.
     #[must_use]
     pub fn end(lsn: Lsn) -> Self {
-        Self { flushed: lsn, limit: lsn }
+        Self { flushed: lsn, limit: lsn, mark: None }
     }
 }
 
@@ -129,6 +131,12 @@ pub struct Register {
     /// beside the register may be that of the last renewal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shutdown_lsn: Option<Lsn>,
+    /// The holder has released the Lease because its data did not pass the gate. Only an election may give it the role again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_doubted: bool,
+    /// The last decision about which data counts; see [`Self::known_mark`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mark: Option<Mark>,
     /// The timeline that the holder writes, once it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeline: Option<TimelineId>,
@@ -404,6 +412,21 @@ impl Register {
     pub fn reaches_shutdown(&self, term: Term, timeline: TimelineId, lsn: Lsn) -> bool {
         let is_on_history = term == self.term && self.timeline == Some(timeline);
         self.released && is_on_history && self.shutdown_lsn.is_some_and(|last_record| lsn > last_record)
+    }
+
+    /// The register was lost, and this one was made from what the volumes hold. It remembers no election and no position.
+    #[must_use]
+    pub fn is_rebuilt(&self) -> bool {
+        self.holder.as_ref().is_some_and(|holder| holder.pod_uid.is_empty() && holder.member.is_none())
+    }
+
+    /// A primary without voters has stopped cleanly, and nothing else is planned for its data. The same data may go on without a
+    /// recovery, which would empty its unlogged tables.
+    #[must_use]
+    pub fn can_continue(&self) -> bool {
+        let has_stopped = self.state() == RoleState::Released && self.shutdown_lsn.is_some() && self.timeline.is_some();
+        let is_planned = self.awaits_restore() || self.awaits_upgrade() || self.retirement().is_some();
+        has_stopped && !is_planned && self.sets().all(|set| set.voters.is_empty())
     }
 
     /// W of the stricter of the sets in force.

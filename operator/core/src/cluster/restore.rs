@@ -114,7 +114,8 @@ fn open_order<'a>(register: &Register, mark: &'a RestoreMark) -> Option<&'a Rest
 /// A request that the register does not know yet.
 fn take_up(input: &RestoreInput<'_>, request: &RestoreRequest, restoring: bool) -> InPlaceStep {
     let register = input.view.register;
-    let moving = register.is_sealing() || register.handover.is_some();
+    // An election about old data may stay blocked, and a restore is one way out of that.
+    let moving = !register.is_doubted && (register.is_sealing() || register.handover.is_some());
     let (true, Some(holder)) = (register.system_id.is_some(), &register.holder) else {
         return InPlaceStep::Wait { why: "the cluster has no data yet".to_owned() };
     };

@@ -10,6 +10,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
+    mark::Mark,
     register::{Holder, Promotion, Register, RestoreMark, Term, VoterSet},
     transitions::register_regranted,
     view::ClusterView,
@@ -59,6 +60,8 @@ pub struct Former {
     quorum: VoterSet,
     pending: Option<VoterSet>,
     promotions: Vec<Promotion>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    mark: Option<Mark>,
 }
 
 /// The attempts at one restore that have come to nothing.
@@ -121,6 +124,7 @@ impl Former {
             quorum: register.quorum.clone(),
             pending: register.pending.clone(),
             promotions: register.promotions.clone(),
+            mark: Some(register.decided_mark()),
         })
     }
 
@@ -174,7 +178,7 @@ pub fn register_committed(register: &Register) -> Option<Register> {
 /// released at once, and an election follows among the former voters.
 #[must_use]
 pub fn register_rolled_back(view: &ClusterView<'_>, id: &str, former: &Former, why: &str) -> Register {
-    let Former { term, holder, timeline, quorum, pending, promotions, .. } = former.clone();
+    let Former { term, holder, timeline, quorum, pending, promotions, mark, .. } = former.clone();
     let answering = view.pods.get(holder.pod.as_str()).filter(|pod| pod.status.is_some());
     let (pod, uid) = (holder.pod.clone(), answering.map_or_else(|| holder.pod_uid.clone(), |pod| pod.uid.to_owned()));
     // Nobody has followed the terms of the restore, so the next one descends from the former term.
@@ -187,6 +191,7 @@ pub fn register_rolled_back(view: &ClusterView<'_>, id: &str, former: &Former, w
         quorum,
         pending,
         promotions,
+        mark,
         ..view.register.clone()
     };
     mark_taken(Register { released: answering.is_none(), ..register_regranted(&before, &pod, &uid) }, id, former, why)
@@ -219,7 +224,7 @@ pub fn decide_reinstatement(view: &ClusterView<'_>) -> Option<Reinstatement> {
     let could_lose = !register.every_commit_waits()
         && view.others().any(|status| status.member.is_some())
         && !view.others().any(|status| former.is_complete_on(status));
-    if !register.is_rolling_back() || !could_lose {
+    if !register.is_rolling_back() || !could_lose || register.is_doubted {
         return None;
     }
     let pod = view.pods.get(holder.pod.as_str());

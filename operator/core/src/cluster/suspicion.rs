@@ -106,6 +106,7 @@ pub fn decide_suspicion(
     let watch = HolderWatch { view, holder, observation, timings, delay_ms };
     match watch.reason() {
         Some((reason, _)) if watch.is_promised(reason) => watch.watch_vouched(reason),
+        Some((reason, detect_ms)) if watch.is_data_in_doubt() => Suspicion::Suspect { reason, detect_ms },
         Some((reason, _)) if !watch.others_exist() => watch.restart(reason),
         Some((reason, detect_ms)) if watch.can_elect() => Suspicion::Suspect { reason, detect_ms },
         Some((reason, _)) => watch.wait_for_proof(reason),
@@ -213,6 +214,18 @@ impl HolderWatch<'_> {
         let receivers = self.view.others().filter_map(|status| status.receiver.as_ref());
         let streaming = receivers.filter(|receiver| receiver.streaming);
         streaming.map(|receiver| self.timings.silence_ms.saturating_sub(receiver.silent_ms)).max().unwrap_or(0)
+    }
+
+    /// The holder's data did not pass the gate, or its pod has another data directory of this database. An election finds out what
+    /// that data lacks, and only there can a user accept the loss.
+    fn is_data_in_doubt(&self) -> bool {
+        let register = self.view.register;
+        let answer = self.view.pods.get(self.holder.pod.as_str()).and_then(|pod| pod.status);
+        let has_other_data = answer.is_some_and(|status| {
+            let members = status.member.as_ref().zip(self.holder.member.as_ref());
+            status.system_id == register.system_id && members.is_some_and(|(found, chosen)| found != chosen)
+        });
+        register.is_doubted || has_other_data
     }
 
     /// Another data directory answers, and no restore in place has discarded it.

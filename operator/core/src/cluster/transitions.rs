@@ -4,11 +4,13 @@
 use crate::{
     agent_api::InstanceStatus,
     cluster::{
+        mark::Mark,
         promotions::{present_promotion, register_promoted, remembered},
         quorum::{Quorums, after_promotion, initial_quorum},
         register::{Handover, Holder, MemberId, Promotion, Register, RestoreMark, RestoreOrder, Term, Voter, VoterSet},
         state::RoleState,
     },
+    postgres::content::WalPoint,
 };
 
 /// The register of a new cluster: term 1, held by the pod that makes the first data directory. `acks` is W.
@@ -104,6 +106,20 @@ pub fn register_regranted(register: &Register, pod: &str, pod_uid: &str) -> Regi
     }
 }
 
+/// The same for a single instance. After a clean stop, the next term goes on with the timeline of the last one. That is safe because
+/// nobody else has written it, and the mark says where it must end.
+#[must_use]
+pub fn register_continued(register: &Register, pod: &str, pod_uid: &str) -> Register {
+    let next = register_regranted(register, pod, pod_uid);
+    let Some((timeline, checkpoint)) = register.timeline.zip(register.shutdown_lsn).filter(|_| register.can_continue())
+    else {
+        return next;
+    };
+    let flushed = Some(WalPoint::before_record(timeline, checkpoint));
+    let mark = Mark { term: register.term, flushed, acknowledged: None, is_final: true };
+    Register { timeline: Some(timeline), mark: Some(mark), ..next }
+}
+
 /// The register in which somebody holds `sealTerm` by hand, without the proof that nothing acknowledged is missing. The
 /// old voters' promise ends with it: whoever acknowledged what is missing is not counted in any later election, and
 /// commits wait for voters that join anew.
@@ -136,8 +152,8 @@ pub fn register_restoring(register: &Register, id: &str, order: &RestoreOrder, p
     let quorum = initial_quorum(register.strictest_acks());
     let next = held(register, term, holder(pod, pod_uid, None), quorum, None);
     let (restore, earlier_restore) = (Some(mark(id, order, Some(term))), register.completed_restore());
-    let next =
-        Register { failover: None, restore, earlier_restore, used_restores: register.list_used_restores(), ..next };
+    let (used_restores, mark) = (register.list_used_restores(), Some(Mark::of_new_data(term)));
+    let next = Register { failover: None, restore, earlier_restore, used_restores, mark, ..next };
     // The branch that is left may be of a higher number than the one that is followed; the new timeline is above both.
     match register.timeline.max(Some(order.timeline)) {
         Some(parent_timeline) => {
@@ -177,6 +193,8 @@ fn held(register: &Register, term: Term, holder: Holder, quorum: VoterSet, pendi
         holder: Some(holder),
         released: false,
         shutdown_lsn: None,
+        is_doubted: false,
+        mark: Some(register.decided_mark()),
         timeline: None,
         system_id: register.system_id.clone(),
         quorum,

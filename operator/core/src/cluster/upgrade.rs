@@ -9,6 +9,7 @@
 use super::{
     election::pod_order,
     in_place::{InPlacePhase, InPlaceStep},
+    mark::Mark,
     observation::Observation,
     quorum::initial_quorum,
     register::{Holder, Register, Term, UpgradeMark, Voter, VoterSet},
@@ -129,6 +130,8 @@ fn register_of_other_system(
         // The holder's pod has the image of the other version, so it can't run that data.
         released: true,
         shutdown_lsn: None,
+        is_doubted: false,
+        mark: Some(Mark::of_new_data(register.term.next())),
         timeline: None,
         system_id,
         quorum,
@@ -277,6 +280,12 @@ impl Register {
     #[must_use]
     pub fn is_former(&self, system_id: &str) -> bool {
         self.upgrade.as_ref().and_then(|mark| mark.former_system_id.as_deref()) == Some(system_id)
+    }
+
+    /// The system identifier of the upgraded data, if the last upgrade was rolled back.
+    #[must_use]
+    pub fn rolled_back_system(&self) -> Option<&str> {
+        self.upgrade.as_ref().filter(|mark| mark.term.is_none() && !mark.goes_back)?.former_system_id.as_deref()
     }
 
     /// The version that the data was brought to, once no other is the cluster's.

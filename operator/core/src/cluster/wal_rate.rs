@@ -3,7 +3,7 @@
 
 use crate::{
     cluster::register::{Position, Register},
-    postgres::lsn::Lsn,
+    postgres::{content::PAGE_BYTES, lsn::Lsn},
 };
 
 /// What was seen fades: after this many milliseconds a burst counts half.
@@ -12,8 +12,6 @@ const HALF_LIFE_MS: u64 = 30_000;
 const HEADROOM: u64 = 2;
 /// Two looks closer together than this (milliseconds) say little about a rate.
 const SHORTEST_MS: u64 = 200;
-/// PostgreSQL writes WAL by pages of so many bytes.
-const PAGE_BYTES: u64 = 8192;
 
 /// The highest rate seen lately that lasted from one look to the next but one: what is over in an instant, such as the copy of a
 /// template for a new database or the start of a base backup, says nothing of the next seconds.
@@ -52,17 +50,17 @@ impl WalRate {
     #[must_use]
     pub fn position(&self, flushed: Lsn, window_ms: u64) -> Position {
         let ahead = self.bytes_per_second.saturating_mul(HEADROOM).saturating_mul(window_ms) / 1000;
-        Position { flushed, limit: Lsn(flushed.0.saturating_add(ahead)) }
+        Position { flushed, limit: Lsn(flushed.0.saturating_add(ahead)), mark: None }
     }
 }
 
-/// How much WAL of the old primary may be missing where the new one got as far as `reach`. The end of one that gave its Lease back is known.
+/// How much WAL of the old primary may be missing where the new one got as far as `reach`. The end of one that stopped cleanly is known.
 /// Any other may have written until it was fenced: as much again as the new one got beyond its last word, which says more than its pace before
 /// where clients had just begun, and a page at least.
 #[must_use]
 pub fn estimate_loss(register: &Register, last: Position, reach: Lsn) -> u64 {
     let by_pace = last.limit.bytes_since(reach);
-    if register.released { by_pace } else { by_pace.max(reach.bytes_since(last.flushed)).max(PAGE_BYTES) }
+    if register.shutdown_lsn.is_some() { by_pace } else { by_pace.max(reach.bytes_since(last.flushed)).max(PAGE_BYTES) }
 }
 
 /// Bytes that were written on the way. Where one segment ended, the rest of it may have been passed over: `pg_switch_wal`, which
@@ -92,8 +90,8 @@ mod tests {
     }
 
     #[test]
-    fn only_a_primary_that_gave_its_lease_back_can_have_lost_nothing() {
-        let last = Position { flushed: Lsn(100_000), limit: Lsn(130_000) };
+    fn only_a_primary_that_stopped_cleanly_can_have_lost_nothing() {
+        let last = Position { flushed: Lsn(100_000), limit: Lsn(130_000), mark: None };
         let (silent, released) = (Register::default(), Register { released: true, ..Register::default() });
         assert_eq!(estimate_loss(&silent, last, Lsn(90_000)), 40_000);
         assert_eq!(estimate_loss(&silent, last, Lsn(150_000)), 50_000, "it wrote faster than it had said");
@@ -102,7 +100,9 @@ mod tests {
             PAGE_BYTES,
             "it had nothing to do"
         );
-        assert_eq!(estimate_loss(&released, Position::end(Lsn(100_000)), Lsn(100_000)), 0);
+        assert_eq!(estimate_loss(&released, Position::end(Lsn(100_000)), Lsn(100_000)), PAGE_BYTES, "it has crashed");
+        let stopped = Register { shutdown_lsn: Some(Lsn(100_000)), ..released };
+        assert_eq!(estimate_loss(&stopped, Position::end(Lsn(100_000)), Lsn(100_000)), 0);
     }
 
     #[test]

@@ -5,6 +5,7 @@ pub mod amount;
 pub mod conf;
 pub mod conf_file;
 pub mod connection;
+pub mod content;
 pub mod fitting;
 pub mod handover_token;
 pub mod harmful;

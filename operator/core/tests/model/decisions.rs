@@ -4,7 +4,7 @@
 use std::{cell::RefCell, collections::HashMap};
 
 use pgherd_core::{
-    agent_api::{AppliedQuorum, InstanceStatus, SealReport, Timings},
+    agent_api::{AppliedQuorum, ArchiveFinding, InstanceStatus, SealReport, Timings},
     cluster::{
         election::ElectionRules,
         failover::{FailoverInput, Step, decide_step},
@@ -130,6 +130,8 @@ fn report(answer: &Answer, sealed_term: Term) -> SealReport {
         history: answer.wal.history(),
         received_lsn: position,
         replayed_lsn: position,
+        archive: ArchiveFinding::NotAsked,
+        origin: None,
     }
 }
 

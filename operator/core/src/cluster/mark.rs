@@ -1,0 +1,108 @@
+//! What the Lease knows of the cluster's content. The primary writes a mark beside the register with each renewal. The register holds
+//! the mark of the last decision about which data counts, and that decision ends the marks of all earlier terms. Pure.
+
+use serde::{Deserialize, Serialize};
+
+use super::register::{Register, Term};
+use crate::postgres::content::{Content, WalPoint};
+
+/// Annotation of the Lease with the primary's [`Mark`] as JSON.
+pub const MARK_ANNOTATION: &str = "pgherd.dev/mark";
+
+/// How far the cluster's WAL is known to reach.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Mark {
+    /// The term in which this was so.
+    pub term: Term,
+    /// The holder had this on its disk, so it must still have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flushed: Option<WalPoint>,
+    /// As many voters had this as a commit waits for, so every successor must have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub acknowledged: Option<WalPoint>,
+    /// The holder has stopped cleanly, and no commit follows `flushed`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_final: bool,
+}
+
+impl Mark {
+    /// A user has ordered other data, which begins in `term`. It owes nothing to the data before it.
+    #[must_use]
+    pub fn of_new_data(term: Term) -> Self {
+        Self { term, ..Self::default() }
+    }
+
+    /// The mark of a claim: the winner's content is the cluster's from `term` on. What it lacks of `self` was given up.
+    #[must_use]
+    pub fn after_claim(self, term: Term, winner: &Content) -> Self {
+        let acknowledged = self.acknowledged.filter(|point| winner.reaches(*point));
+        Self { term, flushed: Some(winner.end()), acknowledged, is_final: false }
+    }
+
+    /// The mark that replaces `self`. A primary that knows of no acknowledgement yet does not take back an earlier one.
+    #[must_use]
+    pub fn followed_by(self, next: Self) -> Self {
+        Self { acknowledged: next.acknowledged.or(self.acknowledged), ..next }
+    }
+}
+
+impl Register {
+    /// The mark of the last decision. An agent up to 0.6.0 drops it from the register, and only the present term counts then.
+    #[must_use]
+    pub fn decided_mark(&self) -> Mark {
+        self.mark.unwrap_or(Mark::of_new_data(self.term))
+    }
+
+    /// What the Lease knows. `written` is the last mark that a primary wrote beside the register.
+    #[must_use]
+    pub fn known_mark(&self, written: Option<Mark>) -> Mark {
+        let decided = self.decided_mark();
+        let known = written.filter(|written| written.term >= decided.term).unwrap_or(decided);
+        // A holder writes its boot nonce before it starts PostgreSQL as primary, and its first mark only afterwards.
+        let is_untouched = self.holder.as_ref().is_some_and(|holder| holder.boot_nonce.is_empty());
+        let is_last = known.term == self.term || (known.term.next() == self.term && is_untouched);
+        Mark { is_final: known.is_final && is_last, ..known }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        cluster::{
+            register::{Holder, RestoreOrder},
+            transitions::{register_regranted, register_restoring},
+        },
+        postgres::{lsn::Lsn, timeline::TimelineId},
+    };
+
+    const END: Option<WalPoint> = Some(WalPoint { timeline: TimelineId(1), lsn: Lsn(900) });
+    const WRITTEN: Mark = Mark { term: Term(3), flushed: END, acknowledged: END, is_final: true };
+
+    fn register() -> Register {
+        Register { term: Term(3), seal_term: Term(3), holder: Some(Holder::default()), ..Register::default() }
+    }
+
+    #[test]
+    fn a_mark_outlasts_regrants_and_ends_with_a_restore() {
+        let twice = register_regranted(&register_regranted(&register(), "c-0", "u"), "c-0", "v");
+        assert_eq!(twice.known_mark(Some(WRITTEN)).flushed, END);
+        let target = crate::agent_api::RecoveryTarget::Latest;
+        let order = RestoreOrder { backup_id: "b".into(), target, timeline: TimelineId(1), term: None };
+        assert_eq!(register_restoring(&twice, "r", &order, "c-0", "v").known_mark(Some(WRITTEN)).flushed, None);
+    }
+
+    #[test]
+    fn a_mark_of_an_earlier_term_does_not_count_where_an_older_agent_has_dropped_the_decision() {
+        assert_eq!(Register { term: Term(4), ..register() }.known_mark(Some(WRITTEN)).flushed, None);
+    }
+
+    #[test]
+    fn a_clean_stop_is_the_end_only_until_the_holder_takes_up_the_next_term() {
+        let mut next = register_regranted(&register(), "c-0", "u");
+        assert!(next.known_mark(Some(WRITTEN)).is_final);
+        next.holder.as_mut().unwrap().boot_nonce = "n".into();
+        assert!(!next.known_mark(Some(WRITTEN)).is_final);
+    }
+}

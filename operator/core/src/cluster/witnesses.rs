@@ -1,0 +1,91 @@
+//! What speaks against each member of an election: the evidence that [`decide_gate`] gets. Pure.
+
+use super::{
+    gate::{Evidence, Shortfall, decide_gate},
+    mark::Mark,
+    register::Register,
+};
+use crate::agent_api::{ArchiveFinding, SealReport};
+
+/// All that is known in one election.
+#[derive(Clone, Debug)]
+pub(super) struct Witnesses<'a> {
+    pub(super) register: &'a Register,
+    /// What the Lease knows.
+    pub(super) mark: Mark,
+    pub(super) reports: Vec<&'a SealReport>,
+}
+
+impl Witnesses<'_> {
+    /// Why this member may not take writes.
+    pub(super) fn find_shortfall(&self, member: &SealReport) -> Option<Shortfall> {
+        let mut evidence = self.list_evidence(member);
+        if self.is_loss_accepted(member) {
+            evidence.retain(|evidence| matches!(evidence, Evidence::Successor(_)));
+        }
+        decide_gate(&member.content(), evidence).err()
+    }
+
+    /// Why this member takes no part. The others are ranked as usual, and only the winner has to pass the gate: a member that is
+    /// left out could have commits which nobody else has.
+    pub(super) fn find_exclusion(&self, member: &SealReport) -> Option<Shortfall> {
+        let is_displaced = matches!(member.archive, ArchiveFinding::Displaced(_));
+        (is_displaced || self.replaces_holder(member)).then(|| self.find_shortfall(member)).flatten()
+    }
+
+    /// Nothing shows that the holder's data has gone back in time, or it has everything again.
+    pub(super) fn is_holder_whole(&self, holder: &SealReport) -> bool {
+        let was_behind = self.register.is_doubted || holder.archive == ArchiveFinding::Replayed;
+        self.find_shortfall(holder).is_none() && (!was_behind || self.has_final_commit(holder))
+    }
+
+    /// The last primary has stopped cleanly, and this member has all that it committed.
+    pub(super) fn has_final_commit(&self, member: &SealReport) -> bool {
+        self.mark.is_final && self.mark.flushed.is_some_and(|end| member.content().reaches(end))
+    }
+
+    fn list_evidence(&self, member: &SealReport) -> Vec<Evidence> {
+        let (register, content) = (self.register, member.content());
+        let owes_less = register.every_commit_waits() && !self.replaces_holder(member);
+        let of_lease = if owes_less { self.mark.acknowledged } else { self.mark.flushed };
+        let has_looked = matches!(member.archive, ArchiveFinding::Level | ArchiveFinding::Replayed);
+        let found_by_others = self.reports.iter().map(|other| &other.archive);
+        let found_by_others =
+            found_by_others.filter(|found| !has_looked && matches!(found, ArchiveFinding::Further(_)));
+        let findings = found_by_others.chain([&member.archive]);
+        let of_archive = findings.filter_map(|finding| Evidence::of_archive(register, &content, finding));
+        // Terms begin again when a cluster takes over an archive, so they can't order the volumes of two origins.
+        let is_rival = |other: &&&SealReport| {
+            register.is_rebuilt()
+                && other.origin != member.origin
+                && !matches!(other.archive, ArchiveFinding::Displaced(_))
+        };
+        let of_volumes = self.reports.iter().filter(is_rival).map(|it| Evidence::Volume(it.pod.clone(), it.content()));
+        of_lease.map(Evidence::Lease).into_iter().chain(of_archive).chain(of_volumes).collect()
+    }
+
+    /// A user who lets commits wait for no replica accepts what a replica lacks when it replaces the primary. That does not cover
+    /// a cluster whose volumes have all gone back, which shows in a replica that has no more than the holder's old data.
+    fn is_loss_accepted(&self, member: &SealReport) -> bool {
+        let mut holders = self.reports.iter().filter(|other| self.replaces_holder(other));
+        !self.register.every_commit_waits()
+            && !self.replaces_holder(member)
+            && !holders
+                .any(|holder| self.find_shortfall(holder).is_some() && holder.content().covers(&member.content()))
+    }
+
+    /// It claims to be the holder's data directory, or lies in its place.
+    fn replaces_holder(&self, member: &SealReport) -> bool {
+        let is_in_place = self.register.holder.as_ref().is_some_and(|it| it.pod == member.pod && it.member.is_some());
+        is_in_place || self.register.is_holder(&member.member)
+    }
+}
+
+/// Says that `pod` stays closed, and how a user accepts the loss.
+pub(super) fn explain_old_data(pod: &str, shortfall: &Shortfall) -> String {
+    let cluster = pod.rsplit_once('-').map_or(pod, |(cluster, _)| cluster);
+    format!(
+        "{pod} takes no writes, because it has old data: {shortfall}. Bring back the newer data if you can. To accept the loss, run \
+         kubectl pgherd move {cluster} {pod} --force"
+    )
+}
