@@ -5,10 +5,12 @@
 //! | how is a backup made, and what proves that it is whole? | [`create`], and in it `prove.rs` |
 //! | how does it come back? | [`restore`]; whether the archive has the WAL for it: [`recovery_plan`] |
 //! | what does the status call restorable? | [`judge`], which asks [`recovery_plan`]; [`survey`] keeps that cheap |
+//! | where does each kind of object lie, and who may delete it? | [`layout`] |
 //! | what is in the store? | [`catalog`]; the form of each object: [`format`](mod@format) |
 //! | how does WAL get there, and whose is it? | [`wal`] |
 //! | which tables were dropped, and where must a recovery stop to have them? | [`losses`] |
 //! | what do a source and its standbys tell each other? | [`notes`] |
+//! | which commits does the present history lack? | [`lost`] |
 //! | what is deleted? | [`prune`] |
 //! | how does a second store get all of it? | [`mirror`] |
 //! | how is PostgreSQL spoken to, and the store? | [`replication`], [`store`] |
@@ -22,8 +24,10 @@ pub mod catalog;
 pub mod create;
 pub mod format;
 pub mod judge;
+pub mod layout;
 pub mod local;
 pub mod losses;
+pub mod lost;
 pub mod mirror;
 pub mod notes;
 pub mod prune;

@@ -4,6 +4,7 @@
 //! deletes nothing. What it plans is a list; what it deletes becomes invisible before the first of its data goes.
 
 mod backup;
+mod makers;
 pub(crate) mod mirrored;
 mod wal;
 
@@ -24,6 +25,9 @@ use crate::{
     catalog::CatalogError,
     create::{SILENT_AGE, SweepScope, sweep_abandoned},
     format::names::RECORD_NAME,
+    layout::ObjectKind,
+    lost::list_notes,
+    notes::NoteError,
     recovery_plan::{Inventory, ProofError},
     restore::observe_locks,
     store::{ObjectStore, StoreError},
@@ -31,8 +35,9 @@ use crate::{
 };
 use backup::delete_backup;
 pub(crate) use backup::put_unless_full;
-pub(crate) use wal::parse_segment_end;
+pub use makers::{find_makers, read_noted_makers, write_noted_makers};
 pub use wal::{HeldWal, WalTally, measure_held_wal, measure_wal};
+pub(crate) use wal::{keeps_segment, parse_segment_end};
 use wal::{lower_floor, prune_wal};
 
 /// What is kept, and by which clock.
@@ -110,6 +115,18 @@ pub enum PruneError {
     /// Another cluster has taken over the archive, or that is not known.
     #[error(transparent)]
     Owner(#[from] OwnerError),
+    /// It is not known which backups users have handed to another schedule.
+    #[error(
+        "{key} is damaged, so nothing was deleted. Delete that object, and the next run of retention writes it from the Backup objects"
+    )]
+    DamagedMakers {
+        key: String,
+        #[source]
+        source: serde_json::Error,
+    },
+    /// It is not known which lost commits must stay restorable.
+    #[error("reading the notes about lost commits")]
+    LostCommits(#[source] NoteError),
     /// A record has no usable time.
     #[error("the backup {id} says it stopped at \"{stopped_at}\", which is not a time")]
     Time {
@@ -143,11 +160,14 @@ pub async fn plan_prune(
         return Err(unreadable.to_error().into());
     }
     let mut facts = list_facts(&inventory, &options.damaged)?;
+    let lost = list_notes(store, location).await.map_err(PruneError::LostCommits)?;
+    let bases: BTreeSet<String> =
+        lost.iter().filter(|branch| branch.is_kept(now)).filter_map(|branch| inventory.find_base(branch)).collect();
     let records = inventory.found.backups;
     for fact in &mut facts {
         let is_foreign = options.deletable.as_ref().is_some_and(|ids| !ids.contains(&fact.id));
-        fact.pinned = is_foreign || options.pinned.contains(&fact.id);
-        fact.own_wal_only = options.own_wal_only.contains(&fact.id);
+        fact.pinned = is_foreign || options.pinned.contains(&fact.id) || bases.contains(&fact.id);
+        fact.own_wal_only = options.own_wal_only.contains(&fact.id) && !bases.contains(&fact.id);
         fact.extra = options.extra.contains(&fact.id);
         fact.in_use = locks.contains(&fact.id);
         fact.doomed = options.doomed.contains(&fact.id);
@@ -209,7 +229,7 @@ async fn observe_unfinished(
     location: &ClusterLocation,
     records: &BTreeMap<String, BackupRecord>,
 ) -> Result<Vec<(TimelineId, Lsn)>, StoreError> {
-    let ids = store.list_dirs(&format!("{}/base/", location.root())).await?.into_iter();
+    let ids = store.list_dirs(&ObjectKind::BackupData.folder(location)).await?.into_iter();
     // A folder with a name of another form says nothing of where it starts: then nothing may go.
     let start = |id: String| parse_id(&id).unwrap_or((TimelineId(0), Lsn(0)));
     Ok(ids.filter(|id| !records.contains_key(id)).map(start).collect())

@@ -6,6 +6,7 @@ mod choice;
 mod error;
 mod history;
 mod inventory;
+mod left;
 mod outline;
 mod prepare;
 mod reach;
@@ -42,6 +43,7 @@ pub use self::{
     error::ProofError,
     history::{end_history_at, read_history},
     inventory::Inventory,
+    left::Branch,
     outline::{SourceLook, look_at_source},
     reach::Reach,
     search::{Found, Goal, Search},

@@ -25,7 +25,8 @@ use self::{
 };
 use crate::{
     judge::{Exceptions, Judgement, judge_with},
-    recovery_plan::{Inventory, ProofError},
+    layout::ObjectKind,
+    recovery_plan::{Branch, Inventory, ProofError},
     store::{Listing, ObjectStore, StoreError, StoredObject},
     wal::{WalError, WalName},
 };
@@ -83,6 +84,12 @@ impl Survey {
         }
     }
 
+    /// What the last look has found off the archiver's history.
+    #[must_use]
+    pub fn list_branches(&self, archiver: Archiver<'_>) -> Vec<Branch> {
+        self.inventory.list_branches(archiver.history, archiver.segment_bytes)
+    }
+
     /// A number that grows while the full listing of the WAL advances; `None` when that listing is complete.
     #[must_use]
     pub fn progress(&self) -> Option<u128> {
@@ -114,7 +121,7 @@ pub async fn list_histories(
     store: &ObjectStore,
     location: &ClusterLocation,
 ) -> Result<Vec<(TimelineId, StoredObject)>, StoreError> {
-    let folder = format!("{}/wal/", location.root());
+    let folder = ObjectKind::Wal.folder(location);
     let (listing, mut histories, mut token) =
         (Listing { prefix: &folder, after: None, is_shallow: true }, Vec::new(), None);
     loop {

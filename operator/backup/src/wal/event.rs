@@ -1,5 +1,7 @@
 //! The WAL records that carry a time. The layouts are those of `xlogrecord.h`, `xact.h` and `pg_control.h` in PostgreSQL 15 to 19.
 
+use std::ops::Range;
+
 use jiff::Timestamp;
 use pgherd_core::postgres::{lsn::Lsn, version::CheckpointLayout};
 
@@ -80,6 +82,18 @@ pub fn last_time(segment: &[u8], begin: Lsn) -> Option<Timestamp> {
     let mut last = None;
     RecordReader::default()
         .read(segment, begin, |record| last = last.max(Event::parse(record).map(|event| event.time)));
+    last
+}
+
+/// The time of the last commit that begins within `range` in the segment at `begin`.
+#[must_use]
+pub fn last_commit(segment: &[u8], begin: Lsn, range: &Range<Lsn>) -> Option<Timestamp> {
+    let mut last = None;
+    RecordReader::default().read(segment, begin, |record| {
+        let commit =
+            Event::parse(record).filter(|event| event.kind == EventKind::Commit && range.contains(&record.begin));
+        last = commit.map(|event| event.time).or(last);
+    });
     last
 }
 

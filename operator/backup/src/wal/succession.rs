@@ -10,9 +10,10 @@ use pgherd_core::{
     },
 };
 
-use super::{WalError, WalName, read};
+use super::{WalError, WalName, newest::find_last_segment, read};
 use crate::{
     catalog::{CatalogError, list_readable},
+    layout::ObjectKind,
     store::ObjectStore,
 };
 
@@ -66,14 +67,10 @@ impl OwnWal<'_> {
 
 /// The last whole segment of the highest timeline.
 async fn find_newest(store: &ObjectStore, location: &ClusterLocation) -> Result<Option<String>, WalError> {
-    let root = format!("{}/wal/", location.root());
+    let root = ObjectKind::Wal.folder(location);
     for timeline in store.list_dirs_even_empty(&root).await?.iter().rev() {
-        for log in store.list_dirs_even_empty(&format!("{root}{timeline}/")).await?.iter().rev() {
-            let objects = store.list(&format!("{root}{timeline}/{log}/")).await?;
-            let mut names = objects.iter().filter_map(|(key, _)| key.rsplit('/').next()?.split_once(".zst"));
-            if let Some((name, _)) = names.rfind(|(name, _)| name.len() == 24) {
-                return Ok(Some(name.to_owned()));
-            }
+        if let Some(name) = find_last_segment(store, location, timeline).await? {
+            return Ok(Some(name));
         }
     }
     Ok(None)
