@@ -12,18 +12,41 @@ use std::{
     time::Duration,
 };
 
+use async_trait::async_trait;
 use pgherd_core::{
-    agent_api::{InstanceConfig, UpgradeAnswer, UpgradeQuestion},
+    agent_api::{ArchiveFinding, InstanceConfig, SealReport, UpgradeAnswer, UpgradeQuestion},
     cluster::register::{MemberId, Position, Term},
+    postgres::content::Content,
 };
-use tokio::sync::{Notify, watch};
+use tokio::{
+    sync::{Notify, watch},
+    time::Instant,
+};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    archive::state::Archive, clock::Boottime, identity::Identity, inquiry::Inquiry, layout::Layout,
-    lease::holding::Lease, scripts::runner::ScriptRunner, server::Server, standby::watch::SourceWatch,
-    status_board::Board, volume::has_room_for_another,
+    archive::{intake::Rest, state::Archive},
+    clock::Boottime,
+    identity::Identity,
+    inquiry::Inquiry,
+    layout::Layout,
+    lease::holding::Lease,
+    postgres::probe::Sample,
+    scripts::runner::ScriptRunner,
+    server::Server,
+    standby::watch::SourceWatch,
+    status_board::Board,
+    volume::has_room_for_another,
 };
+
+/// The WAL archive as a witness of what a member lacks. The real one is in the step `catch_up`, and the simulation has its own.
+#[async_trait]
+pub trait ArchiveReader: Send + Sync {
+    /// How the archive relates to this content. It waits only a few seconds for the store.
+    async fn look(&self, agent: &Agent, own: &Content, segment_bytes: u64) -> ArchiveFinding;
+    /// Gives a sealed member the next WAL of the archive. `own` and `sample` describe it after it has replayed all that it has.
+    async fn fetch(&self, agent: &Agent, own: &SealReport, sample: &Sample, is_asked: bool, deadline: Instant) -> Rest;
+}
 
 /// See the module.
 pub struct Agent {
@@ -35,6 +58,7 @@ pub struct Agent {
     pub lease: Lease,
     pub server: Server,
     pub archive: Archive,
+    pub archive_reader: Box<dyn ArchiveReader>,
     /// Whether the data can be brought to another major version.
     pub upgrade_check: Arc<Inquiry<UpgradeQuestion, UpgradeAnswer>>,
     /// The scripts of `spec.scripts` that are running.
@@ -73,6 +97,7 @@ impl Agent {
         board: Board,
         lease: Lease,
         server: Server,
+        archive_reader: Box<dyn ArchiveReader>,
     ) -> Self {
         Self {
             identity,
@@ -81,6 +106,7 @@ impl Agent {
             lease,
             server,
             archive: Archive::default(),
+            archive_reader,
             upgrade_check: Arc::default(),
             scripts: ScriptRunner::default(),
             upgrade_failure: tokio::sync::Mutex::default(),

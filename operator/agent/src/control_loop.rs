@@ -144,12 +144,12 @@ async fn decide_and_act(agent: &Agent, retries: &mut Retries) -> Result<(), Step
     if retries.failures.saturating_add(1).is_power_of_two() && !is_idle {
         tracing::info!(step = ?next, term = %register.term, "next step");
     }
-    if matches!(next, LocalStep::StartPrimary | LocalStep::StartStandby { .. })
+    if matches!(next, LocalStep::StartPrimary | LocalStep::ContinueTimeline | LocalStep::StartStandby { .. })
         && agent.server.postgres.restart_pause().await.is_some()
     {
         return Err(StepError::ends_at_once(agent.server.postgres.log()));
     }
-    if next == LocalStep::StartPrimary {
+    if matches!(next, LocalStep::StartPrimary | LocalStep::ContinueTimeline) {
         volume::validate_room(&agent.layout)?;
     }
     let done = Box::pin(steps::execute(agent, &register, next.clone())).await;
@@ -200,6 +200,7 @@ pub fn is_for_primaries(next: &LocalStep) -> bool {
             | LocalStep::Restore(_)
             | LocalStep::Upgrade(_)
             | LocalStep::StartPrimary
+            | LocalStep::ContinueTimeline
             | LocalStep::KeepPrimary
             | LocalStep::Promote
             | LocalStep::StopNow(_)

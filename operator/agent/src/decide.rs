@@ -8,6 +8,7 @@ use pgherd_core::{
     cluster::{
         register::{Holder, Register, RestoreOrder, Term},
         removal::Lineage,
+        restore::is_restoring,
     },
 };
 
@@ -129,6 +130,8 @@ pub enum LocalStep {
     Retire,
     /// Start as the primary of the term that this data directory was already promoted in.
     StartPrimary,
+    /// Start as the primary of a term that goes on with the timeline of the last one, without a recovery.
+    ContinueTimeline,
     /// Start as a standby that follows `upstream`, or waits.
     StartStandby {
         /// Whom to follow.
@@ -312,6 +315,12 @@ fn decide_waiting(input: &LocalInput<'_>, why: &str) -> LocalStep {
     match (input.data, input.postgres) {
         (_, PostgresView::Primary) => LocalStep::StopNow(why.to_owned()),
         (_, PostgresView::Standby { upstream: Some(_), .. }) => LocalStep::SetUpstream { upstream: None },
+        // A start as a standby would empty its unlogged tables.
+        (DataView::Ready { local, .. }, PostgresView::Stopped)
+            if input.instances <= 1 && input.register.can_continue() && input.register.is_holder(&local.member) =>
+        {
+            LocalStep::Wait("waiting to get the primary role again".to_owned())
+        }
         (DataView::Ready { .. }, PostgresView::Stopped | PostgresView::Died) => {
             LocalStep::StartStandby { upstream: None }
         }
@@ -322,7 +331,10 @@ fn decide_waiting(input: &LocalInput<'_>, why: &str) -> LocalStep {
 /// The register says that this pod is primary.
 fn decide_holder(input: &LocalInput<'_>, holder: &Holder) -> LocalStep {
     let register = input.register;
-    if let Some(order) = register.restore_of_term().filter(|_| !has_led(input.data, register.term)) {
+    // The register names the restored member once it has served. From then on, missing data is lost data, and no work that is still to be done.
+    if let Some(order) =
+        register.restore_of_term().filter(|_| is_restoring(register) && !has_led(input.data, register.term))
+    {
         return match input.postgres {
             PostgresView::Primary => LocalStep::StopNow("a restore replaces its data".to_owned()),
             _ if register.released => {
@@ -371,6 +383,7 @@ fn decide_holder(input: &LocalInput<'_>, holder: &Holder) -> LocalStep {
             PostgresView::Primary => LocalStep::StopNow("this pod got the primary role again".to_owned()),
             PostgresView::Standby { ready: true, .. } => LocalStep::Promote,
             PostgresView::Standby { ready: false, .. } => LocalStep::Wait("starting, to be promoted".to_owned()),
+            PostgresView::Stopped if register.timeline.is_some() && local.was_primary => LocalStep::ContinueTimeline,
             PostgresView::Stopped | PostgresView::Died => LocalStep::StartStandby { upstream: None },
         };
     }

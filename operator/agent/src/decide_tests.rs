@@ -377,6 +377,15 @@ fn the_holder_of_a_term_that_begins_with_a_restore_restores_whatever_it_holds_an
 }
 
 #[test]
+fn a_restored_primary_that_has_lost_its_data_gives_up_the_role_and_does_not_restore_again() {
+    let mut register = restoring(Some(3));
+    register.holder.as_mut().unwrap().member = Some(MemberId("restored".to_owned()));
+    for data in [ready(2, 2), DataView::Absent] {
+        assert!(matches!(decide(&register, &data, &PostgresView::Stopped), LocalStep::Release(_)), "{data:?}");
+    }
+}
+
+#[test]
 fn a_primary_stops_for_a_restore_even_where_nobody_could_take_over() {
     let handover = Handover { target: Some("c-1".to_owned()), reason: "restore r".to_owned(), retirement: None };
     let register = Register { handover: Some(handover), ..restoring(None) };

@@ -41,6 +41,7 @@ use crate::{
     slowness,
     standby::{departure, token},
     status_board::Board,
+    steps::catch_up::OwnArchive,
     steps::{bootstrap::show_recovery, stop},
 };
 
@@ -138,7 +139,7 @@ pub fn assemble(
     let promises = PromiseBook::open(&layout.volume);
     let lease = Lease::new(&identity, &config, store, promises, Arc::new(peers), fencer);
     let postgres = LocalPostgres::new(layout.clone(), &identity.pod, config.clone());
-    Agent::new(identity, layout, config, board, lease, Server::new(Arc::new(postgres)))
+    Agent::new(identity, layout, config, board, lease, Server::new(Arc::new(postgres)), Box::new(OwnArchive))
 }
 
 /// Starts the agent's tasks and runs the control loop until the agent is told to end.

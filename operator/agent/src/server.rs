@@ -10,11 +10,13 @@ use std::{
 
 use pgherd_core::{
     agent_api::UpstreamSilence,
+    cluster::{mark::Mark, register::Term},
     cluster::{
         register::{MemberId, Position},
         wal_rate::WalRate,
     },
     postgres::lsn::Lsn,
+    postgres::{content::WalPoint, timeline::TimelineHistory},
 };
 use tokio::sync::watch;
 
@@ -53,6 +55,20 @@ pub struct QuorumProgress {
     pub passed: bool,
 }
 
+impl QuorumProgress {
+    /// The position that as many voters have flushed as a commit waits for. None while commits wait for nobody.
+    fn find_acknowledged(&self, term: Term, sample: &Sample) -> Option<Lsn> {
+        let flushed_by = |member: &MemberId| {
+            let senders = sample.standbys.iter().filter(|it| it.member == *member && it.term == Some(term));
+            senders.map(|standby| standby.flush_lsn.min(sample.received)).max()
+        };
+        let mut flushed: Vec<Lsn> = self.members.iter().filter_map(flushed_by).collect();
+        flushed.sort_by(|a, b| b.cmp(a));
+        let in_effect = sample.synchronous_standby_names == self.names;
+        flushed.get((self.acks as usize).checked_sub(1)?).copied().filter(|_| in_effect)
+    }
+}
+
 /// When something last came from the pod that is followed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Heard {
@@ -78,6 +94,8 @@ pub struct Server {
     applied_roles: Mutex<Option<(u64, WantedRoles)>>,
     upstream_met_at: Mutex<Option<Boottime>>,
     diverged: AtomicBool,
+    mark: Mutex<Option<Mark>>,
+    has_seen_primary: AtomicBool,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -101,6 +119,8 @@ impl Server {
             applied_roles: Mutex::default(),
             upstream_met_at: Mutex::default(),
             diverged: AtomicBool::new(false),
+            mark: Mutex::default(),
+            has_seen_primary: AtomicBool::new(false),
         }
     }
 
@@ -140,6 +160,10 @@ impl Server {
         } else {
             lock(&self.wal_rate).note(sample.at.0 / 1_000_000, sample.received, sample.segment_bytes);
         }
+        let serves = !sample.in_recovery && matches!(self.role(), Some(Role::Primary { .. }));
+        if serves || sample.receiver.as_ref().is_some_and(|receiver| receiver.streaming) {
+            self.has_seen_primary.store(true, Ordering::SeqCst);
+        }
         self.vitals.answer.note();
         let received = sample.received;
         if self.samples.send_replace(Some(sample)).is_some_and(|before| before.received < received) {
@@ -154,7 +178,34 @@ impl Server {
         // A server that is too busy to answer may have gone on writing since its last sample.
         let age = self.vitals.wal.at().since(sample.at).max(SAMPLE_MAX_AGE);
         let age_ms = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
-        Some(lock(&self.wal_rate).position(sample.received, fence_ms.saturating_add(age_ms)))
+        let position = lock(&self.wal_rate).position(sample.received, fence_ms.saturating_add(age_ms));
+        Some(Position { mark: self.mark(), ..position })
+    }
+
+    /// The last mark of this instance as primary.
+    #[must_use]
+    pub fn mark(&self) -> Option<Mark> {
+        *lock(&self.mark)
+    }
+
+    /// Takes the next mark from a sample of the primary of `term`.
+    pub fn note_mark(&self, term: Term, history: &TimelineHistory, sample: &Sample) {
+        let serves =
+            matches!(self.role(), Some(Role::Primary { .. })) && sample.generation == self.postgres.generation();
+        let Some(flushed) = WalPoint::of_flush(history, sample.received).filter(|_| serves && !sample.in_recovery)
+        else {
+            return;
+        };
+        let acknowledged =
+            self.quorum().find_acknowledged(term, sample).and_then(|lsn| WalPoint::of_flush(history, lsn));
+        *lock(&self.mark) = Some(Mark { term, flushed: Some(flushed), acknowledged, is_final: false });
+    }
+
+    /// Since this agent started, its server has been the primary or has streamed from one. Before that, nothing shows that the volume
+    /// is the one with which the cluster ran last.
+    #[must_use]
+    pub fn has_seen_primary(&self) -> bool {
+        self.has_seen_primary.load(Ordering::SeqCst)
     }
 
     /// What the server was last configured to be.

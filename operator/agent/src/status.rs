@@ -37,13 +37,17 @@ pub fn observe_history(layout: &Layout, sample: &Sample) -> Option<TimelineHisto
 }
 
 /// None while the data directory is being made, because it has the origin of its source until then.
-fn observe_origin(layout: &Layout, timeline: TimelineId) -> Option<String> {
+#[must_use]
+pub fn observe_origin(layout: &Layout, timeline: TimelineId) -> Option<String> {
     let text = read_text(&layout.pgdata.join("pg_wal").join(format!("{timeline}.history")));
     find_origin(&text).filter(|_| !layout.building_marker().exists()).map(str::to_owned)
 }
 
 pub fn show_sample(agent: &Agent, sample: &Sample) {
     let history = observe_history(&agent.layout, sample);
+    if let Some((term, history)) = agent.lease.led_term().zip(history.as_ref()) {
+        agent.server.note_mark(term, history, sample);
+    }
     let receiver = sample.receiver.as_ref().map(|receiver| build_receiver(agent, receiver));
     let quorum = agent.server.quorum();
     let altered = observe_altered_settings(&agent.layout);

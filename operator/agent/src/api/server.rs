@@ -181,7 +181,7 @@ async fn post_seal(
     Json(request): Json<SealRequest>,
 ) -> Result<Response, Refusal> {
     check_operator(&client)?;
-    let report = seal(&agent, request.term).await.map_err(|error| {
+    let report = seal(&agent, request.clone()).await.map_err(|error| {
         let code = match &error {
             SealError::Promised { .. } | SealError::Leads(_) | SealError::PromiseInForce(_) => StatusCode::CONFLICT,
             _ => StatusCode::SERVICE_UNAVAILABLE,

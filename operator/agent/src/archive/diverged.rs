@@ -20,9 +20,10 @@ use pgherd_core::{
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout_at};
 
+use super::lost_tail;
 use crate::{
     agent::Agent,
-    archive::shared::own_location,
+    archive::{owner::refuse_unmasked, shared::own_location},
     causes::describe_chain,
     file_work,
     layout::Layout,
@@ -61,8 +62,15 @@ fn read(layout: &Layout) -> Option<Record> {
 /// Keeps the WAL from `fork` to this data directory's end, once, and reports it. Never fails: what could not be kept is
 /// said in the report.
 pub async fn keep_tail(agent: &Agent, local: &LocalState, own: &OwnEnd, fork: Lsn) {
-    let mut tail =
-        DivergentTail { timeline: own.history.timeline, from_lsn: fork, to_lsn: own.lsn, kept_at: None, error: None };
+    let mut tail = DivergentTail {
+        timeline: own.history.timeline,
+        from_lsn: fork,
+        to_lsn: own.lsn,
+        kept_at: None,
+        error: None,
+        lost: None,
+        is_archived: false,
+    };
     let same = |record: &Record| {
         let known = (record.tail.timeline, record.tail.from_lsn, record.tail.to_lsn);
         record.member == local.member && known == (tail.timeline, fork, own.lsn)
@@ -74,6 +82,7 @@ pub async fn keep_tail(agent: &Agent, local: &LocalState, own: &OwnEnd, fork: Ls
         Ok(prefix) => tail.kept_at = Some(prefix),
         Err(error) => tail.error = Some(format!("{error}; {}", keep_on_volume(&agent.layout, own, fork).await)),
     }
+    (tail.lost, tail.is_archived) = Box::pin(lost_tail::keep_commits(agent, own, fork)).await;
     tracing::warn!(
         timeline = %tail.timeline, from = %fork, to = %tail.to_lsn, bytes = tail.to_lsn.bytes_since(fork),
         kept_at = tail.kept_at.as_deref(), error = tail.error.as_deref(),
@@ -118,6 +127,7 @@ fn copy_segments(pg_wal: &Path, names: &[String], volume: &Path) -> io::Result<P
 /// Brings every segment of the tail to the store, one at a time; the key prefix under which they are.
 async fn upload(agent: &Agent, term: Term, member: &MemberId, own: &OwnEnd, fork: Lsn) -> Result<String, String> {
     let Some(location) = own_location(agent) else { return Err("no object store is configured".to_owned()) };
+    refuse_unmasked(agent)?;
     let deadline = Instant::now() + BOUND;
     let prefix = location.divergent_prefix(term, member);
     let store = ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?;

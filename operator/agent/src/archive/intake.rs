@@ -46,6 +46,19 @@ pub struct Intake {
     pub source: Option<NewerWal>,
     /// The end of the last segment that was put into pg_wal.
     pub placed: Lsn,
+    /// Errors in a row since the last segment was placed.
+    pub failures: u32,
     /// When the store last failed to answer in time.
     pub timed_out_at: Option<Instant>,
+}
+
+/// Whether the archive may have more.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rest {
+    /// pg_wal has all that the archive has for this member.
+    Nothing,
+    /// The batch is full, the time is over, or the store is to be asked again.
+    More,
+    /// An error has ended the download.
+    Unknown,
 }

@@ -10,11 +10,12 @@ use pgherd_backup::{
 };
 use pgherd_core::{
     agent_api::{ArchiveLook, BackupVerdict, EarlierDatabase},
-    backup::record::ClusterLocation,
+    backup::{lost::LostBranch, record::ClusterLocation},
     postgres::{lsn::Lsn, timeline::TimelineHistory},
 };
 
 use super::{
+    lost::{Review, ReviewError},
     owner::validate_own,
     put_back::put_back,
     shared::{observe_archived, own_location},
@@ -91,12 +92,31 @@ impl Writer {
         let mut verdicts = found.judgement.verdicts.iter().map(|(_, verdict)| verdict);
         found.summary.newest = verdicts.rfind(|verdict| **verdict != BackupVerdict::OffHistory).cloned();
         found.summary.earlier = self.find_earlier(&store).await;
+        found.summary.lost = self.review_branches(agent, &store, survey).await.unwrap_or_else(|error| {
+            tracing::warn!(error = %describe_chain(&error), "failed to look for commits that the present history lacks");
+            found.is_unfinished = true;
+            agent.board.status().archive.look.map(|look| look.lost).unwrap_or_default()
+        });
         Ok(found)
     }
 
     async fn judge(&self, store: &ObjectStore, survey: &mut Survey) -> Result<Judgement, Refusal> {
-        let archiver = Archiver { history: &self.history, archived: self.archived, segment_bytes: self.segment_bytes };
-        survey.judge(store, &self.location, archiver).await.map_err(|error| Refusal::of(&error))
+        survey.judge(store, &self.location, self.archiver()).await.map_err(|error| Refusal::of(&error))
+    }
+
+    fn archiver(&self) -> Archiver<'_> {
+        Archiver { history: &self.history, archived: self.archived, segment_bytes: self.segment_bytes }
+    }
+
+    async fn review_branches(
+        &self,
+        agent: &Agent,
+        store: &ObjectStore,
+        survey: &Survey,
+    ) -> Result<Vec<LostBranch>, ReviewError> {
+        let (register, branches) = (agent.lease.known().unwrap_or_default(), survey.list_branches(self.archiver()));
+        let review = Review { store, location: &self.location, register: &register, segment_bytes: self.segment_bytes };
+        Box::pin(review.run(&branches, agent.config().dismissal.as_deref())).await
     }
 
     async fn find_earlier(&self, store: &ObjectStore) -> Option<EarlierDatabase> {

@@ -73,6 +73,8 @@ pub(super) struct Looks {
     pub(super) survey: Survey,
     /// Ids of the backups that the operator asked about last.
     pub(super) asked: BTreeSet<String>,
+    /// The dismissal of lost commits that the last look knew.
+    pub(super) dismissal: Option<String>,
     /// When the next look is due; None for now.
     pub(super) due: Option<Instant>,
     /// Looks in a row that failed or found something amiss.

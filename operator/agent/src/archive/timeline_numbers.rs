@@ -3,7 +3,7 @@
 //! could never be archived, and nothing after it.
 //!
 //! With a quorum this can't happen: nothing is archived before W voters follow (see [`crate::archive`]), and one of them is in every
-//! election. So the archive is asked only where some set in force needs nobody's acknowledgement, or where a displaced cluster may have
+//! election. So the archive is asked only where no quorum of running members has elected the primary, or where a displaced cluster may have
 //! left a timeline.
 //!
 //! Such a number is held by a history file without content. It must not be the newest one when a standby starts: that would look for WAL of

@@ -100,6 +100,9 @@ async fn look_if_due(agent: &Agent, looks: &mut Looks, writer: &Writer) {
         looks.due = None;
     }
     looks.accounted = writer.archived;
+    if looks.dismissal != agent.config().dismissal {
+        (looks.dismissal, looks.due) = (agent.config().dismissal.clone(), None);
+    }
     let has_news = looks.awaited.is_some_and(|awaited| writer.archived > awaited);
     if !has_news && looks.due.is_some_and(|due| Instant::now() < due) {
         return;

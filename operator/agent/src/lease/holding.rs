@@ -8,8 +8,11 @@ use std::{
 
 use pgherd_core::{
     agent_api::InstanceConfig,
-    cluster::register::{LeaseView, Position, PrimaryStall, Register, Term},
-    postgres::lsn::Lsn,
+    cluster::{
+        gate::Pass,
+        mark::Mark,
+        register::{LeaseView, Position, PrimaryStall, Register, Term},
+    },
 };
 use tokio::sync::watch;
 
@@ -98,6 +101,16 @@ pub struct Lease {
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn known_mark(lease: &LeaseView) -> Mark {
+    lease.register.known_mark(lease.position.mark)
+}
+
+/// The position as it goes into this Lease. Its mark counts only if it is of the present term, and the Lease keeps its own otherwise.
+fn advance_mark(lease: &LeaseView, position: Position) -> Position {
+    let next = position.mark.filter(|mark| mark.term == lease.register.term);
+    Position { mark: next.map(|next| known_mark(lease).followed_by(next)).or(lease.position.mark), ..position }
 }
 
 impl Lease {
@@ -196,8 +209,14 @@ impl Lease {
         is_mine && register.term == term && !register.state().is_term_over()
     }
 
-    /// From now on this agent leads `term`, and renews.
-    pub fn lead(&self, term: Term, excused_until: Boottime) {
+    /// What the Lease knows of the cluster's content, as last seen.
+    #[must_use]
+    pub fn known_mark(&self) -> Mark {
+        self.register.borrow().as_ref().map(|seen| known_mark(&seen.lease)).unwrap_or_default()
+    }
+
+    /// From now on this agent leads `term`, and renews. Nothing serves without that, so every primary has passed the gate.
+    pub fn lead(&self, _pass: Pass, term: Term, excused_until: Boottime) {
         self.tenure.send_replace(Some(Tenure { term, duty: Duty::Serve { excused_until } }));
     }
 
@@ -252,8 +271,8 @@ impl Lease {
             }
             let is_confirmed = register.confirmed_stall().is_some();
             register.stall = stall.map(|stall| PrimaryStall { is_confirmed, ..stall });
-            let asked_at = Boottime::now();
-            match self.store.replace(seen.lease.version.clone(), register, position()).await {
+            let (asked_at, position) = (Boottime::now(), position().map(|it| advance_mark(&seen.lease, it)));
+            match self.store.replace(seen.lease.version.clone(), register, position).await {
                 Ok(lease) => {
                     *lock(&self.succession) = Succession { renewed_at: Boottime::now(), successor_seen_at: None };
                     self.publish(lease, asked_at);
@@ -318,17 +337,28 @@ impl Lease {
 
     /// Writes `released`, with the position of the shutdown checkpoint after a clean stop, if the register still names this pod in this term.
     /// PostgreSQL must be down. After an error the Lease runs out by itself.
-    pub async fn release(&self, term: Term, end: Option<Lsn>) -> Result<(), LeaseError> {
-        self.release_if(term, end, |_| true).await
+    pub async fn release(&self, term: Term, end: Option<Position>) -> Result<(), LeaseError> {
+        self.release_as(term, end, Some).await
     }
 
     /// The same after PostgreSQL was killed for a confirmed stall. A renewal that precedes another start removes the stall, so this can't
     /// release the Lease of a server that the control loop has started meanwhile.
     pub async fn release_stalled(&self, term: Term) -> Result<(), LeaseError> {
-        self.release_if(term, None, |register| register.confirmed_stall().is_some()).await
+        self.release_as(term, None, |register| register.confirmed_stall().is_some().then_some(register)).await
     }
 
-    async fn release_if(&self, term: Term, end: Option<Lsn>, is_due: fn(&Register) -> bool) -> Result<(), LeaseError> {
+    /// The same for data that has not passed the gate. An election follows, even if there is no other instance.
+    pub async fn release_doubted(&self, term: Term) -> Result<(), LeaseError> {
+        self.release_as(term, None, |register| Some(Register { is_doubted: true, ..register })).await
+    }
+
+    /// `amend` gets the released register, and gives the one to write, if any.
+    async fn release_as(
+        &self,
+        term: Term,
+        end: Option<Position>,
+        amend: fn(Register) -> Option<Register>,
+    ) -> Result<(), LeaseError> {
         // What the last renewal left is current as a rule: the first try needs no read.
         let mut known = self.register.borrow().clone().filter(|seen| self.still_holds(&seen.lease.register, term));
         for _ in 0..=ATTEMPTS {
@@ -336,12 +366,13 @@ impl Lease {
                 Some(seen) => seen,
                 None => self.refresh().await?,
             };
-            if !self.still_holds(&seen.lease.register, term) || !is_due(&seen.lease.register) {
+            let shutdown_lsn = end.map(|end| end.flushed);
+            let released = amend(Register { released: true, shutdown_lsn, ..seen.lease.register.clone() });
+            let Some(register) = released.filter(|_| self.still_holds(&seen.lease.register, term)) else {
                 return Ok(());
-            }
-            let register = Register { released: true, shutdown_lsn: end, ..seen.lease.register };
-            let asked_at = Boottime::now();
-            match self.store.replace(seen.lease.version, register, end.map(Position::end)).await {
+            };
+            let (asked_at, end) = (Boottime::now(), end.map(|end| advance_mark(&seen.lease, end)));
+            match self.store.replace(seen.lease.version, register, end).await {
                 Ok(lease) => {
                     self.publish(lease, asked_at);
                     return Ok(());

@@ -16,8 +16,11 @@ use jiff::Timestamp;
 use k8s_openapi::{api::coordination::v1::Lease, apimachinery::pkg::apis::meta::v1::MicroTime};
 use kube::{Api, Client, api::PostParams};
 use pgherd_core::{
-    cluster::register::{
-        LSN_ANNOTATION, LSN_LIMIT_ANNOTATION, LeaseView, Position, REGISTER_ANNOTATION, Register, holder_identity,
+    cluster::{
+        mark::MARK_ANNOTATION,
+        register::{
+            LSN_ANNOTATION, LSN_LIMIT_ANNOTATION, LeaseView, Position, REGISTER_ANNOTATION, Register, holder_identity,
+        },
     },
     postgres::lsn::{Lsn, ParseLsnError},
 };
@@ -73,7 +76,9 @@ pub fn parse_lease(lease: Lease) -> Result<StoredRegister, RegisterError> {
         parsed.map_err(|error: ParseLsnError| malformed(format!("{key}: {error}")))
     };
     let flushed = lsn(LSN_ANNOTATION)?;
-    let position = Position { flushed, limit: lsn(LSN_LIMIT_ANNOTATION)?.max(flushed) };
+    let mark = annotation(MARK_ANNOTATION).map(|text| serde_json::from_str(text)).transpose();
+    let mark = mark.map_err(|error| malformed(format!("{MARK_ANNOTATION}: {error}")))?;
+    let position = Position { flushed, limit: lsn(LSN_LIMIT_ANNOTATION)?.max(flushed), mark };
     let version = lease.metadata.resource_version.clone().filter(|version| !version.is_empty());
     let version = version.ok_or_else(|| malformed("it has no resourceVersion".to_owned()))?;
     let created_at = lease.metadata.creation_timestamp.as_ref().map(|time| time.0);
@@ -177,6 +182,10 @@ fn render_renewal(mut lease: Lease, register: &Register, position: Option<Positi
         let annotations = lease.metadata.annotations.get_or_insert_default();
         annotations.insert(LSN_ANNOTATION.to_owned(), position.flushed.to_string());
         annotations.insert(LSN_LIMIT_ANNOTATION.to_owned(), position.limit.to_string());
+        if let Some(mark) = position.mark {
+            annotations
+                .insert(MARK_ANNOTATION.to_owned(), serde_json::to_string(&mark).map_err(RegisterError::Serialize)?);
+        }
     }
     let spec = lease.spec.get_or_insert_default();
     spec.holder_identity = register.holder.as_ref().map(holder_identity);
@@ -210,7 +219,7 @@ mod tests {
     fn a_register_of_the_first_release_is_read_and_written_whole() {
         let stored = parse_lease(released()).unwrap();
         assert_eq!((stored.view.register.term, stored.view.version.as_str()), (Term(2), "7007"));
-        let position = Position { flushed: Lsn(0x904_8C38), limit: Lsn(0x904_9BF2) };
+        let position = Position { flushed: Lsn(0x904_8C38), limit: Lsn(0x904_9BF2), mark: None };
         assert_eq!(stored.view.position, position);
         let renewed = render_renewal(stored.lease, &stored.view.register, Some(position)).unwrap();
         assert_eq!(renewed.metadata, released().metadata);

@@ -65,6 +65,8 @@ pub trait Postgres: Send + Sync {
     async fn meet(&self, upstream: &Upstream) -> Result<Box<dyn UpstreamSession>, UpstreamError>;
     /// What the data directory says of itself while no server runs.
     async fn control(&self) -> Result<ControlData, PostgresError>;
+    /// The same, and where a crash recovery would find the end of its WAL.
+    async fn observe_wal_end(&self) -> Result<(ControlData, Lsn), PostgresError>;
     /// Bytes of a segment in pg_wal; None where it has no such segment.
     fn read_wal(&self, segment: &str, offset: u64, length: u64) -> Option<Vec<u8>>;
     /// Makes an empty data directory.

@@ -16,6 +16,7 @@ use pgherd_backup::{
 };
 use pgherd_core::{
     agent_api::{InitdbOptions, InstanceConfig},
+    postgres::lsn::Lsn,
     postgres::{conf::SUBSCRIPTION_WORKERS, timeline::TimelineHistory, version::VersionLayout},
 };
 use tokio::sync::{OnceCell, watch};
@@ -29,6 +30,7 @@ use super::{
     error::PostgresError,
     initdb::initdb,
     interface::{LocalSession, Postgres, UpstreamSession},
+    lockout::wal::WalReader,
     lockout::{LockoutWatch, session::FallbackSession},
     log::LogWatch,
     priority,
@@ -248,6 +250,11 @@ impl Postgres for LocalPostgres {
 
     async fn control(&self) -> Result<ControlData, PostgresError> {
         Ok(observe_control(&Binaries::observe()?, &self.layout.pgdata).await?)
+    }
+
+    async fn observe_wal_end(&self) -> Result<(ControlData, Lsn), PostgresError> {
+        let (control, end) = WalReader::default().observe_end(&self.layout.pgdata).await?;
+        Ok((control, end.lsn))
     }
 
     fn read_wal(&self, segment: &str, offset: u64, length: u64) -> Option<Vec<u8>> {

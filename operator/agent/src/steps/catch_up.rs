@@ -1,21 +1,24 @@
-//! Gives a sealed member the commits that only the archive has (I15). The agent puts the segments into pg_wal itself, and only while it
+//! Gives a sealed member the commits that only the archive has (I15, I20). The agent puts the segments into pg_wal itself, and only while it
 //! answers a request for a seal. A `restore_command` could go on after the report, and bring WAL that the election has not counted.
 
+use async_trait::async_trait;
 use pgherd_backup::wal::{self, PAGE_BYTES, segment_name};
 use pgherd_core::{
-    agent_api::SealReport,
+    agent_api::{ArchiveFinding, SealReport},
     cluster::catch_up::{Goal, decide_catch_up},
-    postgres::lsn::Lsn,
+    postgres::{content::Content, lsn::Lsn},
 };
 use tokio::time::{Instant, timeout_at};
 
 use super::data_dir::read_local;
 use crate::{
-    agent::Agent,
+    agent::{Agent, ArchiveReader},
     archive::{
+        intake::Rest,
         kept,
         newer::{Intake, NewerWal, NewerWalError, Segment},
         shared::own_location,
+        witness::look_beyond,
     },
     causes::describe_chain,
     error::StepError,
@@ -27,15 +30,8 @@ use crate::{
 
 /// After so many bytes of WAL the replay is awaited, so that the download does not fill the volume.
 const BATCH_BYTES: u64 = 256 << 20;
-
-/// Whether the archive may have more.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Rest {
-    /// pg_wal has all that can be had now.
-    Nothing,
-    /// The batch is full, or the time is over.
-    More,
-}
+/// A replay that has made progress is given up after so many errors of the store in a row.
+const MAX_FAILURES: u32 = 3;
 
 #[derive(Debug, thiserror::Error)]
 enum CatchUpError {
@@ -45,27 +41,43 @@ enum CatchUpError {
     Volume(#[from] StepError),
 }
 
-/// Puts the next segments of the archive into pg_wal. `own` and `sample` describe the member after it has replayed all that it has.
-/// A failover must go on without the archive, so an error only ends the catching up.
-pub(super) async fn fetch_batch(agent: &Agent, own: &SealReport, sample: &Sample, deadline: Instant) -> Rest {
-    let mut intake = agent.archive.intake.lock().await;
-    let rest = Box::pin(try_batch(agent, &mut intake, own, sample, deadline)).await.unwrap_or_else(|error| {
-        tracing::warn!(error = %describe_chain(&error), "the failover goes on without newer WAL from the archive");
-        intake.timed_out_at = matches!(error, CatchUpError::Archive(NewerWalError::Timeout(_))).then(Instant::now);
-        Rest::Nothing
-    });
-    if rest == Rest::Nothing {
-        intake.source = None;
+/// The cluster's own archive in its object store.
+#[derive(Debug)]
+pub struct OwnArchive;
+
+#[async_trait]
+impl ArchiveReader for OwnArchive {
+    async fn look(&self, agent: &Agent, own: &Content, segment_bytes: u64) -> ArchiveFinding {
+        look_beyond(agent, own, segment_bytes).await
     }
-    agent.board.update(|status| status.health.is_catching_up = rest == Rest::More);
-    rest
+
+    /// A failover must go on without the archive, so an error only ends the catching up.
+    async fn fetch(&self, agent: &Agent, own: &SealReport, sample: &Sample, is_asked: bool, deadline: Instant) -> Rest {
+        let mut intake = agent.archive.intake.lock().await;
+        let rest = match Box::pin(try_batch(agent, &mut intake, own, sample, is_asked, deadline)).await {
+            Ok(Rest::More) => return Rest::More,
+            Ok(rest) => rest,
+            Err(error) => note_failure(&mut intake, &error),
+        };
+        intake.source = None;
+        rest
+    }
+}
+
+fn note_failure(intake: &mut Intake, error: &CatchUpError) -> Rest {
+    tracing::warn!(error = %describe_chain(error), "failed to take newer WAL from the archive");
+    intake.timed_out_at = matches!(error, CatchUpError::Archive(NewerWalError::Timeout(_))).then(Instant::now);
+    intake.failures = intake.failures.saturating_add(1);
+    let may_pass = matches!(error, CatchUpError::Archive(NewerWalError::Timeout(_) | NewerWalError::Wal(_)));
+    if may_pass && intake.placed > Lsn::ZERO && intake.failures < MAX_FAILURES { Rest::More } else { Rest::Unknown }
 }
 
 /// Stops the download and forgets its progress, because the election is over.
 pub(super) async fn end(agent: &Agent) {
     let mut intake = agent.archive.intake.lock().await;
-    intake.placed = Lsn::ZERO;
-    if intake.source.take().is_some() {
+    let has_begun = intake.source.take().is_some() || intake.placed > Lsn::ZERO;
+    (intake.placed, intake.failures) = (Lsn::ZERO, 0);
+    if has_begun {
         agent.board.update(|status| status.health.is_catching_up = false);
     }
 }
@@ -75,9 +87,10 @@ async fn try_batch(
     intake: &mut Intake,
     own: &SealReport,
     sample: &Sample,
+    is_asked: bool,
     deadline: Instant,
 ) -> Result<Rest, CatchUpError> {
-    let find_goal = || decide_catch_up(&agent.lease.known()?, own);
+    let find_goal = || decide_catch_up(&agent.lease.known()?, own, is_asked);
     let location = own_location(agent).filter(|location| location.system_id == sample.system_id);
     let Some((location, goal)) = location.zip(find_goal()) else { return Ok(Rest::Nothing) };
     let from = own.replayed_lsn.max(intake.placed);
@@ -102,7 +115,7 @@ async fn try_batch(
             place_histories(&agent.layout.pgdata, own.history.timeline, &source.history_files[first..])?;
         }
         place(agent, segment).await?;
-        intake.placed = end;
+        (intake.placed, intake.failures) = (end, 0);
     }
     Ok(Rest::More)
 }
@@ -120,7 +133,10 @@ fn validate_continuation(agent: &Agent, own: &SealReport, segment: &Segment) -> 
 }
 
 /// Stores the goal's term before any of its WAL. An election relies on all WAL of a member being on the history of the member's term.
-fn enter_history(agent: &Agent, goal: Goal) -> Result<(), StepError> {
+///
+/// # Errors
+/// [`StepError`] if the term is not on disk.
+pub fn enter_history(agent: &Agent, goal: Goal) -> Result<(), StepError> {
     let local = read_local(&agent.layout)?;
     if local.term < goal.term {
         kept::keep_of(agent, &local)?;

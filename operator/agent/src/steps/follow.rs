@@ -178,7 +178,7 @@ pub async fn resume(
     upstream: Upstream,
 ) -> Result<(), StepError> {
     session.ensure_slot(&slot_name(&agent.identity.pod)).await?;
-    let led = read_local(&agent.layout)?;
+    let led = read_as_follower(agent, register)?;
     kept::keep_of(agent, &led)?;
     let local = LocalState { term: register.term, was_primary: false, ..led };
     local.write(&agent.layout.pgdata)?;
@@ -195,7 +195,7 @@ pub async fn resume(
 /// Persists the term that is about to be followed. It must be on disk before WAL of that term is received: where branches
 /// part, an election believes the higher term.
 fn enter_term(agent: &Agent, register: &Register) -> Result<LocalState, StepError> {
-    let mut local = read_local(&agent.layout)?;
+    let mut local = read_as_follower(agent, register)?;
     if local.term < register.term {
         local.term = register.term;
         local.write(&agent.layout.pgdata)?;
@@ -203,9 +203,24 @@ fn enter_term(agent: &Agent, register: &Register) -> Result<LocalState, StepErro
     Ok(local)
 }
 
+/// The state of a data directory that follows the primary. One that was copied from another pod's volume becomes a member of its own,
+/// because it would otherwise acknowledge and vote in the name of the original.
+fn read_as_follower(agent: &Agent, register: &Register) -> Result<LocalState, StepError> {
+    let local = read_local(&agent.layout)?;
+    let mut voters = register.sets().flat_map(|set| &set.voters);
+    let is_copy = voters.any(|voter| voter.member == local.member && voter.pod != agent.identity.pod);
+    if !is_copy && !register.is_holder(&local.member) {
+        return Ok(local);
+    }
+    let own = LocalState { member: (agent.name_member)(), was_primary: false, ..local };
+    own.write(&agent.layout.pgdata)?;
+    tracing::warn!(member = %own.member, "this volume is a copy of another instance's volume, and becomes a new member");
+    Ok(own)
+}
+
 /// Looks after a standby that follows the primary.
 pub async fn keep(agent: &Agent, register: &Register, pod: &str) -> Result<(), StepError> {
-    let (server, local) = (&agent.server, read_local(&agent.layout)?);
+    let (server, local) = (&agent.server, read_as_follower(agent, register)?);
     let role = standby_role(agent, Some(locate(agent, pod)), &local);
     server.postgres.configure(&role).await?;
     let is_closed = role.is_closed_standby();

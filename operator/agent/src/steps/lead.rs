@@ -10,8 +10,10 @@ use pgherd_core::{
         quorum::synchronous_standby_names,
         register::{MemberId, Register, Term},
     },
+    postgres::content::WalPoint,
 };
 
+use super::{data_dir::read_local, follow, gate};
 use crate::{
     admission::former,
     agent::Agent,
@@ -20,6 +22,7 @@ use crate::{
     file_work::remove_stale,
     layout::slot_name,
     lease::keep::renew,
+    local_state::LocalState,
     postgres::{
         config::{Role, note_standby_slots},
         error::PostgresError,
@@ -48,8 +51,13 @@ pub fn primary_role(register: &Register, admits_clients: bool) -> Role {
 /// Starts the server as primary of the term that this data directory was promoted in. The register is renewed first: the
 /// compare-and-swap is what proves that nobody else was chosen meanwhile.
 pub async fn start(agent: &Agent, register: &Register) -> Result<(), StepError> {
+    let pass = gate::pass_stopped(agent, register).await?;
     renew(agent, register.term).await?;
-    agent.lease.lead(register.term, Boottime::now().plus_millis(RECOVERY_PATIENCE_MS));
+    let local = read_local(&agent.layout)?;
+    if local.promoted_term < register.term {
+        LocalState { term: register.term, promoted_term: register.term, ..local }.write(&agent.layout.pgdata)?;
+    }
+    agent.lease.lead(pass, register.term, Boottime::now().plus_millis(RECOVERY_PATIENCE_MS));
     former::note_leading(&agent.layout)?;
     note_quorum(&agent.server, register);
     let role = primary_role(register, admits_at_once(register));
@@ -58,6 +66,18 @@ pub async fn start(agent: &Agent, register: &Register) -> Result<(), StepError> 
     agent.server.set_role(Some(role));
     agent.board.set_phase(Phase::Starting, "PostgreSQL starts as primary");
     Ok(())
+}
+
+/// Begins a term on the timeline of the last one, if this is the data that was stopped cleanly there. Other data goes through a recovery
+/// and a promotion.
+pub async fn continue_timeline(agent: &Agent, register: &Register) -> Result<(), StepError> {
+    let control = agent.server.postgres.control().await?;
+    let end = Some(WalPoint::before_record(control.timeline, control.checkpoint));
+    if control.shut_down_as_primary && end == agent.lease.known_mark().flushed {
+        start(agent, register).await
+    } else {
+        follow::start(agent, register, None).await
+    }
 }
 
 /// Remembers which synchronous standbys are in the configuration from now on.
@@ -74,8 +94,9 @@ pub fn note_quorum(server: &Server, register: &Register) {
 /// Keeps a running primary as it should be.
 pub async fn keep(agent: &Agent, register: &Register) -> Result<(), StepError> {
     if agent.lease.led_term() != Some(register.term) {
+        let pass = gate::pass_running(agent, register).await?;
         renew(agent, register.term).await?;
-        agent.lease.lead(register.term, Boottime(0));
+        agent.lease.lead(pass, register.term, Boottime(0));
     }
     let (generation, admission) = (agent.server.postgres.generation(), &agent.server.admission);
     admission.begin(generation, register);

@@ -37,7 +37,7 @@ pub async fn stop_if_raised(agent: &Agent, register: &Register, sample: &Sample)
     tracing::info!(parameters = ?raised, "the new primary starts once more, with less of them");
     let patience = u64::try_from(STOP_PATIENCE.as_millis()).unwrap_or_default() + MARGIN_MS;
     let excused_until = Boottime::now().plus_millis(patience);
-    agent.lease.lead(register.term, excused_until);
+    agent.lease.excuse_until(excused_until);
     agent.server.postgres.stop(StopMode::Fast, STOP_PATIENCE).await;
     agent.server.set_role(None);
     agent.wake.notify_one();

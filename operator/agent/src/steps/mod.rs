@@ -11,6 +11,7 @@ pub mod data_dir;
 pub mod failing;
 pub mod follow;
 pub mod former_data;
+mod gate;
 pub mod hung;
 pub mod in_place;
 pub mod lead;
@@ -71,6 +72,7 @@ pub async fn execute(agent: &Agent, register: &Register, step: LocalStep) -> Res
         LocalStep::Restore(order) => Box::pin(in_place::restore(agent, register, &order)).await,
         LocalStep::Upgrade(version) => Box::pin(upgrade::upgrade(agent, register, version)).await,
         LocalStep::StartPrimary => lead::start(agent, register).await,
+        LocalStep::ContinueTimeline => lead::continue_timeline(agent, register).await,
         LocalStep::KeepPrimary => lead::keep(agent, register).await,
         LocalStep::Promote => promote::promote(agent, register).await,
         LocalStep::StartStandby { upstream } => follow::start(agent, register, upstream.as_deref()).await,

@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     data_dir::read_local,
+    gate,
     lead::{note_quorum, primary_role, show_closed},
     lower,
 };
@@ -36,8 +37,9 @@ const CHECKPOINT_PATIENCE: Duration = Duration::from_secs(600);
 
 /// Promotes the running standby in the register's term. After an error a second try goes on where this one stopped.
 pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError> {
+    let pass = gate::pass_running(agent, register).await?;
     renew(agent, register.term).await?;
-    agent.lease.lead(register.term, Boottime(0));
+    agent.lease.lead(pass, register.term, Boottime(0));
     former::note_leading(&agent.layout)?;
     let mut local = read_local(&agent.layout)?;
     local.term = register.term;
@@ -58,7 +60,7 @@ pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError
     tokio::try_join!(end_clients, await_strict(agent, &*session, &names))?;
     // From here on it refuses clients: the Service may lead to it.
     agent.board.set_phase(Phase::Promoting, format!("promotion in term {}", register.term));
-    if (register.sets().any(|set| set.acks == 0) || agent.config().resume.is_some())
+    if may_miss_timelines(agent, register)
         && let Some(history) = agent.board.status().history
     {
         hold_taken_numbers(agent, history.timeline).await;
@@ -92,6 +94,12 @@ pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError
         show_closed(agent);
     }
     Ok(())
+}
+
+/// Only a quorum of running members is sure to know every timeline that the archive has.
+fn may_miss_timelines(agent: &Agent, register: &Register) -> bool {
+    let is_unproven = register.failover.as_ref().is_some_and(|note| note.possible_loss_bytes != Some(0));
+    !register.every_commit_waits() || is_unproven || !agent.server.has_seen_primary() || agent.config().resume.is_some()
 }
 
 /// Tells the standby to cut the replication off, to let no more clients in, and to use these synchronous standbys. The session is opened

@@ -4,20 +4,15 @@
 use std::time::Duration;
 
 use pgherd_core::{
-    agent_api::{Phase, SealReport},
+    agent_api::{ArchiveFinding, Phase, SealReport, SealRequest},
     cluster::register::{Register, Term},
 };
 use tokio::time::Instant;
 
-use super::{
-    catch_up::{self, Rest},
-    data_dir::read_local,
-    follow,
-    replay_end::await_replay_of,
-    stop,
-};
+use super::{catch_up, data_dir::read_local, follow, replay_end::await_replay_of, stop};
 use crate::{
     agent::Agent,
+    archive::intake::Rest,
     causes::describe_chain,
     error::StepError,
     failsafe::book::PromiseInForce,
@@ -84,8 +79,8 @@ pub async fn promise(agent: &Agent, term: Term) -> Result<Option<LocalState>, St
 }
 
 /// Answers `POST /v1/seal`.
-pub async fn seal(agent: &Agent, term: Term) -> Result<SealReport, SealError> {
-    let deadline = Instant::now() + BOUND;
+pub async fn seal(agent: &Agent, request: impl Into<SealRequest>) -> Result<SealReport, SealError> {
+    let (SealRequest { term, replays_archive }, deadline) = (request.into(), Instant::now() + BOUND);
     let busy = |_| SealError::Busy(format!("{:?}", agent.board.status().phase));
     // A member that reported now could win the election, and would be gone before its promotion.
     if agent.shutdown.is_cancelled() {
@@ -115,29 +110,50 @@ pub async fn seal(agent: &Agent, term: Term) -> Result<SealReport, SealError> {
     } else {
         follow::start_detached(agent).await.map_err(action)?;
     }
-    let report = replay_all(agent, term, deadline).await?;
+    let report = replay_all(agent, term, replays_archive, deadline).await?;
     agent.board.set_phase(Phase::Sealed, "waiting until the failover has chosen a primary");
     Ok(report)
 }
 
 /// Replays the member's own WAL, and then what the archive has beyond it. After a timeout, the next request goes on from there.
-async fn replay_all(agent: &Agent, term: Term, deadline: Instant) -> Result<SealReport, SealError> {
-    let mut rest = Rest::More;
+async fn replay_all(agent: &Agent, term: Term, is_asked: bool, deadline: Instant) -> Result<SealReport, SealError> {
+    let (mut rest, mut looked) = (Rest::More, None);
     loop {
         let placed = agent.archive.intake.lock().await.placed;
         let sample =
             await_replay_of(agent, placed, deadline).await.map_err(|waiting_for| SealError::Timeout { waiting_for })?;
-        let report = build_report(agent, term, &sample)?;
+        let mut report = build_report(agent, term, &sample)?;
+        let found = match looked.take() {
+            Some(found) => found,
+            None if needs_look(agent, is_asked) => {
+                agent.archive_reader.look(agent, &report.content(), sample.segment_bytes).await
+            }
+            None => ArchiveFinding::NotAsked,
+        };
+        report.archive = looked.insert(found).clone().after_replay(&report.content(), placed);
         if rest == Rest::More {
-            rest = catch_up::fetch_batch(agent, &report, &sample, deadline).await;
+            rest = agent.archive_reader.fetch(agent, &report, &sample, is_asked, deadline).await;
         }
-        if rest == Rest::Nothing && agent.archive.intake.lock().await.placed == placed {
-            return Ok(report);
+        let goes_on = rest == Rest::More || agent.archive.intake.lock().await.placed != placed;
+        agent.board.update(|status| status.health.is_catching_up = goes_on);
+        if !goes_on {
+            let is_interrupted = rest == Rest::Unknown && report.archive == ArchiveFinding::NotAsked;
+            return Ok(if is_interrupted {
+                SealReport { archive: ArchiveFinding::Interrupted, ..report }
+            } else {
+                report
+            });
         }
         if Instant::now() >= deadline {
             return Err(SealError::Timeout { waiting_for: "it still replays WAL from the archive" });
         }
     }
+}
+
+/// A member that has run with the cluster until this failover needs no other witness, so an ordinary failover does not look.
+fn needs_look(agent: &Agent, is_asked: bool) -> bool {
+    let is_in_doubt = agent.lease.known().is_some_and(|register| register.is_doubted);
+    is_asked || is_in_doubt || !agent.server.has_seen_primary()
 }
 
 fn build_report(agent: &Agent, term: Term, sample: &Sample) -> Result<SealReport, SealError> {
@@ -151,6 +167,8 @@ fn build_report(agent: &Agent, term: Term, sample: &Sample) -> Result<SealReport
         pod: agent.identity.pod.clone(),
         sealed_term: term,
         term: local.term,
+        archive: ArchiveFinding::NotAsked,
+        origin: status::observe_origin(&agent.layout, history.timeline),
         history,
         received_lsn: sample.received,
         replayed_lsn: sample.replayed,

@@ -4,8 +4,11 @@ use std::time::Duration;
 
 use pgherd_core::{
     agent_api::Phase,
-    cluster::register::{Register, Term},
-    postgres::lsn::Lsn,
+    cluster::{
+        mark::Mark,
+        register::{Position, Register, Term},
+    },
+    postgres::{content::WalPoint, lsn::Lsn},
 };
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -98,7 +101,7 @@ pub async fn hand_over(agent: &Agent, term: Term, why: &str) -> Result<(), StepE
         return Err(error);
     }
     let control = stop_cleanly(agent, why).await;
-    give_up(agent, term, control.as_ref().and_then(find_shutdown), why).await
+    give_up(agent, term, find_shutdown(agent, control.as_ref()), why).await
 }
 
 /// The last check before the stop. Without the API server the role could not move, and the operator may have withdrawn the request.
@@ -113,7 +116,7 @@ async fn check_handover(agent: &Agent, term: Term) -> Result<(), StepError> {
 }
 
 /// Tells the register that PostgreSQL is down, and keeps it down for the successor.
-async fn give_up(agent: &Agent, term: Term, end: Option<Lsn>, why: &str) -> Result<(), StepError> {
+async fn give_up(agent: &Agent, term: Term, end: Option<Position>, why: &str) -> Result<(), StepError> {
     let is_spared = is_spared(agent);
     if is_spared {
         let text = format!("{why}; PostgreSQL is down until another instance is primary");
@@ -175,7 +178,7 @@ pub async fn shut_down(agent: &Agent) {
         .known()
         .filter(|register| agent.lease.still_holds(register, register.term) && is_promotion(register));
     if let Some(term) = tenure.map(|tenure| tenure.term).or(given.map(|register| register.term))
-        && let Err(error) = agent.lease.release(term, control.as_ref().and_then(find_shutdown)).await
+        && let Err(error) = agent.lease.release(term, find_shutdown(agent, control.as_ref())).await
     {
         tracing::warn!(error = %error, "failed to release the Lease; a failover has to wait until it expires");
     }
@@ -227,6 +230,10 @@ async fn stop_cleanly(agent: &Agent, why: &str) -> Option<ControlData> {
 }
 
 /// The last record of the WAL. A stop that was cut short leaves an earlier checkpoint, which commits may have followed.
-fn find_shutdown(control: &ControlData) -> Option<Lsn> {
-    control.shut_down_as_primary.then_some(control.checkpoint)
+fn find_shutdown(agent: &Agent, control: Option<&ControlData>) -> Option<Position> {
+    let control = control.filter(|control| control.shut_down_as_primary)?;
+    // Data that has never served leaves no mark, because it may be a copy that is made again.
+    let flushed = Some(WalPoint::before_record(control.timeline, control.checkpoint));
+    let mark = agent.server.mark().map(|last| Mark { flushed, is_final: true, ..last });
+    Some(Position { mark, ..Position::end(control.checkpoint) })
 }

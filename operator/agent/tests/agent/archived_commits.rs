@@ -2,7 +2,7 @@
 
 use pgherd_agent::lease::store::MemoryRegister;
 use pgherd_core::{
-    agent_api::Phase,
+    agent_api::{ArchiveFinding, Phase, SealReport, SealRequest},
     cluster::{register::Term, transitions::register_observed},
     postgres::timeline::TimelineId,
 };
@@ -14,7 +14,7 @@ use crate::{
         archive::CLIENT,
         minio::{self, Minio},
         rough::{SAVEPOINTS, begin_batch},
-        takeover::{bring_up, claim, first_register, wait_for, wait_seal, wait_write, wake, written},
+        takeover::{bring_up, claim, first_register, wait_for, wait_report, wait_seal, wait_write, wake, written},
     },
 };
 
@@ -74,9 +74,9 @@ async fn a_replica_that_was_away_is_promoted_with_all_archived_commits_of_two_ti
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_seal_needs_no_store_and_no_session_and_uses_the_archive_only_without_a_quorum() {
+async fn a_seal_needs_no_store_and_no_session_and_replays_the_archive_unasked_only_without_a_quorum() {
     const NAME: &str =
-        "archived_commits::a_seal_needs_no_store_and_no_session_and_uses_the_archive_only_without_a_quorum";
+        "archived_commits::a_seal_needs_no_store_and_no_session_and_replays_the_archive_unasked_only_without_a_quorum";
     if minio::ran_as_postgres(NAME) {
         return;
     }
@@ -91,16 +91,17 @@ async fn a_seal_needs_no_store_and_no_session_and_uses_the_archive_only_without_
     cluster.register.edit(|register| register.quorum.acks = 1);
     let replica = cluster.start("c-1", "again");
     let with_quorum = wait_seal(&cluster, &replica, 2).await;
-    assert!(with_quorum.reach() < end, "{with_quorum:?}");
+    assert!(with_quorum.reach() < end && matches!(with_quorum.archive, ArchiveFinding::Further(_)), "{with_quorum:?}");
+    let without_store = SealReport { archive: ArchiveFinding::Unreachable, ..with_quorum };
 
     minio.freeze();
     cluster.register.edit(|register| register.quorum.acks = 0);
-    assert_eq!(wait_seal(&cluster, &replica, 2).await, with_quorum);
+    assert_eq!(wait_seal(&cluster, &replica, 2).await, without_store);
     let timed_out_at = replica.agent.archive.intake.lock().await.timed_out_at;
     assert!(timed_out_at.is_some(), "the seal's own timeout must end the wait, and not the longer one of the store");
 
     minio.stop();
-    assert_eq!(wait_seal(&cluster, &replica, 2).await, with_quorum);
+    assert_eq!(wait_seal(&cluster, &replica, 2).await, without_store);
 
     minio.start_again().await;
     let report = wait_seal(&cluster, &replica, 2).await;
@@ -108,5 +109,27 @@ async fn a_seal_needs_no_store_and_no_session_and_uses_the_archive_only_without_
     claim(&cluster, &replica, &[], 2, 0).await;
     record(&cluster, &replica).await;
     assert_eq!(replica.count_rows().await, 20_000);
+    replica.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_is_forced_despite_a_quorum_replays_the_archive_first() {
+    if minio::ran_as_postgres("archived_commits::a_replica_that_is_forced_despite_a_quorum_replays_the_archive_first") {
+        return;
+    }
+    let (cluster, _minio, primary, replica) = start_pair().await;
+    replica.terminate().await;
+    wait_write(&primary, INSERT).await;
+    let end = written(&primary).await;
+    write_and_archive(&primary).await;
+    primary.lose_power().await;
+
+    cluster.register.edit(|register| (register.quorum.acks, register.seal_term) = (1, Term(2)));
+    let replica = cluster.start("c-1", "again");
+    let report = wait_report(&replica, SealRequest { term: Term(2), replays_archive: true }).await;
+    assert!(
+        report.replayed_lsn >= end && report.archive == ArchiveFinding::Replayed,
+        "{report:?} has not reached {end}"
+    );
     replica.terminate().await;
 }

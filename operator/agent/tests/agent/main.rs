@@ -24,6 +24,7 @@ mod masking;
 mod metrics;
 mod migrations;
 mod obstacles;
+mod old_data;
 mod origins;
 mod pair;
 mod parameters;

@@ -6,7 +6,7 @@
 
 mod sample;
 pub(super) mod session;
-mod wal;
+pub(super) mod wal;
 
 use std::{
     error::Error,

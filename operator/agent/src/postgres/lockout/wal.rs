@@ -18,11 +18,11 @@ use crate::{
 
 /// Remembers how far it has read, so that each record is read once.
 #[derive(Default)]
-pub(super) struct WalReader(Mutex<Option<(ControlData, WalEnd)>>);
+pub(crate) struct WalReader(Mutex<Option<(ControlData, WalEnd)>>);
 
 impl WalReader {
     /// Returns the present end, and the control data from which the search began. The data directory must be consistent.
-    pub(super) async fn observe_end(&self, pgdata: &Path) -> Result<(ControlData, WalEnd), PostgresError> {
+    pub(crate) async fn observe_end(&self, pgdata: &Path) -> Result<(ControlData, WalEnd), PostgresError> {
         let mut known = self.0.lock().await;
         // A restartpoint may have deleted the segment since the last search.
         let still_there =

@@ -4,6 +4,7 @@
 pub mod answers;
 pub mod archive;
 pub mod copies;
+pub mod electing;
 pub mod minio;
 pub mod programs;
 pub mod restoring;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use pgherd_agent::{postgres::sql::Session, run::wait_for_phase, steps::seal::seal};
 use pgherd_core::{
-    agent_api::{InstanceStatus, Phase, SealReport},
+    agent_api::{InstanceStatus, Phase, SealReport, SealRequest},
     cluster::register::{Holder, Register, Term, Voter, VoterSet},
     postgres::lsn::Lsn,
 };
@@ -130,11 +130,16 @@ pub async fn seal_all(cluster: &Cluster, instances: &[&Instance], term: u64) {
 /// Asks for the seal until the instance reports its position, as the operator does.
 pub async fn wait_seal(cluster: &Cluster, instance: &Instance, term: u64) -> SealReport {
     cluster.register.edit(|register| register.seal_term = Term(term));
+    wait_report(instance, Term(term).into()).await
+}
+
+/// The same in a register that is sealed already.
+pub async fn wait_report(instance: &Instance, request: SealRequest) -> SealReport {
     wake(&[instance]).await;
     wait_for(instance, "a member", |status| status.member.is_some()).await;
     let end = Instant::now() + PATIENCE;
     loop {
-        match seal(&instance.agent, Term(term)).await {
+        match seal(&instance.agent, request.clone()).await {
             Ok(report) => return report,
             Err(error) => assert!(Instant::now() < end, "not sealed: {error}"),
         }

@@ -1,0 +1,109 @@
+//! Lost commits that only a rejoining instance has (I21). They go into the archive under their own timeline, so that a copy can be
+//! recovered to them like to any other branch.
+
+use std::{fs, ops::Range, path::PathBuf, time::Duration};
+
+use jiff::Timestamp;
+use pgherd_backup::{
+    recovery_plan::Branch,
+    store::ObjectStore,
+    wal::{self, segment_name},
+};
+use pgherd_core::{
+    backup::{
+        lost::{Fate, LostBranch, decide_fate},
+        record::ClusterLocation,
+    },
+    postgres::{lsn::Lsn, timeline::HistoryEntry},
+};
+use tokio::time::timeout;
+
+use super::{
+    lost::{describe, try_note},
+    owner::is_named_owner,
+    shared::own_location,
+};
+use crate::{agent::Agent, causes::describe_chain, file_work, steps::branch::OwnEnd};
+
+/// The instance rejoins after this time, whether the archive has the commits or not.
+const BOUND: Duration = Duration::from_secs(30);
+
+/// A segment of the tail in pg_wal.
+#[derive(Clone)]
+struct TailSegment {
+    begin: Lsn,
+    name: String,
+    path: PathBuf,
+}
+
+/// The lost commits beyond `fork`, if there are any, and whether the archive has got them.
+pub(super) async fn keep_commits(agent: &Agent, own: &OwnEnd, fork: Lsn) -> (Option<LostBranch>, bool) {
+    let (timeline, bytes) = (own.history.timeline, own.segment_bytes.max(1));
+    if agent.lease.known().is_some_and(|register| decide_fate(&register, timeline) != Fate::Lost) {
+        return (None, false);
+    }
+    let locate = |number: u64| {
+        let begin = Lsn(number * bytes);
+        let name = segment_name(own.history.timeline_at(Lsn(begin.0 + bytes - 1)), begin, bytes);
+        TailSegment { begin, path: agent.layout.pgdata.join("pg_wal").join(&name), name }
+    };
+    let segments: Vec<TailSegment> = (fork.0 / bytes..own.lsn.0.div_ceil(bytes)).map(locate).collect();
+    let (searched, range) = (segments.clone(), fork..own.lsn);
+    let last_commit = match file_work::run(move || find_last_commit(&searched, &range)).await {
+        Ok(Ok(None)) => return (None, false),
+        Ok(Ok(time)) => time,
+        // WAL that can't be read may have commits.
+        _ => None,
+    };
+    let branch = Branch { timeline, from: fork, to: Lsn(own.lsn.0.next_multiple_of(bytes)) };
+    let lost = describe(branch, Fate::Lost, last_commit);
+    let Some(location) = own_location(agent) else { return (Some(lost), false) };
+    match timeout(BOUND, archive(agent, &location, own, &segments, &lost)).await {
+        Ok(Ok(noted)) => (Some(noted), true),
+        failed => {
+            let why = failed.ok().and_then(Result::err).unwrap_or_else(|| "the object store is too slow".to_owned());
+            tracing::warn!(why, "the archive did not get the commits that only this instance had");
+            (Some(lost), false)
+        }
+    }
+}
+
+fn find_last_commit(segments: &[TailSegment], range: &Range<Lsn>) -> std::io::Result<Option<Timestamp>> {
+    for segment in segments.iter().rev() {
+        if let Some(time) = wal::last_commit(&fs::read(&segment.path)?, segment.begin, range) {
+            return Ok(Some(time));
+        }
+    }
+    Ok(None)
+}
+
+/// No recovery along the present history may ever read these segments. That is certain only for a timeline which that history has left
+/// at this very fork, and only once the archive says so.
+async fn archive(
+    agent: &Agent,
+    location: &ClusterLocation,
+    own: &OwnEnd,
+    segments: &[TailSegment],
+    lost: &LostBranch,
+) -> Result<LostBranch, String> {
+    let left = HistoryEntry { timeline: lost.timeline, switch_lsn: lost.from_lsn };
+    let shared = [own.history.ancestors.as_slice(), &[left]].concat();
+    let present = agent.server.last_upstream().map(|upstream| upstream.history);
+    let present = present.filter(|present| present.ancestors.starts_with(&shared));
+    let present = present.ok_or("their timeline is not an ancestor of the present one")?;
+    let store = ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?;
+    if !is_named_owner(agent, &store, location, lost.timeline).await.map_err(|error| describe_chain(&error))? {
+        return Err("the archive does not name this cluster as its owner".to_owned());
+    }
+    let history = format!("{}.history", present.timeline);
+    if !wal::is_archived(&store, location, &history).await.map_err(|error| describe_chain(&error))? {
+        return Err(format!("the archive lacks {history}"));
+    }
+    for TailSegment { name, path, .. } in segments {
+        // The primary has archived and recycled the beginning of a long tail.
+        if !wal::is_archived(&store, location, name).await.map_err(|error| describe_chain(&error))? {
+            Box::pin(wal::push(&store, location, path, name)).await.map_err(|error| describe_chain(&error))?;
+        }
+    }
+    Ok(try_note(&store, location, lost.clone()).await)
+}

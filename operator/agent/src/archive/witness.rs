@@ -1,0 +1,47 @@
+//! Asks the archive whether it has WAL that a data directory lacks, or has got another owner. It writes nothing. A store that is slow
+//! is not waited for, and [`super::lost`] makes up for that check later.
+
+use pgherd_backup::{
+    store::ObjectStore,
+    wal::{OwnerError, find_archive_end, validate_owner},
+};
+use pgherd_core::{agent_api::ArchiveFinding, backup::record::ClusterLocation, postgres::content::Content};
+use tokio::time::{Instant, timeout};
+
+use super::{shared::own_location, timeline_numbers::PATIENCE};
+use crate::{agent::Agent, causes::describe_chain, status::observe_origin};
+
+/// How the archive relates to this content.
+pub async fn look_beyond(agent: &Agent, own: &Content, segment_bytes: u64) -> ArchiveFinding {
+    let Some(location) = own_location(agent) else { return ArchiveFinding::NotAsked };
+    let origin = observe_origin(&agent.layout, own.history.timeline);
+    let why = match timeout(PATIENCE, Box::pin(find_end(&location, origin.as_deref(), segment_bytes))).await {
+        Ok(Ok(end)) => {
+            return end.filter(|end| !own.covers(end)).map_or(ArchiveFinding::Level, ArchiveFinding::Further);
+        }
+        Ok(Err(OwnerError::Displaced { by, .. })) => return ArchiveFinding::Displaced(by),
+        // The place has never been this cluster's, so it knows nothing of this data.
+        Ok(Err(error)) if error.is_refusal() => return ArchiveFinding::NotAsked,
+        Ok(Err(error)) => describe_chain(&error),
+        Err(_) => {
+            agent.archive.intake.lock().await.timed_out_at = Some(Instant::now());
+            "the object store did not answer in time".to_owned()
+        }
+    };
+    tracing::warn!(why, "failed to find out whether the archive has newer WAL");
+    ArchiveFinding::Unreachable
+}
+
+async fn find_end(
+    location: &ClusterLocation,
+    origin: Option<&str>,
+    segment_bytes: u64,
+) -> Result<Option<Content>, OwnerError> {
+    let store = ObjectStore::connect(&location.store).await?.with_short_patience();
+    let (owner, end) = tokio::join!(
+        validate_owner(&store, location, origin),
+        find_archive_end(&store, location, origin, segment_bytes)
+    );
+    owner?;
+    Ok(end?)
+}
