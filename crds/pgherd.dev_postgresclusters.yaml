@@ -704,7 +704,9 @@ spec:
                         - message: azure needs either credentialsSecretRef, or azure.clientId with azure.tenantId, and not both
                           rule: '!has(self.azure) || has(self.azure.clientId) != has(self.credentialsSecretRef)'
                       retention:
-                        description: 'What the mirror keeps. Deletions in the first store are never copied. Default: everything.'
+                        description: |-
+                          What the mirror keeps. keepLast counts for each schedule, and for manual backups, separately.
+                          Deletions in the first store are never copied. Default: everything.
                         nullable: true
                         properties:
                           keepFor:
@@ -3063,7 +3065,8 @@ spec:
               suspend:
                 description: |-
                   If true, the operator changes nothing and does not fail over. PostgreSQL keeps running. Requests by annotation
-                  are carried out once this is removed.
+                  are carried out once this is removed. Backups and test restores go on, but retention deletes nothing and the mirror pauses.
+                  This field counts even while the rest of the spec is invalid.
                 nullable: true
                 type: boolean
               synchronous:
@@ -3574,6 +3577,10 @@ spec:
                     from:
                       description: The old primary's pod.
                       type: string
+                    lossUnknown:
+                      description: True if nobody could tell whether commits were lost, as in `lastFailover`.
+                      nullable: true
+                      type: boolean
                     planned:
                       description: True for a switchover.
                       nullable: true
@@ -3856,6 +3863,12 @@ spec:
                   from:
                     description: The old primary's pod.
                     type: string
+                  lossUnknown:
+                    description: |-
+                      True if nobody can tell whether commits were lost, because the Lease was new or the object store did not answer.
+                      `possibleLossBytes` is then one page of WAL, and no estimate.
+                    nullable: true
+                    type: boolean
                   planned:
                     description: True for a switchover.
                     nullable: true

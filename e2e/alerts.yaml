@@ -133,6 +133,16 @@ tests:
         eval_time: 0m
         exp_samples: [{labels: '{alertname="PostgresArchiveRefused", cluster="shop"}', value: 1}]
 
+  - name: lost commits raise an alert at once
+    interval: 1m
+    input_series:
+      - {series: 'pgherd_leader{pod="pgherd-a"}', values: '1x5'}
+      - {series: 'pgherd_cluster_attention{namespace="web",cluster="shop",reason="CommitsLost"}', values: '1x5'}
+    promql_expr_test:
+      - expr: 'count by (alertname, cluster) (ALERTS{alertstate="firing"})'
+        eval_time: 0m
+        exp_samples: [{labels: '{alertname="PostgresCommitsLost", cluster="shop"}', value: 1}]
+
   - name: what PostgreSQL says of itself is told
     interval: 1m
     input_series:

@@ -27,6 +27,8 @@ pub mod keys {
     pub const UPGRADE: &str = "pgherd.dev/upgrade";
     /// Annotation on a PostgresCluster: `dismiss` ends the report of an earlier database in the object store. It stays on the object.
     pub const EARLIER_DATABASE: &str = "pgherd.dev/earlier-database";
+    /// Annotation on a PostgresCluster that shows `CommitsLost`. Its value is the time that the status names, so it can't apply to a later loss.
+    pub const DISMISS_LOST_COMMITS: &str = "pgherd.dev/dismiss-lost-commits";
     /// Annotation on a PostgresCluster that shows `RestoreInDoubt`. Its value is the object's UID, so it can't apply to a later object.
     pub const RESTORE_ANYWAY: &str = "pgherd.dev/restore-anyway";
     /// Annotation on a retired PostgresCluster and on its volume claims: a [`crate::handover::HandoverNote`].

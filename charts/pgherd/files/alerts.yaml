@@ -121,6 +121,13 @@ groups:
           summary: "The archive of {{ $labels.namespace }}/{{ $labels.cluster }} belongs to another cluster"
           description: "Nothing is archived, and the other cluster may take writes too. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
           runbook_url: "docs/alerts.md#postgresarchiverefused"
+      - alert: PostgresCommitsLost
+        expr: max by (namespace, cluster) (pgherd_cluster_attention{reason="CommitsLost"}) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.cluster }} lacks commits that it once had"
+          description: "They can be opened in a copy for 14 days. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
+          runbook_url: "docs/alerts.md#postgrescommitslost"
       - alert: PostgresClaimDeleted
         expr: max by (namespace, cluster) (pgherd_cluster_attention{reason="ClaimDeleted"}) == 1
         for: 1m

@@ -5,7 +5,7 @@ const LOG: &str = "`kubectl logs POD -c postgres`";
 const OPERATOR_LOG: &str = "`kubectl logs -n pgherd-system deploy/pgherd --all-pods`";
 
 /// Name, meaning and what to type, in the chart's order.
-pub(super) const ALERTS: [(&str, &str, &str); 26] = [
+pub(super) const ALERTS: [(&str, &str, &str); 27] = [
     ("PostgresWithoutPrimary", "the cluster has taken [no writes](troubleshoot.md#no-primary) for a minute", EXPLAIN),
     ("PostgresFailoverBlocked", "[no instance may take over](troubleshoot.md#no-primary)", EXPLAIN),
     ("PostgresClusterNotReady", "the cluster has not been Ready for 15 minutes", EXPLAIN),
@@ -51,6 +51,11 @@ pub(super) const ALERTS: [(&str, &str, &str); 26] = [
     (
         "PostgresArchiveRefused",
         "another cluster [owns the archive](recover.md#give-the-new-cluster-its-own-prefix), or has [claimed it](recover.md#if-the-old-cluster-comes-back)",
+        EXPLAIN,
+    ),
+    (
+        "PostgresCommitsLost",
+        "the present database [lacks commits](old-data.md#lost-commits-are-reported) that are still kept",
         EXPLAIN,
     ),
     (

@@ -58,6 +58,12 @@ reasons! {
     RestoreWouldBeUndone => NeedsYou, "only instances with the data from before a restore in place answer",
         "bring back the restored primary, starting with why its pod is down: `kubectl describe pod POD`. A forced failover undoes the restore",
         "troubleshoot.md#no-primary";
+    OldData => NeedsYou, "the best instance has older data than the Lease, the archive or another volume knows, so it takes no writes",
+        "bring back the newer volume. To accept the loss instead: `kubectl pgherd move CLUSTER POD --force`",
+        "old-data.md#an-instance-stays-closed";
+    CommitsLost => NeedsYou, "the archive or an instance has commits that the present database lacks",
+        "open them in a copy with the command in the message, and then dismiss the report: `kubectl annotate --overwrite pgc CLUSTER pgherd.dev/dismiss-lost-commits=TIME`",
+        "old-data.md#lost-commits-are-reported";
     NobodyAnswers => NeedsYou, "no instance is able to take over as primary",
         "bring an instance back, starting with why its pod is down: `kubectl describe pod POD`";
     ChosenInVain => NeedsYou, "the elected instance has not become the primary",
@@ -256,7 +262,7 @@ reasons! {
         "make a backup now, and add a BackupSchedule if there is none: `kubectl pgherd backup CLUSTER`", "backup.md";
     FirstBackupPending => Notice, "the first backup is under way or scheduled, and nothing can be restored until then",
         "wait for it, or make a backup now: `kubectl pgherd backup CLUSTER`", "backup.md";
-    ArchivingPending => Passing, "archiving begins when the instances have restarted with the object store's Secrets",
+    ArchivingPending => Passing, "archiving begins when the instances have restarted with the object store's Secrets, or when a copy is proven to be masked",
         "wait: `kubectl pgherd status CLUSTER -w`";
     ArchivingNeedsRestart => NeedsYou, "WAL is not archived until the instances restart, and that restart is waiting",
         "restart them now: `kubectl annotate pgc CLUSTER pgherd.dev/restart=now`";
@@ -319,7 +325,7 @@ reasons! {
         "check the data, then correct the statement if it is wrong: `kubectl edit pgbs NAME`";
     InvalidSchedule | InvalidRetention | InvalidVerify => NeedsYou, "a BackupSchedule has an invalid value",
         "correct the field that the message names: `kubectl edit pgbs NAME`";
-    DataKept => Notice, "the data of a deleted Backup is still needed",
+    DataKept => Notice, "the data of a deleted Backup is still needed, or its cluster is suspended",
         r#"wait, or keep its data: `kubectl patch pgb NAME --type=merge -p '{"spec":{"deletionPolicy":"Retain"}}'`"#;
 
     // Words of many objects.

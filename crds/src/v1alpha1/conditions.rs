@@ -76,3 +76,5 @@ pub const STANDBY: &str = "Standby";
 pub const SOLE_WRITER: &str = "SoleWriter";
 /// If this cluster were lost, a new one from the same manifest would get its database. Only there with `spec.backup.restoreOnCreate`.
 pub const RESTORED_ON_CREATE: &str = "RestoredOnCreate";
+/// The present history has every commit that the archive or an instance has shown. Only there while it is False.
+pub const HISTORY_COMPLETE: &str = "HistoryComplete";

@@ -31,6 +31,10 @@ pub struct LastFailover {
     /// assumes that the old primary wrote at twice its fastest pace of the last minute, from its last report until it
     /// was stopped. `divergentBytes` has the true figure once it is back. 0 means that nothing can be missing.
     pub possible_loss_bytes: i64,
+    /// True if nobody can tell whether commits were lost, because the Lease was new or the object store did not answer.
+    /// `possibleLossBytes` is then one page of WAL, and no estimate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss_unknown: Option<bool>,
     /// True if somebody forced the promotion although too few instances had answered. Commits that only the missing
     /// ones had may be lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -89,6 +93,9 @@ pub struct EarlierFailover {
     /// How much WAL may have been lost, as in `lastFailover`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub possible_loss_bytes: Option<i64>,
+    /// True if nobody could tell whether commits were lost, as in `lastFailover`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss_unknown: Option<bool>,
     /// How much WAL the old primary had that never became part of the cluster's history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub divergent_bytes: Option<i64>,
