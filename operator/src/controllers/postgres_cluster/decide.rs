@@ -23,7 +23,7 @@ use pgherd_core::{
         force::parse_force,
         register::{LeaseView, Register},
         suspicion::SuspicionReason,
-        transitions::register_regranted,
+        transitions::{register_continued, register_regranted},
         view::ClusterView,
     },
 };
@@ -161,7 +161,8 @@ fn plan_step(input: &PlanInput<'_>, step: Step, plan: &mut Plan) {
         }
         Step::Regrant { pod, pod_uid, reason } => {
             plan.note = Some(format!("{reason}; {pod} gets the primary role again"));
-            let register = Box::new(register_regranted(input.view.register, &pod, &pod_uid));
+            let grant = if input.cluster.instances == 1 { register_continued } else { register_regranted };
+            let register = Box::new(grant(input.view.register, &pod, &pod_uid));
             plan.action = Action::Change { register, kind: ChangeKind::Regrant };
         }
         Step::Stranded { missing, obstacle, why, recheck_after_ms } => {
@@ -217,7 +218,7 @@ fn promotion_failed(view: &ClusterView<'_>, memory: &Memory, now: Now) -> bool {
 }
 
 /// Somebody asks for a promotion in this very term: only an election that was found blocked can grant it.
-fn is_forced(cluster: &ValidatedCluster, register: &Register) -> bool {
+pub(super) fn is_forced(cluster: &ValidatedCluster, register: &Register) -> bool {
     let asked = cluster.requests.force_promote.as_deref().map(|value| parse_force(value, register.term));
     asked.is_some_and(|asked| asked.is_ok_and(|request| request.term == register.term))
 }

@@ -307,6 +307,7 @@ fn render_failover(failover: &LastFailover) -> String {
         .map(|candidate| format!("{} at {}: {}", candidate.pod, candidate.lsn.as_deref().unwrap_or("?"), candidate.why))
         .collect();
     let loss = match u64::try_from(failover.possible_loss_bytes) {
+        _ if failover.loss_unknown == Some(true) => "whether commits were lost is unknown".to_owned(),
         Ok(0) => "nothing is lost".to_owned(),
         bytes => format!("up to about {} of WAL may be lost", render_bytes(bytes.unwrap_or(0))),
     };

@@ -5,6 +5,7 @@
 mod changes;
 pub mod claim;
 mod copy_source;
+mod election;
 pub mod force;
 mod in_place;
 mod pin;
@@ -259,7 +260,7 @@ impl Round<'_> {
                     step = self.next_step(lease.as_ref(), None, memory);
                 }
                 Step::CollectSeals { term, pods } => {
-                    let (reports, next) = self.collect_seals(term, &pods, &seen, memory).await;
+                    let (reports, next) = self.hold_election(term, &pods, &seen, memory).await;
                     tracing::info!(
                         cluster = self.cluster.name,
                         term = term.0,
@@ -269,7 +270,7 @@ impl Round<'_> {
                     );
                     (lease, step, sealed) = (Some(seen), next, reports);
                 }
-                Step::Claim { pod, pod_uid, member, promotion, candidates, possible_loss_bytes } => {
+                Step::Claim { pod, pod_uid, member, promotion, candidates, possible_loss_bytes, mark } => {
                     let holder = seen.register.holder.as_ref().and_then(|holder| holder.member.as_ref());
                     let in_vain = is_chosen_in_vain(&seen.register) && holder == Some(&member);
                     let forced = if in_vain { self.grant_force(&seen, &sealed, &candidates).await } else { None };
@@ -280,6 +281,7 @@ impl Round<'_> {
                         promotion,
                         candidates,
                         possible_loss_bytes,
+                        mark,
                         forced: None,
                     });
                     return self.claim(&seen, winner, memory).await;

@@ -122,6 +122,8 @@ pub struct ObservedTemplate {
 pub struct ObservedClaim {
     /// When it was made, on the API server's clock.
     pub created_at: Option<Timestamp>,
+    /// Its volume was not made empty for this very claim, so it may hold data however young the claim is.
+    pub may_be_used: bool,
 }
 
 /// A read that failed. Unreachable agents are no errors: they are in [`Observed`].
@@ -355,7 +357,11 @@ async fn list_claims(
         .into_iter()
         .filter_map(|claim| {
             let ordinal = claim_ordinal(&cluster.name, &claim).filter(|_| holds_data(&claim))?;
-            Some((ordinal, ObservedClaim { created_at: claim.metadata.creation_timestamp.map(|time| time.0) }))
+            let may_be_used = volumes::may_be_used(&claim);
+            Some((
+                ordinal,
+                ObservedClaim { created_at: claim.metadata.creation_timestamp.map(|time| time.0), may_be_used },
+            ))
         })
         .collect())
 }

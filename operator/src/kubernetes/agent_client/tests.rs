@@ -6,7 +6,10 @@ use http::{Request, Response};
 use http_body_util::Full;
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
-use pgherd_core::cluster::register::{MemberId, Term};
+use pgherd_core::{
+    agent_api::ArchiveFinding,
+    cluster::register::{MemberId, Term},
+};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use rustls::{ServerConfig, server::WebPkiClientVerifier};
 use tokio::net::TcpListener;
@@ -105,11 +108,13 @@ fn report(pod: &str) -> String {
         history,
         received_lsn: lsn,
         replayed_lsn: lsn,
+        archive: ArchiveFinding::NotAsked,
+        origin: None,
     };
     serde_json::to_string(&report).unwrap()
 }
 
-const SEAL: SealRequest = SealRequest { term: Term(2) };
+const SEAL: SealRequest = SealRequest { term: Term(2), replays_archive: false };
 
 #[tokio::test]
 async fn a_sealed_agent_reports_also_when_its_idle_connection_was_closed() {

@@ -46,6 +46,7 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
         bootstrap: cluster.bootstrap.clone(),
         resume: cluster.resume.clone(),
         origin: None,
+        dismissal: cluster.requests.dismissal.clone(),
         standby: cluster.standby.clone(),
         store: cluster.store.as_ref().map(|store| store.config.clone()),
         replica_source: match cluster.replica_source {

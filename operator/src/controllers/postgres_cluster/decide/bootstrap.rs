@@ -34,11 +34,12 @@ pub fn decide_bootstrap(cluster: &ValidatedCluster, observed: &Observed, plan: &
     let old_claims = old_claims(observed);
     let all_vacant =
         observed.pods.iter().filter_map(ObservedPod::status).all(|status| status.volume_content().is_vacant());
-    if all_vacant && old_claims.is_empty() && known_system.is_none() {
+    let unseen = list_unseen_volumes(cluster, observed);
+    if all_vacant && old_claims.is_empty() && unseen.is_empty() && known_system.is_none() {
         plan_first_holder(cluster, observed, register, plan);
         return;
     }
-    let silent = silent_pods(cluster, observed, &old_claims);
+    let silent = silent_pods(cluster, observed, &[old_claims, unseen].concat());
     let has_no_member = with_data.is_empty() && silent.is_empty();
     plan.stalled =
         find_unusable(observed, |defect| defect != Defect::AwaitsRestore && (has_no_member || !defect.is_superseded()));
@@ -63,8 +64,8 @@ pub fn decide_bootstrap(cluster: &ValidatedCluster, observed: &Observed, plan: &
     }
 }
 
-/// The lowest ordinal that answers makes the first data directory. Those that don't answer have none: their claims are
-/// younger than the register.
+/// The lowest ordinal that answers makes the first data directory. Those that don't answer have none: their volumes
+/// were made for claims that are younger than the register.
 fn plan_first_holder(cluster: &ValidatedCluster, observed: &Observed, register: &Register, plan: &mut Plan) {
     if let Some(pod) = observed.pods.iter().find(|pod| pod.has_followed_data()) {
         let message = format!(
@@ -121,19 +122,19 @@ pub(super) fn replace_unbound_claims(observed: &Observed) -> Option<PlannedActio
     })
 }
 
-/// A spec that is refused begins no database: the one that was valid a moment ago is not what is wanted.
-pub fn hold_back_first(plan: &mut Plan) {
-    if matches!(plan.action, Action::Change { kind: ChangeKind::Bootstrap, .. }) {
-        plan.action = Action::Nothing;
-    }
-}
-
 /// Ordinals whose claim is older than the register: they may hold data, also beyond the number of instances, of which there may have been more. A
 /// claim of unknown age counts as old.
 pub(super) fn old_claims(observed: &Observed) -> Vec<u32> {
     let made = observed.register.as_ref().and_then(|stored| stored.created_at);
     let old = |created: Option<jiff::Timestamp>| created.is_none_or(|created| made.is_none_or(|made| created < made));
     observed.claims.iter().filter(|(_, claim)| old(claim.created_at)).map(|(ordinal, _)| *ordinal).collect()
+}
+
+/// Ordinals whose claim has got a volume that may have been used before, and whose pod has not said what that volume holds.
+fn list_unseen_volumes(cluster: &ValidatedCluster, observed: &Observed) -> Vec<u32> {
+    let is_seen = |ordinal: u32| observed.pod(&names::pod(&cluster.name, ordinal)).is_some_and(has_reported);
+    let used = observed.claims.iter().filter(|(_, claim)| claim.may_be_used).map(|(ordinal, _)| *ordinal);
+    used.filter(|ordinal| *ordinal < cluster.instances && !is_seen(*ordinal)).collect()
 }
 
 fn silent_pods(cluster: &ValidatedCluster, observed: &Observed, old_claims: &[u32]) -> Vec<String> {
@@ -166,7 +167,7 @@ fn has_reported(pod: &ObservedPod) -> bool {
 }
 
 /// A register that begins with an election in which every data directory has to take part: one acknowledgement among all
-/// of them as voters means that all must seal (R + W > N), and then the furthest wins. It names no pod by UID, so that
+/// of them as voters means that all must seal (R + W > N), and then the furthest wins if it passes the gate. It names no pod by UID, so that
 /// nobody takes itself for the holder meanwhile.
 fn plan_rebuild(
     cluster: &ValidatedCluster,
@@ -214,6 +215,7 @@ fn plan_rebuild(
             member: None,
         }),
         released: true,
+        is_doubted: true,
         system_id: Some(system.clone()),
         quorum: VoterSet { voters, acks: 1 },
         restore: ignored(cluster),

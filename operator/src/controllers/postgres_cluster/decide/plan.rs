@@ -112,6 +112,7 @@ impl Blocked {
             Obstacle::QuorumMissing => Reason::QuorumMissing,
             Obstacle::FormerPrimaryAwaited => Reason::FormerPrimaryAwaited,
             Obstacle::RestoreWouldBeUndone => Reason::RestoreWouldBeUndone,
+            Obstacle::OldData => Reason::OldData,
         };
         Self { reason, missing: missing.into_iter().map(|voter| voter.pod).collect(), why, candidates }
     }

@@ -165,7 +165,7 @@ fn another_replica_of_the_operator_goes_on_with_the_sealing() {
 fn of_those_that_sealed_the_furthest_is_claimed() {
     let step = step_with(&sealing(1), &[sealed(1, 0x300_0000), sealed(2, 0x300_0100)]);
     let Step::Claim { pod, candidates, possible_loss_bytes, .. } = step else { panic!("{step:?}") };
-    assert_eq!((pod.as_str(), possible_loss_bytes, candidates.len()), ("shop-2", 0, 2));
+    assert_eq!((pod.as_str(), possible_loss_bytes, candidates.len()), ("shop-2", Some(0), 2));
 }
 
 #[test]
@@ -306,6 +306,17 @@ fn a_new_cluster_is_begun_by_the_lowest_ordinal_that_answers() {
     let (kind, register) = changed(&plan).unwrap();
     assert_eq!((kind, register.holder.as_ref().unwrap().pod.as_str()), (ChangeKind::Bootstrap, "shop-1"));
     assert_eq!((register.term, register.quorum.acks), (Term(1), 1));
+}
+
+#[test]
+fn a_new_cluster_waits_for_the_pod_of_a_young_claim_that_has_got_a_used_volume() {
+    let begins = |pods| {
+        let mut seen = unborn(pods);
+        seen.claims.get_mut(&1).unwrap().may_be_used = true;
+        changed(&plan(REQUIRED, &seen, &mut Memory::default())).is_some()
+    };
+    assert!(!begins(vec![pod(0, None, Some(empty_agent(0)))]));
+    assert!(begins(vec![pod(0, None, Some(empty_agent(0))), pod(1, None, Some(empty_agent(1))), pod(2, None, None)]));
 }
 
 #[test]

@@ -6,6 +6,7 @@ use pgherd_agent::clock::poll_pause;
 use pgherd_core::{
     agent_api::Phase,
     cluster::{
+        mark::Mark,
         promotions::{came_to_nothing, register_promoted},
         register::{CandidateVerdict, FailoverKind, FailoverNote, Holder, LeaseView, MemberId, Promotion, Register},
         transitions::{register_claimed, register_forced},
@@ -42,7 +43,8 @@ pub(super) struct Winner {
     pub(super) member: MemberId,
     pub(super) promotion: Promotion,
     pub(super) candidates: Vec<CandidateVerdict>,
-    pub(super) possible_loss_bytes: u64,
+    pub(super) possible_loss_bytes: Option<u64>,
+    pub(super) mark: Mark,
     /// The request, if it did not win by an election.
     pub(super) forced: Option<Request>,
 }
@@ -195,12 +197,12 @@ fn claimed_register(register: &Register, winner: &Winner, address: Option<IpAddr
         reason,
         claimed_at_ms: Some(now_ms),
         candidates: winner.candidates.iter().take(NOTED_CANDIDATES).cloned().collect(),
-        possible_loss_bytes: Some(winner.possible_loss_bytes),
+        possible_loss_bytes: winner.possible_loss_bytes,
         again: is_same_pod && came_to_nothing(register, &winner.member, winner.promotion.parent_timeline),
         ..note
     };
     let holder = claimed.holder.clone().map(|holder| Holder { address, ..holder });
-    register_promoted(Register { holder, failover: Some(note), ..claimed }, winner.promotion)
+    register_promoted(Register { holder, failover: Some(note), mark: Some(winner.mark), ..claimed }, winner.promotion)
 }
 
 #[cfg(test)]
@@ -221,7 +223,8 @@ mod tests {
                 member: MemberId(format!("m{ordinal}")),
                 promotion: promotion(2),
                 candidates: Vec::new(),
-                possible_loss_bytes: 0,
+                possible_loss_bytes: Some(0),
+                mark: Mark::default(),
                 forced: None,
             };
             claimed_register(register, &winner, None, at(1)).failover.unwrap().again

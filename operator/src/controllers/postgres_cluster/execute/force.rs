@@ -38,16 +38,18 @@ impl Round<'_> {
         if !self.request_stands(&request).await {
             return None;
         }
-        let possible_loss_bytes = estimate_loss(&seen.register, seen.position, report.reach());
+        let estimate = estimate_loss(&seen.register, seen.position, report.reach());
+        let possible_loss_bytes = (!seen.register.is_rebuilt()).then_some(estimate);
+        let mark = seen.register.known_mark(seen.position.mark).after_claim(seen.register.seal_term, &report.content());
         let cost = match seen.register.find_missed_restore(&report.member, report.term, Some(report.history.timeline)) {
             Some(restore) => format!("the restore {} is undone, and what was committed since then is lost", restore.id),
-            None => "if the missing voters alone have an acknowledged commit, it is lost".to_owned(),
+            None => "any acknowledged commit that it lacks is lost".to_owned(),
         };
         let note = format!("{} is promoted by force after term {}: {cost}", report.pod, seen.register.term);
         tracing::warn!(cluster = self.cluster.name, note, "a promotion is forced");
         self.tell(EventType::Warning, "PromotionForced", note);
         let promotion = promote(seen.register.seal_term, &report);
         let (pod, member, candidates) = (report.pod, report.member, candidates.to_vec());
-        Some(Winner { pod, pod_uid, member, promotion, candidates, possible_loss_bytes, forced: Some(request) })
+        Some(Winner { pod, pod_uid, member, promotion, candidates, possible_loss_bytes, mark, forced: Some(request) })
     }
 }

@@ -2,7 +2,10 @@
 //! writes and is routed to, the status gets it too.
 
 use jiff::Timestamp;
-use pgherd_core::cluster::register::{CandidateVerdict, FailoverKind, Register};
+use pgherd_core::{
+    cluster::register::{CandidateVerdict, FailoverKind, Register},
+    postgres::content::PAGE_BYTES,
+};
 use pgherd_crds::{
     names::ROLE_PRIMARY,
     v1alpha1::postgres_cluster::{FailoverCandidate, LastFailover},
@@ -71,7 +74,8 @@ fn build_record(register: &Register, promoted_at_ms: i64, routed_at_ms: i64) -> 
         seal_ms: span(note.began_at_ms, claimed_at_ms),
         promote_ms: span(claimed_at_ms, promoted_at_ms),
         route_ms: span(promoted_at_ms, routed_at_ms),
-        possible_loss_bytes: number(note.possible_loss_bytes.unwrap_or(0)),
+        possible_loss_bytes: number(note.possible_loss_bytes.unwrap_or(PAGE_BYTES)),
+        loss_unknown: note.possible_loss_bytes.is_none().then_some(true),
         forced: (note.kind == FailoverKind::Forced).then_some(true),
         planned: (note.kind == FailoverKind::Switchover).then_some(true),
         ..LastFailover::default()

@@ -94,12 +94,12 @@ impl Round<'_> {
     /// promises and the step that follows from them.
     pub(super) async fn collect_seals(
         &self,
-        term: Term,
+        request: SealRequest,
         pods: &[String],
         seen: &LeaseView,
         memory: &Memory,
     ) -> (Vec<SealReport>, Step) {
-        let request = SealRequest { term };
+        let term = request.term;
         let by_quorum = seen.register.quorum.acks > 0;
         // Of a planned stop somebody else has everything, too.
         let is_spared = by_quorum || seen.register.handover.is_some();
@@ -146,7 +146,8 @@ impl Round<'_> {
             let grace = if by_quorum { GRACE } else { GRACE_WITHOUT_QUORUM };
             let grace_ends = *grace_ends.get_or_insert_with(|| Instant::now() + grace);
             let best = reports.iter().find(|report| report.pod == *pod);
-            let is_worth_it = !by_quorum && best.is_some_and(|best| others.any(|pod| self.may_be_ahead(pod, best)));
+            let may_win = |pod: &str, best: &SealReport| best.archive.may_have_more() || self.may_be_ahead(pod, best);
+            let is_worth_it = !by_quorum && best.is_some_and(|best| others.any(|pod| may_win(pod, best)));
             // After a clean stop the first voter that answers could win, but a switchover has named another.
             let target = seen.register.handover.as_ref().and_then(|handover| handover.target.as_ref());
             let awaits_target = by_quorum && target.is_some_and(|target| waiting.contains(target));

@@ -3,7 +3,8 @@
 use jiff::Timestamp;
 use pgherd_core::{
     agent_api::{
-        AppliedQuorum, FollowerStage, FollowerStatus, InstanceStatus, Phase, Reached, Receiver, SealReport, Standby,
+        AppliedQuorum, ArchiveFinding, FollowerStage, FollowerStatus, InstanceStatus, Phase, Reached, Receiver,
+        SealReport, Standby,
     },
     cluster::register::{Holder, MemberId, Register, Term, Voter, VoterSet},
     postgres::{
@@ -227,7 +228,7 @@ pub(crate) fn settled(now: Now, version: &str, acks: u32) -> Observed {
 /// A claim made this many milliseconds after the Lease.
 pub(crate) fn claim(after_ms: i64) -> ObservedClaim {
     let created = Timestamp::from_millisecond(at(0).wall.as_millisecond() + after_ms).unwrap();
-    ObservedClaim { created_at: Some(created) }
+    ObservedClaim { created_at: Some(created), may_be_used: false }
 }
 
 /// What a sealed replica reports for term 2.
@@ -240,6 +241,8 @@ pub(crate) fn sealed(ordinal: u32, lsn: u64) -> SealReport {
         history: TimelineHistory::root(TimelineId(1)),
         received_lsn: Lsn(lsn),
         replayed_lsn: Lsn(lsn),
+        archive: ArchiveFinding::NotAsked,
+        origin: None,
     }
 }
 

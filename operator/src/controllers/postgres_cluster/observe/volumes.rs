@@ -68,6 +68,14 @@ fn is_bound(claim: &PersistentVolumeClaim) -> bool {
     claim.spec.as_ref().is_some_and(|spec| spec.volume_name.is_some())
 }
 
+/// Provisioners name a new volume after the UID of its claim. Any other volume existed before, and one with a data source is a copy.
+pub(super) fn may_be_used(claim: &PersistentVolumeClaim) -> bool {
+    let Some(spec) = &claim.spec else { return false };
+    let is_made_for_it = |volume: &String| claim.metadata.uid.as_ref().is_some_and(|uid| volume.contains(uid.as_str()));
+    let is_copy = spec.data_source.is_some() || spec.data_source_ref.is_some();
+    is_copy || spec.volume_name.as_ref().is_some_and(|volume| !is_made_for_it(volume))
+}
+
 fn find_class(claim: &PersistentVolumeClaim) -> Option<&String> {
     claim.spec.as_ref()?.storage_class_name.as_ref()
 }

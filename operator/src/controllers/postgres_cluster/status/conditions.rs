@@ -9,6 +9,7 @@ mod collations;
 mod current;
 mod damage;
 mod kept_backups;
+mod lost_commits;
 mod parameters;
 mod pooler;
 mod primary;
@@ -161,6 +162,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
 fn list_warnings(input: &StatusInput<'_>, members: &[MemberStatus]) -> impl Iterator<Item = Draft> {
     let warnings = [
         revival::sole_writer(input),
+        lost_commits::history_complete(input),
         data_intact(input, members),
         changes_proceed(input),
         responsive(input),

@@ -72,6 +72,7 @@ pub(super) fn earlier_failovers(input: &StatusInput<'_>, last: Option<&LastFailo
         cause: last.cause,
         without_writes_ms: last.without_writes_ms,
         possible_loss_bytes: Some(last.possible_loss_bytes),
+        loss_unknown: last.loss_unknown,
         divergent_bytes: last.divergent_bytes,
         forced: last.forced,
     });

@@ -3,6 +3,7 @@
 mod archiving;
 mod failovers;
 mod health;
+mod lost_commits;
 mod outages;
 mod own_history;
 mod ready;
@@ -569,6 +570,8 @@ fn what_the_old_primary_had_of_its_own_is_added_to_the_record_and_stays() {
         to_lsn: Lsn(0x180),
         kept_at: Some("shop/divergent".into()),
         error: None,
+        lost: None,
+        is_archived: false,
     });
     round.observed.pods[2] = pod(2, Some("replica"), Some(came_back));
     let status = round.next();

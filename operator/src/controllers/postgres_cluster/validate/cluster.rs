@@ -142,6 +142,8 @@ pub struct ValidatedCluster {
     pub rolled: Map<String, Value>,
     /// That is not as the user wrote it, but as it was before a rollout that stopped.
     pub is_put_back: bool,
+    /// The user's spec is invalid, and this one stands in for it. It is not applied, and begins no restore, upgrade or retirement.
+    pub is_stand_in: bool,
     /// Why `instances` is more than the spec asks for.
     pub instances_kept: Option<InstancesKept>,
     /// Where `spec.migration` wants the writes; none without it.
@@ -167,6 +169,8 @@ pub struct Requests {
     pub restart: Option<String>,
     /// `pgherd.dev/upgrade`.
     pub upgrade: Option<String>,
+    /// `pgherd.dev/dismiss-lost-commits`. It stays on the object.
+    pub dismissal: Option<String>,
 }
 
 impl Requests {
@@ -181,6 +185,7 @@ impl Requests {
             rebuild: value(keys::REBUILD),
             restart: value(keys::RESTART),
             upgrade: value(keys::UPGRADE),
+            dismissal: value(keys::DISMISS_LOST_COMMITS),
         }
     }
 }
@@ -247,6 +252,8 @@ pub enum InstancesKept {
     ForRetirement,
     /// It has yet to note in the object store that it stops on purpose.
     ForRestNote,
+    /// The spec is invalid, so nothing stops them.
+    ForInvalidSpec,
     /// Ending a pod would cost data. This is the message for the status.
     ForDeletedClaim(String),
 }

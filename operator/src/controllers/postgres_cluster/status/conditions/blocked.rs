@@ -15,7 +15,7 @@ pub(super) fn failover_blocked(input: &StatusInput<'_>) -> Draft {
     let known = input.published(FAILOVER_BLOCKED);
     let stays = |reason: &str| match Reason::parse(reason) {
         Some(Reason::NobodyAnswers) => input.is_deserted(),
-        Some(Reason::QuorumMissing | Reason::RestoreWouldBeUndone) => input.waits_for_primary(),
+        Some(Reason::QuorumMissing | Reason::RestoreWouldBeUndone | Reason::OldData) => input.waits_for_primary(),
         _ => false,
     };
     match (found, chosen_in_vain(input), known) {
