@@ -1,5 +1,5 @@
 //! The WAL archive, as far as volumes depend on it. A primary completes segments as empty files, and the agent's own code keeps and counts
-//! them. The uploads are restated here: the store takes a segment's name, unless it refuses.
+//! them. The uploads are restated here: the store takes a segment's name and the primary's WAL so far, unless it refuses.
 
 use std::{
     collections::BTreeSet,
@@ -12,10 +12,11 @@ use std::{
 };
 
 use pgherd_agent::archive::kept;
+use pgherd_core::postgres::timeline::TimelineId;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::{instance::Instance, world::World};
+use crate::{data::DataDir, instance::Instance, world::World};
 
 /// What was written, and what the store has of it.
 #[derive(Debug, Default)]
@@ -23,6 +24,35 @@ pub(crate) struct Archive {
     pub(crate) refuses: AtomicBool,
     completed: Mutex<BTreeSet<String>>,
     stored: Mutex<BTreeSet<String>>,
+    /// The WAL of the history with the highest timeline.
+    newest: Mutex<Option<DataDir>>,
+}
+
+impl Archive {
+    /// The commits on the newest history.
+    pub(crate) fn ids(&self) -> BTreeSet<u64> {
+        self.newest.lock().unwrap().as_ref().map(DataDir::ids).unwrap_or_default()
+    }
+
+    /// The newest history, if there is one. None while the store refuses.
+    pub(crate) fn read(&self) -> Option<Option<DataDir>> {
+        (!self.refuses.load(Ordering::SeqCst)).then(|| self.newest.lock().unwrap().clone())
+    }
+
+    /// The highest timeline, as far as the store tells it. A promotion takes a number above it.
+    pub(crate) fn find_highest(&self) -> TimelineId {
+        self.read().flatten().map_or(TimelineId(1), |newest| newest.history.timeline)
+    }
+
+    /// Nothing in the store is overwritten, so other WAL under the same timeline is refused.
+    fn take(&self, wal: DataDir) {
+        let mut newest = self.newest.lock().unwrap();
+        let is_newer =
+            |known: &DataDir| wal.history.timeline > known.history.timeline || wal.wal.starts_with(&known.wal);
+        if newest.as_ref().is_none_or(is_newer) {
+            *newest = Some(wal);
+        }
+    }
 }
 
 /// `spec.backup`. No simulated pod has the file of this CA, so an agent that turns to the store fails before it opens a connection.
@@ -55,6 +85,9 @@ pub(crate) async fn keep_archiving(instance: Arc<Instance>) {
         if refuses {
             continue;
         }
+        if server.is_primary() && server.admits.load(Ordering::SeqCst) {
+            archive.take(server.with(|data| DataDir::copied(data)));
+        }
         for name in kept::observe_ready(&pg_wal).filter(|_| server.is_primary()) {
             fs::remove_file(marks.join(format!("{name}.ready"))).unwrap();
             fs::remove_file(pg_wal.join(&name)).unwrap();
@@ -71,7 +104,7 @@ pub(crate) async fn keep_archiving(instance: Arc<Instance>) {
 pub(crate) fn check_archive(world: &World) {
     let (completed, stored) = (world.archive.completed.lock().unwrap(), world.archive.stored.lock().unwrap());
     let missing = completed.difference(&stored).count();
-    if missing > 0 {
+    if missing > 0 && !world.past.has_replaced() {
         world.violate(format!("I11: {missing} of {} segments never reached the archive", completed.len()));
     }
 }

@@ -171,6 +171,8 @@ fn check_data(world: &World) {
     let vanished: Vec<u64> = ledger.seen.iter().filter(|id| !kept.contains(id)).copied().collect();
     note(format!("{} kept, {} lost, {} seen and gone", kept.len(), lost.len(), vanished.len()));
     drop(ledger);
+    // Where volumes went back in time, I20 has judged each loss.
+    let (lost, vanished) = if world.past.has_replaced() { Default::default() } else { (lost, vanished) };
     if world.required && !lost.is_empty() {
         world.violate(format!(
             "I1: {} acknowledged transactions are lost: {:?}",

@@ -98,12 +98,7 @@ impl DataDir {
         self.slots.values_mut().for_each(|active| *active = false);
     }
 
-    /// A promotion: a timeline of its own from here on, begun by an end-of-recovery record.
-    pub(crate) fn switch_timeline(&mut self, occasion: u64) {
-        self.switch_above(self.history.timeline, occasion);
-    }
-
-    /// The same for a server that knows of timelines up to `highest`.
+    /// A promotion by a server that knows of timelines up to `highest`. An end-of-recovery record begins its own one.
     pub(crate) fn switch_above(&mut self, highest: TimelineId, occasion: u64) {
         let switch_lsn = self.lsn_at(self.wal.len());
         self.history.ancestors.push(HistoryEntry { timeline: self.history.timeline, switch_lsn });

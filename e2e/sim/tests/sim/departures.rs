@@ -66,7 +66,7 @@ pub(crate) fn check_promise(world: &World, faults: &[Planned]) {
     let ledger = world.ledger.lock().unwrap();
     let lost = ledger.acknowledged.keys().filter(|id| !kept.contains(id)).count();
     let returned = ledger.discarded.intersection(&kept).count();
-    if lost > 0 && all_return(faults) {
+    if lost > 0 && all_return(faults) && !world.past.has_replaced() {
         world.violate(format!("I15: {lost} acknowledged transactions are lost, although every instance came back"));
     }
     if returned > 0 {

@@ -125,7 +125,7 @@ fn apply(world: &World, spec: &Value) {
     world.api.edit(|objects| objects.replace(key(CLUSTERS, "shop"), cluster));
 }
 
-async fn recreate(world: &Arc<World>, way: Way, spec: &Value) {
+pub(crate) async fn recreate(world: &Arc<World>, way: Way, spec: &Value) {
     let (_, deleted) = world.api.edit(|objects| objects.delete(&key(CLUSTERS, "shop")));
     tokio::spawn(collect_garbage(Arc::clone(world), deleted["metadata"]["uid"].clone()));
     if way == Way::Recreate {

@@ -15,6 +15,7 @@ use crate::{
     control::{cordon, delete_pod, evict, force_delete_pod, wipe},
     earlier_manifests::Way,
     lockouts::{begin_long_transaction, end_long_transaction},
+    old_volumes::{Replacement, replace_volumes},
     operators::Operator,
     random::Random,
     restores::{completing_restore_spec, restore_spec},
@@ -65,6 +66,8 @@ pub(crate) enum Fault {
     /// The primary commits, but is too busy to answer its agent.
     BusyPrimary,
     Wipe,
+    /// Volumes go back in time, or are emptied.
+    OldVolumes(Replacement),
     ApiDown,
     ApiSlow(u64),
     ApiErrors,
@@ -240,6 +243,9 @@ impl Targets {
             Fault::Wipe | Fault::Rebuild | Fault::ReplayStands | Fault::NeedsWal => self.ordinal(Whom::Replica),
             _ => self.ordinal(Whom::Primary),
         };
+        if let Fault::OldVolumes(replacement) = planned.fault {
+            return replace_volumes(&self.world, replacement, ordinal).await;
+        }
         self.begin(&planned.fault, ordinal);
         let blinds = u64::from(planned.fault.blinds());
         self.world.blinding.fetch_add(blinds, Ordering::SeqCst);

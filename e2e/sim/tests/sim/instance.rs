@@ -42,6 +42,7 @@ use tokio::{sync::watch, time::sleep};
 use crate::{
     api::{Caller, client},
     archive::keep_archiving,
+    archive_reader::Reader,
     mutants::{Mutant, Unsealed, forget_promises},
     peers::Peers,
     postgres::Postgres,
@@ -122,7 +123,8 @@ impl Instance {
         let lease = Lease::new(&identity, &config, store, PromiseBook::open(&volume.folder), peers, fencer);
         let server = Arc::new(Server::new(world, pod, &scope, &layout, config.clone()));
         let (board, known) = (Board::new(&identity), KnownServer::new(Arc::clone(&server) as _));
-        let mut agent = Agent::new(identity, layout, config, board, lease, known);
+        let reader = Box::new(Reader { server: Arc::clone(&server) });
+        let mut agent = Agent::new(identity, layout, config, board, lease, known, reader);
         (agent.name_member, agent.has_room) = (name_member, has_room);
         // All images sort text alike.
         agent.board.update(|status| status.stale_collations = Some(Vec::new()));

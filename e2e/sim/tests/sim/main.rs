@@ -1,9 +1,10 @@
-//! A deterministic simulation of whole clusters: the operator and the agent as they are, over simulated time, network, API server and PostgreSQL. `make sim SEEDS=n` runs n draws of changes and faults, from `FIRST` on; see docs/decisions.md, no. 3.
+//! A deterministic simulation of whole clusters: the operator and the agent as they are, over simulated time, network, API server and PostgreSQL. `make sim SEEDS=n` runs n draws of changes and faults, from `FIRST` on; see docs/developers/decisions.md, no. 3.
 #![allow(clippy::unwrap_used, clippy::panic, unreachable_pub, reason = "a test of its own")]
 
 mod all_is_well;
 mod api;
 mod archive;
+mod archive_reader;
 mod changes;
 mod changes_tests;
 mod checks;
@@ -18,7 +19,10 @@ mod instance;
 mod lockouts;
 mod mutants;
 mod net;
+mod old_volumes;
+mod old_volumes_tests;
 mod operators;
+mod orders;
 mod peers;
 mod postgres;
 mod random;

@@ -19,8 +19,9 @@ use pgherd_agent::{
     },
 };
 use pgherd_core::{
-    agent_api::{InstanceStatus, SealReport, VolumeContent},
+    agent_api::{ArchiveFinding, InstanceStatus, SealReport, VolumeContent},
     cluster::{
+        mark::MARK_ANNOTATION,
         register::{LSN_ANNOTATION, LeaseView, Position, Register, Term},
         rollout::{
             Instance,
@@ -81,6 +82,8 @@ pub(crate) enum Mutant {
     ForgetsRestoreIds,
     /// An agent that has not looked at its volume yet calls it empty.
     UnknownIsEmpty,
+    /// The gate hears neither from the Lease nor from the archive how far the cluster has come.
+    NoGate,
 }
 
 impl Mutant {
@@ -129,6 +132,9 @@ impl Mutant {
                 (register["usedRestores"], register["earlierRestore"]) = (json!({}), Value::Null)
             });
         }
+        if self == Self::NoGate {
+            drop_marks(&mut sent);
+        }
         if self == Self::HidesOrderlyEnd {
             hide_orderly_end(&mut sent);
         }
@@ -139,6 +145,13 @@ impl Mutant {
             }
         }
         sent
+    }
+}
+
+fn drop_marks(sent: &mut Value) {
+    edit_register(sent, |register| register["mark"] = Value::Null);
+    if let Some(annotations) = sent.pointer_mut("/metadata/annotations").and_then(Value::as_object_mut) {
+        annotations.remove(MARK_ANNOTATION);
     }
 }
 
@@ -243,5 +256,7 @@ pub(crate) fn report_unsealed(agent: &Agent, term: Term) -> Option<SealReport> {
         history: status.history?,
         received_lsn: status.received_lsn,
         replayed_lsn: status.replayed_lsn,
+        archive: ArchiveFinding::NotAsked,
+        origin: None,
     })
 }

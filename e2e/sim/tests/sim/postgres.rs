@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
     data::{DataDir, What, ids_of},
+    old_volumes::check_first_commit,
     random::Random,
     scope::Scope,
     signal::Signal,
@@ -125,6 +126,7 @@ struct State {
     senders: BTreeMap<String, Sender>,
     waiting: BTreeSet<u64>,
     sessions: u64,
+    has_acknowledged: bool,
 }
 
 impl State {
@@ -407,7 +409,7 @@ impl Postgres {
         let occasion = self.world.next_number();
         let history = self.with(|data| {
             data.wal.truncate(data.flushed);
-            data.switch_timeline(occasion);
+            data.switch_above(data.history.timeline.max(self.world.archive.find_highest()), occasion);
             data.history.clone()
         });
         self.volume.write_history(&history);
@@ -467,7 +469,11 @@ impl Postgres {
                 let mut state = self.state.lock().unwrap();
                 state.waiting.remove(&id);
                 let local = state.local.clone();
+                let is_first = !std::mem::replace(&mut state.has_acknowledged, true);
                 drop(state);
+                if is_first {
+                    check_first_commit(&self.world, &self.pod, &self.with(|data| data.ids()));
+                }
                 if let Some(local) = local {
                     self.world.check_acknowledged(id, local.term, &local.member, &self.pod);
                 }
@@ -618,7 +624,7 @@ impl Postgres {
         })
     }
 
-    fn take_in(&self, (records, history): Sent) {
+    pub(crate) fn take_in(&self, (records, history): Sent) {
         self.with(|data| {
             if records.last().is_some_and(|record| record.timeline > data.history.timeline.0) {
                 self.volume.write_history(&history);
@@ -683,7 +689,7 @@ impl Postgres {
     }
 }
 
-type Sent = (Vec<crate::data::Record>, pgherd_core::postgres::timeline::TimelineHistory);
+pub(crate) type Sent = (Vec<crate::data::Record>, pgherd_core::postgres::timeline::TimelineHistory);
 
 /// `ANY n ("a", "b")`; none for an empty setting.
 fn parse_names(names: &str) -> Option<(usize, BTreeSet<String>)> {

@@ -62,7 +62,10 @@ pub(crate) async fn complete_restores(instance: Arc<Instance>) {
         }
         let _acting = agent.acting.lock().await;
         let Ok(seen) = agent.lease.refresh().await else { continue };
-        let Some(committed) = register_committed(&seen.lease.register).filter(is_due) else { continue };
+        let committed = register_committed(&seen.lease.register).unwrap_or(seen.lease.register);
+        if !is_due(&committed) {
+            continue;
+        }
         let (term, id) = (committed.term, committed.restore.clone().unwrap().id);
         if agent.lease.store.replace(seen.lease.version, committed, None).await.is_err() {
             continue;
@@ -73,7 +76,7 @@ pub(crate) async fn complete_restores(instance: Arc<Instance>) {
             world.violate(format!("I19: the restore {id} has run twice"));
         }
         let highest = list_copies(world).values().map(|copy| copy.lock().unwrap().history.timeline).max();
-        data.switch_above(highest.unwrap(), world.next_number());
+        data.switch_above(highest.unwrap().max(world.archive.find_highest()), world.next_number());
         instance.volume.put(data);
         let local =
             LocalState { term, was_primary: true, promoted_term: term, ..LocalState::new((agent.name_member)()) };

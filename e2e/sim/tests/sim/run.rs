@@ -23,7 +23,9 @@ use crate::{
     instance::forget_members,
     lockouts::draw_long_transaction,
     mutants::{Mutant, replace_unguarded},
+    old_volumes::{draw_old_volumes, watch_past},
     operators::Operator,
+    orders::{draw_orders, watch_orders},
     random::Random,
     restores::take_backup,
     scope::{elapsed, start_clocks, stop_clocks},
@@ -64,7 +66,7 @@ impl Scenario {
     pub(crate) fn of(seed: u64) -> Self {
         let (mut scenario, random) = (Self::draw(seed), Random::new(seed ^ 0x510E));
         scenario.faults.extend(draw_long_transaction(seed));
-        if matches!(seed % 8, 2 | 6) {
+        if matches!(seed % 8, 2 | 3 | 6) {
             // A slow instance would excuse the loss that these draws look for.
             return scenario;
         }
@@ -73,12 +75,14 @@ impl Scenario {
             scenario.faults.clear();
         }
         scenario.faults.extend((is_alone || random.percent(25)).then(|| draw_slowness(&random)));
+        scenario.faults.extend(draw_orders(seed, &scenario.faults));
         scenario
     }
 
     /// Two faults, or up to three changes with a fault and perhaps a shortage. Every eighth seed puts a volume at risk,
     /// and another eighth stop the replay of a replica or begin a restore that fails. In a third eighth, pods leave and come back while
     /// commits wait for no replica. A fourth eighth go back to earlier manifests, and so do half of the draws with changes.
+    /// In a fifth eighth, volumes go back in time.
     fn draw(seed: u64) -> Self {
         let random = Random::new(seed ^ 0xFA17);
         let mode = match random.between(0, 100) {
@@ -98,6 +102,16 @@ impl Scenario {
             let (mode, instances) = (*random.pick(&[Mode::Off, Mode::Off, Mode::Preferred]), *random.pick(&[2, 3]));
             let faults = if seed % 32 == 14 { draw_missed_restore(&random) } else { draw_departures(&random) };
             return Self { mode, instances, ..Self::new(seed, Mutant::None, faults) };
+        }
+        if seed % 8 == 3 {
+            let instances = *random.pick(&[1, 2, 2, 3]);
+            let (mode, acks) = if instances == 1 { (Mode::Off, 0) } else { (mode, acks.min(instances - 1)) };
+            return Self {
+                mode,
+                acks,
+                instances,
+                ..Self::new(seed, Mutant::None, draw_old_volumes(&random, instances))
+            };
         }
         let risks_volumes = seed.is_multiple_of(8);
         let goes_back = seed % 8 == 2;
@@ -210,10 +224,14 @@ async fn play(world: &Arc<World>, scenario: &Scenario) {
     world.ledger.lock().unwrap().longest_gap = Duration::ZERO;
     take_backup(world);
     tokio::spawn(watch_copies(Arc::clone(world)));
+    tokio::spawn(watch_orders(Arc::clone(world)));
     tokio::spawn(watch_wellness(Arc::clone(world)));
     tokio::spawn(watch_conditions(Arc::clone(world)));
     if scenario.mutant == Mutant::UnguardedVolumes {
         tokio::spawn(replace_unguarded(Arc::clone(world)));
+    }
+    if scenario.faults.iter().any(|planned| matches!(planned.fault, Fault::OldVolumes(_))) {
+        tokio::spawn(watch_past(Arc::clone(world)));
     }
     let targets = Targets { world: Arc::clone(world), operators, instances: scenario.instances };
     let begun_at = elapsed();
@@ -241,7 +259,8 @@ fn create_cluster(world: &World, scenario: &Scenario) {
         "spec": {"instances": scenario.instances, "storage": {"size": size}, "synchronous": synchronous}});
     let needs_store =
         |it: &Planned| matches!(it.fault, Fault::StoreRefuses | Fault::FailingRestore { .. } | Fault::Restore);
-    if scenario.faults.iter().any(needs_store) {
+    let has_store = |it: &Planned| matches!(it.fault, Fault::OldVolumes(replacement) if replacement.has_store);
+    if scenario.faults.iter().any(|planned| needs_store(planned) || has_store(planned)) {
         cluster["spec"]["backup"] = backup_spec();
     }
     let key = ("postgresclusters".to_owned(), "web".to_owned(), "shop".to_owned());

@@ -270,6 +270,11 @@ impl interface::Postgres for Server {
         })
     }
 
+    async fn observe_wal_end(&self) -> Result<(ControlData, Lsn), PostgresError> {
+        let control = self.control().await?;
+        Ok((control, self.volume.content().unwrap().lock().unwrap().flushed_lsn()))
+    }
+
     fn read_wal(&self, segment: &str, offset: u64, length: u64) -> Option<Vec<u8>> {
         let content = self.volume.content()?;
         let data = content.lock().unwrap();

@@ -136,7 +136,9 @@ pub(crate) fn bind_claims(world: &World, pod: &Value) -> bool {
     for claim in claims {
         let (name, size) = (name_of(&claim), &claim["spec"]["resources"]["requests"]["storage"]);
         world.volume(ordinal_of(name)).provide(name, size.as_str().unwrap());
-        let bound = json!({"spec": {"volumeName": name}, "status": {"phase": "Bound", "capacity": {"storage": size}}});
+        let volume = format!("pvc-{}", claim["metadata"]["uid"].as_str().unwrap());
+        let bound =
+            json!({"spec": {"volumeName": volume}, "status": {"phase": "Bound", "capacity": {"storage": size}}});
         world.api.edit(|objects| objects.patch(key(CLAIMS, name), bound, false, false, ""));
     }
     true

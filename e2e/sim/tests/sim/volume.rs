@@ -9,12 +9,13 @@ use std::{
         Arc, Mutex,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
+    time::Duration,
 };
 
 use pgherd_agent::{layout::Layout, local_state::LocalState, volume::aside::observe_aside};
 use pgherd_core::{postgres::timeline::TimelineHistory, quantity::parse_bytes};
 
-use crate::data::DataDir;
+use crate::{data::DataDir, scope::elapsed};
 
 /// In PGDATA: the number of its content.
 const CONTENT: &str = "content";
@@ -34,6 +35,21 @@ fn read_number(directory: &Path) -> Option<u64> {
 
 /// What a server works on.
 pub(crate) type Content = Arc<Mutex<DataDir>>;
+
+/// What a snapshot of a volume holds: its files, and what PostgreSQL had flushed.
+#[derive(Debug)]
+pub(crate) struct Snapshot {
+    pub(crate) at: Duration,
+    /// By their paths on the volume.
+    files: Vec<(PathBuf, Vec<u8>)>,
+    data: DataDir,
+}
+
+/// All files in and below a folder.
+fn list_files(folder: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    paths.flat_map(|path| if path.is_dir() { list_files(&path) } else { vec![path] }).collect()
+}
 
 /// See the module.
 #[derive(Debug)]
@@ -102,6 +118,27 @@ impl Volume {
         if !history.ancestors.is_empty() {
             let name = format!("{}.history", history.timeline);
             fs::write(self.pgdata().join("pg_wal").join(name), history.render()).unwrap();
+        }
+    }
+
+    /// None while there is no complete data directory. Data directories that were moved aside are left out.
+    pub(crate) fn take_snapshot(&self) -> Option<Snapshot> {
+        let mut data = self.data()?;
+        data.crash();
+        let mut paths = list_files(&self.folder);
+        paths.retain(|path| path.starts_with(self.pgdata()) || path.parent() == Some(&self.folder));
+        let read = |path: PathBuf| (path.strip_prefix(&self.folder).unwrap().to_owned(), fs::read(&path).unwrap());
+        Some(Snapshot { at: elapsed(), files: paths.into_iter().map(read).collect(), data })
+    }
+
+    /// Replaces all of it by a snapshot.
+    pub(crate) fn put_back(&self, snapshot: &Snapshot) {
+        self.wipe();
+        self.put(snapshot.data.clone());
+        for (path, bytes) in snapshot.files.iter().filter(|(path, _)| !path.ends_with(CONTENT)) {
+            let path = self.folder.join(path);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, bytes).unwrap();
         }
     }
 

@@ -15,6 +15,7 @@ use tokio::time::sleep;
 
 use crate::{
     checks::condition,
+    orders::is_not_applied,
     scope::elapsed,
     truth::{all_stream, find_outdated, has_stale_replica, is_invalid, serves, takes_commits},
     volume::Content,
@@ -26,7 +27,7 @@ use crate::{
 pub(crate) async fn watch_copies(world: Arc<World>) {
     let calm_until = elapsed().saturating_sub(Duration::from_secs(1));
     let mut before = BTreeSet::new();
-    while !world.is_stopping() {
+    while !world.is_stopping() && !world.past.has_replaced() {
         let copies = list_copies(&world);
         if let Some((ordinal, _)) = before.iter().find(|known| !copies.contains_key(known)) {
             let ledger = world.ledger.lock().unwrap();
@@ -79,7 +80,7 @@ fn is_so(world: &World, cluster: &Value, kind: &str) -> bool {
         READY => serves(world, spec),
         PRIMARY_AVAILABLE => takes_commits(world),
         FAILOVER_BLOCKED => !takes_commits(world),
-        _ if is_invalid(spec) => true,
+        _ if is_invalid(spec) || is_not_applied(spec) => true,
         REPLICAS_READY => all_stream(world, spec),
         INSTANCES_CURRENT => is_current(),
         RECONCILING if has_stale_replica(world) => true,

@@ -24,6 +24,7 @@ use crate::{
     instance::Instance,
     mutants::Mutant,
     net::Net,
+    old_volumes::Past,
     postgres::Postgres,
     random::Random,
     scope::{Node, elapsed},
@@ -101,6 +102,7 @@ pub(crate) struct World {
     pub(crate) blinding: AtomicU64,
     pub(crate) volumes: Mutex<BTreeMap<u32, Arc<Volume>>>,
     pub(crate) slowness: Slowness,
+    pub(crate) past: Past,
     frozen: Mutex<BTreeSet<Node>>,
     thawed_at: Mutex<BTreeMap<Node, Duration>>,
     acknowledged: Mutex<Acknowledged>,
@@ -136,6 +138,7 @@ impl World {
             blinding: AtomicU64::new(0),
             volumes: Mutex::default(),
             slowness: Slowness::default(),
+            past: Past::default(),
             frozen: Mutex::default(),
             thawed_at: Mutex::default(),
             acknowledged: Mutex::default(),
@@ -255,6 +258,11 @@ impl World {
         self.frozen.lock().unwrap().remove(&node);
         self.thawed_at.lock().unwrap().insert(node, elapsed());
         self.running().iter().filter(|i| i.scope.node == node).for_each(|i| i.scope.thaw());
+    }
+
+    /// A cluster that is created on old volumes counts on from their terms, so it uses some terms a second time.
+    pub(crate) fn forget_terms(&self) {
+        self.acknowledged.lock().unwrap().by_term.clear();
     }
 
     /// A server acknowledged a commit (I2).

@@ -23,6 +23,7 @@ mod made_anew;
 pub(crate) mod manual;
 mod migration;
 mod monitoring;
+mod old_data;
 mod one_history;
 mod other_volumes;
 mod outside;

@@ -81,7 +81,7 @@ async fn a_second_cluster_displaces_only_a_hibernated_one_and_only_if_the_user_s
             wait_answer(&second, COUNT, "1").await?;
 
             first.scale(1).await?;
-            expect(&first, ("Archiving", "False"), "ArchiveRefused").await?;
+            expect(&first, ("FailoverBlocked", "True"), "OldData").await?;
             archive_row(&second).await
         })
         .await

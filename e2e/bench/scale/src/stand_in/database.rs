@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use pgherd_agent::{identity::Identity, status_board::Board};
 use pgherd_core::{
     agent_api::{
-        AppliedQuorum, InstanceStatus, Phase, Receiver, SealReport, Standby, UpstreamSilence, VolumeContent, VolumeRoom,
+        AppliedQuorum, ArchiveFinding, InstanceStatus, Phase, Receiver, SealReport, Standby, UpstreamSilence,
+        VolumeContent, VolumeRoom,
     },
     cluster::register::{MemberId, Register, Term},
     postgres::{
@@ -145,6 +146,8 @@ impl Instance {
             history: status.history.clone()?,
             received_lsn: status.received_lsn,
             replayed_lsn: status.replayed_lsn,
+            archive: ArchiveFinding::NotAsked,
+            origin: None,
         };
         status.sealed_term = term;
         if status.postgres_up {
