@@ -146,9 +146,11 @@ pub(crate) async fn watch_past(world: Arc<World>) {
 
 fn note_witnesses(world: &World, has_new_position: bool) {
     let running = world.running();
+    let last_commit = world.ledger.lock().unwrap().acknowledged.values().copied().max().unwrap_or_default();
     let mut facts = world.past.facts.lock().unwrap();
-    if has_new_position {
-        facts.noted_until = elapsed().saturating_sub(POSITION_AGE);
+    // A primary that has not served yet writes positions too, and those say nothing about the commits of its predecessor.
+    if has_new_position && !facts.is_new_cluster {
+        facts.noted_until = last_commit.saturating_sub(POSITION_AGE);
     }
     if world.archive.refuses.load(Ordering::SeqCst) {
         facts.store_failed_at = Some(elapsed());
