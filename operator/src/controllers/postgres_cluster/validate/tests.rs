@@ -69,6 +69,9 @@ fn everything_that_a_user_can_say_is_taken_over() {
 /// People begin with these. `crds/tests/manifests.rs` asks the schema about them.
 #[test]
 fn manifests_of_the_documentation_are_valid() {
+    let values: Value =
+        yaml_serde::from_str(&std::fs::read_to_string("../charts/pgherd/values.yaml").unwrap()).unwrap();
+    let of_chart = serde_json::from_value(values["postgresImages"].clone()).unwrap();
     let mut checked = 0;
     let paths = std::fs::read_dir("../examples").unwrap().map(|entry| entry.unwrap().path());
     for path in paths.filter(|path| path.extension().is_some_and(|extension| extension == "yaml")) {
@@ -76,8 +79,8 @@ fn manifests_of_the_documentation_are_valid() {
         for document in yaml_serde::Deserializer::from_str(&text) {
             let object = Value::deserialize(document).unwrap();
             if object["kind"] == "PostgresCluster" {
-                let invalid = validate(&object["spec"].to_string()).err().map(|invalid| invalid.to_string());
-                assert_eq!(invalid, None, "{}", path.display());
+                let valid = validate_cluster(&cluster(&object["spec"].to_string()), &References::default(), &of_chart);
+                assert_eq!(valid.err().map(|invalid| invalid.to_string()), None, "{}", path.display());
                 checked += 1;
             }
         }
