@@ -102,8 +102,7 @@ pub fn validate_cluster(
         problems.add("metadata", "has no name or UID yet");
         return Err(InvalidSpec { problems: problems.0, watchable: None });
     };
-    let upgrade = image::find_upgrade(cluster, &image);
-    let standby = standby::validate_standby(cluster, &mut problems);
+    let (upgrade, standby) = (image::find_upgrade(cluster, &image), standby::validate_standby(cluster, &mut problems));
     let poolers = pooler::validate_poolers(spec, &mut problems);
     let validated = ValidatedCluster {
         app_secret: find_app_secret(&name, spec),
