@@ -128,14 +128,14 @@ pub fn run(cli: Cli) -> Result<ExitCode, Box<dyn Error>> {
         Command::LocalBackup => crate::commands::backup::local::child::run(),
         Command::AgentInstall => Ok(pgherd_agent::install()),
         Command::ExtensionCopy { name, system_libraries } => {
-            Ok(pgherd_agent::extensions::copy::run(&name, &system_libraries))
+            Ok(pgherd_agent::postgres::extensions::copy::run(&name, &system_libraries))
         }
-        Command::ExtensionCheck => Ok(pgherd_agent::extensions::check::run()?),
-        Command::Pooler => Ok(pgherd_agent::pooler::run()),
-        Command::PoolerVersion => Ok(pgherd_agent::pooler::version::run()),
-        Command::UpgradeHelper => Ok(pgherd_agent::upgrade::helper::serve()?),
+        Command::ExtensionCheck => Ok(pgherd_agent::postgres::extensions::check::run()?),
+        Command::Pooler => Ok(pgherd_agent::features::pooler::run()),
+        Command::PoolerVersion => Ok(pgherd_agent::features::pooler::version::run()),
+        Command::UpgradeHelper => Ok(pgherd_agent::features::upgrade::helper::serve()?),
         Command::FormerProgram { folder, program, arguments } => {
-            Ok(pgherd_agent::upgrade::former::call(&folder, &program, arguments)?)
+            Ok(pgherd_agent::features::upgrade::former::call(&folder, &program, arguments)?)
         }
         Command::ArchiveWal { path, name } => Ok(pgherd_agent::archive_wal(&path, &name)),
         Command::RestoreWal { name, path } => Ok(pgherd_agent::restore_wal(&name, &path)),

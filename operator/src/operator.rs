@@ -15,7 +15,7 @@ use std::{
 
 use futures::{FutureExt, future::join_all};
 use kube::Client;
-use pgherd_agent::api::plain::bind_any;
+use pgherd_agent::network::plain::bind_any;
 use prometheus_client::registry::Registry;
 use tokio::{
     net::TcpListener,

@@ -6,7 +6,7 @@ use std::sync::{
 };
 
 use axum::{Router, extract::State, http::StatusCode, http::header, response::IntoResponse, routing::get};
-use pgherd_agent::api::plain::serve_plain;
+use pgherd_agent::network::plain::serve_plain;
 use prometheus_client::{encoding::text::encode, registry::Registry};
 use tokio::net::TcpListener;
 
@@ -72,7 +72,7 @@ async fn metrics(State(shared): State<Shared>) -> impl IntoResponse {
 mod tests {
     use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-    use pgherd_agent::api::plain::bind_any;
+    use pgherd_agent::network::plain::bind_any;
     use tokio::net::TcpStream;
 
     use super::*;

@@ -10,8 +10,8 @@ use std::{
 
 use clap::Args;
 use pgherd_agent::{
-    archive::request::{Answer, Request},
-    layout::Layout,
+    base::layout::Layout,
+    state::archive::request::{Answer, Request},
 };
 use pgherd_backup::{
     store::ObjectStore,

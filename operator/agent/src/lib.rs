@@ -2,54 +2,42 @@
 //! Lease as the register says, fences itself, seals, promotes, rejoins, archives, and answers the operator.
 //!
 //! It never decides who is primary: it obeys the register.
+//!
+//! Each folder imports only those above it in this table. To follow one turn of the agent, begin at [`process::control_loop`].
+//!
+//! | Folder | What it holds |
+//! |---|---|
+//! | [`base`] | Who this instance is, where its files are, its clock, and the status that it shows. |
+//! | [`volume`] | The folders and records on both volumes. Only this module deletes a folder there. |
+//! | [`network`] | Certificates, the HTTPS client and plain listeners. |
+//! | [`postgres`] | PostgreSQL's programs, process, configuration and sessions. |
+//! | [`lease`] | The register in its Lease, the promises to peers, and the line to the fence. |
+//! | [`state`] | The `Agent`: what its tasks share and remember, and why a step fails. |
+//! | [`archive`] | Uploads and downloads of WAL, and what the object store can restore. |
+//! | [`observe`] | Samples, health checks, slowness and metrics. |
+//! | [`tenure`] | What lets a primary go on: renewals, the failsafe, and the admission of clients. |
+//! | [`decide`] | The next step, as a pure function. |
+//! | [`features`] | Scripts, migrations, major upgrades and the pooler. |
+//! | [`steps`] | Carries out one step, such as a bootstrap, a seal, a promotion or a rejoin. |
+//! | [`api`] | Answers the operator, the other instances and the kubelet. |
+//! | [`process`] | The supervisor, the start of all tasks, and the control loop. |
 #![forbid(unsafe_code)]
 #![allow(missing_docs, reason = "a name that says everything needs no comment; nobody else uses this crate")]
 
-pub mod admission;
-pub mod agent;
 pub mod api;
 pub mod archive;
-pub mod causes;
-pub mod clock;
-pub mod control_loop;
+pub mod base;
 pub mod decide;
-pub mod end_signals;
-pub mod error;
-pub mod extensions;
-pub mod failsafe;
-pub mod fencer;
-pub mod file_work;
-pub mod health;
-pub mod identity;
-pub mod inquiry;
-pub mod install;
-pub mod layout;
+pub mod features;
 pub mod lease;
-pub mod local_state;
-pub mod metrics;
-pub mod migration;
-pub mod pooler;
+pub mod network;
+pub mod observe;
 pub mod postgres;
-pub mod postmaster_watch;
-pub mod retries;
-pub mod run;
-mod runtime;
-pub mod sampling;
-pub mod scripts;
-pub mod server;
-pub mod settings;
-pub mod slowness;
-pub mod standby;
-pub mod status;
-pub mod status_board;
+pub mod process;
+pub mod state;
 pub mod steps;
-pub mod supervisor;
-pub mod upgrade;
-mod used_restores;
-pub mod vitals;
+pub mod tenure;
 pub mod volume;
 
 pub use archive::client::{archive_wal, restore_wal};
-pub use install::install;
-pub use run::run_main;
-pub use supervisor::supervise;
+pub use process::{install::install, run::run_main, supervisor::supervise};

@@ -15,7 +15,7 @@ use std::{
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use http::{Method, StatusCode};
-use pgherd_agent::api::client::{Connection, describe_refusal, read_answer};
+use pgherd_agent::network::client::{Connection, describe_refusal, read_answer};
 use pgherd_core::{
     agent_api::{
         AGENT_PORT, ArchiveBarrier, BackupCheck, HEARTBEAT, InstanceStatus, MigrationReport, MigrationRequest,

@@ -10,7 +10,7 @@ use std::{
 };
 
 use kube::Client;
-use pgherd_agent::causes::describe_chain;
+use pgherd_agent::base::causes::describe_chain;
 use tokio::{sync::watch, time::Instant};
 
 use crate::{Args, stand_in::database::Database};

@@ -20,7 +20,7 @@ use kube::{
     Client, Config,
     config::{KubeConfigOptions, Kubeconfig},
 };
-use pgherd_agent::causes::describe_chain;
+use pgherd_agent::base::causes::describe_chain;
 
 use crate::{
     error::{Doing, Result},

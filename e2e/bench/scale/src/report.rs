@@ -2,7 +2,7 @@
 
 use std::{fs, time::Duration};
 
-use pgherd_agent::causes::describe_chain;
+use pgherd_agent::base::causes::describe_chain;
 use serde_json::{Value, json};
 
 use crate::{

@@ -5,10 +5,13 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use pgherd_agent::{
-    agent::{Agent, ArchiveReader},
-    archive::intake::Rest,
-    postgres::{probe::Sample, wal_dir::is_diverged},
+    postgres::probe::Sample,
+    state::{
+        agent::{Agent, ArchiveReader},
+        archive::intake::Rest,
+    },
     steps::catch_up::enter_history,
+    volume::wal_dir::is_diverged,
 };
 use pgherd_core::{
     agent_api::{ArchiveFinding, SealReport},

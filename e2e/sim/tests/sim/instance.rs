@@ -12,26 +12,23 @@ use std::{
 };
 
 use pgherd_agent::{
-    admission::watch::keep_admission,
-    agent::Agent,
     archive::left_over::keep_counting,
-    clock::Boottime,
-    control_loop,
-    failsafe::book::PromiseBook,
-    fencer::{Fencer, Heartbeat, parse_heartbeat},
-    identity::Identity,
-    layout::Layout,
+    base::{clock::Boottime, identity::Identity, layout::Layout, status_board::Board},
     lease::{
+        fencer::{Fencer, Heartbeat, parse_heartbeat},
         holding::Lease,
-        keep::{keep_renewing, watch_register},
         kubernetes::KubernetesRegister,
+        promise_book::PromiseBook,
         store::RegisterStore,
     },
-    sampling::keep_sampling,
-    server::Server as KnownServer,
-    slowness::keep_watching,
-    status_board::Board,
+    observe::{sampling::keep_sampling, slowness::keep_watching},
+    process::control_loop,
+    state::{agent::Agent, server::Server as KnownServer},
     steps::stop,
+    tenure::{
+        admission::watch::keep_admission,
+        keep::{keep_renewing, watch_register},
+    },
 };
 use pgherd_core::{
     agent_api::{InstanceConfig, Phase},

@@ -12,11 +12,11 @@ use std::{
 use futures::{FutureExt, future::BoxFuture};
 use pgherd::controllers::postgres_cluster::observe::observe_pod;
 use pgherd_agent::{
-    agent::Agent,
     lease::{
         kubernetes::KubernetesRegister,
         store::{RegisterError, RegisterStore},
     },
+    state::agent::Agent,
 };
 use pgherd_core::{
     agent_api::{ArchiveFinding, InstanceStatus, SealReport, VolumeContent},

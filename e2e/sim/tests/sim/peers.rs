@@ -8,7 +8,7 @@ use http::{Method, Request, StatusCode, header::CONTENT_TYPE};
 use http_body_util::{BodyExt, Full};
 use pgherd_agent::{
     api::server::build_router,
-    failsafe::peers::{PeerError, PeerTransport},
+    lease::peers::{PeerError, PeerTransport},
 };
 use pgherd_core::{
     agent_api::{AgentError, InstanceStatus, PromiseRequest, REPLICATION_ROLE, SealRequest},

@@ -12,8 +12,8 @@ use std::{
 };
 
 use pgherd_agent::{
-    local_state::LocalState,
-    postgres::{config::Role, wal_dir::is_diverged},
+    postgres::config::Role,
+    volume::{local_state::LocalState, wal_dir::is_diverged},
 };
 use pgherd_core::postgres::lsn::Lsn;
 use tokio::time::{Instant, sleep, timeout};

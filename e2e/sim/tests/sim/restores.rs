@@ -5,7 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use pgherd_agent::{local_state::LocalState, steps::data_dir};
+use pgherd_agent::{steps::data_dir, volume::local_state::LocalState};
 use pgherd_core::cluster::{
     register::{REGISTER_ANNOTATION, Register},
     rollback::{FAILING_MS, register_committed},

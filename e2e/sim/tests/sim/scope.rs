@@ -13,7 +13,7 @@ use std::{
 };
 
 use jiff::Timestamp;
-use pgherd_agent::clock::Boottime;
+use pgherd_agent::base::clock::Boottime;
 use tokio::{task::AbortHandle, time::Instant};
 
 /// A machine. 0 is the API server's, 1 and 2 the operator's, 3 the clients', from 4 on the instances'.
@@ -51,7 +51,7 @@ thread_local! {
 pub(crate) fn start_clocks() {
     let clocks = Clocks { started: Instant::now(), lacks: [0; NODES] };
     CLOCKS.with_borrow_mut(|slot| *slot = Some(clocks));
-    pgherd_agent::clock::install_source(boottime, wall);
+    pgherd_agent::base::clock::install_source(boottime, wall);
 }
 
 /// Ends them: what is drawn for the next run follows from its seed alone.

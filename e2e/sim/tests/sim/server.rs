@@ -13,8 +13,7 @@ use std::{
 
 use async_trait::async_trait;
 use pgherd_agent::{
-    clock::Boottime,
-    layout::Layout,
+    base::{clock::Boottime, layout::Layout},
     postgres::{
         config::Role,
         control::ControlData,
@@ -26,9 +25,8 @@ use pgherd_agent::{
         roles::WantedRoles,
         sql::SqlError,
         upstream::{Upstream, UpstreamError, UpstreamState},
-        wal_dir::parse_segment_name,
     },
-    volume::wal::place_wal,
+    volume::{wal::place_wal, wal_dir::parse_segment_name},
 };
 use pgherd_backup::restore::RestoreProgress;
 use pgherd_core::{

@@ -12,7 +12,10 @@ use std::{
     time::Duration,
 };
 
-use pgherd_agent::{layout::Layout, local_state::LocalState, volume::aside::observe_aside};
+use pgherd_agent::{
+    base::layout::Layout,
+    volume::{aside::observe_aside, local_state::LocalState},
+};
 use pgherd_core::{postgres::timeline::TimelineHistory, quantity::parse_bytes};
 
 use crate::{data::DataDir, scope::elapsed};

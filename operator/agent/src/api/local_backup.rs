@@ -21,7 +21,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::{agent::Agent, archive::shared::own_location, postgres::sql::SUPERUSER};
+use crate::{archive::shared::own_location, postgres::sql::SUPERUSER, state::agent::Agent};
 
 /// Name of the subcommand that does it.
 const SUBCOMMAND: &str = "local-backup";

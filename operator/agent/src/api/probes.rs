@@ -18,8 +18,8 @@ use pgherd_core::agent_api::{InstanceStatus, Phase, SlowPart};
 use serde::Deserialize;
 
 use crate::{
-    agent::Agent,
-    api::plain::{bind_any, serve_plain},
+    network::plain::{bind_any, serve_plain},
+    state::agent::Agent,
 };
 
 /// The control loop gives a sign of life far more often.
@@ -108,7 +108,7 @@ mod tests {
     use pgherd_core::agent_api::{Receiver, UpstreamSilence};
 
     use super::*;
-    use crate::{identity::Identity, status_board::Board};
+    use crate::base::{identity::Identity, status_board::Board};
 
     fn replica(streaming: bool, silent_ms: u64) -> InstanceStatus {
         let text = str::to_owned;

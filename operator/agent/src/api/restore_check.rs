@@ -11,9 +11,9 @@ use pgherd_backup::{
 use pgherd_core::agent_api::{RestoreAnswer, RestoreQuestion};
 
 use crate::{
-    agent::Agent,
     archive::{barrier::pass_archive_barrier, owner::validate_own, put_back::put_back, shared::own_location},
-    causes::describe_chain,
+    base::causes::describe_chain,
+    state::agent::Agent,
     volume::observe_room,
 };
 

@@ -17,13 +17,13 @@ use pgherd_core::postgres::{
 };
 
 use crate::{
-    agent::Agent,
     postgres::{
         roles::{has_role, put_role, render_is_powerful},
         sort_order::list_databases,
         sql::{Session, SqlError},
         verifier::is_hash,
     },
+    state::agent::Agent,
 };
 
 /// A database is copied, an extension runs its script.

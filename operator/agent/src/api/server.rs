@@ -35,27 +35,31 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 
 use crate::{
-    agent::Agent,
     api::{
         local_backup::{LocalBackupError, begin},
-        plain::bind_any,
         restore_check,
         roles::{RolesUnavailable, apply_roles},
-        tls::{build_server_config, parse_common_name},
     },
     archive::{
         barrier::{BarrierError, pass_archive_barrier},
         window::check_backups,
     },
-    causes::describe_chain,
-    failsafe::{book::PromiseError, give::give_promise},
-    migration::{MigrationError, migrate},
-    scripts,
+    base::causes::describe_chain,
+    features::{
+        migration::{MigrationError, migrate},
+        scripts, upgrade,
+    },
+    lease::promise_book::PromiseError,
+    network::{
+        plain::bind_any,
+        tls::{build_server_config, parse_common_name},
+    },
+    state::agent::Agent,
     steps::{
         rebuild::{RebuildError, rebuild},
         seal::{SealError, seal},
     },
-    upgrade,
+    tenure::failsafe::give::give_promise,
 };
 
 /// A TLS handshake may take this long.

@@ -7,11 +7,9 @@ use pgherd_core::{agent_api::ArchiveBarrier, postgres::lsn::Lsn};
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    agent::Agent,
-    postgres::{
-        sql::{Session, SqlError},
-        wal_dir::parse_segment_name,
-    },
+    postgres::sql::{Session, SqlError},
+    state::agent::Agent,
+    volume::wal_dir::parse_segment_name,
 };
 
 /// From the request to the answer.

@@ -10,8 +10,8 @@ use std::{
 };
 
 use crate::{
-    archive::request::{Answer, Request},
-    layout::Layout,
+    base::layout::Layout,
+    state::archive::request::{Answer, Request},
 };
 
 /// Longer than the agent's own bound.

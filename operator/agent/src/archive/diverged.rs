@@ -22,15 +22,13 @@ use tokio::time::{Instant, timeout_at};
 
 use super::lost_tail;
 use crate::{
-    agent::Agent,
     archive::{owner::refuse_unmasked, shared::own_location},
-    causes::describe_chain,
-    file_work,
-    layout::Layout,
-    local_state::{LocalState, sync_folder, write_durably},
-    steps::branch::OwnEnd,
+    base::{causes::describe_chain, file_work, layout::Layout},
+    postgres::branch::OwnEnd,
+    state::agent::Agent,
     volume::{
         folders::Kind,
+        local_state::{LocalState, sync_folder, write_durably},
         observe_room,
         removal::{Proof, remove},
     },

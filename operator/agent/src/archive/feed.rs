@@ -10,12 +10,19 @@ use pgherd_backup::{
 use pgherd_core::postgres::timeline::TimelineId;
 
 use super::{
-    feed_state::{Feed, RecoverySource},
     fetch::fetch,
-    request::Answer,
     shared::{Shared, connect},
 };
-use crate::{agent::Agent, causes::describe_chain};
+use crate::{
+    base::causes::describe_chain,
+    state::{
+        agent::Agent,
+        archive::{
+            feed_state::{Feed, RecoverySource},
+            request::Answer,
+        },
+    },
+};
 
 /// Answers `restore_command`. After any other answer than `Done`, PostgreSQL looks into pg_wal.
 pub(super) async fn fetch_for_follower(agent: &Agent, shared: &Shared, name: &str, dest: &Path) -> Answer {

@@ -18,11 +18,16 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::{
     owner::validate_own,
-    request::Answer,
     shared::{Download, Shared, connect, count_ahead, own_location},
-    state::RecoverySource,
 };
-use crate::{agent::Agent, causes::describe_chain, postgres::wal_dir::parse_segment_name};
+use crate::{
+    base::causes::describe_chain,
+    state::{
+        agent::Agent,
+        archive::{RecoverySource, request::Answer},
+    },
+    volume::wal_dir::parse_segment_name,
+};
 
 /// A standby that found the store failing leaves it alone for so long: it asks for several files in a row at its start.
 const STANDBY_PAUSE: Duration = Duration::from_secs(10);

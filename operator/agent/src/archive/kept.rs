@@ -13,11 +13,12 @@ use std::{
 use pgherd_core::postgres::lsn::Lsn;
 
 use crate::{
-    agent::Agent,
-    error::StepError,
-    layout::Layout,
-    local_state::{LocalState, sync_folder, write_durably},
-    postgres::wal_dir::{is_segment_name, list, parse_segment_name},
+    base::layout::Layout,
+    state::{agent::Agent, error::StepError},
+    volume::{
+        local_state::{LocalState, sync_folder, write_durably},
+        wal_dir::{is_segment_name, list, parse_segment_name},
+    },
 };
 
 /// Keeps what a data directory that has led has not archived. To be called before a standby starts on it, or before it is

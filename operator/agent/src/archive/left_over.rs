@@ -8,8 +8,10 @@ use tokio::time::sleep;
 
 use super::kept;
 use crate::{
-    agent::Agent, causes::describe_chain, file_work, layout::Layout, local_state::LocalState, postgres::config::Role,
-    volume::aside::find_kept_folder,
+    base::{causes::describe_chain, file_work, layout::Layout},
+    postgres::config::Role,
+    state::agent::Agent,
+    volume::{aside::find_kept_folder, local_state::LocalState},
 };
 
 const EVERY: Duration = Duration::from_secs(2);
@@ -68,7 +70,7 @@ mod tests {
     use pgherd_core::cluster::register::MemberId;
 
     use super::*;
-    use crate::local_state::FILE_NAME;
+    use crate::volume::local_state::FILE_NAME;
 
     #[test]
     fn a_former_primary_counts_its_segments_before_it_has_kept_them_and_each_only_once() {

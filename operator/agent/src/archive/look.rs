@@ -19,10 +19,13 @@ use super::{
     owner::validate_own,
     put_back::put_back,
     shared::{observe_archived, own_location},
-    state::Refusal,
     unarchived::bring_again,
 };
-use crate::{agent::Agent, causes::describe_chain, postgres::probe::Sample, status::observe_history};
+use crate::{
+    base::causes::describe_chain,
+    postgres::probe::Sample,
+    state::{agent::Agent, archive::Refusal, status::observe_history},
+};
 
 /// So many of the newest segments are searched for a time. The last may have none, or only that of a checkpoint's start.
 const SEARCHED: u64 = 3;

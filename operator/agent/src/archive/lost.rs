@@ -18,7 +18,7 @@ use pgherd_core::{
     postgres::lsn::Lsn,
 };
 
-use crate::{causes::describe_chain, clock::wall_time};
+use crate::base::{causes::describe_chain, clock::wall_time};
 
 /// Why it is not known which commits are lost.
 #[derive(Debug, thiserror::Error)]

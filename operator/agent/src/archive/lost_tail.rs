@@ -23,7 +23,11 @@ use super::{
     owner::is_named_owner,
     shared::own_location,
 };
-use crate::{agent::Agent, causes::describe_chain, file_work, steps::branch::OwnEnd};
+use crate::{
+    base::{causes::describe_chain, file_work},
+    postgres::branch::OwnEnd,
+    state::agent::Agent,
+};
 
 /// The instance rejoins after this time, whether the archive has the commits or not.
 const BOUND: Duration = Duration::from_secs(30);

@@ -20,9 +20,9 @@ use tokio::{
 };
 use tokio_util::task::AbortOnDropHandle;
 
-pub use super::intake::{Intake, NewerWal, NewerWalError, Segment};
 use super::{owner::validate_own, timeline_numbers::PATIENCE};
-use crate::{agent::Agent, causes::describe_chain, postgres::wal_dir::is_diverged};
+pub use crate::state::archive::intake::{Intake, NewerWal, NewerWalError, Segment};
+use crate::{base::causes::describe_chain, state::agent::Agent, volume::wal_dir::is_diverged};
 
 /// The download of one segment that the store is known to have may take this long.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(60);

@@ -10,11 +10,15 @@ use pgherd_backup::{
 use pgherd_core::{backup::record::ClusterLocation, postgres::timeline::TimelineId};
 use tokio::time::Instant;
 
-use super::{
-    shared::observe_archived,
-    state::{OwnerFinding, Refusal},
+use super::shared::observe_archived;
+use crate::{
+    base::causes::describe_chain,
+    postgres::probe::Sample,
+    state::{
+        agent::Agent,
+        archive::{OwnerFinding, Refusal},
+    },
 };
-use crate::{agent::Agent, causes::describe_chain, postgres::probe::Sample};
 
 /// What helps where a place is another cluster's.
 pub const REMEDY: &str = "set another spec.backup.objectStore.prefix";

@@ -11,11 +11,11 @@ use pgherd_core::{
 };
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{
-    owner::{claim_again, validate_own},
-    state::Refusal,
+use super::owner::{claim_again, validate_own};
+use crate::{
+    base::causes::describe_chain,
+    state::{agent::Agent, archive::Refusal},
 };
-use crate::{agent::Agent, causes::describe_chain};
 
 /// A change of the role or of the configuration is noticed within this time.
 const TICK: Duration = Duration::from_secs(1);

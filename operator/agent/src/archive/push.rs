@@ -13,15 +13,12 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{
     owner::{REMEDY, VALID, claim_own, refuse_unmasked},
     shared::{Conflict, Shared, Upload, connect, count_ahead, own_location, resolve},
-    state::Refusal,
 };
 use crate::{
-    agent::Agent,
-    clock::wall_time,
-    postgres::{
-        config::Role,
-        wal_dir::{list, parse_segment_name},
-    },
+    base::clock::wall_time,
+    postgres::config::Role,
+    state::{agent::Agent, archive::Refusal},
+    volume::wal_dir::{list, parse_segment_name},
 };
 
 /// Less than what a whole request may take.

@@ -7,8 +7,8 @@ use pgherd_backup::{
 };
 use pgherd_core::backup::record::ClusterLocation;
 
-use super::{owner::claim_again, push::await_turn, state::Refusal};
-use crate::agent::Agent;
+use super::{owner::claim_again, push::await_turn};
+use crate::state::{agent::Agent, archive::Refusal};
 
 /// Has the primary write those that are missing.
 ///

@@ -15,10 +15,11 @@ use pgherd_core::{
 };
 use tokio::{sync::Mutex, time::Instant};
 
-use super::{ahead::Ahead, kept, state::Refusal};
+use super::{ahead::Ahead, kept};
 use crate::{
-    agent::Agent,
-    postgres::{probe::Sample, wal_dir::parse_segment_name},
+    postgres::probe::Sample,
+    state::{agent::Agent, archive::Refusal},
+    volume::wal_dir::parse_segment_name,
 };
 
 /// So much WAL, in bytes, is in memory at a time beside the file that was asked for; one segment may be larger.

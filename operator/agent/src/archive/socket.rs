@@ -12,13 +12,16 @@ use tokio::{
 
 use super::{
     feed, fetch, kept, push,
-    request::{Answer, Request},
     shared::{Shared, resolve},
 };
 use crate::{
-    agent::Agent,
-    causes::describe_chain,
-    postgres::{config::Role, wal_dir::list},
+    base::causes::describe_chain,
+    postgres::config::Role,
+    state::{
+        agent::Agent,
+        archive::request::{Answer, Request},
+    },
+    volume::wal_dir::list,
 };
 
 /// One file must be through in this time; PostgreSQL asks again.

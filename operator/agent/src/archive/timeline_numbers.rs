@@ -17,8 +17,10 @@ use pgherd_core::postgres::timeline::TimelineId;
 use tokio::time::timeout;
 
 use crate::{
-    agent::Agent, archive::shared::own_location, causes::describe_chain, local_state::write_durably,
-    postgres::wal_dir::list,
+    archive::shared::own_location,
+    base::causes::describe_chain,
+    state::agent::Agent,
+    volume::{local_state::write_durably, wal_dir::list},
 };
 
 /// Nobody can write while the archive is asked: longer than this it is not waited for.

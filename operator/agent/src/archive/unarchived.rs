@@ -18,10 +18,10 @@ use pgherd_core::{
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{
-    agent::Agent,
     archive::{kept, left_over::keep_counting, owner::claim_own, shared::own_location},
-    causes::describe_chain,
-    postgres::{
+    base::causes::describe_chain,
+    state::agent::Agent,
+    volume::{
         inherited::read_text,
         wal_dir::{list, parse_segment_name},
     },

@@ -12,9 +12,11 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{
     look::{Found, Writer},
     push::await_turn,
-    state::Looks,
 };
-use crate::{agent::Agent, causes::describe_chain};
+use crate::{
+    base::causes::describe_chain,
+    state::{agent::Agent, archive::Looks},
+};
 
 /// The pause between looks at rest.
 const LOOK_EVERY: Duration = Duration::from_secs(600);

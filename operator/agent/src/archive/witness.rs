@@ -9,7 +9,10 @@ use pgherd_core::{agent_api::ArchiveFinding, backup::record::ClusterLocation, po
 use tokio::time::{Instant, timeout};
 
 use super::{shared::own_location, timeline_numbers::PATIENCE};
-use crate::{agent::Agent, causes::describe_chain, status::observe_origin};
+use crate::{
+    base::causes::describe_chain,
+    state::{agent::Agent, status::observe_origin},
+};
 
 /// How the archive relates to this content.
 pub async fn look_beyond(agent: &Agent, own: &Content, segment_bytes: u64) -> ArchiveFinding {

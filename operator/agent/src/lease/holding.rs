@@ -18,10 +18,12 @@ use tokio::sync::watch;
 
 use super::store::{RegisterError, RegisterStore};
 use crate::{
-    clock::Boottime,
-    failsafe::{book::PromiseBook, peers::PeerTransport},
-    fencer::{Fencer, Heartbeat},
-    identity::Identity,
+    base::{clock::Boottime, identity::Identity},
+    lease::{
+        fencer::{Fencer, Heartbeat},
+        peers::PeerTransport,
+        promise_book::PromiseBook,
+    },
 };
 
 /// Tries of a write that somebody else's write got in the way of.
@@ -290,7 +292,7 @@ impl Lease {
     }
 
     /// One renewal before a server is started or promoted, then the new deadline to the fencer, counted from before the request was sent.
-    pub(super) async fn renew_to_begin(
+    pub(crate) async fn renew_to_begin(
         &self,
         term: Term,
         position: impl Fn() -> Option<Position>,
@@ -300,7 +302,7 @@ impl Lease {
     }
 
     /// One renewal of a term that is led.
-    pub(super) async fn renew_while_led(
+    pub(crate) async fn renew_while_led(
         &self,
         term: Term,
         position: impl Fn() -> Option<Position>,
@@ -312,7 +314,7 @@ impl Lease {
 
     /// Tells the fencer of a new deadline if the term is still led: an answer that comes after the end of a tenure must not have the
     /// fencer kill what runs in its place.
-    pub(super) fn arm_while_led(&self, term: Term, from: Boottime) -> Result<(), LeaseError> {
+    pub(crate) fn arm_while_led(&self, term: Term, from: Boottime) -> Result<(), LeaseError> {
         let deadline = self.deadline(from);
         let _order = lock(&self.arming);
         let serves = self.tenure.borrow().is_some_and(|tenure| tenure.term == term && tenure.duty != Duty::Prepare);
@@ -321,7 +323,7 @@ impl Lease {
 
     /// The register has taken the role from a holder that prepares its data. That work may last for hours and can't be interrupted from
     /// inside, so the fencer ends it, unless the control loop gives up the tenure before.
-    pub(super) fn fence_preparation(&self, term: Term) -> Result<(), LeaseError> {
+    pub(crate) fn fence_preparation(&self, term: Term) -> Result<(), LeaseError> {
         let deadline = self.deadline(self.succession().renewed_at);
         let _order = lock(&self.arming);
         let prepares = *self.tenure.borrow() == Some(Tenure { term, duty: Duty::Prepare });
@@ -390,7 +392,7 @@ impl Lease {
         lock(&self.read_error).clone()
     }
 
-    pub(super) fn set_read_error(&self, error: Option<String>) {
+    pub(crate) fn set_read_error(&self, error: Option<String>) {
         *lock(&self.read_error) = error;
     }
 
@@ -400,7 +402,7 @@ impl Lease {
         lock(&self.going_on).clone()
     }
 
-    pub(super) fn set_going_on(&self, by: Option<String>) {
+    pub(crate) fn set_going_on(&self, by: Option<String>) {
         *lock(&self.going_on) = by;
     }
 }

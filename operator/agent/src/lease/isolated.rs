@@ -17,7 +17,7 @@ use super::{
     kubernetes::KubernetesRegister,
     store::{RegisterError, RegisterStore},
 };
-use crate::clock::Boottime;
+use crate::base::clock::Boottime;
 
 /// The runtime, with one thread.
 ///

@@ -27,7 +27,7 @@ use pgherd_core::{
 use tokio::time::timeout;
 
 use crate::{
-    clock::Boottime,
+    base::clock::Boottime,
     lease::{
         store::{RegisterError, RegisterStore},
         watch::LeaseWatch,

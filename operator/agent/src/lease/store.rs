@@ -20,7 +20,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::clock::Boottime;
+use crate::base::clock::Boottime;
 
 /// The register is read this often while no watch shows renewals.
 pub const POLL_EVERY: Duration = Duration::from_secs(2);

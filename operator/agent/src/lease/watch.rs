@@ -23,7 +23,7 @@ use tokio::{
 };
 
 use super::store::POLL_EVERY;
-use crate::clock::Boottime;
+use crate::base::clock::Boottime;
 
 /// The next renewal shows within this time.
 const RENEWED_WITHIN: Duration = Duration::from_secs(3);

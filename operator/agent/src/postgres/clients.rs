@@ -18,7 +18,7 @@ use super::{
     sql::{Session, SqlError},
     stray,
 };
-use crate::layout::Layout;
+use crate::base::layout::Layout;
 
 /// Who is authenticating when the look begins may be a replica of pgherd: it has this long to say who it is.
 const GRACE: Duration = Duration::from_millis(100);

@@ -24,16 +24,18 @@ use pgherd_core::{
 use self::started::Started;
 use super::{
     conninfo::render_receiver_conninfo,
-    inherited::{keep_inherited, read_text},
     slot_files::observe_slots,
     stray::postmaster,
     upstream::Upstream,
     wal_limits::{observe_wal_room, with_wal_limits},
 };
 use crate::{
-    extensions,
-    layout::{Layout, slot_name},
-    local_state::{sync_folder, write_durably},
+    base::layout::{Layout, slot_name},
+    postgres::extensions,
+    volume::{
+        inherited::{keep_inherited, read_text},
+        local_state::{sync_folder, write_durably},
+    },
 };
 
 /// What the server is to be.

@@ -10,7 +10,7 @@ use tokio::{
     net::UnixStream,
 };
 
-use crate::layout::Layout;
+use crate::base::layout::Layout;
 
 /// The message `SSLRequest`. The server answers it before any login, so neither `max_connections` nor a lock on a catalog can delay the answer.
 const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xD2, 0x16, 0x2F];

@@ -7,8 +7,8 @@ use pgherd_core::{
     postgres::{conf_file::parse_conf, inherited::INHERITED},
 };
 
-use super::{binaries::Binaries, error::PostgresError, inherited};
-use crate::local_state::write_durably;
+use super::{binaries::Binaries, error::PostgresError};
+use crate::volume::{inherited, local_state::write_durably};
 
 /// What else initdb derives from a locale. Only its own choice is kept: another server's may be a locale that the image doesn't know, with
 /// which PostgreSQL does not start.

@@ -30,8 +30,7 @@ use super::{
     error::PostgresError,
     initdb::initdb,
     interface::{LocalSession, Postgres, UpstreamSession},
-    lockout::wal::WalReader,
-    lockout::{LockoutWatch, session::FallbackSession},
+    lockout::{LockoutWatch, session::FallbackSession, wal::WalReader},
     log::LogWatch,
     priority,
     process::{Process, ProcessState, StopMode},
@@ -40,9 +39,11 @@ use super::{
     stray,
     upstream::{Upstream, UpstreamError},
     upstream_session::TlsUpstream,
-    wal_dir,
 };
-use crate::{causes::describe_chain, file_work, layout::Layout, volume::wal::place_wal};
+use crate::{
+    base::{causes::describe_chain, file_work, layout::Layout},
+    volume::{wal::place_wal, wal_dir},
+};
 
 /// Nobody waits for a copy's first byte.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -20,7 +20,7 @@ use tokio::{
 };
 
 use super::{log_clues::Clues, log_recovery::RecoveryLog, plain_clients::PlainClients};
-use crate::clock::Boottime;
+use crate::base::clock::Boottime;
 
 /// Bytes that are read and passed on at once.
 const PIECE: usize = 64 << 10;

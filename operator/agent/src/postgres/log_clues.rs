@@ -1,4 +1,4 @@
-//! Lines of PostgreSQL's log that give [`crate::health`] a reason to look. A client can write any text into the log, so a line alone proves
+//! Lines of PostgreSQL's log that give [`crate::observe::health`] a reason to look. A client can write any text into the log, so a line alone proves
 //! nothing: it only starts a check.
 
 use std::{
@@ -9,7 +9,7 @@ use std::{
 use pgherd_core::agent_api::{METRICS_ROLE, POOLER_ROLE, REPLICATION_ROLE};
 use tokio::sync::Notify;
 
-use crate::{clock::Boottime, pooler::reset::is_closing_reset};
+use crate::{base::clock::Boottime, postgres::pooler_reset::is_closing_reset};
 
 /// After one of its processes was killed, the server ends within this time.
 const ENDS_WITHIN: Duration = Duration::from_secs(30);

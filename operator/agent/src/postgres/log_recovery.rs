@@ -1,6 +1,6 @@
 //! What the log says of a standby's recovery. It is the only source for that while the standby admits no session.
 
-use crate::clock::Boottime;
+use crate::base::clock::Boottime;
 
 /// What was logged since the server's start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio_postgres::error::SqlState;
 
 use super::sql::{Session, SqlError};
-use crate::layout::Layout;
+use crate::base::layout::Layout;
 
 pub(super) const OWN_DATABASE: &str = "postgres";
 /// Stands in while [`OWN_DATABASE`] is missing. A session there must be short, because it blocks every `CREATE DATABASE`.

@@ -17,10 +17,8 @@ use pgherd_core::{
 
 use self::start::Candidate;
 use crate::{
-    causes::describe_chain,
-    layout::Layout,
+    base::{causes::describe_chain, layout::Layout, status_board::Board},
     postgres::binaries::{Binaries, ProgramError},
-    status_board::Board,
     volume::stored::{Stored, write_record},
 };
 

@@ -8,7 +8,7 @@ use std::{collections::VecDeque, time::Duration};
 use pgherd_core::agent_api::{PlainRefusals, REPLICATION_ROLE};
 
 use super::sql::SUPERUSER;
-use crate::clock::Boottime;
+use crate::base::clock::Boottime;
 
 /// A client's second attempt follows its first within this time.
 const RETRIES_WITHIN: Duration = Duration::from_secs(10);

@@ -13,7 +13,7 @@ use tokio::sync::OnceCell;
 use tokio_postgres::{Row, Statement};
 
 use super::sql::{Session, SqlError};
-use crate::clock::Boottime;
+use crate::base::clock::Boottime;
 
 /// How long one question may take.
 pub const PATIENCE: Duration = Duration::from_millis(1_500);

@@ -28,7 +28,7 @@ use super::{
     log::{self, LogWatch},
     priority, stray,
 };
-use crate::{file_work::remove_stale, layout::Layout};
+use crate::base::{file_work::remove_stale, layout::Layout};
 
 /// Variables of the environment (of the official image, or of libpq) which the server must not be led by.
 const UNWANTED: [&str; 12] = [

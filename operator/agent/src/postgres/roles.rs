@@ -16,7 +16,7 @@ use super::{
     sql::{SUPERUSER, Session, SqlError},
     verifier::choose_verifier,
 };
-use crate::layout::Layout;
+use crate::base::layout::Layout;
 
 /// In the folder `run`: the application's password was replaced, and the operator was not told yet.
 const REPLACED: &str = "app-password-replaced";

@@ -17,7 +17,7 @@ use super::{
     roles::{WantedRoles, ensure_app, ensure_pooler, ensure_replication_role},
     sql::{Session, SqlError},
 };
-use crate::{clock::poll_pause, layout::Layout};
+use crate::base::{clock::poll_pause, layout::Layout};
 
 /// A promotion is looked at at least this often: pg_promote itself looks only every 100 ms.
 const PROMOTION_POLL: Duration = Duration::from_millis(10);

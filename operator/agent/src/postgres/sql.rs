@@ -8,7 +8,7 @@ use pgherd_backup::replication::settings::{render_options, settings_of_superuser
 use tokio::{sync::OnceCell, task::JoinHandle, time::timeout};
 use tokio_postgres::{Client, NoTls, Row, Socket, Statement, tls::MakeTlsConnect, types::ToSql};
 
-use crate::layout::Layout;
+use crate::base::layout::Layout;
 
 /// Classes of SQLSTATE that pass: insufficient resources, and operator intervention, to which "the database system is starting up"
 /// (57P03) and everything else belongs that a server says before it lets anybody in, or while it ends.

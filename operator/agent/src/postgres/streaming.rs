@@ -7,7 +7,7 @@ use std::{
 
 use pgherd_core::postgres::lsn::Lsn;
 
-use crate::clock::Boottime;
+use crate::base::clock::Boottime;
 
 /// A receiver that has streamed for this long is not one that fails over and over.
 const STEADY_AFTER: Duration = Duration::from_secs(1);

@@ -9,7 +9,7 @@ use pgherd_core::{
 };
 
 use super::probe::PATIENCE;
-use crate::api::tls::client_files;
+use crate::network::tls::client_files;
 
 /// Where an instance is.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -18,7 +18,7 @@ use super::{
     interface::{PATIENCE, UpstreamSession},
     upstream::{Upstream, UpstreamError, UpstreamState},
 };
-use crate::clock::poll_pause;
+use crate::base::clock::poll_pause;
 
 /// An instance that is being promoted is asked at least this often.
 const PROMOTION_POLL: Duration = Duration::from_millis(25);

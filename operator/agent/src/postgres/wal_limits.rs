@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{layout::Layout, volume::observe_room};
+use crate::{base::layout::Layout, volume::observe_room};
 
 const PARAMETER: &str = "max_slot_wal_keep_size";
 const FOR_ALL: &str = "wal_keep_size";

@@ -28,19 +28,16 @@ use super::{
     upstream::{locate, meet},
 };
 use crate::{
-    agent::Agent,
-    causes::describe_chain,
-    error::StepError,
-    layout::slot_name,
-    local_state::LocalState,
+    base::{causes::describe_chain, layout::slot_name, status_board::Board},
     postgres::{
         binaries::{Binaries, ProgramError},
         error::PostgresError,
         upstream::{Upstream, UpstreamState},
     },
-    status_board::Board,
+    state::{agent::Agent, error::StepError},
     volume::{
         folders::Kind,
+        local_state::LocalState,
         marker::{self, Purpose},
         pgdata,
         removal::{Proof, remove},

@@ -12,20 +12,24 @@ use tokio::time::{Instant, timeout_at};
 
 use super::data_dir::read_local;
 use crate::{
-    agent::{Agent, ArchiveReader},
     archive::{
-        intake::Rest,
         kept,
         newer::{Intake, NewerWal, NewerWalError, Segment},
         shared::own_location,
         witness::look_beyond,
     },
-    causes::describe_chain,
-    error::StepError,
-    local_state::{LocalState, write_durably},
+    base::causes::describe_chain,
     postgres::probe::Sample,
-    standby::histories::place_histories,
-    volume::validate_room,
+    state::{
+        agent::{Agent, ArchiveReader},
+        archive::intake::Rest,
+        error::StepError,
+    },
+    steps::standby::histories::place_histories,
+    volume::{
+        local_state::{LocalState, write_durably},
+        validate_room,
+    },
 };
 
 /// After so many bytes of WAL the replay is awaited, so that the download does not fill the volume.

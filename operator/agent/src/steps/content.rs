@@ -4,18 +4,16 @@
 use pgherd_core::agent_api::{Defect, VolumeContent};
 
 use crate::{
-    agent::Agent,
+    base::layout::Layout,
     decide::DataView,
-    error::StepError,
-    layout::Layout,
-    local_state::LocalState,
-    status,
+    state::{agent::Agent, error::StepError, status},
     volume::{
         aside::has_data_aside,
         before_restore::is_set_aside,
         folders::{is_empty, is_without_wal},
         followed::observe_followed,
         lineage::read_system_id,
+        local_state::LocalState,
         marker::{Purpose, observe_lineage, observe_purpose},
         pgdata::may_be_unique,
     },

@@ -3,13 +3,13 @@
 use std::io;
 
 use crate::{
-    agent::Agent,
-    error::StepError,
-    health::checksums,
-    layout::Layout,
-    local_state::{FILE_NAME, LocalState, LocalStateError},
-    status,
-    volume::marker,
+    base::layout::Layout,
+    observe::health::checksums,
+    state::{agent::Agent, error::StepError, status},
+    volume::{
+        local_state::{FILE_NAME, LocalState, LocalStateError},
+        marker,
+    },
 };
 
 /// What this data directory knows of itself; it must be there.

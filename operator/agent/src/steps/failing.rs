@@ -9,11 +9,13 @@ use std::{
 
 use super::replace::move_aside;
 use crate::{
-    agent::Agent,
-    error::{StepError, last_words},
-    layout::Layout,
-    local_state::write_durably,
+    base::layout::Layout,
     postgres::process::ProcessState,
+    state::{
+        agent::Agent,
+        error::{StepError, last_words},
+    },
+    volume::local_state::write_durably,
 };
 
 /// From so many failures on, and for so long, it is not taken for something that passes by itself.

@@ -21,13 +21,8 @@ use super::{
     upstream::{locate, may_follow, meet, meet_successor},
 };
 use crate::{
-    admission::former,
-    agent::Agent,
     archive::{kept, timeline_numbers::release_numbers},
-    causes::describe_chain,
-    error::StepError,
-    layout::slot_name,
-    local_state::LocalState,
+    base::{causes::describe_chain, layout::slot_name},
     postgres::{
         config::Role,
         interface::{PATIENCE, UpstreamSession},
@@ -35,7 +30,9 @@ use crate::{
         process::{ProcessState, StopMode},
         upstream::Upstream,
     },
-    volume,
+    state::{agent::Agent, error::StepError},
+    tenure::admission::former,
+    volume::{self, local_state::LocalState},
 };
 
 /// A standby whose settings are too low is stopped cleanly within this time, or killed.

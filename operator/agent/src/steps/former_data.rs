@@ -3,7 +3,10 @@
 use pgherd_core::cluster::register::Register;
 
 use super::stop::stop_now;
-use crate::{agent::Agent, error::StepError, volume::before_restore};
+use crate::{
+    state::{agent::Agent, error::StepError},
+    volume::before_restore,
+};
 
 /// Deals with data that was set aside, unless this pod still restores. True if it was put back: what was seen of PGDATA is outdated then.
 ///

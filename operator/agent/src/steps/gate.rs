@@ -15,10 +15,9 @@ use tokio::time::{Instant, timeout};
 
 use super::{data_dir::read_local, follow, replay_end::await_replay_end, stop, upstream::locate};
 use crate::{
-    agent::Agent,
-    error::StepError,
-    postgres::{config::Role, probe::Sample, wal_dir},
-    status,
+    postgres::{config::Role, probe::Sample},
+    state::{agent::Agent, error::StepError, status},
+    volume::wal_dir,
 };
 
 /// The other instances have this long to say how far they are.

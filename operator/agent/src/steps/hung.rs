@@ -1,9 +1,9 @@
-//! The remedy for a PostgreSQL that hangs: a restart. [`crate::slowness`] finds out for how long it has been silent.
+//! The remedy for a PostgreSQL that hangs: a restart. [`crate::observe::slowness`] finds out for how long it has been silent.
 
 use pgherd_core::cluster::slowness::is_hung;
 
 use super::stop::stop_now;
-use crate::agent::Agent;
+use crate::state::agent::Agent;
 
 /// Stops a PostgreSQL that has hung for minutes on a healthy disk, so that the next step starts it again; true then.
 pub async fn stop_if_hung(agent: &Agent) -> bool {

@@ -11,17 +11,15 @@ use tokio::time::sleep;
 
 use super::bootstrap;
 use crate::{
-    agent::Agent,
-    causes::describe_chain,
-    clock::Boottime,
-    error::StepError,
+    base::{causes::describe_chain, clock::Boottime},
     lease::{
         holding::LeaseError,
-        keep::renew,
         store::{RegisterError, RegisterStore},
     },
     postgres::process::StopMode,
-    used_restores,
+    state::{agent::Agent, error::StepError},
+    steps::used_restores,
+    tenure::keep::renew,
     volume::before_restore,
 };
 

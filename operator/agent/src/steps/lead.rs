@@ -15,14 +15,8 @@ use pgherd_core::{
 
 use super::{data_dir::read_local, follow, gate};
 use crate::{
-    admission::former,
-    agent::Agent,
-    clock::Boottime,
-    error::StepError,
-    file_work::remove_stale,
-    layout::slot_name,
-    lease::keep::renew,
-    local_state::LocalState,
+    base::{clock::Boottime, file_work::remove_stale, layout::slot_name},
+    features::upgrade::rest::ARCHIVE,
     postgres::{
         config::{Role, note_standby_slots},
         error::PostgresError,
@@ -30,8 +24,13 @@ use crate::{
         probe::Sample,
         roles::{WantedRoles, read_app_credentials},
     },
-    server::{QuorumProgress, Server},
-    upgrade::rest::ARCHIVE,
+    state::{
+        agent::Agent,
+        error::StepError,
+        server::{QuorumProgress, Server},
+    },
+    tenure::{admission::former, keep::renew},
+    volume::local_state::LocalState,
 };
 
 /// Crash recovery counts as a stall after this many milliseconds. With the default timeout of stalls, a healthy replica takes over after a minute.
@@ -140,7 +139,7 @@ pub fn show_closed(agent: &Agent) {
     agent.board.set_phase(phase, agent.server.admission.waits_for());
 }
 
-/// PostgreSQL has not answered lately. [`crate::slowness`] decides whether that needs a remedy.
+/// PostgreSQL has not answered lately. [`crate::observe::slowness`] decides whether that needs a remedy.
 fn show_no_answer(agent: &Agent) {
     let (phase, message) = match agent.board.status().phase {
         // Neither is in crash recovery.

@@ -9,9 +9,9 @@ use pgherd_core::{
 };
 
 use crate::{
-    agent::Agent,
-    clock::Boottime,
+    base::clock::Boottime,
     postgres::{probe::Sample, process::StopMode},
+    state::agent::Agent,
 };
 
 /// The checkpoint of the stop writes what was replayed since the last one. A longer one is cut off, and its WAL replayed.

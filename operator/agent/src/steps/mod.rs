@@ -3,7 +3,6 @@
 //! what is then there.
 
 pub mod bootstrap;
-pub mod branch;
 pub mod build_replica;
 pub mod catch_up;
 pub mod content;
@@ -25,15 +24,20 @@ pub mod replace;
 pub mod replay_end;
 pub mod retire;
 pub mod seal;
+pub mod standby;
 pub mod stop;
 pub(crate) mod subscriptions;
 pub mod unreadable;
 pub mod upgrade;
 pub mod upstream;
+pub(crate) mod used_restores;
 
 use pgherd_core::{agent_api::Phase, cluster::register::Register};
 
-use crate::{agent::Agent, decide::LocalStep, error::StepError, standby};
+use crate::{
+    decide::LocalStep,
+    state::{agent::Agent, error::StepError},
+};
 
 /// Carries out one step. After an error the same step will be decided again.
 pub async fn execute(agent: &Agent, register: &Register, step: LocalStep) -> Result<(), StepError> {

@@ -14,11 +14,10 @@ use pgherd_core::{
 };
 
 use crate::{
-    agent::Agent,
     archive::owner::{REMEDY, refuse},
-    causes::describe_chain,
-    error::StepError,
-    local_state::write_durably,
+    base::causes::describe_chain,
+    state::{agent::Agent, error::StepError},
+    volume::local_state::write_durably,
 };
 
 /// Refuses a copy that would archive where another cluster with its data does, or did. Where that can't be found out now, it is before the

@@ -15,19 +15,16 @@ use super::{
     lower,
 };
 use crate::{
-    admission::former,
-    agent::Agent,
     archive::timeline_numbers::hold_taken_numbers,
-    clock::{Boottime, poll_pause},
-    error::StepError,
-    lease::keep::renew,
+    base::clock::{Boottime, poll_pause},
     postgres::{
         config::Role,
         interface::{LocalSession, PATIENCE},
         probe::Sample,
         sql::SqlError,
     },
-    status,
+    state::{agent::Agent, error::StepError, status},
+    tenure::{admission::former, keep::renew},
 };
 
 /// A promotion may take this long.

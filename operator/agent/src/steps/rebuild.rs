@@ -7,12 +7,11 @@ use tokio::time::timeout;
 
 use super::replace::move_aside;
 use crate::{
-    agent::Agent,
     archive::kept,
-    error::StepError,
     lease::holding::LeaseError,
-    local_state::{LocalState, LocalStateError},
     postgres::config::Role,
+    state::{agent::Agent, error::StepError},
+    volume::local_state::{LocalState, LocalStateError},
 };
 
 /// A step that is under way is waited for so long.

@@ -12,7 +12,6 @@ use pgherd_core::{
 use tokio::time::Instant;
 
 use super::{
-    branch::{OwnEnd, Standing, compare_bytes, decide_standing},
     data_dir::{self, read_local},
     follow,
     replace::move_aside,
@@ -20,21 +19,21 @@ use super::{
     upstream::{locate, meet},
 };
 use crate::{
-    agent::Agent,
     archive::{diverged, kept},
-    causes::describe_chain,
-    error::StepError,
-    layout::slot_name,
-    local_state::LocalState,
+    base::{causes::describe_chain, layout::slot_name},
     postgres::{
+        branch::{OwnEnd, Standing, compare_bytes, decide_standing},
         config::Role,
         interface::UpstreamSession,
         process::{ProcessState, StopMode},
         upstream::{Upstream, UpstreamState},
+    },
+    state::{agent::Agent, error::StepError, status},
+    volume::{
+        local_state::LocalState,
+        marker::{Purpose, mark},
         wal_dir,
     },
-    status,
-    volume::marker::{Purpose, mark},
 };
 
 /// A standby that is about to be rewound is stopped cleanly within this time, or killed.

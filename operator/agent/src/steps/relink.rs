@@ -8,12 +8,13 @@ use pgherd_core::{
 };
 
 use crate::{
-    agent::Agent,
-    causes::describe_chain,
-    error::StepError,
-    file_work::{self, remove_stale},
+    base::{
+        causes::describe_chain,
+        file_work::{self, remove_stale},
+    },
+    features::upgrade::rest::{ARCHIVE, assemble},
     postgres::interface::UpstreamSession,
-    upgrade::rest::{ARCHIVE, assemble},
+    state::{agent::Agent, error::StepError},
     volume::{
         folders::Kind,
         pgdata::move_next_version_in,

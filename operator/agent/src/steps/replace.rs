@@ -6,10 +6,9 @@ use pgherd_core::cluster::removal::RemovalError;
 
 use super::upstream::{locate, meet};
 use crate::{
-    agent::Agent,
-    error::StepError,
     lease::holding::LeaseError,
     postgres::process::StopMode,
+    state::{agent::Agent, error::StepError},
     volume::{
         VolumeError,
         aside::{keep_aside, observe_aside},

@@ -11,13 +11,13 @@ use pgherd_core::postgres::lsn::Lsn;
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    agent::Agent,
-    clock::poll_pause,
+    base::clock::poll_pause,
     postgres::{
         interface::{LocalSession, PATIENCE},
         probe::Sample,
         stray,
     },
+    state::agent::Agent,
 };
 
 /// PostgreSQL is asked at least this often.
@@ -162,7 +162,7 @@ async fn end_conflicts(session: &dyn LocalSession) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clock::Boottime;
+    use crate::base::clock::Boottime;
 
     fn sample(received: u64, replayed: u64, replay_waits: bool) -> Sample {
         Sample {

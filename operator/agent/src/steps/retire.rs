@@ -9,8 +9,11 @@ use pgherd_core::{
 };
 
 use crate::{
-    agent::Agent, archive::unarchived::bring_rest, causes::describe_chain, error::StepError,
-    lease::holding::LeaseError, postgres::wal_dir::observe_history,
+    archive::unarchived::bring_rest,
+    base::causes::describe_chain,
+    lease::holding::LeaseError,
+    state::{agent::Agent, error::StepError},
+    volume::wal_dir::observe_history,
 };
 
 /// See the module.

@@ -11,14 +11,11 @@ use tokio::time::Instant;
 
 use super::{catch_up, data_dir::read_local, follow, replay_end::await_replay_of, stop};
 use crate::{
-    agent::Agent,
-    archive::intake::Rest,
-    causes::describe_chain,
-    error::StepError,
-    failsafe::book::PromiseInForce,
-    local_state::LocalState,
+    base::causes::describe_chain,
+    lease::promise_book::PromiseInForce,
     postgres::{config::Role, probe::Sample, process::ProcessState},
-    status,
+    state::{agent::Agent, archive::intake::Rest, error::StepError, status},
+    volume::local_state::LocalState,
 };
 
 /// From the request to the report.

@@ -13,14 +13,12 @@ use pgherd_core::{
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::{
-    agent::Agent,
     archive::unarchived,
-    clock::Boottime,
-    error::StepError,
+    base::clock::Boottime,
     lease::holding::{LeaseError, Seen},
     postgres::{config::Role, control::ControlData, process::StopMode},
-    server::QuorumProgress,
-    status, volume,
+    state::{agent::Agent, error::StepError, server::QuorumProgress, status},
+    volume,
 };
 
 /// A clean stop may take this long, then it is an immediate one; the pod's grace period must be longer.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use pgherd_core::postgres::quote::quote_identifier;
 
 use crate::{
-    layout::Layout,
+    base::layout::Layout,
     postgres::sql::{Session, SqlError},
 };
 

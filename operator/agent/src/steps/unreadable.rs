@@ -4,19 +4,20 @@
 use pgherd_core::cluster::register::Register;
 
 use super::{
-    branch::{OwnEnd, Standing, decide_standing},
     data_dir::read_local,
     failing,
     rejoin::keep_wal,
     upstream::{locate, meet},
 };
 use crate::{
-    agent::Agent,
-    error::StepError,
-    file_work,
+    base::file_work,
     lease::holding::LeaseError,
-    local_state::LocalState,
-    postgres::{process::ProcessState, wal_dir::observe_history, wal_scan::observe_newest_wal},
+    postgres::{
+        branch::{OwnEnd, Standing, decide_standing},
+        process::ProcessState,
+    },
+    state::{agent::Agent, error::StepError},
+    volume::{local_state::LocalState, wal_dir::observe_history, wal_scan::observe_newest_wal},
 };
 
 /// The size of `pg_control` (`PG_CONTROL_FILE_SIZE`).

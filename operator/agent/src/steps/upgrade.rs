@@ -8,15 +8,14 @@ use pgherd_core::{
 };
 
 use crate::{
-    agent::Agent,
-    causes::describe_chain,
-    error::StepError,
-    layout::slot_name,
-    lease::keep::renew,
-    local_state::LocalState,
+    base::{causes::describe_chain, layout::slot_name},
+    features::upgrade::{
+        UpgradeError, finish::finish, helper::Errand, meeting_place, run_errand, server::PrivateServer,
+    },
     postgres::{binaries::Binaries, config::observe_major, process::StopMode},
-    upgrade::{UpgradeError, finish::finish, helper::Errand, meeting_place, run_errand, server::PrivateServer},
-    volume::{VolumeError, upgrade::Volume, upgrade_record::Record},
+    state::{agent::Agent, error::StepError},
+    tenure::keep::renew,
+    volume::{VolumeError, local_state::LocalState, upgrade::Volume, upgrade_record::Record},
 };
 
 /// A standby that is in the way is stopped cleanly within this time, or killed.

@@ -12,15 +12,13 @@ use pgherd_core::{
 
 use super::data_dir::read_local;
 use crate::{
-    agent::Agent,
-    error::StepError,
-    layout::slot_name,
+    base::layout::slot_name,
     postgres::{
         interface::UpstreamSession,
         upstream::{Upstream, UpstreamState},
-        wal_dir,
     },
-    status,
+    state::{agent::Agent, error::StepError, status},
+    volume::wal_dir,
 };
 
 /// Its promotion is waited for in one step for so long; a seal request waits longer for a step to end.

@@ -10,7 +10,7 @@ use super::{
     lineage::{OF, read_lineage},
     orphans::observe_orphans,
 };
-use crate::layout::Layout;
+use crate::base::layout::Layout;
 
 /// The kinds that the guard may let go.
 const ASIDE: [Kind; 3] = [Kind::Aside, Kind::Superseded, Kind::BeforeRestore];

@@ -11,7 +11,7 @@ use super::{
     marker::unmark,
     pgdata::clear,
 };
-use crate::{layout::Layout, local_state::FILE_NAME};
+use crate::{base::layout::Layout, volume::local_state::FILE_NAME};
 
 fn locate(layout: &Layout) -> PathBuf {
     Kind::BeforeRestore.within(&layout.volume)

@@ -7,7 +7,7 @@ use std::{
 
 use pgherd_core::cluster::removal::RemovalError;
 
-use crate::local_state::LocalStateError;
+use crate::volume::local_state::LocalStateError;
 
 /// See the module.
 #[derive(Debug, thiserror::Error)]

@@ -11,7 +11,7 @@ use std::{
 };
 
 use super::VolumeError;
-use crate::{layout::KEPT_WAL, local_state::sync_folder};
+use crate::{base::layout::KEPT_WAL, volume::local_state::sync_folder};
 
 /// What a folder is for. Its name alone tells that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -18,7 +18,7 @@ use super::{
     removal::{Proof, remove, remove_scratch},
     stored::{Stored, write_record},
 };
-use crate::layout::Layout;
+use crate::base::layout::Layout;
 
 /// In PGDATA: the record [`Followed`].
 pub const FILE_NAME: &str = "pgherd.followed.json";

@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use pgherd_core::cluster::removal::Lineage;
 
-use crate::{local_state::LocalState, postgres::wal_scan::observe_newest_wal};
+use crate::volume::{local_state::LocalState, wal_scan::observe_newest_wal};
 
 /// Stands before the system identifier in a name. A directory that is half rewound or half deleted may have no other record of it.
 pub(super) const OF: &str = "-of-";

@@ -9,7 +9,10 @@ use super::{
     lineage::{read_lineage, read_system_id},
     stored::{Stored, write_record},
 };
-use crate::{file_work::remove_stale, layout::Layout, local_state::sync_folder};
+use crate::{
+    base::{file_work::remove_stale, layout::Layout},
+    volume::local_state::sync_folder,
+};
 
 /// Why PGDATA is not complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

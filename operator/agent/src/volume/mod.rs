@@ -8,7 +8,9 @@ pub mod before_restore;
 mod error;
 pub mod folders;
 pub mod followed;
+pub mod inherited;
 pub mod lineage;
+pub mod local_state;
 pub mod marker;
 pub mod orphans;
 pub mod pgdata;
@@ -18,6 +20,8 @@ pub mod stored;
 pub mod upgrade;
 pub mod upgrade_record;
 pub mod wal;
+pub mod wal_dir;
+pub mod wal_scan;
 
 pub use self::{
     error::VolumeError,

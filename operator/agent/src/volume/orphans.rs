@@ -13,8 +13,8 @@ use super::{
     folders::{Kind, exists, list_entries, list_folders, list_wal_links, name_of},
 };
 use crate::{
-    layout::Layout,
-    postgres::{
+    base::layout::Layout,
+    volume::{
         wal_dir::{is_diverged, is_segment_name, observe_history_in},
         wal_scan::observe_newest_wal_in,
     },

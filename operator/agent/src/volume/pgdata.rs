@@ -7,7 +7,7 @@ use super::{
     marker::{Purpose, is_disposable, mark, observe_lineage},
     removal::{Proof, remove, remove_scratch},
 };
-use crate::layout::Layout;
+use crate::base::layout::Layout;
 
 /// The data directory holds more than an interrupted copy.
 pub fn may_be_unique(layout: &Layout) -> Result<bool, VolumeError> {
@@ -41,7 +41,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        layout::Peers,
+        base::layout::Peers,
         volume::{aside::observe_aside, lineage::read_lineage},
     };
 

@@ -19,7 +19,7 @@ use super::{
     marker::is_disposable,
     orphans::{list_unlinked, may_hold_commits, prove_redundant},
 };
-use crate::layout::Layout;
+use crate::base::layout::Layout;
 
 /// Why a folder may go.
 #[derive(Clone, Copy, Debug)]

@@ -7,7 +7,7 @@ use nix::sys::statvfs::{Statvfs, statvfs};
 use pgherd_core::agent_api::VolumeRoom;
 
 use super::VolumeError;
-use crate::{layout::Layout, postgres::wal_dir::observe_segment_bytes};
+use crate::{base::layout::Layout, volume::wal_dir::observe_segment_bytes};
 
 /// One to finish recovery in, one to go on.
 const NEEDED_SEGMENTS: u64 = 2;

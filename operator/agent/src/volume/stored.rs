@@ -5,7 +5,7 @@ use std::{fs, io, path::Path};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::VolumeError;
-use crate::local_state::write_durably;
+use crate::volume::local_state::write_durably;
 
 /// What was found at the place of a record.
 #[derive(Debug)]

@@ -14,9 +14,9 @@ use super::{
     removal::{Proof, remove},
     upgrade_record::Record,
 };
-use crate::{
+use crate::volume::{
+    inherited::copy_inherited,
     local_state::{FILE_NAME, LocalState, sync_folder},
-    postgres::inherited::copy_inherited,
 };
 
 /// The control file of a data directory.

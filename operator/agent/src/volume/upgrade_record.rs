@@ -22,7 +22,7 @@ pub struct Record {
     pub warnings: Vec<String>,
 }
 
-/// What [`crate::upgrade::finish`] has to know.
+/// What [`crate::features::upgrade::finish`] has to know.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Pending {

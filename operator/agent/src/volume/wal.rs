@@ -14,7 +14,7 @@ use super::{
     orphans::{UNFINISHED, describe_orphans, list_unlinked, may_hold_commits},
     removal::{Proof, remove},
 };
-use crate::{layout::Layout, local_state::sync_folder};
+use crate::{base::layout::Layout, volume::local_state::sync_folder};
 
 /// Brings the WAL of a stopped server to the volume for it, if there is one; a move that was interrupted begins anew.
 ///
@@ -106,10 +106,7 @@ fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        postgres::wal_dir::list,
-        volume::{aside::find_kept_folder, folders::is_without_wal},
-    };
+    use crate::volume::{aside::find_kept_folder, folders::is_without_wal, wal_dir::list};
 
     const SEGMENT: &str = "000000010000000000000001";
 

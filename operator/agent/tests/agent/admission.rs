@@ -8,7 +8,9 @@ use crate::support::{
     watched::{bring_up, connect_as_app, new_register},
 };
 use bytes::BytesMut;
-use pgherd_agent::{api::tls::build_client_config, lease::store::MemoryRegister, postgres::stray, run::wait_for_phase};
+use pgherd_agent::{
+    lease::store::MemoryRegister, network::tls::build_client_config, postgres::stray, process::run::wait_for_phase,
+};
 use pgherd_backup::replication::wire::ByteStream;
 use pgherd_core::{
     agent_api::{InstanceConfig, Phase},

@@ -9,10 +9,7 @@ use crate::support::{
     minio::{self, Minio},
     takeover::{bring_up, first_register, session},
 };
-use pgherd_agent::{
-    archive::{request::Answer, shared::own_location},
-    lease::store::MemoryRegister,
-};
+use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister, state::archive::request::Answer};
 use tokio::time::{Instant, sleep};
 
 /// What PostgreSQL has marked as ready, oldest first.

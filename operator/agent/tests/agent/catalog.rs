@@ -2,7 +2,7 @@
 
 use pgherd_agent::{
     lease::store::MemoryRegister,
-    postgres::catalog::{observe, observe_sort_orders},
+    observe::catalog::{observe, observe_sort_orders},
 };
 
 use crate::support::{

@@ -6,7 +6,6 @@ mod problems;
 use std::{ffi::OsStr, time::Duration};
 
 use pgherd_agent::{
-    agent::Agent,
     api::roles::apply_roles,
     lease::store::MemoryRegister,
     postgres::{
@@ -14,6 +13,7 @@ use pgherd_agent::{
         roles::{WantedRoles, ensure_pooler, read_app_credentials},
         sql::Session,
     },
+    state::agent::Agent,
 };
 use pgherd_core::agent_api::Phase;
 use pgherd_core::postgres::roles::{

@@ -8,7 +8,7 @@ use crate::support::{
     watched::{bring_up, new_register},
 };
 use pgherd_agent::{
-    clock::Boottime,
+    base::clock::Boottime,
     lease::store::MemoryRegister,
     steps::seal::{SealError, seal},
 };

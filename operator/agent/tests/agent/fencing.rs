@@ -8,11 +8,10 @@ use std::{
 
 use crate::support::{THIS_PROGRAM, free_port, ran_as_postgres};
 use pgherd_agent::{
-    clock::Boottime,
-    fencer::{Fencer, Heartbeat, observe_last_fence},
-    layout::Layout,
+    base::{clock::Boottime, layout::Layout},
+    lease::fencer::{Fencer, Heartbeat, observe_last_fence},
     postgres::{binaries::Binaries, process::Process, stray},
-    supervisor::{EXIT_AGENT_DIED, EXIT_FENCED, supervise_in},
+    process::supervisor::{EXIT_AGENT_DIED, EXIT_FENCED, supervise_in},
 };
 
 const ROOT: &str = "PGHERD_TEST_ROOT";

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use pgherd_agent::{
     lease::store::MemoryRegister,
-    metrics::{
+    observe::metrics::{
         self,
         queries::{Entry, QuerySet, UserQuery},
     },

@@ -8,8 +8,8 @@ mod restored;
 use std::{fs, process::Command, time::Duration};
 
 use pgherd_agent::{
+    features::migration::{MigrationError, migrate},
     lease::store::MemoryRegister,
-    migration::{MigrationError, migrate},
     postgres::{binaries::Binaries, sql::Session},
 };
 use pgherd_core::{

@@ -4,8 +4,9 @@
 use std::{fs, sync::Arc};
 
 use pgherd_agent::{
-    archive::{owner::claim_own, request::Answer, shared::own_location},
+    archive::{owner::claim_own, shared::own_location},
     lease::store::MemoryRegister,
+    state::archive::request::Answer,
 };
 use pgherd_backup::wal::{OWNER_NAME, find_origin, is_archived};
 use pgherd_core::{

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use crate::support::{Cluster, Instance, ran_as_postgres};
-use pgherd_agent::{lease::store::MemoryRegister, postgres::sql::Session, run::wait_for_phase, steps::seal::seal};
+use pgherd_agent::{
+    lease::store::MemoryRegister, postgres::sql::Session, process::run::wait_for_phase, steps::seal::seal,
+};
 use pgherd_core::{
     agent_api::{InstanceStatus, Phase},
     cluster::register::{Holder, Register, Term, Voter, VoterSet},

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use pgherd_agent::{lease::store::MemoryRegister, postgres::parameters::accept_parameters, status_board::Board};
+use pgherd_agent::{base::status_board::Board, lease::store::MemoryRegister, postgres::parameters::accept_parameters};
 use pgherd_core::agent_api::Phase;
 
 use crate::support::{

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use pgherd_agent::{lease::store::MemoryRegister, scripts};
+use pgherd_agent::{features::scripts, lease::store::MemoryRegister};
 use pgherd_core::{
     agent_api::{Phase, Script, ScriptPlan, ScriptRepeat, ScriptsReport, ScriptsRequest},
     cluster::register::{Register, VoterSet},

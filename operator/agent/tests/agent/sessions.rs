@@ -2,7 +2,9 @@
 
 use std::fs;
 
-use pgherd_agent::{agent::Agent, lease::store::MemoryRegister, postgres::sql::Session, run::wait_for_phase};
+use pgherd_agent::{
+    lease::store::MemoryRegister, postgres::sql::Session, process::run::wait_for_phase, state::agent::Agent,
+};
 use pgherd_core::agent_api::Phase;
 
 use crate::support::{

@@ -4,10 +4,8 @@ use std::{collections::BTreeMap, fs};
 
 use pgherd_agent::{
     lease::store::MemoryRegister,
-    postgres::{
-        inherited,
-        process::{ProcessState, StopMode},
-    },
+    postgres::process::{ProcessState, StopMode},
+    volume::inherited,
 };
 
 use crate::support::{

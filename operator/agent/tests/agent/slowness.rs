@@ -4,14 +4,11 @@ use std::{sync::Arc, time::Duration};
 
 use nix::sys::signal::{Signal, kill};
 use pgherd_agent::{
-    clock::Boottime,
-    lease::{
-        keep::{keep_renewing, renew},
-        store::MemoryRegister,
-    },
+    base::{clock::Boottime, status_board::Board},
+    lease::store::MemoryRegister,
     postgres::{sql::Session, stray},
-    run::assemble,
-    status_board::Board,
+    process::run::assemble,
+    tenure::keep::{keep_renewing, renew},
 };
 use pgherd_core::{
     agent_api::{Phase, SlowPart},

@@ -8,7 +8,7 @@ use crate::support::{
     ran_as_postgres,
     takeover::{PATIENCE, bring_up, first_register, seal_all},
 };
-use pgherd_agent::{archive::request::Answer, lease::store::MemoryRegister};
+use pgherd_agent::{lease::store::MemoryRegister, state::archive::request::Answer};
 use pgherd_core::backup::record::StoreConfig;
 use tokio::{
     io::AsyncReadExt,

@@ -4,8 +4,9 @@ use std::{fs, io, path::Path, time::Duration};
 
 use bytes::Bytes;
 use pgherd_agent::{
-    archive::{request::Answer, shared::own_location, state::RecoverySource},
+    archive::shared::own_location,
     lease::store::MemoryRegister,
+    state::archive::{RecoverySource, request::Answer},
 };
 use pgherd_backup::wal::{is_archived, push, segment_name};
 use pgherd_core::{

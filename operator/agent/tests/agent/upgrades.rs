@@ -4,9 +4,9 @@ use std::{fs, os::unix::fs::symlink, time::Duration};
 
 use nix::sys::signal::{Signal, kill};
 use pgherd_agent::{
+    features::upgrade::{UpgradeError, former, meeting_place, pg_upgrade::Upgrade},
     lease::store::MemoryRegister,
     postgres::{binaries::Binaries, sql::Session, stray},
-    upgrade::{UpgradeError, former, meeting_place, pg_upgrade::Upgrade},
     volume::upgrade::Volume,
 };
 use pgherd_core::{

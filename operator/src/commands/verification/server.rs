@@ -10,12 +10,10 @@ use std::{
     time::Duration,
 };
 
-use pgherd_agent::{
+use pgherd_agent::postgres::{
+    binaries::{Binaries, ProgramError},
     extensions,
-    postgres::{
-        binaries::{Binaries, ProgramError},
-        sql::{SUPERUSER, Session, SqlError},
-    },
+    sql::{SUPERUSER, Session, SqlError},
 };
 use pgherd_backup::replication::settings::{render_options, settings_of_superuser};
 use pgherd_core::{

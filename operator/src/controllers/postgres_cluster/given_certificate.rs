@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use jiff::Timestamp;
-use pgherd_agent::api::trust::trust_for_clients;
+use pgherd_agent::network::trust::trust_for_clients;
 use pgherd_core::agent_api::paths::SERVER_CA;
 use pgherd_crds::names;
 use rustls::{

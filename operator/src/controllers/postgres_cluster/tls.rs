@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
 use jiff::Timestamp;
-use pgherd_agent::api::trust::trust_intermediates;
+use pgherd_agent::network::trust::trust_intermediates;
 use pgherd_core::agent_api::{OPERATOR_CN, POOLER_ROLE, REPLICATION_ROLE, paths::SERVER_CA};
 use pgherd_crds::names;
 use rcgen::{

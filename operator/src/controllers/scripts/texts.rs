@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kube::Client;
-use pgherd_agent::scripts::hash_text;
+use pgherd_agent::features::scripts::hash_text;
 use pgherd_core::{
     agent_api::{MAX_SCRIPT_BYTES, Script, ScriptsRequest},
     text_file::decode,

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use pgherd_agent::{identity::Identity, status_board::Board};
+use pgherd_agent::base::{identity::Identity, status_board::Board};
 use pgherd_core::{
     agent_api::{
         AppliedQuorum, ArchiveFinding, InstanceStatus, Phase, Receiver, SealReport, Standby, UpstreamSilence,

@@ -15,7 +15,7 @@ use kube::{
     api::{Patch, PatchParams, PostParams},
     runtime::{WatchStreamExt, watcher},
 };
-use pgherd_agent::{api::tls::build_server_config, identity::Identity};
+use pgherd_agent::{base::identity::Identity, network::tls::build_server_config};
 use pgherd_core::agent_api::{AGENT_PORT, InstanceConfig};
 use pgherd_crds::names::{self, keys};
 use serde_json::{Value, json};

@@ -9,9 +9,9 @@ use pgherd_core::postgres::{
 };
 
 use super::{Refusal, Sessions, access::let_in, describe, locale::find_other_locale};
-use crate::{
+use crate::postgres::{
     extensions::list_images,
-    postgres::sql::{Session, SqlError},
+    sql::{Session, SqlError},
 };
 
 /// The version that is installed, whether the image has the extension, and the schema that it insists on.

@@ -10,11 +10,11 @@ use pgherd_core::{
 
 use super::{Sessions, database::explain_other_owner, warn_of_hash};
 use crate::{
-    agent::Agent,
     postgres::{
         roles::{has_role, put_role, read_app_credentials, take_replaced},
         sql::{SUPERUSER, Session, SqlError},
     },
+    state::agent::Agent,
 };
 
 const MEMBERS: &str = "SELECT DISTINCT pg_get_userbyid(roleid)::text, pg_get_userbyid(member)::text FROM pg_auth_members \

@@ -13,7 +13,7 @@ use pgherd_core::{
 use serde::{Deserialize, Serialize};
 
 use super::{ConfigError, observe_slots, write_if_changed};
-use crate::{layout::Layout, postgres::binaries::Binaries};
+use crate::{base::layout::Layout, postgres::binaries::Binaries};
 
 /// In the folder that is emptied when the pod goes.
 const FILE_NAME: &str = "started.json";

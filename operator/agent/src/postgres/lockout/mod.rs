@@ -5,8 +5,8 @@
 //! outside ([`sample`]), and promotes it by a signal. This file finds out which of the two applies.
 
 mod sample;
-pub(super) mod session;
-pub(super) mod wal;
+pub(crate) mod session;
+pub(crate) mod wal;
 
 use std::{
     error::Error,
@@ -21,12 +21,14 @@ use pgherd_core::agent_api::Lockout;
 
 use self::wal::WalReader;
 use super::{
-    inherited::read_text,
     log::LogWatch,
     sql::{SUPERUSER, SqlError},
     stray,
 };
-use crate::{clock::Boottime, layout::Layout};
+use crate::{
+    base::{clock::Boottime, layout::Layout},
+    volume::inherited::read_text,
+};
 
 /// An ordinary standby admits sessions within this time after its data has become consistent.
 const OPENS_WITHIN: Duration = Duration::from_secs(1);

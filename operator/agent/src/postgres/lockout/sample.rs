@@ -10,15 +10,15 @@ use tokio::time::timeout;
 
 use super::{LockoutWatch, failed_to};
 use crate::{
-    clock::Boottime,
+    base::clock::Boottime,
     postgres::{
         config::observe_major,
         greeting::{greet, locate_socket},
-        inherited::read_text,
         probe::{ReceiverSample, Sample},
         sql::SqlError,
         stray,
     },
+    volume::inherited::read_text,
 };
 
 /// Finds out whether the replay has reached the end of the WAL.

@@ -7,13 +7,13 @@ use pgherd_core::postgres::lsn::Lsn;
 use tokio::sync::Mutex;
 
 use crate::{
-    file_work,
+    base::file_work,
     postgres::{
         binaries::Binaries,
         control::{ControlData, observe_control},
         error::PostgresError,
-        wal_dir::timeline_at,
     },
+    volume::wal_dir::timeline_at,
 };
 
 /// Remembers how far it has read, so that each record is read once.

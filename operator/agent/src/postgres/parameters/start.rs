@@ -10,9 +10,9 @@ use std::{
 
 use pgherd_core::postgres::parameters::LIBRARIES;
 
-use crate::{
+use crate::postgres::{
+    binaries::{Binaries, ProgramError},
     extensions::list_images,
-    postgres::binaries::{Binaries, ProgramError},
 };
 
 /// `PKGLIBDIR` beside the programs, in the packages and images that there are. The first that has [`ALWAYS_THERE`] is it.

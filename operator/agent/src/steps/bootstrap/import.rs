@@ -12,10 +12,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::replay::{Recovered, RecoveryKind, run_recovery};
 use crate::{
-    agent::Agent,
-    causes::describe_chain,
-    error::StepError,
+    base::causes::describe_chain,
     postgres::{binaries::Binaries, config::Role, error::PostgresError},
+    state::{agent::Agent, error::StepError},
     steps::{build_replica::watch_progress, origin, subscriptions::render_disabled},
 };
 

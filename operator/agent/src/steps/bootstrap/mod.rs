@@ -23,13 +23,12 @@ pub(crate) use self::{
 };
 use super::{data_dir, origin};
 use crate::{
-    agent::Agent,
     archive::shared::own_location,
-    error::StepError,
-    lease::keep::renew,
-    local_state::LocalState,
     postgres::{binaries::ProgramError, error::PostgresError, process::StopMode},
+    state::{agent::Agent, error::StepError},
+    tenure::keep::renew,
     volume::{
+        local_state::LocalState,
         marker::{Purpose, mark},
         orphans::describe_orphans,
         pgdata,

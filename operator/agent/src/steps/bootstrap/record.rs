@@ -5,11 +5,12 @@ use pgherd_core::{agent_api::SourceReport, cluster::register::MemberId, postgres
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    agent::Agent,
-    causes::describe_chain,
-    error::StepError,
-    local_state::LocalState,
-    volume::stored::{Stored, write_record},
+    base::causes::describe_chain,
+    state::{agent::Agent, error::StepError},
+    volume::{
+        local_state::LocalState,
+        stored::{Stored, write_record},
+    },
 };
 
 const FILE_NAME: &str = "pgherd.recovery.json";

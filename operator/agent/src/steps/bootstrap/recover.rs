@@ -18,18 +18,16 @@ use tokio_util::sync::CancellationToken;
 
 use super::replay::{Recovered, RecoveryKind, run_recovery};
 use crate::{
-    agent::Agent,
-    archive::state::RecoverySource,
-    causes::describe_chain,
-    error::StepError,
+    base::causes::describe_chain,
     lease::holding::LeaseError,
-    postgres::{binaries::Binaries, config::Role, error::PostgresError, process::StopMode, wal_dir::list},
+    postgres::{binaries::Binaries, config::Role, error::PostgresError, process::StopMode},
+    state::{agent::Agent, archive::RecoverySource, error::StepError},
     steps::{
         build_replica::{build_restore_settings, watch_progress},
         in_place, origin,
         subscriptions::render_disabled,
     },
-    volume::validate_room,
+    volume::{validate_room, wal_dir::list},
 };
 
 /// While the former data of the cluster could serve instead, an attempt waits only this long for an unreachable object store.

@@ -6,18 +6,19 @@ use pgherd_core::agent_api::Phase;
 use tokio::time::sleep;
 
 use crate::{
-    agent::Agent,
-    error::{StepError, last_words},
-    migration::clear_restored,
+    features::{migration::clear_restored, scripts::copy::mask_copy},
+    observe::differences::{SourceFiles, find_differences, find_half_dropped},
     postgres::{
         access::explain_refusal,
         config::Role,
-        differences::{SourceFiles, find_differences, find_half_dropped},
         own_database::ensure_own_database,
         process::{ProcessState, StopMode},
         sql::{SUPERUSER, SqlError},
     },
-    scripts::copy::mask_copy,
+    state::{
+        agent::Agent,
+        error::{StepError, last_words},
+    },
     steps::subscriptions::{disable_subscriptions, warn_of_subscriptions},
 };
 

@@ -2,7 +2,7 @@
 
 use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command, sync::Arc};
 
-use pgherd_agent::api::{tls::build_client_config, trust::trust_for_clients};
+use pgherd_agent::network::{tls::build_client_config, trust::trust_for_clients};
 use pgherd_core::agent_api::{
     HbaEntry,
     paths::{CLIENT_CA, SERVER_CA},

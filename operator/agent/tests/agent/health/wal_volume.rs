@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use pgherd_agent::postgres::wal_dir::list;
+use pgherd_agent::volume::wal_dir::list;
 
 use super::build_cluster;
 use crate::support::{

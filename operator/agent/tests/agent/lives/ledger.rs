@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use pgherd_agent::{causes::describe_chain, postgres::sql::Session};
+use pgherd_agent::{base::causes::describe_chain, postgres::sql::Session};
 
 use super::script::Change;
 use crate::support::{Instance, takeover::PATIENCE};

@@ -1,6 +1,6 @@
 //! After a migration each role gets the same answers as before, or the status names what differs.
 
-use pgherd_agent::{api::roles::apply_roles, migration::migrate};
+use pgherd_agent::{api::roles::apply_roles, features::migration::migrate};
 use pgherd_core::{
     agent_api::{MigrationGoal, MigrationPhase, MigrationRequest},
     postgres::roles::{RoleAttributes, RolesRequest, WantedDatabase, WantedRole},

@@ -67,7 +67,7 @@ async fn a_copy_admits_no_clients_until_its_masking_is_proven() {
         timeout(PATIENCE, reloaded).await.unwrap();
         wait_for(&copy, "its report", |status| status.awaits_masking == awaits_masking).await;
         // The operator needs the records for its proof.
-        pgherd_agent::scripts::list_records(&copy.agent).await.unwrap();
+        pgherd_agent::features::scripts::list_records(&copy.agent).await.unwrap();
     }
     copy.terminate().await;
 }

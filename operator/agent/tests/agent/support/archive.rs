@@ -1,7 +1,7 @@
 //! What archive_command and restore_command do.
 #![allow(dead_code, unreachable_pub, reason = "not every test uses all of it")]
 
-use pgherd_agent::archive::request::{Answer, Request};
+use pgherd_agent::state::archive::request::{Answer, Request};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::UnixStream,

@@ -26,14 +26,15 @@ use std::{
 };
 
 use pgherd_agent::{
-    agent::Agent,
-    api::tls::{apply_certificates, build_client_config},
-    fencer::Fencer,
-    identity::Identity,
-    layout::{Layout, Peers},
-    lease::store::MemoryRegister,
-    run::{assemble, run_agent},
-    status_board::Board,
+    base::{
+        identity::Identity,
+        layout::{Layout, Peers},
+        status_board::Board,
+    },
+    lease::{fencer::Fencer, store::MemoryRegister},
+    network::tls::{apply_certificates, build_client_config},
+    process::run::{assemble, run_agent},
+    state::agent::Agent,
 };
 use pgherd_core::{
     agent_api::{Bootstrap, InstanceConfig, paths::SERVER_CA},

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use pgherd_agent::{postgres::sql::Session, run::wait_for_phase, steps::seal::seal};
+use pgherd_agent::{postgres::sql::Session, process::run::wait_for_phase, steps::seal::seal};
 use pgherd_core::{
     agent_api::{InstanceStatus, Phase, SealReport, SealRequest},
     cluster::register::{Holder, Register, Term, Voter, VoterSet},

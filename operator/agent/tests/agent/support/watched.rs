@@ -9,10 +9,10 @@ use std::{
 };
 
 use pgherd_agent::{
-    api::tls::build_client_config,
-    clock::Boottime,
-    fencer::{Fencer, Heartbeat, parse_heartbeat},
-    run::wait_for_phase,
+    base::clock::Boottime,
+    lease::fencer::{Fencer, Heartbeat, parse_heartbeat},
+    network::tls::build_client_config,
+    process::run::wait_for_phase,
 };
 use pgherd_core::{
     agent_api::{InstanceStatus, Phase},

@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use http::{Method, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
-use pgherd_agent::api::client::{Connection, describe_refusal, read_answer};
+use pgherd_agent::network::client::{Connection, describe_refusal, read_answer};
 use pgherd_backup::{create::BackupProgress, replication::tls::TlsError};
 use pgherd_core::backup::local::{LOCAL_BACKUP_PATH, LocalBackupRequest};
 use pgherd_crds::Reason;

@@ -2,7 +2,7 @@
 
 use std::{net::IpAddr, time::Duration};
 
-use pgherd_agent::clock::poll_pause;
+use pgherd_agent::base::clock::poll_pause;
 use pgherd_core::{
     agent_api::Phase,
     cluster::{

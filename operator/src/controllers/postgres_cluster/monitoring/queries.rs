@@ -3,7 +3,7 @@
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
-use pgherd_agent::metrics::queries::{Entry, QuerySet, UserQuery};
+use pgherd_agent::observe::metrics::queries::{Entry, QuerySet, UserQuery};
 use pgherd_core::{agent_api::QueriesText, text_file};
 use pgherd_crds::{Reason, v1alpha1::shared::KeyReference};
 
@@ -101,7 +101,7 @@ pub fn parse_queries(text: &str) -> Result<QuerySet, String> {
 
 #[cfg(test)]
 mod tests {
-    use pgherd_agent::metrics::queries::Usage;
+    use pgherd_agent::observe::metrics::queries::Usage;
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::{api::core::v1::ResourceRequirements, apimachinery::pkg::util::intstr::IntOrString};
-use pgherd_agent::pooler::settings::RESET_ALWAYS;
+use pgherd_agent::features::pooler::settings::RESET_ALWAYS;
 use pgherd_core::agent_api::PoolerTarget;
 use pgherd_crds::{
     PostgresClusterSpec,

@@ -10,7 +10,7 @@ use pgherd_backup::{
 use pgherd_core::backup::resume::Obstacle;
 use tokio::time::sleep;
 
-use crate::causes::describe_chain;
+use crate::base::causes::describe_chain;
 
 /// The owner counts as lost when it has not answered for so many of its intervals.
 const SILENT_INTERVALS: u32 = 5;

@@ -24,7 +24,10 @@ use super::{
     recover::{Recovery, validate_major},
     replay::RecoveryKind,
 };
-use crate::{agent::Agent, error::StepError, used_restores};
+use crate::{
+    state::{agent::Agent, error::StepError},
+    steps::used_restores,
+};
 
 /// Fills the data directory. None if the cluster has to start empty: it lacks the field, or the store is proven to hold no database.
 pub(super) async fn resume(agent: &Agent, register: &Register) -> Result<Option<SourceReport>, StepError> {

@@ -18,7 +18,7 @@ use pgherd_core::{
     cluster::standby::following::ArchiveOutline,
 };
 
-use crate::{archive::fault::find_fault, causes::describe_chain};
+use crate::{base::causes::describe_chain, state::archive::fault::find_fault};
 
 /// What the former cluster has left, as it was before the restore.
 pub(super) struct Estate {

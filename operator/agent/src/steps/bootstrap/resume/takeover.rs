@@ -13,7 +13,10 @@ use tokio::time::sleep;
 
 use super::survey::Estate;
 use crate::{
-    agent::Agent, causes::describe_chain, error::StepError, lease::holding::LeaseError, steps::origin::give_origin,
+    base::causes::describe_chain,
+    lease::holding::LeaseError,
+    state::{agent::Agent, error::StepError},
+    steps::origin::give_origin,
 };
 
 pub(super) struct Takeover<'a> {

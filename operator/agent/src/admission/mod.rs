@@ -1,5 +1,0 @@
-//! Admission: a primary that was started again or promoted refuses clients until W voters have what it began with.
-
-pub mod former;
-pub mod state;
-pub mod watch;

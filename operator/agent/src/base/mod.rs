@@ -1,0 +1,11 @@
+//! What all other folders build on: who this instance is, where its files are, its clock, and the status that it shows.
+
+pub mod causes;
+pub mod clock;
+pub mod end_signals;
+pub mod file_work;
+pub mod identity;
+pub mod inquiry;
+pub mod layout;
+pub(crate) mod runtime;
+pub mod status_board;

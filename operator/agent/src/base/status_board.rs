@@ -1,0 +1,128 @@
+//! What the agent shows: one status that its parts write and the server copies out. Answers at once, asks nobody.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use pgherd_core::{
+    agent_api::{ArchiveStatus, InstanceStatus, Phase, ResumeStatus, VolumeContent},
+    cluster::register::Term,
+    postgres::lsn::Lsn,
+};
+use tokio::sync::Notify;
+
+use crate::base::identity::Identity;
+
+/// The status board; clones share it.
+#[derive(Clone, Debug)]
+pub struct Board {
+    status: Arc<Mutex<InstanceStatus>>,
+    updated: Arc<Notify>,
+}
+
+impl Board {
+    /// A board that says `Waiting`.
+    #[must_use]
+    pub fn new(identity: &Identity) -> Self {
+        let status = InstanceStatus {
+            pod: identity.pod.clone(),
+            pod_uid: identity.pod_uid.clone(),
+            boot_nonce: identity.boot_nonce.clone(),
+            member: None,
+            has_no_data: false,
+            content: Some(VolumeContent::Unknown),
+            kept_folder: None,
+            used_restores: None,
+            config: None,
+            phase: Phase::Waiting,
+            message: String::new(),
+            system_id: None,
+            server_version: None,
+            postgres_up: false,
+            slowness: None,
+            refuses_clients: false,
+            is_ending: false,
+            is_primary: false,
+            term: Term(0),
+            sealed_term: Term(0),
+            history: None,
+            received_lsn: Lsn::ZERO,
+            replayed_lsn: Lsn::ZERO,
+            receiver: None,
+            standbys: Vec::new(),
+            applied_quorum: None,
+            source: None,
+            progress: None,
+            archive: ArchiveStatus::default(),
+            health: Default::default(),
+            promise: None,
+            admits_clients: false,
+            cancelled_waits: 0,
+            pending_restart: Vec::new(),
+            raised_parameters: Vec::new(),
+            refused_parameters: Vec::new(),
+            stale_collations: None,
+            sort_orders: Default::default(),
+            upgraded: None,
+            weak_commits: None,
+            closed_databases: None,
+            closed_roles: None,
+            altered_parameters: Vec::new(),
+            volume_nearly_full: false,
+            volume: None,
+            wal_volume: None,
+            logical_slots: Vec::new(),
+            plain_refusals: Default::default(),
+            secrets_changed_at_ms: None,
+            silence: None,
+            divergent: None,
+            follower: None,
+            can_retire: true,
+            resume: Some(ResumeStatus::default()),
+            first_timeline: None,
+            token_fate: None,
+            awaits_masking: false,
+            digest: None,
+        };
+        Self { status: Arc::new(Mutex::new(status)), updated: Arc::default() }
+    }
+
+    /// A copy of the status.
+    #[must_use]
+    pub fn status(&self) -> InstanceStatus {
+        self.status.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Changes the status.
+    pub fn update<T>(&self, change: impl FnOnce(&mut InstanceStatus) -> T) -> T {
+        let outcome = change(&mut self.status.lock().unwrap_or_else(PoisonError::into_inner));
+        self.updated.notify_waiters();
+        outcome
+    }
+
+    /// The status's digest, once it is another than `known`.
+    pub async fn await_change(&self, known: u64) -> u64 {
+        loop {
+            let updated = self.updated.notified();
+            match self.status().digest() {
+                digest if digest == known => updated.await,
+                digest => return digest,
+            }
+        }
+    }
+
+    /// Changes what is shown about `spec.backup.restoreOnCreate`.
+    pub fn update_resume<T>(&self, change: impl FnOnce(&mut ResumeStatus) -> T) -> T {
+        self.update(|status| change(status.resume.get_or_insert_default()))
+    }
+
+    /// Says what the agent is doing.
+    pub fn set_phase(&self, phase: Phase, message: impl Into<String>) {
+        let message = message.into();
+        self.update(|status| {
+            if status.phase != phase || status.message != message {
+                tracing::info!(phase = ?phase, detail = %message, "phase");
+            }
+            status.phase = phase;
+            status.message = message;
+        });
+    }
+}

@@ -1,6 +1,0 @@
-//! Failsafe: a primary goes on without the API server while enough of the other instances promise not to seal against its term.
-
-pub mod ask;
-pub mod book;
-pub mod give;
-pub mod peers;

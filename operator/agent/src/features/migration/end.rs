@@ -1,0 +1,126 @@
+//! Neither server follows the other any more. Whoever took the writes goes on doing so, and the other one keeps what it has.
+
+use std::{iter::once, time::Duration};
+
+use pgherd_core::agent_api::{MigrationPhase, MigrationReport};
+
+use super::{
+    MigrationError, PATIENCE,
+    access::Access,
+    connect_source,
+    copy::is_prepared,
+    find_leader,
+    side::{Side, drop_slot, drop_subscription, last_limit, one, render_limits, unsubscribe},
+    statements::{CLEAR, DATABASES},
+};
+use crate::{
+    base::causes::describe_chain,
+    postgres::sql::{Session, SqlError},
+    state::agent::Agent,
+};
+
+/// A server is slow right after its recovery, and a failure here repeats the restore.
+const RESTORED_PATIENCE: Duration = Duration::from_secs(60);
+
+/// Takes away what the migration needed: here in any case, and on the other server if that still exists and answers.
+pub(super) async fn end(agent: &Agent, source: Option<&Access>) -> Result<MigrationReport, MigrationError> {
+    let ours = find_prepared(agent).await?;
+    if ours.databases.is_empty() {
+        return Ok(MigrationReport { phase: MigrationPhase::Apart, message: None, differences: None });
+    }
+    let (theirs, mut left) = match source {
+        Some(source) => match connect_source(source, &ours.names()).await {
+            Ok(side) => (Some(side), None),
+            Err(error) => (None, Some(describe_chain(&error))),
+        },
+        None => (None, None),
+    };
+    let leads = leads(&ours, theirs.as_ref()).await?;
+    if let Some(theirs) = theirs.as_ref().filter(|_| !leads)
+        && theirs.is_open().await? == Some(false)
+    {
+        theirs.open().await?;
+    }
+    for (index, (_, own)) in ours.databases.iter().enumerate() {
+        match theirs.as_ref().and_then(|theirs| theirs.databases.get(index)) {
+            Some((_, other)) => {
+                unsubscribe(other, Some(own), PATIENCE).await?;
+                unsubscribe(own, Some(other), PATIENCE).await?;
+                if let Err(error) = other.execute(CLEAR).await {
+                    left = Some(describe_chain(&error));
+                }
+            }
+            None => {
+                unsubscribe(own, None, PATIENCE).await?;
+                drop_slot(own, PATIENCE).await?;
+            }
+        }
+    }
+    let is_open = ours.is_open().await? == Some(true);
+    for (name, own) in &ours.databases {
+        // In one transaction: a call that goes on after an interruption sees by what is closed who took the writes.
+        let open = if is_open { String::new() } else { render_limits(once((name.as_str(), last_limit(own).await?))) };
+        own.execute(&format!("{open}{CLEAR}")).await?;
+    }
+    let message = left.map(|why| {
+        format!("the publications, slots and subscriptions called pgherd_migration are left on the other server, and slots keep its WAL: {why}")
+    });
+    Ok(MigrationReport {
+        phase: if leads { MigrationPhase::Completed } else { MigrationPhase::Cancelled },
+        message,
+        differences: None,
+    })
+}
+
+/// Frees restored data of a migration that ran when it was backed up: it can't go on from there, and would keep clients out. Touches no other
+/// server. Returns a sentence for each database that followed, since it may lack rows.
+pub(crate) async fn clear_restored(agent: &Agent) -> Result<Vec<String>, SqlError> {
+    let admin = Session::connect_own(&agent.layout, "postgres", RESTORED_PATIENCE).await?;
+    let mut told = Vec::new();
+    for row in admin.query(DATABASES, &[]).await? {
+        let name: &str = row.get(0);
+        let session = match Session::connect_own(&agent.layout, name, RESTORED_PATIENCE).await {
+            // The status names databases that can't be opened.
+            Err(error) if error.refusal().is_some() => continue,
+            session => session?,
+        };
+        if !is_prepared(&session).await? {
+            continue;
+        }
+        session.execute("SET synchronous_commit = local").await?;
+        drop_subscription(&session).await?;
+        if one(&admin, "SELECT datconnlimit = 0 FROM pg_database WHERE datname = $1", &[&name]).await?.get(0) {
+            session.execute(&render_limits(once((name, last_limit(&session).await?)))).await?;
+            tracing::warn!(database = name, "the restored database followed another server, and may lack rows");
+            told.push(format!("the database {name} followed another server in a migration: it has only the rows that had arrived, and its sequences \
+                 are behind them (use setval)"));
+        }
+        session.execute(CLEAR).await?;
+    }
+    Ok(told)
+}
+
+/// The databases that move, or have moved.
+async fn find_prepared(agent: &Agent) -> Result<Side, MigrationError> {
+    let admin = Session::connect_own(&agent.layout, "postgres", PATIENCE).await?;
+    let names: Vec<String> = admin.query(DATABASES, &[]).await?.iter().map(|row| row.get(0)).collect();
+    let mut databases = Vec::new();
+    for name in names {
+        let session = Session::connect_own(&agent.layout, &name, PATIENCE).await?;
+        if is_prepared(&session).await? {
+            databases.push((name, session));
+        }
+    }
+    Ok(Side { admin, databases })
+}
+
+/// Whether this cluster takes the writes; where the other server can't say, or each takes some, whether it lets clients in.
+async fn leads(ours: &Side, theirs: Option<&Side>) -> Result<bool, MigrationError> {
+    if let Some(theirs) = theirs {
+        match find_leader(theirs, ours).await {
+            Err(MigrationError::Refused(_)) => {}
+            found => return found,
+        }
+    }
+    Ok(ours.is_open().await? != Some(false))
+}

@@ -1,0 +1,154 @@
+//! What is other in a cluster than on the server that its data came from, for whoever moves in: settings and entries of pg_hba.conf that
+//! don't come along, passwords that are new or don't work, databases that nobody can open. Changes nothing.
+
+use std::{collections::BTreeMap, fs, io, path::Path};
+
+use pgherd_core::postgres::{
+    conf_file::merge_conf,
+    fitting::fit_defaults,
+    hba::render_hba,
+    inherited::{INHERITED, OWN_HEADER},
+    quote::quote_identifier,
+    source::{Known, find_lost_entries, find_lost_settings, select_users_part},
+};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    postgres::{
+        access::{Closed, observe_closed},
+        config::observe_major,
+        probe::PATIENCE,
+        sql::{Session, SqlError},
+    },
+    state::{agent::Agent, error::StepError},
+    volume::{
+        inherited::read_text,
+        stored::{Stored, write_record},
+    },
+};
+
+/// So many of a kind are named.
+const NAMED: usize = 30;
+/// `DROP DATABASE` sets this mark and removes the files before it commits.
+const HALF_DROPPED: &str = "SELECT datname::text FROM pg_database WHERE datconnlimit = -2 ORDER BY 1";
+
+/// In the data directory of a standby.
+pub(crate) const KEPT_SOURCE_FILES: &str = "pgherd.source-settings.json";
+
+/// The configuration that came with the data; to be read before it is replaced.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SourceFiles {
+    conf: String,
+    auto_conf: String,
+    hba: String,
+}
+
+impl SourceFiles {
+    /// Reads what is there.
+    #[must_use]
+    pub fn read(pgdata: &Path) -> Self {
+        let read = |name: &str| read_text(&pgdata.join(name));
+        Self { conf: read("postgresql.conf"), auto_conf: read("postgresql.auto.conf"), hba: read("pg_hba.conf") }
+    }
+
+    /// Keeps what is there in the data directory, for a standby that compares it at its promotion.
+    pub(crate) fn keep(pgdata: &Path) -> Result<(), StepError> {
+        Ok(write_record(&pgdata.join(KEPT_SOURCE_FILES), &Self::read(pgdata))?)
+    }
+
+    /// What [`Self::keep`] has kept.
+    pub(crate) fn read_kept(pgdata: &Path) -> Result<Self, StepError> {
+        let path = pgdata.join(KEPT_SOURCE_FILES);
+        let kept = Stored::read(&path).into_result()?;
+        kept.ok_or_else(|| StepError::Files { action: "read", path, source: io::ErrorKind::NotFound.into() })
+    }
+
+    /// It was no cluster of pgherd's.
+    fn is_foreign(&self) -> bool {
+        !self.conf.starts_with(OWN_HEADER)
+    }
+}
+
+/// One sentence for each kind of difference, while the server runs on the data.
+pub async fn find_differences(agent: &Agent, source: &SourceFiles) -> Result<Vec<String>, SqlError> {
+    let config = agent.config();
+    let session = Session::connect_own(&agent.layout, "postgres", PATIENCE).await?;
+    let mut found = Vec::new();
+    let settings = merge_conf(&[select_users_part(&source.conf), &source.auto_conf]);
+    // What pgherd chooses here holds as well.
+    let mut parameters = fit_defaults(config.size, None, &config.parameters);
+    parameters.extend(config.parameters.clone());
+    let lost = find_lost_settings(&settings, &parameters, &observe_known(&session).await?);
+    tell(&mut found, "settings that were not taken over (set what you need in spec.postgresql.parameters)", &lost);
+    if source.conf.is_empty() {
+        let names = INHERITED.join(", ");
+        found.push(format!(
+            "the data came without postgresql.conf, so its settings are not known: set {names} in spec.postgresql.parameters as they were"
+        ));
+    }
+    let entries = find_lost_entries(
+        &source.hba,
+        &render_hba(&config.hba, observe_major(&agent.layout.pgdata), config.admitted()),
+    );
+    tell(
+        &mut found,
+        "entries of pg_hba.conf that were not taken over (add what you need to spec.postgresql.pgHba)",
+        &entries,
+    );
+    if source.is_foreign() {
+        found.extend(find_taken_names(agent, &session).await?);
+    }
+    let Closed { databases, roles } = observe_closed(&session, &config.hba).await?;
+    tell(&mut found, "databases that can't be opened, since the image lacks their locale", &databases);
+    tell(&mut found, "roles that can't log in, since their password is stored as MD5", &roles);
+    for difference in &found {
+        tracing::warn!(difference, "this differs from the server that the data came from");
+    }
+    Ok(found)
+}
+
+/// One sentence if the recovery has ended in the middle of a `DROP DATABASE`.
+pub async fn find_half_dropped(agent: &Agent) -> Result<Vec<String>, SqlError> {
+    let session = Session::connect_own(&agent.layout, "postgres", PATIENCE).await?;
+    let dropped: Vec<String> = session.query(HALF_DROPPED, &[]).await?.iter().map(|row| row.get(0)).collect();
+    let mut found = Vec::new();
+    tell(&mut found, "databases that were being dropped (for their data, restore to an earlier target)", &dropped);
+    Ok(found)
+}
+
+/// Adds a sentence that lists the names, if there are any.
+pub(crate) fn tell(found: &mut Vec<String>, what: &str, names: &[String]) {
+    if !names.is_empty() {
+        let more = if names.len() > NAMED { "; …" } else { "" };
+        found.push(format!("{what}: {}{more}", names.get(..NAMED).unwrap_or(names).join("; ")));
+    }
+}
+
+async fn observe_known(session: &Session) -> Result<BTreeMap<String, Known>, SqlError> {
+    let rows = session.query("SELECT lower(name), unit, boot_val FROM pg_settings", &[]).await?;
+    Ok(rows.iter().map(|row| (row.get(0), Known { unit: row.get(1), default: row.get(2) })).collect())
+}
+
+/// The application's role and database have names that the source may have used.
+async fn find_taken_names(agent: &Agent, session: &Session) -> Result<Vec<String>, SqlError> {
+    let read = |name: &str| fs::read_to_string(agent.layout.app.join(name)).unwrap_or_default().trim().to_owned();
+    let (role, database) = (read("username"), read("dbname"));
+    let mut found = Vec::new();
+    if !session.query("SELECT 1 FROM pg_roles WHERE rolname = $1", &[&role]).await?.is_empty() {
+        found.push(format!(
+            "the role {role} existed already: its password is now the one in the Secret {}-app",
+            agent.config().cluster
+        ));
+    }
+    let owner =
+        "SELECT pg_get_userbyid(datdba)::text FROM pg_database WHERE datname = $1 AND pg_get_userbyid(datdba) <> $2";
+    if let Some(row) = session.query(owner, &[&database, &role]).await?.first() {
+        let owner: String = row.get(0);
+        let statement = format!("ALTER DATABASE {} OWNER TO {}", quote_identifier(&database), quote_identifier(&role));
+        found.push(format!(
+            "the database {database} existed already and belongs to {owner}; to change that, run {statement}"
+        ));
+    }
+    Ok(found)
+}

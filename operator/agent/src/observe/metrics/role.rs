@@ -1,0 +1,52 @@
+//! The role that the user's queries run as. They log in as it: a session that only took its place by `SET ROLE` could be the superuser
+//! again by one word in a query, or in a view or a function that somebody put in a query's way.
+
+use std::{sync::Arc, time::Duration};
+
+use pgherd_core::agent_api::METRICS_ROLE;
+use tokio::time::sleep;
+
+use crate::{
+    postgres::sql::{Session, SqlError},
+    state::agent::Agent,
+};
+
+/// Whether the role is missing is asked this often.
+const TICK: Duration = Duration::from_secs(5);
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// Makes the role on a primary that has queries to run, once per start of the server; never ends. Replicas get it with everything else.
+pub(super) async fn keep_role(agent: Arc<Agent>) {
+    let mut made_for = None;
+    loop {
+        sleep(TICK).await;
+        let has_queries = agent.config().monitoring.as_ref().is_some_and(|monitoring| !monitoring.queries.is_empty());
+        let status = agent.board.status();
+        let generation = agent.server.postgres.generation();
+        if !has_queries || !status.is_primary || !status.postgres_up || made_for == Some(generation) {
+            continue;
+        }
+        let made = async {
+            let session = Session::connect_own(&agent.layout, "postgres", PATIENCE).await?;
+            ensure_role(&session).await
+        };
+        match made.await {
+            Ok(()) => made_for = Some(generation),
+            Err(error) => {
+                tracing::warn!(error = %error, role = METRICS_ROLE, "failed to make the role for the queries of spec.monitoring")
+            }
+        }
+    }
+}
+
+/// Makes the role, or takes back what it should not have. It has no password: it gets in over the unix socket alone.
+pub(crate) async fn ensure_role(session: &Session) -> Result<(), SqlError> {
+    let present = session.query("SELECT 1 FROM pg_roles WHERE rolname = $1", &[&METRICS_ROLE]).await?;
+    let verb = if present.is_empty() { "CREATE" } else { "ALTER" };
+    let statements = format!(
+        "SET synchronous_commit = local; \
+         {verb} ROLE {METRICS_ROLE} LOGIN NOSUPERUSER NOCREATEDB NOCREATEROLE NOREPLICATION NOBYPASSRLS INHERIT PASSWORD NULL; \
+         GRANT pg_monitor TO {METRICS_ROLE}; ALTER ROLE {METRICS_ROLE} SET temp_file_limit = '256MB'"
+    );
+    session.execute(&statements).await
+}

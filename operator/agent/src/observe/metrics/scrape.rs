@@ -1,0 +1,92 @@
+//! One scrape at a time: who comes while one is under way gets its answer.
+
+use std::{sync::Arc, time::Duration};
+
+use tokio::{
+    sync::Mutex,
+    time::{Instant, timeout_at},
+};
+
+use super::{
+    custom::{Memory, Server},
+    server,
+    text::{Exposition, Figure},
+};
+use crate::{postgres::config::Role, state::agent::Agent};
+
+/// An answer of just now serves once more: nobody keeps PostgreSQL busy by asking over and over.
+const FRESH: Duration = Duration::from_secs(1);
+/// For what every instance is asked.
+const FIRST: Duration = Duration::from_secs(4);
+/// For everything: a Prometheus waits for ten seconds if it is told nothing else.
+const WHOLE: Duration = Duration::from_secs(9);
+
+const TOOK: Figure<'static> = Figure::gauge("pg_exporter_last_scrape_duration_seconds", "Time that this scrape took");
+const CUT: Figure<'static> =
+    Figure::gauge("pg_exporter_last_scrape_error", "1 when metrics are missing for want of time");
+
+/// Makes the answers.
+pub(super) struct Scraper {
+    agent: Arc<Agent>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    /// When it was complete, and what it was.
+    last: Option<(Instant, Arc<str>)>,
+    memory: Memory,
+}
+
+impl Scraper {
+    pub(super) fn new(agent: Arc<Agent>) -> Self {
+        Self { agent, state: Mutex::default() }
+    }
+
+    /// The metrics as they are now.
+    pub(super) async fn scrape(&self) -> Arc<str> {
+        let asked = Instant::now();
+        let mut state = self.state.lock().await;
+        if let Some((at, last)) = &state.last
+            && *at + FRESH > asked
+        {
+            return Arc::clone(last);
+        }
+        let started = Instant::now();
+        let mut metrics = Exposition::default();
+        let first = timeout_at(started + FIRST, server::ask(&self.agent.layout, &mut metrics)).await;
+        let rest = self.run_queries(&mut state.memory, started + WHOLE, &mut metrics).await;
+        let _ = metrics.add(CUT, &[], f64::from(u8::from(first.is_err() || !rest)));
+        let _ = metrics.add(TOOK, &[], started.elapsed().as_secs_f64());
+        let text: Arc<str> = metrics.render().into();
+        state.last = Some((Instant::now(), Arc::clone(&text)));
+        text
+    }
+
+    /// Adds what the user's queries give; false if they were broken off. A standby that is about to be promoted has to replay what it has,
+    /// and a query can hold that up: there is none from the moment on in which it is detached from its primary.
+    async fn run_queries(&self, memory: &mut Memory, until: Instant, metrics: &mut Exposition) -> bool {
+        let config = self.agent.config();
+        let (Some(monitoring), Some(sample)) = (&config.monitoring, self.agent.server.sample()) else { return true };
+        // A copy that is still being made has data that its scripts are yet to mask.
+        if monitoring.queries.is_empty()
+            || sample.lockout.is_some()
+            || (self.agent.layout.building_marker().exists()
+                && self.agent.server.role() != Some(Role::Following { admits_clients: true }))
+            || matches!(self.agent.server.role(), Some(Role::Standby { upstream: None, .. }))
+        {
+            return true;
+        }
+        let layout = &self.agent.layout;
+        let server = Server {
+            layout,
+            is_primary: !sample.in_recovery,
+            version: (sample.server_version / 10_000, sample.server_version % 10_000),
+        };
+        tokio::select! {
+            biased;
+            () = self.agent.server.await_detached() => false,
+            () = memory.run(&server, monitoring, until, metrics) => true,
+        }
+    }
+}

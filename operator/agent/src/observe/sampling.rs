@@ -1,0 +1,184 @@
+//! The small tasks that feed the agent: sampling PostgreSQL, proving the disk, copying certificates. They observe and
+//! publish; none of them changes what the server is.
+
+use std::{
+    fs::File,
+    io::{self, Seek, SeekFrom, Write},
+    path::Path,
+    pin::pin,
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
+
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
+
+use crate::{
+    base::{file_work, layout::Layout},
+    network::tls::apply_certificates,
+    observe::health::replay::LagWatch,
+    postgres::{interface::LocalSession, probe::Sample, sql::SqlError},
+    state::{agent::Agent, server::Server, status},
+    volume,
+};
+
+/// PostgreSQL is asked this often.
+const SAMPLE_EVERY: Duration = Duration::from_millis(400);
+/// While it starts, or its primary is silent: who waits for it is told at once.
+const SAMPLE_SOON: Duration = Duration::from_millis(100);
+/// An idle primary is heard at half of `wal_sender_timeout`.
+const KEEPALIVE_MS: u64 = 2_600;
+/// A start that takes longer than so many questions is a recovery.
+const STARTING_TRIES: u32 = 50;
+/// The first timeout of a sample. It doubles after each timeout, because a new session costs a busy server more than an answer does.
+const FIRST_TIMEOUT: Duration = Duration::from_secs(5);
+const LONGEST_TIMEOUT: Duration = Duration::from_secs(80);
+/// A sample that has taken this long is late.
+const LATE: Duration = Duration::from_secs(1);
+
+/// Samples PostgreSQL and keeps the status current; never ends.
+pub async fn keep_sampling(agent: Arc<Agent>) {
+    let server = &agent.server;
+    let mut session: Option<Box<dyn LocalSession>> = None;
+    let mut lag = LagWatch::default();
+    let (mut answered, mut tries) = (0, (0, 0_u32));
+    let mut bound = FIRST_TIMEOUT;
+    loop {
+        let generation = server.postgres.generation();
+        let mut pause = SAMPLE_EVERY;
+        status::show_config(&agent);
+        if session.as_ref().is_some_and(|open| open.generation() != generation) {
+            session = None;
+        }
+        let asked = await_sample(&agent, sample(server, &mut session, bound)).await;
+        bound = if matches!(asked, Err(SqlError::Timeout)) { (bound * 2).min(LONGEST_TIMEOUT) } else { FIRST_TIMEOUT };
+        match asked.inspect_err(|error| tracing::debug!(error = %error, "no sample")).ok().flatten() {
+            Some(sample) => {
+                lag.note(&agent, &sample);
+                status::show_sample(&agent, &sample);
+                if sample.receiver.as_ref().is_some_and(|receiver| receiver.silent_ms > KEEPALIVE_MS) {
+                    pause = SAMPLE_SOON;
+                }
+                server.publish_sample(sample);
+                if answered != generation {
+                    answered = generation;
+                    agent.wake.notify_one();
+                }
+            }
+            None => {
+                session = None;
+                if server.sample().is_none() {
+                    status::show_silence(&agent.board);
+                }
+                tries = if tries.0 == generation { (generation, tries.1.saturating_add(1)) } else { (generation, 0) };
+                if answered != generation && server.role().is_some() && tries.1 < STARTING_TRIES {
+                    pause = SAMPLE_SOON;
+                }
+            }
+        }
+        sleep(pause).await;
+    }
+}
+
+/// None while no server is meant to run.
+async fn sample(
+    server: &Server,
+    session: &mut Option<Box<dyn LocalSession>>,
+    bound: Duration,
+) -> Result<Option<Sample>, SqlError> {
+    if server.role().is_none() {
+        return Ok(None);
+    }
+    let open = match session {
+        Some(open) => open,
+        None => session.insert(server.postgres.connect(bound).await?),
+    };
+    open.sample().await.map(Some)
+}
+
+/// Waits for the answer. While it is late, the status says so and busy clients have to give way.
+async fn await_sample<T>(agent: &Agent, answer: impl Future<Output = T>) -> T {
+    let mut answer = pin!(answer);
+    loop {
+        if let Ok(answer) = timeout(LATE, &mut answer).await {
+            return answer;
+        }
+        agent.server.postgres.slow_down_busy_clients().await;
+        if agent.server.sample().is_none() {
+            status::show_silence(&agent.board);
+        }
+    }
+}
+
+/// Proves once a second that the volumes take a write to the platter, and looks how much room there is; never ends. A write that hangs is not joined by
+/// another one.
+pub async fn keep_proving_the_disk(agent: Arc<Agent>) {
+    let mut wal_written_at = None;
+    loop {
+        let shared = Arc::clone(&agent);
+        match file_work::run(move || check_volumes(&shared, wal_written_at)).await {
+            Ok(written_at) => wal_written_at = written_at,
+            Err(error) => tracing::warn!(error = %error, "the test write to the volume did not finish"),
+        }
+        sleep(Duration::from_secs(1)).await;
+    }
+}
+
+/// Blocks for as long as the disk does. Takes and returns the time of the newest WAL file, which is read only while PostgreSQL is silent.
+fn check_volumes(agent: &Agent, wal_written_before: Option<SystemTime>) -> Option<SystemTime> {
+    let (layout, vitals) = (&agent.layout, &agent.server.vitals);
+    let mut volumes = [Some(&layout.volume), layout.wal_volume.as_ref()].into_iter().flatten();
+    match volumes.try_for_each(|volume| prove_disk(&volume.join("pgherd.probe"))) {
+        Ok(()) => vitals.disk.note(),
+        Err(error) => tracing::warn!(error = %error, "the volume did not take a write"),
+    }
+    // Also while PostgreSQL is down because there is none.
+    let room = volume::observe_room(&layout.volume);
+    let wal_room = layout.wal_volume.as_deref().and_then(volume::observe_room);
+    agent.board.update(|status| (status.volume, status.wal_volume) = (room, wal_room));
+    let is_silent = agent.server.role().is_some() && agent.server.sample().is_none();
+    let wal_written_at = is_silent.then(|| observe_last_wal_write(layout)).flatten();
+    if wal_written_before.is_some() && wal_written_at > wal_written_before {
+        vitals.wal.note();
+    }
+    wal_written_at
+}
+
+fn observe_last_wal_write(layout: &Layout) -> Option<SystemTime> {
+    let files = layout.pgdata.join("pg_wal").read_dir().ok()?.filter_map(|entry| entry.ok()?.metadata().ok());
+    files.filter(|file| file.is_file()).filter_map(|file| file.modified().ok()).max()
+}
+
+/// Overwrites the same 4 KiB, so that a full disk is not taken for a dead one.
+fn prove_disk(path: &Path) -> io::Result<()> {
+    let mut file = File::options().create(true).truncate(false).write(true).open(path)?;
+    file.seek(SeekFrom::Start(0))?;
+    file.write_all(&[0x5A; 4096])?;
+    file.sync_data()
+}
+
+/// Copies changed certificates, tells PostgreSQL and whoever watches `changed`; never ends.
+pub async fn keep_certificates(agent: Arc<Agent>, changed: watch::Sender<u64>) {
+    loop {
+        let changed_at_ms = [&agent.layout.app, &agent.layout.tls_source].map(|mount| observe_change(mount));
+        agent.board.update(|status| status.secrets_changed_at_ms = changed_at_ms.into_iter().max().flatten());
+        sleep(Duration::from_secs(5)).await;
+        match apply_certificates(&agent.layout.tls_source, &agent.layout.tls()) {
+            Ok(true) => {
+                tracing::info!("the certificates changed");
+                agent.server.postgres.reload().await;
+                changed.send_modify(|version| *version += 1);
+            }
+            Ok(false) => {}
+            Err(error) => tracing::warn!(error = %error, "failed to read the new certificates; keeping the last ones"),
+        }
+    }
+}
+
+/// The kubelet changes a mounted Secret by a new link `..data`. The mount's own time also moves when nothing changes.
+fn observe_change(mount: &Path) -> Option<i64> {
+    let changed_at = mount.join("..data").symlink_metadata().ok()?.modified().ok()?;
+    Some(jiff::Timestamp::try_from(changed_at).ok()?.as_millisecond())
+}

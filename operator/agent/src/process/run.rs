@@ -1,0 +1,246 @@
+//! `pgherd agent-main`: starts the parts, then the control loop: look, decide, act, again on every change, until SIGTERM.
+
+use std::{fs::File, os::fd::AsFd, path::Path, process::ExitCode, sync::Arc, time::Duration};
+
+use futures::future::BoxFuture;
+use nix::sys::signal::SigSet;
+use pgherd_core::agent_api::{InstanceConfig, METRICS_PORT, Phase, paths};
+use tokio::{
+    runtime::Handle,
+    signal::unix::{SignalKind, signal},
+    sync::watch,
+    task::JoinHandle,
+    time::{sleep, timeout},
+};
+
+use crate::{
+    api::{probes, server},
+    archive::{diverged, presence, socket, unarchived, window},
+    base::{
+        causes::describe_chain,
+        identity::{Identity, observe_identity},
+        layout::Layout,
+        runtime::{build_runtime, start_log},
+        status_board::Board,
+    },
+    lease::{
+        fencer::Fencer,
+        holding::Lease,
+        isolated::{self, IsolatedRegister},
+        peers::TlsPeers,
+        promise_book::PromiseBook,
+        store::RegisterStore,
+    },
+    network::tls::apply_certificates,
+    observe::{
+        catalog, health, metrics,
+        postmaster_watch::keep_connecting,
+        sampling::{keep_certificates, keep_proving_the_disk, keep_sampling},
+        slowness,
+    },
+    postgres::{local::LocalPostgres, parameters::accept_parameters},
+    process::control_loop,
+    state::{
+        agent::Agent,
+        server::Server,
+        settings::{read_config, watch_config},
+    },
+    steps::{
+        bootstrap::show_recovery,
+        catch_up::OwnArchive,
+        standby::{departure, token},
+        stop,
+    },
+    tenure::{
+        admission::watch::keep_admission,
+        keep::{keep_renewing, watch_register},
+    },
+};
+
+/// Runs the agent until SIGTERM; the supervisor has started it.
+#[must_use]
+pub fn run_main() -> ExitCode {
+    // The supervisor blocks every signal for itself, and a child inherits that.
+    let _ = SigSet::all().thread_unblock();
+    start_log();
+    match build_runtime().and_then(|runtime| Ok((runtime, isolated::build_runtime()?))) {
+        Ok((runtime, isolated)) => runtime.block_on(serve(isolated.handle())),
+        Err(error) => {
+            tracing::error!(error = %error, "failed to start the runtime");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+async fn serve(isolated: &Handle) -> ExitCode {
+    let wal_volume = Path::new(paths::WAL_VOLUME);
+    let layout = Layout { wal_volume: wal_volume.is_dir().then(|| wal_volume.to_owned()), ..Layout::pod() };
+    let identity = match observe_identity() {
+        Ok(identity) => identity,
+        Err(error) => {
+            tracing::error!(error = %error, "failed to start");
+            return ExitCode::FAILURE;
+        }
+    };
+    let Ok(mut terminate) = signal(SignalKind::terminate()) else { return ExitCode::FAILURE };
+    let board = Board::new(&identity);
+    tokio::select! {
+        agent = prepare(layout, identity, board, isolated) => match agent {
+            Some((agent, certificates)) => {
+                let on_term = Arc::clone(&agent);
+                drop(tokio::spawn(async move {
+                    terminate.recv().await;
+                    tracing::info!("SIGTERM");
+                    on_term.shutdown.cancel();
+                }));
+                Box::pin(run_tasks(agent, certificates, isolated.clone())).await;
+                ExitCode::SUCCESS
+            }
+            None => ExitCode::FAILURE,
+        },
+        _ = terminate.recv() => ExitCode::SUCCESS,
+    }
+}
+
+/// Waits for what the agent can't do without: certificates, a configuration, a client for the API server.
+async fn prepare(
+    layout: Layout,
+    identity: Identity,
+    board: Board,
+    isolated: &Handle,
+) -> Option<(Arc<Agent>, watch::Receiver<u64>)> {
+    while let Err(error) = apply_certificates(&layout.tls_source, &layout.tls()) {
+        tracing::warn!(error = %describe_chain(&error), "waiting for the certificates");
+        sleep(Duration::from_secs(1)).await;
+    }
+    let config = loop {
+        match read_config(&layout.config) {
+            Ok(config) => break config,
+            Err(error) => {
+                board.set_phase(Phase::Failed, describe_chain(&error));
+                sleep(Duration::from_secs(1)).await;
+            }
+        }
+    };
+    board.set_phase(Phase::Waiting, "");
+    let store = IsolatedRegister::open(isolated, &identity.namespace, &config.cluster)
+        .await
+        .inspect_err(|error| tracing::error!(error = %error, "no client for the API server"))
+        .ok()?;
+    let accepted = accept_parameters(&layout, &board, config.clone()).await;
+    let (sender, receiver) = watch::channel(Arc::new(accepted));
+    drop(tokio::spawn(watch_config(layout.clone(), board.clone(), config, sender)));
+    let fencer = Fencer::at(&layout.fencer_socket());
+    let agent = Arc::new(assemble(identity, layout, receiver, Box::new(store), fencer, board));
+    let (changed, certificates) = watch::channel(0);
+    drop(tokio::spawn(keep_certificates(Arc::clone(&agent), changed)));
+    Some((agent, certificates))
+}
+
+/// An agent with the PostgreSQL of this machine.
+#[must_use]
+pub fn assemble(
+    identity: Identity,
+    layout: Layout,
+    config: watch::Receiver<Arc<InstanceConfig>>,
+    store: Box<dyn RegisterStore>,
+    fencer: Fencer,
+    board: Board,
+) -> Agent {
+    let peers = TlsPeers::new(layout.clone(), &config.borrow().cluster, &identity.namespace);
+    let promises = PromiseBook::open(&layout.volume);
+    let lease = Lease::new(&identity, &config, store, promises, Arc::new(peers), fencer);
+    let postgres = LocalPostgres::new(layout.clone(), &identity.pod, config.clone());
+    Agent::new(identity, layout, config, board, lease, Server::new(Arc::new(postgres)), Box::new(OwnArchive))
+}
+
+/// Starts the agent's tasks and runs the control loop until the agent is told to end.
+pub fn run_agent(agent: Arc<Agent>, certificates: watch::Receiver<u64>) -> BoxFuture<'static, ()> {
+    Box::pin(run_tasks(agent, certificates, Handle::current()))
+}
+
+/// The tasks that keep a primary alive run on `isolated`; see [`isolated`].
+async fn run_tasks(agent: Arc<Agent>, certificates: watch::Receiver<u64>, isolated: Handle) {
+    let _tasks = Tasks(vec![
+        isolated.spawn(watch_register(Arc::clone(&agent))),
+        isolated.spawn(keep_renewing(Arc::clone(&agent))),
+        isolated.spawn(slowness::keep_watching(Arc::clone(&agent))),
+        isolated.spawn(probes::serve(Arc::clone(&agent))),
+        tokio::spawn(keep_sampling(Arc::clone(&agent))),
+        tokio::spawn(keep_connecting(Arc::clone(&agent))),
+        tokio::spawn(keep_admission(Arc::clone(&agent))),
+        tokio::spawn(keep_proving_the_disk(Arc::clone(&agent))),
+        tokio::spawn(server::serve(Arc::clone(&agent), certificates)),
+        tokio::spawn(socket::serve(Arc::clone(&agent))),
+        tokio::spawn(wake_on_ended_child(Arc::clone(&agent))),
+        tokio::spawn(window::keep_window(Arc::clone(&agent))),
+        tokio::spawn(unarchived::keep_bringing(Arc::clone(&agent))),
+        tokio::spawn(presence::keep_present(Arc::clone(&agent))),
+        tokio::spawn(departure::keep_noting(Arc::clone(&agent))),
+        tokio::spawn(token::keep_withdrawing(Arc::clone(&agent))),
+        tokio::spawn(catalog::keep_looking(Arc::clone(&agent))),
+        tokio::spawn(health::keep_checking(Arc::clone(&agent))),
+        tokio::spawn(metrics::serve(Arc::clone(&agent), METRICS_PORT)),
+    ]);
+    diverged::show_recorded(&agent);
+    let _volume = tokio::select! {
+        lock = lock_volume(&agent) => lock,
+        () = agent.shutdown.cancelled() => None,
+    };
+    show_recovery(&agent);
+    Box::pin(control_loop::run(&agent)).await;
+    stop::shut_down(&agent).await;
+}
+
+/// End with whoever started them.
+struct Tasks(Vec<JoinHandle<()>>);
+
+impl Drop for Tasks {
+    fn drop(&mut self) {
+        self.0.iter().for_each(JoinHandle::abort);
+    }
+}
+
+/// The volume's lock, on the file that the supervisor handed over as stdin; waits while another container has it. Without
+/// such a file (tests) there is no lock.
+async fn lock_volume(agent: &Agent) -> Option<File> {
+    let file = File::from(std::io::stdin().as_fd().try_clone_to_owned().ok()?);
+    if !file.metadata().is_ok_and(|metadata| metadata.is_file()) {
+        return None;
+    }
+    loop {
+        match file.try_lock() {
+            Ok(()) => return Some(file),
+            Err(std::fs::TryLockError::WouldBlock) => {
+                agent.board.set_phase(Phase::Waiting, "another container still uses the volume")
+            }
+            Err(std::fs::TryLockError::Error(error)) => {
+                tracing::warn!(error = %error, "the volume's file system does not support file locks");
+                return None;
+            }
+        }
+        agent.beat();
+        sleep(Duration::from_millis(500)).await;
+    }
+}
+
+/// A server that dies is noticed at once and not at the next turn; never ends.
+async fn wake_on_ended_child(agent: Arc<Agent>) {
+    let Ok(mut ended) = signal(SignalKind::child()) else { return };
+    while ended.recv().await.is_some() {
+        agent.wake.notify_one();
+    }
+}
+
+/// Waits until `agent` shows a phase, for tests.
+///
+/// # Errors
+/// The last status, when it does not within `patience`.
+pub async fn wait_for_phase(agent: &Agent, phase: Phase, patience: Duration) -> Result<(), String> {
+    let reached = async {
+        while agent.board.status().phase != phase {
+            sleep(Duration::from_millis(50)).await;
+        }
+    };
+    timeout(patience, reached).await.map_err(|_| format!("{:?}", agent.board.status()))
+}

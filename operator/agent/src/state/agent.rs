@@ -1,0 +1,153 @@
+//! What the agent's parts share: who this instance is, its hold on the Lease, its server, and its archive. A function takes the part that it
+//! needs; only the control loop and the steps know all four. Decides nothing about roles: that is [`crate::decide`], carried out by
+//! [`crate::steps`].
+
+use std::{
+    collections::BTreeSet,
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use pgherd_core::{
+    agent_api::{ArchiveFinding, InstanceConfig, SealReport, UpgradeAnswer, UpgradeQuestion},
+    cluster::register::{MemberId, Position, Term},
+    postgres::content::Content,
+};
+use tokio::{
+    sync::{Notify, watch},
+    time::Instant,
+};
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    base::{clock::Boottime, identity::Identity, inquiry::Inquiry, layout::Layout, status_board::Board},
+    lease::holding::Lease,
+    postgres::probe::Sample,
+    state::{
+        archive::{Archive, intake::Rest},
+        script_runner::ScriptRunner,
+        server::Server,
+        source_watch::SourceWatch,
+    },
+    volume::has_room_for_another,
+};
+
+/// The WAL archive as a witness of what a member lacks. The real one is in the step `catch_up`, and the simulation has its own.
+#[async_trait]
+pub trait ArchiveReader: Send + Sync {
+    /// How the archive relates to this content. It waits only a few seconds for the store.
+    async fn look(&self, agent: &Agent, own: &Content, segment_bytes: u64) -> ArchiveFinding;
+    /// Gives a sealed member the next WAL of the archive. `own` and `sample` describe it after it has replayed all that it has.
+    async fn fetch(&self, agent: &Agent, own: &SealReport, sample: &Sample, is_asked: bool, deadline: Instant) -> Rest;
+}
+
+/// See the module.
+pub struct Agent {
+    pub identity: Identity,
+    /// Where things are.
+    pub layout: Layout,
+    /// What others are shown.
+    pub board: Board,
+    pub lease: Lease,
+    pub server: Server,
+    pub archive: Archive,
+    pub archive_reader: Box<dyn ArchiveReader>,
+    /// Whether the data can be brought to another major version.
+    pub upgrade_check: Arc<Inquiry<UpgradeQuestion, UpgradeAnswer>>,
+    /// The scripts of `spec.scripts` that are running.
+    pub scripts: ScriptRunner,
+    /// The term in which an upgrade failed, and why.
+    pub upgrade_failure: tokio::sync::Mutex<Option<(Term, String)>>,
+    /// The folders of [`crate::volume::orphans`] that have to stay. To find that out again would read their WAL at every turn.
+    pub kept_orphans: tokio::sync::Mutex<BTreeSet<PathBuf>>,
+    /// Held while databases move between this and another server.
+    pub migrating: tokio::sync::Mutex<()>,
+    /// What an instance of a standby cluster knows of the source's archive.
+    pub source_watch: tokio::sync::Mutex<SourceWatch>,
+    /// Wakes the control loop.
+    pub wake: Notify,
+    /// An election asks for this member: ends what was waited for without need.
+    pub needed: Notify,
+    /// Cancelled by SIGTERM.
+    pub shutdown: CancellationToken,
+    /// Held while a step is carried out, so that a seal request and the control loop never act at once.
+    pub acting: tokio::sync::Mutex<()>,
+    /// Names a data directory that was just made.
+    pub name_member: fn() -> MemberId,
+    /// Whether the volume has room for a second data directory.
+    pub has_room: fn(&Layout) -> bool,
+    config: watch::Receiver<Arc<InstanceConfig>>,
+    beat: AtomicU64,
+}
+
+impl Agent {
+    /// An agent that does nothing yet.
+    #[must_use]
+    pub fn new(
+        identity: Identity,
+        layout: Layout,
+        config: watch::Receiver<Arc<InstanceConfig>>,
+        board: Board,
+        lease: Lease,
+        server: Server,
+        archive_reader: Box<dyn ArchiveReader>,
+    ) -> Self {
+        Self {
+            identity,
+            layout,
+            board,
+            lease,
+            server,
+            archive: Archive::default(),
+            archive_reader,
+            upgrade_check: Arc::default(),
+            scripts: ScriptRunner::default(),
+            upgrade_failure: tokio::sync::Mutex::default(),
+            kept_orphans: tokio::sync::Mutex::default(),
+            migrating: tokio::sync::Mutex::new(()),
+            source_watch: tokio::sync::Mutex::default(),
+            wake: Notify::new(),
+            needed: Notify::new(),
+            shutdown: CancellationToken::new(),
+            acting: tokio::sync::Mutex::new(()),
+            name_member: || MemberId(uuid::Uuid::new_v4().to_string()),
+            has_room: has_room_for_another,
+            config,
+            beat: AtomicU64::new(Boottime::now().0),
+        }
+    }
+
+    /// The configuration now.
+    #[must_use]
+    pub fn config(&self) -> Arc<InstanceConfig> {
+        Arc::clone(&self.config.borrow())
+    }
+
+    /// Tells of changes of the configuration.
+    #[must_use]
+    pub fn config_changes(&self) -> watch::Receiver<Arc<InstanceConfig>> {
+        self.config.clone()
+    }
+
+    /// The position to write beside the register.
+    #[must_use]
+    pub fn position(&self) -> Option<Position> {
+        self.server.position(self.config.borrow().timings.fence_ms)
+    }
+
+    /// The control loop is alive.
+    pub fn beat(&self) {
+        self.beat.store(Boottime::now().0, Ordering::SeqCst);
+    }
+
+    /// For how long the control loop gave no sign of life.
+    #[must_use]
+    pub fn inactivity(&self) -> Duration {
+        Boottime::now().since(Boottime(self.beat.load(Ordering::SeqCst)))
+    }
+}

@@ -1,0 +1,12 @@
+//! What the agent's tasks share and remember, and why a step fails. [`agent::Agent`] holds all of it.
+
+pub mod admission;
+pub mod agent;
+pub mod archive;
+pub mod error;
+pub mod script_runner;
+pub mod server;
+pub mod settings;
+pub mod source_watch;
+pub mod status;
+pub mod vitals;

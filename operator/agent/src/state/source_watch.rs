@@ -1,0 +1,132 @@
+//! When a follower looks at the source's archive, and what it found last. A look lists all archived WAL, so it is rare while all is well. It
+//! runs beside the control loop, which an unreachable store must not hold up.
+
+use std::time::Duration;
+
+use pgherd_backup::{
+    recovery_plan::{SourceLook, look_at_source},
+    store::ObjectStore,
+};
+use pgherd_core::{
+    agent_api::Demand, backup::record::ClusterLocation, cluster::standby::following::Standstill, postgres::lsn::Lsn,
+};
+use tokio::time::{Instant, timeout};
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::{base::causes::describe_chain, postgres::probe::Sample};
+
+/// The time between two looks while all is well.
+pub(crate) const USUALLY: Duration = Duration::from_secs(300);
+
+/// The time between two looks while a person or another program may be mending something.
+pub(crate) const SOON: Duration = Duration::from_secs(15);
+
+/// When a replay counts as standing still.
+const STANDSTILLS: [(Standstill, Duration); 2] =
+    [(Standstill::Long, LONG), (Standstill::Brief, Duration::from_secs(5))];
+const LONG: Duration = Duration::from_secs(60);
+
+/// One look, finished or not.
+struct Look<T> {
+    location: ClusterLocation,
+    began: Instant,
+    found: T,
+}
+
+/// See the module.
+#[derive(Default)]
+pub struct SourceWatch {
+    running: Option<Look<AbortOnDropHandle<Result<SourceLook, String>>>>,
+    last: Option<Look<Result<SourceLook, String>>>,
+    /// Looks that began before this time do not count as recent.
+    urged_at: Option<Instant>,
+    demand: Option<Demand>,
+    /// Where the replay is, and since when.
+    standing: Option<(Lsn, Instant)>,
+    /// Since when PostgreSQL has neither advanced nor waited for WAL.
+    busy_since: Option<Instant>,
+    /// Where the last segment began at the last look that succeeded.
+    pub(crate) last_archived_segment: Option<Lsn>,
+    /// When a new copy may be tried again, and why the last one failed.
+    pub(crate) failed_copy: Option<(Instant, String)>,
+}
+
+impl SourceWatch {
+    /// Takes in the server's present sample, if it answers.
+    pub(crate) fn note_replay(&mut self, sample: Option<&Sample>) {
+        let (now, before) = (Instant::now(), self.standing);
+        self.standing = sample.map(|it| before.filter(|(lsn, _)| *lsn == it.replayed).unwrap_or((it.replayed, now)));
+        let is_busy = sample.is_some_and(|sample| !sample.replay_waits) && self.standing == before;
+        self.busy_since = is_busy.then(|| self.busy_since.unwrap_or(now));
+    }
+
+    /// The replay has been paused or blocked for a long time.
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.busy_since.is_some_and(|since| since.elapsed() >= LONG)
+    }
+
+    /// Asks for a look that begins now or later.
+    pub(crate) fn urge(&mut self) {
+        self.urged_at = Some(Instant::now());
+    }
+
+    /// What the last look at `location` found, or why it failed.
+    pub(crate) fn found(&self, location: &ClusterLocation) -> Option<&Result<SourceLook, String>> {
+        self.last.as_ref().filter(|last| last.location == *location).map(|last| &last.found)
+    }
+
+    /// The last look began after the last call of [`Self::urge`].
+    pub(crate) fn is_recent(&self) -> bool {
+        self.last.as_ref().is_some_and(|last| Some(last.began) >= self.urged_at)
+    }
+
+    /// How long the replay had stood at its present position when the last look began.
+    pub(crate) fn standstill(&self) -> Standstill {
+        self.last.as_ref().map_or(Standstill::None, |last| self.standstill_at(last.began))
+    }
+
+    fn standstill_at(&self, time: Instant) -> Standstill {
+        let stood = self.standing.map_or(Duration::ZERO, |(_, since)| time.saturating_duration_since(since));
+        STANDSTILLS.iter().find(|(_, after)| stood >= *after).map_or(Standstill::None, |(standstill, _)| *standstill)
+    }
+
+    /// Takes in the running look if it ends within `patience`; true then.
+    pub(crate) async fn collect(&mut self, patience: Duration) -> bool {
+        let Some(running) = &mut self.running else { return false };
+        let Ok(ended) = timeout(patience, &mut running.found).await else { return false };
+        let found = ended.unwrap_or_else(|error| Err(describe_chain(&error)));
+        if let Ok(SourceLook { outline, .. }) = &found {
+            self.last_archived_segment = outline.end().checked_sub(1).map(|number| Lsn(number * outline.segment_bytes));
+        }
+        self.last = self.running.take().map(|Look { location, began, .. }| Look { location, began, found });
+        true
+    }
+
+    /// A token is judged only by a look that began after the token was known.
+    pub(crate) fn note_demand(&mut self, demand: Option<&Demand>) {
+        if self.demand.as_ref() != demand {
+            self.demand = demand.cloned();
+            self.urge();
+        }
+    }
+
+    /// Begins a look if the last one is older than `interval`. A suspicion from the last one is checked again when the replay stands longer.
+    /// True if it has begun one.
+    pub(crate) fn begin_if_due(&mut self, location: &ClusterLocation, interval: Duration, has_suspicion: bool) -> bool {
+        let (now, interval) = (Instant::now(), if self.demand.is_some() { interval.min(SOON) } else { interval });
+        let is_due = self.last.as_ref().is_none_or(|last| last.location != *location || now >= last.began + interval)
+            || !self.is_recent()
+            || (has_suspicion && self.standstill_at(now) > self.standstill());
+        let begins = is_due && self.running.as_ref().is_none_or(|running| running.location != *location);
+        if begins {
+            let found = AbortOnDropHandle::new(tokio::spawn(look(location.clone())));
+            self.running = Some(Look { location: location.clone(), began: now, found });
+        }
+        begins
+    }
+}
+
+async fn look(location: ClusterLocation) -> Result<SourceLook, String> {
+    let store = ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?;
+    Box::pin(look_at_source(&store.with_short_patience(), &location)).await.map_err(|error| describe_chain(&error))
+}

@@ -1,0 +1,83 @@
+//! Whether this follower meets the demand of `promote`. For a planned move it also checks the token, and has PostgreSQL replay it.
+
+use pgherd_core::{
+    agent_api::{Demand, FollowerStage, Verdict},
+    cluster::standby::{
+        demand::{has_replayed, judge_time, judge_token},
+        following::ArchiveOutline,
+    },
+    postgres::handover_token::HandoverToken,
+};
+
+use super::{follow::name_archived, locate_source, record::Followed, token::explain_used};
+use crate::state::{agent::Agent, error::StepError, source_watch::SourceWatch};
+
+/// The way on when the end of the source's WAL can't be had.
+const OR_ACCEPT_LOSS: &str = "To go on without the commits that may be missing, set promote.reached instead";
+
+pub(super) fn judge(
+    agent: &Agent,
+    followed: &mut Followed,
+    watch: &SourceWatch,
+    demand: &Demand,
+) -> Result<Verdict, StepError> {
+    let is_following = followed.stage == FollowerStage::Following;
+    let verdict = match demand {
+        Demand::Reached(time) => judge_time(*time, &followed.reached),
+        Demand::Handover(token) if is_following => judge_handover(agent, followed, watch, token)?,
+        Demand::Handover(token) if followed.handover.as_ref() == Some(token) && followed.reached.lsn >= token.end() => {
+            Verdict::Met
+        }
+        Demand::Handover(_) => Verdict::Pending("its data has left the source's history before the token".to_owned()),
+    };
+    Ok(match verdict {
+        Verdict::Met if is_following && agent.server.sample().is_none() => {
+            Verdict::Pending("PostgreSQL does not answer yet".to_owned())
+        }
+        verdict => verdict,
+    })
+}
+
+/// A token that was accepted stays so while the store is unreachable, and also after a restart.
+fn judge_handover(
+    agent: &Agent,
+    followed: &mut Followed,
+    watch: &SourceWatch,
+    token: &HandoverToken,
+) -> Result<Verdict, StepError> {
+    let location = locate_source(agent, Some(&followed.system_id))?.cluster;
+    let found = watch.found(&location).filter(|_| watch.is_recent());
+    let verdict = match found {
+        Some(Ok(look)) => match look.notes.find_user(token).and_then(|user| explain_used(agent, user)) {
+            Some(why) => Verdict::Refused(why),
+            None => judge_token(token, &followed.system_id, &followed.reached, &look.outline),
+        },
+        _ if followed.handover.as_ref() == Some(token) => Verdict::Met,
+        Some(Err(_)) => Verdict::Pending(format!(
+            "the token can't be checked, because the source's archive can't be read. Repair what the condition Standby names. {OR_ACCEPT_LOSS}"
+        )),
+        None => Verdict::Pending("the token is being checked against the source's archive".to_owned()),
+    };
+    let accepted = (verdict == Verdict::Met).then(|| token.clone());
+    if followed.handover != accepted {
+        followed.handover.clone_from(&accepted);
+        followed.write(&agent.layout.pgdata)?;
+    }
+    agent.archive.feed.set_last_segment(accepted.zip(agent.server.last_sample().map(|sample| sample.segment_bytes)));
+    if verdict != Verdict::Met || has_replayed(token, &followed.reached) {
+        return Ok(verdict);
+    }
+    let missing = found.and_then(|found| find_missing(&found.as_ref().ok()?.outline, followed, token));
+    Ok(Verdict::Pending(match missing {
+        Some(name) => format!(
+            "the source's archive lacks the WAL segment {name}, which comes before the token. Check that \
+             spec.bootstrap.recovery.from names the object store to which the source archived last, or put the segment back. {OR_ACCEPT_LOSS}"
+        ),
+        None => "the standby replays the WAL up to the token".to_owned(),
+    }))
+}
+
+fn find_missing(outline: &ArchiveOutline, followed: &Followed, token: &HandoverToken) -> Option<String> {
+    let absent = outline.find_absent(outline.segment_of(followed.reached.lsn));
+    (absent < outline.segment_of(token.begin())).then(|| name_archived(outline, absent))
+}

@@ -1,0 +1,83 @@
+//! An instance of a standby cluster, a *follower*. Its data directory keeps the building marker until the promotion, so it is no member: it
+//! seals nothing, archives nothing, and is never started without `standby.signal`.
+
+pub mod adopt;
+mod answer;
+pub mod copy;
+pub mod departure;
+pub mod follow;
+pub(crate) mod histories;
+pub mod join;
+mod own_end;
+mod promoted;
+pub mod record;
+pub mod take_over;
+pub mod token;
+
+use pgherd_core::{
+    agent_api::{Bootstrap, Demand, FollowerStage, FollowerStatus, SourceReport},
+    backup::record::BackupLocation,
+};
+
+use self::histories::was_promoted_by;
+use crate::{
+    decide::{DataView, standby::StandbyOrder},
+    state::{agent::Agent, error::StepError},
+};
+
+/// What the configuration asks of this instance. Shows that in the status, unless the instance has followed data, which shows itself.
+pub fn observe_order(agent: &Agent, data: &DataView) -> Option<StandbyOrder> {
+    let config = agent.config();
+    let (order, stage) = match config.standby.as_ref().map(|standby| &standby.promote) {
+        None => (None, None),
+        Some(None) => (Some(StandbyOrder::Follow), Some(FollowerStage::Empty)),
+        // The manifest of a promoted standby was applied again over its volumes.
+        Some(Some(demand))
+            if matches!(data, DataView::Ready { .. }) && was_promoted_by(&agent.layout.pgdata, demand) =>
+        {
+            (None, Some(FollowerStage::Promoted))
+        }
+        Some(Some(_)) => (Some(StandbyOrder::Promote), Some(FollowerStage::Empty)),
+    };
+    if !matches!(data, DataView::Followed { .. }) {
+        agent.board.update(|status| {
+            // What `adopt` has found out about a member stays until its next attempt.
+            let is_adopted = order.is_some() && matches!(data, DataView::Ready { .. });
+            let trouble = status.follower.take().and_then(|follower| follower.trouble).filter(|_| is_adopted);
+            status.follower = stage.map(|stage| FollowerStatus { stage, trouble, ..FollowerStatus::default() });
+        });
+    }
+    order
+}
+
+/// What `promote` demands, if it is set.
+fn find_demand(agent: &Agent) -> Option<Demand> {
+    agent.config().standby.as_ref()?.promote.clone()
+}
+
+/// Shows in the status why the data on the volume needed no new copy.
+fn show_kept(agent: &Agent, reason: String) {
+    let report = SourceReport { source: "standby".to_owned(), reason, ..SourceReport::default() };
+    agent.board.update(|status| status.source = Some(report));
+}
+
+/// The source as the spec names it. `system_id` is that of the data on the volume, if there is any.
+fn locate_source(agent: &Agent, system_id: Option<&str>) -> Result<BackupLocation, StepError> {
+    let refuse = |why| StepError::Plan { what: "this instance can't follow the source", why };
+    let Bootstrap::Recovery { mut from, .. } = agent.config().bootstrap.clone() else {
+        return Err(refuse("spec.bootstrap.recovery.from names no source".to_owned()));
+    };
+    match (system_id, from.cluster.system_id.as_str()) {
+        (Some(own), "") => own.clone_into(&mut from.cluster.system_id),
+        (Some(own), named) if own != named => return Err(refuse(describe_other_database(own, named))),
+        _ => {}
+    }
+    Ok(from)
+}
+
+fn describe_other_database(own: &str, source: &str) -> String {
+    format!(
+        "its volume holds the database with the system identifier {own}, but the source has {source}. Correct \
+         spec.bootstrap.recovery.from, or delete this PostgresCluster and its PersistentVolumeClaims and create the standby again"
+    )
+}

@@ -1,0 +1,173 @@
+//! Promotes followed data, which makes it the first member of an ordinary cluster. It needs nothing from the source's store, and goes on where
+//! it was cut off. Clients are refused from before the promotion until the data serves as the primary.
+
+use std::time::Duration;
+
+use pgherd_core::{
+    agent_api::{Demand, FollowerStage, Phase, SourceReport, Verdict},
+    cluster::register::Register,
+};
+use tokio::time::{Instant, sleep};
+
+use super::{
+    answer::judge,
+    find_demand,
+    follow::{advance, hurry_replay, leave_history, start_server},
+    histories::note_promotion,
+    record::Followed,
+    token::use_token,
+};
+use crate::{
+    lease::holding::LeaseError,
+    observe::differences::SourceFiles,
+    postgres::{
+        config::Role,
+        interface::PATIENCE,
+        process::{ProcessState, StopMode},
+    },
+    state::{agent::Agent, error::StepError, source_watch::SourceWatch},
+    steps::{
+        bootstrap::{RecoveryKind, describe_first_member, look_after},
+        origin::give_origin,
+        replay_end::await_replay_end,
+        subscriptions::render_disabled,
+    },
+    tenure::keep::renew,
+};
+
+/// The source's store may be silent or failing for so long before the promotion goes on without the rest of its archive.
+const STORE_PATIENCE: Duration = Duration::from_secs(15);
+
+/// One wait for the end of the replay. After it the step is repeated.
+const REPLAY_PATIENCE: Duration = Duration::from_secs(5);
+
+/// The promotion itself may take so long, and so may the stop after it.
+const PROMOTE_PATIENCE: Duration = Duration::from_secs(60);
+
+/// A failed request to that store is repeated after this time.
+const RETRY: Duration = Duration::from_secs(1);
+
+const POLL: Duration = Duration::from_millis(100);
+
+/// See the module.
+pub async fn take_over(agent: &Agent, register: &Register) -> Result<(), StepError> {
+    let demand = find_demand(agent).ok_or_else(|| StepError::NotYet("promote is not set any more".to_owned()))?;
+    let (mut followed, mut watch) = (Followed::of(agent)?, agent.source_watch.lock().await);
+    watch.note_demand(Some(&demand));
+    if followed.stage == FollowerStage::Following {
+        advance(agent, &mut followed, &mut watch).await?;
+    }
+    // Without renewals the operator chooses again.
+    if let Verdict::Pending(why) | Verdict::Refused(why) = judge(agent, &mut followed, &watch, &demand)? {
+        agent.lease.disarm().map_err(LeaseError::Fencer)?;
+        return Err(StepError::NotYet(why));
+    }
+    renew(agent, register.term).await?;
+    agent.lease.prepare(register.term)?;
+    if followed.stage == FollowerStage::Following {
+        if matches!(demand, Demand::Reached(_)) {
+            replay_the_rest(agent, &mut followed, &mut watch).await?;
+        }
+        if let Demand::Handover(token) = &demand {
+            use_token(agent, &mut followed, token).await.inspect_err(|_| watch.urge())?;
+        }
+        leave_history(agent, &mut followed)?;
+    }
+    end_recovery(agent, &followed).await?;
+    let mut report = finish(agent, &followed, &demand).await?;
+    report.differences.extend(describe_unreplayed(&followed, &watch));
+    followed.complete(agent, &describe_first_member(agent, register))?;
+    agent.board.update(|status| status.source = Some(report));
+    agent.wake.notify_one();
+    Ok(())
+}
+
+/// Replays whatever the source's archive still offers, also on a timeline that is new.
+async fn replay_the_rest(agent: &Agent, followed: &mut Followed, watch: &mut SourceWatch) -> Result<(), StepError> {
+    let (feed, mut progress) = (&agent.archive.feed, (followed.reached.lsn, Instant::now()));
+    watch.urge();
+    let mut has_looked = false;
+    let mut session = agent.server.postgres.connect(PATIENCE * 4).await?;
+    while progress.1.elapsed() < STORE_PATIENCE {
+        let has_missed = has_looked && feed.has_missed();
+        feed.retry_after(RETRY);
+        if session.generation() != agent.server.postgres.generation() {
+            session = agent.server.postgres.connect(PATIENCE * 4).await?;
+        }
+        let sample = session.sample().await?;
+        let is_at_end = has_missed && sample.between_tries;
+        agent.server.publish_sample(sample);
+        hurry_replay(agent).await;
+        let had_looked = watch.is_recent();
+        advance(agent, followed, watch).await?;
+        if is_at_end {
+            break;
+        }
+        if had_looked && !has_looked {
+            has_looked = true;
+            feed.ask_again();
+        }
+        if followed.reached.lsn > progress.0 {
+            progress = (followed.reached.lsn, Instant::now());
+        }
+        sleep(POLL).await;
+    }
+    Ok(())
+}
+
+/// Says so if the source's archive was seen to have WAL beyond the position of the promotion.
+fn describe_unreplayed(followed: &Followed, watch: &SourceWatch) -> Option<String> {
+    let (reached, last) = (followed.reached.lsn, watch.last_archived_segment?);
+    (reached <= last).then(|| {
+        format!("the source's archive has WAL after {reached} that the standby could not replay, so the commits in it are missing")
+    })
+}
+
+/// Ends the sessions of all clients, and then the recovery.
+async fn end_recovery(agent: &Agent, followed: &Followed) -> Result<(), StepError> {
+    let (server, role) = (&agent.server, Role::Following { admits_clients: false });
+    agent.archive.feed.set_source(None);
+    if server.postgres.state().await != ProcessState::Running {
+        start_server(agent, role).await?;
+    } else if server.role().as_ref() != Some(&role) {
+        server.postgres.change_role(&role).await?;
+        server.set_role(Some(role));
+    }
+    agent.board.set_phase(Phase::Promoting, "the standby is being promoted");
+    let session = server.postgres.connect(PROMOTE_PATIENCE).await?;
+    session.end_clients().await?;
+    if session.sample().await?.in_recovery {
+        let ended = await_replay_end(agent, Instant::now() + REPLAY_PATIENCE).await;
+        let replayed = ended.map_err(|missing| StepError::NotYet(format!("the promotion waits: {missing}")))?.replayed;
+        if replayed < followed.reached.lsn {
+            let why = format!(
+                "its WAL ends at {replayed}, although it had reached {}: delete this pod and its claim",
+                followed.reached.lsn
+            );
+            return Err(StepError::Bootstrap { what: "this instance can't be promoted", why });
+        }
+        session.promote().await?;
+    }
+    Ok(())
+}
+
+/// Does what every recovered copy needs, and stops the server.
+async fn finish(agent: &Agent, followed: &Followed, demand: &Demand) -> Result<SourceReport, StepError> {
+    let pgdata = &agent.layout.pgdata;
+    let recovered = look_after(agent, &SourceFiles::read_kept(pgdata)?, RecoveryKind::Copy).await?;
+    agent.server.postgres.stop(StopMode::Fast, PROMOTE_PATIENCE).await;
+    agent.server.set_role(None);
+    let timeline = agent.server.postgres.control().await?.timeline;
+    note_promotion(pgdata, timeline, demand)?;
+    give_origin(pgdata, timeline)?;
+    let reached = followed.reached;
+    let reason = format!("promotion of the standby at {} on timeline {}", reached.lsn, reached.timeline.0);
+    Ok(SourceReport {
+        source: "recovery".to_owned(),
+        from: followed.backup.clone().unwrap_or_default(),
+        reason: reason + &render_disabled(&recovered.disabled),
+        differences: recovered.differences,
+        last_transaction: Some(reached.time.strftime("%F %T%.f+00").to_string()),
+        ..SourceReport::default()
+    })
+}

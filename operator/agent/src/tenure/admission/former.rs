@@ -1,0 +1,43 @@
+//! A pod that was the primary refuses clients until no node leads `-rw` to it any more. A session that reached it as a standby would stay
+//! there, and could never write.
+//!
+//! The mark that it was the primary is a file in the pod's own folder. It outlives an agent that is fenced, and is deleted with the pod and
+//! its address.
+
+use std::{fs, path::PathBuf};
+
+use pgherd_core::cluster::admission::decide_refusal_ms;
+
+use crate::{
+    base::{clock::Boottime, file_work::remove_stale, layout::Layout},
+    lease::holding::Succession,
+    state::{agent::Agent, error::StepError},
+};
+
+/// For the status.
+pub const WHY_CLOSED: &str = "it was the primary, and refuses clients until all nodes have learned of its successor";
+
+fn mark(layout: &Layout) -> PathBuf {
+    layout.run.join("was-primary")
+}
+
+/// From now on nodes may lead `-rw` to this pod.
+pub fn note_leading(layout: &Layout) -> Result<(), StepError> {
+    let path = mark(layout);
+    fs::write(&path, "").map_err(|source| StepError::Files { action: "write", path, source })
+}
+
+/// Nodes have had their time, so a later agent of this pod need not wait again.
+pub fn forget_leading(layout: &Layout) -> Result<(), StepError> {
+    let path = mark(layout);
+    remove_stale(&path).map_err(|source| StepError::Files { action: "remove", path, source })
+}
+
+/// Some node may still lead `-rw` to this pod.
+#[must_use]
+pub fn may_be_routed_to(agent: &Agent) -> bool {
+    let Succession { renewed_at, successor_seen_at } = agent.lease.succession();
+    let open_at =
+        successor_seen_at.map(|seen_at| seen_at.plus_millis(decide_refusal_ms(seen_at.millis_since(renewed_at))));
+    open_at.is_none_or(|open_at| Boottime::now() < open_at) && mark(&agent.layout).exists()
+}

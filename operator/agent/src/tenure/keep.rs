@@ -1,0 +1,190 @@
+//! Keeps what is known of the register current, and renews the Lease. A renewal that succeeds moves the fencer's deadline, and so do the
+//! promises of enough peers while the API server is away; nothing else does.
+//!
+//! A renewal says that this agent is alive and holds the role. It does not say that PostgreSQL is well: see [`crate::observe::slowness`].
+
+use std::{sync::Arc, time::Duration};
+
+use pgherd_core::cluster::{register::Term, slowness::LASTING_MS};
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    base::clock::Boottime,
+    lease::{
+        holding::{Duty, LeaseError, Tenure},
+        store::{POLL_EVERY, RegisterError},
+    },
+    observe::slowness::observe_stall,
+    state::agent::Agent,
+    tenure::failsafe::ask::{ask_peers, note_addresses},
+};
+
+/// A server is started or promoted only if the disk has taken a write within this time.
+const PROOF_MAX_AGE: Duration = Duration::from_secs(5);
+/// A renewal that failed is tried again after this long.
+const RETRY: Duration = Duration::from_millis(500);
+/// An API server that has not answered for this long may be away: the peers are asked at the same time.
+const API_PATIENCE: Duration = Duration::from_secs(1);
+/// The peers' addresses are looked up this often, for when DNS does not work.
+const LOOK_UP_EVERY: Duration = Duration::from_secs(30);
+
+/// Keeps the published register current; never ends.
+pub async fn watch_register(agent: Arc<Agent>) {
+    let lease = &agent.lease;
+    loop {
+        let read = lease.refresh().await;
+        agent.board.update(|status| status.health.is_token_refused = matches!(read, Err(RegisterError::Unauthorized)));
+        match read {
+            Ok(_) => {
+                lease.set_read_error(None);
+                lease.store.changed().await;
+            }
+            Err(error) => {
+                tracing::warn!(error = %error, "the register can't be read; going on with the last one");
+                lease.set_read_error(Some(error.to_string()));
+                let _ = timeout(POLL_EVERY, lease.store.changed()).await;
+            }
+        }
+    }
+}
+
+/// One renewal before a server is started or promoted: the compare-and-swap proves that nobody else was chosen meanwhile.
+pub async fn renew(agent: &Agent, term: Term) -> Result<(), LeaseError> {
+    if Boottime::now().since(agent.server.vitals.disk.at()) > PROOF_MAX_AGE {
+        return Err(LeaseError::Disk);
+    }
+    agent.lease.renew_to_begin(term, || agent.position()).await
+}
+
+/// Renews while there is a tenure; never ends.
+pub async fn keep_renewing(agent: Arc<Agent>) {
+    let mut tenures = agent.lease.tenure.subscribe();
+    let (mut promised_at, mut looked_up_at) = (None, Boottime(0));
+    loop {
+        let tenure = *tenures.borrow_and_update();
+        let Some(tenure) = tenure else {
+            promised_at = None;
+            agent.lease.set_going_on(None);
+            if tenures.changed().await.is_err() {
+                return;
+            }
+            continue;
+        };
+        let pause = renew_tenure(&agent, tenure, &mut promised_at).await;
+        if promised_at.is_none() && Boottime::now().since(looked_up_at) > LOOK_UP_EVERY {
+            looked_up_at = Boottime::now();
+            drop(tokio::spawn(note_addresses(Arc::clone(&agent))));
+        }
+        tokio::select! {
+            () = sleep(pause) => {}
+            _ = tenures.changed() => {}
+        }
+    }
+}
+
+/// Renews once; returns the pause before the next try. `promised_at` is when the peers were last asked with success since the last renewal.
+async fn renew_tenure(agent: &Agent, tenure: Tenure, promised_at: &mut Option<Boottime>) -> Duration {
+    let every = Duration::from_millis(agent.config().timings.renew_ms);
+    // No failover replaces a holder that prepares its data. The operator gives that work to another instance when the Lease expires.
+    if tenure.duty == Duty::Prepare && Boottime::now().millis_since(agent.server.vitals.disk.at()) > LASTING_MS {
+        tracing::warn!("the Lease is not renewed, because the disk has not taken a write for minutes");
+        return every;
+    }
+    let started = Boottime::now();
+    match renew_or_ask(agent, tenure, promised_at).await {
+        Ok(()) => {
+            if promised_at.take().is_some() {
+                tracing::info!("the Lease is renewed again");
+            }
+            agent.lease.set_going_on(None);
+            // Where the API server is slow, the next request is sent at once.
+            every.saturating_sub(Boottime::now().since(started))
+        }
+        Err(LeaseError::Lost(_)) => {
+            agent.lease.set_going_on(None);
+            if let Err(error) = agent.lease.fence_preparation(tenure.term) {
+                tracing::error!(error = %error, "failed to end the work on a data directory that is no longer needed");
+            }
+            agent.wake.notify_one();
+            every
+        }
+        Err(error) => {
+            tracing::warn!(error = %error, "the Lease could not be renewed");
+            RETRY
+        }
+    }
+}
+
+/// One renewal. When it fails because the API server can't be reached, or takes its time, the peers are asked to confirm this primary;
+/// with a slow API server both go on at once. Only an outage counts: an answer that refuses is none.
+async fn renew_or_ask(agent: &Agent, tenure: Tenure, promised_at: &mut Option<Boottime>) -> Result<(), LeaseError> {
+    let bound = renewal_timeout(agent.config().timings.fence_ms);
+    let has_failed = CancellationToken::new();
+    let renewal = async {
+        let late = || LeaseError::Register(RegisterError::Unreachable("no answer in time".into()));
+        let renewal = agent.lease.renew_while_led(tenure.term, || agent.position(), observe_stall(agent));
+        let renewed = timeout(bound, renewal).await;
+        match renewed.unwrap_or_else(|_| Err(late())) {
+            Err(outage @ LeaseError::Register(RegisterError::Unreachable(_))) => {
+                has_failed.cancel();
+                Ok(outage)
+            }
+            // It ends the asking at once.
+            answered => Err(answered),
+        }
+    };
+    // Again and again: with one try for each renewal, a single peer that is late would end this primary.
+    let asking = async {
+        let mut pause = API_PATIENCE;
+        loop {
+            let _ = timeout(pause, has_failed.cancelled()).await;
+            go_on_by_promises(agent, tenure, promised_at).await;
+            if has_failed.is_cancelled() {
+                return Ok(());
+            }
+            pause = RETRY;
+        }
+    };
+    tokio::try_join!(renewal, asking).map_or_else(|answered| answered, |(outage, ())| Err(outage))
+}
+
+/// Two renewals in a row that take this long still fit into the fencing time.
+fn renewal_timeout(fence_ms: u64) -> Duration {
+    Duration::from_millis((fence_ms / 2).saturating_sub(500).max(500))
+}
+
+/// Lets the fencer wait for longer if enough peers promise not to seal against this term. What is known of the register
+/// must still name this pod.
+async fn go_on_by_promises(agent: &Agent, tenure: Tenure, promised_at: &mut Option<Boottime>) {
+    let lease = &agent.lease;
+    let every = Duration::from_millis(agent.config().timings.renew_ms);
+    if tenure.duty == Duty::Prepare || promised_at.is_some_and(|at| Boottime::now().since(at) < every) {
+        return;
+    }
+    let Some(register) = lease.known().filter(|register| lease.still_holds(register, tenure.term)) else { return };
+    let (asked_at, pods) = match ask_peers(agent, &register, tenure.term).await {
+        Ok(promised) => promised,
+        Err(error) => {
+            tracing::warn!(error = %error, "the other instances do not confirm this primary");
+            lease.set_going_on(Some(format!(
+                "the Lease can't be renewed, and the other instances do not confirm this primary: {error}"
+            )));
+            return;
+        }
+    };
+    let still = lease.known().is_some_and(|register| lease.still_holds(&register, tenure.term));
+    if !still || lease.led_term() != Some(tenure.term) {
+        return;
+    }
+    if let Err(error) = lease.arm_while_led(tenure.term, asked_at) {
+        tracing::error!(error = %error, "failed to tell pgherd's supervisor process that this primary may go on");
+        return;
+    }
+    if promised_at.replace(asked_at).is_none() {
+        tracing::warn!(by = ?pods, "the API server can't be reached; the other instances confirm this primary, so it goes on");
+    }
+    // Not who: whoever answers first does, and the status says of each which primary it confirms.
+    let by = if pods.is_empty() { "there is no other instance" } else { "enough other instances confirm it" };
+    lease.set_going_on(Some(format!("the API server can't be reached; going on as primary, since {by}")));
+}
