@@ -15,7 +15,11 @@ pub(crate) async fn drop_table_and_look(shop: &Cluster) -> Result<()> {
 }
 
 pub(crate) async fn take_back(shop: &Cluster) -> Result<()> {
-    for flags in ["--dropped", "--undo last --yes", "--end"] {
+    let list = run("kubectl", &["pgherd", "look", "shop", "-o=json", "-n", NAMESPACE], None).await?;
+    let list: serde_json::Value = serde_json::from_str(&list)?;
+    let drop = list["losses"].as_array().into_iter().flatten().rfind(|loss| loss["table"] == "orders");
+    let id = drop.and_then(|loss| loss["id"].as_str()).ok_or("the list lacks the dropped table")?;
+    for flags in ["--dropped", &format!("--undo {id} --yes"), "--end"] {
         let line = format!("pgherd look shop {flags} -n {NAMESPACE}");
         println!("\n$ kubectl {line}");
         let status = tokio::process::Command::new("kubectl").args(line.split(' ')).status().await?;

@@ -42,7 +42,7 @@ pub(crate) async fn run(session: &Session, call: &Look) -> Result<i32> {
         (Some(Before::Entry(id)), _) => Some(Goal::before(id.first)),
         (Some(Before::LastEntry), _) => {
             let last = wait::limit(session, list::find_last(session, call, &cluster)).await?;
-            last.warnings.iter().for_each(|warning| terminal::warn(warning));
+            last.warnings.iter().chain(&last.describe_missed_writes()).for_each(|warning| terminal::warn(warning));
             database = database.or(last.newest.database);
             Some(Goal::before(last.id.first))
         }

@@ -54,6 +54,7 @@ async fn a_dropped_schema_is_found_and_undone() -> Result<()> {
         takes_the_table(&cluster).await?;
         a_take_that_is_cut_off_leaves_nothing(&cluster, &edit).await?;
         undoes_the_accident(&cluster, &edit, id, &definitions).await?;
+        merges_rows_that_are_in_use(&cluster, &edit).await?;
         deletes_only_its_own_copy(&cluster, &edit).await
     })
     .await
@@ -142,10 +143,23 @@ async fn undoes_the_accident(cluster: &Cluster, edit: &Plugin, id: &str, definit
     claim(facts == "t|3000|2001", || format!("the sequence or the rows are wrong: {facts}"))
 }
 
+/// The first undo replaces the temporary copy, and the merge restores the second one.
+async fn merges_rows_that_are_in_use(cluster: &Cluster, edit: &Plugin) -> Result<()> {
+    ask(cluster, "ALTER TABLE customers ADD name text DEFAULT 'old', ADD is_active bool").await?;
+    ask(cluster, "UPDATE customers SET name = 'lost'").await?;
+    ask(cluster, "UPDATE customers SET is_active = true WHERE id <= 3").await?;
+    let list = look(&cluster.namespace, &["--dropped"]).await?;
+    let id = list["losses"].as_array().and_then(|losses| losses.last()?["id"].as_str()).ok_or("the list has no id")?;
+    edit.expect(&format!("look c --undo {id} --yes"), 7, "is partly undone").await?;
+    edit.expect(&format!("look c --undo {id} --merge --yes"), 0, "public.customers: 3 rows reverted").await?;
+    let rows = ask(cluster, "SELECT count(*), count(is_active) FROM customers WHERE name = 'old'").await?;
+    claim(rows == "2001|3", || format!("the merge has left these rows: {rows}"))
+}
+
 async fn deletes_only_its_own_copy(cluster: &Cluster, edit: &Plugin) -> Result<()> {
     let namespace = &cluster.namespace;
     edit.expect("look c --take customers --from c --yes", 5, "no restored copy").await?;
-    edit.expect("look c --end", 0, "c-look is deleted").await?;
+    edit.expect("look c --end", 0, "c-look-after is deleted with its volume.\nc-look is deleted").await?;
     edit.expect("look c --end", 0, "There is no c-look").await?;
     apply(namespace, &manifests::cluster("c-look", 0, "  suspend: true\n")).await?;
     edit.expect("look c --end", 5, "look leaves it alone").await?;

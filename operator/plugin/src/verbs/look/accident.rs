@@ -71,6 +71,18 @@ impl Accident {
         self.losses.iter().filter(|loss| self.is_span() && loss.previous_write_lsn.is_some_and(is_foreign)).collect()
     }
 
+    /// A sentence for each dropped table that the moment before the accident has in an older state.
+    pub(super) fn describe_missed_writes(&self) -> Vec<String> {
+        let describe = |loss: &Loss| {
+            format!(
+                "What was written to {} during the accident is missing. The copy before {} has it.",
+                loss.name_table(),
+                loss.id
+            )
+        };
+        self.list_contested().into_iter().filter(|loss| loss.kind == Kind::Dropped).map(describe).collect()
+    }
+
     fn warn_of_earlier_change(&self, list: &[Loss], min_rows: u64) -> Option<String> {
         let first = self.losses.first()?;
         if let Some(burst) = first.burst_id.filter(|burst| *burst != self.id.first) {
@@ -183,6 +195,24 @@ mod tests {
         );
         assert!(warn("1:0/30").contains("part of the burst 1:0/10"));
         assert!(warn("1:0/40").contains("was dropped. If the accident began there, use the range 1:0/10..1:0/40"));
+    }
+
+    #[test]
+    fn only_the_writes_of_others_during_a_burst_are_missed() {
+        let dropped = |id: &str, after: &str, written: &str| {
+            loss(
+                id,
+                "Dropped",
+                json!({"burstId": "1:0/10", "afterId": after, "previousWriteLsn": written, "table": "t"}),
+            )
+        };
+        let list = [
+            dropped("1:0/20", "1:0/28", "0/10"),
+            dropped("1:0/30", "1:0/38", "0/28"),
+            dropped("1:0/40", "1:0/48", "0/3C"),
+        ];
+        let missed = Accident::find(&list, "1:0/10".parse().unwrap(), 1).unwrap().describe_missed_writes();
+        assert_eq!(missed, ["What was written to t during the accident is missing. The copy before 1:0/40 has it."]);
     }
 
     #[test]

@@ -51,7 +51,7 @@ pub(super) fn decide<'a>(comparison: &Comparison<'a>, accident: &Accident) -> Re
     let inspection = Inspection { comparison, selection: &selection, transactions, has_refills: !refills.is_empty() };
     let mut left: Vec<String> =
         tables.iter().filter_map(|oid| describe_lost_rows(comparison.past.find_table(*oid)?)).collect();
-    left.extend(accident.list_contested().into_iter().filter_map(describe_missed_writes));
+    left.extend(accident.describe_missed_writes());
     left.extend(comparison.past.entries.iter().filter_map(|entry| inspection.describe_difference(entry)));
     // The copy has not seen the later transactions of a span, so it can't show what they have dropped.
     let (own, others) =
@@ -75,17 +75,6 @@ pub(super) fn describe_lost_rows(table: &Table) -> Option<String> {
         _ => return None,
     };
     Some(format!("The rows that were written to {} don't come back, because {why}.", table.name))
-}
-
-/// For a loss before which others have written to the table, while the accident was under way.
-pub(super) fn describe_missed_writes(loss: &Loss) -> Option<String> {
-    (loss.kind == Kind::Dropped).then(|| {
-        format!(
-            "What was written to {} during the accident is missing. The copy before {} has it.",
-            loss.name_table(),
-            loss.id
-        )
-    })
 }
 
 fn describe_all(introduction: &str, names: &[String]) -> Option<String> {

@@ -123,7 +123,7 @@ impl Undo {
             target.name
         );
         let mut left: Vec<String> = (!target.renames.is_empty()).then_some(beside).into_iter().collect();
-        left.extend(accident.list_contested().into_iter().filter_map(drops::describe_missed_writes));
+        left.extend(accident.describe_missed_writes());
         left.extend(past.database.tables.iter().filter_map(drops::describe_lost_rows));
         left.extend(
             past.database.subscriptions.iter().map(|name| format!("The subscription {name} does not come back.")),

@@ -71,8 +71,9 @@ impl Setting<'_> {
         let dropped: BTreeSet<i64> =
             self.accident.list_of_kind(Kind::Dropped).filter_map(|loss| loss.table_oid).collect();
         let mut repairs = BTreeMap::new();
-        for table in refills {
-            let mut repair = self.begin_repair(table, false)?;
+        let refills = refills.iter().map(|table| (*table, false));
+        for (table, is_repeated) in refills.chain(self.list_partly_refilled().map(|table| (table, true))) {
+            let mut repair = self.begin_repair(table, is_repeated)?;
             repair.damage.is_emptied = true;
             repairs.insert(&table.name, repair);
         }
@@ -83,6 +84,10 @@ impl Setting<'_> {
             else {
                 continue;
             };
+            if loss.kind == Kind::Inserted && self.find_present(table).is_none() {
+                // The added rows have gone with their table.
+                continue;
+            }
             let repair = match repairs.entry(&table.name) {
                 Entry::Occupied(known) => known.into_mut(),
                 Entry::Vacant(place) => place.insert(self.begin_repair(table, loss.has_had_undo())?),
@@ -105,15 +110,35 @@ impl Setting<'_> {
         Ok(repairs.into_values().collect())
     }
 
-    pub(super) fn name_saved_schema(&self) -> String {
+    /// The dropped tables of which an earlier merge has saved rows. `name_saved` in `save.sql` ends such a name with the table's OID.
+    fn list_partly_refilled(&self) -> impl Iterator<Item = &Table> {
+        let schema = self.name_saved_schema() + ".";
+        let has_saved_rows = move |oid: &i64| {
+            self.present.database.tables.iter().any(|saved| {
+                saved.name.starts_with(&schema) && saved.name.trim_end_matches('"').ends_with(&format!("_{oid}"))
+            })
+        };
+        let dropped = self
+            .accident
+            .list_of_kind(Kind::Dropped)
+            .filter(|loss| loss.has_had_undo())
+            .filter_map(|loss| loss.table_oid);
+        dropped.filter(has_saved_rows).filter_map(|oid| self.past.find_table(oid))
+    }
+
+    fn name_saved_schema(&self) -> String {
         format!("pgherd_saved_{}", self.accident.id.first.position).replace('/', "_").to_lowercase()
     }
 
     /// The table may have a new name by now, or an earlier undo may have given it a new OID.
+    fn find_present(&self, past: &Table) -> Option<&Table> {
+        self.present
+            .find_table(past.oid)
+            .or_else(|| self.present.database.tables.iter().find(|table| table.name == past.name))
+    }
+
     fn begin_repair(&self, past: &Table, is_repeated: bool) -> Result<Repair> {
-        let origin = past.name.clone();
-        let namesake = || self.present.database.tables.iter().find(|table| table.name == origin);
-        let found = self.present.find_table(past.oid).or_else(namesake);
+        let (origin, found) = (past.name.clone(), self.find_present(past));
         let found = found.ok_or_else(|| Error::Refused(format!("{origin} was dropped later. Undo that first.")))?;
         if let Some(column) = past.find_column_missing_in(found) {
             return Err(Error::Refused(format!(

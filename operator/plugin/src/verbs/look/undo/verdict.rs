@@ -93,12 +93,12 @@ enum State {
 
 /// The rows of the plan that have one state and one obstacle.
 #[derive(Debug, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct Tally {
     state: State,
     /// Why the state's action is impossible, as a clause.
     obstacle: Option<String>,
     /// The obstacle is another row with the same key.
-    #[serde(rename = "isTaken")]
     is_taken: bool,
     rows: i64,
     /// Those of the first few rows.

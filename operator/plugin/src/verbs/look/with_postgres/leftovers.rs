@@ -141,6 +141,22 @@ async fn an_undo_beside_the_damaged_database_can_be_repeated_in_place() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
+async fn a_table_that_was_created_again_is_filled_and_its_orphans_wait_for_their_parents() {
+    let seats = "CREATE TABLE seats (id int PRIMARY KEY, team int REFERENCES teams)";
+    let site = Site::with(&format!("CREATE TABLE teams (id int PRIMARY KEY); {seats}; INSERT INTO teams VALUES (1), (2); INSERT INTO seats VALUES (1, 1), (2, 2)")).await;
+    let before = site.live.dump();
+    let scene = site.stage("DROP TABLE seats").await;
+    site.live.run(&format!("{seats}; DELETE FROM teams WHERE id = 2")).await;
+    for _ in 0..2 {
+        expect_left(&scene.merge().await.unwrap().1, &["seats_team_fkey refers is missing: (id)=(2)."]);
+    }
+    site.live.run("INSERT INTO teams VALUES (2)").await;
+    expect_left(&scene.undo().await.unwrap().1, &[]);
+    site.live.dump().assert_same(&before, "the repeated undo");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn a_key_without_overlaps_is_a_key() {
     if super::postgres::major_version() < 18 {
         return;

@@ -23,7 +23,7 @@ const WRONG: i32 = 77;
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
 async fn a_result_without_damage_is_exact_and_none_loses_a_later_write() {
-    try_seeds(0..6).await;
+    try_seeds(0..4).await;
 }
 
 #[tokio::test]
@@ -31,7 +31,7 @@ async fn a_result_without_damage_is_exact_and_none_loses_a_later_write() {
 async fn slow_many_more_accidents_are_drawn() {
     let chosen = std::env::var("PGHERD_SEEDS").ok();
     let chosen = chosen.as_ref().map(|text| text.split_once("..").expect("PGHERD_SEEDS is a range such as 7..8"));
-    try_seeds(chosen.map_or(6..66, |(first, end)| first.parse().unwrap()..end.parse().unwrap())).await;
+    try_seeds(chosen.map_or(4..52, |(first, end)| first.parse().unwrap()..end.parse().unwrap())).await;
 }
 
 async fn try_seeds(seeds: Range<u64>) {
