@@ -82,7 +82,9 @@ async fn a_burst_of_drops_has_an_id_from_before_its_first_change() {
         let check = "ALTER TABLE orders ADD CONSTRAINT positive CHECK (id > 0)";
         let (site, list) = stage(&[TABLES, check, vacuum], &[drops]).await;
         let id = list.losses[0]["burstId"].as_str().expect("the first drop belongs to a burst");
-        let bursts: Value = list.losses.iter().map(|loss| loss["burstId"].clone()).collect();
+        // Only the running cluster can tell the plugin that the other entries are rows of the moved pg_attribute.
+        let drops = list.losses.iter().filter(|loss| loss["kind"] == "Dropped");
+        let bursts: Value = drops.map(|loss| loss["burstId"].clone()).collect();
         assert_eq!(bursts, json!([id, id, id]));
         assert_eq!(list_tables_with(&list, "isWrittenInBurst"), ["items"]);
         let before = site.recover("before", "", &["--target-lsn", id.split_once(':').unwrap().1]).await;
