@@ -5,6 +5,7 @@ mod create;
 mod failover_off;
 mod failover_required;
 mod killed_backup;
+mod lost_commits;
 mod rollout;
 mod standby;
 mod store_outage;

@@ -9,7 +9,7 @@ use pgherd_e2e::{
 use serde_json::json;
 
 use crate::{
-    checks::{archive_segment, claim, take_backup, wait_answer},
+    checks::{archive_segment, claim, wait_answer},
     in_namespace, manifests,
 };
 
@@ -25,6 +25,7 @@ async fn volumes_that_went_back_to_a_snapshot_get_every_acknowledged_row_from_th
         let cluster = Cluster::new(client, namespace, "c");
         begin(&cluster, 2, &format!("{}{}", manifests::REQUIRED, manifests::backup_to_store())).await?;
         go_back_to_one_row(&cluster, 2).await?;
+        cluster.scale(2).await?;
         let failover = cluster.wait_ready(2).await?.last_failover.ok_or("status.lastFailover is empty")?;
         claim(failover.possible_loss_bytes == 0, || format!("{failover:?}"))?;
         wait_answer(&cluster, COUNT, "100").await
@@ -40,9 +41,11 @@ async fn a_single_instance_on_a_snapshot_stays_closed_until_a_user_accepts_the_l
         begin(&cluster, 1, "").await?;
         psql(namespace, "c-0", "app", "CREATE UNLOGGED TABLE u AS SELECT 7 AS n").await?;
         hibernate_and_run(&cluster, 1, "true").await?;
+        cluster.scale(1).await?;
         cluster.wait_ready(1).await?;
         wait_answer(&cluster, "SELECT n FROM u", "7").await?;
         go_back_to_one_row(&cluster, 1).await?;
+        cluster.scale(1).await?;
         let (reason, message) = cluster.wait_condition("FailoverBlocked", "True").await?;
         println!("{reason}: {message}");
         claim(reason == "OldData" && message.contains("the Lease knows"), || message.clone())?;
@@ -77,40 +80,18 @@ async fn a_claim_from_an_old_scale_down_does_not_beat_the_archive() -> Result<()
 
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
-async fn commits_that_only_a_returning_primary_has_are_reported_and_can_be_opened_in_a_copy() -> Result<()> {
-    in_namespace("e2e-lost-commits", async |client, namespace| {
-        let cluster = Cluster::new(client, namespace, "c");
-        begin(&cluster, 2, &manifests::backup_to_store()).await?;
-        take_backup(client, namespace, "first", "c").await?;
-        lose_commits(&cluster).await?;
-        let (_, message) = cluster.wait_condition("HistoryComplete", "False").await?;
-        println!("{message}");
-        claim(message.contains("kubectl pgherd restore c --to latest --timeline 1"), || message.clone())?;
-        wait_answer(&cluster, COUNT, "1").await?;
-        let source = manifests::recovery_from_bucket("c") + SYSTEM_AND_TIMELINE;
-        let system_id = cluster.status().await?.system_id.ok_or("status.systemId is empty")?;
-        apply(namespace, &manifests::cluster("lost", 1, &source.replace("ID", &system_id))).await?;
-        let copy = Cluster::new(client, namespace, "lost");
-        copy.wait_ready(1).await?;
-        wait_answer(&copy, COUNT, "100").await
+async fn a_snapshot_keeps_its_state_in_a_new_cluster_with_a_new_prefix() -> Result<()> {
+    in_namespace("e2e-on-purpose", async |client, namespace| {
+        let (cluster, store) = (Cluster::new(client, namespace, "c"), manifests::backup_to_store());
+        begin(&cluster, 1, &store).await?;
+        go_back_to_one_row(&cluster, 1).await?;
+        kubectl(namespace, &["delete", "pgc/c", "--cascade=foreground"]).await?;
+        let elsewhere = format!("{store}      prefix: {namespace}-again\n");
+        apply(namespace, &manifests::cluster("c", 1, &elsewhere)).await?;
+        cluster.wait_ready(1).await?;
+        wait_answer(&cluster, COUNT, "1").await
     })
     .await
-}
-
-const SYSTEM_AND_TIMELINE: &str = "        systemId: \"ID\"\n      timeline: 1\n";
-
-/// The primary commits 99 rows that no replica receives, and is replaced while it does not run.
-async fn lose_commits(cluster: &Cluster) -> Result<()> {
-    let (namespace, before, primary) = (&cluster.namespace, cluster.status().await?, cluster.primary().await?);
-    let signal = async |command: &str| {
-        kubectl(namespace, &["exec", &primary, "-c", "postgres", "--", "bash", "-c", command]).await
-    };
-    let sender = psql(namespace, &primary, "postgres", "SELECT pid FROM pg_stat_replication").await?;
-    signal(&format!("kill -STOP {sender}")).await?;
-    psql(namespace, &primary, "app", NINETY_NINE_ROWS).await?;
-    // The signal reaches every process but the supervisor and this shell, and the supervisor then ends them.
-    signal("kill -STOP -1").await?;
-    cluster.wait_successor(&before).await.map(drop)
 }
 
 /// Starts the cluster, and gives all its instances a table with one row.
@@ -120,15 +101,16 @@ async fn begin(cluster: &Cluster, instances: u32, more: &str) -> Result<()> {
     psql(&cluster.namespace, &cluster.primary().await?, "app", "CREATE TABLE t AS SELECT 1 AS n").await.map(drop)
 }
 
-/// Takes snapshots of all volumes, commits 99 more rows, and puts the snapshots back.
+/// Takes snapshots of all volumes, commits 99 more rows, and puts the snapshots back. The cluster stays hibernated.
 async fn go_back_to_one_row(cluster: &Cluster, instances: u32) -> Result<()> {
     hibernate_and_run(cluster, instances, TAKE_SNAPSHOT).await?;
+    cluster.scale(instances).await?;
     cluster.wait_ready(instances).await?;
     psql(&cluster.namespace, &cluster.primary().await?, "app", NINETY_NINE_ROWS).await?;
     hibernate_and_run(cluster, instances, PUT_SNAPSHOT_BACK).await
 }
 
-/// Runs a script on each volume while no instance runs, and wakes the cluster.
+/// Runs a script on each volume while no instance runs.
 async fn hibernate_and_run(cluster: &Cluster, instances: u32, script: &str) -> Result<()> {
     let pods = cluster.pods().await?;
     let image = pods.first().and_then(|pod| pod.spec.as_ref()?.containers.first()?.image.clone());
@@ -147,5 +129,5 @@ async fn hibernate_and_run(cluster: &Cluster, instances: u32, script: &str) -> R
         kubectl(&cluster.namespace, &["wait", "pod/on-volume", succeeded, "--timeout=2m"]).await?;
         kubectl(&cluster.namespace, &["delete", "pod/on-volume"]).await?;
     }
-    cluster.scale(instances).await
+    Ok(())
 }
