@@ -82,7 +82,7 @@ fn describe_outage(failover: &Value) -> Option<String> {
 
 fn describe_loss(failover: &Value) -> Option<String> {
     Some(match (failover.number("possibleLossBytes")?, failover.number("divergentBytes")) {
-        (_, None) if failover["lossUnknown"] == true => "whether commits were lost is unknown".to_owned(),
+        (_, None | Some(0)) if failover["lossUnknown"] == true => "the loss is unknown".to_owned(),
         (0, _) if failover["forced"] != true => "nothing lost".to_owned(),
         (_, Some(0)) => "nothing lost".to_owned(),
         (_, Some(bytes)) => format!("{} of WAL LOST", size(bytes)),
