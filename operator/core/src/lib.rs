@@ -8,6 +8,7 @@ pub mod agent_api;
 pub mod backup;
 pub mod cluster;
 pub mod conditions;
+pub mod headway;
 pub mod postgres;
 pub mod quantity;
 pub mod text_file;
