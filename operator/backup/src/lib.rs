@@ -28,6 +28,7 @@ pub mod layout;
 pub mod local;
 pub mod losses;
 pub mod lost;
+pub mod memory;
 pub mod mirror;
 pub mod notes;
 pub mod prune;

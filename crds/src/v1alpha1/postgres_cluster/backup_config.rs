@@ -30,6 +30,11 @@ pub struct BackupConfig {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 32))]
     pub max_rate: Option<String>,
+    /// The most requests that a backup, a restore or the WAL archive has on their way to the object store, from 1 to
+    /// 128. A pod's memory can lower the number. Default: 48 for a backup, 64 for a restore, and 32 for WAL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 128))]
+    pub parallelism: Option<u32>,
     /// CPU and memory of the Jobs that make, test and delete backups. pgherd chooses the values that you leave out. The
     /// Jobs have a CPU limit if the instances have one.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -10,6 +10,7 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
+use pgherd_backup::memory::observe_memory_limit;
 use pgherd_core::{
     agent_api::Phase,
     backup::local::{LocalBackupOrder, LocalBackupRequest, validate_place},
@@ -83,6 +84,7 @@ fn build_order(agent: &Agent, request: LocalBackupRequest) -> Result<Vec<u8>, Lo
         socket_dir: layout.socket_dir.display().to_string(),
         port: layout.postgres_port,
         user: SUPERUSER.to_owned(),
+        allowance: agent.config().allowance(observe_memory_limit()),
     };
     serde_json::to_vec(&order).map_err(|error| LocalBackupError::Start(error.into()))
 }

@@ -6,7 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{InitdbOptions, MonitoringConfig, ResumeConfig, StandbyConfig};
 use crate::{
-    backup::record::{BackupLocation, StoreConfig},
+    backup::{
+        record::{BackupLocation, StoreConfig},
+        windows::Allowance,
+    },
     postgres::{handover_token::HandoverToken, hba::Admitted, lsn::Lsn},
 };
 
@@ -203,6 +206,9 @@ pub struct InstanceConfig {
     /// Where backups and WAL go; none means that nothing is archived.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store: Option<StoreConfig>,
+    /// `spec.backup.parallelism`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parallelism: Option<u32>,
     /// Which copy a new replica is built from.
     #[serde(default)]
     pub replica_source: ReplicaSourcePolicy,
@@ -221,6 +227,13 @@ impl InstanceConfig {
             pooler: self.has_pooler,
             client_ca: self.has_client_ca,
         }
+    }
+
+    /// What the agent may spend on the object store in a container with `memory_limit`. An instance without a limit keeps to the memory
+    /// that it asks for, as PostgreSQL's settings do.
+    #[must_use]
+    pub fn allowance(&self, memory_limit: Option<u64>) -> Allowance {
+        Allowance { memory: memory_limit.into_iter().chain(self.size.memory).min(), parallelism: self.parallelism }
     }
 
     /// A cluster of which nothing else is said.
@@ -253,6 +266,7 @@ impl InstanceConfig {
             initdb: InitdbOptions::default(),
             monitoring: None,
             store: None,
+            parallelism: None,
             replica_source: ReplicaSourcePolicy::Auto,
             timings: Timings::default(),
         }

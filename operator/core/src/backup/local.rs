@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::backup::{
     maker::Maker,
     record::{ClusterLocation, StoreConfig},
+    windows::Allowance,
 };
 
 /// Path of the agent's API; its answer is a row of lines, each a JSON value, for as long as the backup takes.
@@ -48,6 +49,9 @@ pub struct LocalBackupOrder {
     pub port: u16,
     /// A local superuser.
     pub user: String,
+    /// What the instance may spend on the object store.
+    #[serde(default)]
+    pub allowance: Allowance,
 }
 
 /// Whether a backup that is asked for goes where the instance has its own archive: its credentials and its keys are for nothing else.

@@ -13,3 +13,4 @@ pub mod resume;
 pub mod retention;
 pub mod schedule;
 pub mod strays;
+pub mod windows;

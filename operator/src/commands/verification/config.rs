@@ -22,6 +22,9 @@ pub struct VerifyJobConfig {
     /// `shared_preload_libraries` of the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub preload: Option<String>,
+    /// `spec.backup.parallelism`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parallelism: Option<u32>,
     /// Where the statements run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,

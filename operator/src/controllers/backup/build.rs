@@ -104,6 +104,7 @@ pub fn build_attempt_job(input: &AttemptJob<'_>) -> Result<Job, JobError> {
         location: build_location(input),
         compression: input.compression,
         max_rate: input.max_rate,
+        parallelism: input.cluster.spec.backup.as_ref().and_then(|backup| backup.parallelism),
         incremental: input.incremental.clone(),
         by_hand_reason: input.by_hand_reason.clone(),
         local: input.local.then_some(LocalConfig { agent_port: AGENT_PORT }),

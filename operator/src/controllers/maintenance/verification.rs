@@ -120,6 +120,7 @@ impl Task for VerificationTask {
             data: DATA.into(),
             sockets: SOCKETS.into(),
             preload: parameters.and_then(|parameters| parameters.get(PRELOAD).cloned()),
+            parallelism: cluster.spec.backup.as_ref().and_then(|backup| backup.parallelism),
             database: verify.database.clone(),
             statements: verify.sql.clone().unwrap_or_default(),
         };

@@ -133,6 +133,7 @@ mod tests {
             data: DATA.into(),
             sockets: SOCKETS.into(),
             preload: None,
+            parallelism: None,
             database: None,
             statements: Vec::new(),
         };

@@ -56,6 +56,7 @@ fn config() -> VerifyJobConfig {
         data: DATA.into(),
         sockets: SOCKETS.into(),
         preload: None,
+        parallelism: None,
         database: None,
         statements: vec!["select true".to_owned()],
     }

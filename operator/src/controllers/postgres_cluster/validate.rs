@@ -103,7 +103,6 @@ pub fn validate_cluster(
         return Err(InvalidSpec { problems: problems.0, watchable: None });
     };
     let (upgrade, standby) = (image::find_upgrade(cluster, &image), standby::validate_standby(cluster, &mut problems));
-    let poolers = pooler::validate_poolers(spec, &mut problems);
     let validated = ValidatedCluster {
         app_secret: find_app_secret(&name, spec),
         extensions: extensions::validate_extensions(cluster, upgrade.is_some(), &mut problems),
@@ -122,6 +121,7 @@ pub fn validate_cluster(
         failover_max_lag,
         timings: validate_timings(spec, failover_delay_ms, &mut problems),
         store,
+        parallelism: spec.backup.as_ref().and_then(|backup| backup.parallelism),
         recovery_store,
         replica_source: spec.replica_source.unwrap_or_default(),
         bootstrap,
@@ -140,7 +140,7 @@ pub fn validate_cluster(
         migrates_from: find_migration_source(cluster, &mut problems),
         awaits_promotion: standby::list_waiting_fields(cluster),
         // A pooler needs a primary, on which it looks passwords up.
-        poolers: if standby.is_some() { Vec::new() } else { poolers },
+        poolers: pooler::validate_poolers(spec, &mut problems).into_iter().filter(|_| standby.is_none()).collect(),
         standby,
         retired: standby::validate_retired(cluster, &mut problems),
         former_retirement: former_retirement::find_former_retirement(cluster, references, &mut problems),

@@ -226,6 +226,7 @@ mod tests {
             location: location(),
             compression: None,
             max_rate: None,
+            parallelism: None,
             incremental: None,
             by_hand_reason: None,
             local: None,

@@ -71,7 +71,7 @@ async fn perform(order: LocalBackupOrder) -> BackupOutcome {
 }
 
 fn build_options(order: LocalBackupOrder) -> Result<BackupOptions, pgherd_core::backup::compression::LevelError> {
-    let LocalBackupOrder { request, data, socket_dir, port, user } = order;
+    let LocalBackupOrder { request, data, socket_dir, port, user, .. } = order;
     let connect = ConnectOptions {
         server_name: socket_dir.clone(),
         host: socket_dir,

@@ -49,6 +49,7 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
         dismissal: cluster.requests.dismissal.clone(),
         standby: cluster.standby.clone(),
         store: cluster.store.as_ref().map(|store| store.config.clone()),
+        parallelism: cluster.parallelism,
         replica_source: match cluster.replica_source {
             ReplicaSource::Auto => ReplicaSourcePolicy::Auto,
             ReplicaSource::Backup => ReplicaSourcePolicy::Backup,

@@ -60,6 +60,8 @@ pub struct ValidatedCluster {
     pub timings: Timings,
     /// Where backups and WAL go.
     pub store: Option<ValidatedStore>,
+    /// `spec.backup.parallelism`.
+    pub parallelism: Option<u32>,
     /// Where the first data directory is restored from; none once the cluster was bootstrapped.
     pub recovery_store: Option<ValidatedStore>,
     /// Which copy a new replica is built from.

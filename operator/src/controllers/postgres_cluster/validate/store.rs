@@ -6,6 +6,7 @@ use pgherd_core::{
         cloud::{AzureIdentity, Cloud},
         compression::choose_level,
         record::{CredentialKeys, EncryptionConfig, StoreConfig},
+        windows::PARALLELISM,
     },
     quantity::parse_rate,
 };
@@ -82,6 +83,10 @@ pub(super) fn validate_own_store(backup: &BackupConfig, namespace: &str, problem
     check_resources(&format!("{FIELD}.resources"), backup.resources.as_ref(), problems);
     if let Some(rate) = &backup.max_rate {
         problems.keep(&format!("{FIELD}.maxRate"), parse_rate(rate));
+    }
+    if let Some(parallelism) = backup.parallelism.filter(|parallelism| !PARALLELISM.contains(parallelism)) {
+        let message = format!("is {parallelism}, but must be {} to {}", PARALLELISM.start(), PARALLELISM.end());
+        problems.add(format!("{FIELD}.parallelism"), message);
     }
     store
 }
@@ -167,7 +172,10 @@ fn find_keys(reference: &CredentialsReference) -> Option<CredentialKeys> {
 mod tests {
     use serde_json::json;
 
-    use crate::controllers::postgres_cluster::test_support::{validate, validated};
+    use crate::controllers::postgres_cluster::{
+        build::config_map::build_instance_config,
+        test_support::{validate, validated},
+    };
 
     fn spec(store: &str) -> String {
         format!("{{instances: 1, storage: {{size: 1Gi}}, backup: {{objectStore: {{bucket: backups, {store}}}}}}}")
@@ -246,6 +254,16 @@ mod tests {
         assert!(validate(&with("1024Mi")).is_ok());
         let said = validate(&with("2Gi")).unwrap_err().to_string();
         assert!(said.starts_with("spec.backup.resources.requests.memory: is above limits.memory"), "{said}");
+    }
+
+    #[test]
+    fn parallelism_reaches_the_instances_only_where_it_is_set() {
+        let with = |field: &str| spec("endpoint: 'https://s3'").replace("backup: {", &format!("backup: {{{field}"));
+        let told = |field: &str| json!(build_instance_config(&validated(&with(field)), 1));
+        assert_eq!(told("parallelism: 8, ")["parallelism"], 8);
+        assert_eq!(told("").get("parallelism"), None);
+        let said = validate(&with("parallelism: 0, ")).unwrap_err().to_string();
+        assert!(said.starts_with("spec.backup.parallelism: is 0, but must be 1 to 128"), "{said}");
     }
 
     #[test]
