@@ -1,5 +1,7 @@
 //! The former cluster still exists.
 
+use std::time::Duration;
+
 use jiff::Timestamp;
 use nix::{
     sys::signal::{Signal, kill},
@@ -18,7 +20,10 @@ use pgherd_core::{
         retention::RetentionPolicy,
     },
 };
-use tokio::sync::watch;
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
 use tokio_util::sync::CancellationToken;
 
 use super::site::{Site, archive_row, first_day, reconfigure, serve, wait_obstacle, wait_standing};
@@ -71,8 +76,17 @@ async fn a_displaced_cluster_says_so_and_changes_no_wal_and_no_backup() {
     let policy = RetentionPolicy { keep_last: Some(1), keep_for: None };
     let retention =
         PruneOptions { actor: Actor::Cluster(None), policy, now: Timestamp::now(), ..PruneOptions::default() };
-    let plan = plan_prune(store, &location, &retention).await.unwrap();
-    assert_eq!(plan.backups.delete.len(), 1);
+    // The replica was built from the first backup, and keeps it locked until its agent has seen it catch up.
+    let unlocked = async {
+        loop {
+            let plan = plan_prune(store, &location, &retention).await.unwrap();
+            if plan.backups.delete.len() == 1 {
+                return plan;
+            }
+            sleep(Duration::from_millis(100)).await;
+        }
+    };
+    let plan = timeout(Duration::from_secs(60), unlocked).await.expect("retention would delete the first backup");
 
     // A backup and the retention are under way when the archive is taken over.
     let (progress, mut seen) = watch::channel(BackupProgress::default());

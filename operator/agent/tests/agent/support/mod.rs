@@ -9,6 +9,7 @@ pub mod minio;
 pub mod programs;
 pub mod restoring;
 pub mod rough;
+pub mod slow_disk;
 pub mod takeover;
 pub mod watched;
 
@@ -34,7 +35,7 @@ use pgherd_agent::{
     lease::{fencer::Fencer, store::MemoryRegister},
     network::tls::{apply_certificates, build_client_config},
     process::run::{assemble, run_agent},
-    state::agent::Agent,
+    state::{agent::Agent, patience::Patience},
 };
 use pgherd_core::{
     agent_api::{Bootstrap, InstanceConfig, paths::SERVER_CA},
@@ -71,7 +72,11 @@ pub fn ran_as_postgres_with(test: &str, env: &[(&str, String)]) -> bool {
     let fields: Vec<&str> =
         passwd.lines().find(|line| line.starts_with("postgres:")).expect("a user postgres").split(':').collect();
     let (uid, gid): (u32, u32) = (fields[2].parse().unwrap(), fields[3].parse().unwrap());
+    // A file, because a server that a failed test leaves behind would keep a pipe open.
+    let log = tempfile::NamedTempFile::new().unwrap();
     let status = Command::new(THIS_PROGRAM)
+        .stdout(log.as_file().try_clone().unwrap())
+        .stderr(log.as_file().try_clone().unwrap())
         .args(["--exact", test, "--include-ignored", "--nocapture"])
         .current_dir("/")
         .env("TMPDIR", "/tmp")
@@ -81,7 +86,10 @@ pub fn ran_as_postgres_with(test: &str, env: &[(&str, String)]) -> bool {
         .gid(gid)
         .status()
         .unwrap();
-    assert!(status.success(), "{test} failed as the user postgres");
+    let printed = String::from_utf8_lossy(&fs::read(log.path()).unwrap()).into_owned();
+    print!("{printed}");
+    let failure: Vec<&str> = printed.lines().skip_while(|line| !line.contains("panicked at")).take(4).collect();
+    assert!(status.success(), "{test} failed as the user postgres: {}", failure.join("\n"));
     true
 }
 
@@ -149,6 +157,8 @@ pub struct Cluster {
     pub config: InstanceConfig,
     /// What archive_command and restore_command call.
     pub executable: PathBuf,
+    /// For the agents that are started from now on.
+    pub patience: Patience,
     /// Of PostgreSQL and of the agent's API.
     ports: BTreeMap<String, (u16, u16)>,
 }
@@ -179,7 +189,14 @@ impl Cluster {
             ..InstanceConfig::new("c", "db", instances, Bootstrap::Initdb)
         };
         let ports = (0..instances).map(|ordinal| (format!("c-{ordinal}"), (free_port(), free_port()))).collect();
-        Self { root, register: Arc::new(register), config, executable: "/bin/false".into(), ports }
+        Self {
+            root,
+            register: Arc::new(register),
+            config,
+            executable: "/bin/false".into(),
+            patience: Patience::default(),
+            ports,
+        }
     }
 
     pub fn layout(&self, pod: &str) -> Layout {
@@ -245,6 +262,7 @@ impl Cluster {
         let mut agent = assemble(identity, layout, config, Box::new(Arc::clone(&self.register)), fencer, board);
         // The volume is a folder on a disk that may be more than half full of other things.
         agent.has_room = |_| true;
+        agent.patience = self.patience;
         let agent = Arc::new(agent);
         let task = tokio::spawn(run_agent(Arc::clone(&agent), certificates));
         Instance { agent, task, config: config_sender, _certificates: certificates_sender }
