@@ -1,7 +1,7 @@
 //! `pgherd mirror --config FILE`: copies backups and WAL into the second store, in a Job's pod. It ends with its outcome in the
 //! termination message, and talks only to the two stores.
 
-use std::{collections::BTreeSet, error::Error, path::Path, process::ExitCode};
+use std::{collections::BTreeSet, error::Error, path::Path, process::ExitCode, time::Duration};
 
 use jiff::Timestamp;
 use pgherd_backup::{
@@ -21,6 +21,9 @@ use super::{
     termination::{ERROR_CHARS, render_message, write_message},
 };
 use crate::telemetry::{error_chain, logs};
+
+/// While a backup is copied, new WAL is copied this often.
+const WAL_EVERY: Duration = Duration::from_secs(5 * 60);
 
 /// What one run is told. It names no secret, only the folders in which secrets are mounted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -118,6 +121,7 @@ pub async fn mirror(config: &MirrorJobConfig, cancel: &CancellationToken) -> Res
         policy: config.policy.map(Into::into).unwrap_or_default(),
         damaged: config.damaged.clone(),
         known_time: config.known_time,
+        wal_every: Some(WAL_EVERY),
         now: Timestamp::now(),
     };
     let (source, target) =

@@ -7,6 +7,7 @@ use std::{
         Arc,
         atomic::{AtomicUsize, Ordering},
     },
+    time::Duration,
 };
 
 use pgherd::commands::{
@@ -15,8 +16,9 @@ use pgherd::commands::{
 };
 use pgherd_backup::{
     layout::ObjectKind,
-    mirror::KnownTime,
+    mirror::{KnownTime, MirrorOptions, Side, run_mirror},
     prune::{apply_prune, plan_prune},
+    store::ObjectStore,
     wal::{OWNER_NAME, read_owner, replace_owner},
 };
 use pgherd_core::{backup::record::StoreConfig, postgres::timeline::TimelineId};
@@ -168,6 +170,40 @@ async fn each_store_has_its_own_retention_and_a_short_one_tears_no_gap_into_the_
     config.mirror.endpoint.clone_from(&proxy.endpoint);
     run(&config).await.unwrap();
     assert_eq!(proxy.heal(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_wal_reaches_the_mirror_while_a_backup_is_copied() {
+    if without_real_parts() {
+        return;
+    }
+    let mut stage = Stage::new(Brand::Minio).await;
+    stage.back_up().await;
+    let mut config = stage.config(None);
+    run(&config).await.unwrap();
+    let slow_backup = stage.back_up().await;
+    let (proxy, stalls) = (Proxy::start(&config.mirror.endpoint), Arc::new(AtomicUsize::new(0)));
+    let counted = Arc::clone(&stalls);
+    proxy.inject(Fault::Stall, usize::MAX, 1, move |head| {
+        let is_of_backup = head.starts_with("PUT") && head.contains(&slow_backup);
+        counted.fetch_add(usize::from(is_of_backup), Ordering::SeqCst);
+        is_of_backup
+    });
+    config.mirror.endpoint.clone_from(&proxy.endpoint);
+    let (second, location) = (ObjectStore::connect(&config.mirror).await.unwrap(), config.target());
+    let source = Side { store: &stage.site.store, location: &config.location };
+    let options = MirrorOptions { wal_every: Some(Duration::from_millis(100)), ..MirrorOptions::default() };
+    let count_wal = async || second.list(&format!("{}/wal/", location.root())).await.unwrap().len();
+    let meanwhile = async {
+        wait_until("the copy of the backup has begun", async || stalls.load(Ordering::SeqCst) > 0).await;
+        let before = count_wal().await;
+        stage.archive("during-the-copy").await;
+        wait_until("the mirror has the new WAL", async || count_wal().await > before).await;
+    };
+    tokio::select! {
+        ended = run_mirror(source, Side { store: &second, location: &location }, &options) => panic!("it ended: {ended:?}"),
+        () = meanwhile => {}
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -11,7 +11,7 @@ mod progress;
 mod rare;
 mod window;
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, convert::Infallible, time::Duration};
 
 use jiff::Timestamp;
 use pgherd_core::{
@@ -57,6 +57,8 @@ pub struct MirrorOptions {
     pub damaged: BTreeSet<String>,
     /// Tells how far encrypted WAL reaches, which can't be read here.
     pub known_time: Option<KnownTime>,
+    /// While a backup is copied, new WAL is copied this often. None: only before and after it.
+    pub wal_every: Option<Duration>,
     pub now: Timestamp,
 }
 
@@ -138,7 +140,11 @@ async fn copy_all(
     let (mut plan, mut outcome) = (MirrorPlan::decide(offered, &present, noted, options)?, MirrorOutcome::default());
     outcome.wal += copy_missing(source, target, ObjectKind::Wal, plan.select_wal()).await?;
     while let Some(chain) = plan.next_chain() {
-        let Some(hold) = copy_chain(source, target, &chain).await? else { continue };
+        let hold = tokio::select! {
+            hold = copy_chain(source, target, &chain) => hold?,
+            never = follow_wal(source, target, plan.select_wal(), options.wal_every, &mut outcome.wal) => match never {},
+        };
+        let Some(hold) = hold else { continue };
         plan.note_copied(&chain);
         outcome.backups.extend(chain.iter().map(|backup| backup.id.clone()));
         let copied = copy_missing(source, target, ObjectKind::Wal, plan.select_wal()).await;
@@ -149,6 +155,29 @@ async fn copy_all(
     copy_histories(source, target).await?;
     outcome.wal += copy_missing(source, target, ObjectKind::DivergentWal, |_| true).await?;
     Ok(outcome)
+}
+
+/// Keeps the mirror's WAL current, and adds the copied files to `count`. A large backup takes hours, and new commits must not wait for it.
+async fn follow_wal(
+    source: Side<'_>,
+    target: Side<'_>,
+    is_wanted: impl Fn(&str) -> bool,
+    every: Option<Duration>,
+    count: &mut usize,
+) -> Infallible {
+    let Some(every) = every else { return std::future::pending().await };
+    loop {
+        tokio::time::sleep(every).await;
+        let copied = async {
+            copy_histories(source, target).await?;
+            copy_missing(source, target, ObjectKind::Wal, &is_wanted).await
+        };
+        match copied.await {
+            Ok(files) => *count += files,
+            // The run copies this WAL again after the backup, and fails then if the cause remains.
+            Err(error) => tracing::warn!(%error, "failed to copy new WAL while a backup is copied"),
+        }
+    }
 }
 
 async fn prune(
