@@ -11,6 +11,7 @@ pub mod scripts;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
 
 use jiff::SignedDuration;
@@ -28,7 +29,7 @@ use crate::{
 
 /// Shared by all controllers; cheap to clone behind an `Arc`.
 pub struct Context {
-    /// The client of the API server.
+    /// The client of the API server. Its writes wait while this process does not lead.
     pub client: Client,
     /// The namespaces that this context's controllers watch.
     pub scope: Scope,
@@ -66,6 +67,12 @@ impl Context {
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
     {
         self.scope.api(&self.client)
+    }
+
+    /// A time limit for the API server, which grows while that is slow.
+    #[must_use]
+    pub fn api_timeout(&self, usual: Duration) -> Duration {
+        self.leadership.slowdown().stretch(usual)
     }
 
     /// Drops what the books hold of all clusters but these. An ordinary deletion gives no controller a last round.

@@ -98,7 +98,7 @@ async fn run_async(settings: Settings) -> Result<End, Box<dyn Error>> {
     };
     let server = tokio::spawn(server::serve(listener, readiness.clone(), Arc::new(registry)));
     let leadership = Leadership::default();
-    let (contexts, watches) = start_contexts(&client, &settings, &leadership, &metrics);
+    let (contexts, watches) = start_contexts(&leadership.guard_writes(&client), &settings, &leadership, &metrics);
     // Also on the pod that does not lead, so that it takes over at once.
     tokio::select! {
         () = join_all(contexts.iter().map(|context| context.stores.wait_until_ready())).map(|_| ()) => {}
@@ -156,7 +156,7 @@ fn start_contexts(
                 settings,
                 recorder: recorder.clone(),
                 stores,
-                agents: AgentClients::default(),
+                agents: AgentClients::default().led_by(leadership),
                 leadership: leadership.clone(),
                 metrics: metrics.clone(),
                 clock,

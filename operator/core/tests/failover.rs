@@ -112,6 +112,7 @@ impl Scene {
         let since = now_ms - self.unreachable_ms;
         Observation {
             now_ms,
+            read_ms: 0,
             asked_ms: 0,
             lease_version: "v".into(),
             lease_since_ms: now_ms - self.lease_ms,

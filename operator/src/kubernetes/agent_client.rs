@@ -29,6 +29,8 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::{sync::Mutex, time::timeout};
 
+use crate::leader::Leadership;
+
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 const SEAL_TIMEOUT: Duration = Duration::from_secs(12);
@@ -143,13 +145,20 @@ pub trait AgentTransport: Send + Sync {
 pub struct AgentClients {
     by_cluster: std::sync::Mutex<BTreeMap<String, (OperatorIdentity, Arc<AgentClient>)>>,
     transport: Option<Arc<dyn AgentTransport>>,
+    leadership: Option<Leadership>,
 }
 
 impl AgentClients {
     /// Clients that reach the agents by this transport.
     #[must_use]
     pub fn over(transport: Arc<dyn AgentTransport>) -> Self {
-        Self { by_cluster: std::sync::Mutex::default(), transport: Some(transport) }
+        Self { transport: Some(transport), ..Self::default() }
+    }
+
+    /// The same clients, but a request that may change something waits while this process does not lead.
+    #[must_use]
+    pub fn led_by(self, leadership: &Leadership) -> Self {
+        Self { leadership: Some(leadership.clone()), ..self }
     }
 
     /// The client of a cluster; made anew when the identity is another one than before.
@@ -163,7 +172,8 @@ impl AgentClients {
         {
             return Ok(Arc::clone(client));
         }
-        let client = Arc::new(AgentClient { transport: self.transport.clone(), ..AgentClient::new(identity)? });
+        let (transport, leadership) = (self.transport.clone(), self.leadership.clone());
+        let client = Arc::new(AgentClient { transport, leadership, ..AgentClient::new(identity)? });
         clients.insert(cluster_uid.to_owned(), (identity.clone(), Arc::clone(&client)));
         Ok(client)
     }
@@ -187,6 +197,7 @@ pub struct AgentClient {
     tls: Arc<ClientConfig>,
     idle: Mutex<BTreeMap<AgentAddress, Vec<Connection>>>,
     transport: Option<Arc<dyn AgentTransport>>,
+    leadership: Option<Leadership>,
 }
 
 impl AgentClient {
@@ -210,7 +221,7 @@ impl AgentClient {
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)
             .with_client_auth_cert(certificates("operator.crt", &identity.certificate_pem)?, key)?;
-        Ok(Self { tls: Arc::new(config), idle: Mutex::default(), transport: None })
+        Ok(Self { tls: Arc::new(config), idle: Mutex::default(), transport: None, leadership: None })
     }
 
     /// `GET /v1/status`, within 1 s.
@@ -349,6 +360,9 @@ impl AgentClient {
         body: Bytes,
         within: Duration,
     ) -> Result<Bytes, AgentCallError> {
+        if let Some(leadership) = self.leadership.as_ref().filter(|_| method != Method::GET) {
+            leadership.await_lead().await;
+        }
         let exchange = async {
             match &self.transport {
                 Some(transport) => transport.exchange(agent, &method, path, &body).await,

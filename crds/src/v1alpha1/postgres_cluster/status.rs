@@ -96,6 +96,10 @@ pub struct PostgresClusterStatus {
     /// The result of `spec.bootstrap.recovery` or of `spec.backup.restoreOnCreate`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryStatus>,
+    /// When the recovery of a copy with `keepFor` last advanced, RFC 3339. Absent once it has completed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("format" = "date-time"))]
+    pub recovery_advanced_at: Option<String>,
     /// How far a standby has followed its source, or where it was promoted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<StandbyStatus>,
@@ -138,6 +142,9 @@ pub struct PostgresClusterStatus {
     /// The BackupSchedule that the condition `SchedulesHealthy` is about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unhealthy_schedule: Option<String>,
+    /// When each certificate and CA of the cluster expires.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub certificates: Vec<CertificateStatus>,
     /// The operator that wrote this status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operator: Option<OperatorStatus>,
@@ -155,6 +162,18 @@ impl PostgresClusterStatus {
     pub fn is_true(&self, type_: &str) -> bool {
         self.condition(type_).is_some_and(|condition| condition.status == "True")
     }
+}
+
+/// A certificate or a CA that the cluster uses.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct CertificateStatus {
+    /// The Secret that holds it.
+    pub secret: String,
+    /// Its key in that Secret.
+    pub key: String,
+    /// When it expires. If the key holds several CAs, this is when the last of them expires.
+    pub expires_at: String,
 }
 
 /// The operator of a cluster.

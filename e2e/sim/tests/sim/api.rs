@@ -40,6 +40,8 @@ pub(crate) struct Trouble {
     pub(crate) down: bool,
     /// Requests take up to so many milliseconds more.
     pub(crate) slow_ms: u64,
+    /// Every request takes so many milliseconds more, before it takes effect.
+    pub(crate) delay_ms: u64,
     /// Percent of the requests that fail before they take effect.
     pub(crate) fail_before: u64,
     /// Percent of the writes that take effect and answer with an error all the same.
@@ -197,7 +199,7 @@ async fn exchange(
     }
     let trouble = api.trouble();
     let slow = if trouble.slow_ms > 0 { random.between(0, trouble.slow_ms) } else { 0 };
-    sleep(Duration::from_millis(random.between(1, 5) + slow)).await;
+    sleep(Duration::from_millis(random.between(1, 5) + slow + trouble.delay_ms)).await;
     let is_write = parts.method != Method::GET;
     let path = Path::parse(parts.uri.path(), parts.uri.query().unwrap_or_default());
     if trouble.fail_before > 0 && random.percent(trouble.fail_before) {

@@ -70,6 +70,10 @@ pub(crate) enum Fault {
     OldVolumes(Replacement),
     ApiDown,
     ApiSlow(u64),
+    /// Every answer of the API server takes three seconds.
+    ApiLate,
+    /// The containers of all instances end, as after a power cut.
+    KillAllContainers,
     ApiErrors,
     Conflicts,
     StaleWatches,
@@ -134,7 +138,8 @@ impl Fault {
     /// The operator can't see the cluster meanwhile, or can't write its status.
     fn blinds(&self) -> bool {
         use Fault::*;
-        let of_api = matches!(self, ApiDown | ApiSlow(_) | ApiErrors | Conflicts | StaleWatches | DamagedRegister);
+        let of_api =
+            matches!(self, ApiDown | ApiSlow(_) | ApiLate | ApiErrors | Conflicts | StaleWatches | DamagedRegister);
         of_api
             || matches!(self, FreezeWithOperator | SlowLinks(_) | Cut { operators: true, .. } | Cut { api: true, .. })
     }
@@ -305,6 +310,8 @@ impl Targets {
             }
             Fault::ApiDown => world.api.trouble.lock().unwrap().down = true,
             Fault::ApiSlow(millis) => world.api.trouble.lock().unwrap().slow_ms = *millis,
+            Fault::ApiLate => world.api.trouble.lock().unwrap().delay_ms = 3_000,
+            Fault::KillAllContainers => world.running().iter().for_each(|instance| instance.end(137)),
             Fault::ApiErrors => {
                 let mut trouble = world.api.trouble.lock().unwrap();
                 (trouble.fail_before, trouble.fail_after) = (20, 20);
@@ -409,7 +416,12 @@ impl Targets {
             Fault::Halt(_) => self.halt(&format!("shop-{ordinal}"), false),
             Fault::Cut { .. } | Fault::SlowLinks(_) => world.net.mend(),
             Fault::SlowDisk(..) => world.volume(ordinal).slow_ms.store(0, Ordering::SeqCst),
-            Fault::ApiDown | Fault::ApiSlow(_) | Fault::ApiErrors | Fault::Conflicts | Fault::StaleWatches => {
+            Fault::ApiDown
+            | Fault::ApiSlow(_)
+            | Fault::ApiLate
+            | Fault::ApiErrors
+            | Fault::Conflicts
+            | Fault::StaleWatches => {
                 *world.api.trouble.lock().unwrap() = crate::api::Trouble::default();
                 world.api.changed.raise();
             }

@@ -125,9 +125,9 @@ impl Operator {
         let name = format!("pgherd-{}", self.index);
         let lease = self.lease.lock().unwrap().clone();
         async move {
-            let client = client(&world, &caller);
+            let (direct, leadership) = (client(&world, &caller), Leadership::default());
+            let client = leadership.guard_writes(&direct);
             let namespaces = Namespaces::Namespace("web".to_owned());
-            let leadership = Leadership::default();
             let (stores, watches) = Stores::start(&client, &namespaces);
             let transport = Arc::new(Wire { world: Arc::clone(&world), node: caller.node, caller });
             let (clock, metrics) =
@@ -138,7 +138,7 @@ impl Operator {
                 settings: settings(&name),
                 recorder: Recorder::new(client.clone(), &name, clock, metrics.clone()),
                 stores,
-                agents: AgentClients::over(transport),
+                agents: AgentClients::over(transport).led_by(&leadership),
                 leadership: leadership.clone(),
                 metrics,
                 clock,
@@ -151,7 +151,7 @@ impl Operator {
             });
             context.stores.wait_until_ready().await;
             let identity = format!("{name}/{round}");
-            let mut elector = Elector::new(client, "pgherd-system", &lease, identity, leadership);
+            let mut elector = Elector::new(direct, "pgherd-system", &lease, identity, leadership);
             elector.acquire().await;
             note(format!("{name} leads"));
             tokio::select! {

@@ -70,6 +70,34 @@ fn a_stalled_primary_that_cannot_reach_the_api_server_is_replaced_as_well() {
 }
 
 #[test]
+fn a_slow_api_server_alone_stops_neither_the_primary_nor_the_operator() {
+    for (instances, mode) in [(1, Mode::Off), (3, Mode::Required)] {
+        let report = play(instances, mode, vec![planned(Fault::ApiLate, 2, 60)]);
+        assert!(!was_stopped(&report) && !has_lost_the_lead(&report), "{report}");
+    }
+}
+
+#[test]
+fn a_crashed_cluster_gets_a_primary_while_the_api_server_is_slow() {
+    for (instances, mode, fault) in [
+        (1, Mode::Off, Fault::KillAllContainers),
+        (2, Mode::Off, Fault::KillAllContainers),
+        (2, Mode::Off, Fault::Away(Whom::Primary)),
+        (2, Mode::Required, Fault::KillAllContainers),
+        (3, Mode::Required, Fault::KillAllContainers),
+        (3, Mode::Required, Fault::Freeze(Whom::Primary)),
+    ] {
+        let report = play(instances, mode, vec![planned(Fault::ApiLate, 2, 200), planned(fault, 20, 180)]);
+        let is_steady = report.terms <= 2 && !has_lost_the_lead(&report);
+        assert!(is_steady && report.longest_gap < Duration::from_secs(120), "{report}\n{}", report.trace.join("\n"));
+    }
+}
+
+fn has_lost_the_lead(report: &Report) -> bool {
+    report.trace.iter().any(|line| line.contains("leads no more"))
+}
+
+#[test]
 fn a_single_server_that_hangs_is_restarted_after_five_minutes() {
     let report = play(1, Mode::Off, vec![planned(Fault::Halt(Whom::Primary), 2, 320)]);
     assert!((300..310).contains(&report.longest_gap.as_secs()), "{report}");

@@ -36,7 +36,7 @@ use crate::{
 
 /// One request must not take longer: a renewal that hangs is a renewal that failed, and two that come late still fit into
 /// the fencing time (8 s, counted from before each was sent).
-const REQUEST_TIMEOUT: Duration = Duration::from_millis(3_000);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(3_500);
 
 /// A register as it was read, with the Lease around it that a write has to replace.
 #[derive(Clone, Debug)]

@@ -94,10 +94,15 @@ async fn renew_tenure(agent: &Agent, tenure: Tenure, promised_at: &mut Option<Bo
     let started = Boottime::now();
     match renew_or_ask(agent, tenure, promised_at).await {
         Ok(()) => {
-            if promised_at.take().is_some() {
-                tracing::info!("the Lease is renewed again");
-            }
             agent.lease.set_going_on(None);
+            if let Some(promised_at) = promised_at.take() {
+                tracing::info!("the Lease is renewed again");
+                // The promises outlast this renewal, so they allow a pause. Without one, each slow write of the operator would conflict.
+                match agent.lease.arm_while_led(tenure.term, promised_at.max(started)) {
+                    Ok(()) => return every,
+                    Err(error) => tracing::error!(error = %error, "failed to extend the fence by the promises"),
+                }
+            }
             // Where the API server is slow, the next request is sent at once.
             every.saturating_sub(Boottime::now().since(started))
         }

@@ -26,6 +26,7 @@ pub mod restore;
 pub mod retirement;
 pub mod rollback;
 pub mod rollout;
+pub mod slowdown;
 pub mod slowness;
 pub mod standby;
 pub mod state;

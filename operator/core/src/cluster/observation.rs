@@ -1,12 +1,12 @@
 //! What an observer carries from round to round: since when the Lease has not changed and since when a pod has not
 //! answered, on the observer's own clock. Time stamps of others are never compared.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
-use super::{register::Register, view::ClusterView};
+use super::{register::Register, slowdown::Slowdown, view::ClusterView};
 
 /// After a pause of the observer longer than this (milliseconds) nothing counts as unchanged: the API server may have
-/// been away for the holder as well.
+/// been away for the holder as well. An API server that was already slow before the pause explains a longer one.
 pub const MAX_GAP_MS: u64 = 6_000;
 
 /// What was seen up to now; kept by the caller between rounds, lost without harm when the operator restarts.
@@ -14,7 +14,9 @@ pub const MAX_GAP_MS: u64 = 6_000;
 pub struct Observation {
     /// When the Lease was read and the agents were asked, in milliseconds of a monotonic clock.
     pub now_ms: u64,
-    /// For how long after that answers were waited for.
+    /// How long the read took. The Lease may have changed during that time.
+    pub read_ms: u64,
+    /// For how long after the read answers were waited for.
     pub asked_ms: u64,
     /// The Lease's resourceVersion.
     pub lease_version: String,
@@ -34,7 +36,7 @@ impl Observation {
         lease_version: &str,
         view: &ClusterView<'_>,
     ) -> Self {
-        let prev = prev.filter(|prev| now_ms.saturating_sub(prev.now_ms) <= MAX_GAP_MS);
+        let prev = prev.filter(|prev| Duration::from_millis(now_ms.saturating_sub(prev.now_ms)) <= prev.longest_gap());
         let lease_since_ms =
             prev.filter(|prev| prev.lease_version == lease_version).map_or(now_ms, |prev| prev.lease_since_ms);
         let silent = view.pods.iter().filter(|(_, pod)| pod.status.is_none());
@@ -44,7 +46,12 @@ impl Observation {
                 ((*pod).to_owned(), since.unwrap_or(now_ms))
             })
             .collect();
-        Self { now_ms, asked_ms, lease_version: lease_version.to_owned(), lease_since_ms, unreachable_since_ms }
+        let lease_version = lease_version.to_owned();
+        Self { now_ms, read_ms: 0, asked_ms, lease_version, lease_since_ms, unreachable_since_ms }
+    }
+
+    fn longest_gap(&self) -> Duration {
+        Slowdown::of_answer(Duration::from_millis(self.read_ms)).stretch(Duration::from_millis(MAX_GAP_MS))
     }
 
     /// A watch showed this version of the Lease at `at_ms`. It was written no later, so its age is never overstated.
@@ -53,10 +60,10 @@ impl Observation {
         Self { now_ms: at_ms, lease_version: lease_version.to_owned(), lease_since_ms: at_ms, ..Self::default() }
     }
 
-    /// For how long the Lease is unchanged, in milliseconds.
+    /// For how long the Lease is unchanged at least, in milliseconds.
     #[must_use]
     pub fn lease_unchanged_ms(&self) -> u64 {
-        self.now_ms.saturating_sub(self.lease_since_ms)
+        self.now_ms.saturating_sub(self.read_ms).saturating_sub(self.lease_since_ms)
     }
 
     /// Nobody serves in the register's term: the holder said that it is down, or is fenced by now, as its Lease has not changed for `take_over_ms`.
@@ -71,5 +78,30 @@ impl Observation {
     pub fn unreachable_ms(&self, pod: &str) -> Option<u64> {
         let until_ms = self.now_ms.saturating_add(self.asked_ms);
         self.unreachable_since_ms.get(pod).map(|since| until_ms.saturating_sub(*since))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The age of a Lease that does not change, after reads that ended at these times and took so long.
+    fn age_after(reads: &[(u64, u64)]) -> u64 {
+        let register = Register::default();
+        let view = ClusterView { register: &register, pods: BTreeMap::new() };
+        let observe = |before: Option<Observation>, &(now_ms, read_ms): &(u64, u64)| {
+            Some(Observation { read_ms, ..Observation::update(before.as_ref(), now_ms, 0, "1", &view) })
+        };
+        reads.iter().fold(None, observe).unwrap().lease_unchanged_ms()
+    }
+
+    #[test]
+    fn slow_reads_measure_the_age_of_a_lease_and_never_overstate_it() {
+        assert_eq!(age_after(&[(3_000, 3_000), (13_000, 3_000), (23_000, 3_000)]), 17_000);
+    }
+
+    #[test]
+    fn an_outage_of_a_fast_api_server_begins_the_count_anew() {
+        assert_eq!(age_after(&[(1_000, 5), (2_000, 5), (15_000, 7_000)]), 0);
     }
 }

@@ -104,6 +104,7 @@ fn step(register: &Register, pods: &Pods, seals: Option<&[SealReport]>) -> Step 
     let unreachable_since_ms = pods.keys().map(|pod| (pod.clone(), 0)).collect();
     let observation = Observation {
         now_ms: long,
+        read_ms: 0,
         asked_ms: 0,
         lease_version: "v".to_owned(),
         lease_since_ms: 0,

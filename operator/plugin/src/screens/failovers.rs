@@ -75,8 +75,8 @@ fn describe_outage(failover: &Value) -> Option<String> {
     // The stages leave out the time before the first sign, and until a replica follows.
     let stages: Option<i64> = STAGES.into_iter().map(|(_, field)| failover.number(field)).sum();
     Some(match failover.number("withoutWritesMs") {
-        Some(measured) => format!("{} s without writes", seconds(measured)),
-        None => format!("at least {} s without writes", seconds(stages?)),
+        Some(measured) if failover["withoutWritesAtLeast"] != true => format!("{} s without writes", seconds(measured)),
+        lower_bound => format!("at least {} s without writes", seconds(lower_bound.or(stages)?)),
     })
 }
 

@@ -165,6 +165,7 @@ fn a_failover_tells_what_may_be_lost() {
     };
     assert_eq!(line("planned", json!(false)), "failover    02:50 a to b, 2.8 s without writes, nothing lost");
     assert!(line("to", json!("a")).contains("02:50 a started again, "));
+    assert!(line("withoutWritesAtLeast", json!(true)).contains(", at least 2.8 s without writes, "));
     assert!(line("lossUnknown", json!(true)).ends_with("the loss is unknown"));
     assert!(line("possibleLossBytes", json!(4096)).ends_with("about 4 KiB of WAL MAY BE LOST"));
     assert!(line("forced", json!(true)).ends_with("MAY BE LOST"));

@@ -190,7 +190,7 @@ impl Round<'_> {
     /// Labels in a failover, which does not depend on them: a webhook for pods may have been on the very node that is lost. What keeps
     /// an old primary from acknowledging is the seal, or the end of its Lease.
     async fn try_roles(&mut self, changes: &[RoleChange]) {
-        let why = match timeout(LABELS_BOUND, self.change_roles(changes)).await {
+        let why = match timeout(self.context.api_timeout(LABELS_BOUND), self.change_roles(changes)).await {
             Ok(Ok(())) => return,
             Ok(Err(error)) => error_chain(&error),
             Err(_) => "the API server did not answer in time".to_owned(),

@@ -117,7 +117,7 @@ fn observe_expiry<'a>(
         _ if has_older_claim => Origin::Other,
         Some(at) => Origin::Recovered(at),
         None if status.is_some_and(|status| status.system_id.is_some()) => Origin::Other,
-        None => Origin::Pending,
+        None => Origin::Pending(status.and_then(|status| status.recovery_advanced_at.as_ref()?.parse().ok())),
     };
     Some(Expiry {
         keep_for: spec.keep_for().and_then(|text| parse_duration(text).ok()),
@@ -157,6 +157,9 @@ mod tests {
         assert!(has_expired("keepFor: 2h,", recovered(), newer) && has_expired("keepFor: 2h,", Value::Null, newer));
         assert!(!has_expired("keepFor: 2h,", recovered(), older) && !has_expired("keepFor: 2h,", Value::Null, older));
         assert!(!has_expired("keepFor: 2h,", json!({"systemId": "7"}), newer));
+        let advanced = |at| json!({"recoveryAdvancedAt": at});
+        assert!(!has_expired("keepFor: 2h,", advanced("2026-01-31T12:00:00Z"), newer), "it still advances");
+        assert!(has_expired("keepFor: 2h,", advanced("2026-01-30T12:00:00Z"), newer));
         assert!(!has_expired("", recovered(), newer) && !has_expired("", Value::Null, newer));
     }
 

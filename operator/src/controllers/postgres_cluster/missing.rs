@@ -10,6 +10,7 @@ use std::{fmt::Debug, time::Duration};
 use futures::future::try_join_all;
 use k8s_openapi::api::{core::v1::ServiceAccount, scheduling::v1::PriorityClass, storage::v1::StorageClass};
 use kube::{Api, Client, ResourceExt};
+use pgherd_core::cluster::slowdown::Slowdown;
 use pgherd_crds::{PostgresCluster, v1alpha1::conditions::PRIMARY_AVAILABLE};
 use serde::de::DeserializeOwned;
 use tokio::time::timeout;
@@ -49,7 +50,13 @@ pub struct Presence {
 
 impl MissingMemory {
     /// Asks the API server if the last result may be out of date. While it does not answer, the last problems hold.
-    pub async fn observe(&mut self, client: &Client, cluster: &PostgresCluster, now: Now) -> Presence {
+    pub async fn observe(
+        &mut self,
+        client: &Client,
+        slowdown: Slowdown,
+        cluster: &PostgresCluster,
+        now: Now,
+    ) -> Presence {
         let (generation, needed) = (cluster.metadata.generation, list_needed(cluster));
         let mut is_known = self.generation == generation && self.needed == needed;
         if !is_known || !self.problems.is_empty() || self.is_repeated(cluster, now) {
@@ -64,7 +71,7 @@ impl MissingMemory {
                 // A slow API server must not delay every round.
                 self.at_ms = now.monotonic_ms;
             }
-            match timeout(TIMEOUT, find_missing(client, cluster, &asked)).await {
+            match timeout(slowdown.stretch(TIMEOUT), find_missing(client, cluster, &asked)).await {
                 Ok(Ok(problems)) => {
                     *self = Self { generation, needed, at_ms: now.monotonic_ms, problems };
                     is_known = true;

@@ -28,6 +28,7 @@ use pgherd_core::{
     agent_api::{InstanceStatus, PoolerTarget},
     cluster::{
         register::Register,
+        slowdown::Slowdown,
         view::{ClusterView, PodView},
     },
 };
@@ -53,7 +54,7 @@ use crate::{
     pod::claims::{ClaimName, VolumeKind, is_of_kind},
 };
 
-/// An answer of the API server that took longer says nothing about now: the Lease's age is judged by it.
+/// A read of the register that takes longer is given up, because its connection may be dead.
 pub(super) const REGISTER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An agent's answer is worth asking for again after this time, and that is waited for no longer.
@@ -71,7 +72,9 @@ pub struct Observed {
     pub register_problem: Option<String>,
     /// When the register was read, in milliseconds of the monotonic clock.
     pub read_at_ms: u64,
-    /// For how long after that the agents were asked, in milliseconds.
+    /// How long that read took, in milliseconds.
+    pub read_ms: u64,
+    /// For how long after the read the agents were asked, in milliseconds.
     pub asked_ms: u64,
     /// The pods that exist, by ordinal.
     pub pods: Vec<ObservedPod>,
@@ -133,8 +136,8 @@ pub enum ObserveError {
     #[error("failed to read the register")]
     ReadRegister(#[source] RegisterError),
     /// The Lease was not read in time.
-    #[error("the API server did not answer within {} ms when asked for the register", REGISTER_TIMEOUT.as_millis())]
-    RegisterTimeout,
+    #[error("the API server did not answer within {} ms when asked for the register", .0.as_millis())]
+    RegisterTimeout(Duration),
     /// The claims could not be listed.
     #[error("failed to list the volume claims")]
     ListClaims(#[source] Box<kube::Error>),
@@ -202,13 +205,20 @@ pub async fn observe(
     let client = context.agents.of(&cluster.uid, identity).map_err(ObserveError::AgentClient)?;
     let claims = context.stores.claims.of_cluster(&cluster.namespace, &cluster.name);
     let mut pods = observe_pods(context, cluster, &claims);
-    let (register, refusal, missing_class, statuses) = tokio::join!(
+    let began_ms = context.clock.now().monotonic_ms;
+    let (register, refusal, missing_class, mut statuses) = tokio::join!(
         read_register(context, cluster, watched),
         find_refusal(context, cluster, pods.len()),
         find_missing_class(context, &pods, &claims),
         ask_all(&client, cluster, &pods),
     );
     let (register, register_problem, read_at_ms) = register?;
+    let read_ms = read_at_ms.saturating_sub(began_ms);
+    if Slowdown::of_answer(Duration::from_millis(read_ms)) > Slowdown::NONE {
+        // What the pods and their agents said is older than the register by now.
+        pods = observe_pods(context, cluster, &claims);
+        statuses = ask_all(&client, cluster, &pods).await;
+    }
     for (pod, outcome) in pods.iter_mut().zip(statuses) {
         match outcome {
             Ok(status) => pod.answer = Some(status),
@@ -229,6 +239,7 @@ pub async fn observe(
         register,
         register_problem,
         read_at_ms,
+        read_ms,
         asked_ms,
         pods,
         claims,
@@ -307,8 +318,8 @@ async fn read_register(
         return Ok((watched, None, context.clock.now().monotonic_ms));
     }
     let client = RegisterClient::new(context.client.clone(), &cluster.namespace);
-    let read =
-        timeout(REGISTER_TIMEOUT, client.read(&cluster.name)).await.map_err(|_| ObserveError::RegisterTimeout)?;
+    let within = context.api_timeout(REGISTER_TIMEOUT);
+    let read = timeout(within, client.read(&cluster.name)).await.map_err(|_| ObserveError::RegisterTimeout(within))?;
     let read_at_ms = context.clock.now().monotonic_ms;
     match read {
         Ok(register) => Ok((register, None, read_at_ms)),

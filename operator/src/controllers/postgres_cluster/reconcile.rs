@@ -120,7 +120,8 @@ async fn follow_spec(
     now: Now,
 ) -> Result<Outcome, ReconcileError> {
     let references = observe_references(context, cluster);
-    let presence = memory.missing.observe(&context.client, &put_back(cluster), now).await;
+    let presence =
+        memory.missing.observe(&context.client, context.leadership.slowdown(), &put_back(cluster), now).await;
     let facts = SpecFacts {
         object: cluster,
         unread,

@@ -6,6 +6,7 @@
 pub mod attention;
 mod availability;
 pub mod backups;
+mod certificates;
 pub mod conditions;
 mod credentials;
 mod draft;
@@ -95,6 +96,7 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
         rollout: input.plan.changes.rollout.clone().or_else(|| published.rollout.clone()),
         unused_extension_images: extensions::list_unused(&input),
         recovery: recovery::build_recovery(&input, now),
+        recovery_advanced_at: recovery::find_advance(&input, &members),
         standby: standby::build_standby(&input),
         handover: standby::build_handover(&input),
         restore,
@@ -109,6 +111,7 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
         last_backup: backups::last_backup(&input),
         backup: mirror::add_mirror(window::restorable_window(&input), input.mirror),
         unhealthy_schedule: schedules::find_unhealthy(&input).map(|(name, ..)| name),
+        certificates: certificates::list_certificates(&input),
         members,
         operator: published.operator.clone(),
     }

@@ -51,6 +51,9 @@ pub struct LastFailover {
     /// From the last sign that commits worked until they worked again, in milliseconds. Absent until then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub without_writes_ms: Option<i64>,
+    /// True if `withoutWritesMs` is only a lower bound, because no operator saw the outage begin.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub without_writes_at_least: Option<bool>,
 }
 
 /// A replica that stood for election.
@@ -90,6 +93,9 @@ pub struct EarlierFailover {
     /// For how long no commit worked, in milliseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub without_writes_ms: Option<i64>,
+    /// True if that is only a lower bound, as in `lastFailover`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub without_writes_at_least: Option<bool>,
     /// How much WAL may have been lost, as in `lastFailover`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub possible_loss_bytes: Option<i64>,

@@ -9,14 +9,14 @@ use jiff::{SignedDuration, Timestamp};
 
 /// The values that `keepFor` may have.
 pub const KEEP_FOR: RangeInclusive<SignedDuration> = SignedDuration::from_mins(10)..=SignedDuration::from_hours(24);
-/// A copy whose recovery never completes is deleted this long after its creation.
+/// A copy whose recovery never completes is deleted when it has not advanced for this long.
 const KEEP_UNFINISHED_FOR: SignedDuration = SignedDuration::from_hours(24);
 
 /// Where a cluster's data has come from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
-    /// It has no database yet.
-    Pending,
+    /// It has no database yet. The time is when its recovery last advanced, if it ever did.
+    Pending(Option<Timestamp>),
     /// Its recovery completed at this time.
     Recovered(Timestamp),
     /// It has a database of which no recovery is known, or a volume that is older than the cluster.
@@ -73,7 +73,9 @@ pub fn decide_expiry(cluster: &Expiry, now: Timestamp) -> Result<(), ExpiryError
         return Err(ExpiryError::Suspended);
     }
     let (since, lifetime) = match cluster.origin {
-        Origin::Pending => (cluster.created_at, KEEP_UNFINISHED_FOR),
+        Origin::Pending(advanced_at) => {
+            (advanced_at.map_or(cluster.created_at, |at| at.max(cluster.created_at)), KEEP_UNFINISHED_FOR)
+        }
         // A status that was copied from an earlier object must not shorten the life of this one.
         Origin::Recovered(at) => (at.max(cluster.created_at), keep_for),
         Origin::Other => return Err(ExpiryError::NoCopy),
@@ -105,11 +107,13 @@ mod tests {
             (copy, 149, Err(NotYet)),
             (copy, 150, Ok(())),
             (Expiry { created_at: minute(100), ..copy }, 150, Err(NotYet)),
-            (Expiry { origin: Origin::Pending, ..copy }, 1439, Err(NotYet)),
-            (Expiry { origin: Origin::Pending, ..copy }, 1440, Ok(())),
+            (Expiry { origin: Origin::Pending(None), ..copy }, 1439, Err(NotYet)),
+            (Expiry { origin: Origin::Pending(None), ..copy }, 1440, Ok(())),
+            (Expiry { origin: Origin::Pending(Some(minute(1000))), ..copy }, 2439, Err(NotYet)),
+            (Expiry { origin: Origin::Pending(Some(minute(1000))), ..copy }, 2440, Ok(())),
             (Expiry { origin: Origin::Other, ..copy }, 9999, Err(NoCopy)),
             (Expiry { keep_for: None, ..copy }, 9999, Err(Permanent)),
-            (Expiry { keep_for: None, origin: Origin::Pending, ..copy }, 9999, Err(Permanent)),
+            (Expiry { keep_for: None, origin: Origin::Pending(None), ..copy }, 9999, Err(Permanent)),
             (Expiry { keep_for: keep_for(9), ..copy }, 9999, Err(Permanent)),
             (Expiry { keep_for: keep_for(1441), ..copy }, 9999, Err(Permanent)),
             (Expiry { is_disposable: false, ..copy }, 9999, Err(MeantToLast)),

@@ -51,7 +51,8 @@ impl Memory {
         let read_at_ms = if observed.read_at_ms > 0 { observed.read_at_ms } else { now.monotonic_ms };
         let view = observed.view_over(&lease.register);
         let before = self.observation.as_ref();
-        self.observation = Some(Observation::update(before, read_at_ms, observed.asked_ms, &lease.version, &view));
+        let observation = Observation::update(before, read_at_ms, observed.asked_ms, &lease.version, &view);
+        self.observation = Some(Observation { read_ms: observed.read_ms, ..observation });
         let since_ms = self.commits_wait_since_ms.unwrap_or(now.monotonic_ms);
         self.commits_wait_since_ms = view.commits_wait().then_some(since_ms);
         let present = lease.register.term;

@@ -84,7 +84,8 @@ impl Round<'_> {
             self.context.stores.changes.subscribe(self.cluster.namespace.clone(), self.cluster.name.clone());
         let mut is_prepared = false;
         while Instant::now() < deadline {
-            if let Ok(Ok(Some(stored))) = timeout(READ_WITHIN, registers.read(&self.cluster.name)).await {
+            let read = timeout(self.context.api_timeout(READ_WITHIN), registers.read(&self.cluster.name));
+            if let Ok(Ok(Some(stored))) = read.await {
                 let register = &stored.view.register;
                 if register.state().is_term_over() {
                     return self.replace_released(stored, memory).await;

@@ -156,9 +156,11 @@ async fn no_pod_may_end_while_the_api_server_has_not_said_that_its_objects_exist
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let silent = kube::Config::new(format!("http://{}", listener.local_addr().unwrap()).parse().unwrap());
     let (client, now) = (Client::try_from(silent).unwrap(), crate::clock::Clock::start().now());
-    let presence = MissingMemory::default().observe(&client, &changed(MINIMAL, FULL), now).await;
+    let presence = MissingMemory::default().observe(&client, Slowdown::NONE, &changed(MINIMAL, FULL), now).await;
     assert!(presence.problems.is_empty() && !presence.is_complete);
-    assert!(MissingMemory::default().observe(&client, &changed(MINIMAL, MINIMAL), now).await.is_complete);
+    assert!(
+        MissingMemory::default().observe(&client, Slowdown::NONE, &changed(MINIMAL, MINIMAL), now).await.is_complete
+    );
 }
 
 #[tokio::test]
@@ -176,7 +178,10 @@ async fn a_secret_of_the_pods_that_is_deleted_later_is_reported_without_a_change
     cluster.status.as_mut().unwrap().conditions = serde_json::from_value(serves).unwrap();
     let (generation, needed) = (cluster.metadata.generation, list_needed(&cluster));
     let mut memory = MissingMemory { generation, needed, ..MissingMemory::default() };
-    assert!(memory.observe(&client, &cluster, at(30_000)).await.is_complete, "it does not ask in every round");
-    let problems = memory.observe(&client, &cluster, at(60_000)).await.problems;
+    assert!(
+        memory.observe(&client, Slowdown::NONE, &cluster, at(30_000)).await.is_complete,
+        "it does not ask in every round"
+    );
+    let problems = memory.observe(&client, Slowdown::NONE, &cluster, at(60_000)).await.problems;
     assert!(matches!(&problems[..], [only] if only.message.contains("vault")), "{problems:?}");
 }

@@ -85,11 +85,12 @@ pub async fn keep_monitoring(
         None => observe_live(context, cluster),
     };
     let references = wanted.as_ref().map(|wanted| wanted.queries.as_slice()).unwrap_or_default();
-    let read = timeout(PATIENCE, read_queries(context, &cluster.namespace, references, &before)).await;
+    let patience = context.api_timeout(PATIENCE);
+    let read = timeout(patience, read_queries(context, &cluster.namespace, references, &before)).await;
     let (queries, mut problems) = read.unwrap_or_else(|_| (before, Vec::new()));
     let wants_pod_monitor = wanted.as_ref().is_some_and(|wanted| wanted.pod_monitor);
     let kept = memory.pod_monitor.keep(context, cluster, wants_pod_monitor, now);
-    match timeout(PATIENCE, kept).await {
+    match timeout(patience, kept).await {
         Ok(problem) => problems.extend(problem),
         Err(_) => tracing::warn!("failed to check the PodMonitor: the API server does not answer"),
     }

@@ -100,7 +100,7 @@ fn describe_replaced(account: &str, free: &[&ObservedPod], held: &[&ObservedPod]
 /// None if the API server does not say whether the account exists.
 async fn read_account(context: &Context, cluster: &ValidatedCluster, name: &str) -> Option<Option<ServiceAccount>> {
     let api: Api<ServiceAccount> = Api::namespaced(context.client.clone(), &cluster.namespace);
-    let error = match timeout(TIMEOUT, api.get_opt(name)).await {
+    let error = match timeout(context.api_timeout(TIMEOUT), api.get_opt(name)).await {
         Ok(Ok(account)) => return Some(account),
         Ok(Err(error)) => error_chain(&error),
         Err(elapsed) => elapsed.to_string(),

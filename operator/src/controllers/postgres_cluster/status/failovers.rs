@@ -22,9 +22,13 @@ pub(super) fn last_failover(input: &StatusInput<'_>) -> Option<LastFailover> {
     let deleted = outage.filter(|outage| outage.pod_is_gone).map(|_| "its pod was deleted or evicted".to_owned());
     let cause =
         record.cause.clone().or_else(|| find_crash(input, record)).or_else(|| find_kill(input, record)).or(deleted);
+    let measured = measure_outage(input, record).filter(|_| record.without_writes_ms.is_none());
     Some(LastFailover {
         divergent_bytes: record.divergent_bytes.or_else(|| divergent_bytes(input, record)),
-        without_writes_ms: record.without_writes_ms.or_else(|| measure_outage(input, record)),
+        without_writes_ms: record.without_writes_ms.or(measured),
+        without_writes_at_least: record
+            .without_writes_at_least
+            .or((measured.is_some() && outage.is_none()).then_some(true)),
         cause: cause.filter(|_| record.planned != Some(true)),
         ..record.clone()
     })
@@ -71,6 +75,7 @@ pub(super) fn earlier_failovers(input: &StatusInput<'_>, last: Option<&LastFailo
         planned: last.planned,
         cause: last.cause,
         without_writes_ms: last.without_writes_ms,
+        without_writes_at_least: last.without_writes_at_least,
         possible_loss_bytes: Some(last.possible_loss_bytes),
         loss_unknown: last.loss_unknown,
         divergent_bytes: last.divergent_bytes,

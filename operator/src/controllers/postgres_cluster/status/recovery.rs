@@ -6,7 +6,10 @@ use pgherd_core::{
 };
 use pgherd_crds::{
     Reason,
-    v1alpha1::{conditions::RECOVERY_SKIPPED, postgres_cluster::RecoveryStatus},
+    v1alpha1::{
+        conditions::RECOVERY_SKIPPED,
+        postgres_cluster::{MemberStatus, RecoveryStatus},
+    },
 };
 
 use super::{draft::Draft, input::StatusInput};
@@ -33,6 +36,17 @@ pub(super) fn build_recovery(input: &StatusInput<'_>, now: Now) -> Option<Recove
         differences,
         completed_at,
     })
+}
+
+/// When an unfinished temporary copy last advanced. The members' progress can't say that, because it is absent between two stages.
+pub(super) fn find_advance(input: &StatusInput<'_>, members: &[MemberStatus]) -> Option<String> {
+    let published = &input.cluster.status;
+    if !input.cluster.expires || published.recovery.is_some() {
+        return None;
+    }
+    // These times have one format, so the greatest text is the latest time.
+    let measured = members.iter().filter_map(|member| Some(&member.progress.as_ref()?.at));
+    measured.chain(&published.recovery_advanced_at).max().cloned()
 }
 
 /// The timeline on which the holder's recovery ended, and what its agent found wrong with the recovered data.

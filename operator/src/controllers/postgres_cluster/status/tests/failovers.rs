@@ -33,6 +33,7 @@ fn a_failover_has_its_cause_and_its_time_without_writes_and_ten_are_kept() {
         (deleted.cause.as_deref(), deleted.without_writes_ms),
         (Some("its pod was deleted or evicted"), Some(4_000))
     );
+    assert_eq!(deleted.without_writes_at_least, None);
     round.observed.pods[0].last_crash = Some(Crash { at: at(6_000).wall, why: "out of memory".into() });
     let status = fail_over(&mut round, "new");
     assert_eq!(status.last_failover.as_ref().unwrap().cause.as_deref(), Some("out of memory"));
@@ -110,7 +111,8 @@ fn an_operator_that_began_to_lead_during_the_outage_counts_it_from_the_first_sig
     let decided_at = at(round.observed.read_at_ms).wall.to_string();
     round.memory.last_failover =
         Some(LastFailover { term: 1, at: decided_at, detect_ms: 7_000, seal_ms: 300, ..LastFailover::default() });
-    assert_eq!(round.next().last_failover.unwrap().without_writes_ms, Some(8_300));
+    let record = round.next().last_failover.unwrap();
+    assert_eq!((record.without_writes_ms, record.without_writes_at_least), (Some(8_300), Some(true)));
 }
 
 #[test]
