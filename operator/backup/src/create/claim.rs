@@ -95,7 +95,7 @@ impl<'a> Claim<'a> {
         let fresh = MultipartUpload::begin(self.store, &self.record_key, 1).await?;
         let mut record = self.record.lock().await;
         // In this order: see the module.
-        let open = record.is_open().await;
+        let open = record.is_open(1).await;
         let unwanted = if matches!(open, Ok(true)) { std::mem::replace(&mut *record, fresh) } else { fresh };
         drop(record);
         if let Err(error) = unwanted.abort().await {
@@ -191,6 +191,30 @@ mod tests {
         assert_eq!(fake.uploads(), [0; 0]);
         assert!(matches!(claim.commit(&record()).await, Err(BackupError::Abandoned)));
         assert!(!fake.keys().contains(&format!("{PREFIX}{RECORD_NAME}")));
+    }
+
+    #[tokio::test]
+    async fn a_store_that_lists_uploads_under_changing_ids_ends_only_a_backup_that_was_taken_away() {
+        let fake = FakeStore::start();
+        fake.change_upload_ids();
+        let store = fake.connect().await;
+        let claim = claim(&store).await;
+        assert!(claim.begin_anew().await.unwrap());
+        assert_eq!(close_record(&store, &claim.record_key).await.unwrap(), 1);
+        assert!(!claim.begin_anew().await.unwrap());
+        MultipartUpload::begin(&store, &claim.record_key, 1).await.unwrap();
+        assert!(!claim.begin_anew().await.unwrap(), "another upload of the key is not taken for its own");
+    }
+
+    #[tokio::test]
+    async fn a_backup_is_committed_to_a_store_that_allows_one_write_a_second_for_each_key() {
+        let fake = FakeStore::start();
+        fake.limit_writes();
+        let store = fake.connect().await;
+        let claim = claim(&store).await;
+        store.put(&claim.key, claim.body.clone()).await.unwrap();
+        claim.commit(&record()).await.unwrap();
+        assert_eq!(fake.keys(), [RECORD_NAME, MARKER_NAME].map(|name| format!("{PREFIX}{name}")));
     }
 
     #[tokio::test]

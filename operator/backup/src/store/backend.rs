@@ -8,7 +8,9 @@ use futures::stream::BoxStream;
 use jiff::Timestamp;
 use pgherd_core::backup::record::StoreConfig;
 
-use super::{Listing, PutOutcome, StoreError, StoreSource, StoredObject, classify::Request, habits::Habits};
+use super::{
+    Listing, PutOutcome, StoreError, StoreSource, StoredObject, classify::Request, habits::Habits, throttle::Throttle,
+};
 
 /// An object's metadata. The names consist of lower-case letters, digits and hyphens.
 pub(crate) type Notes = BTreeMap<String, String>;
@@ -99,6 +101,9 @@ pub(super) trait Upload: Debug + Send + Sync {
     /// The store may forget it after some hours.
     fn can_expire(&self) -> bool;
 
+    /// Asks the store by this upload's own id whether it is still open. This may need a permission that nothing else needs.
+    async fn probe(&self) -> Result<bool, StoreError>;
+
     /// Parts are numbered from 1.
     async fn put_part(&self, number: u16, body: Bytes) -> Result<Part, StoreError>;
 
@@ -125,6 +130,7 @@ pub(super) struct Bucket {
     /// What every key of this store begins with, with a slash at its end; may be empty. Whoever may use the store may list below it.
     pub(super) prefix: String,
     pub(super) habits: Arc<Habits>,
+    pub(super) throttle: Arc<Throttle>,
     credentials_origin: Option<String>,
 }
 
@@ -141,6 +147,7 @@ impl Bucket {
             endpoint: config.endpoint.clone(),
             prefix: if prefix.is_empty() { String::new() } else { format!("{prefix}/") },
             habits: Habits::of(&config.endpoint, &config.bucket),
+            throttle: Arc::default(),
             credentials_origin: config.credentials_origin.clone(),
         })
     }

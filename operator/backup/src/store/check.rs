@@ -64,9 +64,10 @@ async fn try_replace(store: &ObjectStore, key: &str) -> Result<Finding, StoreErr
 }
 
 async fn try_create_only(store: &ObjectStore, key: &str) -> Result<Finding, StoreError> {
-    let first = store.put_if_absent(key, Bytes::from_static(TEXT)).await?;
+    // The first write finds its own object if it was repeated after a lost answer, so only the content tells what became of it.
+    store.put_if_absent(key, Bytes::from_static(TEXT)).await?;
     let second = store.put_if_absent(key, Bytes::from_static(b"another")).await?;
-    if (first, second) != (PutOutcome::Created, PutOutcome::Exists) {
+    if second != PutOutcome::Exists || store.get(key).await?.as_deref() != Some(TEXT) {
         return claim(false, "an object was replaced that should have stayed");
     }
     let risk = store.create_only().and_then(super::CreateOnly::describe_risk);
@@ -103,7 +104,7 @@ async fn try_upload(store: &ObjectStore, key: &str) -> Result<Finding, StoreErro
 
 async fn try_abort(store: &ObjectStore, key: &str) -> Result<Finding, StoreError> {
     let upload = MultipartUpload::begin(store, key, 1).await?;
-    let is_listed = upload.is_open().await;
+    let is_listed = upload.is_open(0).await;
     // Also where the store can't list it: nothing is to be left.
     let aborted = upload.abort().await;
     if !is_listed? {
@@ -125,4 +126,34 @@ async fn try_delete(store: &ObjectStore, folder: &str) -> Result<Finding, StoreE
         return claim(false, "deleted objects are still listed");
     }
     Ok(if store.keeps_versions() { Finding::Otherwise(OLD_VERSIONS.to_owned()) } else { Finding::Works })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::fake::FakeStore;
+
+    #[tokio::test]
+    async fn a_write_that_was_repeated_after_a_lost_answer_has_replaced_nothing() {
+        let fake = FakeStore::start();
+        fake.lose_answer_to_write("created");
+        assert_eq!(try_create_only(&fake.connect().await, "created").await.unwrap(), Finding::Works);
+    }
+
+    #[tokio::test]
+    async fn a_store_may_list_an_upload_under_changing_ids() {
+        let fake = FakeStore::start();
+        fake.change_upload_ids();
+        assert_eq!(try_abort(&fake.connect().await, "forgotten").await.unwrap(), Finding::Works);
+        assert_eq!(fake.uploads(), [0; 0]);
+    }
+
+    #[tokio::test]
+    async fn a_store_may_allow_only_one_write_a_second_for_each_key() {
+        let fake = FakeStore::start();
+        fake.limit_writes();
+        let store = fake.connect().await;
+        let found = tokio::try_join!(try_replace(&store, "replaced"), try_create_only(&store, "created"));
+        assert_eq!(found.unwrap(), (Finding::Works, Finding::Works));
+    }
 }

@@ -7,7 +7,7 @@ use std::{
     net::{TcpListener, TcpStream},
     ops::Bound,
     sync::{Arc, Mutex, MutexGuard},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use jiff::{SignedDuration, Timestamp};
@@ -79,6 +79,12 @@ struct State {
     /// The first abort comes when somebody has just begun another upload of the key.
     begins_at_abort: bool,
     ignores_aborts: bool,
+    /// Each listing names an upload by another id, and all of these ids are valid.
+    changes_upload_ids: bool,
+    /// When each key was last written, if only one write a second is allowed.
+    last_writes: Option<BTreeMap<String, Instant>>,
+    /// The next write of this key succeeds, and is answered with an error.
+    loses_answer_for: Option<String>,
 }
 
 impl FakeStore {
@@ -207,6 +213,20 @@ impl FakeStore {
         self.lock().ignores_aborts = true;
     }
 
+    /// As Cloudflare R2 does.
+    pub(crate) fn change_upload_ids(&self) {
+        self.lock().changes_upload_ids = true;
+    }
+
+    /// Allows one write a second for each key, as Cloudflare R2 does.
+    pub(crate) fn limit_writes(&self) {
+        self.lock().last_writes = Some(BTreeMap::new());
+    }
+
+    pub(crate) fn lose_answer_to_write(&self, key: &str) {
+        self.lock().loses_answer_for = Some(key.to_owned());
+    }
+
     pub(crate) fn begin_at_abort(&self) {
         self.lock().begins_at_abort = true;
     }
@@ -229,11 +249,32 @@ impl State {
         self.begun
     }
 
+    /// Whether the request writes an object less than a second after the last write of its key. If not, it is noted as that write.
+    fn comes_too_soon(&mut self, request: &Request) -> bool {
+        let is_of_upload = request.query.contains_key("uploadId");
+        let writes = matches!((request.method.as_str(), is_of_upload), ("PUT" | "DELETE", false) | ("POST", true));
+        let Some(last_writes) = self.last_writes.as_mut().filter(|_| writes) else { return false };
+        if last_writes.get(&request.key).is_some_and(|last| last.elapsed() < Duration::from_secs(1)) {
+            return true;
+        }
+        last_writes.insert(request.key.clone(), Instant::now());
+        false
+    }
+
     /// The status and body of the answer.
     fn answer(&mut self, request: &Request) -> (u16, Vec<u8>) {
         self.requests += 1;
+        if self.comes_too_soon(request) {
+            return (429, b"<Error><Code>TooManyRequests</Code></Error>".to_vec());
+        }
+        let answer = self.carry_out(request);
+        let is_lost = request.method == "PUT" && self.loses_answer_for.take_if(|key| *key == request.key).is_some();
+        if is_lost { (502, Vec::new()) } else { answer }
+    }
+
+    fn carry_out(&mut self, request: &Request) -> (u16, Vec<u8>) {
         let (key, asks) = (request.key.as_str(), |name: &str| request.query.contains_key(name));
-        let upload = request.query.get("uploadId").and_then(|id| id.parse::<u64>().ok());
+        let upload = request.query.get("uploadId").and_then(|id| id.split('-').next()?.parse::<u64>().ok());
         let gone = |code: &str| (404, format!("<Error><Code>{code}</Code></Error>").into_bytes());
         let xml = |name: &str, content: String| (200, format!("<{name}>{content}</{name}>").into_bytes());
         match (request.method.as_str(), upload) {
@@ -249,6 +290,8 @@ impl State {
                 self.listings += 1;
                 xml("ListBucketResult", self.render_objects(request))
             }
+            ("GET", Some(id)) if self.uploads.contains_key(&id) => xml("ListPartsResult", String::new()),
+            ("GET", Some(_)) => gone("NoSuchUpload"),
             ("DELETE", Some(_)) if self.ignores_aborts => (204, Vec::new()),
             ("DELETE", Some(id)) => {
                 if std::mem::take(&mut self.begins_at_abort) {
@@ -312,8 +355,9 @@ impl State {
     fn render_uploads(&self, request: &Request) -> String {
         let prefix = request.query.get("prefix").cloned().unwrap_or_default();
         let listed = self.uploads.iter().filter(|(_, (key, _))| key.starts_with(&prefix));
+        let suffix = if self.changes_upload_ids { format!("-{}", self.requests) } else { String::new() };
         let upload = |(id, (key, _)): (&u64, &(String, Vec<u8>))| {
-            format!("<Upload><Key>{key}</Key><UploadId>{id}</UploadId></Upload>")
+            format!("<Upload><Key>{key}</Key><UploadId>{id}{suffix}</UploadId></Upload>")
         };
         format!("<IsTruncated>false</IsTruncated>{}", listed.map(upload).collect::<String>())
     }

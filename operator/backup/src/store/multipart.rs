@@ -110,9 +110,16 @@ impl MultipartUpload {
         StoreError::Damaged { key: self.key.clone(), problem: problem.to_owned() }
     }
 
-    /// Whether the store still lists it: then nobody has aborted it.
-    pub async fn is_open(&self) -> Result<bool, StoreError> {
-        Ok(self.store.list_uploads(&self.key).await?.iter().any(|id| id == self.upload.id()))
+    /// Whether the store still lists it: then nobody has aborted it. The caller holds `others` more uploads of the key open.
+    ///
+    /// Some stores, such as Cloudflare R2, list an upload under another id each time. So if the list has an entry that could be this
+    /// upload, the store is asked by the upload's own id.
+    pub async fn is_open(&self, others: usize) -> Result<bool, StoreError> {
+        let listed = self.store.list_uploads(&self.key).await?;
+        if listed.iter().any(|id| id == self.upload.id()) {
+            return Ok(true);
+        }
+        Ok(listed.len() > others && self.upload.probe().await?)
     }
 
     /// The store may forget an upload after some hours, even while parts arrive.

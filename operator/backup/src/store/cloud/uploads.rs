@@ -104,6 +104,11 @@ impl Upload for CloudUpload {
         false
     }
 
+    async fn probe(&self) -> Result<bool, StoreError> {
+        let found = self.store.find_placeholder(&self.key).await?;
+        Ok(found.is_some_and(|found| found.id == self.id && !found.is_aborted))
+    }
+
     async fn put_part(&self, number: u16, body: Bytes) -> Result<Part, StoreError> {
         let Self { store, key, id, .. } = self;
         let part = store.usual.client.put_part(&parse_key(key)?, id, usize::from(number - 1), body.into()).await;

@@ -1,5 +1,7 @@
 //! The S3 client: ring-only HTTPS, timeouts, retries with jitter, no checksum trailers that older stores refuse.
 
+use std::time::Duration;
+
 use aws_credential_types::provider::SharedCredentialsProvider;
 use aws_sdk_s3::{
     Client,
@@ -10,23 +12,46 @@ use aws_sdk_s3::{
         timeout::TimeoutConfig,
     },
 };
-use aws_smithy_runtime_api::client::http::http_client_fn;
+use aws_smithy_runtime_api::client::{
+    http::http_client_fn,
+    interceptors::context::InterceptorContext,
+    retries::classifiers::{ClassifyRetry, RetryAction},
+};
+use aws_smithy_types::retry::ErrorKind;
 use pgherd_core::backup::record::StoreConfig;
 
 use super::{credentials::FileCredentials, pod::PodCredentials};
 use crate::store::{
     StoreError,
-    connector::{CONNECT_TIMEOUT, Limits, build_connector, find_proxy},
+    connector::{CONNECT_TIMEOUT, Connections, Limits},
     secret_files::SecretFiles,
-    trust::build_trust_store,
 };
+
+/// Cloudflare R2 and Google allow one write a second for each key.
+const PAUSE_AFTER_429: Duration = Duration::from_millis(1_100);
+
+/// Repeats a request that the store has refused with 429 Too Many Requests. The SDK does not, because Amazon never answers so.
+#[derive(Debug)]
+struct TooManyRequests;
+
+impl ClassifyRetry for TooManyRequests {
+    fn classify_retry(&self, context: &InterceptorContext) -> RetryAction {
+        match context.response().map(|response| response.status().as_u16()) {
+            Some(429) => RetryAction::retryable_error_with_explicit_delay(ErrorKind::ThrottlingError, PAUSE_AFTER_429),
+            _ => RetryAction::NoActionIndicated,
+        }
+    }
+
+    fn name(&self) -> &'static str {
+        "too many requests"
+    }
+}
 
 /// Builds the client; nothing is sent.
 ///
 /// # Errors
 /// [`StoreError::Config`], [`StoreError::CredentialsFile`] and [`StoreError::NoCredentials`].
-pub(super) fn build_client(config: &StoreConfig) -> Result<Client, StoreError> {
-    let connector = build_connector(build_trust_store(config.ca_file.as_deref())?, find_proxy(&config.endpoint))?;
+pub(super) fn build_client(config: &StoreConfig, connector: Connections) -> Result<Client, StoreError> {
     let retries = RetryConfig::standard()
         .with_max_attempts(Limits::USUAL.attempts)
         .with_initial_backoff(Limits::FIRST_PAUSE)
@@ -41,6 +66,7 @@ pub(super) fn build_client(config: &StoreConfig) -> Result<Client, StoreError> {
         .request_checksum_calculation(RequestChecksumCalculation::WhenRequired)
         .response_checksum_validation(ResponseChecksumValidation::WhenRequired)
         .retry_config(retries)
+        .retry_classifier(TooManyRequests)
         // By default a whole process has one budget of retries, and a store that is down would spend it for all others.
         .retry_partition(RetryPartition::new(config.endpoint.clone()))
         .timeout_config(build_timeouts(Limits::USUAL))
@@ -48,6 +74,13 @@ pub(super) fn build_client(config: &StoreConfig) -> Result<Client, StoreError> {
         .http_client(http_client_fn(move |_, _| connector.clone()))
         .build();
     Ok(Client::from_conf(settings))
+}
+
+/// The same client for requests with a large body; see [`Limits::awaits_uploads`].
+pub(super) fn await_uploads(client: &Client) -> Client {
+    let timeouts = TimeoutConfig::builder().connect_timeout(CONNECT_TIMEOUT);
+    let timeouts = timeouts.disable_operation_attempt_timeout().disable_operation_timeout().build();
+    Client::from_conf(client.config().to_builder().timeout_config(timeouts).build())
 }
 
 /// Who signs the requests: whoever the files say, or the pod itself.
@@ -77,9 +110,8 @@ fn build_timeouts(limits: Limits) -> TimeoutConfig {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
+    use crate::store::connector::connect_store;
     use aws_sdk_s3::presigning::PresigningConfig;
 
     #[tokio::test]
@@ -93,7 +125,7 @@ mod tests {
             (false, None, "https://bucket.store.example:9000/a/b?", "us-east-1"),
             (false, Some("eu-west-3"), "https://bucket.store.example:9000/a/b?", "eu-west-3"),
         ] {
-            let client = build_client(&StoreConfig {
+            let config = StoreConfig {
                 endpoint: "https://store.example:9000".to_owned(),
                 bucket: "bucket".to_owned(),
                 prefix: String::new(),
@@ -105,7 +137,8 @@ mod tests {
                 credentials_origin: None,
                 ca_file: None,
                 encryption: None,
-            });
+            };
+            let client = build_client(&config, connect_store(&config, &Default::default()).unwrap());
             let hour = PresigningConfig::expires_in(Duration::from_secs(3600)).unwrap();
             let request = client.unwrap().get_object().bucket("bucket").key("a/b").presigned(hour).await.unwrap();
             let uri = request.uri();

@@ -52,13 +52,22 @@ impl Upload for S3Upload {
         true
     }
 
+    async fn probe(&self) -> Result<bool, StoreError> {
+        let Self { store, key, id, .. } = self;
+        match store.client.list_parts().bucket(&store.bucket.name).key(key).upload_id(id).max_parts(1).send().await {
+            Ok(_) => Ok(true),
+            Err(error) if status(&error) == Some(404) => Ok(false),
+            Err(error) => Err(store.classify("LIST PARTS", key, error)),
+        }
+    }
+
     async fn put_part(&self, number: u16, body: Bytes) -> Result<Part, StoreError> {
         let Self { store, key, id, proof } = self;
         let (checksum, md5) = match proof {
             PartProof::Crc32c => (Some(BASE64_STANDARD.encode(crc::sum(&body).to_be_bytes())), None),
             PartProof::Signature => (None, Some(sum_up(&body).await)),
         };
-        let request = store.client.upload_part().bucket(&store.bucket.name).key(key).upload_id(id);
+        let request = store.uploads.upload_part().bucket(&store.bucket.name).key(key).upload_id(id);
         let request = request.part_number(number.into()).set_checksum_crc32_c(checksum.clone()).set_content_md5(md5);
         let request = request.body(ByteStream::from(body)).customize();
         let request = if checksum.is_some() { request.disable_payload_signing() } else { request };
