@@ -133,6 +133,22 @@ tests:
         eval_time: 0m
         exp_samples: [{labels: '{alertname="PostgresArchiveRefused", cluster="shop"}', value: 1}]
 
+  - name: an expired certificate raises an alert at once, and one that expires soon after a quarter of an hour
+    interval: 1m
+    input_series:
+      - {series: 'pgherd_leader{pod="pgherd-a"}', values: '1x20'}
+      - {series: 'pgherd_cluster_attention{namespace="web",cluster="shop",reason="CertificateExpired"}', values: '1x20'}
+      - {series: 'pgherd_cluster_attention{namespace="web",cluster="wiki",reason="CertificateExpiring"}', values: '1x20'}
+    promql_expr_test:
+      - expr: 'count by (alertname, cluster) (ALERTS{alertstate="firing"})'
+        eval_time: 0m
+        exp_samples: [{labels: '{alertname="PostgresCertificateExpired", cluster="shop"}', value: 1}]
+      - expr: 'count by (alertname, cluster) (ALERTS{alertstate="firing"})'
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{alertname="PostgresCertificateExpired", cluster="shop"}', value: 1}
+          - {labels: '{alertname="PostgresCertificateExpiring", cluster="wiki"}', value: 1}
+
   - name: lost commits raise an alert at once
     interval: 1m
     input_series:

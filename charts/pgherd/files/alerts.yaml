@@ -136,6 +136,21 @@ groups:
           summary: "A volume claim of the primary of {{ $labels.namespace }}/{{ $labels.cluster }} is being deleted"
           description: "Its data is deleted when the pod ends. The condition VolumesStay says how to save it. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
           runbook_url: "docs/alerts.md#postgresclaimdeleted"
+      - alert: PostgresCertificateExpiring
+        expr: max by (namespace, cluster) (pgherd_cluster_attention{reason="CertificateExpiring"}) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of {{ $labels.namespace }}/{{ $labels.cluster }} expires soon"
+          description: "The condition CertificatesCurrent names its Secret and the date. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
+          runbook_url: "docs/alerts.md#postgrescertificateexpiring"
+      - alert: PostgresCertificateExpired
+        expr: max by (namespace, cluster) (pgherd_cluster_attention{reason="CertificateExpired"}) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "A certificate of {{ $labels.namespace }}/{{ $labels.cluster }} has expired"
+          description: "Connections that verify it fail. The condition CertificatesCurrent names its Secret. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
+          runbook_url: "docs/alerts.md#postgrescertificateexpired"
       - alert: PgherdWithoutLeader
         expr: sum(pgherd_leader) == 0 or absent(pgherd_leader)
         for: 5m

@@ -5,9 +5,9 @@ const LOG: &str = "`kubectl logs POD -c postgres`";
 const OPERATOR_LOG: &str = "`kubectl logs -n pgherd-system deploy/pgherd --all-pods`";
 
 /// Name, meaning and what to type, in the chart's order.
-pub(super) const ALERTS: [(&str, &str, &str); 27] = [
+pub(super) const ALERTS: [(&str, &str, &str); 29] = [
     ("PostgresWithoutPrimary", "the cluster has taken [no writes](troubleshoot.md#no-primary) for a minute", EXPLAIN),
-    ("PostgresFailoverBlocked", "[no instance may take over](troubleshoot.md#no-primary)", EXPLAIN),
+    ("PostgresFailoverBlocked", "[no instance may become the primary](troubleshoot.md#no-primary)", EXPLAIN),
     ("PostgresClusterNotReady", "the cluster has not been Ready for 15 minutes", EXPLAIN),
     (
         "PostgresVolumeNearlyFull",
@@ -63,6 +63,8 @@ pub(super) const ALERTS: [(&str, &str, &str); 27] = [
         "the primary's [volume claim is being deleted](volumes.md#if-a-claim-is-deleted-by-mistake)",
         EXPLAIN,
     ),
+    ("PostgresCertificateExpiring", "a certificate or a CA [expires soon](tls.md#when-a-certificate-expires)", EXPLAIN),
+    ("PostgresCertificateExpired", "a certificate or a CA [has expired](tls.md#when-a-certificate-expires)", EXPLAIN),
     ("PgherdWithoutLeader", "no operator is active, so no failover can happen", OPERATOR_LOG),
     ("PgherdRoundsFail", "the operator keeps failing", OPERATOR_LOG),
     ("PostgresDown", "an instance takes no connections", LOG),

@@ -42,7 +42,7 @@ macro_rules! reasons {
 
 reasons! {
     // The primary.
-    FailingOver | SwitchingOver | Sealed | Promoting | HandingOver => Passing, "another instance is taking over as primary",
+    FailingOver | SwitchingOver | Sealed | Promoting | HandingOver => Passing, "another instance is becoming the primary",
         "wait, and watch it: `kubectl pgherd status CLUSTER -w`";
     PrimaryUnavailable => Passing, "the primary is down", "read its log: `kubectl logs POD -c postgres`";
     PrimaryStalled => Passing, "the primary runs, but its disk or its PostgreSQL does not respond",
@@ -64,7 +64,7 @@ reasons! {
     CommitsLost => NeedsYou, "the archive or an instance has commits that the present database lacks",
         "open them in a copy with the command in the message, and then dismiss the report: `kubectl annotate --overwrite pgc CLUSTER pgherd.dev/dismiss-lost-commits=TIME`",
         "old-data.md#lost-commits-are-reported";
-    NobodyAnswers => NeedsYou, "no instance is able to take over as primary",
+    NobodyAnswers => NeedsYou, "no instance is able to become the primary",
         "bring an instance back, starting with why its pod is down: `kubectl describe pod POD`";
     ChosenInVain => NeedsYou, "the elected instance has not become the primary",
         "make sure that it can reach the API server, and read its log: `kubectl logs POD -c postgres`";
@@ -95,7 +95,7 @@ reasons! {
     AgentsOutdated => NeedsYou, "`restoreOnCreate` has no effect until all instances run this version of pgherd",
         "`kubectl annotate pgc CLUSTER pgherd.dev/restart=now`", "restore-on-create.md#check-that-it-would-work";
     NotingRest => Passing, "the cluster notes in the object store that it stops on purpose", "wait: `kubectl pgherd status CLUSTER -w`";
-    RestNotNoted => NeedsYou, "the cluster has stopped without a note in the object store, so a second cluster could take over its archive",
+    RestNotNoted => NeedsYou, "the cluster has stopped without a note in the object store, so a second cluster could claim its archive",
         "when the object store works, wake the cluster, and then hibernate it again: `kubectl scale pgc CLUSTER --replicas=N`", "restore-on-create.md#hibernation-and-retirement";
     RestoredOnCreate | RestNoted => Fine, "the object store names this database as the one to restore", "", "restore-on-create.md";
 
@@ -125,12 +125,12 @@ reasons! {
     PromotedData => NeedsYou, "the manifest is that of a standby, but the volumes hold a database that was promoted",
         "to serve that database, check that `deletionPolicy` keeps the volumes, delete the PostgresCluster, and apply it without `spec.bootstrap`",
         "standby.md#an-old-manifest-over-the-volumes";
-    TakenOver => NeedsYou, "the volumes are those of a retired cluster, and its standby has taken over",
+    TakenOver => NeedsYou, "the volumes are those of a retired cluster, and its standby was promoted",
         "delete this PostgresCluster, and apply it with `target.standby` as a standby of the other side", "standby.md#an-old-manifest-over-the-volumes";
     RetirementUndone => NeedsYou, "a retired cluster serves again, and its standby may take writes too",
         "make sure that no standby was promoted, and then set the annotation `pgherd.dev/retirement` as the message says",
         "standby.md#an-old-manifest-over-the-volumes";
-    Retiring => Passing, "the cluster archives its last WAL and stops, so that its standby can take over",
+    Retiring => Passing, "the cluster archives its last WAL and stops, so that its standby can be promoted",
         "wait, and watch it: `kubectl pgherd status CLUSTER -w`", "standby.md#a-regional-switchover";
     RetirementBlocked => NeedsYou, "the cluster can't be retired yet",
         "correct what the message names, or remove `spec.retired` and set `spec.instances` back: `kubectl edit pgc CLUSTER`",
@@ -245,6 +245,8 @@ reasons! {
     ClusterMissing | ClusterNotFound | ClusterDeleted => NeedsYou, "the cluster that this object refers to does not exist",
         "compare `spec.clusterRef` with the names of the clusters: `kubectl get pgc`";
     AppSecretIncomplete | CertificateUnusable => NeedsYou, "a Secret can't be used", "`kubectl edit secret NAME`";
+    CertificateExpiring | CertificateExpired => NeedsYou, "a certificate or a CA expires soon, or has expired",
+        "renew it in the Secret that the message names: `kubectl edit secret NAME`", "tls.md#when-a-certificate-expires";
     UnusableCertificateAuthority => NeedsYou, "the cluster's certificate authority is damaged",
         "restore its Secret, or have pgherd create a new authority: `kubectl delete secret CLUSTER-ca CLUSTER-tls`";
     PoolerVulnerable => Notice, "a pooler runs a PgBouncer in which a client can act as another role",

@@ -36,7 +36,7 @@ pub const POOLER_AVAILABLE: &str = "PoolerAvailable";
 pub const POOLER_SECURE: &str = "PoolerSecure";
 /// No part of the spec is left out or looks mistyped. Only there while it is False.
 pub const SPEC_FOLLOWED: &str = "SpecFollowed";
-/// The user's newest certificates are in use. Only there while it is False: the ones before them still serve.
+/// No certificate has expired or expires soon, and the user's newest ones are in use. Only there while it is False.
 pub const CERTIFICATES_CURRENT: &str = "CertificatesCurrent";
 /// Metrics are served as `spec.monitoring` says. Only there while it is False.
 pub const MONITORED: &str = "Monitored";

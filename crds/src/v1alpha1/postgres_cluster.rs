@@ -45,10 +45,10 @@ pub use self::{
     services::{ServiceTemplate, ServiceType, Services, TrafficPolicy},
     standby::{Promote, Standby, StandbyStatus},
     status::{
-        ArchiveFailure, ChangesStatus, DivergentStatus, EarlierFailover, EffectiveValues, ElectionStatus,
-        FailoverCandidate, LastBackup, LastFailover, MemberIncident, MemberProgress, MemberSource, MemberStatus,
-        OperatorStatus, PostgresClusterStatus, RecoveryStatus, RequestStatus, RestorableStatus, RestoreStatus,
-        SwitchoverStatus, SynchronousStatus, VolumeUsage,
+        ArchiveFailure, CertificateStatus, ChangesStatus, DivergentStatus, EarlierFailover, EffectiveValues,
+        ElectionStatus, FailoverCandidate, LastBackup, LastFailover, MemberIncident, MemberProgress, MemberSource,
+        MemberStatus, OperatorStatus, PostgresClusterStatus, RecoveryStatus, RequestStatus, RestorableStatus,
+        RestoreStatus, SwitchoverStatus, SynchronousStatus, VolumeUsage,
     },
     updates::{MajorVersion, RolloutStatus, UpdateStrategy, UpdateWindow, Updates, UpgradeStatus},
 };

@@ -11,4 +11,5 @@ pub mod conditions;
 pub mod headway;
 pub mod postgres;
 pub mod quantity;
+pub mod stored_time;
 pub mod text_file;

@@ -104,7 +104,7 @@ pub(crate) enum Verb {
     },
     /// Make a backup, and wait until it is restorable
     Backup(Change),
-    /// Let another instance take over as primary
+    /// Make another instance the primary
     #[command(aliases = ["switchover", "promote"])]
     Move {
         #[command(flatten)]
@@ -131,7 +131,7 @@ pub(crate) enum Verb {
     Restore(Restore),
     /// Find what was dropped or deleted, look at it, and undo that
     Look(Look),
-    /// Promote a standby cluster, after a disaster or in a planned move
+    /// Promote a standby cluster, after a disaster or in a regional switchover
     TakeOver(TakeOver),
     /// Install tab completion beside this program
     Completion,
@@ -225,13 +225,13 @@ pub(crate) struct TakeOver {
     /// After a disaster: the time that the standby must have reached [default: the time that it shows]
     #[arg(long, value_name = "TIME", conflicts_with_all = ["handover", "from_context", "from_namespace"])]
     pub reached: Option<String>,
-    /// A planned move: the token in status.handover of a source that is retired already
+    /// A regional switchover: the token in status.handover of a source that is retired already
     #[arg(long, value_name = "TOKEN", conflicts_with_all = ["from_context", "from_namespace"])]
     pub handover: Option<String>,
-    /// A planned move: first retire the source in this context of the kubeconfig
+    /// A regional switchover: first retire the source in this context of the kubeconfig
     #[arg(long, value_name = "CONTEXT")]
     pub from_context: Option<String>,
-    /// A planned move: first retire the source in this namespace [default: as for the standby]
+    /// A regional switchover: first retire the source in this namespace [default: as for the standby]
     #[arg(long, value_name = "NAMESPACE", value_parser = parse_name)]
     pub from_namespace: Option<String>,
 }

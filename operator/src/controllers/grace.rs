@@ -4,6 +4,7 @@
 //! PostgresRole is `Reconciling` at first, which gives the other objects time to arrive.
 
 use jiff::{SignedDuration, Timestamp};
+use pgherd_core::stored_time::has_passed;
 use pgherd_crds::{
     Reason,
     v1alpha1::{
@@ -29,6 +30,6 @@ const MAY_PASS: [Reason; 6] = [
 pub(super) fn is_stalled_by(obstacle: Reason, published: &[Condition], now: Timestamp) -> bool {
     let find_true = |type_| published.iter().find(|condition| condition.type_ == type_ && condition.status == "True");
     let since = find_true(RECONCILING).and_then(|condition| condition.last_transition_time.parse().ok());
-    let has_lasted = since.is_some_and(|since| now.duration_since(since) >= GRACE_PERIOD);
+    let has_lasted = since.is_some_and(|since| has_passed(GRACE_PERIOD, since, now));
     !MAY_PASS.contains(&obstacle) || has_lasted || find_true(STALLED).is_some()
 }

@@ -16,6 +16,7 @@ use kube::{
     Api, Client,
     api::{ObjectMeta, Patch, PatchParams, PostParams},
 };
+use pgherd_core::stored_time::has_passed;
 
 use crate::{
     clock::Clock,
@@ -113,7 +114,7 @@ impl Recorder {
 
 /// Which Event tells this: an earlier one, counted once more, or a new one with this name.
 fn tell(all: &mut Vec<Told>, kind: (Option<String>, String), note: String, name: String, now: Timestamp) -> Told {
-    all.retain(|told| now.duration_since(told.last) < REMEMBERED);
+    all.retain(|told| !has_passed(REMEMBERED, told.last, now));
     let of_kind = all.iter().filter(|told| told.kind == kind).count();
     let same = all.iter().position(|told| told.kind == kind && told.note == note);
     let latest = || all.iter().rposition(|told| told.kind == kind);

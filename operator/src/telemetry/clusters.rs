@@ -44,6 +44,8 @@ pub struct ClusterSample {
     pub archive_lag_bytes: Option<u64>,
     /// From when on the mirror counts as behind, in seconds since the Unix epoch.
     pub mirror_deadline: Option<i64>,
+    /// By Secret and key: when the certificate expires, in seconds since the Unix epoch.
+    pub certificate_ends: BTreeMap<(String, &'static str), i64>,
     /// By pod: how far its replay is behind the primary, in bytes. Only of those that could be asked.
     pub lag_bytes: BTreeMap<String, u64>,
     /// By replica: the age of the oldest change that it has not replayed.
@@ -170,6 +172,16 @@ impl Collector for ClusterMetrics {
                 }
             }
         }
+        let (name, help) =
+            ("pgherd_cluster_certificate_expiry_timestamp_seconds", "When a certificate or a CA expires");
+        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        for ClusterSample { namespace, cluster, certificate_ends, .. } in samples.values() {
+            for ((secret, key), end) in certificate_ends {
+                let labels =
+                    [("namespace", namespace.as_str()), ("cluster", cluster), ("secret", secret), ("key", key)];
+                ConstGauge::new(*end).encode(family.encode_family(&labels)?)?;
+            }
+        }
         let (name, help) = ("pgherd_cluster_attention", "1 for each word in the cluster's column ATTENTION");
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
         for ClusterSample { namespace, cluster, attention, .. } in samples.values() {
@@ -204,6 +216,7 @@ mod tests {
             cluster: "shop".into(),
             ready: true,
             attention: vec!["BackupGone".into()],
+            certificate_ends: [(("shop-ca".to_owned(), "ca.crt"), 9)].into(),
             lag_bytes: [("shop-1".to_owned(), 64)].into(),
             ..ClusterSample::default()
         };
@@ -217,6 +230,7 @@ mod tests {
             "{seen}"
         );
         assert!(seen.contains(r#"attention{namespace="web",cluster="shop",reason="BackupGone"} 1"#), "{seen}");
+        assert!(seen.contains(r#"seconds{namespace="web",cluster="shop",secret="shop-ca",key="ca.crt"} 9"#), "{seen}");
         assert!(!seen.contains("last_backup_timestamp_seconds{"), "there was no backup: {seen}");
         metrics.retain(Some("other"), &BTreeSet::new());
         assert!(text(&metrics).contains("shop"), "another namespace's controller knows nothing of it");

@@ -9,6 +9,7 @@ mod deletion;
 mod earlier_manifest;
 mod encryption;
 mod examples;
+mod expired_certificate;
 mod expiry;
 mod extensions;
 mod given;

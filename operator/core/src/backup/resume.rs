@@ -102,7 +102,7 @@ pub enum Obstacle {
 pub enum Doubt {
     /// See [`CurrentDatabase::resting`].
     #[error(
-        "the cluster that owns this archive was hibernated or retired, so it may still exist, or its standby may have taken over"
+        "the cluster that owns this archive was hibernated or retired, so it may still exist, or its standby may have been promoted"
     )]
     Resting,
     /// See [`CurrentDatabase::other_systems`].

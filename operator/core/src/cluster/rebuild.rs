@@ -45,7 +45,7 @@ pub enum RebuildError {
     #[error("this cluster has no instance {0}: expected POD, POD{DELETE_VOLUMES} or POD{DELETE_VOLUMES}{DISCARD_WAL}")]
     NoInstance(String),
     /// It holds the primary role.
-    #[error("{0} is the primary: move the role first, with the annotation pgherd.dev/switchover")]
+    #[error("{0} is the primary: make a switchover first, with the annotation pgherd.dev/switchover")]
     Primary(String),
     /// The primary's role is moving, or nobody serves.
     #[error("there is no primary to copy from: {0}")]

@@ -135,6 +135,8 @@ fn list_secrets(cluster: &Value) -> Vec<String> {
         "pooler.tlsSecretRef",
         "replicaPooler.tlsSecretRef",
         "backup.objectStore.credentialsSecretRef",
+        "backup.objectStore.caSecretRef",
+        "backup.mirror.objectStore.caSecretRef",
         "backup.encryption.identitySecretRef",
     ];
     let named = references.into_iter().filter_map(|field| cluster.given(&format!("spec.{field}.name")));

@@ -31,7 +31,7 @@ pub(crate) async fn run(session: &Session, change: &Change, pod: &str, delete_vo
     require_instance(&cluster, pod)?;
     if cluster.text("status.primary") == pod {
         let command = session.style().command(&format!("kubectl pgherd move {}", change.name));
-        return Err(Error::Refused(format!("{pod} is the primary. Let another take over first: {command}")));
+        return Err(Error::Refused(format!("{pod} is the primary. Make a switchover first: {command}")));
     }
     let is_silent = SILENT.contains(&cluster.member(pod).text("phase"));
     let loses_data = is_silent || delete_volumes;

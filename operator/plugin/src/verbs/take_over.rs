@@ -83,7 +83,9 @@ async fn run_move(session: &Session, change: &Change, standby: &Value, at_source
         if !is_retiring {
             await_replay(session, &source, standby.name(), find_goal(&source, primary).await?).await?;
         }
-        session.note_unfinished("The source may have stopped. Run this command again to finish the move.".to_owned());
+        session.note_unfinished(
+            "The source may have stopped. Run this command again to finish the regional switchover.".to_owned(),
+        );
         if !is_retiring {
             session.submit_to(source_api, &source, &retire).await?;
         }
@@ -169,7 +171,7 @@ async fn hand_over(session: &Session, standby: &Value, source_api: &Api, source:
     let promoted = promote(session, standby, Demand::Handover(source.text("status.handover").to_owned())).await?;
     if let Err(error) = note_token(source_api, source.name(), standby, Stage::Used).await {
         terminal::warn(&format!(
-            "The move is complete, but the source could not be told that its token is used. {error}"
+            "The regional switchover is complete, but the source could not be told that its token is used. {error}"
         ));
     }
     finish(session, &promoted)

@@ -11,6 +11,7 @@ use kube::{
 use pgherd_core::{
     agent_api::{BackupCheck, BackupVerdict, WalSpan},
     postgres::{lsn::Lsn, timeline::TimelineId},
+    stored_time::has_passed,
 };
 use pgherd_crds::{
     Backup, BackupStatus, Reason, names,
@@ -67,8 +68,7 @@ impl Round<'_> {
         let all: Vec<&Backup> = others.chain([self.backup]).filter(|backup| is_announced(backup)).collect();
         if is_new {
             let verdict = self.ask_first(status, &all).await;
-            let may_wait =
-                find_completed_at(status).is_some_and(|at| self.now.wall.duration_since(at) < ARCHIVE_PATIENCE);
+            let may_wait = find_completed_at(status).is_some_and(|at| !has_passed(ARCHIVE_PATIENCE, at, self.now.wall));
             self.publish_verdict(self.backup, &verdict, may_wait).await?;
             return Ok(Action::requeue(ASK_SOON));
         }

@@ -1,6 +1,7 @@
 //! What becomes of a Backup: wait, start an attempt, complete, fail. Pure: everything seen is an argument, `now` too.
 
 use jiff::{SignedDuration, Timestamp};
+use pgherd_core::stored_time::has_passed;
 use pgherd_crds::{
     Reason,
     v1alpha1::{backup::BackupPhase, backup_schedule::BackupTarget},
@@ -187,7 +188,7 @@ fn decide_retry(facts: &BackupFacts, number: u32, failure: &BackupFailure, at: T
     }
     let pause = RETRY_PAUSES.get(number.saturating_sub(1) as usize).copied().unwrap_or(LOOK_AGAIN);
     let left = pause - now.duration_since(at);
-    if left > SignedDuration::ZERO {
+    if !has_passed(pause, at, now) {
         let message = if is_free(failure) {
             format!("{}; the backup starts again", failure.error)
         } else {

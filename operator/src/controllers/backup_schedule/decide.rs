@@ -6,7 +6,10 @@
 use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
-use pgherd_core::backup::schedule::{Schedule, ScheduleError};
+use pgherd_core::{
+    backup::schedule::{Schedule, ScheduleError},
+    stored_time::believe,
+};
 use pgherd_crds::Reason;
 
 use super::build::render_backup_name;
@@ -42,6 +45,15 @@ pub struct KnownBackup {
     pub ours: bool,
     pub created: Timestamp,
     pub state: KnownState,
+}
+
+impl KnownBackup {
+    /// When it was completed. Its creation stands in for a time in the future.
+    #[must_use]
+    pub fn completed_at(&self, now: Timestamp) -> Option<Timestamp> {
+        let KnownState::Completed(at) = self.state else { return None };
+        believe(at, now).or_else(|| believe(self.created, now))
+    }
 }
 
 /// How a Backup stands.
@@ -91,9 +103,11 @@ pub fn decide(facts: &ScheduleFacts, now: Timestamp) -> Plan {
         return plan;
     }
     plan.next = schedule.next_after(now);
-    if let Some(due) = schedule.due(facts.since, now, facts.starting_deadline) {
+    // If the time of the last run can't be believed, the latest run is due, unless its Backup exists.
+    let since = believe(facts.since, now);
+    if let Some(due) = schedule.due(since.unwrap_or(Timestamp::UNIX_EPOCH), now, facts.starting_deadline) {
         let name = render_backup_name(&facts.name, due.scheduled);
-        match find_overlap(&facts.backups, due.scheduled) {
+        match find_overlap(&facts.backups, due.scheduled, now) {
             _ if facts.backups.iter().any(|backup| backup.name == name) => plan.made = Some(due.scheduled),
             _ if facts.pause.is_some() => plan.left_out = facts.pause.map(|pause| explain_pause(pause).to_owned()),
             Some(other) => {
@@ -104,7 +118,7 @@ pub fn decide(facts: &ScheduleFacts, now: Timestamp) -> Plan {
             }
             None => {
                 plan.create = Some(due.scheduled);
-                plan.missed = due.skipped;
+                plan.missed = since.map_or(0, |_| due.skipped);
             }
         }
     }
@@ -130,10 +144,10 @@ fn render_schedule_error(error: &ScheduleError) -> String {
 }
 
 /// A backup of this schedule that is under way now, or that was at `time` and succeeded.
-fn find_overlap(backups: &[KnownBackup], time: Timestamp) -> Option<&KnownBackup> {
+fn find_overlap(backups: &[KnownBackup], time: Timestamp, now: Timestamp) -> Option<&KnownBackup> {
     backups.iter().filter(|backup| backup.ours).find(|backup| match backup.state {
         KnownState::Unfinished => true,
-        KnownState::Completed(at) => backup.created < time && at > time,
+        KnownState::Completed(_) => backup.created < time && backup.completed_at(now) > Some(time),
         KnownState::Failed(_) => false,
     })
 }

@@ -5,13 +5,14 @@ use kube::{
     Api, ResourceExt,
     api::{Patch, PatchParams},
 };
+use pgherd_core::stored_time::believe;
 use pgherd_crds::{
     BackupSchedule, BackupScheduleStatus, Reason,
     v1alpha1::conditions::{READY, RECONCILING, STALLED, SUSPENDED},
 };
 
 use super::{
-    decide::{KnownState, Plan, ScheduleFacts, find_last_success},
+    decide::{Plan, ScheduleFacts, find_last_success},
     error::ScheduleControllerError,
 };
 use crate::{
@@ -51,19 +52,16 @@ pub fn build_status(
         last_successful_backup: find_last_success(&facts.backups)
             .map(|backup| backup.name.clone())
             .or_else(|| old.last_successful_backup.clone()),
-        last_successful_time: find_success_time(old, facts).map(render_seconds),
+        last_successful_time: find_success_time(old, facts, now).map(render_seconds),
         retention: maintenance.retention.clone(),
         verification: maintenance.verification.clone(),
     }
 }
 
 /// The published time stays when its Backup object is deleted.
-fn find_success_time(old: &BackupScheduleStatus, facts: &ScheduleFacts) -> Option<Timestamp> {
-    let completed = facts.backups.iter().filter(|backup| backup.ours).filter_map(|backup| match backup.state {
-        KnownState::Completed(at) => Some(at),
-        KnownState::Unfinished | KnownState::Failed(_) => None,
-    });
-    completed.chain(old.last_successful_time.as_ref().and_then(|time| time.parse().ok())).max()
+fn find_success_time(old: &BackupScheduleStatus, facts: &ScheduleFacts, now: Timestamp) -> Option<Timestamp> {
+    let completed = facts.backups.iter().filter(|backup| backup.ours).filter_map(|backup| backup.completed_at(now));
+    completed.chain(old.last_successful_time.as_ref().and_then(|time| believe(time.parse().ok()?, now))).max()
 }
 
 fn describe(facts: &ScheduleFacts, plan: &Plan) -> (Reason, String) {

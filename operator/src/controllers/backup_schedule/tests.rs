@@ -240,3 +240,25 @@ fn a_schedule_that_arrives_before_its_cluster_stalls_only_after_a_minute() {
         }
     }
 }
+
+#[test]
+fn a_last_run_in_the_future_stops_no_run_and_repeats_none() {
+    let (now, due) = (at("21T03:00:20"), at("21T03:00:00"));
+    let mut facts = ScheduleFacts { since: at("29T03:00:00"), ..facts() };
+    let plan = decide(&facts, now);
+    assert_eq!((plan.create, plan.missed), (Some(due), 0));
+    facts.backups = vec![backup(&render_backup_name(&facts.name, due), "21T03:00:00", KnownState::Unfinished)];
+    let plan = decide(&facts, now);
+    assert_eq!((plan.create, plan.made), (None, Some(due)));
+}
+
+#[test]
+fn a_backup_that_ended_in_the_future_makes_no_run_needless_and_is_no_success_of_the_future() {
+    let (now, ahead) = (at("21T03:00:20"), at("29T03:00:00"));
+    let facts = ScheduleFacts { backups: vec![backup("a", "20T03:00:00", KnownState::Completed(ahead))], ..facts() };
+    let plan = decide(&facts, now);
+    assert_eq!(plan.create, Some(at("21T03:00:00")));
+    let old = BackupScheduleStatus { last_successful_time: Some(ahead.to_string()), ..BackupScheduleStatus::default() };
+    let status = build_status(&old, &facts, &plan, &Maintenance::published(&old), None, now);
+    assert_eq!(status.last_successful_time.as_deref(), Some("2026-11-20T03:00:00Z"));
+}

@@ -3,6 +3,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
+use pgherd_core::stored_time::{believe, has_passed};
 use pgherd_crds::names::keys;
 use serde::de::DeserializeOwned;
 
@@ -53,15 +54,18 @@ pub async fn observe_last_run<Config: DeserializeOwned, Outcome: DeserializeOwne
     let last = jobs.into_iter().max_by_key(|job| (job.creation_timestamp().map(|time| time.0), job.name_any()));
     let Some(job) = last.filter(|job| concluded != Some(job.name_any().as_str())) else { return Ok(None) };
     let Some(config) = parse_config(kind, &job) else { return Ok(None) };
+    let now = context.clock.now().wall;
     let state = match observe_end(context, &job).await? {
         Some(end) => {
             // A process that had to go has said nothing of the store.
             let message = end.message().filter(|_| !end.evicted || end.succeeded());
-            RunState::Ended { at: end.at, outcome: message.and_then(parse_message).ok_or_else(|| end.explain()) }
+            // The next run counts from this time, and would start at once after every run if it could not be believed.
+            let at = believe(end.at, now).unwrap_or(now);
+            RunState::Ended { at, outcome: message.and_then(parse_message).ok_or_else(|| end.explain()) }
         }
         None => {
             let began = job.creation_timestamp().map(|time| time.0);
-            let slow = began.is_none_or(|began| context.clock.now().wall.duration_since(began) > STARTING);
+            let slow = began.is_none_or(|began| has_passed(STARTING, began, now));
             let trouble = observe_trouble(context, &job).await.filter(|trouble| trouble.refused || slow);
             RunState::Active(trouble.map(|trouble| trouble.message))
         }

@@ -2,6 +2,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::batch::v1::Job;
+use pgherd_core::stored_time::believe;
 use pgherd_crds::Reason;
 use serde::de::DeserializeOwned;
 
@@ -117,7 +118,7 @@ pub fn decide<T: Task>(
     }
     let Some(subject) = task.find_subject().filter(|_| !is_paused) else { return Step::Rest(None) };
     let LastRun { time, failures, .. } = task.last_run();
-    let due = match time.and_then(parse_time) {
+    let due = match time.and_then(parse_time).and_then(|last| believe(last, now)) {
         None => Some(now),
         Some(last) if failures > 0 => Some(later(last, pause_after(failures))),
         Some(last) => task.find_due(&subject, last, now),

@@ -252,3 +252,12 @@ fn the_job_runs_the_cluster_s_image_without_a_token_and_on_scratch_space_of_its_
     let volumes = on_node["spec"]["template"]["spec"]["volumes"].as_array().unwrap().clone();
     assert!(volumes.iter().any(|volume| volume["name"] == "scratch" && volume["emptyDir"].is_object()));
 }
+
+#[test]
+fn a_last_run_in_the_future_delays_no_run() {
+    for failures in [None, Some(1)] {
+        let last_run_time = Some("2027-11-22T12:00:00Z".to_owned());
+        let published = VerificationStatus { last_run_time, failures, ..VerificationStatus::default() };
+        assert!(matches!(decide_at(&VerificationTask { published, ..task() }, now()), Step::Start { .. }));
+    }
+}

@@ -5,6 +5,7 @@ use kube::ResourceExt;
 use pgherd_core::{
     backup::{record::ClusterLocation, retention::RetentionPolicy},
     quantity::parse_duration,
+    stored_time::{believe, has_passed},
 };
 use pgherd_crds::{
     PostgresCluster, Reason,
@@ -82,7 +83,7 @@ impl Settings {
 pub(super) fn begin_status(known: Option<MirrorStatus>, settings: &Settings, now: Timestamp) -> MirrorStatus {
     let (known, destination) = (known.unwrap_or_default(), Some(render_destination(&settings.target())));
     if known.destination == destination {
-        return known;
+        return MirrorStatus { deadline: limit_deadline(known.deadline, settings.every, now), ..known };
     }
     let deadline = Some(render_seconds(later(now, settings.every + GRACE)));
     // The last Job has been taken in, wherever it copied to.
@@ -95,6 +96,15 @@ pub(super) fn begin_status(known: Option<MirrorStatus>, settings: &Settings, now
     }
 }
 
+/// A deadline counts from a run that has ended. If that run would lie in the future, it counts from now.
+fn limit_deadline(deadline: Option<String>, every: SignedDuration, now: Timestamp) -> Option<String> {
+    let latest = later(now, every + GRACE);
+    match parse_time(deadline.as_deref()?) {
+        Some(known) if believe(known, latest).is_none() => Some(render_seconds(latest)),
+        _ => deadline,
+    }
+}
+
 /// With the endpoint, because two stores often have buckets of the same name.
 fn render_destination(target: &ClusterLocation) -> String {
     format!("{} at {}", target.place(), target.store.endpoint)
@@ -103,7 +113,8 @@ fn render_destination(target: &ClusterLocation) -> String {
 /// The status while no run can start. The window stays true, because nothing changes in the mirror.
 pub(super) fn refuse(known: Option<MirrorStatus>, problem: String, now: Timestamp) -> MirrorStatus {
     let known = known.unwrap_or_default();
-    let deadline = known.deadline.clone().or_else(|| Some(render_seconds(later(now, GRACE))));
+    let deadline = limit_deadline(known.deadline.clone(), *ALLOWED_EVERY.end(), now)
+        .or_else(|| Some(render_seconds(later(now, GRACE))));
     MirrorStatus { error: Some(problem), deadline, ran_for: None, ..known }
 }
 
@@ -128,7 +139,7 @@ pub(super) fn is_due(cluster: &PostgresCluster, settings: &Settings, status: &Mi
     }
     let last = status.last_run_time.as_deref().and_then(parse_time).filter(|_| status.ran_for == Some(settings.hash()));
     let pause = status.failures.map_or(settings.every, |failures| pause_after(failures).min(settings.every));
-    last.is_none_or(|last| later(last, pause) <= now)
+    last.is_none_or(|last| has_passed(pause, last, now))
 }
 
 /// The status after a run that ended `at` this time. A run that failed leaves the window as it was.

@@ -39,29 +39,31 @@ struct Stage {
     cluster: PostgresCluster,
     settings: Settings,
     status: MirrorStatus,
+    minute: i64,
 }
 
 impl Stage {
     fn new() -> Self {
         let cluster = cluster(&json!({"objectStore": azure()}));
         let settings = Settings::of(&cluster).unwrap().unwrap();
-        Self { status: begin_status(None, &settings, at(0)), cluster, settings }
+        Self { status: begin_status(None, &settings, at(0)), cluster, settings, minute: 0 }
     }
 
     fn change(&mut self, mirror: &Value, minute: i64) {
-        self.cluster = cluster(mirror);
+        (self.cluster, self.minute) = (cluster(mirror), minute);
         self.settings = Settings::of(&self.cluster).unwrap().unwrap();
         self.status = begin_status(Some(self.status.clone()), &self.settings, at(minute));
     }
 
     fn end_run(&mut self, minute: i64, outcome: MirrorJobOutcome) {
+        self.minute = minute;
         let config = build_config(&self.cluster, &self.settings, &[]);
         let run = Run { job: format!("run-{minute}"), config, state: RunState::Active(None), count: 1 };
         self.status = conclude(self.status.clone(), &self.settings, &run, at(minute), &Ok(outcome));
     }
 
     fn next_run(&self) -> Option<i64> {
-        (0..2_000).find(|minute| is_due(&self.cluster, &self.settings, &self.status, at(*minute)))
+        (self.minute..2_000).find(|minute| is_due(&self.cluster, &self.settings, &self.status, at(*minute)))
     }
 
     fn deadline(&self) -> Timestamp {
@@ -103,11 +105,11 @@ fn other_settings_start_a_run_at_once_and_another_store_has_no_window() {
     let mut stage = Stage::new();
     stage.end_run(5, completed(0));
     stage.change(&json!({"objectStore": azure(), "retention": {"keepLast": 3}}), 6);
-    assert_eq!((stage.next_run(), stage.status.backups), (Some(0), Some(2)));
+    assert_eq!((stage.next_run(), stage.status.backups), (Some(6), Some(2)));
     let mut elsewhere = azure();
     elsewhere["endpoint"] = json!("https://west");
     stage.change(&json!({"objectStore": elsewhere}), 7);
-    assert_eq!((stage.next_run(), stage.status.backups, &stage.status.latest_time), (Some(0), None, &None));
+    assert_eq!((stage.next_run(), stage.status.backups, &stage.status.latest_time), (Some(7), None, &None));
 }
 
 #[test]
@@ -136,7 +138,7 @@ fn a_wrong_setting_is_named() {
 
 #[test]
 fn the_job_gets_the_credentials_of_both_stores_and_no_encryption_identity() {
-    let Stage { cluster, settings, status } = Stage::new();
+    let Stage { cluster, settings, status, .. } = Stage::new();
     let (config, owner) = (build_config(&cluster, &settings, &[]), cluster.controller_owner_ref(&()).unwrap());
     assert_eq!(config.location.store.encryption, None);
     let job = build_mirror_job(&cluster, owner, &settings, &status, &config, "pgherd:1").unwrap();
@@ -161,4 +163,14 @@ fn the_error_of_a_waiting_pod_ends_when_it_runs_and_that_of_a_failed_run_does_no
     assert_eq!(note_running(waiting).error, None);
     stage.end_run(25, MirrorJobOutcome::Failed { error: "refused".into() });
     assert_eq!(note_running(stage.status).error.as_deref(), Some("refused"));
+}
+
+#[test]
+fn a_run_that_ended_in_the_future_delays_neither_the_next_run_nor_the_warning() {
+    let mut stage = Stage::new();
+    stage.end_run(900_000, completed(0));
+    stage.change(&json!({"objectStore": azure()}), 10);
+    assert_eq!((stage.next_run(), stage.deadline()), (Some(10), at(85)));
+    stage.change(&json!({"objectStore": azure()}), 11);
+    assert_eq!(stage.deadline(), at(85), "it is corrected once");
 }

@@ -4,7 +4,10 @@ use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
-use pgherd_core::backup::{record::ClusterLocation, schedule::Schedule};
+use pgherd_core::{
+    backup::{record::ClusterLocation, schedule::Schedule},
+    stored_time::has_passed,
+};
 use pgherd_crds::{
     Backup, BackupSchedule, BackupSpec, BackupStatus, PostgresCluster, PostgresClusterStatus,
     names::{self, keys},
@@ -83,7 +86,7 @@ pub(super) fn decide(
     if !is_wanted || results().any(|result| is_enough(result, &place, now)) {
         return None;
     }
-    if tries.place.as_ref() != Some(&place) || now.duration_since(tries.last) > FORGET {
+    if tries.place.as_ref() != Some(&place) || has_passed(FORGET, tries.last, now) {
         *tries = Tries { place: Some(place), count: 0, last: now };
     }
     if backups.iter().any(|backup| is_unfinished(backup)) {

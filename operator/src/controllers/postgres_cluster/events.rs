@@ -42,7 +42,11 @@ const WARNINGS: [(&str, &str, &[Reason]); 16] = [
         &[Reason::VolumeExpansionRefused, Reason::VolumesLarger, Reason::ParametersRefused, Reason::AlterSystem],
     ),
     (SPEC_FOLLOWED, "Apply", &[Reason::SizeTooSmall, Reason::LoadBalancerKept]),
-    (CERTIFICATES_CURRENT, "Apply", &[Reason::CertificateUnusable]),
+    (
+        CERTIFICATES_CURRENT,
+        "Apply",
+        &[Reason::CertificateUnusable, Reason::CertificateExpiring, Reason::CertificateExpired],
+    ),
     (VOLUMES_STAY, "Observe", &[Reason::ClaimDeleted, Reason::ReplicaClaimDeleted]),
     (VOLUMES_HAVE_ROOM, "Observe", &[Reason::VolumeNearlyFull]),
     (

@@ -1,6 +1,6 @@
 //! Certificates that a user gives (`spec.tls`, `spec.pooler.tlsSecretRef`), in the keys that cert-manager writes. Pure.
 
-use std::{sync::Arc, time::Duration};
+use std::{cmp::Reverse, sync::Arc, time::Duration};
 
 use jiff::Timestamp;
 use pgherd_agent::network::trust::trust_for_clients;
@@ -14,7 +14,7 @@ use rustls::{
     sign::CertifiedKey,
 };
 
-use super::tls::{CA_CRT, SERVER, SecretData};
+use super::tls::{CA_CRT, SERVER, SecretData, expiry::Validity};
 
 /// Names that it must be good for: replicas verify those of pods, and applications those in their Secrets.
 #[must_use]
@@ -34,8 +34,13 @@ pub fn check_given(given: &SecretData, hosts: &[String], now: Timestamp) -> Resu
     CertifiedKey::from_der(leaf_and_more.clone(), read_key(given, key)?, &provider)
         .map_err(|error| format!("its {certificate} and {key} don't go together: {error}"))?;
     let mut roots = RootCertStore::empty();
-    for authority in read_chain(given, CA_CRT)? {
+    // OpenSSL refuses a CA that has expired, whereas rustls does not look at its dates.
+    let has_expired = |authority: &CertificateDer<'_>| Validity::of(authority).is_some_and(|valid| valid.until < now);
+    for authority in read_chain(given, CA_CRT)?.into_iter().filter(|authority| !has_expired(authority)) {
         roots.add(authority).map_err(|error| format!("its {CA_CRT} can't be used: {error}"))?;
+    }
+    if roots.is_empty() {
+        return Err(format!("its {CA_CRT} has expired"));
     }
     let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
     let verifier = verifier.map_err(|error| format!("its {CA_CRT} can't be used: {error}"))?;
@@ -56,6 +61,18 @@ pub fn check_given(given: &SecretData, hosts: &[String], now: Timestamp) -> Resu
         return Err(format!("its {certificate} is not good for {}: add that to its names", missing.join(", ")));
     }
     Ok(given.iter().filter(|(name, _)| [certificate, key, CA_CRT].contains(&name.as_str())).map(clone).collect())
+}
+
+/// The validity of the certificate whose expiry ends the use of `given`: the server's own, an intermediate one or the CA. None if `given`
+/// can't be used at any time. The Secret may also hold certificates that are no part of the chain, so each date is tried.
+#[must_use]
+pub fn find_validity(given: &SecretData, hosts: &[String]) -> Option<Validity> {
+    let mut all: Vec<Validity> = Validity::list(given, SERVER[0]).collect();
+    let leaf = *all.first()?;
+    all.extend(Validity::list(given, CA_CRT));
+    all.retain(|validity| (leaf.from..=leaf.until).contains(&validity.until));
+    all.sort_by_key(|validity| Reverse(validity.until));
+    all.into_iter().find(|validity| check_given(given, hosts, validity.until).is_ok())
 }
 
 /// Whether `tls`, the data of `<cluster>-tls`, has a valid certificate of another CA than the cluster's own.
@@ -218,7 +235,7 @@ mod tests {
         let mut stored = new.tls.clone();
         stored.insert(SERVER_CA.to_owned(), plain);
         for tls in [&stored, &new.tls] {
-            for server in [ServerCertificate::Given(given.clone()), ServerCertificate::Kept(Vec::new())] {
+            for server in [ServerCertificate::Given(given.clone()), ServerCertificate::Kept] {
                 assert!(plan(server, Some(&new.ca), Some(tls)) == new);
             }
         }

@@ -11,6 +11,7 @@ use pgherd_crds::{
     names::{self, MANAGER, keys},
 };
 
+pub use self::certificates::CertificatesReport;
 use super::{
     build::secrets::{AppRole, build_app_secret},
     deletion::is_of_cluster,
@@ -87,8 +88,7 @@ impl SecretsMemory {
 pub struct SecretsReport {
     /// There is no `<cluster>-app`, and none is made.
     pub lacks_app: bool,
-    /// Why a certificate of the user's can't be used, while the one before it still serves.
-    pub unused_renewals: Vec<String>,
+    pub certificates: CertificatesReport,
 }
 
 /// What the cluster can be worked on with.
@@ -152,8 +152,8 @@ async fn ensure_secrets(
 ) -> Result<(Secured, SecretsReport), SecretsError> {
     let secrets = Secrets { api: Api::namespaced(context.client.clone(), &cluster.namespace), context, cluster };
     let app = secrets.read_app().await?;
-    let (mut secured, unused_renewals) = secrets.apply_certificates(now).await?;
-    let mut report = SecretsReport { lacks_app: false, unused_renewals };
+    let (mut secured, certificates) = secrets.apply_certificates(now).await?;
+    let mut report = SecretsReport { lacks_app: false, certificates };
     let ca = &secured.identity.ca_pem;
     match app {
         App::Users(problem) => secured.problem = problem.or(secured.problem),

@@ -3,6 +3,9 @@
 //!
 //! A CA that can't be read is never replaced: every pod trusts it.
 
+pub mod choice;
+pub mod expiry;
+
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
 use jiff::Timestamp;
@@ -80,8 +83,8 @@ pub enum ServerCertificate {
     Made(Vec<String>),
     /// A user's, with its key and its CA.
     Given(SecretData),
-    /// What there is goes on; made for these names if there is none.
-    Kept(Vec<String>),
+    /// The user's previous certificate goes on.
+    Kept,
 }
 
 /// What a cluster needs.
@@ -125,11 +128,7 @@ pub fn plan_certificates(
             insert_leaf(&mut tls, SERVER, &issuer, Leaf::server(wanted.cluster, hosts), now)?;
             None
         }
-        ServerCertificate::Kept(hosts) if !tls.contains_key(SERVER[0]) => {
-            insert_leaf(&mut tls, SERVER, &issuer, Leaf::server(wanted.cluster, hosts), now)?;
-            None
-        }
-        _ => None,
+        ServerCertificate::Made(_) | ServerCertificate::Kept => None,
     };
     let authorities = join_authorities([Some(&ca_pem), given, tls.get(SERVER_CA)].into_iter().flatten(), now);
     // The operator asks servers as well, and reads this Secret alone.
@@ -430,7 +429,7 @@ mod tests {
         assert_eq!(given.tls[CA_CRT], first.tls[CA_CRT]);
         assert_eq!(given.tls[SERVER_CA], [first.tls[CA_CRT].clone(), others[CA_CRT].clone()].concat());
         assert!(plan(ServerCertificate::Given(others.clone()), &given, 2) == given);
-        assert!(plan(ServerCertificate::Kept(hosts()), &given, 2) == given, "what can't be used replaces nothing");
+        assert!(plan(ServerCertificate::Kept, &given, 2) == given, "what can't be used replaces nothing");
         let back = plan(ServerCertificate::Made(hosts()), &given, 3);
         assert_ne!(back.tls["tls.crt"], others["tls.crt"]);
         assert_eq!(back.tls[SERVER_CA], given.tls[SERVER_CA], "some pods may still show the other one");

@@ -136,6 +136,7 @@ pub fn validate_cluster(
         network_policy: network_policy::validate_network_policy(spec, &mut problems),
         alt_names: spec.tls.as_ref().and_then(|tls| tls.alt_names.clone()).unwrap_or_default(),
         tls_secret: spec.tls.as_ref().and_then(|tls| Some(tls.secret_ref.as_ref()?.name.clone())),
+        mirror_ca_secret: store::find_mirror_ca(cluster),
         client_ca_secret: spec.tls.as_ref().and_then(|tls| Some(tls.client_ca_secret_ref.as_ref()?.name.clone())),
         migrates_from: find_migration_source(cluster, &mut problems),
         awaits_promotion: standby::list_waiting_fields(cluster),

@@ -68,7 +68,7 @@ pub fn find_token(cluster: &ValidatedCluster, observed: &Observed) -> Option<Str
 /// Says why a retired cluster that runs no instance has no token.
 pub(super) fn explain_missing_token(cluster: &ValidatedCluster, observed: &Observed) -> Option<Stall> {
     let has_token = find_token(cluster, observed).is_some();
-    let message = "this cluster has no primary that could give a token. If its standby has taken over, delete it and apply it as a standby. \
+    let message = "this cluster has no primary that could give a token. If its standby was promoted, delete it and apply it as a standby. \
         Otherwise remove spec.retired, set spec.instances, and retire it once it is Ready";
     (cluster.retired && !has_token).then(|| Stall::new(Reason::RetirementBlocked, message))
 }

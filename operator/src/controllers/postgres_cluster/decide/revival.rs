@@ -63,14 +63,14 @@ pub(super) fn plan_staying_down(input: &PlanInput<'_>, plan: &mut Plan) -> bool 
     match revival.used_by {
         Some(standby) if !revival.is_accepted() => {
             let message = format!(
-                "the cluster on these volumes was retired, and the standby {standby} has taken over, so it does not start again. Delete \
+                "the cluster on these volumes was retired, and the standby {standby} was promoted, so it does not start again. Delete \
                  this PostgresCluster, and apply it as a standby. Only if {standby} is gone, and you give up all its commits, annotate {}",
                 revival.name_annotation()
             );
             plan.stalled = Some(Stall::new(Reason::TakenOver, message));
         }
         None if list_fates(input.observed).next().is_none() => {
-            plan.note = Some("the cluster on these volumes was retired; waiting until an instance has asked the archive whether a standby has taken over".to_owned());
+            plan.note = Some("the cluster on these volumes was retired; waiting until an instance has asked the archive whether a standby was promoted".to_owned());
         }
         Some(_) | None => return false,
     }

@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 
 use pgherd_core::{
-    agent_api::{InstanceStatus, ResumeStatus, UpstreamSilence},
-    cluster::register::{Holder, MemberId, Register, Term},
+    agent_api::{InstanceStatus, ResumeStatus, UpstreamSilence, WorkKind},
+    cluster::{
+        register::{Holder, MemberId, Register, Term},
+        transitions::register_handed_over,
+    },
     postgres::lsn::Lsn,
 };
 use pgherd_crds::v1alpha1::{postgres_cluster::RolloutPhase, shared::Condition};
@@ -16,7 +19,9 @@ use super::{
 use crate::controllers::postgres_cluster::{
     observe::{
         ObservedPod,
-        testing::{at, claim, empty_agent, held_by_0, observed, pod, primary, replica, sealed, settled, voter, voters},
+        testing::{
+            at, at_work, claim, empty_agent, held_by_0, observed, pod, primary, replica, sealed, settled, voter, voters,
+        },
     },
     test_support::{MINIMAL, restoring_itself, validated},
 };
@@ -249,6 +254,36 @@ fn a_winner_that_never_becomes_primary_is_sealed_in_the_next_term() {
     assert!(!matches!(plan_after(REQUIRED, 30_000, seen).action, Action::Failover(_)));
     let plan = plan_after(REQUIRED, 31_000, seen);
     assert!(matches!(plan.action, Action::Failover(Step::Seal { term: Term(2), .. })), "{:?}", plan.action);
+}
+
+#[test]
+fn a_promotion_is_given_up_only_when_it_no_longer_advances() {
+    let register = Register { timeline: None, ..held_by_0(voters(&[1, 2], 1)) };
+    for (idle_ms, is_given_up) in [(29_000, false), (30_000, true)] {
+        let seen = |ms: u64| {
+            let mut seen = seen_as(&register, Phase::Promoting, ms);
+            seen.pods[0].answer.as_mut().unwrap().work = Some(at_work(WorkKind::Promotion, idle_ms));
+            seen
+        };
+        assert_eq!(matches!(plan_after(REQUIRED, 90_000, seen).action, Action::Failover(_)), is_given_up);
+    }
+}
+
+#[test]
+fn a_switchover_is_withdrawn_only_when_its_checkpoint_no_longer_advances() {
+    let held = held_by_0(voters(&[1, 2], 1));
+    let register = register_handed_over(&held, Some("shop-1"), "switchover requested").unwrap();
+    for (idle_ms, is_withdrawn) in [(29_000, false), (30_000, true)] {
+        let seen = |ms: u64| {
+            let work = Some(at_work(WorkKind::Checkpoint, idle_ms));
+            let mut seen = seen_as(&register, Phase::Primary, ms);
+            seen.pods[0].answer = Some(Box::new(InstanceStatus { work, ..primary(0, &[1, 2], &held.quorum) }));
+            seen
+        };
+        let action = plan_after(REQUIRED, 90_000, seen).action;
+        let Action::Planned(PlannedAction::HandOver(step)) = action else { panic!("{action:?}") };
+        assert_eq!(matches!(step, SwitchoverStep::Withdraw { .. }), is_withdrawn);
+    }
 }
 
 #[test]
@@ -577,7 +612,9 @@ fn a_replica_is_told_to_build_itself_anew_and_the_primary_is_not() {
         (action, refused),
         (
             Action::Nothing,
-            vec!["shop-0 is the primary: move the role first, with the annotation pgherd.dev/switchover".to_owned()]
+            vec![
+                "shop-0 is the primary: make a switchover first, with the annotation pgherd.dev/switchover".to_owned()
+            ]
         )
     );
 }

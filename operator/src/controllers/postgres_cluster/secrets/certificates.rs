@@ -1,4 +1,4 @@
-//! Writes `<cluster>-ca` and `<cluster>-tls`, with the certificates that the user gives. One that can't be used replaces nothing.
+//! Writes `<cluster>-ca` and `<cluster>-tls`, with the certificates that the user gives, and notes when each certificate expires.
 
 use jiff::Timestamp;
 use pgherd_core::agent_api::paths::CLIENT_CA;
@@ -10,103 +10,165 @@ use crate::{
     controllers::postgres_cluster::{
         build::pooler::pooler_name,
         build::secrets::{build_ca_secret, build_tls_secret},
-        given_certificate::{check_client_ca, check_for_pooler, check_given, needed_hosts, serves_given},
+        given_certificate::{check_client_ca, check_for_pooler, needed_hosts},
         problem::ApplyProblem,
         tls::{
-            SecretData, ServerCertificate, TlsError, WantedCertificates, plan_certificates, read_identity,
-            server_hosts, sign_by_other,
+            SERVER, SecretData, ServerCertificate, TlsError, WantedCertificates,
+            choice::{Choice, Verdict, choose_certificate},
+            expiry::{InUse, UsedCertificate, list_own},
+            plan_certificates, read_identity, server_hosts, sign_by_other,
         },
         validate::ValidatedCluster,
     },
+    telemetry::error_chain,
 };
 
-/// A Secret of the user's that can't be used.
-struct Unusable {
-    message: String,
-    /// What it held before still serves.
-    is_renewal: bool,
+/// What the status says of the certificates.
+#[derive(Debug, Default)]
+pub struct CertificatesReport {
+    /// Sorted by Secret and key.
+    pub used: Vec<UsedCertificate>,
+    /// The certificate of `spec.tls.secretRef` has expired or is about to, and pgherd's own stands in.
+    pub has_stand_in: bool,
+    /// Why a certificate of the user's can't be used, while the one before it still serves.
+    pub unused_renewals: Vec<String>,
+}
+
+/// What one look at the certificates has found so far.
+#[derive(Default)]
+struct Findings {
+    report: CertificatesReport,
+    /// Why Secrets of the user's can't be used. Nothing that they held before serves in their place.
+    unusable: Vec<String>,
+    /// The instances present the certificate that is in the user's Secret.
+    presents_given: bool,
 }
 
 impl Secrets<'_> {
-    /// Also returns why renewals can't be used.
-    pub(super) async fn apply_certificates(&self, now: Timestamp) -> Result<(Secured, Vec<String>), SecretsError> {
+    pub(super) async fn apply_certificates(
+        &self,
+        now: Timestamp,
+    ) -> Result<(Secured, CertificatesReport), SecretsError> {
         let cluster = self.cluster;
-        let ca = self.read(&names::ca_secret(&cluster.name)).await?;
-        let tls = self.read(&names::tls_secret(&cluster.name)).await?;
+        let (ca_name, tls_name) = (names::ca_secret(&cluster.name), names::tls_secret(&cluster.name));
+        let (ca, tls) = (self.read(&ca_name).await?, self.read(&tls_name).await?);
         let (ca_data, tls_data) = (ca.as_ref().map(data_of), tls.as_ref().map(data_of));
-        let (server, of_server) = self.choose_certificate(tls_data.as_ref(), now).await?;
+        let mut found = Findings::default();
         let wanted = WantedCertificates {
             cluster: &cluster.name,
             namespace: &cluster.namespace,
-            server,
+            server: self.choose_server(tls_data.as_ref(), now, &mut found).await?,
             has_pooler: !cluster.poolers.is_empty(),
         };
         let mut planned = plan_certificates(&wanted, ca_data.as_ref(), tls_data.as_ref(), now)
             .map_err(|error| unusable_or_failed(cluster, error))?;
-        let unusable =
-            [of_server, self.choose_client_ca(&mut planned.tls).await?, self.check_pooler_certificate().await?];
+        self.choose_client_ca(&mut planned.tls, &mut found).await?;
+        self.check_pooler_certificates(&mut found).await?;
         self.put(ca, ca_data.as_ref() == Some(&planned.ca), build_ca_secret(cluster, &planned.ca)).await?;
         self.put(tls, tls_data.as_ref() == Some(&planned.tls), build_tls_secret(cluster, &planned.tls)).await?;
-        let (renewals, others): (Vec<_>, Vec<_>) = unusable.into_iter().flatten().partition(|found| found.is_renewal);
-        let problem = others.first().map(|found| ApplyProblem::new(Reason::CertificateUnusable, &found.message));
-        let renewals = renewals.into_iter().map(|found| found.message).collect();
-        Ok((Secured { identity: read_identity(&planned.ca), problem }, renewals))
+
+        let Findings { mut report, unusable, presents_given } = found;
+        let in_use = InUse { server: !presents_given, pooler: wanted.has_pooler };
+        report.used.extend(list_own(&planned, [&ca_name, &tls_name], in_use));
+        report.used.extend(self.read_store_authorities().await);
+        // Several fields may name the same Secret.
+        report.used.sort_by_key(|used| (used.secret.clone(), used.key, used.validity.until));
+        report.used.dedup_by_key(|used| (used.secret.clone(), used.key));
+        let problem = unusable.first().map(|message| ApplyProblem::new(Reason::CertificateUnusable, message));
+        Ok((Secured { identity: read_identity(&planned.ca), problem }, report))
     }
 
-    /// The server's certificate: the user's where there is one, and why that can't be used.
-    async fn choose_certificate(
+    /// The certificate that the instances are to present.
+    async fn choose_server(
         &self,
         tls: Option<&SecretData>,
         now: Timestamp,
-    ) -> Result<(ServerCertificate, Option<Unusable>), SecretsError> {
+        found: &mut Findings,
+    ) -> Result<ServerCertificate, SecretsError> {
         let (context, cluster) = (self.context, self.cluster);
         let domain = &context.settings.cluster_domain;
         let poolers: Vec<String> =
             cluster.poolers.iter().map(|pooler| pooler_name(&cluster.name, pooler.target)).collect();
         let mut hosts = server_hosts(&cluster.name, &cluster.namespace, domain, &poolers);
         hosts.extend(cluster.alt_names.iter().cloned().chain(find_balanced_hosts(context, cluster)));
-        let Some(name) = &cluster.tls_secret else {
-            return Ok((self.make_certificate(tls, hosts, now).await?, None));
+        let Some(name) = &cluster.tls_secret else { return self.make_certificate(tls, hosts, now).await };
+        let (given, needed) = (self.read_given(name).await?, needed_hosts(&cluster.name, &cluster.namespace));
+        let Choice { server, verdict, validity } =
+            choose_certificate(given.as_ref().map_err(String::clone), tls, &needed, hosts, now);
+        let explain = |why: String, meanwhile: &str| {
+            format!(
+                "the Secret {name} of spec.tls.secretRef can't be used: {why}. Until then the instances {meanwhile}"
+            )
         };
-        let needed = needed_hosts(&cluster.name, &cluster.namespace);
-        Ok(match self.read_given(name).await?.and_then(|given| check_given(&given, &needed, now)) {
-            Ok(given) => (ServerCertificate::Given(given), None),
-            Err(why) => {
-                let message = format!(
-                    "the Secret {name} of spec.tls.secretRef can't be used: {why}. Until then servers keep the certificate that they have"
-                );
-                let is_renewal = tls.is_some_and(|tls| serves_given(tls, &needed, now));
-                (ServerCertificate::Kept(hosts), Some(Unusable { message, is_renewal }))
+        match verdict {
+            Verdict::Presented => found.presents_given = true,
+            Verdict::Expired => found.report.has_stand_in = true,
+            Verdict::BadRenewal(why) => {
+                found.report.unused_renewals.push(explain(why, "keep the certificate that they have"));
+                return Ok(server);
             }
-        })
+            Verdict::Unusable(why) => {
+                found.unusable.push(explain(why, "present pgherd's own certificate"));
+                return Ok(server);
+            }
+        }
+        let leaf = validity.map(|validity| UsedCertificate { secret: name.clone(), key: SERVER[0], validity });
+        let authority = given.ok().and_then(|given| UsedCertificate::of_authority(name, &given));
+        found.report.used.extend(leaf.into_iter().chain(authority));
+        Ok(server)
     }
 
     /// Puts the user's CAs for clients into `tls`, or takes them out.
-    async fn choose_client_ca(&self, tls: &mut SecretData) -> Result<Option<Unusable>, SecretsError> {
+    async fn choose_client_ca(&self, tls: &mut SecretData, found: &mut Findings) -> Result<(), SecretsError> {
         let Some(name) = &self.cluster.client_ca_secret else {
             tls.remove(CLIENT_CA);
-            return Ok(None);
+            return Ok(());
         };
-        let checked = self.read_given(name).await?.and_then(|given| check_client_ca(&given, tls));
-        Ok(checked.map(|file| tls.insert(CLIENT_CA.to_owned(), file)).err().map(|why| Unusable {
-            message: format!("the Secret {name} of spec.tls.clientCaSecretRef can't be used: {why}. Until then servers trust the CAs that they have"),
-            is_renewal: tls.contains_key(CLIENT_CA),
-        }))
+        match self.read_given(name).await?.and_then(|given| Ok((check_client_ca(&given, tls)?, given))) {
+            Ok((file, given)) => {
+                tls.insert(CLIENT_CA.to_owned(), file);
+                found.report.used.extend(UsedCertificate::of_authority(name, &given));
+            }
+            Err(why) => {
+                let is_renewal = tls.contains_key(CLIENT_CA);
+                let messages = if is_renewal { &mut found.report.unused_renewals } else { &mut found.unusable };
+                messages.push(format!(
+                    "the Secret {name} of spec.tls.clientCaSecretRef can't be used: {why}. Until then servers trust the CAs that they have"
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Poolers that run keep the certificate that they have, so a bad one would show only at their next start.
-    async fn check_pooler_certificate(&self) -> Result<Option<Unusable>, SecretsError> {
+    async fn check_pooler_certificates(&self, found: &mut Findings) -> Result<(), SecretsError> {
         for pooler in &self.cluster.poolers {
             let Some(name) = &pooler.tls_secret else { continue };
-            if let Err(why) = self.read_given(name).await?.and_then(|given| check_for_pooler(&given)) {
-                let field = pooler.field();
-                let message = format!(
-                    "the Secret {name} of {field}.tlsSecretRef can't be used: {why}. No pooler can start until that is corrected"
-                );
-                return Ok(Some(Unusable { message, is_renewal: false }));
+            match self.read_given(name).await?.and_then(|given| check_for_pooler(&given).map(|()| given)) {
+                Ok(given) => found.report.used.extend(UsedCertificate::of_leaf(name, &given, SERVER[0])),
+                Err(why) => found.unusable.push(format!(
+                    "the Secret {name} of {}.tlsSecretRef can't be used: {why}. No pooler can start until that is corrected",
+                    pooler.field()
+                )),
             }
         }
-        Ok(None)
+        Ok(())
+    }
+
+    /// The private CAs of the object stores. Only their expiry is of interest, so one that can't be read stops nothing.
+    async fn read_store_authorities(&self) -> Vec<UsedCertificate> {
+        let cluster = self.cluster;
+        let stores = cluster.store.iter().chain(&cluster.recovery_store);
+        let names: Vec<&String> =
+            stores.filter_map(|store| store.ca_secret.as_ref()).chain(&cluster.mirror_ca_secret).collect();
+        let mut authorities = Vec::new();
+        for name in names {
+            match self.read_other(name).await {
+                Ok(data) => authorities.extend(data.and_then(|data| UsedCertificate::of_authority(name, &data))),
+                Err(error) => tracing::warn!(error = error_chain(&error), "failed to read the CA of an object store"),
+            }
+        }
+        authorities
     }
 
     /// Clients of a cluster whose databases come here trust its CA, and know its names.

@@ -1,7 +1,10 @@
 //! The condition BackupHealthy and the last backup: from the primary's look at the store, and from the cluster's Backup objects.
 
 use jiff::{SignedDuration, Timestamp};
-use pgherd_core::agent_api::{ArchiveLook, BackupVerdict, EarlierDatabase};
+use pgherd_core::{
+    agent_api::{ArchiveLook, BackupVerdict, EarlierDatabase},
+    stored_time::believe,
+};
 use pgherd_crds::{
     Backup, Reason,
     names::keys,
@@ -31,12 +34,13 @@ const DISMISS: &str = "dismiss";
 /// Reasons that only a look at the store gives or ends.
 const OF_A_LOOK: [Reason; 3] = [Reason::BackupGone, Reason::WalMissing, Reason::EarlierDatabase];
 
-/// When it was made, and its name. A copy of a Backup object was created after it was completed.
-fn age(backup: &Backup) -> (Option<Timestamp>, Option<&String>) {
+/// When it was made, and its name. A copy of a Backup object was created after it was completed. A Backup that was made in the future
+/// counts as the oldest, or else it would hide all later ones.
+fn age(backup: &Backup, now: Timestamp) -> (Option<Timestamp>, Option<&String>) {
     let mut conditions = backup.status.iter().flat_map(|status| &status.conditions);
     let completed = conditions.find(|it| it.type_ == COMPLETED).and_then(|it| it.last_transition_time.parse().ok());
     let created = backup.metadata.creation_timestamp.as_ref().map(|time| time.0);
-    (created.into_iter().chain(completed).min(), backup.metadata.name.as_ref())
+    (created.into_iter().chain(completed).min().and_then(|made| believe(made, now)), backup.metadata.name.as_ref())
 }
 
 /// The newest restorable backup; what was published stays where the Backup is gone and the store still has a backup.
@@ -44,7 +48,7 @@ pub(super) fn last_backup(input: &StatusInput<'_>) -> Option<LastBackup> {
     let restorable = list_own(input).filter_map(|(backup, status)| {
         let good = status.phase == Some(BackupPhase::Completed) && status.restorable == Some(true);
         let completed_at = status.completed_at.clone().filter(|_| good)?;
-        Some((age(backup), LastBackup { name: backup.metadata.name.clone()?, completed_at }))
+        Some((age(backup, input.now.wall), LastBackup { name: backup.metadata.name.clone()?, completed_at }))
     });
     let newest = restorable.max_by_key(|(age, _)| *age).map(|(_, last)| last);
     let stays = |known: &&LastBackup| {
@@ -52,6 +56,15 @@ pub(super) fn last_backup(input: &StatusInput<'_>) -> Option<LastBackup> {
             && find_look(input).is_none_or(|look| look.newest.is_some())
     };
     newest.or_else(|| input.cluster.status.last_backup.as_ref().filter(stays).cloned())
+}
+
+/// When the last backup was completed, for the alert on its age. If that time is in the future, the time at which its Backup was made
+/// stands in. If no time can be believed, the backup counts as very old.
+pub(super) fn find_completion(input: &StatusInput<'_>, last: &LastBackup) -> Option<Timestamp> {
+    let now = input.now.wall;
+    let backup = input.observed.backups.iter().find(|backup| backup.metadata.name.as_ref() == Some(&last.name));
+    let completed = believe(last.completed_at.parse().ok()?, now).or_else(|| age(backup?, now).0);
+    Some(completed.unwrap_or(Timestamp::UNIX_EPOCH))
 }
 
 /// Whether a backup recovers to the end of the archive, the newest one went well, and new WAL reaches the store.
@@ -189,7 +202,7 @@ fn find_bad_newest(input: &StatusInput<'_>) -> Option<(Reason, String)> {
         matches!(status.phase, Some(BackupPhase::Completed | BackupPhase::Failed))
             && find_reason(status) != Some(Reason::Copied)
     });
-    let (newest, status) = ended.max_by_key(|(backup, _)| age(backup))?;
+    let (newest, status) = ended.max_by_key(|(backup, _)| age(backup, input.now.wall))?;
     let name = newest.metadata.name.as_deref().filter(|_| status.restorable != Some(true))?;
     if let Some(error) = &status.error {
         return Some((Reason::BackupFailed, format!("the newest backup, {name}, failed: {error}")));

@@ -40,7 +40,7 @@ use pgherd_crds::{
 
 pub(super) use self::archiving::is_archiving_pending;
 use self::{
-    access::{accessible, certificates_current},
+    access::accessible,
     archiving::{archiving, store_usable},
     blocked::failover_blocked,
     changes::changes_proceed,
@@ -60,6 +60,7 @@ use self::{
 };
 use super::{
     backups::backup_healthy,
+    certificates::certificates_current,
     credentials::credentials_current,
     draft::{Draft, Why, why},
     input::StatusInput,

@@ -1,6 +1,7 @@
 //! A condition before it has its times, and how it gets them.
 
 use jiff::Timestamp;
+use pgherd_core::stored_time::believe;
 use pgherd_crds::{Reason, v1alpha1::shared::Condition};
 
 use crate::clock::render_seconds;
@@ -61,7 +62,8 @@ impl Why {
     }
 }
 
-/// The conditions, each with the published transition time where its status is the same.
+/// The conditions, each with the published transition time where its status is the same. A time in the future is replaced, because
+/// warnings count from these times.
 pub(super) fn stamp(
     published: &[Condition],
     drafts: impl IntoIterator<Item = Draft>,
@@ -70,6 +72,7 @@ pub(super) fn stamp(
 ) -> Vec<Condition> {
     let stamped = drafts.into_iter().map(|Draft { type_, status, message, reason }| {
         let old = published.iter().find(|old| old.type_ == type_ && old.status == status);
+        let old = old.filter(|old| old.last_transition_time.parse().is_ok_and(|time| believe(time, now).is_some()));
         let last_transition_time = old.map_or_else(|| render_seconds(now), |old| old.last_transition_time.clone());
         Condition { type_, status, reason, message, last_transition_time, observed_generation: generation }
     });

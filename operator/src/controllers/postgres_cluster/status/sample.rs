@@ -9,7 +9,7 @@ use pgherd_crds::{
     },
 };
 
-use super::{StatusInput, health::find_lag, mirror::find_deadline, window::archive_lag};
+use super::{StatusInput, backups::find_completion, health::find_lag, mirror::find_deadline, window::archive_lag};
 use crate::telemetry::clusters::ClusterSample;
 
 /// What the round came to.
@@ -25,7 +25,8 @@ pub fn build_sample(input: StatusInput<'_>, status: &PostgresClusterStatus) -> C
     });
     let lags = observed.pods.iter().filter_map(|pod| Some((pod.name.clone(), find_lag(pod.status()?)?)));
     let failures = status.members.iter().map(|member| (member.pod.clone(), member.checksum_failures.unwrap_or(0)));
-    let completed_at = status.last_backup.as_ref().and_then(|backup| backup.completed_at.parse::<Timestamp>().ok());
+    let completed_at = status.last_backup.as_ref().and_then(|last| find_completion(&input, last));
+    let certificates = input.secrets.certificates.used.iter();
     // A standby lacks a primary and backups on purpose.
     let is_standby = input.standby_phase() == Some(StandbyPhase::Following);
     let reached_at =
@@ -50,6 +51,9 @@ pub fn build_sample(input: StatusInput<'_>, status: &PostgresClusterStatus) -> C
         attention: status.attention.iter().flat_map(|words| words.split(',')).map(str::to_owned).collect(),
         archive_lag_bytes: primary.and_then(|primary| archive_lag(&primary.archive, primary.received_lsn)),
         mirror_deadline: input.mirror.filter(|_| !is_standby).and_then(find_deadline).map(Timestamp::as_second),
+        certificate_ends: certificates
+            .map(|used| ((used.secret.clone(), used.key), used.validity.until.as_second()))
+            .collect(),
         lag_bytes: lag_bytes.unwrap_or_default(),
         lag_seconds: lags.clone().map(|(pod, lag)| (pod, lag.ms / 1_000)).collect(),
         replay_stalled: lags.map(|(pod, lag)| (pod, u64::from(lag.is_stalled))).collect(),

@@ -1,6 +1,7 @@
 //! Statuses over rounds made by hand.
 
 mod archiving;
+mod certificates;
 mod failovers;
 mod health;
 mod lost_commits;

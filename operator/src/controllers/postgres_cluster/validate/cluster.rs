@@ -102,6 +102,8 @@ pub struct ValidatedCluster {
     pub tls_secret: Option<String>,
     /// Secret with the user's CAs for clients.
     pub client_ca_secret: Option<String>,
+    /// The Secret with the CA of the mirror. Only its expiry is of interest here.
+    pub mirror_ca_secret: Option<String>,
     /// The PostgresCluster that databases come from, or came from: its clients come here.
     pub migrates_from: Option<String>,
     /// `spec.pooler` and `spec.replicaPooler`, where they are set.

@@ -85,7 +85,7 @@ pub(super) fn validate_extensions(
     let is_in_place = spec.updates.as_ref().is_some_and(|updates| updates.major_version == Some(MajorVersion::InPlace));
     if upgrades && is_in_place {
         let message = format!(
-            "a cluster with {FIELD} can't be upgraded in place: set it back, and move to a new cluster with spec.migration"
+            "a cluster with {FIELD} can't be upgraded in place: set it back, and migrate to a new cluster with spec.migration"
         );
         problems.add("spec.version", message);
     }

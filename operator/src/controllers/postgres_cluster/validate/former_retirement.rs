@@ -61,7 +61,7 @@ pub(super) fn find_former_retirement(
             .ok()
             .and_then(|note| Some((note.token.parse::<HandoverToken>().ok()?, note.used_by)));
         let why = format!(
-            "is damaged on the PersistentVolumeClaim {claim}: remove that annotation if no standby has taken over"
+            "is damaged on the PersistentVolumeClaim {claim}: remove that annotation if no standby was promoted"
         );
         problems.keep(keys::HANDOVER, note.ok_or(why))
     });

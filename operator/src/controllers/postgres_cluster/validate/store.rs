@@ -168,6 +168,12 @@ fn find_keys(reference: &CredentialsReference) -> Option<CredentialKeys> {
     Some(keys).filter(|keys| *keys != CredentialKeys::default())
 }
 
+/// The name of the Secret with the mirror's CA. A mistake in the mirror's settings does not make the cluster's spec invalid.
+pub(super) fn find_mirror_ca(cluster: &PostgresCluster) -> Option<String> {
+    let mirror = cluster.spec.backup.as_ref()?.mirror.as_ref()?;
+    Some(mirror.object_store.ca_secret_ref.as_ref()?.name.clone())
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

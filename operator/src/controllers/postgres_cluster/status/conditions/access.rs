@@ -2,7 +2,7 @@
 
 use pgherd_crds::{
     Reason,
-    v1alpha1::conditions::{ACCESSIBLE, CERTIFICATES_CURRENT, SPEC_FOLLOWED},
+    v1alpha1::conditions::{ACCESSIBLE, SPEC_FOLLOWED},
 };
 
 use super::{Draft, StatusInput, name_some};
@@ -31,13 +31,6 @@ pub(super) fn accessible(input: &StatusInput<'_>) -> Option<Draft> {
     }
     let reason = if databases.is_empty() { Reason::Md5Passwords } else { Reason::LocaleMissing };
     (!texts.is_empty()).then(|| Draft::new(ACCESSIBLE, "False", reason, texts.join("; ")))
-}
-
-/// Only there while a renewal can't be used. Clients are served meanwhile.
-pub(super) fn certificates_current(input: &StatusInput<'_>) -> Option<Draft> {
-    let texts = &input.secrets.unused_renewals;
-    (!texts.is_empty())
-        .then(|| Draft::new(CERTIFICATES_CURRENT, "False", Reason::CertificateUnusable, texts.join("; ")))
 }
 
 /// The condition `SpecFollowed` while `tls.altNames` has no certificate of pgherd's to go into.

@@ -125,6 +125,32 @@ fn a_due_time_without_a_backup_is_shown_until_the_schedule_or_a_user_makes_one()
 }
 
 #[test]
+fn a_success_in_the_future_hides_no_missing_backup() {
+    let mut cluster = Healthy::new();
+    cluster.set_schedule(&Value::Null, &json!({"lastSuccessfulTime": time(900_000)}));
+    cluster.set_backup(Some("hourly"), 10, &completed(900_000));
+    assert_eq!([48, 53].map(|minute| cluster.attention_at(minute)), ["", "BackupOverdue"]);
+    let sample = build_sample(cluster.0.input(&cluster.0.observed), &cluster.0.cluster.status);
+    assert_eq!(sample.last_backup_at, Some(at(10 * 60_000).wall.as_second()));
+
+    cluster.set_backup(Some("hourly"), 900_000, &completed(900_000));
+    cluster.set_backup(None, 56, &completed(56));
+    assert_eq!(cluster.attention_at(57), "");
+    assert_eq!(cluster.0.cluster.status.last_backup.unwrap().name, "backup-56");
+}
+
+#[test]
+fn progress_and_conditions_that_are_dated_in_the_future_hide_no_stalled_backup() {
+    let mut cluster = Healthy::new();
+    for condition in &mut cluster.0.cluster.status.conditions {
+        condition.last_transition_time = time(900_000);
+    }
+    cluster.set_backup(None, 10, &json!({"phase": "Running", "lastProgressTime": time(900_000)}));
+    assert_eq!([11, 32].map(|minute| cluster.attention_at(minute)), ["", "BackupStalled"]);
+    assert!(cluster.message("BackupHealthy").ends_with("check the clock of its node"));
+}
+
+#[test]
 fn an_older_backup_that_disappears_is_a_loss_only_if_retention_would_keep_it() {
     for (schedule, retention, is_loss) in [
         (Some("hourly"), Value::Null, true),

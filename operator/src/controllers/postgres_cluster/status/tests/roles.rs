@@ -59,7 +59,7 @@ fn a_refusal_takes_ready_away_only_together_with_an_owners_secret() {
 #[test]
 fn an_unusable_renewal_asks_for_attention_and_a_secret_that_is_not_made_is_not_named() {
     let mut round = answered(MINIMAL, Vec::new());
-    round.secrets.unused_renewals.push("it lacks the key tls.key".into());
+    round.secrets.certificates.unused_renewals.push("it lacks the key tls.key".into());
     round.secrets.lacks_app = true;
     let status = round.next();
     assert_eq!((value(&status, "Ready").0, status.attention.as_deref()), ("True", Some("CertificateUnusable")));
