@@ -7,6 +7,7 @@ pub mod azurite;
 pub mod garage;
 pub mod google;
 mod http;
+pub mod proxy;
 pub mod s3;
 pub mod seaweedfs;
 pub mod tokens;

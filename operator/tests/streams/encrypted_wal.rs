@@ -14,7 +14,7 @@ use pgherd_backup::{
     replication::ReplicationClient,
     restore::{RestoreProgress, restore_backup},
     store::ObjectStore,
-    wal::{FetchOutcome, PushOutcome, WalError, fetch, is_archived, missing_segments, push, push_divergent},
+    wal::{Destination, FetchOutcome, PushOutcome, Uploader, WalError, fetch, is_archived, missing_segments, push},
 };
 use pgherd_core::{
     backup::{
@@ -182,7 +182,8 @@ async fn without_its_digest_an_encrypted_segment_is_compared_by_decrypting_it_or
 
     // A branch that was left is kept encrypted as well; a history is not: it holds no rows.
     let prefix = format!("{}/divergent/1-m/", fixture.plain.root());
-    push_divergent(&fixture.store, &writes, &fixture.file(&name), &name, &prefix).await.unwrap();
+    let divergent = Destination::Divergent(prefix.clone());
+    Uploader::alone(&fixture.store, &writes).push(&divergent, &fixture.file(&name), &name).await.unwrap();
     let kept = fixture.store.list(&prefix).await.unwrap();
     assert_eq!(kept.iter().map(|(key, _)| key.as_str()).collect::<Vec<_>>(), [format!("{prefix}{name}.zst.age")]);
     let history = fixture.dir.path().join("00000002.history");

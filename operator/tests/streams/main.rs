@@ -51,6 +51,7 @@ macro_rules! on_each_server {
 
 mod backups;
 mod bounded;
+mod busy;
 mod by_hand;
 mod clouds;
 mod commands;
@@ -64,6 +65,7 @@ mod faults;
 mod hostile;
 mod imports;
 mod incremental;
+mod interrupted;
 mod killed;
 mod limits;
 mod local;
@@ -78,7 +80,6 @@ mod mutations;
 mod objects;
 mod postgres;
 mod process;
-mod proxy;
 mod recoveries;
 mod recovery_plans;
 mod released;
@@ -90,6 +91,8 @@ mod tablespaces;
 mod virtual_hosted;
 mod wal_archive;
 mod wire;
+
+use pgherd_test_stores::proxy;
 
 /// True when the tests that need PostgreSQL and MinIO are switched off by hand.
 fn without_real_parts() -> bool {

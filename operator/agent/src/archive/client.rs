@@ -14,7 +14,7 @@ use crate::{
     state::archive::request::{Answer, Request},
 };
 
-/// Longer than the agent's own bound.
+/// Longer than the agent's own bound for a server that asks again by itself.
 const PATIENCE: Duration = Duration::from_secs(150);
 /// PostgreSQL takes an exit code above 125 of restore_command for a fault and not for the end of the archive.
 const UNKNOWN: u8 = 255;
@@ -24,7 +24,7 @@ const UNKNOWN: u8 = 255;
 #[must_use]
 pub fn archive_wal(path: &str, name: &str) -> ExitCode {
     let request = Request::Archive { path: path.to_owned(), name: name.to_owned() };
-    ExitCode::from(decide_archive_exit(ask(&Layout::pod().agent_socket(), &request)))
+    ExitCode::from(decide_archive_exit(ask(&Layout::pod().agent_socket(), &request, Some(PATIENCE))))
 }
 
 fn decide_archive_exit(answer: io::Result<Answer>) -> u8 {
@@ -38,8 +38,10 @@ fn decide_archive_exit(answer: io::Result<Answer>) -> u8 {
 #[must_use]
 pub fn restore_wal(name: &str, dest: &str) -> ExitCode {
     let request = Request::Restore { name: name.to_owned(), path: dest.to_owned() };
-    let answer = ask(&Layout::pod().agent_socket(), &request);
-    ExitCode::from(decide_restore_exit(answer, has_other_source(Path::new("."), dest)))
+    let goes_on = has_other_source(Path::new("."), dest);
+    // The agent decides how long a recovery waits for the store. If the agent dies, the socket closes.
+    let answer = ask(&Layout::pod().agent_socket(), &request, goes_on.then_some(PATIENCE));
+    ExitCode::from(decide_restore_exit(answer, goes_on))
 }
 
 /// Whether no recovery ends for want of this file.
@@ -70,9 +72,9 @@ fn decide_exit(answer: io::Result<Answer>) -> u8 {
     }
 }
 
-fn ask(socket: &Path, request: &Request) -> io::Result<Answer> {
+fn ask(socket: &Path, request: &Request, patience: Option<Duration>) -> io::Result<Answer> {
     let mut stream = UnixStream::connect(socket)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(patience)?;
     stream.set_write_timeout(Some(PATIENCE))?;
     let mut text = serde_json::to_vec(request)?;
     text.push(b'\n');
@@ -117,7 +119,8 @@ mod tests {
         assert_eq!(
             decide_exit(ask(
                 Path::new("/nowhere/agent.sock"),
-                &Request::Restore { name: "n".into(), path: "p".into() }
+                &Request::Restore { name: "n".into(), path: "p".into() },
+                None
             )),
             255
         );

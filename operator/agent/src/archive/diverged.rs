@@ -1,5 +1,5 @@
 //! The divergent tail: what a former primary wrote beyond the history is kept in the object store before pg_rewind or a new
-//! copy discards it, and is reported. Best effort within a bound: a store that is away does not keep an instance out. A tail
+//! copy discards it, and is reported. The upload goes on only while it advances: a store that is away does not keep an instance out. A tail
 //! that the store did not get is copied to a folder of the volume instead, which holds only the newest such tail.
 
 use std::{
@@ -8,21 +8,21 @@ use std::{
     time::Duration,
 };
 
-use pgherd_backup::{
-    store::ObjectStore,
-    wal::{push_divergent, segment_name},
-};
+use pgherd_backup::{store::ObjectStore, wal::Destination};
 use pgherd_core::{
     agent_api::DivergentTail,
     cluster::register::{MemberId, Term},
     postgres::lsn::Lsn,
 };
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, timeout_at};
 
-use super::lost_tail;
+use super::{
+    lost_tail,
+    shared::own_location,
+    tail::name_tail,
+    upload::{WalFile, open_uploader, upload_all},
+};
 use crate::{
-    archive::{owner::refuse_unmasked, shared::own_location},
     base::{causes::describe_chain, file_work, layout::Layout},
     postgres::branch::OwnEnd,
     state::agent::Agent,
@@ -34,8 +34,8 @@ use crate::{
     },
 };
 
-/// The whole tail must be in the store within this time.
-const BOUND: Duration = Duration::from_secs(60);
+/// The upload is given up once the store has taken no segment for this time.
+const PATIENCE: Duration = Duration::from_secs(60);
 /// Such a tail may take one part in so many of the volume's free room. The instance needs the rest in order to follow.
 const PARTS_OF_ROOM: u64 = 4;
 
@@ -96,12 +96,12 @@ pub async fn keep_tail(agent: &Agent, local: &LocalState, own: &OwnEnd, fork: Ls
 
 /// Copies the tail's segments to the volume, and says what came of that.
 async fn keep_on_volume(layout: &Layout, own: &OwnEnd, fork: Lsn) -> String {
-    let (names, layout) = (observe_tail(layout, own, fork), layout.clone());
-    let free = observe_room(&layout.volume).map_or(u64::MAX, |room| room.free);
-    if (names.len() as u64).saturating_mul(own.segment_bytes) > free / PARTS_OF_ROOM {
+    let (files, volume) = (observe_tail(layout, own, fork), layout.volume.clone());
+    let free = observe_room(&volume).map_or(u64::MAX, |room| room.free);
+    if (files.len() as u64).saturating_mul(own.segment_bytes) > free / PARTS_OF_ROOM {
         return "the volume has no room for a copy".to_owned();
     }
-    let copied = file_work::run(move || copy_segments(&layout.pgdata.join("pg_wal"), &names, &layout.volume)).await;
+    let copied = file_work::run(move || copy_segments(&files, &volume)).await;
     match copied.map_err(io::Error::other).and_then(|copied| copied) {
         Ok(folder) => format!("a copy is on the instance's volume, in {}", folder.display()),
         Err(error) => format!("a copy on the volume failed too: {error}"),
@@ -109,12 +109,12 @@ async fn keep_on_volume(layout: &Layout, own: &OwnEnd, fork: Lsn) -> String {
 }
 
 /// Copies, and no second names: pg_rewind writes into the files that it finds.
-fn copy_segments(pg_wal: &Path, names: &[String], volume: &Path) -> io::Result<PathBuf> {
+fn copy_segments(files: &[WalFile], volume: &Path) -> io::Result<PathBuf> {
     let folder = Kind::DivergentWal.within(volume);
     remove(&folder, Proof::Replaced).map_err(io::Error::other)?;
     fs::create_dir(&folder)?;
-    for name in names {
-        fs::copy(pg_wal.join(name), folder.join(name))?;
+    for WalFile { name, path } in files {
+        fs::copy(path, folder.join(name))?;
         fs::File::open(folder.join(name))?.sync_all()?;
     }
     sync_folder(&folder)?;
@@ -122,75 +122,20 @@ fn copy_segments(pg_wal: &Path, names: &[String], volume: &Path) -> io::Result<P
     Ok(folder)
 }
 
-/// Brings every segment of the tail to the store, one at a time; the key prefix under which they are.
+/// Brings every segment of the tail to the store; the key prefix under which they are.
 async fn upload(agent: &Agent, term: Term, member: &MemberId, own: &OwnEnd, fork: Lsn) -> Result<String, String> {
     let Some(location) = own_location(agent) else { return Err("no object store is configured".to_owned()) };
-    refuse_unmasked(agent)?;
-    let deadline = Instant::now() + BOUND;
-    let prefix = location.divergent_prefix(term, member);
     let store = ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?;
-    let names = observe_tail(&agent.layout, own, fork);
-    let wanted = names.len();
-    for (done, name) in names.into_iter().enumerate() {
-        let file = agent.layout.pgdata.join("pg_wal").join(&name);
-        let pushed = timeout_at(deadline, Box::pin(push_divergent(&store, &location, &file, &name, &prefix))).await;
-        let why = match pushed {
-            Ok(Ok(_)) => continue,
-            Ok(Err(error)) => describe_chain(&error),
-            Err(_) => format!("not uploaded within {} s", BOUND.as_secs()),
-        };
-        return Err(format!("{done} of {wanted} segments were kept under {prefix}: {why}"));
-    }
+    let (uploader, files) = (open_uploader(agent, &store, &location)?, observe_tail(&agent.layout, own, fork));
+    let prefix = location.divergent_prefix(term, member);
+    let destination = Destination::Divergent(prefix.clone());
+    let uploaded = upload_all(&uploader, &destination, &files, PATIENCE, |_, outcome| outcome.map(drop)).await;
+    uploaded.map_err(|why| format!("under {prefix}, {why}"))?;
     Ok(prefix)
 }
 
-/// The names of the tail's segments that pg_wal still holds, oldest first, of every timeline of this branch that reaches
-/// there; the last one is partly filled.
-fn observe_tail(layout: &Layout, own: &OwnEnd, fork: Lsn) -> Vec<String> {
-    let segment_bytes = own.segment_bytes.max(1);
-    let left_before = |switch: Lsn| switch <= fork;
-    let mut timelines: Vec<_> = own
-        .history
-        .ancestors
-        .iter()
-        .filter(|entry| !left_before(entry.switch_lsn))
-        .map(|entry| entry.timeline)
-        .collect();
-    timelines.push(own.history.timeline);
-    let numbers = fork.0 / segment_bytes..own.lsn.0.div_ceil(segment_bytes);
-    let names = numbers.flat_map(|number| {
-        timelines.iter().map(move |timeline| segment_name(*timeline, Lsn(number * segment_bytes), segment_bytes))
-    });
-    names.filter(|name| layout.pgdata.join("pg_wal").join(name).exists()).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use pgherd_core::postgres::timeline::{HistoryEntry, TimelineHistory, TimelineId};
-
-    use super::*;
-
-    #[test]
-    fn the_tail_has_the_segments_from_the_fork_to_the_partial_one_and_no_others() {
-        let root = tempfile::tempdir().unwrap();
-        let layout = Layout { pgdata: root.path().to_owned(), ..Layout::pod() };
-        fs::create_dir(root.path().join("pg_wal")).unwrap();
-        for name in [
-            "000000010000000000000002",
-            "000000020000000000000002",
-            "000000020000000000000003",
-            "000000020000000000000004",
-            "000000020000000000000005",
-            "000000030000000000000004",
-        ] {
-            fs::write(root.path().join("pg_wal").join(name), "").unwrap();
-        }
-        let ancestors = vec![HistoryEntry { timeline: TimelineId(1), switch_lsn: Lsn(0x200_0100) }];
-        let history = TimelineHistory { timeline: TimelineId(2), ancestors };
-        let own = OwnEnd { history, lsn: Lsn(0x400_0100), known_to: Lsn(0x400_0100), segment_bytes: 16 << 20 };
-        let names = observe_tail(&layout, &own, Lsn(0x300_0000));
-        assert_eq!(names, ["000000020000000000000003", "000000020000000000000004"]);
-        let names = observe_tail(&layout, &own, Lsn(0x200_0000));
-        assert_eq!(names.len(), 4, "{names:?}");
-    }
+/// The tail's segments that pg_wal still holds.
+fn observe_tail(layout: &Layout, own: &OwnEnd, fork: Lsn) -> Vec<WalFile> {
+    let named = name_tail(&layout.pgdata.join("pg_wal"), own, fork).into_iter();
+    named.map(|segment| segment.file).filter(|file| file.path.exists()).collect()
 }

@@ -3,14 +3,11 @@
 
 use std::path::Path;
 
-use pgherd_backup::{
-    store::ObjectStore,
-    wal::{self, WalName},
-};
+use pgherd_backup::wal::{self, WalError, WalName};
 use pgherd_core::postgres::timeline::TimelineId;
 
 use super::{
-    fetch::fetch,
+    fetch::{Reader, fetch},
     shared::{Shared, connect},
 };
 use crate::{
@@ -30,6 +27,10 @@ pub(super) async fn fetch_for_follower(agent: &Agent, shared: &Shared, name: &st
     let mut sources = feed.source.subscribe();
     let source = sources.borrow_and_update().clone().filter(|_| !is_another_promoted(agent));
     let Some(source) = source else { return Answer::Absent };
+    // Clients may wait for a promotion.
+    if agent.config().standby.as_ref().is_some_and(|standby| standby.promote.is_some()) {
+        feed.stay_awake();
+    }
     if let Some(answer) = feed.recall(name, generation) {
         return answer;
     }
@@ -38,7 +39,7 @@ pub(super) async fn fetch_for_follower(agent: &Agent, shared: &Shared, name: &st
         match WalName::parse(name) {
             Ok(WalName::History(timeline)) if Some(timeline) <= followed => None,
             Ok(WalName::History(timeline)) => Some(look_for_history(feed, shared, &source, timeline).await),
-            _ => Some(fetch_segment(feed, shared, &source, name, dest).await),
+            _ => Some(fetch_segment(agent, shared, &source, name, dest).await),
         }
     };
     let answer = tokio::select! {
@@ -49,8 +50,10 @@ pub(super) async fn fetch_for_follower(agent: &Agent, shared: &Shared, name: &st
 }
 
 /// The archive comes first: if it has the token's segment, the source has gone on, and the token is stale.
-async fn fetch_segment(feed: &Feed, shared: &Shared, source: &RecoverySource, name: &str, dest: &Path) -> Answer {
-    let answer = fetch(source, shared, dest, name, ObjectStore::with_short_patience).await;
+async fn fetch_segment(agent: &Agent, shared: &Shared, source: &RecoverySource, name: &str, dest: &Path) -> Answer {
+    let feed = &agent.archive.feed;
+    let _under_way = feed.begin_request();
+    let answer = fetch(agent, shared, source, Reader::Standby, name, dest).await.unwrap_or_else(Answer::from);
     match matches!(answer, Answer::Absent).then(|| feed.build_last_segment(name)).flatten() {
         Some(segment) => wal::place(segment, dest)
             .await
@@ -71,9 +74,10 @@ async fn look_for_history(feed: &Feed, shared: &Shared, source: &RecoverySource,
         Ok(store) => store.with_short_patience(),
         Err(refusal) => return Answer::Failed(refusal.text),
     };
-    match wal::is_archived(&store, &source.location, &format!("{timeline}.history")).await {
-        Ok(false) => Answer::Absent,
-        Ok(true) => {
+    // A listing costs twelve times as much as a read.
+    match wal::read(&store, &source.location, &format!("{timeline}.history")).await {
+        Ok(None) => Answer::Absent,
+        Ok(Some(_)) | Err(WalError::Damaged { .. }) => {
             feed.note_timeline(timeline);
             Answer::Absent
         }

@@ -1,32 +1,22 @@
 //! Bringing WAL from the archive to PostgreSQL.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{path::Path, time::Duration};
 
-use pgherd_backup::{
-    store::ObjectStore,
-    wal::{self, WalError},
-};
+use pgherd_backup::{store::ObjectStore, wal};
 use pgherd_core::{
-    backup::record::ClusterLocation,
-    postgres::{
-        lsn::Lsn,
-        timeline::{TimelineHistory, TimelineId},
-    },
+    backup::windows::Beside,
+    headway::Headway,
+    postgres::timeline::{TimelineHistory, TimelineId},
 };
-use tokio::time::Instant;
-use tokio_util::task::AbortOnDropHandle;
+use tokio::time::{Instant, sleep};
 
 use super::{
     owner::validate_own,
-    shared::{Download, Shared, connect, count_ahead, own_location},
+    shared::{Shared, connect, decide_restore_patience, observe_window, own_location},
 };
-use crate::{
-    base::causes::describe_chain,
-    state::{
-        agent::Agent,
-        archive::{RecoverySource, request::Answer},
-    },
-    volume::wal_dir::parse_segment_name,
+use crate::state::{
+    agent::Agent,
+    archive::{RecoverySource, Refusal, request::Answer},
 };
 
 /// A standby that found the store failing leaves it alone for so long: it asks for several files in a row at its start.
@@ -35,77 +25,139 @@ const STANDBY_PAUSE: Duration = Duration::from_secs(10);
 /// nearly every case, and commits may wait for that replica.
 const STREAM_FIRST: Duration = Duration::from_secs(10);
 
+/// pg_rewind waits this long for the store. The instance is then copied anew, and commits may wait for it meanwhile.
+const REWIND_PATIENCE: Duration = Duration::from_secs(60);
+/// The shortest and the longest pause before a failing store is asked again.
+const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(15));
+/// The status names a file that takes longer than this, although no request has failed.
+const SHOWN_AFTER: Duration = Duration::from_secs(30);
+
+/// Who asks for a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reader {
+    /// A server that may have clients. It asks again soon, so a silent store must not hold it up.
+    Standby,
+    /// A recovery to a target, which has no clients yet.
+    Recovery,
+}
+
 /// A standby has another source of WAL, the primary, to which PostgreSQL goes on as soon as this one has failed.
 pub(super) async fn fetch_for_standby(agent: &Agent, shared: &Shared, name: &str, dest: &Path) -> Answer {
-    agent.server.streaming.note_request(name);
     if is_from_the_future(agent, name) {
         return Answer::Absent;
-    }
-    // pg_rewind has no other source, and reads what the history that is followed left behind, to know what to bring back.
-    let is_rewind = agent.server.role().is_none();
-    if !is_rewind && agent.server.has_met_upstream_within(STREAM_FIRST) {
-        return Answer::Failed("the primary is tried before the archive".to_owned());
     }
     let Some(location) = own_location(agent) else {
         return Answer::Failed("no object store is configured, or the system identifier is not known yet".to_owned());
     };
-    let failed_before = shared.failed_at.lock().await.is_some_and(|at| at.elapsed() < STANDBY_PAUSE);
-    if failed_before {
+    // pg_rewind has no other source, and reads what the history that is followed left behind, to know what to bring back.
+    if agent.server.role().is_none() {
+        let source = RecoverySource { location, history: None };
+        return insist(agent, name, REWIND_PATIENCE, || fetch_own(agent, shared, &source, name, dest)).await;
+    }
+    if agent.server.has_met_upstream_within(STREAM_FIRST) {
+        return Answer::Failed("the primary is tried before the archive".to_owned());
+    }
+    if shared.failed_at.lock().await.is_some_and(|at| at.elapsed() < STANDBY_PAUSE) {
         return Answer::Failed("the object store failed a moment ago".to_owned());
     }
-    let proven = async {
-        let store = connect(&shared.cached, &location.store).await?;
-        validate_own(agent, &store.with_short_patience(), &location).await
-    };
-    if let Err(refusal) = proven.await {
-        *shared.failed_at.lock().await = Some(Instant::now());
-        *shared.cached.lock().await = None;
-        return Answer::Failed(refusal.text);
-    }
     // It follows nobody whom it has not met: what that primary's history left behind is not for it, whatever the archive has.
-    let history = if is_rewind { None } else { agent.server.last_upstream().map(|upstream| upstream.history) };
-    let source = RecoverySource { location, history };
-    let answer = fetch(&source, shared, dest, name, ObjectStore::with_short_patience).await;
-    *shared.failed_at.lock().await = matches!(answer, Answer::Failed(_)).then(Instant::now);
-    answer
+    let history = agent.server.last_upstream().map(|upstream| upstream.history);
+    let outcome = fetch_own(agent, shared, &RecoverySource { location, history }, name, dest).await;
+    *shared.failed_at.lock().await = outcome.is_err().then(Instant::now);
+    outcome.unwrap_or_else(Answer::from)
 }
 
-/// A recovery to a target has no other source.
-pub(super) async fn fetch_for_recovery(source: &RecoverySource, shared: &Shared, name: &str, dest: &Path) -> Answer {
-    fetch(source, shared, dest, name, ObjectStore::clone).await
+/// Fetches from this cluster's own archive.
+async fn fetch_own(
+    agent: &Agent,
+    shared: &Shared,
+    source: &RecoverySource,
+    name: &str,
+    dest: &Path,
+) -> Result<Answer, Refusal> {
+    let location = &source.location;
+    let store = connect(&shared.cached, &location.store).await?;
+    if let Err(refusal) = validate_own(agent, &store.with_short_patience(), location).await {
+        *shared.cached.lock().await = None;
+        return Err(refusal);
+    }
+    fetch(agent, shared, source, Reader::Standby, name, dest).await
+}
+
+/// A recovery to a target has no other source, and PostgreSQL ends if it gets no sure answer.
+pub(super) async fn fetch_for_recovery(
+    agent: &Agent,
+    shared: &Shared,
+    source: &RecoverySource,
+    name: &str,
+    dest: &Path,
+) -> Answer {
+    let patience = decide_restore_patience(&agent.lease.known().unwrap_or_default());
+    let attempt = || async move {
+        let outcome = fetch(agent, shared, source, Reader::Recovery, name, dest).await;
+        agent.archive.deliveries.note(name, &outcome);
+        outcome
+    };
+    insist(agent, name, patience, attempt).await
+}
+
+/// Repeats `attempt` while the store is the cause of its failure, and shows that in the status. Each file has the whole `patience`.
+async fn insist<F>(agent: &Agent, name: &str, patience: Duration, attempt: impl Fn() -> F) -> Answer
+where
+    F: Future<Output = Result<Answer, Refusal>>,
+{
+    let (headway, mut remark) = (Headway::<(), _>::new(Instant::now()), agent.board.remark());
+    let waiting = format!("waiting for the object store to deliver the WAL file {name}");
+    loop {
+        let mut running = Box::pin(attempt());
+        let outcome = tokio::select! {
+            outcome = &mut running => outcome,
+            () = sleep(SHOWN_AFTER) => {
+                remark.say(waiting.clone());
+                running.await
+            }
+        };
+        match outcome {
+            Err(refusal) if refusal.fault.is_some() && !headway.has_stalled(patience, Instant::now()) => {
+                tracing::warn!(file = name, error = refusal.text, "waiting for the object store");
+                remark.say(format!("{waiting}: {}", refusal.text));
+                sleep((headway.idle(Instant::now()) / 4).clamp(PAUSES.0, PAUSES.1)).await;
+            }
+            outcome => return outcome.unwrap_or_else(Answer::from),
+        }
+    }
 }
 
 /// Brings one file from the archive to `dest`, as far as it is on the history that is followed. Where a recovery goes from segment to
 /// segment, the next ones are fetched meanwhile.
 pub(super) async fn fetch(
-    source: &RecoverySource,
+    agent: &Agent,
     shared: &Shared,
-    dest: &Path,
+    source: &RecoverySource,
+    reader: Reader,
     name: &str,
-    patience: fn(&ObjectStore) -> ObjectStore,
-) -> Answer {
+    dest: &Path,
+) -> Result<Answer, Refusal> {
     let RecoverySource { location, history } = source;
-    let store = match connect(&shared.cached, &location.store).await {
-        Ok(store) => Arc::new(patience(&store)),
-        Err(refusal) => return Answer::Failed(refusal.text),
+    let store = connect(&shared.cached, &location.store).await?;
+    let (store, window) = match reader {
+        Reader::Standby => (store.with_short_patience(), observe_window(agent, Beside::Server)),
+        Reader::Recovery => (ObjectStore::clone(&store), observe_window(agent, Beside::Replay)),
     };
-    let begun = shared.downloads.lock().await.take(name);
-    let goes_on = begun.is_some();
     let placed = async {
-        let Some(content) = read(begun, &store, location, name).await? else { return Ok(false) };
-        let Some(content) = keep_followed(content, name, history.as_ref()) else { return Ok(false) };
-        begin_next(shared, &store, location, name, content.len() as u64, goes_on).await;
-        wal::place(content, dest).await.map(|()| true)
-    };
-    match placed.await {
-        Ok(true) => Answer::Done,
-        Ok(false) => Answer::Absent,
-        Err(error) => {
-            *shared.cached.lock().await = None;
-            shared.downloads.lock().await.forget();
-            Answer::Failed(describe_chain(&error))
+        let content = shared.downloads.read(&store, location, name, window).await?;
+        match content.and_then(|content| keep_followed(content, name, history.as_ref())) {
+            Some(content) => wal::place(content, dest).await.map(|()| Answer::Done),
+            None => Ok(Answer::Absent),
         }
+    };
+    let outcome = Box::pin(placed).await.map_err(|error| Refusal::of(&error));
+    if outcome.is_err() {
+        // The next attempt reads the credentials anew.
+        *shared.cached.lock().await = None;
+        shared.downloads.forget();
     }
+    outcome
 }
 
 /// Only when it is asked for: by then another history may be followed than when it was fetched ahead.
@@ -114,46 +166,6 @@ fn keep_followed(content: Vec<u8>, name: &str, history: Option<&TimelineHistory>
         Some(history) => wal::cut_at_switch(content, name, history),
         None => Some(content),
     }
-}
-
-/// What was begun counts if it found the file: one that was absent then may be there now.
-async fn read(
-    begun: Option<AbortOnDropHandle<Download>>,
-    store: &ObjectStore,
-    location: &ClusterLocation,
-    name: &str,
-) -> Result<Option<Vec<u8>>, WalError> {
-    if let Some(task) = begun
-        && let Ok((from, Ok(Some(content)))) = task.await
-        && from == *location
-    {
-        return Ok(Some(content));
-    }
-    wal::read(store, location, name).await
-}
-
-/// Begins with the segments after this one; with one only, until it was asked for as well.
-async fn begin_next(
-    shared: &Shared,
-    store: &Arc<ObjectStore>,
-    location: &ClusterLocation,
-    name: &str,
-    segment_bytes: u64,
-    goes_on: bool,
-) {
-    let Some((timeline, number)) = parse_segment_name(name, segment_bytes) else { return };
-    let count = if goes_on { count_ahead(segment_bytes) as u64 } else { 1 };
-    let next = (1..=count).map(|ahead| {
-        let start = number.saturating_add(ahead).saturating_mul(segment_bytes);
-        wal::segment_name(timeline, Lsn(start), segment_bytes)
-    });
-    shared.downloads.lock().await.go_on_with(next.collect(), |name| {
-        let (store, location, name) = (Arc::clone(store), location.clone(), name.to_owned());
-        async move {
-            let content = wal::read(&store, &location, &name).await;
-            (location, content)
-        }
-    });
 }
 
 /// A history above the register's timeline is from a promotion that the register does not know (of another cluster in the

@@ -1,4 +1,4 @@
-//! WAL that this instance wrote as a primary and the archive has yet to get, in a folder of the volume that WAL is written to. A
+//! WAL that this instance wrote as a primary, or held at its promotion, and that the archive may lack. It is in a folder of the volume that WAL is written to. A
 //! standby archives nothing and removes old segments although they are marked as ready (`XLogArchiveCheckDone`), pg_rewind
 //! removes what its source does not have, and a data directory that was moved aside goes once its successor streams: none of
 //! them reaches this folder. Segments get a second name there, which takes neither time nor room. So that nothing is written
@@ -37,17 +37,26 @@ pub fn keep_of(agent: &Agent, local: &LocalState) -> Result<(), StepError> {
 fn keep(layout: &Layout) -> Result<(), StepError> {
     let pg_wal = layout.pgdata.join("pg_wal");
     let names: Vec<String> = observe_ready(&pg_wal).filter(|name| pg_wal.join(name).exists()).collect();
+    keep_by(layout, &names, link_or_copy)
+}
+
+/// Keeps these complete segments of a server that runs, as far as that takes no time. One that it has just removed is left out.
+pub(super) fn keep_quickly(layout: &Layout, names: &[String]) -> Result<(), StepError> {
+    keep_by(layout, names, |from, to| link(from, to).or_else(|error| if from.exists() { Err(error) } else { Ok(()) }))
+}
+
+fn keep_by(layout: &Layout, names: &[String], link: fn(&Path, &Path) -> io::Result<()>) -> Result<(), StepError> {
     if names.is_empty() {
         return Ok(());
     }
-    let folder = layout.kept_wal();
+    let (pg_wal, folder) = (layout.pgdata.join("pg_wal"), layout.kept_wal());
     let link_all = || {
         fs::create_dir_all(&folder)?;
         names.iter().try_for_each(|name| link(&pg_wal.join(name), &folder.join(name)))?;
         sync_folder(&folder)?;
         sync_folder(layout.place_of_wal())
     };
-    tracing::info!(segments = names.len(), "keeping WAL that is not in the archive yet");
+    tracing::info!(segments = names.len(), "keeping WAL that the archive may lack");
     link_all().map_err(|source| StepError::Files { action: "keep WAL in", path: layout.kept_wal(), source })
 }
 
@@ -60,6 +69,12 @@ pub fn observe_ready(pg_wal: &Path) -> impl Iterator<Item = String> + use<> {
 fn link(from: &Path, to: &Path) -> io::Result<()> {
     match fs::hard_link(from, to) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
+        linked => linked,
+    }
+}
+
+fn link_or_copy(from: &Path, to: &Path) -> io::Result<()> {
+    match link(from, to) {
         // A file system that has no second names.
         Err(error) if matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::Unsupported) => {
             write_durably(to, &fs::read(from)?)

@@ -1,6 +1,5 @@
 //! The WAL archive as an instance sees it: what PostgreSQL asks for, whose the archive is, what it lacks, and what of it can be restored.
 
-mod ahead;
 pub mod barrier;
 pub mod client;
 pub mod diverged;
@@ -18,7 +17,9 @@ pub mod push;
 pub mod put_back;
 pub mod shared;
 pub mod socket;
+mod tail;
 pub mod timeline_numbers;
 pub mod unarchived;
+mod upload;
 pub mod window;
 pub mod witness;

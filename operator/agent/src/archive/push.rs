@@ -1,24 +1,22 @@
 //! Bringing WAL into the archive.
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::time::Duration;
 
-use pgherd_backup::{
-    store::{CreateOnly, ObjectStore},
-    wal::{self, PushOutcome, WalError},
-};
+use pgherd_backup::{store::CreateOnly, wal::WalError};
 use pgherd_core::{backup::record::ClusterLocation, postgres::lsn::Lsn};
 use tokio::time::{Instant, timeout};
-use tokio_util::task::AbortOnDropHandle;
 
 use super::{
+    kept::observe_ready,
     owner::{REMEDY, VALID, claim_own, refuse_unmasked},
-    shared::{Conflict, Shared, Upload, connect, count_ahead, own_location, resolve},
+    shared::{Conflict, Shared, connect, own_location, resolve},
+    upload::open_uploader,
 };
 use crate::{
     base::clock::wall_time,
     postgres::config::Role,
     state::{agent::Agent, archive::Refusal},
-    volume::wal_dir::{list, parse_segment_name},
+    volume::wal_dir::{is_segment_name, parse_segment_name},
 };
 
 /// Less than what a whole request may take.
@@ -44,8 +42,12 @@ pub(super) async fn archive(agent: &Agent, shared: &Shared, path: &str, name: &s
         .ok_or_else(|| Refusal::passing("no object store is configured, or the system identifier is not known yet"))?;
     let store = connect(&shared.cached, &location.store).await?;
     let file = resolve(agent, path).ok_or_else(|| Refusal::passing(format!("{path} is not in pg_wal")))?;
-    if let Err(refusal) = claim_own(agent, &store, &location).await {
-        shared.uploads.lock().await.forget();
+    let uploader = open_uploader(agent, &store, &location).map_err(Refusal::passing)?;
+    let generation = agent.server.postgres.generation();
+    // A cluster that can be displaced asks the store for the owner, which would otherwise delay every file of a backlog.
+    let begins_uploads = !shared.uploads.is_well_ahead(&uploader, generation, name);
+    if begins_uploads && let Err(refusal) = claim_own(agent, &store, &location).await {
+        shared.uploads.forget();
         return Err(refusal);
     }
     if let Some(known) = shared.conflict.lock().await.as_ref()
@@ -54,9 +56,13 @@ pub(super) async fn archive(agent: &Agent, shared: &Shared, path: &str, name: &s
     {
         return Err(Refusal::lasting(known.text.clone()));
     }
-    let begun = shared.uploads.lock().await.take(name);
-    begin_next(agent, shared, &store, &location, name).await;
-    match push(agent, begun, &store, location.clone(), &file, name).await {
+    if begins_uploads && is_segment_name(name) {
+        // Segments that are marked as ready are complete, and do not change any more.
+        let pg_wal = agent.layout.pgdata.join("pg_wal");
+        let ready = observe_ready(&pg_wal).filter(|ready| ready.as_str() >= name);
+        shared.uploads.fill(&uploader, generation, &pg_wal, ready);
+    }
+    match shared.uploads.push(&uploader, generation, &file, name).await {
         Ok(_) => {
             let risk = store.create_only().and_then(CreateOnly::describe_risk);
             agent.board.update(|status| status.archive.risk = risk.map(str::to_owned));
@@ -76,7 +82,7 @@ async fn refuse(shared: &Shared, location: ClusterLocation, name: &str, error: W
     tracing::warn!(file = name, error = %refusal.text, "archiving failed; PostgreSQL tries again");
     // The next try reads the credentials anew.
     *shared.cached.lock().await = None;
-    shared.uploads.lock().await.forget();
+    shared.uploads.forget();
     if !matches!(error, WalError::WalConflict { .. }) {
         return refusal;
     }
@@ -90,44 +96,6 @@ async fn refuse(shared: &Shared, location: ClusterLocation, name: &str, error: W
 fn leads(agent: &Agent) -> bool {
     let serves = matches!(agent.server.role(), Some(Role::Primary { .. } | Role::Standby { .. }));
     serves && agent.lease.led_term().is_some()
-}
-
-/// What was begun counts if it went well, to where this file belongs now, in this run of the server.
-async fn push(
-    agent: &Agent,
-    begun: Option<AbortOnDropHandle<Upload>>,
-    store: &ObjectStore,
-    location: ClusterLocation,
-    file: &Path,
-    name: &str,
-) -> Result<PushOutcome, WalError> {
-    if let Some(task) = begun
-        && let Ok((to, generation, Ok(outcome))) = task.await
-        && (&to, generation) == (&location, agent.server.postgres.generation())
-    {
-        return Ok(outcome);
-    }
-    wal::push(store, &location, file, name).await
-}
-
-/// Begins with the segments after this one that are marked as ready: they are complete and do not change any more.
-async fn begin_next(agent: &Agent, shared: &Shared, store: &Arc<ObjectStore>, location: &ClusterLocation, name: &str) {
-    let Some(sample) = agent.server.sample().filter(|sample| parse_segment_name(name, sample.segment_bytes).is_some())
-    else {
-        return;
-    };
-    let (pg_wal, generation) = (agent.layout.pgdata.join("pg_wal"), sample.generation);
-    let ready = list(&pg_wal.join("archive_status")).into_iter();
-    let ready = ready.filter_map(|file| file.strip_suffix(".ready").map(str::to_owned));
-    let next = ready.filter(|file| file.as_str() > name && parse_segment_name(file, sample.segment_bytes).is_some());
-    let next = next.take(count_ahead(sample.segment_bytes)).collect();
-    shared.uploads.lock().await.go_on_with(next, |name| {
-        let (store, location, name, file) = (Arc::clone(store), location.clone(), name.to_owned(), pg_wal.join(name));
-        async move {
-            let outcome = Box::pin(wal::push(&store, &location, &file, &name)).await;
-            (location, generation, outcome)
-        }
-    });
 }
 
 /// Where a segment ends; none for other files.

@@ -3,38 +3,36 @@
 use std::{
     path::{Component, Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 
 use pgherd_backup::{
-    store::ObjectStore,
-    wal::{PushOutcome, WalError},
+    memory::observe_memory_limit,
+    store::{LONG_PATIENCE, ObjectStore},
+    wal::{Downloads, Uploads},
 };
 use pgherd_core::{
-    backup::record::{ClusterLocation, StoreConfig},
+    backup::{
+        record::{ClusterLocation, StoreConfig},
+        windows::{Beside, WalWindow},
+    },
+    cluster::register::Register,
     postgres::lsn::Lsn,
 };
 use tokio::{sync::Mutex, time::Instant};
 
-use super::{ahead::Ahead, kept};
+use super::kept;
 use crate::{
     postgres::probe::Sample,
     state::{agent::Agent, archive::Refusal},
     volume::wal_dir::parse_segment_name,
 };
 
-/// So much WAL, in bytes, is in memory at a time beside the file that was asked for; one segment may be larger.
-const AHEAD_BYTES: u64 = 64 << 20;
-/// And no more files than this.
-const MOST_AHEAD: u64 = 8;
+/// While the former data of the cluster could serve instead, a restore in place waits only this long for the object store.
+const IN_PLACE_PATIENCE: Duration = Duration::from_secs(180);
 
 /// The store's client, kept as long as its configuration stands.
 pub(super) type Cached = Mutex<Option<(StoreConfig, Arc<ObjectStore>)>>;
-
-/// What came of a file that was brought ahead, where to, and of which run of the server: the configuration may have changed
-/// since, and so may what lies under a name after a promotion that came to nothing.
-pub(super) type Upload = (ClusterLocation, u64, Result<PushOutcome, WalError>);
-/// What came of a file that was fetched ahead, and where from.
-pub(super) type Download = (ClusterLocation, Result<Option<Vec<u8>>, WalError>);
 
 /// What the conversations share.
 #[derive(Default)]
@@ -45,9 +43,9 @@ pub(super) struct Shared {
     /// The file that the archive last refused, since it has another one.
     pub(super) conflict: Mutex<Option<Conflict>>,
     /// Files that PostgreSQL has marked as ready and will ask for next.
-    pub(super) uploads: Mutex<Ahead<Upload>>,
+    pub(super) uploads: Uploads,
     /// Segments that a recovery will ask for next.
-    pub(super) downloads: Mutex<Ahead<Download>>,
+    pub(super) downloads: Downloads,
 }
 
 /// A file of which the archive has another one, which is never overwritten.
@@ -58,10 +56,14 @@ pub(super) struct Conflict {
     pub(super) at: Instant,
 }
 
-/// How many segments of this size are worked on ahead.
-pub(super) fn count_ahead(segment_bytes: u64) -> usize {
-    let count = AHEAD_BYTES.checked_div(segment_bytes).unwrap_or(1).clamp(1, MOST_AHEAD);
-    usize::try_from(count).unwrap_or(1)
+/// How long a restore waits for one object of its backup or of its WAL. The lock that keeps retention from them outlasts no longer outage.
+pub(crate) fn decide_restore_patience(register: &Register) -> Duration {
+    if register.rollback().is_some() { IN_PLACE_PATIENCE } else { LONG_PATIENCE }
+}
+
+/// How much WAL may be on its way at the same time. A pod that is resized gets another answer.
+pub(super) fn observe_window(agent: &Agent, beside: Beside) -> WalWindow {
+    agent.config().allowance(observe_memory_limit()).wal(beside)
 }
 
 /// Where this cluster's own archive is.
@@ -106,11 +108,6 @@ pub(super) fn resolve_in(pgdata: &Path, path: &Path) -> Option<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn memory_bounds_what_is_done_ahead() {
-        assert_eq!([1 << 20, 16 << 20, 1 << 30].map(count_ahead), [8, 4, 1]);
-    }
 
     #[test]
     fn only_files_of_pg_wal_are_touched() {

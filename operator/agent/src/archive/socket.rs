@@ -5,7 +5,7 @@ use std::{fs, io, path::Path, sync::Arc, time::Duration};
 
 use pgherd_backup::wal;
 use tokio::{
-    io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
+    io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
     net::{UnixListener, UnixStream},
     time::timeout,
 };
@@ -24,7 +24,7 @@ use crate::{
     volume::wal_dir::list,
 };
 
-/// One file must be through in this time; PostgreSQL asks again.
+/// A server that asks again by itself gets its answer within this time.
 const PATIENCE: Duration = Duration::from_secs(120);
 /// What was fetched and is not asked for within this time is forgotten.
 const IDLE: Duration = Duration::from_secs(30);
@@ -66,7 +66,7 @@ async fn accept(agent: &Arc<Agent>, shared: &Arc<Shared>, listener: &UnixListene
             Ok(Ok((stream, _))) => stream,
             Ok(Err(_)) => return,
             Err(_) => {
-                shared.downloads.lock().await.forget();
+                shared.downloads.forget();
                 continue;
             }
         };
@@ -81,13 +81,15 @@ async fn accept(agent: &Arc<Agent>, shared: &Arc<Shared>, listener: &UnixListene
 
 async fn converse(agent: &Agent, shared: &Shared, stream: UnixStream) -> io::Result<()> {
     let (read, mut write) = stream.into_split();
-    let mut line = String::new();
-    tokio::io::AsyncReadExt::take(BufReader::new(read), MAX_REQUEST).read_line(&mut line).await?;
+    let (mut read, mut line) = (BufReader::new(read).take(MAX_REQUEST), String::new());
+    read.read_line(&mut line).await?;
     let answer = match serde_json::from_str(&line) {
-        Ok(request) => {
-            let done = timeout(PATIENCE, Box::pin(handle(agent, shared, request))).await;
-            done.unwrap_or_else(|_| Answer::Failed("the object store did not answer in time".to_owned()))
-        }
+        Ok(Request::Archive { path, name }) => in_time(shared, Box::pin(archive(agent, shared, &path, &name))).await,
+        Ok(Request::Restore { name, path }) => tokio::select! {
+            answer = Box::pin(restore(agent, shared, &name, &path)) => answer,
+            // The server has stopped. Its file must not arrive later, in the place of one that the next server asks for.
+            Err(error) = read.read_u8() => return Err(error),
+        },
         Err(error) => Answer::Failed(format!("malformed request: {error}")),
     };
     let mut text = serde_json::to_vec(&answer).map_err(io::Error::other)?;
@@ -95,32 +97,38 @@ async fn converse(agent: &Agent, shared: &Shared, stream: UnixStream) -> io::Res
     write.write_all(&text).await
 }
 
-async fn handle(agent: &Agent, shared: &Shared, request: Request) -> Answer {
-    match request {
-        Request::Archive { path, name } => {
-            if let Err(why) = push::await_turn(agent).await {
-                shared.uploads.lock().await.forget();
-                return Answer::Failed(why);
-            }
-            let outcome = push::archive(agent, shared, &path, &name).await;
-            push::note(agent, &name, outcome.as_ref());
-            outcome.map_or_else(|refusal| Answer::Failed(refusal.text), |()| Answer::Done)
-        }
-        Request::Restore { name, path } => {
-            let Some(dest) = resolve(agent, &path) else { return Answer::Failed(format!("{path} is not in pg_wal")) };
-            if matches!(agent.server.role(), Some(Role::Following { .. })) {
-                return feed::fetch_for_follower(agent, shared, &name, &dest).await;
-            }
-            match (agent.archive.recovery_source(), kept::find(&agent.layout, &name)) {
-                (Some(source), _) => fetch::fetch_for_recovery(&source, shared, &name, &dest).await,
-                (None, Some(kept)) => copy_kept(&kept, &dest).await,
-                (None, None) => tokio::select! {
-                    answer = fetch::fetch_for_standby(agent, shared, &name, &dest) => answer,
-                    // Nobody's WAL is wanted any more, and an election waits for this server to replay what it has.
-                    () = agent.server.await_detached() => Answer::Failed("this standby follows no primary at present".to_owned()),
-                },
-            }
-        }
+/// What runs ahead ends with a request that is too late, because it may be what slows that request down.
+async fn in_time(shared: &Shared, request: impl Future<Output = Answer>) -> Answer {
+    timeout(PATIENCE, request).await.unwrap_or_else(|_| {
+        shared.uploads.forget();
+        shared.downloads.forget();
+        Answer::Failed("the object store did not answer in time".to_owned())
+    })
+}
+
+async fn archive(agent: &Agent, shared: &Shared, path: &str, name: &str) -> Answer {
+    if let Err(why) = push::await_turn(agent).await {
+        shared.uploads.forget();
+        return Answer::Failed(why);
+    }
+    let outcome = push::archive(agent, shared, path, name).await;
+    push::note(agent, name, outcome.as_ref());
+    outcome.map_or_else(Answer::from, |()| Answer::Done)
+}
+
+async fn restore(agent: &Agent, shared: &Shared, name: &str, path: &str) -> Answer {
+    let Some(dest) = resolve(agent, path) else { return Answer::Failed(format!("{path} is not in pg_wal")) };
+    if matches!(agent.server.role(), Some(Role::Following { .. })) {
+        return in_time(shared, Box::pin(feed::fetch_for_follower(agent, shared, name, &dest))).await;
+    }
+    match (agent.archive.recovery_source(), kept::find(&agent.layout, name)) {
+        (Some(source), _) => Box::pin(fetch::fetch_for_recovery(agent, shared, &source, name, &dest)).await,
+        (None, Some(kept)) => copy_kept(&kept, &dest).await,
+        (None, None) => tokio::select! {
+            answer = in_time(shared, Box::pin(fetch::fetch_for_standby(agent, shared, name, &dest))) => answer,
+            // Nobody's WAL is wanted any more, and an election waits for this server to replay what it has.
+            () = agent.server.await_detached() => Answer::Failed("this standby follows no primary at present".to_owned()),
+        },
     }
 }
 

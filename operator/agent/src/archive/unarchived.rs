@@ -6,20 +6,23 @@ use std::{fs, path::Path, sync::Arc, time::Duration};
 
 use pgherd_backup::{
     store::ObjectStore,
-    wal::{self, WalError},
+    wal::{self, Destination, PushOutcome, WalError},
 };
-use pgherd_core::{
-    backup::record::ClusterLocation,
-    postgres::{
-        lsn::Lsn,
-        timeline::{TimelineHistory, TimelineId},
-    },
+use pgherd_core::postgres::{
+    lsn::Lsn,
+    timeline::{TimelineHistory, TimelineId},
 };
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::{
-    archive::{kept, left_over::keep_counting, owner::claim_own, shared::own_location},
-    base::causes::describe_chain,
+    archive::{
+        kept,
+        left_over::keep_counting,
+        owner::claim_own,
+        shared::own_location,
+        upload::{WalFile, open_uploader, upload_all},
+    },
+    base::{causes::describe_chain, file_work},
     state::agent::Agent,
     volume::{
         inherited::read_text,
@@ -28,12 +31,20 @@ use crate::{
 };
 
 /// How often an instance looks whether anything is left over.
-const EVERY: Duration = Duration::from_secs(10);
-/// One round must not take longer.
-const ROUND: Duration = Duration::from_secs(120);
+const EVERY: Duration = Duration::from_secs(2);
+/// The pause after a round that has failed.
+const AFTER_FAILURE: Duration = Duration::from_secs(8);
+/// A round ends once the store has taken no segment for this time.
+const PATIENCE: Duration = Duration::from_secs(120);
+/// The archive is claimed anew before each batch of so many segments.
+const BATCH: usize = 256;
+/// A look at the store waits this long for the segments that it has found missing. The next look goes on with the rest.
+const MENDING: Duration = Duration::from_secs(30);
 
 /// A round of a retiring primary holds up a failover, should the retirement be withdrawn.
 const RETIRING_ROUND: Duration = Duration::from_secs(20);
+
+const TOO_SLOW: &str = "the object store did not take the WAL in time";
 
 /// Looks after what is left over; never ends.
 pub async fn keep_bringing(agent: Arc<Agent>) {
@@ -50,20 +61,42 @@ async fn keep_uploading(agent: Arc<Agent>) {
         }
         let status = agent.board.status();
         let (Some(history), Some(sample)) = (status.history, agent.server.sample()) else { continue };
-        let deadline = Instant::now() + ROUND;
+        let mut names = Vec::new();
         if status.is_primary {
             let Some(switch) = history.ancestors.last().map(|entry| entry.switch_lsn) else { continue };
-            bring_kept(&agent, &history, switch, sample.segment_bytes, deadline).await;
-            if complete == Some(history.timeline) {
-                continue;
-            }
-            let names = observe_segments(&agent.layout.pgdata, &history, switch, sample.segment_bytes);
-            if bring(&agent, &names, deadline).await {
-                complete = Some(history.timeline);
+            names = sort_out_kept(&agent, &history, switch, sample.segment_bytes);
+            if complete != Some(history.timeline) {
+                names.extend(observe_segments(&agent.layout.pgdata, &history, switch, sample.segment_bytes));
             }
         } else if status.receiver.is_some_and(|receiver| receiver.streaming) {
-            bring_kept(&agent, &history, sample.replayed, sample.segment_bytes, deadline).await;
+            names = sort_out_kept(&agent, &history, sample.replayed, sample.segment_bytes);
         }
+        match bring_all(&agent, names).await {
+            Ok(()) if status.is_primary => complete = Some(history.timeline),
+            Ok(()) => {}
+            Err(error) => {
+                warn_of(&error);
+                sleep(AFTER_FAILURE).await;
+            }
+        }
+    }
+}
+
+/// Keeps the segments that a standby has received, before it is promoted. The archive may lack them, their primary may be lost, and the
+/// first checkpoint would remove all but `wal_keep_size` of them. The server must get a new configuration afterwards, which stops the
+/// recycling of files. A failure does not hold up the promotion.
+pub async fn keep_received(agent: &Agent) {
+    let (Some(history), Some(sample)) = (agent.board.status().history, agent.server.last_sample()) else { return };
+    if agent.config().store.is_none() {
+        return;
+    }
+    let layout = agent.layout.clone();
+    let keep = move || {
+        let names = observe_segments(&layout.pgdata, &history, sample.replayed, sample.segment_bytes);
+        kept::keep_quickly(&layout, &names)
+    };
+    if let Ok(Err(error)) = file_work::run(keep).await {
+        tracing::warn!(error = %describe_chain(&error), "failed to keep the received WAL for the archive");
     }
 }
 
@@ -80,8 +113,8 @@ fn forget_all(agent: &Agent) {
 pub async fn bring_ready(agent: &Agent, history: &TimelineHistory, upto: Lsn, segment_bytes: u64, deadline: Instant) {
     if agent.config().store.is_some() {
         let ready = kept::observe_ready(&agent.layout.pgdata.join("pg_wal"));
-        let names: Vec<String> = ready.filter(|name| is_on(history, upto, name, segment_bytes)).collect();
-        bring(agent, &names, deadline).await;
+        let names = ready.filter(|name| is_on(history, upto, name, segment_bytes)).collect();
+        bring_until(agent, names, deadline).await.unwrap_or_else(|error| warn_of(&error));
     }
 }
 
@@ -89,11 +122,11 @@ pub async fn bring_ready(agent: &Agent, history: &TimelineHistory, upto: Lsn, se
 pub(super) async fn bring_again(agent: &Agent, history: &TimelineHistory, first: &str, upto: Lsn, segment_bytes: u64) {
     let mut names = observe_segments(&agent.layout.pgdata, history, upto, segment_bytes);
     names.retain(|name| name.as_str() >= first);
-    bring(agent, &names, Instant::now() + ROUND / 4).await;
+    bring_until(agent, names, Instant::now() + MENDING).await.unwrap_or_else(|error| warn_of(&error));
 }
 
-/// Brings what is kept of an earlier time as primary, as far as `history` is known to hold it before `upto`.
-async fn bring_kept(agent: &Agent, history: &TimelineHistory, upto: Lsn, segment_bytes: u64, deadline: Instant) {
+/// The kept segments that `history` is known to hold before `upto`. Those that it will never hold are forgotten.
+fn sort_out_kept(agent: &Agent, history: &TimelineHistory, upto: Lsn, segment_bytes: u64) -> Vec<String> {
     let mut names = Vec::new();
     for name in kept::observe(&agent.layout) {
         match decide_kept(history, upto, &name, segment_bytes) {
@@ -105,7 +138,7 @@ async fn bring_kept(agent: &Agent, history: &TimelineHistory, upto: Lsn, segment
             }
         }
     }
-    bring(agent, &names, deadline).await;
+    names
 }
 
 /// Brings all that a stopped primary may owe the archive before `upto`: what is marked as ready, what it has kept, and what it received before
@@ -120,57 +153,65 @@ pub async fn bring_rest(agent: &Agent, history: &TimelineHistory, upto: Lsn, seg
     names.extend(kept.filter(|name| decide_kept(history, upto, name, segment_bytes) == Kept::Bring));
     let ready = kept::observe_ready(&agent.layout.pgdata.join("pg_wal"));
     names.extend(ready.filter(|name| is_on(history, upto, name, segment_bytes)));
-    bring_all(agent, &names, Instant::now() + RETIRING_ROUND).await
+    bring_until(agent, names, Instant::now() + RETIRING_ROUND).await
 }
 
-/// True when all of them are in the archive.
-async fn bring(agent: &Agent, names: &[String], deadline: Instant) -> bool {
-    let brought = bring_all(agent, names, deadline).await;
-    brought.inspect_err(|error| tracing::warn!(error, "failed to archive WAL of an earlier time as primary")).is_ok()
+fn warn_of(error: &str) {
+    tracing::warn!(error, "failed to archive WAL of an earlier time as primary");
 }
 
-async fn bring_all(agent: &Agent, names: &[String], deadline: Instant) -> Result<(), String> {
+/// For a caller that can't wait, however well the work advances. What has arrived by then stays.
+async fn bring_until(agent: &Agent, names: Vec<String>, deadline: Instant) -> Result<(), String> {
+    timeout_at(deadline, Box::pin(bring_all(agent, names))).await.unwrap_or_else(|_| Err(TOO_SLOW.to_owned()))
+}
+
+async fn bring_all(agent: &Agent, mut names: Vec<String>) -> Result<(), String> {
     if names.is_empty() {
         return Ok(());
     }
+    names.sort();
+    names.dedup();
     let location = own_location(agent).ok_or("no object store is configured")?;
-    let all = async {
-        let store = ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?;
-        for name in names {
-            claim_own(agent, &store, &location).await.map_err(|refusal| refusal.text)?;
-            bring_one(agent, &store, &location, name).await.map_err(|error| describe_chain(&error))?;
+    let store = ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?;
+    let (pg_wal, generation) = (agent.layout.pgdata.join("pg_wal"), agent.server.postgres.generation());
+    for batch in names.chunks(BATCH) {
+        // A long round outlasts what it was planned for.
+        if agent.server.postgres.generation() != generation || own_location(agent).as_ref() != Some(&location) {
+            return Err("PostgreSQL has restarted, or the object store has changed".to_owned());
         }
-        Ok(())
-    };
-    timeout_at(deadline, Box::pin(all))
-        .await
-        .unwrap_or_else(|_| Err("the object store did not take the WAL in time".to_owned()))
+        let claimed = timeout(PATIENCE, claim_own(agent, &store, &location)).await.map_err(|_| TOO_SLOW)?;
+        claimed.map_err(|refusal| refusal.text)?;
+        let locate = |name: &String| WalFile {
+            path: kept::find(&agent.layout, name).unwrap_or_else(|| pg_wal.join(name)),
+            name: name.clone(),
+        };
+        let files: Vec<WalFile> = batch.iter().map(locate).collect();
+        let uploader = open_uploader(agent, &store, &location)?;
+        upload_all(&uploader, &Destination::Gaps, &files, PATIENCE, |file, outcome| settle(agent, file, outcome))
+            .await?;
+    }
+    Ok(())
 }
 
-async fn bring_one(agent: &Agent, store: &ObjectStore, location: &ClusterLocation, name: &str) -> Result<(), WalError> {
-    let pg_wal = agent.layout.pgdata.join("pg_wal");
-    let kept = kept::find(&agent.layout, name);
-    let file = kept.clone().unwrap_or_else(|| pg_wal.join(name));
-    if !wal::is_archived(store, location, name).await? {
-        match wal::push(store, location, &file, name).await {
-            Ok(_) => tracing::info!(file = %name, "brought into the archive after the fact"),
-            // Nothing could ever bring it.
-            Err(error @ WalError::Foreign { .. }) if kept.is_some() => {
-                tracing::error!(error = %describe_chain(&error), "WAL that was kept for the archive is damaged");
-            }
-            Err(error) if !file.exists() => {
-                tracing::error!(file = %name, error = %describe_chain(&error), "WAL was removed before it was archived");
-                return Ok(());
-            }
-            Err(error) => return Err(error),
+/// Lets go of a segment that the archive has, or that nothing could ever bring there.
+fn settle(agent: &Agent, file: &WalFile, outcome: Result<PushOutcome, WalError>) -> Result<(), WalError> {
+    let (name, is_kept) = (file.name.as_str(), file.path.starts_with(agent.layout.kept_wal()));
+    match outcome {
+        Ok(PushOutcome::Pushed) => tracing::info!(file = name, "brought into the archive after the fact"),
+        Ok(PushOutcome::AlreadyThere) => {}
+        Err(error @ WalError::Foreign { .. }) if is_kept => {
+            tracing::error!(error = %describe_chain(&error), "WAL that was kept for the archive is damaged");
         }
+        Err(error @ WalError::File { .. }) if !file.path.exists() => {
+            tracing::error!(file = name, error = %describe_chain(&error), "WAL was removed before it was archived");
+            return Ok(());
+        }
+        Err(error) => return Err(error),
     }
-    if kept.is_some()
-        && let Err(error) = kept::forget(&agent.layout, name)
-    {
+    if is_kept && let Err(error) = kept::forget(&agent.layout, name) {
         tracing::warn!(error = %describe_chain(&error), "failed to remove WAL that is archived");
     }
-    let status = pg_wal.join("archive_status");
+    let status = agent.layout.pgdata.join("pg_wal/archive_status");
     let _ = fs::rename(status.join(format!("{name}.ready")), status.join(format!("{name}.done")));
     Ok(())
 }
@@ -204,8 +245,8 @@ enum Kept {
     Forget,
 }
 
-/// It was written by this instance, so only what is before the present timeline can be its own: one of that very number is of
-/// another promotion.
+/// It is from before a change of the primary, so only an earlier timeline than the present one can be its own. One of that very number
+/// is of another promotion.
 fn decide_kept(history: &TimelineHistory, upto: Lsn, name: &str, segment_bytes: u64) -> Kept {
     match parse_segment_name(name, segment_bytes) {
         Some((timeline, _)) if timeline >= history.timeline => Kept::Wait,

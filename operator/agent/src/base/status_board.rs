@@ -15,7 +15,31 @@ use crate::base::identity::Identity;
 #[derive(Clone, Debug)]
 pub struct Board {
     status: Arc<Mutex<InstanceStatus>>,
+    /// See [`Board::remark`].
+    remark: Arc<Mutex<Option<String>>>,
     updated: Arc<Notify>,
+}
+
+/// Words beside the message of the phase. They go when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Remark<'a> {
+    board: &'a Board,
+    is_said: bool,
+}
+
+impl Remark<'_> {
+    pub(crate) fn say(&mut self, text: String) {
+        self.is_said = true;
+        self.board.set_remark(Some(text));
+    }
+}
+
+impl Drop for Remark<'_> {
+    fn drop(&mut self) {
+        if self.is_said {
+            self.board.set_remark(None);
+        }
+    }
 }
 
 impl Board {
@@ -51,6 +75,7 @@ impl Board {
             applied_quorum: None,
             source: None,
             progress: None,
+            work: None,
             archive: ArchiveStatus::default(),
             health: Default::default(),
             promise: None,
@@ -82,13 +107,28 @@ impl Board {
             awaits_masking: false,
             digest: None,
         };
-        Self { status: Arc::new(Mutex::new(status)), updated: Arc::default() }
+        Self { status: Arc::new(Mutex::new(status)), remark: Arc::default(), updated: Arc::default() }
     }
 
     /// A copy of the status.
     #[must_use]
     pub fn status(&self) -> InstanceStatus {
-        self.status.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        let mut status = self.status.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        if let Some(remark) = &*self.remark.lock().unwrap_or_else(PoisonError::into_inner) {
+            let separator = if status.message.is_empty() { "" } else { "; " };
+            status.message = format!("{}{separator}{remark}", status.message);
+        }
+        status
+    }
+
+    /// For a part of the agent that holds up the present step, and that must not overwrite what the step says.
+    pub(crate) fn remark(&self) -> Remark<'_> {
+        Remark { board: self, is_said: false }
+    }
+
+    fn set_remark(&self, text: Option<String>) {
+        *self.remark.lock().unwrap_or_else(PoisonError::into_inner) = text;
+        self.updated.notify_waiters();
     }
 
     /// Changes the status.

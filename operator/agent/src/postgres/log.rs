@@ -1,4 +1,4 @@
-//! The server's stderr: passed on unchanged, and read for the few messages that the status needs. It never holds the
+//! The server's stderr: passed on without its [`Repeats`], and read for the few messages that the status needs. It never holds the
 //! server up: while nobody takes the log, what does not fit into the queue is dropped, and that is said afterwards.
 
 use std::{
@@ -19,7 +19,7 @@ use tokio::{
     process::ChildStderr,
 };
 
-use super::{log_clues::Clues, log_recovery::RecoveryLog, plain_clients::PlainClients};
+use super::{log_clues::Clues, log_recovery::RecoveryLog, log_repeats::Repeats, plain_clients::PlainClients};
 use crate::base::clock::Boottime;
 
 /// Bytes that are read and passed on at once.
@@ -193,7 +193,7 @@ pub fn follow(stderr: ChildStderr, watch: Arc<LogWatch>) {
 
 async fn pass_on(mut stderr: impl AsyncRead + Unpin, watch: Arc<LogWatch>, out: SyncSender<Vec<u8>>) {
     let (mut lines, mut dropped) = (Lines::default(), 0_usize);
-    let mut piece = vec![0; PIECE];
+    let (mut piece, mut repeats) = (vec![0; PIECE], Repeats::default());
     while let Ok(length) = stderr.read(&mut piece).await {
         let bytes = piece.get(..length).unwrap_or_default();
         if bytes.is_empty() {
@@ -201,6 +201,9 @@ async fn pass_on(mut stderr: impl AsyncRead + Unpin, watch: Arc<LogWatch>, out: 
             return;
         }
         lines.feed(bytes, |line| watch.note_line(line));
+        if repeats.is_repeat(bytes) {
+            continue;
+        }
         if dropped > 0 {
             let text = format!(
                 "\npgherd: {dropped} bytes of PostgreSQL's log were dropped, because the container's log was not read in time\n"

@@ -2,9 +2,11 @@
 //! alone. Nothing here knows the register or decides about roles.
 
 pub mod access;
+pub mod activity;
 pub mod binaries;
 pub mod branch;
 pub mod clients;
+mod commit_wait;
 pub mod config;
 pub mod conninfo;
 pub mod control;
@@ -18,6 +20,7 @@ mod lockout;
 pub mod log;
 pub mod log_clues;
 pub mod log_recovery;
+mod log_repeats;
 pub mod own_database;
 pub mod parameters;
 mod plain_clients;

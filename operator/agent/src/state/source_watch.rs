@@ -96,7 +96,16 @@ impl SourceWatch {
         let Ok(ended) = timeout(patience, &mut running.found).await else { return false };
         let found = ended.unwrap_or_else(|error| Err(describe_chain(&error)));
         if let Ok(SourceLook { outline, .. }) = &found {
-            self.last_archived_segment = outline.end().checked_sub(1).map(|number| Lsn(number * outline.segment_bytes));
+            let last = outline.end().checked_sub(1).map(|number| Lsn(number * outline.segment_bytes));
+            let before = std::mem::replace(&mut self.last_archived_segment, last);
+            // A replay that has waited for an idle source stands still only from when its next segment is there.
+            if let Some((lsn, since)) = &mut self.standing
+                && let needed = outline.segment_of(*lsn)
+                && before.is_some_and(|before| outline.segment_of(before) < needed)
+                && outline.find_absent(needed) > needed
+            {
+                *since = Instant::now();
+            }
         }
         self.last = self.running.take().map(|Look { location, began, .. }| Look { location, began, found });
         true

@@ -15,7 +15,7 @@ use super::{
     lower,
 };
 use crate::{
-    archive::timeline_numbers::hold_taken_numbers,
+    archive::{timeline_numbers::hold_taken_numbers, unarchived::keep_received},
     base::clock::{Boottime, poll_pause},
     postgres::{
         config::Role,
@@ -27,10 +27,8 @@ use crate::{
     tenure::{admission::former, keep::renew},
 };
 
-/// A promotion may take this long.
+/// One wait for the end of the recovery. After it the step is repeated, and PostgreSQL goes on meanwhile.
 const PROMOTE_PATIENCE: Duration = Duration::from_secs(60);
-/// And the checkpoint after it, for which nobody waits, this long.
-const CHECKPOINT_PATIENCE: Duration = Duration::from_secs(600);
 
 /// Promotes the running standby in the register's term. After an error a second try goes on where this one stopped.
 pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError> {
@@ -43,6 +41,7 @@ pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError
     local.was_primary = true;
     local.write(&agent.layout.pgdata)?;
     status::show_local(&agent.board, Some(&local), agent.board.status().system_id.as_deref());
+    keep_received(agent).await;
     let names = synchronous_standby_names(register.quorum_to_apply(), register.term);
     let session = close_standby(agent, &names).await?;
     let (admission, generation) = (&agent.server.admission, session.generation());
@@ -121,7 +120,7 @@ async fn await_strict(agent: &Agent, session: &dyn LocalSession, names: &str) ->
         agent.server.publish_sample(sample.clone());
         if sample.synchronous_standby_names == names
             && sample.receiver.is_none()
-            && (names.is_empty() || sample.checkpointer_idle)
+            && (names.is_empty() || sample.is_commit_wait_published)
         {
             return Ok(());
         }
@@ -142,7 +141,7 @@ async fn sample_promoted(agent: &Agent, session: &dyn LocalSession) -> Option<Sa
 fn start_checkpoint(agent: &Agent) {
     let postgres = Arc::clone(&agent.server.postgres);
     drop(tokio::spawn(async move {
-        let done = async { postgres.connect(CHECKPOINT_PATIENCE).await?.checkpoint().await };
+        let done = async { postgres.connect(Duration::MAX).await?.checkpoint().await };
         if let Err(error) = done.await {
             tracing::warn!(error = %error, "the checkpoint after the promotion failed");
         }

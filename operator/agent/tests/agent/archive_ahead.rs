@@ -40,6 +40,7 @@ async fn the_next_segments_are_archived_before_they_are_asked_for_and_come_back_
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let minio = Minio::start(cluster.root.path()).await;
     cluster.config.store = Some(minio.config.clone());
+    cluster.config.parallelism = Some(4);
     // PostgreSQL's own archive_command fails, so that whatever is in the archive was asked for here, or not at all.
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     write_segments(&primary, 7).await;
@@ -58,7 +59,7 @@ async fn the_next_segments_are_archived_before_they_are_asked_for_and_come_back_
             sleep(Duration::from_millis(20)).await;
         }
     }
-    assert!(!is_archived(&ready[6]).await, "more is in memory than four segments");
+    assert!(!is_archived(&ready[6]).await, "more than four segments were brought ahead");
     for name in &ready[1..] {
         assert_eq!(ask(&primary, &archive(name)).await.unwrap(), Answer::Done, "{name}");
     }

@@ -39,7 +39,9 @@ pub(super) fn encode(key: &str, name: &str, content: &[u8], recipients: &[Recipi
         compressor.include_contentsize(true)?;
         compressor.compress(content)
     };
-    let body = compress().map_err(|source| WalError::Decode { key: key.to_owned(), source })?;
+    let mut body = compress().map_err(|source| WalError::Decode { key: key.to_owned(), source })?;
+    // It was allocated for a file that does not compress, and may now wait long for the store.
+    body.shrink_to_fit();
     if recipients.is_empty() {
         return Ok(Bytes::from(body));
     }

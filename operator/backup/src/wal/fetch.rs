@@ -6,13 +6,14 @@ use std::{
     path::Path,
 };
 
+use bytes::Bytes;
 use pgherd_core::{backup::record::ClusterLocation, postgres::timeline::TimelineHistory};
 use tempfile::NamedTempFile;
 
 use super::{
     WalError, WalName, cut_at_switch,
     history::read_history,
-    object::{Names, read_object},
+    object::{Names, open_object},
     segment,
 };
 use crate::{format::encryption::Keys, store::ObjectStore};
@@ -68,23 +69,48 @@ pub async fn fetch_along(
 /// # Errors
 /// [`WalError`] for anything but a sure answer.
 pub async fn read(store: &ObjectStore, location: &ClusterLocation, name: &str) -> Result<Option<Vec<u8>>, WalError> {
-    let parsed = WalName::parse(name)?;
-    if let WalName::History(timeline) = parsed {
-        return read_history(store, location, timeline).await;
+    let Some(downloaded) = download(store, location, name).await? else { return Ok(None) };
+    downloaded.unpack(location, name).await.map(Some)
+}
+
+/// A file of the archive in memory.
+#[derive(Debug)]
+pub(super) enum Downloaded {
+    /// As the store has it. It is not checked yet.
+    Object { key: String, body: Bytes },
+    /// As PostgreSQL wrote it.
+    File(Vec<u8>),
+}
+
+pub(super) async fn download(
+    store: &ObjectStore,
+    location: &ClusterLocation,
+    name: &str,
+) -> Result<Option<Downloaded>, WalError> {
+    if let WalName::History(timeline) = WalName::parse(name)? {
+        return Ok(read_history(store, location, timeline).await?.map(Downloaded::File));
     }
     let (keys, names) = (Keys::of(&location.store)?, Names::of(location, name));
-    let first = names.preferred(&keys);
-    let mut content = read_object(store, &keys, &names, first, name).await?;
-    if content.is_none()
-        && let Some(sealed) = &names.sealed
-    {
-        let second = if names.is_sealed(first) { &names.plain } else { sealed };
-        content = read_object(store, &keys, &names, second, name).await?;
+    for key in names.in_order(&keys) {
+        if let Some(body) = store.get(&key).await? {
+            return Ok(Some(Downloaded::Object { key, body }));
+        }
     }
-    if let Some(content) = &content {
-        segment::validate_segment(content, name, parsed, &location.system_id)?;
+    Ok(None)
+}
+
+impl Downloaded {
+    /// The file, checked against its name and the system id.
+    pub(super) async fn unpack(self, location: &ClusterLocation, name: &str) -> Result<Vec<u8>, WalError> {
+        let (key, body) = match self {
+            Self::Object { key, body } => (key, body),
+            Self::File(content) => return Ok(content),
+        };
+        let (keys, names) = (Keys::of(&location.store)?, Names::of(location, name));
+        let content = open_object(&keys, &names, &key, name, body).await?;
+        segment::validate_segment(&content, name, WalName::parse(name)?, &location.system_id)?;
+        Ok(content)
     }
-    Ok(content)
 }
 
 /// Writes a file that was read from the archive to `dest`, where it appears whole and flushed or not at all, and not

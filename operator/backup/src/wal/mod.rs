@@ -4,9 +4,11 @@
 //! A push is done when the store acknowledged it; a file is absent only when the store said so. No WAL is ever
 //! overwritten or deleted here.
 
+mod ahead;
 mod blocks;
 mod body;
 mod cursor;
+mod downloads;
 mod end;
 mod error;
 mod event;
@@ -18,15 +20,19 @@ mod name;
 mod newest;
 mod object;
 mod owner;
+mod pace;
 mod push;
 mod records;
+mod room;
 mod segment;
 mod succession;
 mod takeover;
 mod timeline_switch;
+mod uploads;
 
 pub use blocks::{Block, RecordHeader, RelationFile, WholeRecord};
 pub use cursor::Cursor;
+pub use downloads::Downloads;
 pub use end::WalEnd;
 pub use error::WalError;
 pub use event::{Event, EventKind, last_commit, last_time};
@@ -43,10 +49,12 @@ pub use owner::{
     Claimant, OWNER_NAME, Owner, OwnerError, claim_archive, find_first_timeline, find_origin, new_origin, read_owner,
     refuse_used, render_origin, validate_owner,
 };
-pub use push::{PushOutcome, push, push_divergent};
+pub use push::{Destination, PushOutcome, Uploader, push};
 pub use records::{Record, RecordReader, last_record};
+pub use room::UploadRoom;
 pub use succession::OwnWal;
 pub use takeover::{Actor, replace_owner};
 pub use timeline_switch::cut_at_switch;
+pub use uploads::Uploads;
 #[cfg(test)]
 pub(crate) use {blocks::tests::build_record, records::tests::segment_with};

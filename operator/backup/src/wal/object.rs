@@ -1,5 +1,6 @@
 //! The object of a WAL file. It has one of two names, plain or encrypted, and readers know both.
 
+use bytes::Bytes;
 use pgherd_core::backup::record::ClusterLocation;
 
 use super::{WalError, WalName, body::decode};
@@ -23,6 +24,13 @@ impl Names {
     /// The one to write, or to look at first.
     pub(super) fn preferred(&self, keys: &Keys) -> &str {
         self.sealed.as_ref().filter(|_| keys.seals()).unwrap_or(&self.plain)
+    }
+
+    /// All of them, with the preferred one first.
+    pub(super) fn in_order(&self, keys: &Keys) -> Vec<String> {
+        let mut all: Vec<String> = self.sealed.iter().chain([&self.plain]).cloned().collect();
+        all.sort_by_key(|key| key != self.preferred(keys));
+        all
     }
 
     pub(super) fn is_sealed(&self, key: &str) -> bool {
@@ -55,6 +63,17 @@ pub(super) async fn read_object(
     name: &str,
 ) -> Result<Option<Vec<u8>>, WalError> {
     let Some(body) = store.get(key).await? else { return Ok(None) };
+    open_object(keys, names, key, name, body).await.map(Some)
+}
+
+/// Decrypts and decompresses the bytes of an object.
+pub(super) async fn open_object(
+    keys: &Keys,
+    names: &Names,
+    key: &str,
+    name: &str,
+    body: Bytes,
+) -> Result<Vec<u8>, WalError> {
     let identities = match names.is_sealed(key) {
         true => Some(keys.identities(&format!("the object {key}"), &[])?),
         false => None,
@@ -69,5 +88,5 @@ pub(super) async fn read_object(
         };
         decode(&key, &name, body)
     };
-    tokio::task::spawn_blocking(finish).await?.map(Some)
+    tokio::task::spawn_blocking(finish).await?
 }

@@ -3,23 +3,32 @@
 use std::{
     fs::File,
     io::{self, Read},
-    os::unix::fs::MetadataExt,
+    os::unix::fs::{FileExt, MetadataExt},
     path::Path,
 };
 
-use pgherd_core::backup::record::{AGE_SUFFIX, ClusterLocation};
+use bytes::Bytes;
+use pgherd_core::backup::{
+    record::{AGE_SUFFIX, ClusterLocation},
+    windows::{Allowance, Beside, WalWindow},
+};
+use tokio::task::spawn_blocking;
 
 use super::{
     WalError, WalName,
     body::{DIGEST_NOTE, encode, fits_digest, render_digest},
     history::{HISTORY_NOTE, parse_history, render_note},
     object::{Names, read_object},
+    room::{Taken, UploadRoom},
     segment,
 };
 use crate::{
     format::encryption::Keys,
     store::{ObjectStore, PutOutcome},
 };
+
+/// The beginning of a segment up to and with its position.
+const HEAD_BYTES: usize = 16;
 
 /// Whether a push wrote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,89 +39,88 @@ pub enum PushOutcome {
     AlreadyThere,
 }
 
+/// Where a file goes, and what counts as done.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Destination {
+    /// Into the archive. A file of this name that is there already must be the same.
+    Archive,
+    /// Into the archive, unless it has a file of this name. Neither of the two is read then.
+    Gaps,
+    /// Under this prefix and not into the archive: it is a segment of a branch that was left.
+    Divergent(String),
+}
+
+/// Uploads WAL files to one place, within a bound on memory.
+#[derive(Clone, Debug)]
+pub struct Uploader {
+    /// The connection to the store of `location`.
+    pub store: ObjectStore,
+    /// It carries the system id that the files must have.
+    pub location: ClusterLocation,
+    /// Its bytes are the size of `room`.
+    pub window: WalWindow,
+    /// It is shared with the other uploaders of the process.
+    pub room: UploadRoom,
+}
+
 /// Archives one file under its name, create-only. `location` carries the system id that the file must have.
 ///
 /// # Errors
-/// [`WalError`]; [`WalError::WalConflict`] when the archive holds other bytes under this name.
+/// As [`Uploader::push`].
 pub async fn push(
     store: &ObjectStore,
     location: &ClusterLocation,
     file: &Path,
     name: &str,
 ) -> Result<PushOutcome, WalError> {
-    push_as(store, location, file, name, Names::of(location, name)).await
+    Uploader::alone(store, location).push(&Destination::Archive, file, name).await
 }
 
-/// Keeps one segment of a branch that was left, create-only, under `prefix` and not in the archive.
-///
-/// # Errors
-/// [`WalError`]; [`WalError::WalConflict`] when other bytes are kept under this name.
-pub async fn push_divergent(
-    store: &ObjectStore,
-    location: &ClusterLocation,
-    file: &Path,
-    name: &str,
-    prefix: &str,
-) -> Result<PushOutcome, WalError> {
-    let plain = format!("{prefix}{name}.zst");
-    push_as(store, location, file, name, Names { sealed: Some(format!("{plain}{AGE_SUFFIX}")), plain }).await
+/// A file that is ready for the store.
+struct Packed {
+    body: Bytes,
+    /// An entry of the object's metadata.
+    note: Option<(&'static str, String)>,
+    _room: Taken,
 }
 
-async fn push_as(
-    store: &ObjectStore,
-    location: &ClusterLocation,
-    file: &Path,
-    name: &str,
-    names: Names,
-) -> Result<PushOutcome, WalError> {
-    let parsed = WalName::parse(name)?;
-    let keys = Keys::of(&location.store)?;
-    let key = names.preferred(&keys).to_owned();
-    let sealed = names.is_sealed(&key);
-    let path = file.to_owned();
-    let (task_key, task_name, system_id) = (key.clone(), name.to_owned(), location.system_id.clone());
-    let task_keys = keys.clone();
-    let prepare = move || {
-        task_keys.validate_pair()?;
-        let content = read_named(&path).map_err(|source| WalError::File { what: "reading", path, source })?;
-        let note = match parsed {
-            WalName::History(timeline) => {
-                parse_history(timeline, &content)
-                    .map_err(|problem| WalError::Foreign { name: task_name.clone(), problem })?;
-                Some((HISTORY_NOTE, render_note(&task_name, &content)))
-            }
-            _ => {
-                segment::validate_segment(&content, &task_name, parsed, &system_id)?;
-                if sealed { Some((DIGEST_NOTE, render_digest(&content)?)) } else { None }
+impl Uploader {
+    /// One with a room of its own, for a caller that uploads one file at a time.
+    #[must_use]
+    pub fn alone(store: &ObjectStore, location: &ClusterLocation) -> Self {
+        let window = Allowance::default().wal(Beside::Server);
+        Self { store: store.clone(), location: location.clone(), window, room: UploadRoom::default() }
+    }
+
+    /// How many files may be under way at the same time.
+    #[must_use]
+    pub fn width(&self) -> usize {
+        self.window.files.min(self.room.pace.width())
+    }
+
+    /// Uploads one file, create-only. A segment takes three requests, and holds memory only during the second one.
+    ///
+    /// # Errors
+    /// [`WalError`]; [`WalError::WalConflict`] when the store holds other bytes under this name.
+    pub async fn push(&self, destination: &Destination, file: &Path, name: &str) -> Result<PushOutcome, WalError> {
+        let (parsed, keys) = (WalName::parse(name)?, Keys::of(&self.location.store)?);
+        let names = match destination {
+            Destination::Archive | Destination::Gaps => Names::of(&self.location, name),
+            Destination::Divergent(prefix) => {
+                Names { plain: format!("{prefix}{name}.zst"), sealed: Some(format!("{prefix}{name}.zst{AGE_SUFFIX}")) }
             }
         };
-        let body = encode(&task_key, &task_name, &content, task_keys.recipients())?;
-        Ok::<_, WalError>((content, body, note))
-    };
-    let prepare = async { tokio::task::spawn_blocking(prepare).await? };
-    let (prepared, present) = tokio::join!(prepare, names.observe(store));
-    let (content, body, note) = prepared?;
-    let pushed = Pushed { store, keys: &keys, names: &names, name, content: &content };
-    let present = present?;
-    if !present.is_empty() {
+        let pushed = Pushed { uploader: self, keys: &keys, names: &names, file, name, parsed };
+        let present = names.observe(&self.store).await?;
+        if present.is_empty() {
+            return pushed.create().await;
+        }
         // PostgreSQL archives a file again when it did not hear of the success: the same bytes are fine.
-        pushed.compare(&present).await?;
-        return Ok(PushOutcome::AlreadyThere);
+        if *destination != Destination::Gaps {
+            pushed.compare(&present).await?;
+        }
+        Ok(PushOutcome::AlreadyThere)
     }
-    let note = note.as_ref().map(|(name, value)| (*name, value.as_str()));
-    let outcome = store.put_if_absent_noted(&key, body, note).await?;
-    if outcome == PutOutcome::Created && names.sealed.is_none() {
-        return Ok(PushOutcome::Pushed);
-    }
-    // Create-only holds for one name; who wrote under the other one meanwhile sees this one, as this one is seen here.
-    let mut others = names.observe(store).await?;
-    match outcome {
-        PutOutcome::Created => others.retain(|found| *found != key),
-        PutOutcome::Exists if !others.contains(&key) => return Err(WalError::WalConflict { key }),
-        PutOutcome::Exists => {}
-    }
-    pushed.compare(&others).await?;
-    Ok(if outcome == PutOutcome::Created { PushOutcome::Pushed } else { PushOutcome::AlreadyThere })
 }
 
 /// A file that bore its name until its last byte was read. Nothing keeps PostgreSQL from recycling a segment that is not marked as ready
@@ -126,44 +134,112 @@ fn read_while_named(mut file: File, path: &Path) -> io::Result<Vec<u8>> {
     let mut content = Vec::new();
     file.read_to_end(&mut content)?;
     let named = std::fs::metadata(path)?;
-    if (opened.dev(), opened.ino()) != (named.dev(), named.ino()) {
+    // A second name outlasts the recycling. The later WAL is written from the first page on, so the head shows it.
+    let mut head = vec![0; content.len().min(HEAD_BYTES)];
+    file.read_exact_at(&mut head, 0)?;
+    if (opened.dev(), opened.ino()) != (named.dev(), named.ino()) || !content.starts_with(&head) {
         return Err(io::Error::other("it was recycled while it was read"));
     }
     Ok(content)
 }
 
-/// A file that the archive may hold already.
+/// A file on its way to the store.
 struct Pushed<'a> {
-    store: &'a ObjectStore,
+    uploader: &'a Uploader,
     keys: &'a Keys,
     names: &'a Names,
+    file: &'a Path,
     name: &'a str,
-    content: &'a [u8],
+    parsed: WalName,
 }
 
 impl Pushed<'_> {
-    /// Every one of the objects must hold the same bytes.
+    async fn create(&self) -> Result<PushOutcome, WalError> {
+        let (store, key) = (&self.uploader.store, self.names.preferred(self.keys).to_owned());
+        let outcome = {
+            let Packed { body, note, _room } = self.pack(&key).await?;
+            let note = note.as_ref().map(|(name, value)| (*name, value.as_str()));
+            self.uploader.room.pace.watch(Box::pin(store.put_if_absent_noted(&key, body, note))).await?
+        };
+        if outcome == PutOutcome::Created && self.names.sealed.is_none() {
+            return Ok(PushOutcome::Pushed);
+        }
+        // Create-only holds for one name; who wrote under the other one meanwhile sees this one, as this one is seen here.
+        let mut others = self.names.observe(store).await?;
+        match outcome {
+            PutOutcome::Created => others.retain(|found| *found != key),
+            PutOutcome::Exists if !others.contains(&key) => return Err(WalError::WalConflict { key }),
+            PutOutcome::Exists => {}
+        }
+        self.compare(&others).await?;
+        Ok(if outcome == PutOutcome::Created { PushOutcome::Pushed } else { PushOutcome::AlreadyThere })
+    }
+
+    async fn pack(&self, key: &str) -> Result<Packed, WalError> {
+        let (content, mut room) = self.read(1).await?;
+        let (keys, is_sealed, parsed) = (self.keys.clone(), self.names.is_sealed(key), self.parsed);
+        let (key, name) = (key.to_owned(), self.name.to_owned());
+        let pack = move || {
+            let note = match parsed {
+                WalName::History(_) => Some((HISTORY_NOTE, render_note(&name, &content))),
+                _ if is_sealed => Some((DIGEST_NOTE, render_digest(&content)?)),
+                _ => None,
+            };
+            let body = encode(&key, &name, &content, keys.recipients())?;
+            drop(content);
+            room.shrink_to(body.len() as u64);
+            Ok::<_, WalError>(Packed { body, note, _room: room })
+        };
+        spawn_blocking(pack).await?
+    }
+
+    /// Waits for room for so many copies of the file. Then reads it, and checks that it is what its name says.
+    async fn read(&self, copies: u64) -> Result<(Vec<u8>, Taken), WalError> {
+        let (Uploader { location, window, room, .. }, path) = (self.uploader, self.file.to_owned());
+        let unreadable = |path: &Path, source| WalError::File { what: "reading", path: path.to_owned(), source };
+        let bytes = tokio::fs::metadata(&path).await.map_err(|source| unreadable(&path, source))?.len();
+        let room = room.take(bytes.saturating_mul(copies), window.bytes).await;
+        let (keys, name, system_id) = (self.keys.clone(), self.name.to_owned(), location.system_id.clone());
+        let parsed = self.parsed;
+        let read = move || {
+            keys.validate_pair()?;
+            let content = read_named(&path).map_err(|source| unreadable(&path, source))?;
+            if let WalName::History(timeline) = parsed {
+                parse_history(timeline, &content)
+                    .map_err(|problem| WalError::Foreign { name: name.clone(), problem })?;
+            }
+            segment::validate_segment(&content, &name, parsed, &system_id)?;
+            Ok::<_, WalError>((content, room))
+        };
+        spawn_blocking(read).await?
+    }
+
+    /// Every one of the objects must hold the same bytes as the file.
     async fn compare(&self, present: &[String]) -> Result<(), WalError> {
         for key in present {
-            if !self.is_same(key).await? {
+            // The other copies are the object, and the file that is unpacked from it.
+            let (content, mut room) = self.read(3).await?;
+            room.shrink_to(content.len() as u64 * 3);
+            if !self.is_same(key, &content).await? {
                 return Err(WalError::WalConflict { key: key.clone() });
             }
         }
         Ok(())
     }
 
-    async fn is_same(&self, key: &str) -> Result<bool, WalError> {
+    async fn is_same(&self, key: &str, content: &[u8]) -> Result<bool, WalError> {
+        let store = &self.uploader.store;
         if self.names.is_sealed(key) {
-            let digest = self.store.head_note(key, DIGEST_NOTE).await?;
-            if let Some(same) = digest.and_then(|digest| fits_digest(&digest, self.content)) {
+            let digest = store.head_note(key, DIGEST_NOTE).await?;
+            if let Some(same) = digest.and_then(|digest| fits_digest(&digest, content)) {
                 return Ok(same);
             }
             if !self.keys.has_identity() {
                 return Err(WalError::Unproven { key: key.to_owned() });
             }
         }
-        let archived = read_object(self.store, self.keys, self.names, key, self.name).await?;
-        Ok(archived.is_some_and(|archived| archived == self.content))
+        let archived = read_object(store, self.keys, self.names, key, self.name).await?;
+        Ok(archived.is_some_and(|archived| archived == content))
     }
 }
 

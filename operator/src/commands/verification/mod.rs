@@ -10,6 +10,7 @@ mod files;
 pub mod job;
 pub mod outcome;
 mod server;
+mod stall;
 mod statements;
 mod wal;
 
@@ -24,12 +25,16 @@ use pgherd_agent::postgres::{
     sql::SqlError,
 };
 use pgherd_backup::{
+    memory::observe_allowance,
     restore::{RestoreError, RestoreProgress, RestoreSettings, TablespacePlaces, restore_backup_with},
     store::ObjectStore,
     wal::WalError,
 };
 use pgherd_core::{
-    backup::record::{BackupLocation, BackupRecord},
+    backup::{
+        record::{BackupLocation, BackupRecord},
+        windows::Beside,
+    },
     postgres::lsn::Lsn,
 };
 use tokio::sync::watch;
@@ -59,6 +64,8 @@ pub struct Trial {
     pub database: Option<String>,
     /// Statements that must each return a single true.
     pub statements: Vec<String>,
+    /// `spec.backup.parallelism`.
+    pub parallelism: Option<u32>,
 }
 
 /// A backup that was restored, started and found good.
@@ -161,6 +168,9 @@ pub enum VerifyError {
         #[source]
         source: io::Error,
     },
+    /// Nothing has advanced for a long time.
+    #[error("the test restore has made no progress for {} hours", stall::STALL_HOURS)]
+    Stalled,
     /// The process was told to end.
     #[error("the verification was cancelled")]
     Cancelled,
@@ -185,12 +195,18 @@ pub async fn verify_by_restore(
     let began = Instant::now();
     let (progress, _receiver) = watch::channel(RestoreProgress::default());
     let combine = Some(trial.binaries.program("pg_combinebackup"));
-    let settings = RestoreSettings { places: TablespacePlaces::InPlace, combine };
+    let settings = RestoreSettings {
+        places: TablespacePlaces::InPlace,
+        combine,
+        continues: false,
+        allowance: observe_allowance(trial.parallelism),
+    };
     let restored =
         restore_backup_with(store, &trial.location, &trial.data, &settings, progress, cancel.clone()).await?;
     let record = restored.record;
+    let window = settings.allowance.wal(Beside::Nobody);
     let checks = async {
-        fetch_wal(store, &trial.location.cluster, &record, &trial.data).await?;
+        fetch_wal(store, &trial.location.cluster, &record, &trial.data, window).await?;
         validate_version(&trial.binaries, &record).await?;
         check_files(trial).await?;
         let server = start_server(trial, &record).await?;

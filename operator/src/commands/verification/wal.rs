@@ -5,9 +5,12 @@ use std::path::Path;
 
 use pgherd_backup::{
     store::{ObjectStore, StoreError},
-    wal::{FetchOutcome, WalError, fetch, segment_name, segment_names},
+    wal::{Downloads, WalError, place, segment_name, segment_names},
 };
-use pgherd_core::backup::record::{BackupRecord, ClusterLocation};
+use pgherd_core::backup::{
+    record::{BackupRecord, ClusterLocation},
+    windows::WalWindow,
+};
 
 use super::VerifyError;
 
@@ -18,13 +21,20 @@ pub(super) async fn fetch_wal(
     location: &ClusterLocation,
     record: &BackupRecord,
     data: &Path,
+    window: WalWindow,
 ) -> Result<(), VerifyError> {
     let (from, to, bytes) = (record.start_lsn, record.stop_lsn, record.wal_segment_bytes);
     let (folder, needed) = (data.join("pg_wal"), segment_name(record.timeline, to, bytes));
+    let downloads = Downloads::ending_with(segment_names(record.timeline, from, to, bytes).last());
     for name in segment_names(record.timeline, from, to, bytes) {
-        match fetch(store, location, &name, &folder.join(&name)).await {
-            Ok(FetchOutcome::Absent) if name == needed => return Err(VerifyError::MissingWal(vec![name])),
-            Ok(FetchOutcome::Fetched | FetchOutcome::Absent) => {}
+        let fetched = match downloads.read(store, location, &name, window).await {
+            Ok(Some(content)) => place(content, &folder.join(&name)).await,
+            Ok(None) if name == needed => return Err(VerifyError::MissingWal(vec![name])),
+            Ok(None) => Ok(()),
+            Err(error) => Err(error),
+        };
+        match fetched {
+            Ok(()) => {}
             // The object is there: what is wrong with it is the archive's fault, unless the store did not answer.
             Err(error @ WalError::Store(StoreError::Damaged { .. })) => return Err(VerifyError::wal(name, error)),
             Err(error @ (WalError::Store(_) | WalError::File { .. } | WalError::Task(_))) => {

@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
     time::Duration,
 };
 
@@ -27,8 +27,12 @@ pub struct RecoverySource {
     pub history: Option<TimelineHistory>,
 }
 
-/// The store is asked again for a file that it did not have after this time.
-const ABSENT_FOR: Duration = Duration::from_secs(2);
+/// The shortest and the longest time after which the store is asked again for a file that it did not have. Each request costs money.
+const ABSENT_FOR: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(15));
+/// Between these bounds, that time is this part of the time for which the source has been idle.
+const PART_OF_IDLE: u32 = 8;
+/// A silent store fails a request within ten seconds, so a request that lasts longer than this is getting bytes.
+const FLOWS_AFTER: Duration = Duration::from_secs(12);
 
 /// A store that has failed is left alone for so long. PostgreSQL replays what pg_wal has meanwhile.
 const FAILED_FOR: Duration = Duration::from_secs(10);
@@ -47,6 +51,10 @@ pub struct Feed {
 struct State {
     /// When the store last said that it does not have these files.
     absent: BTreeMap<String, Instant>,
+    /// Since when no segment has arrived, and nobody has waited for one.
+    idle_since: Option<Instant>,
+    /// When the request for a segment began that is under way.
+    request: Weak<Instant>,
     /// The segment that was brought last, and to which run of the server. pg_wal has it now.
     brought: Option<(u64, String)>,
     /// The last request, if it has failed.
@@ -88,7 +96,25 @@ impl Feed {
     /// Forgets which files were absent.
     pub fn ask_again(&self) {
         let mut state = self.lock();
-        (state.absent, state.has_missed) = Default::default();
+        (state.absent, state.has_missed, state.idle_since) = Default::default();
+    }
+
+    /// Asks the store as often as for a busy source.
+    pub(crate) fn stay_awake(&self) {
+        self.lock().idle_since = None;
+    }
+
+    /// The request counts as under way until the result is dropped.
+    pub(crate) fn begin_request(&self) -> Arc<Instant> {
+        let began = Arc::new(Instant::now());
+        self.lock().request = Arc::downgrade(&began);
+        began
+    }
+
+    /// A segment is arriving slowly.
+    #[must_use]
+    pub fn is_downloading(&self) -> bool {
+        self.lock().request.upgrade().is_some_and(|began| began.elapsed() >= FLOWS_AFTER)
     }
 
     /// Forgets a failure that is older than `pause`, so that the store is asked again sooner than usual.
@@ -100,6 +126,12 @@ impl Feed {
     #[must_use]
     pub fn has_missed(&self) -> bool {
         self.lock().has_missed
+    }
+
+    /// The name of the segment that PostgreSQL got last.
+    #[must_use]
+    pub fn last_brought(&self) -> Option<String> {
+        self.lock().brought.as_ref().map(|(_, name)| name.clone())
     }
 
     /// Why the last request to the store has failed.
@@ -116,7 +148,9 @@ impl Feed {
     /// The answer that needs no request.
     pub(crate) fn recall(&self, name: &str, generation: u64) -> Option<Answer> {
         let mut state = self.lock();
-        state.absent.retain(|_, at| at.elapsed() < ABSENT_FOR);
+        let idle = state.idle_since.get_or_insert_with(Instant::now).elapsed();
+        let pause = (idle / PART_OF_IDLE).clamp(ABSENT_FOR.0, ABSENT_FOR.1);
+        state.absent.retain(|_, at| at.elapsed() < pause);
         let was_brought = state.brought.as_ref().is_some_and(|(to, brought)| *to == generation && brought == name);
         let has_failed = state.failure.as_ref().is_some_and(|(at, _)| at.elapsed() < FAILED_FOR);
         (was_brought || has_failed || state.absent.contains_key(name)).then_some(Answer::Absent)
@@ -133,12 +167,48 @@ impl Feed {
         let mut state = self.lock();
         state.failure = None;
         match answer {
-            Answer::Done => state.brought = Some((generation, name.to_owned())),
+            Answer::Done => (state.brought, state.idle_since) = (Some((generation, name.to_owned())), None),
             Answer::Absent => {
                 state.absent.insert(name.to_owned(), Instant::now());
                 state.has_missed |= is_segment_name(name);
             }
             Answer::Failed(error) => state.failure = Some((Instant::now(), error.clone())),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+
+    use super::*;
+
+    const NEXT: &str = "000000010000000000000009";
+
+    /// PostgreSQL asks twice a second for a file that the archive lacks. Returns how often the store is asked.
+    async fn count_polls(feed: &Feed, seconds: u32) -> u32 {
+        let mut polls = 0;
+        for _ in 0..seconds * 2 {
+            if feed.recall(NEXT, 1).is_none() {
+                feed.note(NEXT, 1, &Answer::Absent);
+                polls += 1;
+            }
+            sleep(Duration::from_millis(500)).await;
+        }
+        polls
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_idle_standby_asks_seldom_until_a_segment_arrives_or_a_promotion_is_demanded() {
+        let feed = Feed::default();
+        assert_eq!(count_polls(&feed, 10).await, 5);
+        let wakes: [fn(&Feed); 3] =
+            [|feed| feed.note("000000010000000000000008", 1, &Answer::Done), Feed::stay_awake, Feed::ask_again];
+        for wake in wakes {
+            count_polls(&feed, 300).await;
+            assert_eq!(count_polls(&feed, 3600).await, 240);
+            wake(&feed);
+            assert_eq!(count_polls(&feed, 10).await, 5);
         }
     }
 }

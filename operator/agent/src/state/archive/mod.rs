@@ -1,6 +1,7 @@
 //! What is remembered of object stores: whose the archive is, from where a recovery reads, which backup is still needed.
 
 pub mod damaged_backups;
+pub mod deliveries;
 pub(crate) mod fault;
 pub mod feed_state;
 pub mod intake;
@@ -14,7 +15,7 @@ use std::{
 };
 
 use jiff::Timestamp;
-use pgherd_backup::{restore::BackupHold, survey::Survey};
+use pgherd_backup::{restore::BackupHold, survey::Survey, wal::UploadRoom};
 use pgherd_core::{
     agent_api::{BackupCheck, RestoreAnswer, RestoreQuestion},
     backup::{fault::StoreFault, record::ClusterLocation},
@@ -25,6 +26,7 @@ use tokio::{sync::Semaphore, time::Instant};
 pub use self::feed_state::RecoverySource;
 use self::{
     damaged_backups::DamagedBackups,
+    deliveries::Deliveries,
     fault::find_fault,
     feed_state::Feed,
     intake::Intake,
@@ -57,6 +59,12 @@ impl Refusal {
     /// For an archive that is another cluster's.
     pub(crate) fn lasting(text: String) -> Self {
         Self { text, lasting: true, fault: None }
+    }
+}
+
+impl From<Refusal> for request::Answer {
+    fn from(refusal: Refusal) -> Self {
+        Self::Failed(refusal.text)
     }
 }
 
@@ -111,12 +119,16 @@ pub struct Archive {
     pub(crate) search: pgherd_backup::recovery_plan::SearchLog,
     /// The backups that a restore passes over.
     pub damaged_backups: DamagedBackups,
+    /// What a recovery to a target has got.
+    pub deliveries: Deliveries,
     /// One backup from local files at a time.
     pub local_backups: Arc<Semaphore>,
     /// What an instance of a standby cluster fetches.
     pub feed: Feed,
     /// What this member fetches during a failover.
     pub intake: tokio::sync::Mutex<Intake>,
+    /// The memory that all uploads of WAL share.
+    pub(crate) upload_room: UploadRoom,
     uploaded: Mutex<Uploaded>,
     recovery_source: Mutex<Option<RecoverySource>>,
     held_backup: Mutex<Option<BackupHold>>,
@@ -130,9 +142,11 @@ impl Default for Archive {
             restore_check: Arc::default(),
             search: pgherd_backup::recovery_plan::SearchLog::default(),
             damaged_backups: DamagedBackups::default(),
+            deliveries: Deliveries::default(),
             local_backups: Arc::new(Semaphore::new(1)),
             feed: Feed::default(),
             intake: tokio::sync::Mutex::default(),
+            upload_room: UploadRoom::default(),
             uploaded: Mutex::default(),
             recovery_source: Mutex::default(),
             held_backup: Mutex::default(),

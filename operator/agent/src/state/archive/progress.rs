@@ -3,7 +3,7 @@
 
 use std::{ops::Range, time::Duration};
 
-use pgherd_core::postgres::lsn::Lsn;
+use pgherd_core::{headway::Headway, postgres::lsn::Lsn};
 use tokio::time::Instant;
 
 /// A finished segment may wait this long while no other one is archived.
@@ -26,13 +26,18 @@ impl Uploaded {
 
 /// The first segment that waits for the archiver, and since when it has been the first.
 #[derive(Debug, Default)]
-pub(crate) struct Backlog(Option<(Lsn, Instant)>);
+pub(crate) struct Backlog(Option<Headway<Lsn, Instant>>);
 
 impl Backlog {
     /// Takes in where the first waiting segment begins, and returns whether the archiver is stalled.
     pub(crate) fn note(&mut self, first: Option<Lsn>, now: Instant) -> bool {
-        self.0 = first.map(|first| self.0.filter(|(known, _)| *known == first).unwrap_or((first, now)));
-        self.0.is_some_and(|(_, since)| now.duration_since(since) >= STALLED_AFTER)
+        if first.is_none() {
+            self.0 = None;
+            return false;
+        }
+        let headway = self.0.get_or_insert(Headway::new(now));
+        headway.observe(first, now);
+        headway.has_stalled(STALLED_AFTER, now)
     }
 }
 

@@ -1,37 +1,41 @@
-//! Recovers a backup, and the WAL behind it, to a target.
+//! Recovers a backup, and the WAL behind it, to a target. It continues where an interrupted attempt has ended.
 
 use std::{fs, path::Path, time::Duration};
 
-use jiff::Timestamp;
-use pgherd_backup::{
-    recovery_plan::{ProofError, ProvenRecovery, RecoveryQuestion, plan_recovery, prove_recovery},
-    restore::{BackupHold, restore_backup_with},
-    store::{LONG_PATIENCE, ObjectStore},
-};
+use pgherd_backup::{recovery_plan::ProvenRecovery, restore::BackupHold, store::ObjectStore};
 use pgherd_core::{
     agent_api::{Phase, RecoveryTarget, SourceReport},
-    backup::record::{BackupLocation, BackupRecord},
+    backup::{
+        record::BackupLocation,
+        unfinished::{Intent, Sequel, Stage},
+    },
     cluster::register::Register,
     postgres::timeline::TimelineId,
 };
 use tokio_util::sync::CancellationToken;
 
-use super::replay::{Recovered, RecoveryKind, run_recovery};
+use super::{
+    plan::connect_source,
+    replay::{Recovered, RecoveryKind, Replay, WalSpan},
+};
 use crate::{
+    archive::shared::decide_restore_patience,
     base::causes::describe_chain,
     lease::holding::LeaseError,
-    postgres::{binaries::Binaries, config::Role, error::PostgresError, process::StopMode},
+    observe::differences::{KEPT_SOURCE_FILES, SourceFiles},
+    postgres::{
+        config::{Role, apply_signal_file},
+        error::PostgresError,
+        process::StopMode,
+    },
     state::{agent::Agent, archive::RecoverySource, error::StepError},
     steps::{
-        build_replica::{build_restore_settings, watch_progress},
+        download::{download, note_stage, take_up},
         in_place, origin,
         subscriptions::render_disabled,
     },
     volume::{validate_room, wal_dir::list},
 };
-
-/// While the former data of the cluster could serve instead, an attempt waits only this long for an unreachable object store.
-const IN_PLACE_PATIENCE: Duration = Duration::from_secs(180);
 
 /// Makes a copy of another cluster's data or, if the register orders that, restores this cluster in place.
 pub(super) async fn recover(
@@ -94,28 +98,27 @@ impl Recovery<'_> {
     async fn run(&self) -> Result<SourceReport, StepError> {
         let (agent, pgdata) = (self.agent, &self.agent.layout.pgdata);
         agent.board.set_phase(Phase::Restoring, "looking for the backup and the target");
-        let failed = |what| move |why: String| StepError::Bootstrap { what, why };
-        let (store, plan) = self.unless_cancelled(Box::pin(self.plan())).await?;
+        let store = connect_source(self.from).await?;
+        let plan = self.unless_cancelled(Box::pin(self.plan(&store))).await?;
         let (location, record) = (&plan.location, &plan.backup);
         agent.board.set_phase(Phase::Restoring, format!("restoring backup {}", record.id));
-        let patience = if self.register.rollback().is_some() { IN_PLACE_PATIENCE } else { LONG_PATIENCE };
+        let patience = decide_restore_patience(self.register);
         let store = store.with_long_patience(patience, &self.cancel);
-        let (settings, progress) =
-            (build_restore_settings().map_err(PostgresError::from)?, watch_progress(&agent.board));
         // The WAL behind the backup is read after the backup: retention leaves both for as long as this is held.
         let hold = self.unless_cancelled(async { Ok(BackupHold::take(&store, location).await) }).await?;
-        let hold = hold.map_err(|error| failed("failed to restore the backup")(describe_chain(&error)))?;
-        let outcome = restore_backup_with(&store, location, pgdata, &settings, progress, self.cancel.clone()).await;
-        let damaged = &agent.archive.damaged_backups;
-        let outcome = outcome
-            .map_err(|error| failed("failed to restore the backup")(damaged.note_failure(&record.id, &error)))?;
-        let prepared = Box::pin(plan.prepare(&store, pgdata)).await;
-        prepared.map_err(|error| failed("failed to prepare the recovery")(describe_chain(&error)))?;
-        let history = Some(plan.history.clone());
-        agent.archive.set_recovery_source(Some(RecoverySource { location: location.cluster.clone(), history }));
-        let role = Role::Recovery { target: plan.target.clone(), archived: true, timeline: Some(plan.timeline) };
+        let failed = |why| StepError::Bootstrap { what: "failed to restore the backup", why };
+        let hold = hold.map_err(|error| failed(describe_chain(&error)))?;
+        let (intent, damaged) = (self.describe_intent(&plan), &agent.archive.damaged_backups);
+        let sequel = take_up(&agent.layout, &intent)?;
+        let copy_bytes = match sequel {
+            Sequel::Anew | Sequel::Download => {
+                let outcome = download(agent, &store, location, &self.cancel).await?;
+                outcome.map_err(|error| failed(damaged.note_failure(&record.id, &error)))?.bytes
+            }
+            Sequel::Start | Sequel::Replay => record.tar_bytes,
+        };
         let Recovered { disabled, mut differences, last_transaction } =
-            self.unless_cancelled(run_recovery(agent, role, self.kind)).await?;
+            Box::pin(self.replay(&store, &plan, &intent, sequel)).await?;
         if self.kind == RecoveryKind::InPlace {
             self.unless_cancelled(Box::pin(origin::keep_origin(agent, &store, &location.cluster))).await?;
         }
@@ -131,70 +134,53 @@ impl Recovery<'_> {
             from: record.id.clone(),
             reason: reason + &render_disabled(&disabled),
             differences,
-            copy_bytes: Some(outcome.bytes),
+            copy_bytes: Some(copy_bytes),
             last_transaction: last_commit.or(last_transaction),
             ..SourceReport::default()
         })
     }
 
+    /// Replays the WAL behind the restored backup.
+    async fn replay(
+        &self,
+        store: &ObjectStore,
+        plan: &ProvenRecovery,
+        intent: &Intent,
+        sequel: Sequel,
+    ) -> Result<Recovered, StepError> {
+        let (agent, pgdata) = (self.agent, &self.agent.layout.pgdata);
+        // This is repeated for a replay that continues, because the archive may have got more timelines.
+        let failed =
+            |error| StepError::Bootstrap { what: "failed to prepare the recovery", why: describe_chain(&error) };
+        plan.prepare(store, pgdata).await.map_err(failed)?;
+        if sequel != Sequel::Replay {
+            // The first start replaces the source's configuration.
+            SourceFiles::keep(pgdata)?;
+            apply_signal_file(pgdata, Some("recovery.signal")).map_err(PostgresError::from)?;
+            note_stage(&agent.layout, intent, Stage::Replay)?;
+        }
+        let (location, history) = (plan.location.cluster.clone(), Some(plan.history.clone()));
+        agent.archive.set_recovery_source(Some(RecoverySource { location, history }));
+        let replay = Replay {
+            agent,
+            role: Role::Recovery { target: plan.target.clone(), archived: true, timeline: Some(plan.timeline) },
+            kind: self.kind,
+            source: SourceFiles::read_kept(pgdata)?,
+            wal: Some(WalSpan {
+                start: plan.backup.start_lsn,
+                end: plan.end,
+                segment_bytes: plan.backup.wal_segment_bytes,
+            }),
+        };
+        let recovered = self.unless_cancelled(replay.run()).await?;
+        let path = pgdata.join(KEPT_SOURCE_FILES);
+        fs::remove_file(&path).map_err(|source| StepError::Files { action: "remove", path, source })?;
+        Ok(recovered)
+    }
+
     /// For work that leaves no thread behind which writes into the data directory.
     async fn unless_cancelled<T>(&self, work: impl Future<Output = Result<T, StepError>>) -> Result<T, StepError> {
         self.cancel.run_until_cancelled(work).await.unwrap_or(Err(LeaseError::Lost(self.register.term).into()))
-    }
-
-    /// Finds out all that can be known before the download.
-    async fn plan(&self) -> Result<(ObjectStore, ProvenRecovery), StepError> {
-        let Self { agent, from, timeline, .. } = *self;
-        let store = connect_source(from).await?;
-        let question = RecoveryQuestion { timeline, ..RecoveryQuestion::new(self.target.clone(), Timestamp::now()) };
-        if self.kind != RecoveryKind::Copy {
-            let question = RecoveryQuestion { backup_id: Some(from.backup_id.clone()), ..question };
-            let plan = prove_recovery(&store, &from.cluster, &question).await.map_err(refuse)?;
-            return Ok((store, plan));
-        }
-        let question = RecoveryQuestion { search: agent.archive.search.clone(), ..question };
-        let plan = plan_copy(agent, &store, from, question).await?;
-        Ok((store, plan))
-    }
-}
-
-pub(crate) async fn connect_source(from: &BackupLocation) -> Result<ObjectStore, StepError> {
-    let failed = |error| StepError::Plan { what: "failed to reach the object store", why: describe_chain(&error) };
-    ObjectStore::connect(&from.cluster.store).await.map_err(failed)
-}
-
-/// Proves that another cluster's data can be recovered, opened by this image, and archived where the spec says.
-pub(crate) async fn plan_copy(
-    agent: &Agent,
-    store: &ObjectStore,
-    from: &BackupLocation,
-    question: RecoveryQuestion,
-) -> Result<ProvenRecovery, StepError> {
-    let question = RecoveryQuestion { failed: agent.archive.damaged_backups.list(), ..question };
-    let plan = plan_recovery(store, from, question).await.map_err(refuse)?;
-    validate_major(&plan.backup).await?;
-    Box::pin(origin::refuse_used_archive(agent, &plan.location.cluster.system_id, Some(&plan.backup))).await?;
-    Ok(plan)
-}
-
-/// PostgreSQL opens only data of its own major version.
-pub(super) async fn validate_major(backup: &BackupRecord) -> Result<(), StepError> {
-    let image = async { Binaries::observe()?.observe_major().await }.await.map_err(PostgresError::from)?;
-    let major = backup.server_version / 10_000;
-    let Some(image) = image.filter(|image| *image != major) else { return Ok(()) };
-    let why = format!(
-        "the backup {} is of PostgreSQL {major}, but the image runs {image}; set spec.version: {major}, or spec.image to such an image",
-        backup.id
-    );
-    Err(StepError::Plan { what: "this recovery is not possible", why })
-}
-
-fn refuse(error: ProofError) -> StepError {
-    let (what, why) = ("this recovery is not possible", describe_chain(&error));
-    match error {
-        // All the WAL was read to find that out, so it gets the longer pauses.
-        ProofError::NoRestorePoint { .. } => StepError::Bootstrap { what, why },
-        _ => StepError::Plan { what, why },
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use pgherd_core::{
     agent_api::{Demand, FollowerStage, Phase, SourceReport, Verdict},
     cluster::register::Register,
+    headway::Headway,
 };
 use tokio::time::{Instant, sleep};
 
@@ -41,7 +42,7 @@ const STORE_PATIENCE: Duration = Duration::from_secs(15);
 /// One wait for the end of the replay. After it the step is repeated.
 const REPLAY_PATIENCE: Duration = Duration::from_secs(5);
 
-/// The promotion itself may take so long, and so may the stop after it.
+/// One wait for the promotion itself, after which the step is repeated. The stop after the promotion may stand still for as long.
 const PROMOTE_PATIENCE: Duration = Duration::from_secs(60);
 
 /// A failed request to that store is repeated after this time.
@@ -84,11 +85,11 @@ pub async fn take_over(agent: &Agent, register: &Register) -> Result<(), StepErr
 
 /// Replays whatever the source's archive still offers, also on a timeline that is new.
 async fn replay_the_rest(agent: &Agent, followed: &mut Followed, watch: &mut SourceWatch) -> Result<(), StepError> {
-    let (feed, mut progress) = (&agent.archive.feed, (followed.reached.lsn, Instant::now()));
+    let (feed, mut headway) = (&agent.archive.feed, Headway::new(Instant::now()));
     watch.urge();
     let mut has_looked = false;
     let mut session = agent.server.postgres.connect(PATIENCE * 4).await?;
-    while progress.1.elapsed() < STORE_PATIENCE {
+    loop {
         let has_missed = has_looked && feed.has_missed();
         feed.retry_after(RETRY);
         if session.generation() != agent.server.postgres.generation() {
@@ -107,8 +108,11 @@ async fn replay_the_rest(agent: &Agent, followed: &mut Followed, watch: &mut Sou
             has_looked = true;
             feed.ask_again();
         }
-        if followed.reached.lsn > progress.0 {
-            progress = (followed.reached.lsn, Instant::now());
+        // A segment that has just arrived needs a moment before the replay shows it, and one record can take long.
+        let startup = agent.server.postgres.activity().startup;
+        headway.observe(Some((followed.reached.lsn, feed.last_brought(), startup)), Instant::now());
+        if headway.has_stalled(STORE_PATIENCE, Instant::now()) && !feed.is_downloading() {
+            break;
         }
         sleep(POLL).await;
     }

@@ -2,6 +2,7 @@
 
 mod copies;
 mod following;
+mod idle;
 mod moves;
 mod obstacles;
 mod old_manifests;

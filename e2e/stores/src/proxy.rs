@@ -3,7 +3,7 @@
 use std::{
     io::{self, Read, Write},
     net::{SocketAddr, TcpListener, TcpStream},
-    sync::{Arc, Mutex},
+    sync::{Arc, Condvar, Mutex},
     time::Duration,
 };
 
@@ -11,7 +11,7 @@ use percent_encoding::percent_decode_str;
 
 /// What is done to a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fault {
+pub enum Fault {
     /// 503 with `SlowDown`.
     SlowDown,
     /// 429, with which Google limits how often an object is written.
@@ -30,6 +30,8 @@ pub(crate) enum Fault {
     ErrorInside,
     /// The store does what it is asked, late.
     Slow,
+    /// The store gets the request only when the faults are healed.
+    Hold,
     /// The request is taken, and that is all.
     Stall,
     /// 501 with `NotImplemented`.
@@ -49,50 +51,73 @@ struct Rule {
 }
 
 /// A listening proxy; its threads end with the process.
-pub(crate) struct Proxy {
-    pub(crate) endpoint: String,
-    rules: Arc<Mutex<Vec<Rule>>>,
-    hits: Arc<Mutex<usize>>,
+pub struct Proxy {
+    pub endpoint: String,
+    shared: Arc<Shared>,
+}
+
+#[derive(Default)]
+struct Shared {
+    rules: Mutex<Vec<Rule>>,
+    healed: Condvar,
+    hits: Mutex<usize>,
+    requests: Mutex<Vec<String>>,
 }
 
 impl Proxy {
-    pub(crate) fn start(upstream: &str) -> Self {
+    pub fn start(upstream: &str) -> Self {
         Self::start_at("127.0.0.1:0", upstream)
     }
 
-    pub(crate) fn start_at(address: &str, upstream: &str) -> Self {
+    pub fn start_at(address: &str, upstream: &str) -> Self {
         let upstream: SocketAddr = upstream.trim_start_matches("http://").parse().unwrap();
         let listener = TcpListener::bind(address).unwrap();
         let endpoint = format!("http://{}", listener.local_addr().unwrap());
-        let (rules, hits) = (Arc::new(Mutex::new(Vec::new())), Arc::new(Mutex::new(0)));
-        let (shared, counter) = (Arc::clone(&rules), Arc::clone(&hits));
+        let proxy = Self { endpoint, shared: Arc::default() };
+        let shared = Arc::clone(&proxy.shared);
         std::thread::spawn(move || {
             for client in listener.incoming().flatten() {
-                let (rules, hits) = (Arc::clone(&shared), Arc::clone(&counter));
+                let shared = Arc::clone(&shared);
                 // A connection that breaks is what this is for.
-                std::thread::spawn(move || drop(converse(client, upstream, &rules, &hits)));
+                std::thread::spawn(move || drop(converse(client, upstream, &shared)));
             }
         });
-        Self { endpoint, rules, hits }
+        proxy
     }
 
     /// From now on `fault` befalls each `every`-th request whose head `applies`, `times` times.
-    pub(crate) fn inject(
-        &self,
-        fault: Fault,
-        times: usize,
-        every: usize,
-        applies: impl Fn(&str) -> bool + Send + 'static,
-    ) {
+    pub fn inject(&self, fault: Fault, times: usize, every: usize, applies: impl Fn(&str) -> bool + Send + 'static) {
         let rule = Rule { applies: Box::new(applies), left: times, every, fault, seen: 0 };
-        self.rules.lock().unwrap().push(rule);
+        self.shared.rules.lock().unwrap().push(rule);
     }
 
     /// Ends all faults; says how many requests they befell.
-    pub(crate) fn heal(&self) -> usize {
-        self.rules.lock().unwrap().clear();
-        std::mem::take(&mut *self.hits.lock().unwrap())
+    pub fn heal(&self) -> usize {
+        self.shared.rules.lock().unwrap().clear();
+        self.shared.healed.notify_all();
+        std::mem::take(&mut *self.shared.hits.lock().unwrap())
     }
+
+    /// How many requests the faults have befallen since they were last healed.
+    pub fn hits(&self) -> usize {
+        *self.shared.hits.lock().unwrap()
+    }
+
+    /// The first lines of all requests so far that contain `text`.
+    pub fn requests_with(&self, text: &str) -> Vec<String> {
+        self.shared.requests.lock().unwrap().iter().filter(|line| line.contains(text)).cloned().collect()
+    }
+}
+
+/// Notes the request, and holds it back if that is its fault.
+fn admit(shared: &Shared, head: &str) -> Option<Fault> {
+    shared.requests.lock().unwrap().extend(head.lines().next().map(str::to_owned));
+    let fault = decide_fault(&shared.rules, head)?;
+    *shared.hits.lock().unwrap() += 1;
+    if fault == Fault::Hold {
+        drop(shared.healed.wait_while(shared.rules.lock().unwrap(), |rules| !rules.is_empty()).unwrap());
+    }
+    Some(fault)
 }
 
 fn decide_fault(rules: &Mutex<Vec<Rule>>, head: &str) -> Option<Fault> {
@@ -111,20 +136,12 @@ fn decide_fault(rules: &Mutex<Vec<Rule>>, head: &str) -> Option<Fault> {
 }
 
 /// One request for each connection: the store is asked to close after its answer.
-fn converse(
-    mut client: TcpStream,
-    upstream: SocketAddr,
-    rules: &Mutex<Vec<Rule>>,
-    hits: &Mutex<usize>,
-) -> io::Result<()> {
+fn converse(mut client: TcpStream, upstream: SocketAddr, shared: &Shared) -> io::Result<()> {
     let head = read_head(&mut client)?;
     let text = String::from_utf8_lossy(&head).into_owned();
     let length = find_content_length(&text).unwrap_or(0);
     // The client for Google encodes every slash and dot of a key.
-    let fault = decide_fault(rules, &percent_decode_str(&text).decode_utf8_lossy());
-    if fault.is_some() {
-        *hits.lock().unwrap() += 1;
-    }
+    let fault = admit(shared, &percent_decode_str(&text).decode_utf8_lossy());
     let mut body = (&client).take(length);
     match fault {
         Some(Fault::ResetAt(hundredths)) => {

@@ -1,0 +1,68 @@
+//! The object store fails while a restore replays WAL.
+
+use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister};
+use pgherd_core::{
+    agent_api::{Bootstrap, Phase, RecoveryTarget},
+    backup::record::BackupLocation,
+    cluster::register::{Register, VoterSet},
+};
+use pgherd_test_stores::proxy::{Fault, Proxy};
+
+use crate::{
+    origins::write_and_archive,
+    restores::back_up,
+    support::{
+        Cluster,
+        archive::CLIENT,
+        minio::{self, Minio},
+        takeover::{bring_up, first_register, session, wait_for, wait_write},
+    },
+};
+
+fn build_cluster() -> Cluster {
+    let register = Register { quorum: VoterSet::default(), ..first_register() };
+    let mut cluster = Cluster::new(MemoryRegister::new(register), 1);
+    cluster.stand_in(CLIENT);
+    cluster.config.store = None;
+    cluster.config.initdb.wal_segment_size = Some(1);
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_replay_waits_for_a_store_that_answers_503_and_says_so() {
+    if minio::ran_as_postgres("replay_outage::the_replay_waits_for_a_store_that_answers_503_and_says_so") {
+        return;
+    }
+    let mut original = build_cluster();
+    let minio = Minio::start(original.root.path()).await;
+    original.config.store = Some(minio.config.clone());
+    let source = bring_up(&original, 1).await.pop().unwrap();
+    back_up(&source).await;
+    write_and_archive(&source).await;
+    wait_write(&source, "CREATE TABLE public.rows AS SELECT generate_series(1, 100)").await;
+    write_and_archive(&source).await;
+    let segment = source.agent.board.status().archive.last_archived.unwrap();
+    write_and_archive(&source).await;
+    let mut location = own_location(&source.agent).unwrap();
+    source.terminate().await;
+
+    let (proxy, failing) = (Proxy::start(&minio.config.endpoint), format!("{segment}.zst"));
+    let outage = Fault::Answer("503 Service Unavailable", "ServiceUnavailable");
+    proxy.inject(outage, usize::MAX, 1, move |head| head.contains(&failing));
+    location.store.endpoint.clone_from(&proxy.endpoint);
+    let (mut cluster, from) = (build_cluster(), BackupLocation { cluster: location, backup_id: String::new() });
+    cluster.config.bootstrap = Bootstrap::Recovery { from, target: RecoveryTarget::Latest, timeline: None };
+    let copy = cluster.start("c-0", "uid-0");
+    let waiting = format!("waiting for the object store to deliver the WAL file {segment}: ");
+    let told =
+        wait_for(&copy, "waiting", |status| status.message.contains(&waiting) || status.phase == Phase::Failed).await;
+    assert!(told.phase != Phase::Failed && told.message.contains("ServiceUnavailable"), "{}", told.message);
+    let downloads = proxy.requests_with("base.tar").len();
+    proxy.heal();
+
+    let status = wait_for(&copy, "restored", |status| status.phase == Phase::Primary).await;
+    assert_eq!((status.message.as_str(), proxy.requests_with("base.tar").len()), ("", downloads));
+    let rows = session(&copy, "app").await.query("SELECT count(*) FROM public.rows", &[]).await.unwrap();
+    assert_eq!(rows[0].get::<_, i64>(0), 100);
+    copy.terminate().await;
+}
