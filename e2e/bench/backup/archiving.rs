@@ -1,5 +1,5 @@
-//! How fast WAL goes into the archive: the same segments wait for each tool, and PostgreSQL's own archiver calls its archive_command
-//! for one after the other.
+//! How fast WAL goes into the archive and comes back. The same segments wait for each tool, and PostgreSQL's own archiver calls its
+//! archive_command for one after the other. A loop then calls its restore_command in the same way.
 
 use std::{
     fs,
@@ -12,20 +12,37 @@ use serde::Serialize;
 use tokio::process::Child;
 
 use crate::{
+    figures::Figures,
+    link::Link,
     meter::{Cost, Meter},
-    peers::{PEERS, PGHERD, Peer},
+    peers::{PGHERD, Peer},
     place::{Place, Side},
     servers::Server,
     stand_in::ready_segments,
 };
 
-/// Who archives: its name in the table, the peer, and the function that gives its archive_command.
-const ARCHIVERS: [(&str, &str, &str); 5] = [
-    ("pgherd", PGHERD, "archive_command_agent"),
-    ("pgbackrest", "pgbackrest", "archive_command"),
-    ("pgbackrest, asynchronous", "pgbackrest", "archive_command_ahead"),
-    ("barman", "barman", "archive_command"),
-    ("wal-rus", "wal-rus", "archive_command"),
+/// One way to archive.
+struct Archiver {
+    /// Its name in the table.
+    name: &'static str,
+    peer: &'static str,
+    /// The function that gives its archive_command.
+    function: &'static str,
+    /// It works on many segments at once. Only these are also measured on the hosted store, and while they fetch.
+    is_parallel: bool,
+}
+
+const ARCHIVERS: [Archiver; 5] = [
+    Archiver { name: "pgherd", peer: PGHERD, function: "archive_command_agent", is_parallel: true },
+    Archiver { name: "pgbackrest", peer: "pgbackrest", function: "archive_command", is_parallel: false },
+    Archiver {
+        name: "pgbackrest, asynchronous",
+        peer: "pgbackrest",
+        function: "archive_command_ahead",
+        is_parallel: true,
+    },
+    Archiver { name: "barman", peer: "barman", function: "archive_command", is_parallel: false },
+    Archiver { name: "wal-rus", peer: "wal-rus", function: "archive_command", is_parallel: false },
 ];
 const LIMIT: Duration = Duration::from_secs(300);
 const POLL: Duration = Duration::from_millis(10);
@@ -34,44 +51,23 @@ const POLL: Duration = Duration::from_millis(10);
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Rate {
+    /// `archived` or `fetched`.
+    pub(crate) work: &'static str,
+    pub(crate) link: &'static str,
     pub(crate) archiver: &'static str,
     pub(crate) segments: usize,
     pub(crate) segments_per_second: f64,
     pub(crate) cost: Cost,
 }
 
-/// Measures all that are here. What fails is said instead.
-pub(crate) async fn measure_all(
-    place: &Place,
-    server: &Server<'_>,
-    segments: u64,
-    is_here: impl Fn(&Peer) -> bool,
-) -> Result<Vec<std::result::Result<Rate, String>>> {
-    let waiting = Waiting::make(place, server, segments).await?;
-    let mut rates = Vec::new();
-    for (name, peer, function) in ARCHIVERS {
-        let Some(peer) = PEERS.iter().find(|candidate| candidate.name == peer && is_here(candidate)) else { continue };
-        let rate =
-            waiting.measure(place, server, name, peer, function).await.map_err(|error| format!("{name}: {error}"));
-        server.set_archive_command("").await?;
-        peer.forget(place).await?;
-        println!(
-            "archiving: {}",
-            rate.as_ref().map_or_else(Clone::clone, |rate| format!("{name} {:.1}/s", rate.segments_per_second))
-        );
-        rates.push(rate);
-    }
-    Ok(rates)
-}
-
 /// Segments that PostgreSQL keeps and has marked as ready.
-struct Waiting {
+pub(crate) struct Waiting {
     pg_wal: PathBuf,
     names: Vec<String>,
 }
 
 impl Waiting {
-    async fn make(place: &Place, server: &Server<'_>, segments: u64) -> Result<Self> {
+    pub(crate) async fn make(place: &Place, server: &Server<'_>, segments: u64) -> Result<Self> {
         server.set_archive_command("").await?;
         // None is removed at a checkpoint, so that each tool finds them.
         server.sql("ALTER SYSTEM SET wal_keep_size = '1TB'").await?;
@@ -102,14 +98,53 @@ impl Waiting {
         self.names.iter().rev().all(|name| self.status(name, "done").exists())
     }
 
-    async fn measure(
+    /// Measures those of `here` that suit the link. What fails is noted as a failure.
+    pub(crate) async fn measure_all(
         &self,
         place: &Place,
         server: &Server<'_>,
-        name: &'static str,
-        peer: &Peer,
-        function: &str,
-    ) -> Result<Rate> {
+        link: Link,
+        here: &[&Peer],
+        figures: &mut Figures,
+    ) -> Result<()> {
+        for archiver in ARCHIVERS.iter().filter(|archiver| archiver.is_parallel || link != Link::Hosted) {
+            let Some(peer) = here.iter().find(|peer| peer.name == archiver.peer) else { continue };
+            let mut costs = vec![("archived", self.archive(place, server, peer, archiver.function).await)];
+            server.set_archive_command("").await?;
+            if archiver.is_parallel && costs.iter().all(|(_, cost)| cost.is_ok()) {
+                costs.push(("fetched", self.fetch(place, server, peer).await));
+            }
+            peer.forget(place).await?;
+            for (work, cost) in costs {
+                let (link, archiver, segments) = (link.name(), archiver.name, self.names.len());
+                match cost {
+                    Ok(cost) => {
+                        let segments_per_second = segments as f64 / cost.seconds;
+                        println!("WAL {work}, {link}, {archiver}: {segments_per_second:.1} segments/s");
+                        figures.archiving.push(Rate { work, link, archiver, segments, segments_per_second, cost });
+                    }
+                    Err(error) => figures.failures.push(format!("WAL {work}, {link}, {archiver}: {error}")),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Fetches all segments, and then compares them with those in pg_wal.
+    async fn fetch(&self, place: &Place, server: &Server<'_>, peer: &Peer) -> Result<Cost> {
+        let _stand_in = if peer.name == PGHERD { Some(start_stand_in(place, server).await?) } else { None };
+        place.run(Side::Other, &["mkdir", "-p", "/work/fetched"]).await?;
+        let cost = peer.measure(place, "fetch", &[format!("SEGMENTS={}", self.names.join(" "))]).await?;
+        for name in &self.names {
+            if fs::read(place.work("fetched").join(name))? != fs::read(self.pg_wal.join(name))? {
+                return Err(format!("{name} came back as something else").into());
+            }
+        }
+        fs::remove_dir_all(place.work("fetched"))?;
+        Ok(cost)
+    }
+
+    async fn archive(&self, place: &Place, server: &Server<'_>, peer: &Peer, function: &str) -> Result<Cost> {
         peer.call(place, "prepare").await?;
         let _stand_in = if peer.name == PGHERD { Some(start_stand_in(place, server).await?) } else { None };
         for name in self.names.iter().filter(|name| !self.status(name, "ready").exists()) {
@@ -127,9 +162,7 @@ impl Waiting {
             looks.tick().await;
             meter.look()?;
         }
-        let cost = meter.stop()?;
-        let segments_per_second = self.names.len() as f64 / cost.seconds;
-        Ok(Rate { archiver: name, segments: self.names.len(), segments_per_second, cost })
+        meter.stop()
     }
 }
 

@@ -4,7 +4,10 @@ use clap::ValueEnum;
 use pgherd_e2e::Result;
 use tokio::process::Command;
 
-use crate::place::Host;
+use crate::{
+    peers::{PGHERD, PGHERD_LOCAL, Peer},
+    place::{Host, Place, Side},
+};
 
 /// How fast the instance and the Job can each send and receive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -13,6 +16,8 @@ pub(crate) enum Link {
     Unlimited,
     /// 1 Gbit/s in each direction.
     Gigabit,
+    /// Through [`crate::hosted`], with 16 processes and asynchronous archiving for pgBackRest.
+    Hosted,
 }
 
 impl Link {
@@ -20,11 +25,19 @@ impl Link {
         match self {
             Self::Unlimited => "no limit",
             Self::Gigabit => "1 Gbit/s",
+            Self::Hosted => "hosted store",
         }
     }
 
-    /// Sets this speed for both directions of both hosts.
-    pub(crate) async fn apply(self) -> Result<()> {
+    /// Whether this peer is configured for this link.
+    pub(crate) fn serves(self, peer: &Peer) -> bool {
+        self != Self::Hosted || [PGHERD, PGHERD_LOCAL, "earlier", "pgbackrest"].contains(&peer.name)
+    }
+
+    /// Sets this speed for both directions of both hosts, and gives the tools their configuration for it.
+    pub(crate) async fn apply(self, place: &Place) -> Result<()> {
+        let folder = if self == Self::Hosted { "/work/keys/hosted/." } else { "/work/keys/direct/." };
+        place.run(Side::Other, &["cp", "-r", folder, "/work/keys"]).await?;
         let rate = (self == Self::Gigabit).then_some("1gbit");
         for host in [Host::Instance, Host::Job] {
             limit_sending(host, rate).await?;

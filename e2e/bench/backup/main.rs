@@ -9,6 +9,7 @@ mod azurite;
 mod compare;
 mod copy;
 mod figures;
+mod hosted;
 mod levels;
 mod link;
 mod load;
@@ -22,6 +23,7 @@ mod table;
 
 use std::path::PathBuf;
 
+use archiving::Waiting;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use figures::{Figures, Machine, Run, SetFigures};
 use link::Link;
@@ -32,8 +34,8 @@ use servers::Server;
 use sets::Set;
 use stand_in::StandInArgs;
 
-/// Segments of WAL that are archived for each GiB of the data, and at least.
-const SEGMENTS: f64 = 16.0;
+/// Segments of WAL that are archived for each GiB of the data. They fill the widest window several times.
+const SEGMENTS: f64 = 48.0;
 
 #[derive(Parser)]
 struct Cli {
@@ -58,7 +60,7 @@ enum Part {
     Backup,
     /// A restore of each of these backups, and copies of the instance.
     Restore,
-    /// WAL archiving, on the first set of data.
+    /// The archiving and fetching of WAL, on the first set of data.
     Archiving,
     /// Backups beside a pgbench, on the first set of data.
     Load,
@@ -89,7 +91,7 @@ struct RunArgs {
     /// Sets of data.
     #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Set::Tables, Set::Shop, Set::Random, Set::Small])]
     data: Vec<Set>,
-    /// Speeds of the network. A limit is tried only on the sets tables and shop.
+    /// Speeds of the network. Gigabit is tried only on the sets tables and shop.
     #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Link::Unlimited, Link::Gigabit])]
     links: Vec<Link>,
     /// What to measure.
@@ -129,6 +131,7 @@ async fn run(args: &RunArgs) -> Result<()> {
         absent: NOT_MEASURED.iter().map(|(name, why)| ((*name).to_owned(), (*why).to_owned())).collect(),
         ..Figures::default()
     };
+    Link::Unlimited.apply(&place).await?;
     let mut here = Vec::new();
     for peer in PEERS.iter().filter(|peer| args.is_wanted(peer)) {
         match peer.observe(&place).await {
@@ -146,6 +149,7 @@ async fn run(args: &RunArgs) -> Result<()> {
     figures.versions.insert("postgres", place.run(Side::Other, &["postgres", "--version"]).await?);
     figures.versions.insert("minio", place.run(Side::Other, &["minio", "--version"]).await?);
     let _store = servers::start_store(&place).await?;
+    hosted::start().await?;
     let _azurite = match here.iter().any(|peer| peer.name == PGHERD_AZURITE) {
         true => Some(azurite::start(&place).await?),
         false => None,
@@ -166,25 +170,23 @@ async fn measure_set(place: &Place, args: &RunArgs, set: Set, here: &[&Peer], fi
     let (bytes, files) = sets::size_of(&place.work("data"))?;
     println!("{}: {} MB in {files} files", set.name(), bytes / 1_000_000);
     let is_first = args.data.first() == Some(&set);
-    let is_tried = |link: &&Link| **link == Link::Unlimited || matches!(set, Set::Tables | Set::Shop);
+    let is_tried = |link: &&Link| **link != Link::Gigabit || matches!(set, Set::Tables | Set::Shop);
     for link in args.links.iter().filter(is_tried).filter(|_| args.parts.contains(&Part::Backup)) {
         let (set, rows, ratios) = (set.name(), Vec::new(), Vec::new());
         figures.sets.push(SetFigures { set, link: link.name(), bytes, files, rows, ratios });
-        link.apply().await?;
-        take_turns(place, args, &server, here, figures).await?;
+        link.apply(place).await?;
+        let served: Vec<&Peer> = here.iter().copied().filter(|peer| link.serves(peer)).collect();
+        take_turns(place, args, &server, &served, figures).await?;
     }
-    Link::Unlimited.apply().await?;
     if is_first && args.parts.contains(&Part::Archiving) {
-        let wanted = |peer: &Peer| here.iter().any(|here| here.name == peer.name);
-        let segments = (SEGMENTS * args.gib).max(8.0) as u64;
-        for rate in archiving::measure_all(place, &server, segments, wanted).await? {
-            match rate {
-                Ok(rate) => figures.archiving.push(rate),
-                Err(failure) => figures.failures.push(failure),
-            }
+        let waiting = Waiting::make(place, &server, (SEGMENTS * args.gib).max(8.0) as u64).await?;
+        for link in &args.links {
+            link.apply(place).await?;
+            waiting.measure_all(place, &server, *link, here, figures).await?;
+            figures.keep(&args.out)?;
         }
-        figures.keep(&args.out)?;
     }
+    Link::Unlimited.apply(place).await?;
     if is_first
         && args.parts.contains(&Part::Levels)
         && let Some(peer) = here.iter().find(|peer| peer.name == PGHERD)

@@ -66,6 +66,47 @@ certificates() {
   ) 2>"$WORK/log/openssl.log" || die "making the servers' certificate failed: $(cat "$WORK/log/openssl.log")"
 }
 
+# configure_link NAME PORT PROCESSES ASYNCHRONOUS : the files that link.rs copies into keys/. The last two arguments are pgBackRest's.
+configure_link() {
+  local folder=$WORK/keys/$1 name
+  mkdir "$folder"
+  for name in pgherd pgherd-local earlier earlier-local; do
+    cat >"$folder/$name.json" <<END
+{"store": {"endpoint": "https://store:$2", "bucket": "backups", "prefix": "$name", "pathStyle": true,
+ "credentialsDir": "/work/keys", "caFile": "/work/tls/ca.crt"}, "cluster": "bench", "systemId": "", "backupId": ""}
+END
+  done
+  cat >"$folder/pgbackrest.conf" <<END
+[global]
+repo1-type=s3
+repo1-path=/pgbackrest
+repo1-s3-bucket=backups
+repo1-s3-endpoint=store
+repo1-storage-port=$2
+repo1-storage-ca-file=/work/tls/ca.crt
+repo1-s3-uri-style=path
+repo1-s3-region=us-east-1
+repo1-s3-key=$(<"$WORK/keys/accessKeyId")
+repo1-s3-key-secret=$(<"$WORK/keys/secretAccessKey")
+repo1-bundle=y
+repo1-retention-full=9
+compress-type=zst
+compress-level=1
+process-max=$3
+archive-async=$4
+start-fast=y
+log-level-console=warn
+log-level-file=off
+lock-path=/work/lock
+spool-path=/work/spool
+
+[bench]
+pg1-path=/work/data
+pg1-socket-path=/work/run
+pg1-user=postgres
+END
+}
+
 # Every tool reads the same random credentials from the file that it knows.
 configure() {
   local user secret
@@ -79,46 +120,14 @@ configure() {
 {"version": "10", "aliases": {"store": {"url": "https://store:9000", "accessKey": "$user", "secretKey": "$secret",
  "api": "s3v4", "path": "on"}}}
 END
-  local name
-  for name in pgherd pgherd-local earlier earlier-local; do
-    cat >"$WORK/keys/$name.json" <<END
-{"store": {"endpoint": "https://store:9000", "bucket": "backups", "prefix": "$name", "pathStyle": true,
- "credentialsDir": "/work/keys", "caFile": "/work/tls/ca.crt"}, "cluster": "bench", "systemId": "", "backupId": ""}
-END
-  done
+  configure_link direct 9000 2 n
+  # As in hosted.rs.
+  configure_link hosted 9100 16 y
   printf %s "$secret" | base64 >"$WORK/keys/accountKey"
   cat >"$WORK/keys/pgherd-azurite.json" <<END
 {"store": {"endpoint": "https://store:10000", "bucket": "backups", "prefix": "pgherd", "pathStyle": true,
  "cloud": {"azure": {"account": "pgherdtest"}}, "credentialsDir": "/work/keys", "caFile": "/work/tls/ca.crt"},
  "cluster": "bench", "systemId": "", "backupId": ""}
-END
-  cat >"$WORK/keys/pgbackrest.conf" <<END
-[global]
-repo1-type=s3
-repo1-path=/pgbackrest
-repo1-s3-bucket=backups
-repo1-s3-endpoint=store
-repo1-storage-port=9000
-repo1-storage-ca-file=/work/tls/ca.crt
-repo1-s3-uri-style=path
-repo1-s3-region=us-east-1
-repo1-s3-key=$user
-repo1-s3-key-secret=$secret
-repo1-bundle=y
-repo1-retention-full=9
-compress-type=zst
-compress-level=1
-process-max=2
-start-fast=y
-log-level-console=warn
-log-level-file=off
-lock-path=/work/lock
-spool-path=/work/spool
-
-[bench]
-pg1-path=/work/data
-pg1-socket-path=/work/run
-pg1-user=postgres
 END
   printf 'export AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s\n' "$user" "$secret" >"$WORK/keys/env"
 }

@@ -34,6 +34,8 @@ pub(crate) enum Set {
     Shop,
     /// Random bytes, which don't compress at all; half the size.
     Random,
+    /// As much of them in 32 tables, so that a tool can give each of its processes a file.
+    Noise,
     /// Thousands of small tables.
     Small,
     /// An application's rows: numbers, times, words and random keys, which take less than half when they are compressed.
@@ -46,6 +48,7 @@ impl Set {
             Self::Tables => "tables",
             Self::Shop => "shop",
             Self::Random => "random",
+            Self::Noise => "noise",
             Self::Small => "small",
             Self::Orders => "orders",
         }
@@ -60,11 +63,8 @@ impl Set {
                 place.run(Side::Other, &pgbench).await.map(drop)?;
             }
             Self::Shop => fill_shops(place, server, whole(gib * GIB * 2.0 / 3.0 / SHOP)).await?,
-            Self::Random => {
-                // Not compressed by the server either, which would try.
-                server.sql("CREATE TABLE noise (bytes bytea STORAGE PLAIN)").await?;
-                copy_noise(place, whole(gib * GIB / 2.0 / 2_048.0)).await?;
-            }
+            Self::Random => fill_noise(place, server, 1, gib * GIB / 2.0).await?,
+            Self::Noise => fill_noise(place, server, 32, gib * GIB / 2.0).await?,
             Self::Small => {
                 // A transaction keeps a lock for each new table, so it makes a hundred.
                 let make = format!(
@@ -119,22 +119,23 @@ fn whole(value: f64) -> u64 {
     value.max(1.0) as u64
 }
 
-/// Copies rows of random bytes into the table `noise`, in PostgreSQL's binary format.
-async fn copy_noise(place: &Place, rows: u64) -> Result<()> {
-    let copy = [
-        "psql",
-        "-Xq",
-        "-h/work/run",
-        "-Upostgres",
-        "-vON_ERROR_STOP=1",
-        "-c",
-        "COPY noise FROM STDIN BINARY",
-        "postgres",
-    ];
+async fn fill_noise(place: &Place, server: &Server<'_>, tables: u32, bytes: f64) -> Result<()> {
+    let mut noise = Noise(0x9e37_79b9_7f4a_7c15);
+    for table in (0..tables).map(|number| format!("noise_{number}")) {
+        // Not compressed by the server either, which would try.
+        server.sql(&format!("CREATE TABLE {table} (bytes bytea STORAGE PLAIN)")).await?;
+        copy_noise(place, &table, whole(bytes / f64::from(tables) / 2_048.0), &mut noise).await?;
+    }
+    Ok(())
+}
+
+/// Copies rows of random bytes into a table, in PostgreSQL's binary format.
+async fn copy_noise(place: &Place, table: &str, rows: u64, noise: &mut Noise) -> Result<()> {
+    let statement = format!("COPY {table} FROM STDIN BINARY");
+    let copy = ["psql", "-Xq", "-h/work/run", "-Upostgres", "-vON_ERROR_STOP=1", "-c", &statement, "postgres"];
     let mut child = place.command(Side::Other, &copy).stdin(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let mut input = child.stdin.take().ok_or("psql has no input")?;
     input.write_all(b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0").await?;
-    let mut noise = Noise(0x9e37_79b9_7f4a_7c15);
     let mut chunk = Vec::new();
     for _ in 0..rows {
         // One column, of so many bytes.

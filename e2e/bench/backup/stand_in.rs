@@ -1,11 +1,9 @@
-//! Stands in for pgherd's agent, which needs Kubernetes: `pgherd archive-wal` asks it over the agent's socket, in the agent's words, and it
-//! brings segments into the archive by the same code, four ahead. What it lacks are the agent's checks of its own role.
+//! Stands in for pgherd's agent, which needs Kubernetes. `pgherd archive-wal` and `pgherd restore-wal` ask it over the agent's socket,
+//! and it moves segments by the agent's code, in the windows of a pod with 4 GiB of memory. It lacks the agent's checks of its own role.
 
 use std::{
-    collections::HashMap,
     fs,
     path::{Path, PathBuf},
-    sync::Arc,
 };
 
 use clap::Args;
@@ -15,18 +13,21 @@ use pgherd_agent::{
 };
 use pgherd_backup::{
     store::ObjectStore,
-    wal::{self, PushOutcome, WalError},
+    wal::{self, Downloads, UploadRoom, Uploader, Uploads},
 };
-use pgherd_core::backup::record::{BackupLocation, ClusterLocation};
+use pgherd_core::backup::{
+    record::{BackupLocation, ClusterLocation},
+    windows::{Allowance, Beside},
+};
 use pgherd_e2e::Result;
 use tokio::{
     io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
     net::UnixListener,
-    task::JoinHandle,
 };
 
-/// As many segments of 16 MiB as the agent brings ahead.
-const AHEAD: usize = 4;
+const POD: Allowance = Allowance { memory: Some(4 << 30), parallelism: None };
+/// PostgreSQL does not restart meanwhile.
+const RUN: u64 = 0;
 
 #[derive(Args)]
 pub(crate) struct StandInArgs {
@@ -46,12 +47,12 @@ pub(crate) async fn serve(args: StandInArgs) -> Result<()> {
     let location: BackupLocation = serde_json::from_slice(&fs::read(&args.location)?)?;
     let location = ClusterLocation { system_id: args.system_id, ..location.cluster };
     let store = ObjectStore::connect(&location.store).await?;
-    let archive = Archive { store, location, pg_wal: args.data.join("pg_wal") };
-    let archive = Arc::new(archive);
+    let uploader = Uploader { store, location, window: POD.wal(Beside::Server), room: UploadRoom::default() };
+    let (uploads, downloads) = (Uploads::default(), Downloads::default());
+    let archive = Archive { uploader, uploads, downloads, pg_wal: args.data.join("pg_wal") };
     let socket = Layout::pod().agent_socket();
     fs::create_dir_all(socket.parent().ok_or("the socket has no folder")?)?;
     let listener = UnixListener::bind(&socket)?;
-    let mut ahead = HashMap::new();
     // PostgreSQL's archiver asks for one file after the other.
     loop {
         let (stream, _) = listener.accept().await?;
@@ -59,9 +60,10 @@ pub(crate) async fn serve(args: StandInArgs) -> Result<()> {
         let mut line = String::new();
         BufReader::new(read).read_line(&mut line).await?;
         let answer = match serde_json::from_str(&line)? {
-            Request::Archive { name, .. } => archive.push(&mut ahead, &name).await,
-            Request::Restore { .. } => Answer::Absent,
+            Request::Archive { name, .. } => archive.push(&name).await,
+            Request::Restore { name, path } => archive.fetch(&name, Path::new(&path)).await,
         };
+        let answer = answer.unwrap_or_else(|error| Answer::Failed(error.to_string()));
         let mut text = serde_json::to_vec(&answer)?;
         text.push(b'\n');
         write.write_all(&text).await?;
@@ -69,38 +71,29 @@ pub(crate) async fn serve(args: StandInArgs) -> Result<()> {
 }
 
 struct Archive {
-    store: ObjectStore,
-    location: ClusterLocation,
+    uploader: Uploader,
+    uploads: Uploads,
+    downloads: Downloads,
     pg_wal: PathBuf,
 }
 
-type Begun = HashMap<String, JoinHandle<std::result::Result<PushOutcome, WalError>>>;
-
 impl Archive {
-    async fn push(self: &Arc<Self>, ahead: &mut Begun, name: &str) -> Answer {
-        let asked = ahead.remove(name).unwrap_or_else(|| self.begin(name));
-        for next in self.ready(name).unwrap_or_default() {
-            ahead.entry(next).or_insert_with_key(|next| self.begin(next));
+    async fn push(&self, name: &str) -> Result<Answer> {
+        if !self.uploads.is_well_ahead(&self.uploader, RUN, name) {
+            let ready = ready_segments(&self.pg_wal)?.into_iter().filter(|ready| ready.as_str() >= name);
+            self.uploads.fill(&self.uploader, RUN, &self.pg_wal, ready);
         }
-        match asked.await {
-            Ok(Ok(_)) => Answer::Done,
-            Ok(Err(error)) => Answer::Failed(error.to_string()),
-            Err(error) => Answer::Failed(error.to_string()),
-        }
+        self.uploads.push(&self.uploader, RUN, &self.pg_wal.join(name), name).await?;
+        Ok(Answer::Done)
     }
 
-    fn begin(self: &Arc<Self>, name: &str) -> JoinHandle<std::result::Result<PushOutcome, WalError>> {
-        let (archive, name) = (Arc::clone(self), name.to_owned());
-        let file = self.pg_wal.join(&name);
-        tokio::spawn(async move { wal::push(&archive.store, &archive.location, &file, &name).await })
-    }
-
-    /// The segments after this one that are marked as ready.
-    fn ready(&self, name: &str) -> std::io::Result<Vec<String>> {
-        let mut ready = ready_segments(&self.pg_wal)?;
-        ready.retain(|other| other.as_str() > name);
-        ready.truncate(AHEAD);
-        Ok(ready)
+    async fn fetch(&self, name: &str, dest: &Path) -> Result<Answer> {
+        let Uploader { store, location, .. } = &self.uploader;
+        let Some(content) = self.downloads.read(store, location, name, POD.wal(Beside::Replay)).await? else {
+            return Ok(Answer::Absent);
+        };
+        wal::place(content, dest).await?;
+        Ok(Answer::Done)
     }
 }
 

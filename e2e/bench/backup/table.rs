@@ -1,6 +1,7 @@
 //! The figures as tables for people, in Markdown.
 
 use crate::{
+    archiving::Rate,
     figures::{Figures, Row, SetFigures},
     levels::Levels,
     meter::Cost,
@@ -13,17 +14,10 @@ pub(crate) fn render(figures: &Figures) -> String {
         lines.extend(render_set(set));
     }
     if !figures.archiving.is_empty() {
-        lines.push("\n| archiving | segments/s | CPU s of tool + PostgreSQL + MinIO, for all | segments |".to_owned());
-        lines.push("|---|---|---|---|".to_owned());
-        lines.extend(figures.archiving.iter().map(|rate| {
-            format!(
-                "| {} | {:.1} | {} | {} |",
-                rate.archiver,
-                rate.segments_per_second,
-                processor(&rate.cost),
-                rate.segments
-            )
-        }));
+        let head =
+            "| WAL | link | tool | segments/s | CPU s of tool + PostgreSQL + MinIO, for all | peak MB | segments |";
+        lines.push(format!("\n{head}\n|---|---|---|---|---|---|---|"));
+        lines.extend(figures.archiving.iter().map(render_rate));
     }
     if !figures.loaded.is_empty() {
         lines.push("\n| beside pgbench | transactions/s before | during | kept | backup s | held back by |".to_owned());
@@ -45,6 +39,13 @@ pub(crate) fn render(figures: &Figures) -> String {
     lines.extend(figures.absent.iter().map(|(name, why)| format!("not measured: {name}: {why}")));
     lines.extend(figures.failures.iter().map(|failure| format!("FAILED: {failure}")));
     lines.join("\n")
+}
+
+/// What `archive_command` starts runs on PostgreSQL's account, so its memory is not known.
+fn render_rate(rate: &Rate) -> String {
+    let Rate { work, link, archiver, segments, segments_per_second, cost } = rate;
+    let usage = if cost.peak_resident_bytes > 0 { usage(cost) } else { format!("{} | -", processor(cost)) };
+    format!("| {work} | {link} | {archiver} | {segments_per_second:.1} | {usage} | {segments} |")
 }
 
 fn render_levels(levels: &Levels) -> Vec<String> {

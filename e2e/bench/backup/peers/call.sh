@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # call.sh PEER FUNCTION : runs a function of a peer's file in this folder, inside the benchmark's root file system.
 #   version                                            one line
-#   prepare, backup, restore, archive_command          what each peer has; not all have all of them
+#   prepare, backup, restore, archive_command, fetch   what each peer has; not all have all of them
 # In the environment: RESTORED (the folder to restore into), RATE (kB/s that the server may be read at, or empty),
-# STORED (bytes that pgherd's backup of this data takes in the store), LEVEL (of compression; only for pgherd),
+# SEGMENTS (the names to fetch), STORED (bytes that pgherd's backup of this data takes in the store), LEVEL (of compression; only for pgherd),
 # PGHOST (the instance's name for a tool on another host, which then connects with TLS).
 set -euo pipefail
 export PGHOST=${PGHOST:-/work/run} PGUSER=postgres PGDATABASE=postgres
@@ -14,6 +14,8 @@ cd /work
 # What a peer need not have.
 prepare() { :; }
 archive_command() { echo /bin/true; }
+# As a recovery calls restore_command.
+fetch() { for name in $SEGMENTS; do restore_wal "$name" "/work/fetched/$name"; done; }
 # shellcheck source=/dev/null
 . "/opt/peers/$PEER.sh"
 "$2"

@@ -7,3 +7,4 @@ backup() {
 }
 restore() { pgherd restore --location keys/pgherd.json --target "$RESTORED"; }
 archive_command_agent() { echo 'pgherd archive-wal %p %f'; }
+restore_wal() { pgherd restore-wal "$1" "$2"; }
