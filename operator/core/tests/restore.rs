@@ -10,8 +10,8 @@ use pgherd_core::{
         in_place::{InPlacePhase, InPlaceStep},
         observation::Observation,
         register::{MemberId, Register, RestoreMark, Term},
-        restore::{RestoreInput, RestoreRequest, decide_restore},
-        rollback::{FAILING_MS, register_committed, register_set_back},
+        restore::{RETURN_MS, RestoreInput, RestoreRequest, decide_restore},
+        rollback::{FAILING_MS, Milestone, register_committed, register_set_back},
         transitions::register_observed,
     },
     postgres::{lsn::Lsn, timeline::TimelineId},
@@ -82,6 +82,10 @@ impl Scene {
 
     fn fail(&mut self, at_ms: u64) {
         self.register = register_set_back(&self.register, |it| it.note_failure("no key", at_ms)).expect("a way back");
+    }
+
+    fn advance(&mut self, reached: Milestone) {
+        self.register = register_set_back(&self.register, |it| it.note_progress("c-0", reached)).expect("a way back");
     }
 
     /// Commits wait for no replica, and the restore is rolled back while the former primary does not answer.
@@ -303,4 +307,34 @@ fn a_holder_that_restores_goes_on_for_five_minutes_without_its_lease() {
     assert_eq!(scene.decide(), RUNNING);
     scene.unchanged_ms = 300_000;
     assert_eq!(scene.write().term, Term(4));
+}
+
+#[test]
+fn only_setbacks_without_progress_end_a_restore() {
+    let mut scene = Scene::begun();
+    scene.unchanged_ms = TAKE_OVER_MS;
+    for round in 0..10 {
+        scene.advance(if round < 5 { Milestone::Downloaded(100 + round) } else { Milestone::Replayed(round) });
+        scene.fail(round * 100_000);
+        assert!(!scene.write().is_rolling_back(), "round {round}");
+    }
+    for is_given_up in [false, true] {
+        scene.advance(Milestone::Replayed(9));
+        assert_eq!(scene.write().is_rolling_back(), is_given_up);
+    }
+}
+
+#[test]
+fn a_restore_waits_a_while_for_the_pod_that_has_its_unfinished_work() {
+    let interrupted = |unchanged_ms| {
+        let mut scene = Scene::begun();
+        scene.advance(Milestone::Downloaded(1));
+        scene.lose("c-0");
+        Scene { unchanged_ms, ..scene }
+    };
+    let holder = |mut scene: Scene| scene.write().holder.clone().expect("a holder").pod;
+    assert_eq!(interrupted(RETURN_MS - 1).decide(), RUNNING);
+    assert_eq!(holder(Scene { pods: Scene::new().pods, ..interrupted(RETURN_MS - 1) }), "c-0");
+    assert_eq!(holder(interrupted(RETURN_MS)), "c-1");
+    assert!(Scene { request: None, ..interrupted(TAKE_OVER_MS) }.write().is_rolling_back());
 }

@@ -60,7 +60,7 @@ pub(crate) fn with_keys(location: &ClusterLocation, recipients: &[&Pair], identi
 async fn restore_to(location: &BackupLocation, target: &Path, places: &TablespacePlaces) -> Result<u64, RestoreError> {
     let store = ObjectStore::connect(&location.cluster.store).await.unwrap();
     let (sender, _receiver) = watch::channel(RestoreProgress::default());
-    let settings = RestoreSettings { places: places.clone(), combine: None };
+    let settings = RestoreSettings { places: places.clone(), ..RestoreSettings::default() };
     let outcome = restore_backup_with(&store, location, target, &settings, sender, CancellationToken::new()).await?;
     Ok(outcome.files)
 }

@@ -7,6 +7,7 @@ use std::{
     io::Write,
     path::{Path, PathBuf},
     process::{Command, Stdio},
+    sync::atomic::Ordering,
 };
 
 use jiff::{SignedDuration, Timestamp};
@@ -27,8 +28,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     fake_server::{Content, FakeServer, Incrementals, SYSTEM_ID},
+    interrupted::{NEVER, count_data, restore_until},
     postgres::workspace,
     process::connect,
+    proxy::Proxy,
     server::Server,
 };
 
@@ -151,8 +154,32 @@ async fn a_chain_grows_to_its_limit_and_comes_back() {
     assert!(!fixture.dir.path().join(".pgdata.pgherd-chain").exists(), "the scratch directory is gone");
     let (sender, _receiver) = watch::channel(RestoreProgress::default());
     let verified = verify_backup(&fixture.store, &fixture.at(id), sender, CancellationToken::new()).await.unwrap();
-    assert_eq!(verified.files, 3 * 3, "of all members");
+    assert_eq!(verified.files, 3 * 4, "of all members");
     assert_eq!(fixture.locks().await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interrupted_chain_keeps_its_whole_members_but_none_that_has_lost_a_file() {
+    if crate::without_real_parts() {
+        return;
+    }
+    let fixture = Fixture::start(Incrementals::Made).await;
+    let (full, newest) = (fixture.back_up(ParentChoice::Newest).await, fixture.back_up(ParentChoice::Newest).await);
+    let proxy = Proxy::start(&fixture.location.store.endpoint);
+    let (asked, mut location) = (count_data(&proxy), fixture.at(&newest.record.id));
+    location.cluster.store.endpoint.clone_from(&proxy.endpoint);
+    for (name, loses_a_file) in [("kept", false), ("lost", true)] {
+        let (target, scratch) =
+            (fixture.dir.path().join(name), fixture.dir.path().join(format!(".{name}.pgherd-chain")));
+        assert!(restore_until(&location, &target, Some(fixture.program(COMBINES)), 60).await);
+        if loses_a_file {
+            std::fs::remove_file(scratch.join(&full.record.manifest_sha256).join("base/5/16384")).unwrap();
+        }
+        asked.store(0, Ordering::SeqCst);
+        assert!(!restore_until(&location, &target, Some(fixture.program(COMBINES)), NEVER).await);
+        assert_eq!(asked.load(Ordering::SeqCst) >= full.record.archives[0].segments[0], loses_a_file);
+        assert!(target.join("global/pg_control").exists() && !scratch.exists());
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -194,7 +221,7 @@ async fn a_chain_that_cannot_come_back_says_why_and_leaves_nothing() {
     for harm in [
         "rm \"$2/base/5/INCREMENTAL.16384\"",
         "printf x >>\"$2/global/pg_control\"",
-        "rm $2/pg_wal/*",
+        "rm $2/pg_wal/0*",
         "touch \"$2/more\"",
     ] {
         let harms = format!("{COMBINES}{harm}\n");

@@ -45,7 +45,7 @@ pub(crate) async fn restore(store: &ObjectStore, outcome: &BackupOutcome, target
     let (sender, _receiver) = watch::channel(RestoreProgress::default());
     verify_backup(store, &location, sender, CancellationToken::new()).await.unwrap();
     let (sender, _receiver) = watch::channel(RestoreProgress::default());
-    let settings = RestoreSettings { places: TablespacePlaces::InPlace, combine: None };
+    let settings = RestoreSettings { places: TablespacePlaces::InPlace, ..RestoreSettings::default() };
     restore_backup_with(store, &location, target, &settings, sender, CancellationToken::new()).await.unwrap();
 }
 

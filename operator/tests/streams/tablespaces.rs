@@ -30,7 +30,7 @@ async fn a_tablespace_comes_back_in_place_or_where_it_is_told_to() {
     let location = BackupLocation { cluster: outcome.location, backup_id: outcome.record.id };
     let restore = async |name: &str, places: TablespacePlaces| {
         let (sender, _receiver) = watch::channel(RestoreProgress::default());
-        let settings = RestoreSettings { places, combine: None };
+        let settings = RestoreSettings { places, ..RestoreSettings::default() };
         restore_backup_with(&store, &location, &dir.path().join(name), &settings, sender, CancellationToken::new())
             .await
     };

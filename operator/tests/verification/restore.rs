@@ -40,6 +40,7 @@ pub async fn try_it(
         preload: Some("pg_prewarm".to_owned()),
         database: None,
         statements: statements.iter().map(|statement| (*statement).to_owned()).collect(),
+        parallelism: None,
     };
     let verified = verify_by_restore(store, &trial, CancellationToken::new()).await?;
     let log = std::fs::read_to_string(trial.data.join("pgherd-verification.log")).unwrap();

@@ -5,35 +5,34 @@ use std::time::Duration;
 
 use pgherd_backup::{
     catalog::list_readable,
-    restore::{BackupHold, RestoreProgress, RestoreSettings, restore_backup_with},
+    restore::BackupHold,
     store::ObjectStore,
     wal::{missing_segments, validate_owner},
 };
 use pgherd_core::{
-    agent_api::{CopyProgress, Phase, ReplicaSourcePolicy, SourceReport},
+    agent_api::{Phase, ReplicaSourcePolicy, SourceReport},
     backup::{
+        chain::resolve_chain,
         record::{BackupLocation, BackupRecord, ClusterLocation},
         replica_source::{CostLimits, Source, SourceQuestion, choose_backup, confirm_archive},
+        unfinished::{Intent, Sequel},
     },
     cluster::register::Register,
     postgres::lsn::Lsn,
 };
-use tokio::{sync::watch, time::Instant};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::{
     data_dir,
+    download::{describe_intent, discard, download, observe_begun, take_up, watch_progress},
     relink::relink,
     replace::{remove_aside, remove_orphans},
     upstream::{locate, meet},
 };
 use crate::{
-    base::{causes::describe_chain, layout::slot_name, status_board::Board},
-    postgres::{
-        binaries::{Binaries, ProgramError},
-        error::PostgresError,
-        upstream::{Upstream, UpstreamState},
-    },
+    base::{causes::describe_chain, layout::slot_name},
+    postgres::upstream::{Upstream, UpstreamState},
     state::{agent::Agent, error::StepError},
     volume::{
         folders::Kind,
@@ -50,7 +49,7 @@ const STORE_PATIENCE: Duration = Duration::from_secs(120);
 /// Fills the data directory to follow `pod`.
 ///
 /// # Errors
-/// [`StepError`]; what was copied is then thrown away at the next try.
+/// [`StepError`]; the next try continues the download of a backup, and throws away the copy of an instance.
 pub async fn build(agent: &Agent, register: &Register, pod: &str) -> Result<(), StepError> {
     agent.board.set_phase(Phase::Cloning, format!("asking {pod} for a copy"));
     let upstream = locate(agent, pod);
@@ -65,15 +64,14 @@ pub async fn build(agent: &Agent, register: &Register, pod: &str) -> Result<(), 
     }
     // A copy may take hours, and the primary has few connections for replicas.
     drop(session);
-    remove(&Kind::NextVersion.within(&agent.layout.volume), Proof::Unused)?;
-    pgdata::clear(&agent.layout)?;
-    remove_orphans(agent, pod).await?;
-    // Old data stays until the new copy streams, unless it takes the room that the copy needs.
-    if !(agent.has_room)(&agent.layout) {
-        remove_aside(agent, pod).await?;
-    }
-    marker::mark_because(&agent.layout, Purpose::Copy, again.clone())?;
-    let mut report = match choose_source(agent, &theirs, slot_lsn).await {
+    let chosen = match choose_begun(agent, &theirs, slot_lsn).await {
+        Some(chosen) => Ok(chosen),
+        None => {
+            make_room(agent, pod, again.clone()).await?;
+            choose_source(agent, &theirs, slot_lsn, None).await
+        }
+    };
+    let mut report = match chosen {
         Ok(chosen) => restore_or_fall_back(agent, &upstream, chosen).await?,
         Err(reason) => copy_instance(agent, &upstream, reason).await?,
     };
@@ -81,6 +79,18 @@ pub async fn build(agent: &Agent, register: &Register, pod: &str) -> Result<(), 
         report.reason = format!("{again}; {}", report.reason);
     }
     finish(agent, &theirs, report, started)
+}
+
+/// Leaves an empty PGDATA that is marked as a copy, which is made `again` for this reason.
+async fn make_room(agent: &Agent, pod: &str, again: Option<String>) -> Result<(), StepError> {
+    remove(&Kind::NextVersion.within(&agent.layout.volume), Proof::Unused)?;
+    pgdata::clear(&agent.layout)?;
+    remove_orphans(agent, pod).await?;
+    // Old data stays until the new copy streams, unless it takes the room that the copy needs.
+    if !(agent.has_room)(&agent.layout) {
+        remove_aside(agent, pod).await?;
+    }
+    Ok(marker::mark_because(&agent.layout, Purpose::Copy, again)?)
 }
 
 /// The data directory is complete: it may be started.
@@ -101,11 +111,36 @@ fn finish(agent: &Agent, theirs: &UpstreamState, mut report: SourceReport, start
 struct Chosen {
     store: ObjectStore,
     location: BackupLocation,
+    intent: Intent,
     report: SourceReport,
 }
 
-/// A usable backup, or the sentence that says why an instance is copied.
-async fn choose_source(agent: &Agent, theirs: &UpstreamState, slot_lsn: Lsn) -> Result<Chosen, String> {
+/// The backup whose download an earlier attempt has begun, if it still leads to the primary.
+async fn choose_begun(agent: &Agent, theirs: &UpstreamState, slot_lsn: Lsn) -> Option<Chosen> {
+    let begun = observe_begun(agent).filter(|intent| intent.recovery.is_none())?;
+    match Box::pin(choose_source(agent, theirs, slot_lsn, Some(&begun.backup_id))).await {
+        Ok(mut chosen) if chosen.intent == begun => {
+            chosen.report.reason = format!("an interrupted download of backup {} is continued", begun.backup_id);
+            Some(chosen)
+        }
+        other => {
+            tracing::warn!(
+                backup = begun.backup_id,
+                why = other.err(),
+                "the interrupted download is of no use any more"
+            );
+            None
+        }
+    }
+}
+
+/// A usable backup, or the sentence that says why an instance is copied. A backup whose download has `begun` has no rival.
+async fn choose_source(
+    agent: &Agent,
+    theirs: &UpstreamState,
+    slot_lsn: Lsn,
+    begun: Option<&str>,
+) -> Result<Chosen, String> {
     let config = agent.config();
     let Some(store_config) = &config.store else { return Err("no object store is configured".to_owned()) };
     if config.replica_source == ReplicaSourcePolicy::Instance {
@@ -117,19 +152,29 @@ async fn choose_source(agent: &Agent, theirs: &UpstreamState, slot_lsn: Lsn) -> 
         system_id: theirs.system_id.clone(),
     };
     let store = ObjectStore::connect(store_config).await.map_err(|error| describe_chain(&error))?;
-    // An instance can be copied as well: nobody waits for a store that is away.
-    let asked = store.with_short_patience();
+    let asked = match begun {
+        // An instance can be copied as well: nobody waits for a store that is away.
+        None => store.with_short_patience(),
+        Some(_) => store.with_long_patience(STORE_PATIENCE, &CancellationToken::new()),
+    };
     let own = Box::pin(validate_owner(&asked, &location, theirs.origin.as_deref())).await;
     own.map_err(|error| describe_chain(&error))?;
     let found = list_readable(&asked, &location).await.map_err(|error| describe_chain(&error))?;
     found.skip_unreadable().map_err(|error| describe_chain(&error))?;
+    let (backups, policy) = match begun {
+        None => (found.backups, config.replica_source),
+        Some(id) => {
+            let chain = resolve_chain(&found.backups, id).map_err(|error| describe_chain(&error))?;
+            (chain.into_iter().cloned().collect(), ReplicaSourcePolicy::Backup)
+        }
+    };
     let question = SourceQuestion {
-        backups: &found.backups,
+        backups: &backups,
         system_id: &theirs.system_id,
         server_version: theirs.server_version,
         history: &theirs.history,
         primary_lsn: theirs.lsn,
-        policy: config.replica_source,
+        policy,
         limits: CostLimits::default(),
     };
     let chosen = confirm(&asked, &location, &question, slot_lsn).await?;
@@ -144,9 +189,14 @@ async fn choose_source(agent: &Agent, theirs: &UpstreamState, slot_lsn: Lsn) -> 
                 copy_bytes: Some(copy_bytes),
                 ..SourceReport::default()
             };
-            Ok(Chosen { store, location: BackupLocation { cluster: location, backup_id: id }, report })
+            let intent = describe_intent(agent, find_record(&backups, &id)?, None);
+            Ok(Chosen { store, location: BackupLocation { cluster: location, backup_id: id }, intent, report })
         }
     }
+}
+
+fn find_record<'a>(backups: &'a [BackupRecord], id: &str) -> Result<&'a BackupRecord, String> {
+    backups.iter().find(|record| record.id == id).ok_or_else(|| format!("backup {id} is gone"))
 }
 
 /// Proves that the archive reaches from the backup's start to the slot.
@@ -158,8 +208,7 @@ async fn confirm(
 ) -> Result<Source, String> {
     let chosen = choose_backup(question);
     let Source::Backup { id, .. } = &chosen else { return Ok(chosen) };
-    let find = |record: &&BackupRecord| record.id == *id;
-    let record = question.backups.iter().find(find).ok_or_else(|| format!("backup {id} is gone"))?;
+    let record = find_record(question.backups, id)?;
     // The upstream keeps the slot's whole segment, so that one is streamed; the archive need not have it yet.
     let kept_from = Lsn(slot_lsn.0 - slot_lsn.0.checked_rem(record.wal_segment_bytes).unwrap_or_default());
     let missing =
@@ -169,11 +218,11 @@ async fn confirm(
 }
 
 async fn restore_or_fall_back(agent: &Agent, upstream: &Upstream, chosen: Chosen) -> Result<SourceReport, StepError> {
-    let Chosen { store, location, report } = chosen;
+    let Chosen { store, location, intent, report } = chosen;
+    let is_restored = take_up(&agent.layout, &intent)? == Sequel::Start;
     agent.board.set_phase(Phase::Restoring, format!("restoring backup {}: {}", report.from, report.reason));
-    let (sender, cancel) = (watch_progress(&agent.board), CancellationToken::new());
+    let cancel = CancellationToken::new();
     let _cancelled_when_dropped = cancel.clone().drop_guard();
-    let settings = build_restore_settings().map_err(PostgresError::from)?;
     let store = store.with_long_patience(STORE_PATIENCE, &cancel);
     // Retention leaves it, and the WAL between it and the slot, until this replica streams. Without it that may be gone before it is
     // replayed; it need not be.
@@ -183,27 +232,14 @@ async fn restore_or_fall_back(agent: &Agent, upstream: &Upstream, chosen: Chosen
             tracing::warn!(error = %describe_chain(error), "failed to protect the backup from retention while it is restored");
         })
         .ok();
-    match restore_backup_with(&store, &location, &agent.layout.pgdata, &settings, sender, cancel).await {
-        Ok(_) => {
-            agent.archive.hold_backup(hold);
-            Ok(report)
-        }
-        Err(error) => {
-            let why = describe_chain(&error);
-            tracing::warn!(why, backup = %report.from, "the backup could not be restored; copying an instance instead");
-            pgdata::clear(&agent.layout)?;
-            copy_instance(agent, upstream, format!("backup {} could not be restored: {why}", report.from)).await
-        }
+    if !is_restored && let Err(error) = download(agent, &store, &location, &cancel).await? {
+        let why = describe_chain(&error);
+        tracing::warn!(why, backup = %report.from, "the backup could not be restored; copying an instance instead");
+        discard(&agent.layout)?;
+        return copy_instance(agent, upstream, format!("backup {} could not be restored: {why}", report.from)).await;
     }
-}
-
-/// How an instance restores: a chain of incremental backups by the program of its own image.
-///
-/// # Errors
-/// When the image has no PostgreSQL.
-pub fn build_restore_settings() -> Result<RestoreSettings, ProgramError> {
-    let combine = Some(Binaries::observe()?.program("pg_combinebackup"));
-    Ok(RestoreSettings { combine, ..RestoreSettings::default() })
+    agent.archive.hold_backup(hold);
+    Ok(report)
 }
 
 async fn copy_instance(agent: &Agent, upstream: &Upstream, reason: String) -> Result<SourceReport, StepError> {
@@ -216,21 +252,4 @@ async fn copy_instance(agent: &Agent, upstream: &Upstream, reason: String) -> Re
         copy_bytes: Some(bytes),
         ..SourceReport::default()
     })
-}
-
-/// Shows a copy's progress for as long as the sender lives.
-pub fn watch_progress(board: &Board) -> watch::Sender<RestoreProgress> {
-    let (sender, mut receiver) = watch::channel(RestoreProgress::default());
-    let board = board.clone();
-    drop(tokio::spawn(async move {
-        while receiver.changed().await.is_ok() {
-            let progress = receiver.borrow_and_update().clone();
-            board.update(|status| {
-                status.progress =
-                    Some(CopyProgress { bytes_done: progress.bytes_done, bytes_total: progress.bytes_total });
-            });
-        }
-        board.update(|status| status.progress = None);
-    }));
-    sender
 }

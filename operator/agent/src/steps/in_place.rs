@@ -1,44 +1,50 @@
-//! One attempt at a restore in place, and what it writes into the register: its setbacks, and the end of the way back. See
+//! One attempt at a restore in place, and what it writes into the register: its setbacks, its progress, and the end of the way back. See
 //! [`pgherd_core::cluster::rollback`] for why that is safe.
 
-use std::time::Duration;
+use std::{convert::Infallible, time::Duration};
 
-use pgherd_core::cluster::{
-    register::{Register, RestoreOrder, Term},
-    rollback::{Setbacks, register_committed, register_set_back},
+use pgherd_core::{
+    agent_api::Phase,
+    cluster::{
+        register::{Register, RestoreOrder, Term},
+        rollback::{Milestone, Setbacks, register_committed, register_set_back},
+    },
 };
 use tokio::time::sleep;
 
-use super::bootstrap;
+use super::{bootstrap, stop::stop_within};
 use crate::{
     base::{causes::describe_chain, clock::Boottime},
     lease::{
         holding::LeaseError,
         store::{RegisterError, RegisterStore},
     },
-    postgres::process::StopMode,
     state::{agent::Agent, error::StepError},
     steps::used_restores,
     tenure::keep::renew,
     volume::before_restore,
 };
 
-/// A standby that is in the way is stopped cleanly within this time, or killed.
-const STOP_PATIENCE: Duration = Duration::from_secs(10);
 /// The pause before an unreachable API server is asked again.
 const RETRY: Duration = Duration::from_millis(500);
+/// The progress of an attempt is written into the register this often. Less work than this is not worth a wait for its pod.
+const PROGRESS_EVERY: Duration = Duration::from_secs(30);
 
 /// Sets the present data aside and restores the backup of the order.
 ///
 /// # Errors
-/// [`StepError`]; the next attempt starts over, unless the operator has given the restore up.
+/// [`StepError`]; the next attempt continues, unless the operator has given the restore up.
 pub async fn restore(agent: &Agent, register: &Register, order: &RestoreOrder) -> Result<(), StepError> {
     let nonce = register.holder.as_ref().map_or("", |holder| holder.boot_nonce.as_str());
     // An earlier agent in this pod had taken up the term. It may have been killed for lack of memory, and so may this one.
     if !nonce.is_empty() && nonce != agent.identity.boot_nonce {
         amend(agent, register.term, |it| register_set_back(it, Setbacks::note_interruption)).await?;
     }
-    let outcome = attempt(agent, register, order).await;
+    let outcome = tokio::select! {
+        biased;
+        outcome = attempt(agent, register, order) => outcome,
+        never = keep_noting_progress(agent, register.term) => match never {},
+    };
     // An unreachable API server says nothing against the restore. A volume that takes no writes may be full of the last attempt.
     let counts = |error: &&StepError| !matches!(error, StepError::Lease(error) if !matches!(error, LeaseError::Disk));
     if let Some(error) = outcome.as_ref().err().filter(counts) {
@@ -53,11 +59,32 @@ pub async fn restore(agent: &Agent, register: &Register, order: &RestoreOrder) -
 async fn attempt(agent: &Agent, register: &Register, order: &RestoreOrder) -> Result<(), StepError> {
     renew(agent, register.term).await?;
     agent.lease.prepare(register.term)?;
-    agent.server.postgres.stop(StopMode::Fast, STOP_PATIENCE).await;
+    // Only a standby can run here. Its long checkpoint would only delay the restore.
+    stop_within(agent, agent.patience.stop).await;
     agent.server.set_role(None);
     used_restores::store(&agent.layout.volume, register)?;
     before_restore::set_aside(&agent.layout)?;
     Box::pin(bootstrap::restore(agent, register, order)).await
+}
+
+/// A restore that advances is not given up for its earlier setbacks, and the operator prefers the pod that has the work.
+async fn keep_noting_progress(agent: &Agent, term: Term) -> Infallible {
+    loop {
+        sleep(PROGRESS_EVERY).await;
+        let status = agent.board.status();
+        let Some(bytes) = status.progress.map(|progress| progress.bytes_done).filter(|bytes| *bytes > 0) else {
+            continue;
+        };
+        let reached =
+            if status.phase == Phase::Restoring { Milestone::Downloaded(bytes) } else { Milestone::Replayed(bytes) };
+        let note = |it: &Register| {
+            register_set_back(it, |setbacks| setbacks.note_progress(&agent.identity.pod, reached))
+                .filter(|next| next != it)
+        };
+        if let Err(error) = amend(agent, term, note).await {
+            tracing::warn!(error = %describe_chain(&error), "failed to note how far the restore is");
+        }
+    }
 }
 
 /// Closes the way back. It must succeed before the restored data is marked as complete.

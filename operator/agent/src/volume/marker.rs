@@ -1,7 +1,9 @@
 //! `pgdata.building`: the marker of a data directory that is being filled, and that must not be started. Without a readable marker, what
 //! PGDATA holds counts as data.
 
-use pgherd_core::cluster::removal::Lineage;
+use std::io;
+
+use pgherd_core::{backup::unfinished::UnfinishedRestore, cluster::removal::Lineage};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -45,6 +47,9 @@ struct Marker {
     /// The database that is being rewound. pg_rewind empties the files that would tell.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     system_id: Option<String>,
+    /// The restore that fills PGDATA, which a later attempt may continue. Each new mark forgets it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    restore: Option<serde_json::Value>,
 }
 
 /// Why PGDATA is marked as incomplete. None without a readable marker.
@@ -77,7 +82,22 @@ pub fn mark(layout: &Layout, purpose: Purpose) -> Result<(), VolumeError> {
 /// [`mark`] with the reason, which outlasts a restart.
 pub fn mark_because(layout: &Layout, purpose: Purpose, why: Option<String>) -> Result<(), VolumeError> {
     let system_id = read_system_id(&layout.pgdata).filter(|_| purpose == Purpose::Rewind);
-    write_record(&layout.building_marker(), &Marker { purpose, why, system_id })
+    write_record(&layout.building_marker(), &Marker { purpose, why, system_id, restore: None })
+}
+
+/// The restore that an earlier attempt has begun in PGDATA. A note that this release can't read counts as none.
+#[must_use]
+pub fn observe_restore(layout: &Layout) -> Option<UnfinishedRestore> {
+    serde_json::from_value(read_marker(layout).filter(|marker| marker.purpose.is_disposable())?.restore?).ok()
+}
+
+/// Notes in the present marker which restore fills PGDATA, or that none can be continued. That is on disk when this returns.
+pub fn note_restore(layout: &Layout, restore: Option<&UnfinishedRestore>) -> Result<(), VolumeError> {
+    let path = layout.building_marker();
+    let failed = |error: io::Error| VolumeError::file("note the restore in", &path)(error);
+    let marker: Marker = Stored::read(&path).into_result()?.ok_or_else(|| failed(io::ErrorKind::NotFound.into()))?;
+    let restore = restore.map(serde_json::to_value).transpose().map_err(|error| failed(error.into()))?;
+    write_record(&path, &Marker { restore, ..marker })
 }
 
 /// Removes the marker. That is on disk when this returns.

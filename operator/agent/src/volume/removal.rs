@@ -16,6 +16,7 @@ use super::{
     VolumeError,
     folders::{Kind, exists, list_wal_links, name_of},
     lineage::read_lineage,
+    local_state::sync_folder,
     marker::is_disposable,
     orphans::{list_unlinked, may_hold_commits, prove_redundant},
 };
@@ -65,13 +66,16 @@ pub fn remove(folder: &Path, proof: Proof<'_>) -> Result<(), VolumeError> {
     if !is_proven(folder, proof)? {
         return Err(VolumeError::Unproven(folder.to_owned()));
     }
+    if Kind::of(folder) == Some(Kind::Data) {
+        delete_control_file(folder)?;
+    }
     // The WAL goes first, because nothing would tell whose it is once the link is gone.
     delete_wal_of(folder)?;
     delete(folder)
 }
 
 /// Deletes the parts of an incremental backup that an interrupted restore has left beside `target`. The object store has them all.
-pub(super) fn remove_scratch(target: &Path) -> Result<(), VolumeError> {
+pub fn remove_scratch(target: &Path) -> Result<(), VolumeError> {
     pgherd_backup::restore::remove_scratch(target).map_err(VolumeError::file("remove the scratch directory of", target))
 }
 
@@ -101,6 +105,17 @@ fn is_proven(folder: &Path, proof: Proof<'_>) -> Result<bool, VolumeError> {
         Kind::Unarchived | Kind::DivergentWal => is_replaced,
         Kind::Former | Kind::FormerWal => false,
     })
+}
+
+/// What an interrupted deletion leaves must not look like a restored backup, which the next attempt would keep.
+fn delete_control_file(directory: &Path) -> Result<(), VolumeError> {
+    let global = directory.join("global");
+    match fs::remove_file(global.join("pg_control")) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        deleted => {
+            deleted.and_then(|()| sync_folder(&global)).map_err(VolumeError::file("remove pg_control in", &global))
+        }
+    }
 }
 
 /// A link whose WAL was lost can name the folder of a later data directory, so only the last link takes a folder along.

@@ -79,10 +79,13 @@ pub(super) async fn validate_readable(
     Ok(())
 }
 
-/// A restore writes all that the backup needs, and puts a chain together beside its members.
-pub(super) fn validate_room(chain: &[&BackupRecord], room: Option<u64>) -> Result<(), ProofError> {
+/// A restore writes all that the backup needs. If a chain `is_combined`, the result lies beside its members.
+pub(super) fn estimate_room(chain: &[&BackupRecord], is_combined: bool) -> u64 {
     let bytes = chain.iter().fold(0u64, |sum, member| sum.saturating_add(member.tar_bytes));
-    let needed = bytes.saturating_mul(if chain.len() > 1 { 2 } else { 1 }).saturating_add(SPARE_BYTES);
+    bytes.saturating_mul(if is_combined { 2 } else { 1 }).saturating_add(SPARE_BYTES)
+}
+
+pub(super) fn validate_room(needed: u64, room: Option<u64>) -> Result<(), ProofError> {
     if room.is_some_and(|room| room < needed) { Err(ProofError::NoRoom(needed)) } else { Ok(()) }
 }
 
@@ -161,8 +164,9 @@ pub(super) mod tests {
     #[test]
     fn the_restored_data_must_fit_the_volume() {
         let record = BackupRecord { tar_bytes: 200 << 20, ..backup(1, 1_000) };
-        assert!(validate_room(&[&record], Some(456 << 20)).is_ok() && validate_room(&[&record], None).is_ok());
-        let refused = validate_room(&[&record, &record], Some(1 << 30)).unwrap_err().to_string();
+        let needed = estimate_room(&[&record], false);
+        assert!(validate_room(needed, Some(456 << 20)).is_ok() && validate_room(needed, None).is_ok());
+        let refused = validate_room(estimate_room(&[&record, &record], true), Some(1 << 30)).unwrap_err().to_string();
         assert!(refused.contains("spec.storage.size"), "{refused}");
     }
 

@@ -34,7 +34,7 @@ use pgherd_core::{
 
 pub(crate) use self::stop::read_ahead;
 use self::{
-    choice::{choose, refuse_tablespaces, validate_readable, validate_room},
+    choice::{choose, estimate_room, refuse_tablespaces, validate_readable, validate_room},
     prepare::Additions,
     stop::{Archive, Stop},
     target::Target,
@@ -71,8 +71,11 @@ pub struct RecoveryQuestion {
     pub present: Option<Present>,
     /// Whoever restores has a place for tablespaces. An instance has none.
     pub tablespaces: bool,
-    /// Free bytes for the restored data; None where that is not to be checked.
+    /// Free bytes for the restored data; None where that is not to be checked. If a chain of incremental backups needs more, the recovery
+    /// begins with its full backup.
     pub room: Option<u64>,
+    /// A recovery that seems to need more than `room` is not refused. The estimate is generous, and an attempt gives nothing up.
+    pub may_lack_room: bool,
     pub now: Timestamp,
     /// Is told how far the search in the WAL has come.
     pub search: SearchLog,
@@ -91,6 +94,7 @@ impl RecoveryQuestion {
             present: None,
             tablespaces: false,
             room: None,
+            may_lack_room: false,
             now,
             search,
         }
@@ -119,6 +123,8 @@ pub struct ProvenRecovery {
     /// What PostgreSQL is told. Never a time, for which it replays all that precedes the next commit, such as the work of a
     /// `DROP DATABASE`. Never `immediate`, for which it needs a record behind the backup.
     pub target: RecoveryTarget,
+    /// Where the replay ends, as far as the archive shows that now.
+    pub end: Lsn,
     /// It ends with the backup, because `history` does.
     pub ends_with_backup: bool,
     /// The commit at which a recovery to a time or position ends. PostgreSQL's log names the one before it.
@@ -149,11 +155,11 @@ pub async fn prove_recovery(
         history = branches::find_live(store, location, &inventory, history, *time).await?;
     }
     let backup = decide_backup(&inventory, question, &target, &history)?;
+    let backup = fit_room(&inventory, question, &target, &history, &backup)?.clone();
     let chain = inventory.prove_backup(&backup)?;
     if !question.tablespaces {
         chain.iter().try_for_each(|member| refuse_tablespaces(member))?;
     }
-    validate_room(&chain, question.room)?;
     validate_readable(store, location, &chain).await?;
     let followed = history.timeline;
     let written = question.present.filter(|present| present.timeline == followed).map(|present| present.written);
@@ -181,6 +187,7 @@ pub async fn prove_recovery(
         followed,
         timeline,
         target,
+        end: last,
         ends_with_backup,
         last_commit,
     })
@@ -230,6 +237,30 @@ fn decide_backup(
     };
     let whole = backups.iter().rfind(leads_past).filter(|_| *target != Target::EndOfBackup);
     Ok(whole.unwrap_or(newest).clone())
+}
+
+/// The backup itself, or its full backup if the chain lacks the room to be put together and the WAL leads to the same data.
+fn fit_room<'a>(
+    inventory: &'a Inventory,
+    question: &RecoveryQuestion,
+    target: &Target,
+    history: &TimelineHistory,
+    backup: &'a BackupRecord,
+) -> Result<&'a BackupRecord, ProofError> {
+    let chain = inventory.prove_backup(backup)?;
+    let whole = estimate_room(&chain, chain.len() > 1);
+    let leads_past = |full: &&BackupRecord| {
+        let reach = inventory.reach(full, history.timeline);
+        *target != Target::EndOfBackup && reach.is_ok_and(|reach| reach.end >= backup.stop_lsn)
+    };
+    let lacks_room = validate_room(whole, question.room).is_err();
+    let (chosen, needed) = match chain.first().copied().filter(|_| lacks_room).filter(leads_past) {
+        // The replay adds to the full backup what the incremental ones would have added.
+        Some(full) => (full, estimate_room(&chain, false)),
+        None => (backup, whole),
+    };
+    validate_room(needed, question.room.filter(|_| !question.may_lack_room))?;
+    Ok(chosen)
 }
 
 /// Proves a recovery of another cluster's data, whose system id and backup may be left open. `from` names the backup.

@@ -1,5 +1,7 @@
 //! What is decided from the listing of a store. `operator/tests/streams` has the recoveries with real WAL.
 
+use pgherd_core::backup::record::{ArchiveRecord, INCREMENTAL_FORMAT, ParentRecord};
+
 use super::{
     choice::tests::{backup, describe},
     *,
@@ -75,6 +77,41 @@ async fn an_older_backup_stands_in_for_an_incomplete_one_only_where_it_leads_to_
     place.archive(1, 1..4);
     assert_eq!(place.plan("", RecoveryTarget::Latest).await.unwrap(), older);
     assert!(place.plan("", RecoveryTarget::Immediate).await.unwrap_err().contains("lacks its object"));
+}
+
+#[tokio::test]
+async fn a_chain_that_lacks_the_double_room_gives_way_to_its_full_backup_and_the_wal() {
+    const GIB: u64 = 1 << 30;
+    let place = Place::new().await;
+    let sized = |tar_bytes, record| {
+        let base = ArchiveRecord { name: "base".into(), tablespace_path: String::new(), segments: vec![], tar_bytes };
+        BackupRecord { tar_bytes, archives: vec![base], ..record }
+    };
+    let full = sized(6 * GIB, place.back_up(1, 1).await);
+    let parent = Some(ParentRecord { id: full.id.clone(), manifest_sha256: String::new() });
+    let newest = BackupRecord { parent, format: INCREMENTAL_FORMAT, ..sized(GIB, place.back_up(1, 3).await) };
+    for record in [&full, &newest] {
+        let key = place.key(&record.id, "backup.json");
+        place.store.put(&key, serde_json::to_vec(record).unwrap().into()).await.unwrap();
+    }
+    let plan = async |gibibytes: u64, change: fn(&mut RecoveryQuestion, &str)| {
+        let mut question = RecoveryQuestion::new(RecoveryTarget::Latest, Timestamp::MAX);
+        question.room = Some(gibibytes * GIB);
+        change(&mut question, &newest.id);
+        match prove_recovery(&place.store, &place.location, &question).await {
+            Ok(plan) => Ok(plan.backup.parent.map_or("full", |_| "chain")),
+            Err(ProofError::NoRoom(needed)) => Err(needed / GIB),
+            Err(error) => panic!("{}", describe(&error)),
+        }
+    };
+    assert_eq!(plan(10, |_, _| ()).await, Err(14), "no WAL leads from the full backup to the same data");
+    place.archive(1, 1..4);
+    assert_eq!(plan(15, |_, _| ()).await, Ok("chain"));
+    assert_eq!(plan(10, |_, _| ()).await, Ok("full"));
+    assert_eq!(plan(10, |question, id| question.backup_id = Some(id.to_owned())).await, Ok("full"));
+    assert_eq!(plan(10, |question, _| question.target = RecoveryTarget::Immediate).await, Err(14));
+    assert_eq!(plan(7, |_, _| ()).await, Err(7), "the full backup fits, but not what the replay adds");
+    assert_eq!(plan(7, |question, _| question.may_lack_room = true).await, Ok("full"));
 }
 
 #[tokio::test]

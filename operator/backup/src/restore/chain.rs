@@ -3,22 +3,31 @@
 //! again and then put in place by a rename: the target is whole or it is not there.
 //!
 //! All members are proven before anything is written. Needs room for all of them and for the result. Memory is that of one
-//! member, and some 100 bytes per incremental file.
+//! member, and some 100 bytes per incremental file. A later attempt keeps the members that are whole, continues the one that is not, and
+//! combines them again.
 
-use std::{collections::HashSet, path::Path, time::Instant};
+use std::{collections::HashSet, fs, path::Path};
 
 use pgherd_core::backup::{
     chain::{ChainError, validate_link, warn_of_chain},
     record::{BackupLocation, BackupRecord},
 };
-use tokio::sync::watch;
+use tokio::task::spawn_blocking;
 
 use super::{
-    RestoreError, RestoreOutcome, RestoreProgress, RestoreSettings, SPARE_BYTES, TablespacePlaces, combine,
-    list_tablespaces, lock::RestoreLock, observe::observe_backup, render_tablespace, restore_one, scratch::Scratch,
-    writers::Writers,
+    Restore, RestoreError, SPARE_BYTES, TablespacePlaces, combine, describe_subject, is_restored, list_tablespaces,
+    lock::{RestoreLock, refuse_deleted},
+    observe::observe_recorded,
+    plan::RestorePlan,
+    render_tablespace,
+    scratch::{Scratch, locate_member},
+    target::read_subject,
 };
-use crate::{catalog::read_record, format::names::RECORD_NAME, store::ObjectStore};
+use crate::{
+    catalog::read_record,
+    format::names::{MANIFEST_NAME, RECORD_NAME},
+    store::ObjectStore,
+};
 
 /// What PostgreSQL puts before the name of a file that holds only some blocks.
 const INCREMENTAL_PREFIX: &str = "INCREMENTAL.";
@@ -29,15 +38,12 @@ pub(super) async fn lock_chain(
     location: &BackupLocation,
     locks: &mut Vec<RestoreLock>,
 ) -> Result<Vec<BackupRecord>, RestoreError> {
-    // The lock is there before the record is read: whoever deletes backups looks for it after having said so.
-    locks.push(RestoreLock::take(store, location).await?);
     let key = || format!("{}{RECORD_NAME}", location.cluster.backup_prefix(&location.backup_id));
-    let record = read_record(store, &location.cluster, &location.backup_id).await?;
+    let record = lock_member(store, location, locks).await?;
     let mut child = record.ok_or_else(|| RestoreError::MissingObject(key()))?;
     let mut members = Vec::new();
     while let Some(id) = child.parent.as_ref().map(|parent| parent.id.clone()) {
-        locks.push(RestoreLock::take(store, &locate(location, &id)).await?);
-        let parent = read_record(store, &location.cluster, &id).await?;
+        let parent = lock_member(store, &locate(location, &id), locks).await?;
         let parent = parent.ok_or_else(|| ChainError::Missing { child: child.id.clone(), parent: id })?;
         validate_link(&child, &parent)?;
         members.push(std::mem::replace(&mut child, parent));
@@ -47,21 +53,27 @@ pub(super) async fn lock_chain(
     Ok(members)
 }
 
+/// Locks one backup, and reads its record.
+async fn lock_member(
+    store: &ObjectStore,
+    location: &BackupLocation,
+    locks: &mut Vec<RestoreLock>,
+) -> Result<Option<BackupRecord>, RestoreError> {
+    // The lock is there before the record is read: whoever deletes backups looks for it after having said so.
+    locks.push(RestoreLock::write(store, location).await);
+    let (stays, record) =
+        tokio::join!(refuse_deleted(store, location), read_record(store, &location.cluster, &location.backup_id));
+    stays?;
+    Ok(record?)
+}
+
 pub(super) fn locate(location: &BackupLocation, id: &str) -> BackupLocation {
     BackupLocation { cluster: location.cluster.clone(), backup_id: id.to_owned() }
 }
 
-/// Restores the last of `members`, which all of them are needed for.
-pub(super) async fn restore_chain(
-    store: &ObjectStore,
-    location: &BackupLocation,
-    members: Vec<BackupRecord>,
-    target: &Path,
-    settings: &RestoreSettings,
-    progress: &watch::Sender<RestoreProgress>,
-    writers: &Writers,
-) -> Result<RestoreOutcome, RestoreError> {
-    let began = Instant::now();
+/// Restores the last of `members`, which all of them are needed for. Returns the number of files and their bytes.
+pub(super) async fn restore_chain(restore: &Restore<'_>, members: &[BackupRecord]) -> Result<(u64, u64), RestoreError> {
+    let Restore { store, location, target, settings, progress, writers } = *restore;
     let Some(record) = members.last().cloned() else { return Err(RestoreError::Inconsistent("an empty chain".into())) };
     let Some(program) = &settings.combine else { return Err(RestoreError::NoCombine(record.id)) };
     if let Some(archive) = members.iter().flat_map(list_tablespaces).next() {
@@ -71,24 +83,53 @@ pub(super) async fn restore_chain(
         tracing::warn!("{warning}; to be sure, restore from a full backup and the WAL behind it");
     }
     combine::validate_version(program, record.server_version / 10_000, writers.enter()).await?;
-    let needed = prove_members(store, location, &members).await?.saturating_add(SPARE_BYTES);
+    let needed = prove_members(store, location, members).await?.saturating_add(SPARE_BYTES);
+    let folders = members.iter().map(|member| locate_member(target, member)).collect::<Result<Vec<_>, _>>()?;
+    let is_kept = |folder: &Path, member: &BackupRecord| {
+        is_restored(folder) || read_subject(folder) == Some(describe_subject(member, Vec::new()))
+    };
+    let kept = folders.iter().zip(members).filter(|(folder, member)| is_kept(folder, member));
+    let kept = settings.continues.then(|| kept.map(|(folder, _)| folder.clone()).collect::<Vec<_>>());
     let (root, writer) = (target.to_owned(), writers.enter());
-    let scratch = tokio::task::spawn_blocking(move || Scratch::prepare(&root, needed, writer)).await??;
+    let scratch = spawn_blocking(move || Scratch::prepare(&root, needed, kept.as_deref(), writer)).await??;
     let fill = async {
-        let mut folders = Vec::new();
-        for (number, member) in members.iter().enumerate() {
-            let (at, folder) = (locate(location, &member.id), scratch.member(number));
-            restore_one(store, &at, &folder, &TablespacePlaces::Refuse, progress, writers).await?;
-            folders.push(folder);
+        for (member, folder) in members.iter().zip(&folders) {
+            let observed = observe_recorded(store, location, member.clone()).await?;
+            let checked = folder.clone();
+            let (is_whole, observed) =
+                spawn_blocking(move || (keep_if_whole(&checked, &observed.plan), observed)).await?;
+            if is_whole? {
+                progress.send_modify(|progress| progress.bytes_done += member.tar_bytes);
+            } else {
+                restore.extract(observed, folder, &TablespacePlaces::Refuse).await?;
+            }
         }
         combine::run(program, &folders, &scratch.combined(), writers.enter()).await?;
-        let (combined, newest, checked) = (scratch.combined(), scratch.member(members.len() - 1), record.clone());
-        tokio::task::spawn_blocking(move || combine::verify(&combined, &newest, &checked)).await?
+        let (combined, newest) = (scratch.combined(), locate_member(target, &record)?);
+        spawn_blocking(move || combine::verify(&combined, &newest, &record)).await?
     };
     let filled = fill.await;
-    // Also after a failure: its room is needed for whatever is tried next.
-    let (files, bytes) = tokio::task::spawn_blocking(move || scratch.finish(filled)).await??;
-    Ok(RestoreOutcome { record, files, bytes, seconds: began.elapsed().as_secs_f64() })
+    spawn_blocking(move || scratch.finish(filled)).await?
+}
+
+/// True if an earlier attempt has restored this member. One that has lost files since is removed, because pg_combinebackup would leave
+/// them out without a word. That happens when the removal of a scratch directory is interrupted.
+fn keep_if_whole(folder: &Path, plan: &RestorePlan) -> Result<bool, RestoreError> {
+    if !is_restored(folder) {
+        return Ok(false);
+    }
+    let mut files = plan.archives.iter().flat_map(|archive| &archive.files);
+    let is_whole = files.all(|file| fs::metadata(folder.join(&file.path)).is_ok_and(|found| found.len() == file.size))
+        && plan.directories.iter().all(|path| folder.join(path).is_dir())
+        && folder.join(MANIFEST_NAME).is_file();
+    if !is_whole {
+        fs::remove_dir_all(folder).map_err(|source| RestoreError::File {
+            what: "removing",
+            path: folder.to_owned(),
+            source,
+        })?;
+    }
+    Ok(is_whole)
 }
 
 /// Reads index and manifest of every member, has them agree, and adds up the bytes that a restore needs: those of all members
@@ -100,7 +141,7 @@ async fn prove_members(
 ) -> Result<u64, RestoreError> {
     let (mut needed, mut wanted) = (0u64, HashSet::new());
     for (newer, member) in members.iter().rev().enumerate() {
-        let plan = observe_backup(store, &locate(location, &member.id)).await?.plan;
+        let plan = observe_recorded(store, location, member.clone()).await?.plan;
         needed = needed.saturating_add(plan.bytes);
         for file in plan.archives.iter().flat_map(|archive| &archive.files) {
             let (path, whole) = match find_plain_path(&file.path) {

@@ -32,13 +32,22 @@ pub enum RestoreError {
     #[error("the backup's tar archive")]
     Tar(#[from] TarError),
     /// There is something in the target directory.
-    #[error("{} is not empty{}", path.display(), if *incomplete { ": an earlier restore did not finish" } else { "" })]
+    #[error("{} is not empty{}", path.display(), if *incomplete { ": an earlier restore did not finish, and can't be continued. Empty the folder" } else { "" })]
     TargetNotEmpty {
         /// The directory.
         path: PathBuf,
         /// It carries the marker of an unfinished restore or clone.
         incomplete: bool,
     },
+    /// The target holds a part of another backup, or of this one with other places for its tablespaces.
+    #[error(
+        "{} holds an unfinished restore of the backup {backup_id}. To continue it, give --backup-id {backup_id} and the same places for \
+         tablespaces as before. Otherwise empty the folder", path.display()
+    )]
+    OtherRestore { path: PathBuf, backup_id: String },
+    /// Another process writes into the directory, or an attempt of this process that was broken off still does.
+    #[error("another restore is writing into {}", .0.display())]
+    TargetInUse(PathBuf),
     /// The file system is too small.
     #[error("{needed} bytes are needed, {free} are free")]
     NoSpace {
@@ -143,6 +152,18 @@ pub enum RestoreError {
 }
 
 impl RestoreError {
+    /// What was written is of no use to a later attempt, or is in doubt. A store that fails, or a volume that is full, spoils nothing.
+    #[must_use]
+    pub fn spoils_target(&self) -> bool {
+        match self {
+            Self::File { source, .. } => {
+                !matches!(source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+            }
+            Self::TargetNotEmpty { .. } | Self::OtherRestore { .. } | Self::Task(_) => true,
+            _ => self.lies_in_backup(),
+        }
+    }
+
     /// The fault lies in the objects of this backup or of its parents, so the restore of another backup may succeed.
     #[must_use]
     pub fn lies_in_backup(&self) -> bool {

@@ -34,6 +34,16 @@ pub(crate) struct RestoreLock {
 
 impl RestoreLock {
     pub(crate) async fn take(store: &ObjectStore, location: &BackupLocation) -> Result<Self, RestoreError> {
+        let lock = Self::write(store, location).await;
+        if let Err(error) = refuse_deleted(store, location).await {
+            lock.release().await;
+            return Err(error);
+        }
+        Ok(lock)
+    }
+
+    /// The first half of [`Self::take`]. The lock holds only if [`refuse_deleted`] passes afterwards.
+    pub(super) async fn write(store: &ObjectStore, location: &BackupLocation) -> Self {
         let nonce = Uuid::new_v4().simple();
         let key = ObjectKind::Lock.key_of(&location.cluster, &format!("{}.{nonce}", location.backup_id));
         // A restore must not depend on a right to write, nor on room in the store.
@@ -49,12 +59,7 @@ impl RestoreLock {
                 None
             }
         };
-        let lock = Self { store: store.clone(), location: location.cluster.clone(), key };
-        if observe_deletion(store, location).await? {
-            lock.release().await;
-            return Err(RestoreError::BeingDeleted(location.backup_id.clone()));
-        }
-        Ok(lock)
+        Self { store: store.clone(), location: location.cluster.clone(), key }
     }
 
     /// Renews the lock for ever.
@@ -76,6 +81,14 @@ impl RestoreLock {
             Ok(Err(error)) => tracing::warn!(error = %error, "failed to remove the lock of the backup"),
             Err(_) => tracing::warn!("removing the lock of the backup took too long"),
         }
+    }
+}
+
+/// Fails if somebody is about to delete the backup.
+pub(super) async fn refuse_deleted(store: &ObjectStore, location: &BackupLocation) -> Result<(), RestoreError> {
+    match observe_deletion(store, location).await? {
+        true => Err(RestoreError::BeingDeleted(location.backup_id.clone())),
+        false => Ok(()),
     }
 }
 

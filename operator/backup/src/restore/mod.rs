@@ -1,8 +1,10 @@
 //! A backup from the object store into a data directory, verified while it is written.
 //!
 //! Runs of frames are fetched, decoded and written in parallel. Every file is checked against the manifest's CRC32C before
-//! `pg_control` is put in place. Memory: 4 x (about 3 MiB stored + 1 MiB decoded), used again and again, + about 300 bytes per file;
-//! what is encrypted is decrypted where it lies. For an incremental backup its whole chain is restored and combined.
+//! `pg_control` is put in place. Memory: about 2 MiB for each request and 1 MiB for each thread, + about 300 bytes per file and 32 per
+//! frame; what is encrypted is decrypted where it lies. For an incremental backup its whole chain is restored and combined.
+//!
+//! With [`RestoreSettings::continues`], a journal in the target lets the next attempt keep what an interrupted one has written.
 
 mod archives;
 mod chain;
@@ -12,9 +14,13 @@ mod error;
 mod extract;
 mod hold;
 pub mod import;
+mod journal;
 mod lock;
 mod observe;
+mod pieces;
 mod plan;
+mod recall;
+mod runs;
 mod scratch;
 mod sealed;
 mod tablespaces;
@@ -30,33 +36,43 @@ use std::{
 };
 
 use futures::future::join_all;
-use pgherd_core::backup::record::{BackupLocation, BackupRecord};
-use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
+use pgherd_core::backup::{
+    record::{BackupLocation, BackupRecord},
+    windows::Allowance,
+};
+use tokio::{sync::watch, task::spawn_blocking};
+use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
-use archives::read_archives;
+use archives::Download;
 use chain::{lock_chain, restore_chain};
 pub use error::RestoreError;
 pub use hold::BackupHold;
+pub use journal::JOURNAL_NAME;
+use journal::Subject;
 pub(crate) use lock::{RestoreLock, observe_deletion, observe_locks};
 pub use observe::list_files;
 pub(crate) use observe::read_manifest;
 use observe::{ObservedBackup, observe_backup};
 use plan::RestorePlan;
-pub use scratch::remove_scratch;
+use recall::{Recalled, recall};
+use scratch::measure_folder;
+pub use scratch::{measure_unfinished, remove_scratch};
 use sealed::ArchiveSource;
 use tablespaces::decide_places;
 pub use tablespaces::{TablespacePlaces, list_tablespaces, render_tablespace};
 pub(crate) use tar_writer::TarWriter;
-pub use target::INCOMPLETE_MARKER;
 pub(crate) use target::Target;
+pub use target::{INCOMPLETE_MARKER, is_restored};
 pub use verify::{VerifyOutcome, verify_backup};
+use writers::Writer;
 pub(crate) use writers::Writers;
 
 use crate::{catalog::read_record, format::names::MANIFEST_NAME, store::ObjectStore};
 
 /// Left free beside the restored files: PostgreSQL needs room for WAL to start at all.
 const SPARE_BYTES: u64 = 64 << 20;
+/// The memory that each file of a backup takes while it is restored.
+const MEMORY_PER_FILE: u64 = 400;
 
 /// How far a restore or a clone is.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -87,6 +103,10 @@ pub struct RestoreSettings {
     pub places: TablespacePlaces,
     /// PostgreSQL's `pg_combinebackup` of the backup's major version; without it an incremental backup is refused.
     pub combine: Option<PathBuf>,
+    /// It keeps what an interrupted restore of the same backup has written into the target, and can itself be continued.
+    pub continues: bool,
+    /// What the download may spend.
+    pub allowance: Allowance,
 }
 
 /// Restores a resolved full backup without tablespaces (see [`crate::catalog::resolve`]) into an empty or absent directory.
@@ -115,15 +135,18 @@ pub async fn restore_backup_with(
     progress: watch::Sender<RestoreProgress>,
     cancel: CancellationToken,
 ) -> Result<RestoreOutcome, RestoreError> {
-    let writers = Writers::default();
-    let work = |members| restore(store, location, members, target, settings, &progress, &writers);
-    let outcome = read_locked(store, location, &cancel, work).await;
+    let (writers, began) = (Writers::default(), Instant::now());
+    // The index and the manifest are read while the lock is taken, which saves round trips. No data is read before it holds.
+    let (asked, about) = (store.clone(), location.clone());
+    let observing = AbortOnDropHandle::new(tokio::spawn(async move { observe_backup(&asked, &about).await }));
+    let restore = Restore { store, location, target, settings, progress: &progress, writers: &writers };
+    let outcome = read_locked(store, location, &cancel, |members| restore.run(members, observing, began)).await;
     // Whoever is told that it failed may put something else there at once.
     writers.end().await;
-    if matches!(outcome, Err(RestoreError::Cancelled)) {
+    if matches!(outcome, Err(RestoreError::Cancelled)) && !settings.continues {
         // The work was dropped where it stood.
         let target = target.to_owned();
-        let removed = tokio::task::spawn_blocking(move || remove_scratch(&target)).await?;
+        let removed = spawn_blocking(move || remove_scratch(&target)).await?;
         if let Err(error) = removed {
             tracing::warn!(error = %error, "failed to remove the scratch directory of an incremental backup");
         }
@@ -174,70 +197,111 @@ async fn explain_absence<T>(
     }
 }
 
-async fn restore(
-    store: &ObjectStore,
-    location: &BackupLocation,
-    members: Vec<BackupRecord>,
-    target: &Path,
-    settings: &RestoreSettings,
-    progress: &watch::Sender<RestoreProgress>,
-    writers: &Writers,
-) -> Result<RestoreOutcome, RestoreError> {
-    progress.send_modify(|progress| progress.bytes_total = Some(sum_tar_bytes(&members)));
-    match members.len() {
-        0 | 1 => restore_one(store, location, target, &settings.places, progress, writers).await,
-        _ => restore_chain(store, location, members, target, settings, progress, writers).await,
-    }
-}
-
 fn sum_tar_bytes(members: &[BackupRecord]) -> u64 {
     members.iter().fold(0, |sum, member| sum.saturating_add(member.tar_bytes))
 }
 
-/// Extracts one backup as it is.
-async fn restore_one(
-    store: &ObjectStore,
-    location: &BackupLocation,
+fn describe_subject(record: &BackupRecord, tablespaces: Vec<(String, Option<PathBuf>)>) -> Subject {
+    Subject { backup_id: record.id.clone(), manifest_sha256: record.manifest_sha256.clone(), tablespaces }
+}
+
+/// One attempt at a restore.
+struct Restore<'a> {
+    store: &'a ObjectStore,
+    location: &'a BackupLocation,
+    target: &'a Path,
+    settings: &'a RestoreSettings,
+    progress: &'a watch::Sender<RestoreProgress>,
+    writers: &'a Writers,
+}
+
+impl Restore<'_> {
+    async fn run(
+        &self,
+        mut members: Vec<BackupRecord>,
+        observing: AbortOnDropHandle<Result<ObservedBackup, RestoreError>>,
+        began: Instant,
+    ) -> Result<RestoreOutcome, RestoreError> {
+        self.progress.send_modify(|progress| progress.bytes_total = Some(sum_tar_bytes(&members)));
+        let (files, bytes) = if members.len() > 1 {
+            drop(observing);
+            restore_chain(self, &members).await?
+        } else {
+            self.extract(observing.await??, self.target, &self.settings.places).await?
+        };
+        let record = members.pop().ok_or_else(|| RestoreError::Inconsistent("an empty chain".to_owned()))?;
+        Ok(RestoreOutcome { record, files, bytes, seconds: began.elapsed().as_secs_f64() })
+    }
+
+    /// Extracts one backup as it is. Returns the number of files and their bytes.
+    async fn extract(
+        &self,
+        observed: ObservedBackup,
+        root: &Path,
+        places: &TablespacePlaces,
+    ) -> Result<(u64, u64), RestoreError> {
+        let ObservedBackup { record, mut plan, manifest, prefix, keys } = observed;
+        let subject = describe_subject(&record, decide_places(&record, places)?);
+        let (root, continues, writer) = (root.to_owned(), self.settings.continues, self.writers.enter());
+        let prepare = move || {
+            let (target, recalled) = prepare_target(&root, &subject, &mut plan, continues, writer)?;
+            Ok::<_, RestoreError>((Arc::new(target), recalled, subject, plan))
+        };
+        let (target, recalled, subject, RestorePlan { archives, bytes, .. }) = spawn_blocking(prepare).await??;
+        let (journal, kept) = recalled.map(|Recalled { journal, bytes }| (Arc::new(journal), bytes)).unzip();
+        if let Some(kept) = kept.filter(|kept| *kept > 0) {
+            tracing::info!(backup = record.id, kept_bytes = kept, "continuing an interrupted restore");
+            self.progress.send_modify(|progress| progress.bytes_done += kept);
+        }
+        let listed: u64 = archives.iter().map(|archive| archive.files.len() as u64 * MEMORY_PER_FILE).sum();
+        let download = Download {
+            source: ArchiveSource::new(self.store, &prefix, keys.as_ref()),
+            target: Some(Arc::clone(&target)),
+            journal,
+            requests: self.settings.allowance.less(listed).download_ranges(),
+            progress: self.progress,
+        };
+        let files = download.read_archives(archives).await?;
+        spawn_blocking(move || finish_target(target, &subject, &manifest)).await??;
+        Ok((files, bytes))
+    }
+}
+
+/// Makes the target's directories. If the restore `continues`, what an earlier attempt has written is taken out of the plan.
+fn prepare_target(
     root: &Path,
-    places: &TablespacePlaces,
-    progress: &watch::Sender<RestoreProgress>,
-    writers: &Writers,
-) -> Result<RestoreOutcome, RestoreError> {
-    let began = Instant::now();
-    let ObservedBackup { record, plan, manifest, prefix, keys } = observe_backup(store, location).await?;
-    let places = decide_places(&record, places)?;
-    let RestorePlan { directories, archives, bytes } = plan;
-    let (root, writer) = (root.to_owned(), writers.enter());
-    let (has_tablespaces, in_place) = (!places.is_empty(), places.iter().any(|(_, place)| place.is_none()));
-    let prepare = move || {
-        let target = Target::prepare(&root, writer)?;
-        target.validate_space(bytes.saturating_add(SPARE_BYTES))?;
-        for (oid, place) in &places {
-            match place {
-                Some(place) => target.place_tablespace(oid, place)?,
-                None => target.make_directory(&format!("pg_tblspc/{oid}"))?,
-            }
+    subject: &Subject,
+    plan: &mut RestorePlan,
+    continues: bool,
+    writer: Writer,
+) -> Result<(Target, Option<Recalled>), RestoreError> {
+    let target = if continues { Target::prepare_for(root, subject, writer)? } else { Target::prepare(root, writer)? };
+    let places = subject.tablespaces.iter().filter_map(|(_, place)| place.as_deref());
+    let present: u64 = places.chain([root]).filter(|_| continues).map(measure_folder).sum();
+    target.validate_space(plan.bytes.saturating_sub(present).saturating_add(SPARE_BYTES))?;
+    for (oid, place) in &subject.tablespaces {
+        match place {
+            Some(place) => target.place_tablespace(oid, place)?,
+            None => target.make_directory(&format!("pg_tblspc/{oid}"))?,
         }
-        directories.iter().try_for_each(|path| target.make_directory(path))?;
-        Ok::<_, RestoreError>(Arc::new(target))
-    };
-    let target = tokio::task::spawn_blocking(prepare).await??;
-    let source = ArchiveSource::new(store, &prefix, keys.as_ref());
-    let files = read_archives(&source, archives, Some(&target), progress).await?;
-    let finish = move || {
-        let target = Arc::into_inner(target)
-            .ok_or_else(|| RestoreError::Inconsistent("a writer is still running".to_owned()))?;
-        if has_tablespaces {
-            // The links are made already; with this file PostgreSQL would make those of the source.
-            target.remove_file("tablespace_map")?;
-        }
-        if in_place {
-            // Recovery stops at a directory in pg_tblspc unless it is told that it is meant.
-            target.append_line("postgresql.auto.conf", "allow_in_place_tablespaces = on")?;
-        }
-        target.write_file(MANIFEST_NAME, &manifest)?;
-        target.finish()
-    };
-    tokio::task::spawn_blocking(finish).await??;
-    Ok(RestoreOutcome { record, files, bytes, seconds: began.elapsed().as_secs_f64() })
+    }
+    plan.directories.iter().try_for_each(|path| target.make_directory(path))?;
+    let recalled = continues.then(|| recall(&target, subject, plan)).transpose()?;
+    Ok((target, recalled))
+}
+
+fn finish_target(target: Arc<Target>, subject: &Subject, manifest: &[u8]) -> Result<(), RestoreError> {
+    let target =
+        Arc::into_inner(target).ok_or_else(|| RestoreError::Inconsistent("a writer is still running".to_owned()))?;
+    if !subject.tablespaces.is_empty() {
+        // The links are made already; with this file PostgreSQL would make those of the source.
+        target.remove_file("tablespace_map")?;
+    }
+    if subject.tablespaces.iter().any(|(_, place)| place.is_none()) {
+        // Recovery stops at a directory in pg_tblspc unless it is told that it is meant.
+        target.append_line("postgresql.auto.conf", "allow_in_place_tablespaces = on")?;
+    }
+    target.remove_file(MANIFEST_NAME)?;
+    target.write_file(MANIFEST_NAME, manifest)?;
+    target.finish()
 }

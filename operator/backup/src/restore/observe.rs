@@ -40,11 +40,21 @@ pub(super) async fn observe_backup(
     let record = read_record(store, &location.cluster, &location.backup_id)
         .await?
         .ok_or_else(|| RestoreError::MissingObject(format!("{prefix}{RECORD_NAME}")))?;
+    observe_recorded(store, location, record).await
+}
+
+/// The same for a backup of this cluster whose record was read already.
+pub(super) async fn observe_recorded(
+    store: &ObjectStore,
+    location: &BackupLocation,
+    record: BackupRecord,
+) -> Result<ObservedBackup, RestoreError> {
+    let prefix = location.cluster.backup_prefix(&record.id);
     // A missing or wrong identity is told before anything else is asked for.
     let keys = BackupKeys::read(&location.cluster.store, &record)?;
-    let index = get_companion(store, &prefix, INDEX_NAME, keys.as_ref()).await?;
-    let manifest = get_companion(store, &prefix, MANIFEST_NAME, keys.as_ref()).await?;
-    let checked = record.clone();
+    let get = |name| get_companion(store, &prefix, name, keys.as_ref());
+    let (index, manifest) = tokio::join!(get(INDEX_NAME), get(MANIFEST_NAME));
+    let (index, manifest, checked) = (index?, manifest?, record.clone());
     let plan = move || plan_restore(&checked, &index, &manifest).map(|plan| (plan, manifest));
     let (plan, manifest) = tokio::task::spawn_blocking(plan).await??;
     Ok(ObservedBackup { record, plan, manifest, prefix, keys })

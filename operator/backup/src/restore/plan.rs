@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use pgherd_core::backup::record::{ArchiveRecord, BackupRecord};
 
-use super::RestoreError;
+use super::{RestoreError, pieces::Written};
 use crate::format::{
     age::{MAX_HEADER_BYTES, sealed_bytes},
     frames::MAX_FRAME_BYTES,
@@ -14,22 +14,30 @@ use crate::format::{
     tar::{TarKind, validate_path},
 };
 
-/// Frames are fetched in runs of about this many stored bytes: one request each.
-const RUN_BYTES: u64 = 3 << 20;
-
-/// Neighbouring frames of one object, fetched by one request.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct FrameRun {
+/// One zstd frame of an archive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Frame {
     /// The object's number within its archive.
-    pub(super) object: usize,
+    pub(super) object: u32,
     /// Where in the object, before it is encrypted.
     pub(super) offset: u64,
     /// How many stored bytes, before they are encrypted.
-    pub(super) stored: u64,
-    /// Stored and decoded bytes of each frame.
-    pub(super) frames: Vec<(u32, u32)>,
-    /// Where in the tar archive the first frame begins.
+    pub(super) stored: u32,
+    pub(super) decoded: u32,
+    /// Where in the tar archive it begins.
     pub(super) tar_offset: u64,
+}
+
+impl Frame {
+    /// Where in the object it ends, before that is encrypted.
+    pub(super) fn end(&self) -> u64 {
+        self.offset + u64::from(self.stored)
+    }
+
+    /// One request can fetch both.
+    pub(super) fn follows(&self, before: &Self) -> bool {
+        self.object == before.object && self.offset == before.end()
+    }
 }
 
 /// An object of an archive.
@@ -49,7 +57,10 @@ pub(super) struct ArchivePlan {
     /// Files by their place in the archive, with paths below the data directory.
     pub(super) files: Vec<IndexEntry>,
     pub(super) objects: Vec<ObjectPlan>,
-    pub(super) runs: Vec<FrameRun>,
+    /// The frames that are still to be fetched, in their order.
+    pub(super) frames: Vec<Frame>,
+    /// What an earlier attempt has written from the other frames.
+    pub(super) written: Written,
 }
 
 /// What to do for a whole backup.
@@ -95,7 +106,7 @@ fn plan_archive(
     if archive.name != stored.name || (archive.name != "base" && archive.name.parse::<u32>().is_err()) {
         return Err(RestoreError::Inconsistent("the index describes another archive".to_owned()));
     }
-    let (objects, runs) = plan_runs(&archive, stored, sealed)?;
+    let (objects, frames) = plan_frames(&archive, stored, sealed)?;
     let mut files = Vec::new();
     let mut end = 0;
     for mut entry in archive.entries {
@@ -117,38 +128,28 @@ fn plan_archive(
             TarKind::Symlink(_) => return Err(RestoreError::Symlink(entry.path)),
         }
     }
-    plan.archives.push(ArchivePlan { name: archive.name, files, objects, runs });
+    plan.archives.push(ArchivePlan { name: archive.name, files, objects, frames, written: Written::default() });
     Ok(())
 }
 
-fn plan_runs(
+fn plan_frames(
     archive: &ArchiveIndex,
     stored: &ArchiveRecord,
     sealed: bool,
-) -> Result<(Vec<ObjectPlan>, Vec<FrameRun>), RestoreError> {
-    let (mut objects, mut runs): (Vec<ObjectPlan>, Vec<FrameRun>) = (Vec::new(), Vec::new());
+) -> Result<(Vec<ObjectPlan>, Vec<Frame>), RestoreError> {
+    let (mut objects, mut planned) = (Vec::new(), Vec::with_capacity(archive.segments.iter().map(Vec::len).sum()));
     let mut tar_offset = 0;
     if archive.segments.len() != stored.segments.len() {
         return Err(RestoreError::Inconsistent("record and index differ in the number of objects".to_owned()));
     }
-    for (object, (frames, size)) in archive.segments.iter().zip(&stored.segments).enumerate() {
+    for (object, (frames, size)) in (0..).zip(archive.segments.iter().zip(&stored.segments)) {
         let mut offset = 0;
         for (stored_bytes, decoded) in frames {
             if (*stored_bytes).max(*decoded) > MAX_FRAME_BYTES {
                 return Err(RestoreError::Inconsistent(format!("a frame of object {object} is too large")));
             }
-            let length = u64::from(*stored_bytes);
-            match runs.last_mut().filter(|run| run.object == object && run.stored + length <= RUN_BYTES) {
-                Some(run) => {
-                    run.stored += length;
-                    run.frames.push((*stored_bytes, *decoded));
-                }
-                None => {
-                    let frames = vec![(*stored_bytes, *decoded)];
-                    runs.push(FrameRun { object, offset, stored: length, frames, tar_offset });
-                }
-            }
-            offset += length;
+            planned.push(Frame { object, offset, stored: *stored_bytes, decoded: *decoded, tar_offset });
+            offset += u64::from(*stored_bytes);
             tar_offset += u64::from(*decoded);
         }
         // What an age file has beside its chunks is its header.
@@ -159,7 +160,7 @@ fn plan_runs(
         objects.push(ObjectPlan { stored: *size, plain: offset });
     }
     if tar_offset == stored.tar_bytes {
-        return Ok((objects, runs));
+        return Ok((objects, planned));
     }
     Err(RestoreError::Inconsistent(format!("the archive has {} bytes, its frames {tar_offset}", stored.tar_bytes)))
 }
@@ -170,7 +171,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn runs_cover_every_frame_and_stay_within_an_object() {
+    fn frames_lie_one_after_the_other_and_must_fill_their_objects() {
         let frame = (3 << 20, 4 << 20);
         let small = (1 << 20, 4 << 20);
         let segments = vec![vec![frame, small, frame], vec![small, small]];
@@ -181,30 +182,30 @@ mod tests {
             segments: vec![7 << 20, 2 << 20],
             tar_bytes: 20 << 20,
         };
-        let (objects, runs) = plan_runs(&archive, &record, false).unwrap();
+        let (objects, frames) = plan_frames(&archive, &record, false).unwrap();
         assert_eq!(objects, [7u64, 2].map(|size| ObjectPlan { stored: size << 20, plain: size << 20 }));
         let short: Vec<_> =
-            runs.iter().map(|r| (r.object, r.offset >> 20, r.stored >> 20, r.tar_offset >> 20)).collect();
-        assert_eq!(short, [(0, 0, 3, 0), (0, 3, 1, 4), (0, 4, 3, 8), (1, 0, 2, 12)]);
+            frames.iter().map(|r| (r.object, r.offset >> 20, r.stored >> 20, r.tar_offset >> 20)).collect();
+        assert_eq!(short, [(0, 0, 3, 0), (0, 3, 1, 4), (0, 4, 3, 8), (1, 0, 1, 12), (1, 1, 1, 16)]);
         let wrong = ArchiveRecord { segments: vec![7 << 20, 3 << 20], ..record.clone() };
-        assert!(plan_runs(&archive, &wrong, false).is_err());
+        assert!(plan_frames(&archive, &wrong, false).is_err());
         let wrong = ArchiveRecord { tar_bytes: 1, ..record.clone() };
-        assert!(plan_runs(&archive, &wrong, false).is_err());
-        assert!(plan_runs(&archive, &record, true).is_err(), "no room for a header");
+        assert!(plan_frames(&archive, &wrong, false).is_err());
+        assert!(plan_frames(&archive, &record, true).is_err(), "no room for a header");
         for frame in [(MAX_FRAME_BYTES + 1, 1), (1, MAX_FRAME_BYTES + 1)] {
             let archive = ArchiveIndex { segments: vec![vec![frame]], ..archive.clone() };
             let (size, tar_bytes) = (u64::from(frame.0), u64::from(frame.1));
             let record = ArchiveRecord { segments: vec![size], tar_bytes, ..record.clone() };
-            assert!(plan_runs(&archive, &record, false).is_err(), "{frame:?} would come into memory whole");
+            assert!(plan_frames(&archive, &record, false).is_err(), "{frame:?} would come into memory whole");
         }
         let sealed = |header: u64| [7u64 << 20, 2 << 20].map(|plain| sealed_bytes(plain) + header).to_vec();
         let encrypted = ArchiveRecord { segments: sealed(200), ..record.clone() };
-        let (objects, again) = plan_runs(&archive, &encrypted, true).unwrap();
-        assert_eq!(again, runs, "frames lie where they lie in the plain object");
+        let (objects, again) = plan_frames(&archive, &encrypted, true).unwrap();
+        assert_eq!(again, frames, "frames lie where they lie in the plain object");
         assert_eq!(objects.iter().map(|object| object.plain).collect::<Vec<_>>(), record.segments);
-        assert!(plan_runs(&archive, &encrypted, false).is_err());
+        assert!(plan_frames(&archive, &encrypted, false).is_err());
         let huge = ArchiveRecord { segments: sealed(1 << 20), ..record };
-        assert!(plan_runs(&archive, &huge, true).is_err());
+        assert!(plan_frames(&archive, &huge, true).is_err());
     }
     proptest! {
         /// Whatever an index says, what comes out of it lies within the data directory and within the archive, each path once.
@@ -240,7 +241,7 @@ mod tests {
                     prop_assert!(validate_path(path).is_ok() && (!tablespace || path.starts_with("pg_tblspc/16385/")));
                 }
                 prop_assert!(files.iter().all(|file| file.offset + file.size <= tar_bytes));
-                prop_assert!(plan.archives[0].runs.iter().all(|run| run.stored <= RUN_BYTES + u64::from(MAX_FRAME_BYTES)));
+                prop_assert!(plan.archives[0].frames.iter().all(|frame| frame.stored <= MAX_FRAME_BYTES));
             }
         }
     }

@@ -1,5 +1,5 @@
 //! The scratch directory of a chain: beside the target, on its file system, so that the result gets there by a rename. What an
-//! earlier restore into the same target left is removed first; nothing else has this name.
+//! earlier restore into the same target left is removed first, unless this one can use it. Nothing else has this name.
 
 use std::{
     fs::{self, DirBuilder, File},
@@ -7,6 +7,8 @@ use std::{
     os::unix::fs::{DirBuilderExt, MetadataExt},
     path::{Path, PathBuf},
 };
+
+use pgherd_core::backup::record::BackupRecord;
 
 use super::{
     RestoreError,
@@ -19,6 +21,8 @@ use super::{
 pub(super) struct Scratch {
     folder: PathBuf,
     target: PathBuf,
+    /// A later attempt may use what this one leaves.
+    continues: bool,
     /// Let go before the writer is gone.
     _claim: Claim,
     writer: Writer,
@@ -28,6 +32,27 @@ pub(super) struct Scratch {
 fn name_folder(target: &Path) -> Option<PathBuf> {
     let name = target.file_name()?.to_string_lossy();
     Some(target.with_file_name(format!(".{name}.pgherd-chain")))
+}
+
+/// Where a member goes. Its manifest's hash must have been checked.
+pub(super) fn locate_member(target: &Path, member: &BackupRecord) -> Result<PathBuf, RestoreError> {
+    let folder = name_folder(target).ok_or_else(|| RestoreError::NoRoomBeside(target.to_owned()))?;
+    Ok(folder.join(&member.manifest_sha256))
+}
+
+/// The bytes that an unfinished restore into `target` takes on its file system. What can't be read counts as nothing.
+#[must_use]
+pub fn measure_unfinished(target: &Path) -> u64 {
+    measure_folder(target) + name_folder(target).map_or(0, |folder| measure_folder(&folder))
+}
+
+/// It follows no link.
+pub(super) fn measure_folder(folder: &Path) -> u64 {
+    let measure = |entry: fs::DirEntry| match entry.metadata() {
+        Ok(found) if found.is_dir() => measure_folder(&entry.path()),
+        found => found.map_or(0, |found| found.blocks() * 512),
+    };
+    fs::read_dir(folder).into_iter().flatten().flatten().map(measure).sum()
 }
 
 /// Removes the scratch directory of a restore into `target` that was broken off.
@@ -43,14 +68,19 @@ pub fn remove_scratch(target: &Path) -> io::Result<()> {
 
 impl Scratch {
     /// Makes the directory, on a file system with room for `needed` bytes. The target must be empty or absent, and no mount
-    /// point of its own.
-    pub(super) fn prepare(target: &Path, needed: u64, writer: Writer) -> Result<Self, RestoreError> {
+    /// point of its own. `kept` has the members that stay from an earlier attempt, and is none for a restore that never continues.
+    pub(super) fn prepare(
+        target: &Path,
+        needed: u64,
+        kept: Option<&[PathBuf]>,
+        writer: Writer,
+    ) -> Result<Self, RestoreError> {
         let failed = |what, path: &Path| {
             let path = path.to_owned();
             move |source| RestoreError::File { what, path, source }
         };
         let folder = name_folder(target).ok_or_else(|| RestoreError::NoRoomBeside(target.to_owned()))?;
-        let claim = Claim::take(&folder)?;
+        let mut claim = Claim::take(&folder)?;
         let parent = folder.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let create = |path: &Path| DirBuilder::new().recursive(true).mode(0o700).create(path);
         create(parent).map_err(failed("making", parent))?;
@@ -69,18 +99,14 @@ impl Scratch {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(source) => return Err(failed("listing", target)(source)),
         }
-        remove_scratch(target).map_err(failed("removing", &folder))?;
         create(&folder).map_err(failed("making", &folder))?;
-        let scratch = Self { folder, target: target.to_owned(), _claim: claim, writer };
-        match validate_space(&scratch.folder, needed) {
+        claim.exclude_other_processes()?;
+        remove_others(&folder, kept.unwrap_or_default()).map_err(failed("emptying", &folder))?;
+        let scratch = Self { folder, target: target.to_owned(), continues: kept.is_some(), _claim: claim, writer };
+        match validate_space(&scratch.folder, needed.saturating_sub(measure_folder(&scratch.folder))) {
             Ok(()) => Ok(scratch),
             Err(error) => scratch.finish(Err(error)),
         }
-    }
-
-    /// Where a member goes.
-    pub(super) fn member(&self, number: usize) -> PathBuf {
-        self.folder.join(number.to_string())
     }
 
     /// Where the result goes at first.
@@ -88,7 +114,7 @@ impl Scratch {
         self.folder.join("combined")
     }
 
-    /// Puts the result in place unless something failed, and removes the rest in any case.
+    /// Puts the result in place unless something failed, and removes the rest unless a later attempt can use it.
     pub(super) fn finish<T>(self, outcome: Result<T, RestoreError>) -> Result<T, RestoreError> {
         let done = outcome.and_then(|value| {
             self.writer.validate()?;
@@ -96,7 +122,8 @@ impl Scratch {
             let failed = |source| RestoreError::File { what: "completing", path: self.target.clone(), source };
             put.map(|()| value).map_err(failed)
         });
-        if let Err(error) = fs::remove_dir_all(&self.folder) {
+        let is_of_use = self.continues && done.as_ref().is_err_and(|error| !error.spoils_target());
+        if !is_of_use && let Err(error) = fs::remove_dir_all(&self.folder) {
             tracing::warn!(error = %error, folder = %self.folder.display(), "failed to remove the scratch directory of an incremental backup");
         }
         done
@@ -111,6 +138,17 @@ impl Scratch {
     }
 }
 
+fn remove_others(folder: &Path, kept: &[PathBuf]) -> io::Result<()> {
+    for entry in fs::read_dir(folder)? {
+        match entry?.path() {
+            path if kept.contains(&path) => {}
+            path if path.is_dir() => fs::remove_dir_all(path)?,
+            path => fs::remove_file(path)?,
+        }
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -119,14 +157,14 @@ mod tests {
     fn the_result_is_put_in_place_and_the_rest_removed() {
         let dir = tempfile::tempdir().unwrap();
         let target = dir.path().join("deep/pgdata");
-        let scratch = Scratch::prepare(&target, 0, Writer::alone()).unwrap();
+        let scratch = Scratch::prepare(&target, 0, None, Writer::alone()).unwrap();
         fs::create_dir_all(scratch.combined().join("global")).unwrap();
         assert!(!target.exists(), "not before the end");
         scratch.finish(Ok(())).unwrap();
         assert!(target.join("global").exists());
         assert_eq!(fs::read_dir(dir.path().join("deep")).unwrap().count(), 1);
         assert!(matches!(
-            Scratch::prepare(&target, 0, Writer::alone()),
+            Scratch::prepare(&target, 0, None, Writer::alone()),
             Err(RestoreError::TargetNotEmpty { incomplete: false, .. })
         ));
     }
@@ -136,14 +174,17 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let target = dir.path().join("pgdata");
         fs::create_dir(&target).unwrap();
-        let scratch = Scratch::prepare(&target, 0, Writer::alone()).unwrap();
+        let scratch = Scratch::prepare(&target, 0, None, Writer::alone()).unwrap();
         fs::write(scratch.folder.join("rest"), "x").unwrap();
         // Killed here; the next one begins anew.
         drop(scratch);
-        let again = Scratch::prepare(&target, 0, Writer::alone()).unwrap();
+        let again = Scratch::prepare(&target, 0, None, Writer::alone()).unwrap();
         assert!(!again.folder.join("rest").exists());
         assert!(again.finish::<()>(Err(RestoreError::Cancelled)).is_err());
-        assert!(matches!(Scratch::prepare(&target, u64::MAX, Writer::alone()), Err(RestoreError::NoSpace { .. })));
+        assert!(matches!(
+            Scratch::prepare(&target, u64::MAX, None, Writer::alone()),
+            Err(RestoreError::NoSpace { .. })
+        ));
         let left: Vec<_> = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         assert_eq!(left, ["pgdata"]);
     }

@@ -1,13 +1,14 @@
 //! Runs of frames out of objects, plain or encrypted. Of an age file only its header and the chunks around a run are fetched;
 //! each chunk is proven to be the one of its place.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::{ops::Range, sync::Arc};
 
+use futures::{StreamExt, TryStreamExt, stream};
 use pgherd_core::backup::record::{BackupRecord, StoreConfig};
 
 use super::{
     RestoreError,
-    plan::{FrameRun, ObjectPlan},
+    plan::{Frame, ObjectPlan},
 };
 use crate::{
     format::{
@@ -15,7 +16,7 @@ use crate::{
         encryption::{Identities, KeyError, Keys},
         names::render_object_name,
     },
-    store::{ObjectStore, StoreError},
+    store::{ObjectStore, RangeReader, StoreError},
 };
 
 /// What opens one backup.
@@ -52,8 +53,6 @@ pub(super) struct ArchiveSource<'a> {
     prefix: &'a str,
     /// None for a plain backup.
     keys: Option<&'a BackupKeys>,
-    /// Memory of runs that were written: as many as were ever read at the same time.
-    idle: Mutex<Vec<Vec<u8>>>,
 }
 
 /// An object that runs are fetched from.
@@ -70,122 +69,143 @@ struct SealedObject {
     bytes: u64,
 }
 
-/// A run as it came from the store.
-pub(super) struct FetchedRun {
+impl OpenObject {
+    /// The bytes of the object that hold these bytes of its frames.
+    fn locate(&self, plain: Range<u64>) -> Range<u64> {
+        let Some(SealedObject { begin, bytes, .. }) = &self.sealed else { return plain };
+        let place = |chunk: u64| begin + chunk.saturating_mul(SEALED_CHUNK_BYTES as u64).min(*bytes);
+        place(plain.start / CHUNK_BYTES as u64)..place(plain.end.div_ceil(CHUNK_BYTES as u64))
+    }
+}
+
+/// Fetches the frames of one run, in their order.
+pub(super) struct RunReader<'a> {
+    object: &'a OpenObject,
+    range: RangeReader<'a>,
+    /// The encrypted chunk in which the last frame has ended and the next one begins.
+    shared_chunk: Vec<u8>,
+}
+
+/// A frame as it came from the store.
+pub(super) struct FetchedFrame {
     key: String,
     body: Vec<u8>,
-    sealed: Option<SealedRun>,
+    sealed: Option<SealedFrame>,
 }
 
-/// A run that can be decoded.
-pub(super) struct OpenRun {
+/// A frame that can be decoded.
+pub(super) struct OpenFrame {
     pub(super) key: String,
-    bytes: Vec<u8>,
-    /// Where in them the run lies.
-    skip: usize,
-    length: usize,
+    memory: Vec<u8>,
+    /// Where in the memory the frame lies.
+    place: Range<usize>,
 }
 
-struct SealedRun {
+struct SealedFrame {
     opener: Arc<Opener>,
     first_chunk: u64,
     ends: bool,
-    /// Where in the opened chunks the run lies.
-    skip: usize,
-    length: usize,
+    /// Where in the opened chunks the frame lies.
+    place: Range<usize>,
 }
 
 impl<'a> ArchiveSource<'a> {
     pub(super) fn new(store: &'a ObjectStore, prefix: &'a str, keys: Option<&'a BackupKeys>) -> Self {
-        Self { store, prefix, keys, idle: Mutex::default() }
+        Self { store, prefix, keys }
     }
 
-    /// Reads the headers of an archive's objects.
+    /// Reads the headers of an archive's objects, so many at a time. That is one small request for each 5 GiB or so.
     pub(super) async fn open_objects(
         &self,
         archive: &str,
         objects: &[ObjectPlan],
+        requests: usize,
     ) -> Result<Vec<OpenObject>, RestoreError> {
-        // One small request for each 5 GiB or so.
-        let mut opened = Vec::new();
-        for (number, object) in objects.iter().enumerate() {
+        let open = |number: usize| {
             let name = render_object_name(archive, number, self.keys.is_some());
-            opened.push(self.open_object(format!("{}{name}", self.prefix), *object).await?);
-        }
-        Ok(opened)
+            self.open_object(format!("{}{name}", self.prefix), objects[number])
+        };
+        stream::iter(0..objects.len()).map(open).buffered(requests).try_collect().await
     }
 
     async fn open_object(&self, key: String, object: ObjectPlan) -> Result<OpenObject, RestoreError> {
         let Some(keys) = self.keys else { return Ok(OpenObject { key, sealed: None }) };
         let bytes = sealed_bytes(object.plain);
         let begin = object.stored.saturating_sub(bytes);
-        let head = self.get(&key, 0, begin).await?;
+        let head = self.store.get_range(&key, 0, begin).await.map_err(explain)?;
         let opener = Arc::new(keys.open_begin(&key, &head)?);
         Ok(OpenObject { key, sealed: Some(SealedObject { opener, begin, bytes }) })
     }
 
-    /// Fetches what holds a run.
-    pub(super) async fn fetch(&self, objects: &[OpenObject], run: &FrameRun) -> Result<FetchedRun, RestoreError> {
-        let object = objects.get(run.object);
-        let OpenObject { key, sealed } =
-            object.ok_or_else(|| RestoreError::Inconsistent(format!("there is no object {}", run.object)))?;
-        let Some(SealedObject { opener, begin, bytes }) = sealed else {
-            let body = self.get(key, run.offset, run.stored).await?;
-            return Ok(FetchedRun { key: key.clone(), body, sealed: None });
-        };
-        let (chunk, sealed_chunk) = (CHUNK_BYTES as u64, SEALED_CHUNK_BYTES as u64);
-        let first_chunk = run.offset / chunk;
-        let from = first_chunk * sealed_chunk;
-        let to = (run.offset + run.stored).div_ceil(chunk).saturating_mul(sealed_chunk).min(*bytes);
-        let body = self.get(key, begin + from, to.saturating_sub(from)).await?;
-        let too_long = |_| RestoreError::Inconsistent("a run is too long".to_owned());
-        let sealed = SealedRun {
-            opener: Arc::clone(opener),
-            first_chunk,
-            ends: to == *bytes,
-            skip: usize::try_from(run.offset % chunk).map_err(too_long)?,
-            length: usize::try_from(run.stored).map_err(too_long)?,
-        };
-        Ok(FetchedRun { key: key.clone(), body, sealed: Some(sealed) })
-    }
-
-    /// Takes back the memory of a run.
-    pub(super) fn reuse(&self, memory: Vec<u8>) {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner).push(memory);
-    }
-
-    async fn get(&self, key: &str, offset: u64, length: u64) -> Result<Vec<u8>, RestoreError> {
-        let memory = || self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop().unwrap_or_default();
-        self.store.get_range_in(key, offset, length, memory).await.map_err(|error| match error {
-            StoreError::NoSuchObject(key) => RestoreError::MissingObject(key),
-            error => error.into(),
-        })
+    /// `run` has neighbouring frames of one object.
+    pub(super) fn open_run<'b>(
+        &'b self,
+        objects: &'b [OpenObject],
+        run: &[Frame],
+    ) -> Result<RunReader<'b>, RestoreError> {
+        let locate = || Some((objects.get(run.first()?.object as usize)?, run.first()?.offset..run.last()?.end()));
+        let (object, plain) = locate().ok_or_else(|| RestoreError::Inconsistent("a frame has no object".to_owned()))?;
+        let range = RangeReader::new(self.store, &object.key, object.locate(plain));
+        Ok(RunReader { object, range, shared_chunk: Vec::new() })
     }
 }
 
-impl FetchedRun {
-    /// Decrypts the run in the memory that it came in. Takes processor time.
-    pub(super) fn open(self) -> Result<OpenRun, RestoreError> {
+impl RunReader<'_> {
+    /// Fetches what holds the run's next frame, into memory that was used before.
+    pub(super) async fn fetch(&mut self, frame: Frame, mut body: Vec<u8>) -> Result<FetchedFrame, RestoreError> {
+        let (chunk, stored) = (CHUNK_BYTES as u64, self.object.locate(frame.offset..frame.end()));
+        let too_long = |_| RestoreError::Inconsistent("a frame is too long".to_owned());
+        body.clear();
+        body.append(&mut self.shared_chunk);
+        let length = usize::try_from(stored.end - stored.start).map_err(too_long)?;
+        self.range.fill(&mut body, length).await.map_err(explain)?;
+        let key = self.object.key.clone();
+        let Some(SealedObject { opener, begin, bytes }) = &self.object.sealed else {
+            return Ok(FetchedFrame { key, body, sealed: None });
+        };
+        if !frame.end().is_multiple_of(chunk) {
+            self.shared_chunk.extend_from_slice(body.chunks(SEALED_CHUNK_BYTES).last().unwrap_or_default());
+        }
+        let skip = usize::try_from(frame.offset % chunk).map_err(too_long)?;
+        let sealed = SealedFrame {
+            opener: Arc::clone(opener),
+            first_chunk: frame.offset / chunk,
+            ends: stored.end == begin + bytes,
+            place: skip..skip + frame.stored as usize,
+        };
+        Ok(FetchedFrame { key, body, sealed: Some(sealed) })
+    }
+}
+
+fn explain(error: StoreError) -> RestoreError {
+    match error {
+        StoreError::NoSuchObject(key) => RestoreError::MissingObject(key),
+        error => error.into(),
+    }
+}
+
+impl FetchedFrame {
+    /// Decrypts the frame in the memory that it came in. Takes processor time.
+    pub(super) fn open(self) -> Result<OpenFrame, RestoreError> {
         let Self { key, body, sealed } = self;
-        let Some(SealedRun { opener, first_chunk, ends, skip, length }) = sealed else {
-            return Ok(OpenRun { key, skip: 0, length: body.len(), bytes: body });
+        let Some(SealedFrame { opener, first_chunk, ends, place }) = sealed else {
+            return Ok(OpenFrame { key, place: 0..body.len(), memory: body });
         };
         let damaged = |problem| KeyError::Object { key: key.clone(), problem };
-        let bytes = opener.open(first_chunk, ends, body).map_err(damaged)?;
-        if bytes.len() < skip + length {
+        let memory = opener.open(first_chunk, ends, body).map_err(damaged)?;
+        if memory.len() < place.end {
             return Err(damaged(AgeError::Truncated).into());
         }
-        Ok(OpenRun { key, bytes, skip, length })
+        Ok(OpenFrame { key, memory, place })
     }
 }
 
-impl OpenRun {
-    /// The run's frames.
-    pub(super) fn frames(&self) -> &[u8] {
-        self.bytes.get(self.skip..self.skip + self.length).unwrap_or_default()
+impl OpenFrame {
+    pub(super) fn bytes(&self) -> &[u8] {
+        self.memory.get(self.place.clone()).unwrap_or_default()
     }
 
     pub(super) fn into_memory(self) -> Vec<u8> {
-        self.bytes
+        self.memory
     }
 }

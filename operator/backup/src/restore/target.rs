@@ -2,6 +2,7 @@
 //! last. Without `pg_control` PostgreSQL does not start on it, whatever happens.
 
 use std::{
+    ffi::OsString,
     fs::{self, DirBuilder, File, OpenOptions, Permissions},
     io::{self, Write},
     os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt},
@@ -10,6 +11,7 @@ use std::{
 
 use super::{
     RestoreError,
+    journal::{JOURNAL_NAME, Subject},
     writers::{Claim, Writer},
 };
 use crate::format::tar::validate_path;
@@ -18,6 +20,20 @@ use crate::format::tar::validate_path;
 pub const INCOMPLETE_MARKER: &str = ".pgherd-incomplete";
 const CONTROL_FILE: &str = "global/pg_control";
 const CONTROL_FILE_UNTIL_DONE: &str = "global/pg_control.pgherd-incomplete";
+const WARNING: &str = "This data directory is not complete. Do not start PostgreSQL on it.\n";
+
+/// Whether a restore into this directory has come to its end.
+#[must_use]
+pub fn is_restored(root: &Path) -> bool {
+    root.join(CONTROL_FILE).is_file() && matches!(root.join(INCOMPLETE_MARKER).try_exists(), Ok(false))
+}
+
+/// What is being restored into the directory, if a later attempt may continue that. With `pg_control`, PostgreSQL may have run on it.
+pub(super) fn read_subject(root: &Path) -> Option<Subject> {
+    let text = fs::read_to_string(root.join(INCOMPLETE_MARKER)).ok()?;
+    let subject = serde_json::from_str(text.strip_prefix(WARNING)?).ok();
+    subject.filter(|_| matches!(root.join(CONTROL_FILE).try_exists(), Ok(false)))
+}
 
 /// Fails when the file system of `folder` has less room than `needed` bytes.
 pub(super) fn validate_space(folder: &Path, needed: u64) -> Result<(), RestoreError> {
@@ -36,44 +52,74 @@ pub(super) fn validate_space(folder: &Path, needed: u64) -> Result<(), RestoreEr
 pub(crate) struct Target {
     root: PathBuf,
     /// Let go before the writer is gone.
-    _claim: Claim,
+    claim: Claim,
     writer: Writer,
 }
 
 impl Target {
     /// Creates the directory, or takes an empty one, and marks it.
     pub(crate) fn prepare(root: &Path, writer: Writer) -> Result<Self, RestoreError> {
-        let target = Self { root: root.to_owned(), _claim: Claim::take(root)?, writer };
-        match fs::read_dir(root) {
-            Ok(entries) => {
-                let names = entries.map(|entry| entry.map(|entry| entry.file_name())).collect::<io::Result<Vec<_>>>();
-                let names = names.map_err(|source| target.failed("listing", root, source))?;
-                if !names.is_empty() {
-                    let incomplete = names.iter().any(|name| name == INCOMPLETE_MARKER);
-                    return Err(RestoreError::TargetNotEmpty { path: root.to_owned(), incomplete });
-                }
-                let mode = Permissions::from_mode(0o700);
-                fs::set_permissions(root, mode)
-                    .map_err(|source| target.failed("changing the mode of", root, source))?;
-            }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let made = DirBuilder::new().recursive(true).mode(0o700).create(root);
-                made.map_err(|source| target.failed("making", root, source))?;
-            }
-            Err(source) => return Err(target.failed("listing", root, source)),
-        }
-        target.write_marker()?;
+        let target = Self::claim(root, writer)?;
+        target.begin(&target.list()?, "")?;
         Ok(target)
     }
 
-    fn write_marker(&self) -> Result<(), RestoreError> {
-        let path = self.root.join(INCOMPLETE_MARKER);
+    /// The same, but it also takes a directory in which a restore of the same subject was interrupted.
+    pub(super) fn prepare_for(root: &Path, subject: &Subject, writer: Writer) -> Result<Self, RestoreError> {
+        let mut target = Self::claim(root, writer)?;
+        target.claim.exclude_other_processes()?;
+        match read_subject(root) {
+            Some(earlier) if earlier == *subject => {}
+            Some(Subject { backup_id, .. }) => {
+                return Err(RestoreError::OtherRestore { path: root.to_owned(), backup_id });
+            }
+            None => {
+                let json =
+                    serde_json::to_string(subject).map_err(|error| target.failed("marking", root, error.into()))?;
+                // An attempt that ended while it wrote the marker has written nothing else.
+                let names = Some(target.list()?).filter(|names| *names != [INCOMPLETE_MARKER]);
+                target.begin(&names.unwrap_or_default(), &format!("{json}\n"))?;
+            }
+        }
+        Ok(target)
+    }
+
+    fn claim(root: &Path, writer: Writer) -> Result<Self, RestoreError> {
+        let target = Self { root: root.to_owned(), claim: Claim::take(root)?, writer };
+        let made = DirBuilder::new().recursive(true).mode(0o700).create(root);
+        made.map_err(|source| target.failed("making", root, source))?;
+        Ok(target)
+    }
+
+    fn list(&self) -> Result<Vec<OsString>, RestoreError> {
+        let names = fs::read_dir(&self.root).and_then(|entries| entries.map(|entry| Ok(entry?.file_name())).collect());
+        names.map_err(|source| self.failed("listing", &self.root, source))
+    }
+
+    /// Marks the directory, which has the entries `names`, if it is empty. `note` follows the marker's warning.
+    fn begin(&self, names: &[OsString], note: &str) -> Result<(), RestoreError> {
+        let (root, path) = (&self.root, self.root.join(INCOMPLETE_MARKER));
+        if !names.is_empty() {
+            let incomplete = names.iter().any(|name| name == INCOMPLETE_MARKER);
+            return Err(RestoreError::TargetNotEmpty { path: root.clone(), incomplete });
+        }
+        let mode = Permissions::from_mode(0o700);
+        fs::set_permissions(root, mode).map_err(|source| self.failed("changing the mode of", root, source))?;
         let write = || {
-            fs::write(&path, "This data directory is not complete. Do not start PostgreSQL on it.\n")?;
+            fs::write(&path, format!("{WARNING}{note}"))?;
             File::open(&path)?.sync_all()?;
-            File::open(&self.root)?.sync_all()
+            File::open(root)?.sync_all()
         };
         write().map_err(|source| self.failed("writing", &path, source))
+    }
+
+    pub(super) fn root(&self) -> &Path {
+        &self.root
+    }
+
+    /// Where a file of the backup lies until the restore is complete.
+    pub(super) fn locate(&self, path: &str) -> Result<PathBuf, RestoreError> {
+        self.resolve(if path == CONTROL_FILE { CONTROL_FILE_UNTIL_DONE } else { path })
     }
 
     /// Fails when the file system has less room than `needed` bytes.
@@ -85,6 +131,11 @@ impl Target {
     pub(crate) fn place_tablespace(&self, oid: &str, place: &Path) -> Result<(), RestoreError> {
         if !place.is_absolute() {
             return Err(RestoreError::TablespacePlace(place.to_owned()));
+        }
+        let link = self.resolve(&format!("pg_tblspc/{oid}"))?;
+        // An earlier attempt has found the place empty.
+        if fs::read_link(&link).is_ok_and(|linked| linked == place) && place.is_dir() {
+            return Ok(());
         }
         match fs::read_dir(place) {
             Ok(entries) => {
@@ -99,7 +150,7 @@ impl Target {
             Err(source) => return Err(self.failed("listing", place, source)),
         }
         self.make_directory("pg_tblspc")?;
-        let link = self.resolve(&format!("pg_tblspc/{oid}"))?;
+        self.remove_file(&format!("pg_tblspc/{oid}"))?;
         std::os::unix::fs::symlink(place, &link).map_err(|source| self.failed("linking", &link, source))
     }
 
@@ -131,7 +182,7 @@ impl Target {
 
     /// Opens a file to write pieces of it, in any order; makes it and its directory if they are not there.
     pub(crate) fn open(&self, path: &str, mode: u32) -> Result<File, RestoreError> {
-        let full = self.resolve(if path == CONTROL_FILE { CONTROL_FILE_UNTIL_DONE } else { path })?;
+        let full = self.locate(path)?;
         // Owner only, or owner and group as PostgreSQL allows; never more.
         let mode = if mode & 0o040 == 0 { 0o600 } else { 0o640 };
         let open = || OpenOptions::new().write(true).create(true).truncate(false).mode(mode).open(&full);
@@ -165,25 +216,44 @@ impl Target {
         fs::read(&full).map_err(|source| self.failed("reading", &full, source))
     }
 
-    /// Puts `pg_control` in place, flushes the file system, and takes the mark off.
-    pub(crate) fn finish(self) -> Result<(), RestoreError> {
-        self.writer.validate()?;
-        let (from, to) = (self.root.join(CONTROL_FILE_UNTIL_DONE), self.root.join(CONTROL_FILE));
+    /// Brings all that was written to disk.
+    pub(super) fn sync(&self) -> Result<(), RestoreError> {
         let flush = || {
-            let root = File::open(&self.root)?;
-            nix::unistd::syncfs(&root)?;
+            nix::unistd::syncfs(&File::open(&self.root)?)?;
             // A tablespace may lie on another file system.
             for link in fs::read_dir(self.root.join("pg_tblspc")).into_iter().flatten() {
                 nix::unistd::syncfs(&File::open(link?.path())?)?;
             }
-            // From here on the files are on disk: only now may the directory look like a database.
+            Ok(())
+        };
+        let Err(source) = flush() else { return Ok(()) };
+        // The kernel may go on showing bytes that the disk has refused, so a later attempt must not keep any of them.
+        self.remove_journal().map_err(|source| self.failed("removing the journal of", &self.root, source))?;
+        Err(self.failed("flushing", &self.root, source))
+    }
+
+    fn remove_journal(&self) -> io::Result<()> {
+        match fs::remove_file(self.root.join(JOURNAL_NAME)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        }
+    }
+
+    /// Flushes the file system, puts `pg_control` in place, and takes the mark off.
+    pub(crate) fn finish(self) -> Result<(), RestoreError> {
+        self.writer.validate()?;
+        self.sync()?;
+        // From here on the files are on disk: only now may the directory look like a database.
+        let (from, to) = (self.root.join(CONTROL_FILE_UNTIL_DONE), self.root.join(CONTROL_FILE));
+        let complete = || {
             fs::rename(&from, &to)?;
             File::open(&to)?.sync_all()?;
             File::open(self.root.join("global"))?.sync_all()?;
+            self.remove_journal()?;
             fs::remove_file(self.root.join(INCOMPLETE_MARKER))?;
-            root.sync_all()
+            File::open(&self.root)?.sync_all()
         };
-        flush().map_err(|source| self.failed("completing", &self.root, source))
+        complete().map_err(|source| self.failed("completing", &self.root, source))
     }
 
     /// Tells everybody who writes into it to stop.
@@ -212,10 +282,7 @@ mod tests {
         let root = dir.path().join("deep/pgdata");
         let target = Target::prepare(&root, Writer::alone()).unwrap();
         assert!(root.join(INCOMPLETE_MARKER).exists());
-        assert!(matches!(
-            Target::prepare(&root, Writer::alone()),
-            Err(RestoreError::TargetNotEmpty { incomplete: true, .. })
-        ));
+        assert!(matches!(Target::prepare(&root, Writer::alone()), Err(RestoreError::TargetInUse(_))));
         target.write_file("global/pg_control", b"control").unwrap();
         target.write_file("base/1/2", b"").unwrap();
         assert!(!root.join(CONTROL_FILE).exists(), "not before the end");
@@ -224,6 +291,29 @@ mod tests {
         assert!(!root.join(INCOMPLETE_MARKER).exists());
         let mode = |path: &str| fs::metadata(root.join(path)).unwrap().permissions().mode() & 0o777;
         assert_eq!((mode(""), mode("base/1"), mode("base/1/2")), (0o700, 0o700, 0o600));
+    }
+
+    #[test]
+    fn only_an_idle_and_unfinished_restore_of_the_same_subject_is_continued() {
+        let dir = tempfile::tempdir().unwrap();
+        let (root, alias) = (dir.path().join("pgdata"), dir.path().join("alias"));
+        let subject = |id: &str| Subject { backup_id: id.into(), manifest_sha256: "m".into(), tablespaces: Vec::new() };
+        let prepare = |root: &Path, id: &str| Target::prepare_for(root, &subject(id), Writer::alone());
+        fs::create_dir(&root).unwrap();
+        fs::write(root.join(INCOMPLETE_MARKER), "This da").unwrap();
+        let target = prepare(&root, "one").unwrap();
+        target.write_file("global/pg_control", b"control").unwrap();
+        // By another path, only the lock on the directory can tell, as for another process.
+        std::os::unix::fs::symlink(&root, &alias).unwrap();
+        assert!(matches!(prepare(&alias, "one"), Err(RestoreError::TargetInUse(_))));
+        drop(target);
+        assert!(
+            matches!(prepare(&root, "two"), Err(RestoreError::OtherRestore { backup_id, .. }) if backup_id == "one")
+        );
+        drop(prepare(&root, "one").unwrap());
+        fs::rename(root.join(CONTROL_FILE_UNTIL_DONE), root.join(CONTROL_FILE)).unwrap();
+        assert!(matches!(prepare(&root, "one"), Err(RestoreError::TargetNotEmpty { incomplete: true, .. })));
+        assert!(!is_restored(&root));
     }
 
     #[test]

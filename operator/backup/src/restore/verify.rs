@@ -3,13 +3,16 @@
 
 use std::time::Instant;
 
-use pgherd_core::backup::record::{BackupLocation, BackupRecord};
+use pgherd_core::backup::{
+    record::{BackupLocation, BackupRecord},
+    windows::Allowance,
+};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::{
     RestoreError, RestoreProgress,
-    archives::read_archives,
+    archives::Download,
     chain::locate,
     observe::{ObservedBackup, observe_backup},
     read_locked,
@@ -58,7 +61,9 @@ async fn verify(
         let ObservedBackup { plan, prefix, keys, .. } = observe_backup(store, &locate(location, &member.id)).await?;
         let source = ArchiveSource::new(store, &prefix, keys.as_ref());
         bytes += plan.bytes;
-        files += read_archives(&source, plan.archives, None, progress).await?;
+        let requests = Allowance::default().download_ranges();
+        files +=
+            Download { source, target: None, journal: None, requests, progress }.read_archives(plan.archives).await?;
     }
     let record = members.into_iter().last().ok_or_else(|| RestoreError::Inconsistent("an empty chain".to_owned()))?;
     Ok(VerifyOutcome { record, files, bytes, seconds: began.elapsed().as_secs_f64() })

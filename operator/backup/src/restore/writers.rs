@@ -4,6 +4,7 @@
 
 use std::{
     collections::BTreeSet,
+    fs::{File, TryLockError},
     path::{Path, PathBuf},
     sync::{Mutex, MutexGuard, PoisonError},
 };
@@ -84,24 +85,44 @@ fn claimed() -> MutexGuard<'static, BTreeSet<PathBuf>> {
 
 /// The right to write into a directory, which one at a time has.
 #[derive(Debug)]
-pub(super) struct Claim(PathBuf);
+pub(super) struct Claim {
+    path: PathBuf,
+    /// The directory, if it is locked against other processes.
+    locked: Option<File>,
+}
 
 impl Claim {
     /// Takes it; it is let go when it is dropped.
     ///
     /// # Errors
-    /// [`RestoreError::TargetNotEmpty`] while what was broken off before still writes.
+    /// [`RestoreError::TargetInUse`] while what was broken off before still writes.
     pub(super) fn take(path: &Path) -> Result<Self, RestoreError> {
         if claimed().insert(path.to_owned()) {
-            return Ok(Self(path.to_owned()));
+            return Ok(Self { path: path.to_owned(), locked: None });
         }
-        Err(RestoreError::TargetNotEmpty { path: path.to_owned(), incomplete: true })
+        Err(RestoreError::TargetInUse(path.to_owned()))
+    }
+
+    /// Locks the directory, which must exist. Otherwise a second process could take a running restore for an interrupted one.
+    pub(super) fn exclude_other_processes(&mut self) -> Result<(), RestoreError> {
+        let failed = |source| RestoreError::File { what: "opening", path: self.path.clone(), source };
+        let folder = File::open(&self.path).map_err(failed)?;
+        match folder.try_lock() {
+            Ok(()) => self.locked = Some(folder),
+            Err(TryLockError::WouldBlock) => return Err(RestoreError::TargetInUse(self.path.clone())),
+            Err(TryLockError::Error(error)) => tracing::info!(%error, "this file system can't lock a directory"),
+        }
+        Ok(())
     }
 }
 
 impl Drop for Claim {
     fn drop(&mut self) {
-        claimed().remove(&self.0);
+        // Closing is not enough while a process that was just forked has the directory open too.
+        if let Some(Err(error)) = self.locked.as_ref().map(File::unlock) {
+            tracing::warn!(%error, "failed to unlock the directory of a restore");
+        }
+        claimed().remove(&self.path);
     }
 }
 
@@ -121,8 +142,9 @@ mod tests {
         },
         restore::{
             RestoreProgress, Target,
-            archives::read_archives,
-            plan::{ArchivePlan, FrameRun, ObjectPlan},
+            archives::Download,
+            pieces::Written,
+            plan::{ArchivePlan, Frame, ObjectPlan},
             sealed::ArchiveSource,
         },
         store::fake::FakeStore,
@@ -155,7 +177,7 @@ mod tests {
         drop(writers);
         fs::remove_dir_all(&root).unwrap();
         let next = || Target::prepare(&root, Writer::alone());
-        assert!(matches!(next(), Err(RestoreError::TargetNotEmpty { incomplete: true, .. })));
+        assert!(matches!(next(), Err(RestoreError::TargetInUse(_))));
         assert!(target.open("base/1/2", 0o600).is_err());
         assert!(!root.exists());
         drop(target);
@@ -167,18 +189,18 @@ mod tests {
         let store = fake.connect().await;
         let tar = archive(&[("held".to_owned(), content.to_vec())]);
         let good = zstd::bulk::compress(&tar, 1).unwrap();
-        let (mut objects, mut runs) = (Vec::new(), Vec::new());
+        let (mut objects, mut frames) = (Vec::new(), Vec::new());
         for (number, body) in [good, vec![0; 8 << 20]].into_iter().enumerate() {
             let stored = body.len() as u64;
             objects.push(ObjectPlan { stored, plain: stored });
-            let frame = (u32::try_from(stored).unwrap(), u32::try_from(tar.len()).unwrap());
-            runs.push(FrameRun { object: number, offset: 0, stored, frames: vec![frame], tar_offset: 0 });
+            let [object, stored, decoded] = [number, body.len(), tar.len()].map(|it| u32::try_from(it).unwrap());
+            frames.push(Frame { object, offset: 0, stored, decoded, tar_offset: 0 });
             store.put(&format!("b/{}", render_object_name("base", number, false)), body.into()).await.unwrap();
         }
         let (size, crc32c) = (content.len() as u64, crc32c::crc32c(content));
         let path = "held".to_owned();
         let file = IndexEntry { path, kind: TarKind::File, mode: 0o600, size, offset: 512, crc32c };
-        ArchivePlan { name: "base".to_owned(), files: vec![file], objects, runs }
+        ArchivePlan { name: "base".to_owned(), files: vec![file], objects, frames, written: Written::default() }
     }
 
     #[tokio::test]
@@ -192,7 +214,9 @@ mod tests {
         mkfifo(&held, Mode::S_IRWXU).unwrap();
         let (store, progress) = (fake.connect().await, watch::channel(RestoreProgress::default()).0);
         let source = ArchiveSource::new(&store, "b/", None);
-        let mut reading = Box::pin(read_archives(&source, vec![plan], Some(&target), &progress));
+        let download =
+            Download { source, target: Some(Arc::clone(&target)), journal: None, requests: 16, progress: &progress };
+        let mut reading = Box::pin(download.read_archives(vec![plan]));
         let early = timeout(Duration::from_millis(500), &mut reading).await.ok();
         let left_early = early.is_some() && Arc::strong_count(&target) > 1;
         let flags = OFlag::O_NONBLOCK.bits();

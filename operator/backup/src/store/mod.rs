@@ -17,14 +17,17 @@ mod md5;
 mod mounts;
 mod multipart;
 mod part_buffers;
+mod range;
 mod read;
 mod retry;
 mod s3;
 mod secret_files;
+mod throttle;
+mod transfer;
 mod trust;
 mod write;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use jiff::Timestamp;
 use pgherd_core::backup::record::StoreConfig;
@@ -37,9 +40,10 @@ pub use habits::{CreateOnly, OLD_VERSIONS};
 pub use list::Listing;
 pub use multipart::MultipartUpload;
 pub use part_buffers::{PartBuffer, PartBuffers};
+pub(crate) use range::RangeReader;
 pub use read::MAX_WHOLE_BYTES;
 pub use retry::LONG_PATIENCE;
-use retry::{FIRST_TOKEN_PATIENCE, Patience};
+use retry::{FIRST_TOKEN_PATIENCE, Patience, USUAL_QUEUEING};
 
 /// Whether a create-only write wrote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,6 +75,8 @@ pub struct ObjectStore {
     bucket: Arc<Bucket>,
     /// None for requests that are made anew soon by whoever wanted them.
     patience: Option<Patience>,
+    /// How long a request waits for its turn at a store that has asked to slow down. Then it goes nevertheless.
+    queueing: Duration,
 }
 
 impl ObjectStore {
@@ -85,13 +91,13 @@ impl ObjectStore {
             None => Arc::new(s3::S3::connect(config, &bucket)?),
             Some(kind) => Arc::new(cloud::CloudStore::connect(config, kind, &bucket)?),
         };
-        Ok(Self { backend, bucket, patience: None })
+        Ok(Self { backend, bucket, patience: None, queueing: USUAL_QUEUEING })
     }
 
     /// The same store, which takes a request for failed when no answer has begun within ten seconds.
     #[must_use]
     pub fn with_short_patience(&self) -> Self {
-        Self { backend: self.backend.with_short_patience(), patience: None, ..self.clone() }
+        Self { backend: self.backend.with_short_patience(), patience: None, queueing: Duration::ZERO, ..self.clone() }
     }
 
     /// The bucket's name.

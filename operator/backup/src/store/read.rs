@@ -4,7 +4,7 @@ use std::{ops::Range, time::Duration};
 
 use backon::{ExponentialBuilder, Retryable};
 use bytes::Bytes;
-use futures::TryStreamExt;
+use futures::{TryStreamExt, stream::BoxStream};
 
 use super::{
     ObjectStore, StoreError, StoreSource,
@@ -15,10 +15,10 @@ use super::{
 pub const MAX_WHOLE_BYTES: u64 = (1 << 30) + (64 << 20);
 /// A body that stops in the middle is asked for again this often.
 const BODY_ATTEMPTS: usize = 5;
-/// The body of one object or range must come within this time.
-const BODY_TIMEOUT: Duration = Duration::from_secs(180);
+/// Each piece of a body must come within this time.
+pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(180);
 
-enum BodyError {
+pub(super) enum BodyError {
     Answer(StoreError),
     Broken(StoreSource),
     TooLong,
@@ -52,7 +52,7 @@ impl ObjectStore {
     }
 
     pub(crate) async fn get_with_notes(&self, key: &str, limit: u64) -> Result<Option<(Bytes, Notes)>, StoreError> {
-        match self.read_body(key, None, limit, &Vec::new).await {
+        match self.read_body(key, None, limit).await {
             Ok((body, notes)) => Ok(Some((body.into(), notes))),
             Err(StoreError::NoSuchObject(_)) => Ok(None),
             Err(error) => Err(error),
@@ -64,28 +64,14 @@ impl ObjectStore {
     /// # Errors
     /// [`StoreError`]; also when the object is absent or shorter.
     pub async fn get_range(&self, key: &str, offset: u64, length: u64) -> Result<Bytes, StoreError> {
-        self.get_range_in(key, offset, length, Vec::new).await.map(Bytes::from)
-    }
-
-    /// As [`ObjectStore::get_range`], into memory that was used before: `memory` is asked for it at each attempt.
-    ///
-    /// # Errors
-    /// As there.
-    pub async fn get_range_in(
-        &self,
-        key: &str,
-        offset: u64,
-        length: u64,
-        memory: impl Fn() -> Vec<u8>,
-    ) -> Result<Vec<u8>, StoreError> {
         if length == 0 {
-            return Ok(Vec::new());
+            return Ok(Bytes::new());
         }
         // A store that takes no notice of the range sends the whole object: no more than was asked for is taken.
         let range = offset..offset.saturating_add(length);
-        let (body, _) = self.read_body(key, Some(range), length, &memory).await?;
+        let (body, _) = self.read_body(key, Some(range), length).await?;
         if body.len() as u64 == length {
-            return Ok(body);
+            return Ok(body.into());
         }
         let problem = format!("{} bytes came instead of {length} at {offset}", body.len());
         Err(StoreError::Damaged { key: key.to_owned(), problem })
@@ -97,9 +83,8 @@ impl ObjectStore {
         key: &str,
         range: Option<Range<u64>>,
         limit: u64,
-        memory: &impl Fn() -> Vec<u8>,
     ) -> Result<(Vec<u8>, Notes), StoreError> {
-        self.retry(|| self.try_read_body(key, range.clone(), limit, memory)).await
+        self.retry(|| self.try_read_body(key, range.clone(), limit)).await
     }
 
     async fn try_read_body(
@@ -107,12 +92,21 @@ impl ObjectStore {
         key: &str,
         range: Option<Range<u64>>,
         limit: u64,
-        memory: &impl Fn() -> Vec<u8>,
     ) -> Result<(Vec<u8>, Notes), StoreError> {
         let attempt = || async {
             let answer = self.backend.open(key, range.clone()).await.map_err(BodyError::Answer)?;
-            collect(answer, limit, memory()).await
+            collect(answer, limit).await
         };
+        self.repeat_broken(key, limit, attempt).await
+    }
+
+    /// Makes an attempt to read at most `limit` bytes, and makes it again if they break off.
+    pub(super) async fn repeat_broken<T, F: Future<Output = Result<T, BodyError>>>(
+        &self,
+        key: &str,
+        limit: u64,
+        attempt: impl FnMut() -> F,
+    ) -> Result<T, StoreError> {
         let pause = ExponentialBuilder::default().with_jitter().with_max_times(BODY_ATTEMPTS);
         // A backend retries requests, but not a body that breaks off after a good answer.
         let result = attempt.retry(pause).when(|error| matches!(error, BodyError::Broken(_))).await;
@@ -131,16 +125,15 @@ impl ObjectStore {
     }
 }
 
-/// Takes the body as it comes, and never more of it than was announced or is allowed, into this memory.
-async fn collect(answer: Body, limit: u64, mut bytes: Vec<u8>) -> Result<(Vec<u8>, Notes), BodyError> {
+/// Takes the body as it comes, and never more of it than was announced or is allowed.
+async fn collect(answer: Body, limit: u64) -> Result<(Vec<u8>, Notes), BodyError> {
     let Body { length: announced, notes, mut pieces } = answer;
     if announced.is_some_and(|length| length > limit) {
         return Err(BodyError::TooLong);
     }
-    bytes.clear();
-    bytes.reserve_exact(usize::try_from(announced.unwrap_or_default()).unwrap_or_default());
+    let mut bytes = Vec::with_capacity(usize::try_from(announced.unwrap_or_default()).unwrap_or_default());
     let read = async {
-        while let Some(piece) = pieces.try_next().await.map_err(BodyError::Broken)? {
+        while let Some(piece) = next_piece(&mut pieces).await? {
             if (bytes.len() + piece.len()) as u64 > limit {
                 return Err(BodyError::TooLong);
             }
@@ -148,7 +141,7 @@ async fn collect(answer: Body, limit: u64, mut bytes: Vec<u8>) -> Result<(Vec<u8
         }
         Ok(())
     };
-    tokio::time::timeout(BODY_TIMEOUT, read).await.map_err(|error| BodyError::Broken(Box::new(error)))??;
+    read.await?;
     match announced {
         Some(length) if length != bytes.len() as u64 => {
             Err(BodyError::Broken("the body is shorter than announced".into()))
@@ -157,9 +150,29 @@ async fn collect(answer: Body, limit: u64, mut bytes: Vec<u8>) -> Result<(Vec<u8
     }
 }
 
+/// A body may take any time, as long as it keeps coming.
+async fn next_piece(pieces: &mut BoxStream<'static, Result<Bytes, StoreSource>>) -> Result<Option<Bytes>, BodyError> {
+    let piece = tokio::time::timeout(BODY_TIMEOUT, pieces.try_next()).await;
+    piece.map_err(|silence| BodyError::Broken(Box::new(silence)))?.map_err(BodyError::Broken)
+}
+
 #[cfg(test)]
 mod tests {
+    use futures::{StreamExt, stream};
+
+    use super::*;
     use crate::store::fake::FakeStore;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_body_is_given_up_only_when_it_has_stopped_coming() {
+        let read = |pause| {
+            let pieces = stream::iter(0..100).then(move |_| tokio::time::sleep(Duration::from_secs(pause)));
+            let pieces = pieces.map(|()| Ok(Bytes::from_static(b"x"))).boxed();
+            collect(Body { length: Some(100), notes: Notes::new(), pieces }, 100)
+        };
+        assert!(read(20).await.is_ok());
+        assert!(matches!(read(200).await, Err(BodyError::Broken(_))));
+    }
 
     #[tokio::test]
     async fn a_refusal_is_an_absence_where_a_listing_says_so() {

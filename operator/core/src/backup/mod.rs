@@ -13,4 +13,5 @@ pub mod resume;
 pub mod retention;
 pub mod schedule;
 pub mod strays;
+pub mod unfinished;
 pub mod windows;

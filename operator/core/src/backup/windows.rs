@@ -16,10 +16,8 @@ pub const PARALLELISM: RangeInclusive<u32> = 1..=128;
 /// The size of an uploaded part, which is the smallest that S3 takes. Many small requests move more than a few large ones do in the
 /// same memory.
 pub const PART_BYTES: u64 = 5 * MIB;
-/// The size of a fetched range. It is the same in every pod, so that a backup is always cut into the same ranges.
-pub const RANGE_BYTES: u64 = 3 * MIB;
-/// A range is decoded one frame at a time.
-const DECODED_BYTES: u64 = MIB;
+/// The memory of one request of a restore, however long its range is: one frame, and the buffers of its connection.
+const RANGE_MEMORY_BYTES: u64 = 4 * MIB;
 
 /// What a process needs besides its windows: code, TLS, HTTP and compression.
 const PROCESS_BYTES: u64 = 64 * MIB;
@@ -98,10 +96,10 @@ impl Allowance {
         self.share(beside).saturating_sub(upload_bytes).max(HELD_WAL_FLOOR_BYTES)
     }
 
-    /// How many ranges of [`RANGE_BYTES`] a restore fetches and writes at the same time.
+    /// How many ranges a restore fetches at the same time.
     #[must_use]
     pub fn download_ranges(self) -> usize {
-        self.fit(&RANGES, self.share(Beside::Nobody) / (RANGE_BYTES + DECODED_BYTES))
+        self.fit(&RANGES, self.share(Beside::Nobody) / RANGE_MEMORY_BYTES)
     }
 
     /// The window for WAL.
@@ -189,7 +187,7 @@ mod tests {
             let [parts, ranges, replayed, served] = windows(Some(mebibytes), parallelism).map(|count| count as u64);
             let within = |bytes: u64, part: u64| bytes <= (mebibytes * MIB / part).min(MOST_BYTES);
             prop_assert!(parts <= 3 || within((parts + 1) * PART_BYTES, 2));
-            prop_assert!(ranges <= 4 || within(ranges * (RANGE_BYTES + DECODED_BYTES), 2));
+            prop_assert!(ranges <= 4 || within(ranges * RANGE_MEMORY_BYTES, 2));
             prop_assert!(replayed <= 4 || within(replayed * SEGMENT, 8));
             prop_assert!(served <= 4 || within(served * SEGMENT, 16));
         }

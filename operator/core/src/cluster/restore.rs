@@ -18,6 +18,10 @@ use crate::{
     cluster::register::{Register, RestoreMark, RestoreOrder},
 };
 
+/// A restore waits this long for the pod whose volume has its unfinished work, before another pod begins anew (milliseconds). That is
+/// enough for a new pod on another node.
+pub const RETURN_MS: u64 = 120_000;
+
 /// What somebody asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestoreRequest {
@@ -166,7 +170,17 @@ fn carry_out(input: &RestoreInput<'_>, id: &str, order: &RestoreOrder) -> InPlac
     {
         return InPlaceStep::write(register_rolled_back(input.view, id, former, &why), InPlacePhase::GivenUp(why));
     }
-    if is_free { begin(input, id, order, way_back) } else { InPlaceStep::RUNNING }
+    let awaits_holder = way_back.as_ref().is_some_and(|(_, setbacks)| is_worth_waiting(input, setbacks));
+    if is_free && !awaits_holder { begin(input, id, order, way_back) } else { InPlaceStep::RUNNING }
+}
+
+/// The holder has come further than any other pod, and has been away only for a short while.
+fn is_worth_waiting(input: &RestoreInput<'_>, setbacks: &Setbacks) -> bool {
+    let Some((holder, advance)) = input.view.register.holder.as_ref().zip(setbacks.advance.as_ref()) else {
+        return false;
+    };
+    let answers = input.view.pods.get(holder.pod.as_str()).is_some_and(|pod| pod.status.is_some());
+    advance.pod == holder.pod && !answers && input.observation.lease_unchanged_ms() < RETURN_MS
 }
 
 /// The holder can't renew its Lease, but says that it is still restoring. It admits no client, so hours of work need not begin again

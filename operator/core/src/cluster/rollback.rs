@@ -20,7 +20,7 @@ use crate::{
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
 
-/// A restore is given up after this many failures, or this many interruptions.
+/// A restore is given up after this many failures, or this many interruptions, since it last advanced.
 pub const MAX_SETBACKS: u32 = 3;
 /// Failures count only once they have gone on for this long (milliseconds), so that a short outage of the object store ends no restore.
 pub const FAILING_MS: u64 = 60_000;
@@ -78,6 +78,31 @@ pub struct Setbacks {
     pub failing_since_ms: Option<u64>,
     /// The time from then to the newest failure, in milliseconds.
     pub failing_ms: u64,
+    /// The furthest that any attempt has come. A short restore never notes that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub advance: Option<Advance>,
+}
+
+/// The last time that a restore got further than ever. The next attempt continues from there, so earlier setbacks no longer count.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Advance {
+    /// The pod whose volume has that work.
+    pub pod: String,
+    reached: Milestone,
+    /// The setbacks until then.
+    failures: u32,
+    interruptions: u32,
+}
+
+/// How far a restore has come. A later milestone is greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Milestone {
+    /// So many bytes of the backup are written.
+    Downloaded(u64),
+    /// So many bytes of WAL are replayed.
+    Replayed(u64),
 }
 
 impl Setbacks {
@@ -94,15 +119,25 @@ impl Setbacks {
         self.failing_since_ms = None;
     }
 
+    /// Notes how far the attempt on `pod` has come.
+    pub fn note_progress(&mut self, pod: &str, reached: Milestone) {
+        if self.advance.as_ref().is_none_or(|advance| reached > advance.reached) {
+            let Self { failures, interruptions, .. } = *self;
+            self.advance = Some(Advance { pod: pod.to_owned(), reached, failures, interruptions });
+            (self.failing_since_ms, self.failing_ms) = (None, 0);
+        }
+    }
+
     /// Why no further attempt should be made; None while one should.
     #[must_use]
     pub fn find_reason_to_give_up(&self) -> Option<String> {
         let Self { failures, interruptions, last_failure, .. } = self;
         let last = last_failure.as_ref().map(|last| format!(". The last error was: {last}")).unwrap_or_default();
-        if *failures >= MAX_SETBACKS && self.failing_ms >= FAILING_MS {
+        let forgiven = self.advance.as_ref().map_or((0, 0), |advance| (advance.failures, advance.interruptions));
+        if failures.saturating_sub(forgiven.0) >= MAX_SETBACKS && self.failing_ms >= FAILING_MS {
             return Some(format!("it failed {failures} times{last}"));
         }
-        (*interruptions >= MAX_SETBACKS)
+        (interruptions.saturating_sub(forgiven.1) >= MAX_SETBACKS)
             .then(|| format!("the pod that restored ended or stopped answering {interruptions} times{last}"))
     }
 }

@@ -19,6 +19,7 @@ use std::{
 use pgherd_backup::{
     catalog::resolve,
     create::{BackupKind, BackupOptions, BackupProgress, observe_peak_rss, run_backup},
+    memory::observe_allowance,
     recovery_plan::{end_history_at, plan_recovery, read_history},
     restore::{RestoreProgress, RestoreSettings, restore_backup_with, verify_backup},
     store::{LONG_PATIENCE, ObjectStore},
@@ -37,6 +38,7 @@ pub use losses::list_losses;
 pub use prune::prune;
 
 use super::process::{build_runtime, cancel_on_signal};
+use crate::telemetry::error_chain;
 
 /// What a command by hand ends with.
 type Outcome = Result<ExitCode, Box<dyn Error>>;
@@ -54,11 +56,12 @@ pub fn backup(args: &BackupArgs) -> Outcome {
     crate::telemetry::logs::start_on_stderr();
     args.location.warn_of("backup", &[Unused::BackupId]);
     let mut options = BackupOptions::new(args.connect_options()?, args.location.read()?.cluster);
-    (options.level, options.workers, options.concurrency) = (args.level()?, args.workers, args.concurrency);
+    (options.level, options.workers) = (args.level()?, args.workers);
     options.part_bytes = args.part_mebibytes << 20;
     options.object_parts = args.object_parts;
     (options.max_rate, options.fast_checkpoint) = (args.max_rate, !args.spread_checkpoint);
     (options.incremental, options.local) = (args.incremental(), args.local_options());
+    args.fit(&mut options);
     let outcome = build_runtime()?.block_on(async {
         let cancel = CancellationToken::new();
         cancel_on_signal(&cancel);
@@ -110,14 +113,22 @@ pub fn restore(args: &RestoreArgs) -> Outcome {
             Some(plan) => (plan.location.clone(), plan.backup.clone()),
             None => resolve(&store, &location).await?,
         };
-        if !is_named {
-            two_histories::warn_of_later_backup(&store, &location).await?;
-        }
         args.warn_of_tablespaces(&record);
-        let settings = RestoreSettings { places, combine: args.find_combine(record.server_version / 10_000) };
+        let settings = RestoreSettings {
+            places,
+            combine: args.find_combine(record.server_version / 10_000),
+            continues: true,
+            allowance: observe_allowance(args.parallelism),
+        };
         let (sender, _receiver) = watch::channel(RestoreProgress::default());
+        let warning = async {
+            if !is_named && let Err(error) = two_histories::warn_of_later_backup(&store, &location).await {
+                eprintln!("pgherd: warning: the times of the backups can't be compared: {}", error_chain(&*error));
+            }
+        };
         let store = store.with_long_patience(LONG_PATIENCE, &cancel);
-        let outcome = restore_backup_with(&store, &location, &args.target, &settings, sender, cancel).await?;
+        let restoring = restore_backup_with(&store, &location, &args.target, &settings, sender, cancel);
+        let outcome = tokio::join!(restoring, warning).0?;
         if let Some(plan) = &plan {
             plan.prepare(&store, &args.target).await?;
         }
@@ -192,7 +203,7 @@ pub fn fetch_wal(args: &FetchWalArgs) -> ExitCode {
         Ok(FetchOutcome::Fetched) => ExitCode::SUCCESS,
         Ok(FetchOutcome::Absent) => ExitCode::from(ABSENT),
         Err(error) => {
-            eprintln!("pgherd: {}", crate::telemetry::error_chain(&*error));
+            eprintln!("pgherd: {}", error_chain(&*error));
             ExitCode::from(UNKNOWN)
         }
     }

@@ -36,6 +36,7 @@ pub(super) fn verify_by_start(args: &VerifyArgs, location: &BackupLocation, data
             preload: args.preload.clone(),
             database: args.database.clone(),
             statements: args.sql.clone(),
+            parallelism: None,
         };
         let verified = verify_by_restore(&store, &trial, cancel).await?;
         Ok::<_, Box<dyn std::error::Error>>(summarize(&verified, trial.statements.len()))

@@ -16,6 +16,7 @@ use super::{
     config::VerifyJobConfig,
     failure::describe_failure,
     outcome::{VerifyFailure, VerifyJobOutcome, VerifySummary, render_outcome},
+    stall::{await_stall, observe_moved_bytes},
     verify_by_restore,
 };
 use crate::{
@@ -80,8 +81,12 @@ async fn perform(config: VerifyJobConfig) -> Result<VerifySummary, VerifyError> 
         preload: config.preload,
         database: config.database,
         statements: config.statements,
+        parallelism: config.parallelism,
     };
-    let verified = look_twice(&trial.data, async || verify_by_restore(&store, &trial, cancel.clone()).await).await?;
+    let verified = tokio::select! {
+        verified = look_twice(&trial.data, async || verify_by_restore(&store, &trial, cancel.clone()).await) => verified?,
+        () = await_stall(observe_moved_bytes) => return Err(VerifyError::Stalled),
+    };
     Ok(summarize(&verified, trial.statements.len()))
 }
 

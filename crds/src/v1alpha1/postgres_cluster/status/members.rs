@@ -30,7 +30,7 @@ pub struct MemberStatus {
     /// How its data directory was made, and why so; absent if it has always been there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<MemberSource>,
-    /// How far a copy, a restore or the replay of WAL is. Renewed at most every five seconds.
+    /// How far a copy, a restore, the replay of WAL or a clean stop is. Renewed at most every five seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<MemberProgress>,
     /// True if one of its volumes is nearly full.
@@ -133,14 +133,14 @@ pub struct MemberSource {
     pub took_ms: Option<i64>,
 }
 
-/// How far an instance is with getting its data.
+/// How far an instance is with a step that takes long.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberProgress {
     /// When this was measured, RFC 3339.
     #[schemars(extend("format" = "date-time"))]
     pub at: String,
-    /// Bytes copied.
+    /// Bytes copied, replayed from WAL by a restore, or written by the checkpoint of a stop or a switchover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes_done: Option<i64>,
     /// The same in percent of the estimated size; absent once the copy has outgrown the estimate.

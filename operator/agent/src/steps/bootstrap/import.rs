@@ -10,12 +10,13 @@ use pgherd_core::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::replay::{Recovered, RecoveryKind, run_recovery};
+use super::replay::{Recovered, RecoveryKind, Replay};
 use crate::{
     base::causes::describe_chain,
+    observe::differences::SourceFiles,
     postgres::{binaries::Binaries, config::Role, error::PostgresError},
     state::{agent::Agent, error::StepError},
-    steps::{build_replica::watch_progress, origin, subscriptions::render_disabled},
+    steps::{download::watch_progress, origin, subscriptions::render_disabled},
 };
 
 pub(super) async fn import(
@@ -37,7 +38,9 @@ pub(super) async fn import(
     let system_id = agent.server.postgres.control().await?.system_id;
     Box::pin(origin::refuse_used_archive(agent, &system_id, None)).await?;
     let role = Role::Recovery { target, archived: false, timeline: None };
-    let Recovered { disabled, differences, last_transaction } = run_recovery(agent, role, RecoveryKind::Copy).await?;
+    let replay =
+        Replay { agent, role, kind: RecoveryKind::Copy, source: SourceFiles::read(&agent.layout.pgdata), wal: None };
+    let Recovered { disabled, differences, last_transaction } = replay.run().await?;
     super::recover::forget_partial(&agent.layout.pgdata.join("pg_wal"));
     let checked = if outcome.verified { "checked against its manifest" } else { "without a manifest to check against" };
     Ok(SourceReport {

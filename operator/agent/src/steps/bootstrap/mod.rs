@@ -2,6 +2,7 @@
 //! only while the register says that this pod has to make one, and proves that by a compare-and-swap before it touches the volume.
 
 mod import;
+mod plan;
 mod record;
 mod recover;
 mod replay;
@@ -17,11 +18,11 @@ use pgherd_core::{
 use tokio::time::Instant;
 
 pub(crate) use self::{
+    plan::{connect_source, plan_copy},
     record::show_recovery,
-    recover::{connect_source, plan_copy},
     replay::{RecoveryKind, look_after},
 };
-use super::{data_dir, origin};
+use super::{data_dir, download, origin};
 use crate::{
     archive::shared::own_location,
     postgres::{binaries::ProgramError, error::PostgresError, process::StopMode},
@@ -41,18 +42,25 @@ const STOP_PATIENCE: Duration = Duration::from_secs(10);
 /// Makes the data directory. The renewals go on meanwhile, and the work goes on without them while the API server is unreachable.
 ///
 /// # Errors
-/// [`StepError`]; the next try starts over.
+/// [`StepError`]; the next try continues the recovery of a backup where it can, and otherwise starts over.
 pub async fn bootstrap(agent: &Agent, register: &Register, source: Bootstrap) -> Result<(), StepError> {
     renew(agent, register.term).await?;
     agent.lease.prepare(register.term)?;
     agent.server.postgres.stop(StopMode::Fast, STOP_PATIENCE).await;
     agent.server.set_role(None);
-    pgdata::clear(&agent.layout)?;
-    mark(&agent.layout, Purpose::Bootstrap)?;
+    // An interrupted recovery stays until this attempt knows what it will restore.
+    let has_begun = download::observe_begun(agent).is_some_and(|intent| intent.recovery.is_some());
+    if !has_begun {
+        pgdata::clear(&agent.layout)?;
+        mark(&agent.layout, Purpose::Bootstrap)?;
+    }
     let started = Instant::now();
     let is_copy = register.restore_of_term().is_none() && source != Bootstrap::Initdb;
     let resumed = if source == Bootstrap::Initdb { Box::pin(resume::resume(agent, register)).await? } else { None };
     let is_resumed = resumed.is_some();
+    if has_begun && !is_resumed && !matches!(source, Bootstrap::Recovery { .. }) {
+        download::discard(&agent.layout)?;
+    }
     let mut report = match (resumed, source) {
         (Some(report), _) => report,
         (None, Bootstrap::Initdb) => begin_empty(agent).await?,
@@ -91,7 +99,7 @@ pub(crate) fn describe_first_member(agent: &Agent, register: &Register) -> Local
 }
 
 /// Restores in place: what is there is moved aside, and a backup of this very cluster is recovered to the target. The new timeline is above every one
-/// in the archive, so what this history writes never meets what an abandoned one wrote. The next try starts over, from the same backup.
+/// in the archive, so what this history writes never meets what an abandoned one wrote. The next try continues, with the same backup.
 pub async fn restore(agent: &Agent, register: &Register, order: &RestoreOrder) -> Result<(), StepError> {
     let cluster = own_location(agent).ok_or_else(|| StepError::Bootstrap {
         what: "failed to restore",

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use pgherd_core::agent_api::Phase;
+use pgherd_core::{
+    agent_api::{CopyProgress, Phase},
+    postgres::lsn::Lsn,
+};
 use tokio::time::sleep;
 
 use crate::{
@@ -19,8 +22,15 @@ use crate::{
         agent::Agent,
         error::{StepError, last_words},
     },
-    steps::subscriptions::{disable_subscriptions, warn_of_subscriptions},
+    steps::{
+        download::discard,
+        subscriptions::{disable_subscriptions, warn_of_subscriptions},
+    },
+    volume::{marker, wal_dir::parse_segment_name},
 };
+
+/// A server that keeps ending is given up after this many starts in a row that got no further than an earlier one.
+const MAX_IDLE_STARTS: u32 = 2;
 
 /// Whose data is recovered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,31 +54,109 @@ pub(crate) struct Recovered {
     pub(super) last_transaction: Option<String>,
 }
 
-/// Runs the server until it has promoted itself at the target, then stops it. Nobody can connect from outside.
-///
-/// A server that ends is started once more: where an unlogged index was built while the backup was made, its files are in the copy
-/// but not the fork that they are reset from, which comes by WAL, and PostgreSQL ends at the end of recovery because the files are there
-/// ("File exists"). When it starts again it removes them first (`ResetUnloggedRelations`).
-///
-/// No subscription runs meanwhile. Those of a copy, which its source goes on to use, are disabled, and their names returned.
-pub(super) async fn run_recovery(agent: &Agent, role: Role, kind: RecoveryKind) -> Result<Recovered, StepError> {
-    let source = SourceFiles::read(&agent.layout.pgdata);
-    agent.server.set_role(Some(role.clone()));
-    agent.board.set_phase(Phase::Starting, "replaying WAL");
-    agent.server.postgres.start(&role).await?;
-    if let Err(first) = await_end(agent).await {
-        // PostgreSQL deletes this file before it records the new timeline. A start in between would be a crash recovery, which passes the
-        // target and stays on the old timeline. Only a new copy of the backup helps then.
-        if !agent.layout.pgdata.join("recovery.signal").exists() {
-            return Err(first);
-        }
-        tracing::warn!(error = %first, "the recovery ended early; starting it once more");
-        agent.server.postgres.resume_recovery(&role).await?;
-        await_end(agent).await?;
+/// The WAL that a recovery reads from an archive.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct WalSpan {
+    pub(super) start: Lsn,
+    pub(super) end: Lsn,
+    pub(super) segment_bytes: u64,
+}
+
+/// The recovery of the restored files in PGDATA.
+pub(super) struct Replay<'a> {
+    pub(super) agent: &'a Agent,
+    pub(super) role: Role,
+    pub(super) kind: RecoveryKind,
+    pub(super) source: SourceFiles,
+    /// None if `pg_wal` has all of it.
+    pub(super) wal: Option<WalSpan>,
+}
+
+impl Replay<'_> {
+    /// Runs the server until it has promoted itself at the target, then stops it. Nobody can connect from outside.
+    ///
+    /// No subscription runs meanwhile. Those of a copy, which its source goes on to use, are disabled, and their names returned.
+    pub(super) async fn run(self) -> Result<Recovered, StepError> {
+        let agent = self.agent;
+        agent.server.set_role(Some(self.role.clone()));
+        agent.board.set_phase(Phase::Starting, "replaying WAL");
+        let replayed = self.replay().await;
+        agent.board.update(|status| status.progress = None);
+        replayed?;
+        // What follows can't be continued, and masking must never run twice on the same data.
+        marker::note_restore(&agent.layout, None)?;
+        let recovered = finish(agent, &self.source, self.kind).await;
+        agent.server.postgres.stop(StopMode::Fast, Duration::from_secs(60)).await;
+        recovered
     }
-    let recovered = finish(agent, &source, kind).await;
-    agent.server.postgres.stop(StopMode::Fast, Duration::from_secs(60)).await;
-    recovered
+
+    /// A server that ends is started again for as long as that gets it further. It continues at its last restartpoint.
+    ///
+    /// Even a start that got nowhere is repeated: where an unlogged index was built while the backup was made, its files are in the copy
+    /// but not the fork that they are reset from, which comes by WAL, and PostgreSQL ends at the end of recovery because the files are there
+    /// ("File exists"). When it starts again it removes them first (`ResetUnloggedRelations`).
+    async fn replay(&self) -> Result<(), StepError> {
+        let (agent, postgres) = (self.agent, &self.agent.server.postgres);
+        let (mut furthest, mut idle_starts) = (None, 0);
+        agent.archive.deliveries.reset();
+        postgres.start(&self.role).await?;
+        while let Err(error) = self.await_end().await {
+            // PostgreSQL deletes this file before it records the new timeline. A start in between would be a crash recovery, which passes the
+            // target and stays on the old timeline. Only a new copy of the backup helps then.
+            let has_ended = !agent.layout.pgdata.join("recovery.signal").exists();
+            // The agent has waited for the store already. The data stays for the next attempt.
+            if has_ended || agent.archive.deliveries.observe().has_store_failed {
+                return Err(error);
+            }
+            let reached = postgres.control().await.ok().map(|control| control.lsn).max(self.observe_delivered());
+            idle_starts = if reached > furthest { 0 } else { idle_starts + 1 };
+            furthest = furthest.max(reached);
+            if idle_starts >= MAX_IDLE_STARTS {
+                // A new download can cure damaged files, but not a bad parameter, a full volume or a lack of memory.
+                if postgres.log().recovery_failed() && !postgres.log().disk_full() {
+                    discard(&agent.layout)?;
+                }
+                return Err(error);
+            }
+            tracing::warn!(%error, "the recovery ended early; starting it again");
+            agent.archive.deliveries.reset();
+            postgres.resume_recovery(&self.role).await?;
+        }
+        Ok(())
+    }
+
+    async fn await_end(&self) -> Result<(), StepError> {
+        let (agent, postgres) = (self.agent, &self.agent.server.postgres);
+        loop {
+            if let ProcessState::Died(status) = postgres.state().await {
+                postgres.acknowledge_death().await;
+                let why = format!("PostgreSQL ended ({status}): {}", last_words(postgres.log()));
+                return Err(StepError::Bootstrap { what: "recovery failed", why });
+            }
+            match agent.server.sample_now().await {
+                Ok(sample) if !sample.in_recovery => return Ok(()),
+                Ok(_) => {}
+                Err(error) => refuse_refusal(agent, &error).await?,
+            }
+            self.show_progress();
+            sleep(Duration::from_millis(300)).await;
+        }
+    }
+
+    /// Where the segment begins that the server has got last.
+    fn observe_delivered(&self) -> Option<Lsn> {
+        let bytes = self.wal?.segment_bytes;
+        let (_, number) = parse_segment_name(&self.agent.archive.deliveries.observe().segment?, bytes)?;
+        Some(Lsn(number.saturating_mul(bytes)))
+    }
+
+    fn show_progress(&self) {
+        let progress = self.wal.zip(self.observe_delivered()).map(|(wal, at)| CopyProgress {
+            bytes_done: at.bytes_since(wal.start),
+            bytes_total: Some(wal.end.bytes_since(wal.start)),
+        });
+        self.agent.board.update(|status| status.progress = progress);
+    }
 }
 
 async fn finish(agent: &Agent, source: &SourceFiles, kind: RecoveryKind) -> Result<Recovered, StepError> {
@@ -98,23 +186,6 @@ pub(crate) async fn look_after(agent: &Agent, source: &SourceFiles, kind: Recove
         Vec::new()
     });
     Ok(Recovered { disabled, differences: [followed, differences].concat(), last_transaction: None })
-}
-
-async fn await_end(agent: &Agent) -> Result<(), StepError> {
-    let postgres = &agent.server.postgres;
-    loop {
-        if let ProcessState::Died(status) = postgres.state().await {
-            postgres.acknowledge_death().await;
-            let why = format!("PostgreSQL ended ({status}): {}", last_words(postgres.log()));
-            return Err(StepError::Bootstrap { what: "recovery failed", why });
-        }
-        match agent.server.sample_now().await {
-            Ok(sample) if !sample.in_recovery => return Ok(()),
-            Ok(_) => {}
-            Err(error) => refuse_refusal(agent, &error).await?,
-        }
-        sleep(Duration::from_millis(300)).await;
-    }
 }
 
 /// A session that the server refuses while it recovers is waited for; one that it refuses for what its data is never comes.

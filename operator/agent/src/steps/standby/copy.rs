@@ -19,11 +19,10 @@ use super::{follow::stop_server, locate_source, record::Followed};
 use crate::{
     base::causes::describe_chain,
     observe::{differences::SourceFiles, health::checksums},
-    postgres::error::PostgresError,
     state::{agent::Agent, error::StepError},
     steps::{
         bootstrap::{connect_source, plan_copy},
-        build_replica::{build_restore_settings, watch_progress},
+        download::{build_restore_settings, watch_progress},
     },
     volume::{
         followed::{finish_move, locate_incoming, move_incoming_in, remove_incoming},
@@ -143,7 +142,7 @@ async fn download(
     let failed_with = |why| StepError::Bootstrap { what: "failed to restore the backup", why };
     let failed = |error: &dyn std::error::Error| failed_with(describe_chain(error));
     let (folder, backup) = (locate_incoming(&agent.layout), &plan.backup);
-    let settings = build_restore_settings().map_err(PostgresError::from)?;
+    let settings = build_restore_settings(agent)?;
     let hold = BackupHold::take(store, &plan.location).await.map_err(|error| failed(&error))?;
     let restored =
         restore_backup_with(store, &plan.location, &folder, &settings, watch_progress(&agent.board), cancel.clone());

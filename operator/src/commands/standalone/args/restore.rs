@@ -9,7 +9,10 @@ use std::{
 use clap::Args;
 use pgherd_agent::postgres::binaries::Binaries;
 use pgherd_backup::restore::{TablespacePlaces, list_tablespaces};
-use pgherd_core::{agent_api::RecoveryTarget, backup::record::BackupRecord};
+use pgherd_core::{
+    agent_api::RecoveryTarget,
+    backup::{record::BackupRecord, windows::PARALLELISM},
+};
 
 use super::LocationArgs;
 
@@ -19,13 +22,16 @@ pub struct RestoreArgs {
     /// Where from.
     #[command(flatten)]
     pub location: LocationArgs,
-    /// The data directory: absent or empty.
+    /// The data directory: absent, empty, or what an interrupted restore of the same backup has left.
     #[arg(long, value_name = "DIR")]
     pub target: PathBuf,
     /// PostgreSQL's pg_combinebackup of the backup's major version, which an incremental backup needs; looked for beside the
     /// installed server by default.
     #[arg(long, value_name = "FILE")]
     pub pg_combinebackup: Option<PathBuf>,
+    /// The most requests to the object store at the same time. Memory may allow fewer.
+    #[arg(long, value_name = "NUMBER", value_parser = parse_parallelism)]
+    pub parallelism: Option<u32>,
     /// Puts tablespaces below pg_tblspc of the data directory.
     #[arg(long, conflicts_with = "tablespace")]
     pub tablespaces_in_place: bool,
@@ -50,6 +56,11 @@ pub struct RestoreArgs {
     /// Follow the history of this timeline. By default that is the timeline that was being written at --target-time, or else the newest.
     #[arg(long, value_name = "NUMBER", requires = "until", value_parser = parse_timeline)]
     pub target_timeline: Option<u32>,
+}
+
+fn parse_parallelism(text: &str) -> Result<u32, String> {
+    let number = text.parse().ok().filter(|number| PARALLELISM.contains(number));
+    number.ok_or_else(|| format!("give a number from {} to {}", PARALLELISM.start(), PARALLELISM.end()))
 }
 
 /// The names of backups and WAL files have the timeline in hexadecimal, with leading zeros.

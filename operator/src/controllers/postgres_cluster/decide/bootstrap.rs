@@ -64,8 +64,8 @@ pub fn decide_bootstrap(cluster: &ValidatedCluster, observed: &Observed, plan: &
     }
 }
 
-/// The lowest ordinal that answers makes the first data directory. Those that don't answer have none: their volumes
-/// were made for claims that are younger than the register.
+/// The pod that has begun the first data directory, or else the lowest ordinal that answers, makes it. Those that don't answer have none:
+/// their volumes were made for claims that are younger than the register.
 fn plan_first_holder(cluster: &ValidatedCluster, observed: &Observed, register: &Register, plan: &mut Plan) {
     if let Some(pod) = observed.pods.iter().find(|pod| pod.has_followed_data()) {
         let message = format!(
@@ -80,7 +80,8 @@ fn plan_first_holder(cluster: &ValidatedCluster, observed: &Observed, register: 
         .pods
         .iter()
         .filter(|pod| !pod.terminating && pod.status().is_some() && pod.ordinal < cluster.instances);
-    match answering.min_by_key(|pod| pod.ordinal) {
+    let has_begun = |pod: &ObservedPod| pod.status().is_some_and(|it| it.volume_content() == VolumeContent::Unfinished);
+    match answering.min_by_key(|pod| (!has_begun(pod), pod.ordinal)) {
         Some(pod) if cluster.resume.is_some() && !knows_of_resume(pod) => {
             plan.note = Some(format!(
                 "waiting for {} to learn of spec.backup.restoreOnCreate. If it runs an earlier pgherd, delete the pod",

@@ -137,6 +137,15 @@ mod tests {
     }
 
     #[test]
+    fn the_pod_that_has_begun_the_first_data_directory_goes_on_with_it() {
+        for (content, chosen) in [(VolumeContent::Empty, "-0"), (VolumeContent::Unfinished, "-1")] {
+            let (action, _) = outcome(&beside(InstanceStatus { has_no_data: true, ..empty_agent(0) }, content));
+            let Action::Change { register, .. } = action else { panic!("{action:?}") };
+            assert!(register.holder.unwrap().pod.ends_with(chosen), "{content:?}");
+        }
+    }
+
+    #[test]
     fn an_agent_of_an_earlier_release_must_have_looked_too() {
         let action = |has_no_data| {
             outcome(&beside(InstanceStatus { has_no_data, ..empty_agent(0) }, VolumeContent::Unfinished)).0

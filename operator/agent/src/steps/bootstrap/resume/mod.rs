@@ -20,10 +20,7 @@ use self::{
     survey::{Estate, store_fails, survey},
     takeover::Takeover,
 };
-use super::{
-    recover::{Recovery, validate_major},
-    replay::RecoveryKind,
-};
+use super::{plan::validate_major, recover::Recovery, replay::RecoveryKind};
 use crate::{
     state::{agent::Agent, error::StepError},
     steps::used_restores,
@@ -54,7 +51,7 @@ pub(super) async fn resume(agent: &Agent, register: &Register) -> Result<Option<
     let show_wait = |left: Duration| {
         let message = format!(
             "the database is restored from the backup {}; waiting {} more seconds to see whether its former cluster still runs",
-            estate.plan.backup.id,
+            report.from,
             left.as_secs().max(1)
         );
         agent.board.set_phase(Phase::Restoring, message);
