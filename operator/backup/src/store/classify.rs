@@ -115,7 +115,7 @@ fn advise(code: &str) -> Option<&'static str> {
             "the store has no room left for this bucket: raise its quota, or delete what is not needed"
         }
         "ServerBusy" | "SlowDown" | "TooManyRequests" | "429" => {
-            "the store throttles this account, and pgherd tries again: if that lasts, lower spec.backup.maxRate, or have the account's limits raised"
+            "the store throttles this account, and pgherd tries again with fewer requests: if that lasts, lower spec.backup.parallelism or spec.backup.maxRate, or have the account's limits raised"
         }
         "KeyBasedAuthenticationNotPermitted" => {
             "the storage account accepts no account keys: use workload identity by azure.clientId and azure.tenantId"

@@ -19,8 +19,14 @@ use aws_smithy_runtime_api::client::{
     orchestrator::HttpRequest,
 };
 use jiff::{Timestamp, fmt::rfc2822::DateTimeParser};
+use pgherd_core::backup::record::StoreConfig;
 
-use super::error::StoreError;
+use super::{
+    error::StoreError,
+    throttle::Throttle,
+    transfer::{PIECE_BYTES, watch},
+    trust::build_trust_store,
+};
 
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Leaves time for the direct way within the shortest bound of a request, five seconds.
@@ -34,19 +40,34 @@ pub(super) struct Limits {
     pub(super) attempt: Duration,
     /// The timeout of all attempts together.
     pub(super) total: Duration,
+    /// Neither timeout holds for a request with a large body, which [`super::transfer`] gives up only when it has stopped moving.
+    pub(super) awaits_uploads: bool,
 }
 
 impl Limits {
-    /// A part of 8 MiB at 100 kB/s still fits into one attempt.
     pub(super) const USUAL: Self =
-        Self { attempts: 6, attempt: Duration::from_secs(120), total: Duration::from_secs(600) };
+        Self { attempts: 6, attempt: Duration::from_secs(120), total: Duration::from_secs(600), awaits_uploads: true };
     /// For a question whose answer must come soon.
     pub(super) const SHORT: Self =
-        Self { attempts: 2, attempt: Duration::from_secs(6), total: Duration::from_secs(10) };
+        Self { attempts: 2, attempt: Duration::from_secs(6), total: Duration::from_secs(10), awaits_uploads: false };
     pub(super) const FIRST_PAUSE: Duration = Duration::from_millis(200);
     pub(super) const LONGEST_PAUSE: Duration = Duration::from_secs(20);
     /// A download that sends no byte for this long has broken off.
     pub(super) const SILENCE: Duration = Duration::from_secs(30);
+
+    /// The limits of a request with a body of this length.
+    pub(super) fn for_body(self, bytes: usize) -> Self {
+        let is_unbounded = self.awaits_uploads && bytes > PIECE_BYTES;
+        if is_unbounded { Self { attempt: Duration::MAX, total: Duration::MAX, ..self } } else { self }
+    }
+}
+
+/// The connections to a store.
+pub(super) type Connections = SharedHttpConnector;
+
+pub(super) fn connect_store(config: &StoreConfig, throttle: &Arc<Throttle>) -> Result<Connections, StoreError> {
+    let connector = build_connector(build_trust_store(config.ca_file.as_deref())?, find_proxy(&config.endpoint))?;
+    Ok(watch(connector, throttle))
 }
 
 /// The time in a header `Date`.

@@ -110,6 +110,12 @@ impl StoreError {
         )
     }
 
+    /// A temporary token has run out. Whatever wrote it into the Secret renews it, and the next request reads the new one.
+    #[must_use]
+    pub fn is_expired(&self) -> bool {
+        matches!(self, Self::WrongCredentials { code, .. } if code == "ExpiredToken")
+    }
+
     /// The kind of cause, by which a status chooses its advice.
     #[must_use]
     pub fn fault(&self) -> StoreFault {

@@ -1,26 +1,31 @@
-//! The buffers in which parts of an upload are collected. There is a fixed number of them.
+//! The buffers in which parts of an upload are collected. Their number is bounded.
+
+use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// A fixed set of equal buffers. A buffer that was sent comes back when its request is done, so uploads that are slower
+/// Buffers that have been used before.
+type Idle = Arc<Mutex<Vec<Vec<u8>>>>;
+
+/// A bounded set of equal buffers. A buffer that was sent comes back when its request is done, so uploads that are slower
 /// than their source make the source wait.
 #[derive(Debug)]
 pub struct PartBuffers {
-    free: mpsc::Receiver<Vec<u8>>,
-    home: mpsc::Sender<Vec<u8>>,
+    room: Arc<Semaphore>,
+    idle: Idle,
     part_bytes: usize,
 }
 
 impl PartBuffers {
-    /// `count` buffers of `part_bytes`; memory is touched only when it is used.
+    /// Up to `count` buffers of `part_bytes`. Another one is made only when all are in use, so a fast store needs few.
     #[must_use]
     pub fn new(count: usize, part_bytes: usize) -> Self {
-        let (home, free) = mpsc::channel(count.max(1));
-        for _ in 0..count.max(1) {
-            let _ = home.try_send(Vec::with_capacity(part_bytes));
+        Self {
+            room: Arc::new(Semaphore::new(count.clamp(1, Semaphore::MAX_PERMITS))),
+            idle: Idle::default(),
+            part_bytes,
         }
-        Self { free, home, part_bytes }
     }
 
     /// Bytes of a full buffer.
@@ -31,9 +36,11 @@ impl PartBuffers {
 
     /// Waits for a free buffer.
     pub async fn take(&mut self) -> PartBuffer {
-        // The channel cannot close: `self` holds a sender.
-        let bytes = self.free.recv().await.unwrap_or_default();
-        PartBuffer { bytes, limit: self.part_bytes, home: self.home.clone() }
+        // The semaphore is never closed.
+        let room = Arc::clone(&self.room).acquire_owned().await.ok();
+        let used = self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop();
+        let bytes = used.unwrap_or_else(|| Vec::with_capacity(self.part_bytes));
+        PartBuffer { bytes, limit: self.part_bytes, home: Arc::clone(&self.idle), _room: room }
     }
 }
 
@@ -42,7 +49,8 @@ impl PartBuffers {
 pub struct PartBuffer {
     bytes: Vec<u8>,
     limit: usize,
-    home: mpsc::Sender<Vec<u8>>,
+    home: Idle,
+    _room: Option<OwnedSemaphorePermit>,
 }
 
 impl PartBuffer {
@@ -82,7 +90,6 @@ impl Drop for PartBuffer {
     fn drop(&mut self) {
         let mut bytes = std::mem::take(&mut self.bytes);
         bytes.clear();
-        // Fails only when the set itself is gone.
-        let _ = self.home.try_send(bytes);
+        self.home.lock().unwrap_or_else(PoisonError::into_inner).push(bytes);
     }
 }

@@ -15,6 +15,10 @@ use super::{ObjectStore, StoreError};
 pub const LONG_PATIENCE: Duration = Duration::from_secs(12 * 60);
 /// The metadata server of GKE needs some seconds before it serves a new pod.
 pub(super) const FIRST_TOKEN_PATIENCE: Duration = Duration::from_secs(60);
+/// A request without long patience has somebody who waits for it.
+pub(super) const USUAL_QUEUEING: Duration = Duration::from_secs(10);
+/// Even a patient request goes at last, because the ones before it may wait for its caller.
+const PATIENT_QUEUEING: Duration = Duration::from_secs(120);
 /// The first pause, and the longest; up to as much again is added by chance, lest all come back at once.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(15);
@@ -31,23 +35,26 @@ impl ObjectStore {
     /// repeats nothing any more.
     #[must_use]
     pub fn with_long_patience(&self, budget: Duration, cancel: &CancellationToken) -> Self {
-        Self { patience: Some(Patience { budget, cancel: cancel.clone() }), ..self.clone() }
+        Self { patience: Some(Patience { budget, cancel: cancel.clone() }), queueing: PATIENT_QUEUEING, ..self.clone() }
     }
 
-    /// Asks, and again as long as this store is patient.
+    /// Asks when it is this request's turn, and again as long as this store is patient. The budget counts from the first failure, because
+    /// a request that moves may take any time. `ask` must use the backend alone: within a turn it can't wait for another.
     pub(super) async fn retry<T, F>(&self, mut ask: impl FnMut() -> F) -> Result<T, StoreError>
     where
         F: Future<Output = Result<T, StoreError>>,
     {
-        let Some(Patience { budget, cancel }) = &self.patience else { return ask().await };
-        let began = Instant::now();
+        let mut failing_since = None;
         let pauses = ExponentialBuilder::default().with_jitter().without_max_times();
         let mut pauses = pauses.with_min_delay(FIRST_PAUSE).with_max_delay(LONGEST_PAUSE).build();
         loop {
-            let error = match ask().await {
-                Err(error) if error.may_pass() => error,
-                done => return done,
+            let turn = self.bucket.throttle.enter(self.queueing).await;
+            let (error, Patience { budget, cancel }) = match (ask().await, &self.patience) {
+                (Err(error), Some(patience)) if error.may_pass() || error.is_expired() => (error, patience),
+                (done, _) => return done,
             };
+            drop(turn);
+            let began = *failing_since.get_or_insert_with(Instant::now);
             let Some(pause) = pauses.next().filter(|pause| began.elapsed() + *pause <= *budget) else {
                 return Err(error);
             };
@@ -70,6 +77,15 @@ mod tests {
 
     fn failure(passing: bool) -> StoreError {
         StoreError::Other { what: String::new(), code: "X".to_owned(), message: String::new(), passing }
+    }
+
+    fn expired() -> StoreError {
+        StoreError::WrongCredentials {
+            what: String::new(),
+            origin: None,
+            code: "ExpiredToken".to_owned(),
+            advice: None,
+        }
     }
 
     /// How often a request was made that fails this often, and whether it was done at last.
@@ -96,6 +112,8 @@ mod tests {
         let (asked, done) = ask(&patient, u32::MAX, true).await;
         assert!(asked > 20 && !done, "{asked}");
         assert!(began.elapsed() <= LONG_PATIENCE && began.elapsed() > LONG_PATIENCE / 2, "{:?}", began.elapsed());
+        let mut answers = vec![Ok(()), Err(expired()), Err(expired())];
+        assert!(patient.retry(|| std::future::ready(answers.pop().unwrap())).await.is_ok(), "the token was renewed");
         cancel.cancel();
         assert_eq!(ask(&patient, 20, true).await, (1, false), "cancelled");
     }

@@ -36,8 +36,7 @@ use self::{
 use super::{
     Listing, PutOutcome, StoreError, StoreSource,
     backend::{Backend, Body, Bucket, Head, Notes, Page, Upload},
-    connector::{Limits, build_connector, find_proxy},
-    trust::build_trust_store,
+    connector::{Limits, connect_store},
 };
 
 /// So many deletions, or listings of folders, are under way at a time.
@@ -94,7 +93,7 @@ impl CloudStore {
                 (google::render_service(config)?, google::build_signer(config, *workload_identity)?)
             }
         };
-        let connector = build_connector(build_trust_store(config.ca_file.as_deref())?, find_proxy(&config.endpoint))?;
+        let connector = connect_store(config, &bucket.throttle)?;
         let connect = |limits| {
             let transport = Transport { connector: connector.clone(), signer: Some(Arc::clone(&signer)), limits };
             let client = match cloud {

@@ -87,7 +87,7 @@ impl Transport {
             head.headers.insert("content-md5", HeaderValue::try_from(sum_up(&body).await).map_err(Failure::silence)?);
         }
         let request = HttpRequest::from_parts(head, HttpRequestBody::empty());
-        timeout(self.limits.total, self.repeat(&request, &body)).await.map_err(Failure::silence)?
+        timeout(self.limits.for_body(body.len()).total, self.repeat(&request, &body)).await.map_err(Failure::silence)?
     }
 
     async fn repeat(&self, request: &HttpRequest, body: &Bytes) -> Result<HttpResponse, Failure> {
@@ -97,7 +97,9 @@ impl Transport {
         let is_download = request.method() == Method::GET && request.uri().query().is_none();
         loop {
             let (signed, used) = self.sign(request).await?;
-            let sent = timeout(self.limits.attempt, self.send_once(signed, body.clone(), is_download)).await;
+            let sent =
+                timeout(self.limits.for_body(body.len()).attempt, self.send_once(signed, body.clone(), is_download))
+                    .await;
             let failure = match sent.unwrap_or_else(|elapsed| Err(Failure::silence(elapsed))) {
                 Ok(answer) => return Ok(answer),
                 Err(failure) => failure,
@@ -132,7 +134,8 @@ impl Transport {
             let body = body.map_err(|error| HttpError::new_boxed(HttpErrorKind::Interrupted, error));
             return Ok(HttpResponse::from_parts(head, HttpResponseBody::new(body)));
         }
-        let body = Limited::new(body, MAX_ANSWER_BYTES).collect().await.map_err(Failure::silence)?.to_bytes();
+        let body = timeout(self.limits.attempt, Limited::new(body, MAX_ANSWER_BYTES).collect()).await;
+        let body = body.map_err(Failure::silence)?.map_err(Failure::silence)?.to_bytes();
         if !head.status.is_success() {
             return Err(Failure::of_answer(&head, &body));
         }

@@ -25,11 +25,14 @@ use self::{errors::status, put::Payload};
 use super::{
     Listing, PutOutcome, StoreError, StoreSource,
     backend::{Backend, Body, Bucket, Head, Notes, Page, Upload},
+    connector::{Connections, connect_store},
 };
 
 #[derive(Clone, Debug)]
 pub(super) struct S3 {
     client: Client,
+    /// For the requests that carry an object or a part.
+    uploads: Client,
     bucket: Arc<Bucket>,
     /// What is sent is encrypted and authenticated on its way.
     is_tls: bool,
@@ -37,8 +40,12 @@ pub(super) struct S3 {
 
 impl S3 {
     pub(super) fn connect(config: &StoreConfig, bucket: &Arc<Bucket>) -> Result<Self, StoreError> {
-        let is_tls = config.endpoint.starts_with("https://");
-        Ok(Self { client: client::build_client(config)?, bucket: Arc::clone(bucket), is_tls })
+        Self::connect_by(config, bucket, connect_store(config, &bucket.throttle)?)
+    }
+
+    fn connect_by(config: &StoreConfig, bucket: &Arc<Bucket>, connector: Connections) -> Result<Self, StoreError> {
+        let (client, is_tls) = (client::build_client(config, connector)?, config.endpoint.starts_with("https://"));
+        Ok(Self { uploads: client::await_uploads(&client), client, bucket: Arc::clone(bucket), is_tls })
     }
 
     async fn probe_below(&self, prefix: &str) -> Result<(), StoreError> {
@@ -60,7 +67,8 @@ impl S3 {
 impl Backend for S3 {
     fn with_short_patience(&self) -> Arc<dyn Backend> {
         let config = client::shorten_patience(self.client.config().to_builder());
-        Arc::new(Self { client: Client::from_conf(config.build()), ..self.clone() })
+        let client = Client::from_conf(config.build());
+        Arc::new(Self { uploads: client.clone(), client, ..self.clone() })
     }
 
     fn credentials_expire_at(&self) -> Option<Timestamp> {
