@@ -17,9 +17,9 @@ use crate::telemetry::error_chain;
 const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Probes the store until it answers. An answer such as "wrong credentials" is returned at once.
+/// Probes the store until it answers, or until a token that has expired is renewed. An answer such as "wrong credentials" is returned at once.
 pub(super) async fn await_store(store: &ObjectStore) -> Result<(), StoreError> {
-    repeat(|| store.probe(), |error| matches!(error, StoreError::Unreachable { .. })).await
+    repeat(|| store.probe(), |error| matches!(error, StoreError::Unreachable { .. }) || error.is_expired()).await
 }
 
 /// Waits until PostgreSQL's port accepts a connection.

@@ -11,7 +11,6 @@ use std::{
 
 use sha2::{Digest, Sha256};
 
-const SEGMENT: usize = 1 << 20;
 const FILE: usize = 64 << 20;
 pub(crate) const SYSTEM_ID: &str = "7300000000000000001";
 
@@ -116,6 +115,9 @@ fn serve(mut stream: UnixStream, fixture: &Fixture) -> io::Result<()> {
             stream.write_all(&rows(&["1MB"]))?;
         } else if sql.starts_with("CREATE_REPLICATION_SLOT") || sql.starts_with("READ_REPLICATION_SLOT") {
             stream.write_all(&rows(&["physical", "0/2000028", "1"]))?;
+        } else if sql.starts_with("START_REPLICATION") {
+            send_wal(&mut stream)?;
+            continue;
         } else if sql.starts_with("UPLOAD_MANIFEST") {
             take_manifest(&mut stream, fixture)?;
         } else if sql.starts_with("BASE_BACKUP") {
@@ -209,8 +211,6 @@ fn send_backup(stream: &mut UnixStream, fixture: &Fixture, incremental: bool) ->
     let control = vec![7u8; 8192];
     copy_data(stream, b'd', &[&header("global/pg_control", b'0', control.len())[..], &control].concat())?;
     list(&mut manifest, "global/pg_control", control.len(), crc32c::crc32c(&control));
-    let wal = vec![1u8; SEGMENT];
-    copy_data(stream, b'd', &[&header("pg_wal/000000010000000000000020", b'0', SEGMENT)[..], &wal].concat())?;
     copy_data(stream, b'd', &[0; 1024])?;
     stream.write_all(&message(b'd', b"m"))?;
     manifest.truncate(manifest.len() - 2);
@@ -225,6 +225,12 @@ fn send_backup(stream: &mut UnixStream, fixture: &Fixture, incremental: bool) ->
     stream.write_all(&message(b'c', b""))?;
     stream.write_all(&rows(&[&stop, "1"]))?;
     stream.write_all(&message(b'C', b"BASE_BACKUP\0"))
+}
+
+/// The beginning of the one segment in which all its backups lie.
+fn send_wal(stream: &mut UnixStream) -> io::Result<()> {
+    let piece = [&b"w"[..], &0x200_0000u64.to_be_bytes(), &[0; 16], &[1; 64 << 10]].concat();
+    stream.write_all(&[message(b'W', &[0, 0, 0]), message(b'd', &piece)].concat())
 }
 
 fn list(manifest: &mut String, path: &str, length: usize, crc: u32) {

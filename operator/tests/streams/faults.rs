@@ -5,7 +5,7 @@ use std::{
     error::Error,
     fs,
     sync::{
-        OnceLock,
+        Arc, OnceLock,
         atomic::{AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
@@ -19,7 +19,10 @@ use pgherd_backup::{
     store::{LONG_PATIENCE, ObjectStore, StoreError},
     wal::{FetchOutcome, WalError, fetch, push},
 };
-use pgherd_core::backup::record::{BackupLocation, ClusterLocation, StoreConfig};
+use pgherd_core::backup::{
+    record::{BackupLocation, ClusterLocation, StoreConfig},
+    windows::{Allowance, Beside},
+};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -160,6 +163,34 @@ async fn a_fault_of_the_store_ends_in_a_whole_backup_or_in_none() {
         tokio::time::sleep(Duration::from_millis(1100)).await;
     }
     assert!(visible >= 9, "what passes is tried again: {visible}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_with_the_memory_of_its_job_has_many_parts_on_their_way_to_a_slow_store() {
+    if crate::without_real_parts() {
+        return;
+    }
+    let (fixture, parts) = (Fixture::new(110).await, Arc::new(AtomicUsize::new(0)));
+    let count = Arc::clone(&parts);
+    fixture
+        .proxy
+        .inject(Fault::Stall, usize::MAX, 1, move |head| is_part(head) && count.fetch_add(1, Ordering::SeqCst) < 99);
+    let mut options = BackupOptions::new(fixture.connect.clone(), fixture.through.clone());
+    options.fit(Allowance { memory: Some(1 << 30), parallelism: None }, Beside::Nobody);
+    let running = tokio::spawn(run_backup(options, watch::Sender::default(), CancellationToken::new()));
+    crate::wait_until("20 parts wait for their answers", async || parts.load(Ordering::SeqCst) >= 20).await;
+    running.abort();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_waits_for_a_token_that_has_expired_to_be_renewed() {
+    if crate::without_real_parts() {
+        return;
+    }
+    let fixture = Fixture::new(20).await;
+    fixture.proxy.inject(Fault::Expired, 1, 1, from_third_part());
+    fixture.back_up_with(1, LONG_PATIENCE).await.unwrap();
+    assert_eq!(fixture.proxy.heal(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

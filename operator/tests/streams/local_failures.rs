@@ -114,10 +114,9 @@ async fn a_standby_that_is_promoted_meanwhile_makes_no_local_backup() {
     let (running, _cancel) = begin(&standby, &minio).await;
     standby.sql("SELECT pg_promote()");
     let error = end(running).await;
-    assert!(
-        matches!(&error, BackupError::Local(LocalError::Session(error)) if error.code() == Some("55000")),
-        "{error:?}"
-    );
+    // The slot's watch usually notices it before the backup's end does.
+    let is_refused = matches!(&error, BackupError::Local(LocalError::Session(error)) if error.code() == Some("55000"));
+    assert!(is_refused || matches!(error, BackupError::TimelineChanged { .. }), "{error:?}");
     assert_nothing_left(&standby, &minio).await;
 }
 

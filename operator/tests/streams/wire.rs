@@ -54,7 +54,7 @@ impl Relay {
 }
 
 /// Copies one direction until either side closes it.
-fn pass(from: &TcpStream, to: &TcpStream, look: impl Fn(&mut [u8]) + Send + 'static) {
+pub(crate) fn pass(from: &TcpStream, to: &TcpStream, look: impl Fn(&mut [u8]) + Send + 'static) {
     let (mut from, mut to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
     thread::spawn(move || -> io::Result<()> {
         let mut buffer = vec![0; 64 << 10];

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use futures::future::try_join_all;
 use jiff::Timestamp;
 use pgherd_core::backup::record::{BackupLocation, ClusterLocation};
 use tokio_util::sync::CancellationToken;
@@ -23,6 +24,8 @@ use crate::{
 pub const SILENT_AGE: Duration = Duration::from_secs(15 * 60);
 /// Removing what others left must not hold up a finished backup.
 const SWEEP_TIMEOUT: Duration = Duration::from_secs(120);
+/// Each stored backup costs a request, and a new backup waits for the last of them.
+const SWEPT_AT_ONCE: usize = 16;
 /// Objects without a marker are judged by their own age.
 const ORPHAN_AGE: Duration = Duration::from_secs(24 * 3600);
 
@@ -108,11 +111,17 @@ pub async fn sweep_abandoned(
     scope: &SweepScope<'_>,
 ) -> Result<Vec<String>, StoreError> {
     let (now, mut removed) = (store.observe_time().await?, Vec::new());
-    for id in store.list_dirs(&ObjectKind::BackupData.folder(location)).await? {
-        let backup = BackupLocation { cluster: location.clone(), backup_id: id };
-        if backup.backup_id != scope.own_id && sweep_one(store, &backup, scope, now).await? {
-            removed.push(backup.backup_id);
+    let mut ids = store.list_dirs(&ObjectKind::BackupData.folder(location)).await?;
+    ids.retain(|id| id != scope.own_id);
+    for ids in ids.chunks(SWEPT_AT_ONCE) {
+        let mut sweeps = Vec::new();
+        for id in ids {
+            let backup = BackupLocation { cluster: location.clone(), backup_id: id.clone() };
+            sweeps.push(async move {
+                sweep_one(store, &backup, scope, now).await.map(|gone| gone.then_some(backup.backup_id))
+            });
         }
+        removed.extend(try_join_all(sweeps).await?.into_iter().flatten());
     }
     Ok(removed)
 }

@@ -10,7 +10,6 @@ use pgherd_core::{
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
 use tokio::sync::watch;
-use uuid::Uuid;
 
 use super::{
     BackupError, BackupOptions, BackupPhase, BackupProgress,
@@ -23,6 +22,7 @@ use crate::{
     replication::{
         ReplicationClient, ReplicationError,
         base_backup::{BaseBackupError, Tablespace, estimate_bytes},
+        wal_stream::{self, WalFiles, WalSlot, WalStart, WalTaker},
     },
     store::ObjectStore,
     wal::{Actor, validate_owner},
@@ -55,7 +55,7 @@ impl BackupIdentity {
 pub(super) struct Begun {
     pub(super) source: Box<dyn Source>,
     pub(super) frames: FramePool,
-    pub(super) slot: ReplicationClient,
+    pub(super) wal: (WalTaker, WalFiles),
     pub(super) identity: BackupIdentity,
     pub(super) location: ClusterLocation,
     pub(super) archives: Vec<String>,
@@ -72,31 +72,30 @@ impl Begun {
         store: &ObjectStore,
         progress: &watch::Sender<BackupProgress>,
     ) -> Result<Self, BackupError> {
-        let mut slot = ReplicationClient::connect(&options.connect).await?;
-        let system = slot.identify_system().await?;
+        let mut client = ReplicationClient::connect(&options.connect).await?;
+        let system = client.identify_system().await?;
         let mut location = options.location.clone();
         if location.system_id.is_empty() {
             location.system_id.clone_from(&system.system_id);
         } else if location.system_id != system.system_id {
             return Err(BackupError::WrongSystem { expected: location.system_id, found: system.system_id });
         }
-        let actor = Box::pin(validate_origin(&mut slot, system.timeline, store, &location)).await?;
+        let actor = Box::pin(validate_origin(&mut client, system.timeline, store, &location)).await?;
         let mut identity = BackupIdentity {
             id: String::new(),
             cluster: location.cluster.clone(),
             system_id: system.system_id,
-            server_version: slot.server_version().await?,
+            server_version: client.server_version().await?,
             timeline: system.timeline,
             start_lsn: system.lsn,
             started_at: String::new(),
-            wal_segment_bytes: slot.wal_segment_bytes().await?,
+            wal_segment_bytes: client.wal_segment_bytes().await?,
             parent: None,
             method: None,
             made_by: options.made_by.clone(),
         };
         // The slot is there before the backup begins and goes with its connection: no WAL can vanish meanwhile.
-        let name = format!("pgherd_backup_{}", Uuid::new_v4().simple());
-        slot.create_physical_slot(&name, true, true).await?;
+        let slot = WalSlot::reserve(client, "pgherd_backup").await?;
 
         progress.send_modify(|progress| progress.phase = BackupPhase::Checkpoint);
         let full = BackupKind::Full(None);
@@ -104,7 +103,7 @@ impl Begun {
             // Which blocks changed only the server knows.
             (Some(wanted), _) => begin_incremental(options, keys, store, &location, &identity, wanted).await?,
             (None, None) => (begin_full(options, &identity).await?, full, None),
-            (None, Some(files)) => (local::begin(files, options, &identity, &name).await?, full, None),
+            (None, Some(files)) => (local::begin(files, options, &identity, slot.name()).await?, full, None),
         };
         let Started { source, method, frames, lsn, timeline, tablespaces } = started;
         let now = Timestamp::now();
@@ -122,7 +121,10 @@ impl Begun {
             progress.start_lsn = Some(lsn);
         });
         let archives = tablespaces.iter().map(name).collect();
-        Ok(Self { source, frames, slot, identity, location, archives, kind, parent, actor })
+        let (system_id, segment_bytes) = (identity.system_id.clone(), identity.wal_segment_bytes);
+        let start = WalStart { system_id, timeline, lsn, segment_bytes };
+        let wal = wal_stream::open(slot, options.connect.clone(), start, options.held_wal_bytes);
+        Ok(Self { source, frames, wal, identity, location, archives, kind, parent, actor })
     }
 }
 

@@ -8,7 +8,7 @@ use crate::{
         tar::TarError,
     },
     local::LocalError,
-    replication::{ReplicationError, base_backup::BaseBackupError},
+    replication::{ReplicationError, base_backup::BaseBackupError, wal_stream::WalStreamError},
     store::StoreError,
     wal::OwnerError,
 };
@@ -61,17 +61,19 @@ pub enum BackupError {
     /// The server named an archive in an unknown way.
     #[error("the server sent an archive named \"{0}\"")]
     ArchiveName(String),
-    /// The manifest is larger than this many bytes.
-    #[error("the manifest is larger than {0} bytes")]
-    ManifestTooLarge(usize),
+    /// The manifest would be longer than a restore can read.
+    #[error(
+        "the instance has more files than a backup can list, which is about 3.5 million: drop tables or partitions"
+    )]
+    TooManyFiles,
     /// A segment between start and stop is not in the backup.
     #[error("the WAL segment {0} is missing in the backup")]
     MissingWal(String),
-    /// The instance was promoted while the backup ran.
-    #[error("the backup began on timeline {start} and ended on timeline {stop}")]
+    /// The instance was promoted, or follows another primary, since the checkpoint at which the backup began.
+    #[error("the backup began on timeline {start}, but the instance has gone on to timeline {stop}")]
     TimelineChanged {
         start: TimelineId,
-        /// At the end.
+        /// When it was noticed.
         stop: TimelineId,
     },
     /// The instance belongs to another database system than the location says.
@@ -104,4 +106,14 @@ pub enum BackupError {
     Interrupted,
     #[error("the backup was cancelled")]
     Cancelled,
+}
+
+impl From<WalStreamError> for BackupError {
+    fn from(error: WalStreamError) -> Self {
+        match error {
+            WalStreamError::SlotLost(error) => Self::SlotLost(error),
+            WalStreamError::TimelineChanged { start, now } => Self::TimelineChanged { start, stop: now },
+            WalStreamError::Receive(error) => Self::Replication(error),
+        }
+    }
 }

@@ -3,6 +3,7 @@
 //! ```text
 //!   (workers + 2) x (1 MiB + compressed frame, at most 1 MiB + 4 KiB)           frames, see crate::format::frames
 //! + (concurrency + 1) x part_bytes                                              parts, see crate::store::PartBuffers
+//! + held_wal_bytes                                                              see crate::replication::wal_stream
 //! + (workers + 2) x context of zstd at its level                                see crate::format::frames::context
 //! + about 40 bytes per file, and 8 per frame (index and manifest)               see crate::format::spool
 //! + about 20 MiB (code, TLS, HTTP, read-ahead)
@@ -10,9 +11,11 @@
 //! ```
 //! For an incremental backup, before data flows, the parent's manifest (about 140 bytes per file).
 //!
-//! With the defaults (2 workers, 3 parts of 5 MiB in flight) frames and parts take at most 8 + 20 MiB, and less for data that
-//! compresses: an output buffer is touched only as far as its frame is long. A slow store becomes TCP backpressure, and the server
-//! waits.
+//! A backup from local files has one more frame. With the narrowest windows (2 workers, 3 parts of 5 MiB in flight) frames and parts take
+//! at most 8 + 20 MiB; [`BackupOptions::fit`] widens them. Memory is touched only when it is used, so a store that keeps up needs few
+//! parts. A slow store becomes TCP backpressure, and the server waits.
+
+use pgherd_core::backup::windows::{Allowance, Beside};
 
 use super::BackupOptions;
 use crate::format::frames::{self, FrameError, FramePool};
@@ -21,6 +24,17 @@ use crate::format::frames::{self, FrameError, FramePool};
 pub(crate) const MIN_PART_BYTES: usize = 5 << 20;
 
 impl BackupOptions {
+    /// Widens the windows as far as the allowance permits. The level, the workers and the size of a part must be set before.
+    pub fn fit(&mut self, allowance: Allowance, beside: Beside) {
+        let allowance = allowance.less(frames::bounded_bytes(self.threads(), self.level));
+        self.concurrency = allowance.upload_parts(beside, self.part_size() as u64);
+        self.held_wal_bytes = allowance.held_wal_bytes(beside, self.parts_bytes());
+    }
+
+    fn parts_bytes(&self) -> u64 {
+        (self.parts_under_way() as u64 + 1).saturating_mul(self.part_size() as u64)
+    }
+
     /// Size of a part.
     pub(super) fn part_size(&self) -> usize {
         self.part_bytes.max(MIN_PART_BYTES)
@@ -43,8 +57,7 @@ impl BackupOptions {
 
     /// Bytes that frames and parts hold at most.
     pub(super) fn bounded_bytes(&self) -> u64 {
-        let parts = (self.parts_under_way() + 1) * self.part_size();
-        frames::bounded_bytes(self.threads(), self.level) + parts as u64
+        frames::bounded_bytes(self.threads(), self.level).saturating_add(self.parts_bytes())
     }
 }
 

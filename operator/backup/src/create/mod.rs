@@ -4,7 +4,7 @@
 //! |---|---|
 //! | keep the WAL, decide between full and incremental, have the source start | `begin`, `parent`, `source` |
 //! | take the id by `inprogress.json`, begin the upload of `backup.json` | `claim`, `marker` |
-//! | send the archives | `scan`, `upload`, `object` |
+//! | send the archives, with the WAL between their files | `scan`, `weave`, `archives`, `upload`, `object` |
 //! | **prove that the backup is whole** | `prove` |
 //! | write index and manifest | `record` |
 //! | complete `backup.json`: from here on the backup exists | `claim` |
@@ -13,6 +13,7 @@
 //! what.
 
 mod abandoned;
+mod archives;
 mod begin;
 mod claim;
 mod error;
@@ -26,6 +27,7 @@ mod run;
 mod scan;
 mod source;
 mod upload;
+mod weave;
 
 use std::time::Duration;
 
@@ -34,6 +36,7 @@ use pgherd_core::{
         compression::DEFAULT_LEVEL,
         maker::Maker,
         record::{BackupRecord, ClusterLocation},
+        windows::{Allowance, Beside, HELD_WAL_FLOOR_BYTES, PART_BYTES},
     },
     postgres::lsn::Lsn,
 };
@@ -82,7 +85,9 @@ pub struct BackupOptions {
     pub object_parts: u64,
     /// Parts uploaded at the same time.
     pub concurrency: usize,
-    /// Kilobytes per second that are read at most.
+    /// Compressed WAL that may wait in memory for the end of a long file.
+    pub held_wal_bytes: u64,
+    /// Kilobytes of the data directory that are read at most in a second.
     pub max_rate: Option<u32>,
     /// An immediate checkpoint instead of a spread one.
     pub fast_checkpoint: bool,
@@ -100,8 +105,8 @@ pub struct BackupOptions {
 }
 
 impl BackupOptions {
-    /// The defaults: [`DEFAULT_LEVEL`], 2 workers, 3 parts of 5 MiB, [`OBJECT_PARTS`] in an object, no limit, an immediate checkpoint,
-    /// [`LONG_PATIENCE`].
+    /// The defaults: [`DEFAULT_LEVEL`], 2 workers, the narrowest windows (see [`Self::fit`]), [`OBJECT_PARTS`] in an object, no limit, an
+    /// immediate checkpoint, [`LONG_PATIENCE`].
     #[must_use]
     pub fn new(connect: ConnectOptions, location: ClusterLocation) -> Self {
         Self {
@@ -109,9 +114,10 @@ impl BackupOptions {
             location,
             level: DEFAULT_LEVEL,
             workers: 2,
-            part_bytes: 5 << 20,
+            part_bytes: MIN_PART_BYTES,
             object_parts: OBJECT_PARTS,
-            concurrency: 3,
+            concurrency: Allowance::default().upload_parts(Beside::Nobody, PART_BYTES),
+            held_wal_bytes: HELD_WAL_FLOOR_BYTES,
             max_rate: None,
             fast_checkpoint: true,
             owner: None,

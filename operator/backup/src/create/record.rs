@@ -7,10 +7,7 @@ use pgherd_core::backup::record::{ArchiveRecord, BackupRecord, EncryptionRecord,
 use sha2::{Digest, Sha256};
 
 use super::{
-    BackupError,
-    begin::BackupIdentity,
-    object::ObjectWriter,
-    scan::{ScannedArchive, ScannedBackup},
+    BackupError, archives::ScannedArchive, begin::BackupIdentity, object::ObjectWriter, scan::ScannedBackup,
     upload::StoredArchive,
 };
 use crate::format::{

@@ -14,6 +14,7 @@ use uuid::Uuid;
 use super::{
     BackupError, BackupOptions, BackupOutcome, BackupPhase, BackupProgress,
     abandoned::{SILENT_AGE, SweepScope, remove_failed, sweep_beside},
+    archives::Archives,
     begin::{BackupIdentity, Begun},
     claim::Claim,
     marker::Marker,
@@ -25,6 +26,7 @@ use super::{
     scan::{ScannedBackup, read_backup},
     source::Source,
     upload::{StoredArchive, Uploader},
+    weave::Weaver,
 };
 use crate::{
     catalog::render_checksum,
@@ -34,7 +36,7 @@ use crate::{
         names::MARKER_NAME,
     },
     layout::Deleter,
-    replication::ReplicationClient,
+    replication::wal_stream::{WalFiles, WalTaker},
     store::{ObjectStore, PartBuffers},
 };
 
@@ -125,7 +127,7 @@ struct Run<'a> {
 
 impl Run<'_> {
     async fn copy(&self, begun: Begun) -> Result<BackupOutcome, BackupError> {
-        let Begun { mut source, frames, mut slot, identity, location, archives, kind, parent: _, actor } = begun;
+        let Begun { source, frames, wal, identity, location, archives, kind, parent: _, actor } = begun;
         let marker = Marker {
             id: identity.id.clone(),
             started_at: identity.started_at.parse().unwrap_or(Timestamp::UNIX_EPOCH),
@@ -138,10 +140,8 @@ impl Run<'_> {
         let began = Instant::now();
         let own_id = identity.id.clone();
         let work = async {
-            let (scanned, (stored, mut objects)) = self.pass_held(&mut *source, frames, &mut slot).await?;
+            let (scanned, (stored, mut objects)) = self.pass_with_wal(source, frames, wal).await?;
             let seconds = began.elapsed().as_secs_f64();
-            // Only now is the WAL of no more use.
-            slot.close().await;
             self.progress.send_modify(|progress| progress.phase = BackupPhase::Finishing);
             let record = tokio::select! {
                 biased;
@@ -202,15 +202,20 @@ impl Run<'_> {
         self.unless_lost(work, claim.renew()).await
     }
 
-    /// [`Self::pass`] while the slot is there: without it the server may remove WAL that the backup needs, which would show at its
-    /// end alone, and as something else.
-    async fn pass_held(
+    /// [`Self::pass`] while the WAL is taken. A lost slot or a new timeline ends the backup at once, because it can't be completed.
+    async fn pass_with_wal(
         &self,
-        source: &mut dyn Source,
+        source: Box<dyn Source>,
         frames: FramePool,
-        slot: &mut ReplicationClient,
+        (taker, files): (WalTaker, WalFiles),
     ) -> Result<(ScannedBackup, (Vec<StoredArchive>, ObjectWriter)), BackupError> {
-        self.unless_lost(self.pass(source, frames), async { BackupError::SlotLost(slot.watch().await) }).await
+        let lost = async {
+            match taker.run().await {
+                Ok(()) => std::future::pending().await,
+                Err(error) => BackupError::from(error),
+            }
+        };
+        self.unless_lost(Box::pin(self.pass(source, frames, Weaver::new(files))), Box::pin(lost)).await
     }
 
     /// Does the work for as long as what it needs is not lost; then it is cancelled, but never dropped: what it has on its way it ends
@@ -234,8 +239,9 @@ impl Run<'_> {
     /// Reads, compresses and uploads at the same time.
     async fn pass(
         &self,
-        source: &mut dyn Source,
+        source: Box<dyn Source>,
         frames: FramePool,
+        weaver: Weaver,
     ) -> Result<(ScannedBackup, (Vec<StoredArchive>, ObjectWriter)), BackupError> {
         let concurrency = self.options.parts_under_way();
         let buffers = PartBuffers::new(concurrency + 1, self.options.part_size());
@@ -261,7 +267,7 @@ impl Run<'_> {
         let scanned = tokio::select! {
             biased;
             () = self.cancel.cancelled() => Err(BackupError::Cancelled),
-            scanned = read_backup(source, writer, self.progress) => scanned,
+            scanned = read_backup(source, weaver, Archives::new(writer, self.progress)) => scanned,
         };
         if !matches!(scanned, Ok(_) | Err(BackupError::Frame(_))) {
             stop_upload.cancel();

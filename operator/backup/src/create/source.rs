@@ -34,7 +34,7 @@ pub(crate) struct Started {
     pub(crate) source: Box<dyn Source>,
     /// What the record says of the source; nothing where it is the server.
     pub(crate) method: Option<&'static str>,
-    /// Where the backup's frames come from, whether the source fills them or not.
+    /// The frames for the bytes that the source does not compress itself.
     pub(crate) frames: FramePool,
     pub(crate) lsn: Lsn,
     pub(crate) timeline: TimelineId,

@@ -1,7 +1,10 @@
 //! `index.json.zst`: where each frame lies and what each archive holds, so that a restore can run in parallel. Without it
 //! a backup can still be restored one byte after the other.
 
-use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::{
+    collections::HashSet,
+    io::{self, BufRead, BufReader, BufWriter, Read, Write},
+};
 
 use serde::{Deserialize, Serialize};
 
@@ -33,7 +36,7 @@ pub struct ArchiveIndex {
     pub name: String,
     /// For each object of the archive its frames: `[stored bytes, decoded bytes]`, in order without gaps.
     pub segments: Vec<Vec<(u32, u32)>>,
-    /// The entries of the tar archive, in order.
+    /// The entries of the tar archive, in order, without any WAL segments that lie behind the backup's end.
     pub entries: Vec<IndexEntry>,
 }
 
@@ -98,7 +101,7 @@ impl BackupIndex {
     }
 }
 
-/// The entries of an archive as they pass: a part of the index, compressed already.
+/// The entries of an archive as they pass, one on each line: a part of the index, compressed already.
 pub(crate) struct EntriesWriter {
     writer: SpoolWriter,
     separator: &'static [u8],
@@ -112,13 +115,28 @@ impl EntriesWriter {
     pub(crate) fn push(&mut self, entry: &IndexEntry) -> Result<(), IndexError> {
         let text = serde_json::to_vec(entry)?;
         self.writer.write_all(self.separator)?;
-        self.separator = b",";
+        self.separator = b",\n";
         Ok(self.writer.write_all(&text)?)
     }
 
     pub(crate) fn finish(mut self) -> Result<Spool, IndexError> {
         self.writer.write_all(if self.separator == b"[" { b"[]" } else { b"]" })?;
         Ok(self.writer.finish()?)
+    }
+
+    /// As [`Self::finish`], without the entries of these paths. Blocks.
+    pub(crate) fn finish_without(self, paths: &HashSet<String>) -> Result<Spool, IndexError> {
+        if paths.is_empty() {
+            return self.finish();
+        }
+        let mut kept = Self::begin()?;
+        for line in BufReader::new(self.finish()?.decode()?).lines() {
+            let entry: IndexEntry = serde_json::from_str(line?.trim_matches(['[', ',', ']']))?;
+            if !paths.contains(&entry.path) {
+                kept.push(&entry)?;
+            }
+        }
+        kept.finish()
     }
 }
 

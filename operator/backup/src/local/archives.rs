@@ -15,12 +15,11 @@ use super::{
     rules::RelationFile,
     session::ServerFacts,
     tablespaces::Space,
-    tar_header::{HeaderFields, HeaderKind, render_header},
     walk::{CONTROL_FILE, Found, Walk},
 };
 use crate::format::{
     names::render_data_path,
-    tar::{TAR_BLOCK, padding},
+    tar::{END_MARK, HeaderFields, HeaderKind, TAR_BLOCK, padding, render_header},
 };
 
 /// Files below this size are read in one go: the kernel needs no hint.
@@ -111,7 +110,7 @@ impl Sources {
             let archive = space.oid.to_string();
             writer.begin_archive(format!("{archive}.tar"), space.location.clone())?;
             self.visit(Some(space), &mut |found| self.send_one(writer, &archive, found))?;
-            writer.push_bytes(&[0; 2 * TAR_BLOCK])?;
+            writer.push_bytes(&END_MARK)?;
         }
         writer.begin_archive(format!("{BASE}.tar"), String::new())?;
         self.visit(None, &mut |found| self.send_one(writer, BASE, found))?;
@@ -140,7 +139,6 @@ impl Sources {
                     place: place.to_owned(),
                     content: Content::Opened(file),
                     first_page: relation.filter(|_| self.checksums).map(|file| self.first_page(file)),
-                    is_segment: false,
                 })
             }
         }
@@ -169,7 +167,6 @@ impl Sources {
             place: self.data.join(path),
             content: Content::Known(content),
             first_page: None,
-            is_segment: false,
         })
     }
 
@@ -204,7 +201,7 @@ fn is_whole_control(content: &[u8]) -> bool {
 }
 
 /// The header of what the file system has.
-pub(super) fn header(
+fn header(
     path: &str,
     kind: HeaderKind,
     mode: u32,

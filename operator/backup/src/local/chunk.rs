@@ -34,8 +34,6 @@ pub(super) struct SourceFile {
     pub(super) content: Content,
     /// Number of the first page in its relation, where pages have checksums.
     pub(super) first_page: Option<u32>,
-    /// A WAL segment: it must not get shorter, and the manifest does not list it.
-    pub(super) is_segment: bool,
 }
 
 /// Where the bytes of a file come from.

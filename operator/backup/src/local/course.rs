@@ -1,7 +1,8 @@
-//! The course of a backup from local files: archives, end of the backup, WAL, manifest, as the events that a walsender would have sent.
+//! The course of a backup from local files: archives, end of the backup, manifest, as the events that a walsender would have sent.
 
 use std::{io::Read, sync::Arc};
 
+use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
 use pgherd_core::postgres::{lsn::Lsn, timeline::TimelineId};
 use tokio::{
@@ -19,10 +20,9 @@ use super::{
     session::{BackupSession, ServerFacts, Stopped, parse_label},
     sums::FileSum,
     throttle::Throttle,
-    wal::{WalSpan, send_wal},
     walk::CONTROL_FILE,
 };
-use crate::{create::SourceEvent, replication::base_backup::BaseBackupEvent};
+use crate::{create::SourceEvent, format::tar::END_MARK, replication::base_backup::BaseBackupEvent};
 
 /// Pieces of the manifest, like those of a walsender.
 const MANIFEST_PIECE: usize = 32 << 10;
@@ -61,16 +61,15 @@ impl Course {
         if timeline != self.timeline {
             return Err(LocalError::TimelineChanged { start: self.timeline, stop: timeline });
         }
-        let (start, segment_bytes) = (self.start_lsn, self.facts.wal_segment_bytes);
-        let span = WalSpan { timeline, start, stop: stop_lsn, segment_bytes };
         self.pass(move |sources, writer| {
             sources.send_known(writer, "backup_label", label.into_bytes())?;
             sources.send_known(writer, "tablespace_map", tablespace_map.into_bytes())?;
-            sources.send_known(writer, CONTROL_FILE, control)?;
-            send_wal(sources, span, writer)
+            sources.send_known(writer, CONTROL_FILE, control)
         })
         .await?;
-        let manifest = self.manifest.finish(timeline, start, stop_lsn).map_err(LocalError::Manifest)?;
+        // Not within a frame: the last WAL has to come before it.
+        send(&self.events, SourceEvent::Plain(BaseBackupEvent::Data(Bytes::from_static(&END_MARK)))).await?;
+        let manifest = self.manifest.finish(timeline, self.start_lsn, stop_lsn).map_err(LocalError::Manifest)?;
         let mut manifest = manifest.decode().map_err(LocalError::Manifest)?;
         loop {
             let mut piece = Vec::with_capacity(MANIFEST_PIECE);
@@ -80,9 +79,8 @@ impl Course {
             }
             send(&self.events, SourceEvent::Plain(BaseBackupEvent::Manifest(piece.into()))).await?;
         }
-        send(&self.events, SourceEvent::Plain(BaseBackupEvent::End { stop_lsn, timeline })).await?;
         self.session.close().await;
-        Ok(())
+        send(&self.events, SourceEvent::Plain(BaseBackupEvent::End { stop_lsn, timeline })).await
     }
 
     /// Passes on what `write` writes, in order, while several chunks are read at the same time.
@@ -117,11 +115,8 @@ impl Course {
             for Sum { file, crc32c, length, last } in sums {
                 sum.add(crc32c, length);
                 if last {
-                    let crc32c = sum.finish();
-                    if !file.is_segment {
-                        let added = self.manifest.add(&file.path, file.size, file.modified, crc32c);
-                        added.map_err(LocalError::Manifest)?;
-                    }
+                    let added = self.manifest.add(&file.path, file.size, file.modified, sum.finish());
+                    added.map_err(LocalError::Manifest)?;
                 }
             }
             send(&self.events, event).await?;

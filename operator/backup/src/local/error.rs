@@ -42,12 +42,6 @@ pub enum LocalError {
         /// The block in its relation, from 0.
         block: u32,
     },
-    /// A WAL segment between start and stop is not there any more.
-    #[error("the WAL file {0} is not there")]
-    MissingWal(String),
-    /// A WAL file has not the size that it must have.
-    #[error("the WAL file {0} has an unexpected size")]
-    WalChanged(String),
     /// `pg_control` never fitted its own checksum.
     #[error("pg_control does not match its checksum, even after several reads")]
     ControlChanges,

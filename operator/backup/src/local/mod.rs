@@ -4,8 +4,8 @@
 //! **Who changes how the server's backups are streamed need not read this folder.** To the rest of the crate it is [`begin`], which gives a
 //! source like the server's, whose data comes as compressed frames. [`LocalOptions`], [`LocalError`] and [`find_socket`] are for the command line.
 //!
-//! The folder may know an SQL session (`replication`), the forms of tar archives and manifests (`format`) and the names of WAL files
-//! (`wal`). It must not know the store, keys or the record of a backup. It only reads. One thread reads a chunk straight into a frame, checks
+//! The folder may know an SQL session (`replication`) and the forms of tar archives and manifests (`format`).
+//! It must not know the store, keys or the record of a backup. It only reads. One thread reads a chunk straight into a frame, checks
 //! its pages and compresses it, while the bytes are in that processor's cache. Memory: the backup's frames, and the manifest.
 
 mod archives;
@@ -20,9 +20,7 @@ mod server;
 mod session;
 mod sums;
 mod tablespaces;
-mod tar_header;
 mod throttle;
-mod wal;
 mod walk;
 
 use std::{path::PathBuf, sync::Arc};
@@ -34,6 +32,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::{
     create::{BackupError, BackupIdentity, BackupOptions, Source, SourceEvent, Started},
+    format::frames::FramePool,
     replication::base_backup::Tablespace,
 };
 use archives::Sources;
@@ -75,6 +74,8 @@ pub(crate) async fn begin(
     slot: &str,
 ) -> Result<Started, LocalError> {
     let frames = options.build_frame_pool()?;
+    // The readers take every frame that gets free, so the WAL, which comes between their chunks, needs one of its own.
+    let for_wal = FramePool::single(options.level)?;
     let mut session = BackupSession::connect(&options.connect).await?;
     let facts = session.observe_facts().await?;
     validate_server(&mut session, &facts, &files.data, &identity.system_id, slot).await?;
@@ -99,7 +100,7 @@ pub(crate) async fn begin(
         sources: Arc::new(sources),
         start_lsn: lsn,
         timeline,
-        readers: Readers::new(frames.clone(), files.readers, PageRules { page_bytes: facts.page_bytes, start: lsn }),
+        readers: Readers::new(frames, files.readers, PageRules { page_bytes: facts.page_bytes, start: lsn }),
         throttle: Throttle::new(options.max_rate),
         events,
         facts,
@@ -108,7 +109,7 @@ pub(crate) async fn begin(
     Ok(Started {
         source: Box::new(LocalBackup { events: receiver, course }),
         method: Some(LOCAL_METHOD),
-        frames,
+        frames: for_wal,
         lsn,
         timeline,
         tablespaces,

@@ -70,9 +70,6 @@ fn read_range(file: &SourceFile, offset: u64, target: &mut [u8], rules: PageRule
             }
         }
     };
-    if file.is_segment && found < target.len() {
-        return Err(LocalError::WalChanged(file.path.clone()));
-    }
     target.get_mut(found..).unwrap_or_default().fill(0);
     Ok(())
 }
@@ -152,7 +149,6 @@ mod tests {
             place: place.to_owned(),
             content: Content::Opened(open(place).unwrap().unwrap()),
             first_page,
-            is_segment: false,
         }
     }
 
@@ -249,7 +245,6 @@ mod tests {
                 place: PathBuf::new(),
                 content: Content::Known(content.clone()),
                 first_page: None,
-                is_segment: true,
             };
             let (chunks, sums) = pass(limit, contents.iter().map(known).collect(), || ()).unwrap();
             let mut expected = Vec::new();

@@ -25,7 +25,6 @@ pub(super) struct ServerFacts {
     pub(super) page_bytes: usize,
     pub(super) pages_per_segment: u32,
     pub(super) checksums: bool,
-    pub(super) wal_segment_bytes: u64,
 }
 
 /// The end of a backup.
@@ -57,7 +56,7 @@ impl BackupSession {
 
     pub(super) async fn observe_facts(&mut self) -> Result<ServerFacts, LocalError> {
         const SQL: &str = "SELECT s.system_identifier, current_setting('server_version_num'), s.catalog_version_no, \
-             i.database_block_size, i.blocks_per_segment, i.data_page_checksum_version, i.bytes_per_wal_segment \
+             i.database_block_size, i.blocks_per_segment, i.data_page_checksum_version \
              FROM pg_control_system() s, pg_control_init() i";
         let row = self.client.query_row(SQL, ANSWER_TIMEOUT).await?;
         Ok(ServerFacts {
@@ -67,7 +66,6 @@ impl BackupSession {
             page_bytes: parse_column(&row, 3)?,
             pages_per_segment: parse_column(&row, 4)?,
             checksums: parse_column::<u32>(&row, 5)? != 0,
-            wal_segment_bytes: parse_column(&row, 6)?,
         })
     }
 

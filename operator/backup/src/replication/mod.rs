@@ -8,6 +8,7 @@ mod query;
 pub mod settings;
 mod sql;
 pub mod tls;
+pub(crate) mod wal_stream;
 pub mod wire;
 
 use std::{path::PathBuf, str::FromStr, time::Duration};
@@ -21,7 +22,7 @@ use postgres_protocol::message::{backend::Message, frontend};
 
 use connect::{Session, SessionKind};
 pub use error::{ReplicationError, ServerError};
-use query::{query, query_within, render_identifier};
+use query::{ANSWER_TIMEOUT, query, query_within, render_identifier};
 
 pub use query::Row;
 pub(crate) use query::render_literal;
@@ -80,6 +81,8 @@ pub struct ReplicationClient {
     wire: Session,
 }
 
+/// A server that owes an answer, data or WAL to a running backup is given up after so long without any.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 const DUPLICATE_OBJECT: &str = "42710";
 const UNDEFINED_OBJECT: &str = "42704";
 
@@ -91,7 +94,11 @@ impl ReplicationClient {
 
     /// `IDENTIFY_SYSTEM`.
     pub async fn identify_system(&mut self) -> Result<SystemIdentity, ReplicationError> {
-        let row = self.query_row("IDENTIFY_SYSTEM").await?;
+        self.identify_system_within(ANSWER_TIMEOUT).await
+    }
+
+    async fn identify_system_within(&mut self, within: Duration) -> Result<SystemIdentity, ReplicationError> {
+        let row = self.sql("IDENTIFY_SYSTEM", within).await?.into_iter().next().unwrap_or_default();
         Ok(SystemIdentity {
             system_id: column(&row, 0)?.to_owned(),
             timeline: TimelineId(parse_column(&row, 1)?),

@@ -1,7 +1,8 @@
 //! One command and its rows, read up to ReadyForQuery.
 
-use std::time::Duration;
+use std::{io, time::Duration};
 
+use bytes::BytesMut;
 use postgres_protocol::message::{backend::Message, frontend};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -12,7 +13,7 @@ use super::{
 
 const WHAT: &str = "an answer";
 /// No command of this module takes long: making a slot is the slowest.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 /// No answer of this module has more rows.
 const MAX_ROWS: usize = 1000;
 
@@ -36,19 +37,43 @@ pub(super) async fn query_within<S>(
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
+    let mut rows = Vec::new();
+    let hear = |message| match message {
+        Message::DataRow(_) if rows.len() >= MAX_ROWS => {
+            Err(ReplicationError::Protocol("more rows than expected".into()))
+        }
+        Message::DataRow(body) => parse_row(&body).map(|row| rows.push(row)),
+        _ => Err(ReplicationError::Protocol("an answer out of place".into())),
+    };
+    converse(wire, |buffer| frontend::query(sql, buffer), hear, after).await?;
+    Ok(rows)
+}
+
+/// Sends what `ask` writes, and reads the answer up to its end. `hear` gets the messages that carry content.
+pub(super) async fn converse<S>(
+    wire: &mut Wire<S>,
+    ask: impl FnOnce(&mut BytesMut) -> io::Result<()>,
+    hear: impl FnMut(Message) -> Result<(), ReplicationError>,
+    after: Duration,
+) -> Result<(), ReplicationError>
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+{
     tokio::time::timeout(after, async {
-        wire.send(|buffer| frontend::query(sql, buffer)).await?;
-        read_rows(wire).await
+        wire.send(ask).await?;
+        read_answer(wire, hear).await
     })
     .await
     .map_err(|_| ReplicationError::Timeout { what: "answer", after })?
 }
 
-async fn read_rows<S>(wire: &mut Wire<S>) -> Result<Vec<Row>, ReplicationError>
+async fn read_answer<S>(
+    wire: &mut Wire<S>,
+    mut hear: impl FnMut(Message) -> Result<(), ReplicationError>,
+) -> Result<(), ReplicationError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let mut rows = Vec::new();
     let mut failure: Option<ServerError> = None;
     loop {
         let message = match (wire.read(WHAT).await, &failure) {
@@ -60,17 +85,13 @@ where
             (Err(error), _) => return Err(error),
         };
         match message {
-            Message::DataRow(_) if rows.len() >= MAX_ROWS => {
-                return Err(ReplicationError::Protocol("more rows than expected".into()));
-            }
-            Message::DataRow(body) => rows.push(parse_row(&body)?),
             Message::ErrorResponse(body) => failure = Some(parse_server_error(body.fields())?),
             Message::RowDescription(_)
             | Message::CommandComplete(_)
             | Message::NoticeResponse(_)
             | Message::ParameterStatus(_) => {}
-            Message::ReadyForQuery(_) => return failure.map_or(Ok(rows), |error| Err(error.into())),
-            _ => return Err(ReplicationError::Protocol("an answer out of place".into())),
+            Message::ReadyForQuery(_) => return failure.map_or(Ok(()), |error| Err(error.into())),
+            message => hear(message)?,
         }
     }
 }

@@ -31,6 +31,9 @@ pub const EVERY_SESSION: [Setting; 13] = [
     ("client_encoding", "UTF8"),
 ];
 
+/// A backup stops reading WAL while the store is slow, and the server must not take that for a lost standby.
+pub(super) const PATIENT_SENDER: Setting = ("wal_sender_timeout", "0");
+
 /// Only a superuser may set it.
 const SUPERUSERS: [Setting; 1] = [("session_preload_libraries", "")];
 

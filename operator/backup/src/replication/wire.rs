@@ -14,6 +14,8 @@ use super::error::{ReplicationError, ServerError};
 /// Longest message that is accepted, in bytes. The server sends backups in pieces of 32 KiB, or up to about 300 KiB with LZ4; a timeline history is a row.
 pub const MAX_MESSAGE_BYTES: usize = 1 << 20;
 const READ_BYTES: usize = 128 << 10;
+/// The answer to `START_REPLICATION`. The parser does not know it, but it has the form of CopyOutResponse, and is read as that.
+const COPY_BOTH_RESPONSE_TAG: u8 = b'W';
 
 /// A byte stream to a server.
 pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -69,6 +71,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
     }
 
     fn parse_buffered(&mut self) -> Result<Option<Message>, ReplicationError> {
+        if let Some(tag) = self.buffer.first_mut().filter(|tag| **tag == COPY_BOTH_RESPONSE_TAG) {
+            *tag = tags::COPY_OUT_RESPONSE_TAG;
+        }
         let Some(header) = Header::parse(&self.buffer).map_err(malformed)? else {
             return Ok(None);
         };

@@ -1,26 +1,30 @@
 //! A copy of a running instance straight into a data directory, verified by the manifest.
 //!
-//! The same stream as a backup's, written as it comes; the same proof at the end; `pg_control` is put in place last.
+//! The same stream as a backup's, written as it comes, while the WAL goes into `pg_wal`; the same proof at the end; `pg_control` is put in place last.
 
-use std::{path::Path, time::Instant};
+use std::{collections::HashSet, path::Path, time::Instant};
 
 use bytes::Bytes;
-use pgherd_core::postgres::{lsn::Lsn, timeline::TimelineId};
+use pgherd_core::{
+    backup::windows::HELD_WAL_FLOOR_BYTES,
+    postgres::{lsn::Lsn, timeline::TimelineId},
+};
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
-use uuid::Uuid;
 
 use crate::{
     format::{manifest::Manifest, names::MANIFEST_NAME},
     replication::{
         ConnectOptions, ReplicationClient, ReplicationError,
         base_backup::{BaseBackup, BaseBackupError, BaseBackupEvent, BaseBackupOptions, PIECE_BYTES, estimate_bytes},
+        wal_stream::{self, WalFiles, WalSlot, WalStart, WalStreamError, WalTaker},
     },
     restore::{RestoreError, RestoreProgress, TarWriter, Target, Writers},
 };
 
 /// Pieces on their way from the network to the disk: 4 MiB at most.
 const QUEUED_PIECES: usize = (4 << 20) / PIECE_BYTES;
+const WAL_FILE_MODE: u32 = 0o600;
 
 /// A finished copy.
 #[derive(Clone, Debug, PartialEq)]
@@ -51,11 +55,14 @@ pub enum CloneError {
     /// Writing or verifying failed.
     #[error("writing the data directory")]
     Write(#[from] RestoreError),
-    /// The source was promoted while the copy ran.
-    #[error("the copy began on timeline {start} and ended on timeline {stop}")]
+    /// The connection that holds the replication slot ended while the data came.
+    #[error("the replication slot that keeps the WAL of the copy is lost")]
+    SlotLost(#[source] ReplicationError),
+    /// The source was promoted, or follows another primary, since the checkpoint at which the copy began.
+    #[error("the copy began on timeline {start}, but its source has gone on to timeline {stop}")]
     TimelineChanged {
         start: TimelineId,
-        /// At the end.
+        /// When it was noticed.
         stop: TimelineId,
     },
     /// The stream was not in order.
@@ -66,6 +73,31 @@ pub enum CloneError {
     Task(#[from] tokio::task::JoinError),
     #[error("the copy was cancelled")]
     Cancelled,
+}
+
+impl From<WalStreamError> for CloneError {
+    fn from(error: WalStreamError) -> Self {
+        match error {
+            WalStreamError::SlotLost(error) => Self::SlotLost(error),
+            WalStreamError::TimelineChanged { start, now } => Self::TimelineChanged { start, stop: now },
+            WalStreamError::Receive(error) => Self::Replication(error),
+        }
+    }
+}
+
+/// What is to be written next.
+enum Piece {
+    Archive(Bytes),
+    Wal { path: String, offset: u64, bytes: Bytes },
+}
+
+/// What is known when everything has been received.
+struct Received {
+    manifest: Vec<u8>,
+    stop_lsn: Lsn,
+    stop_timeline: TimelineId,
+    /// Files in `pg_wal` that lie behind the copy's end.
+    surplus: HashSet<String>,
 }
 
 /// Copies an instance into an empty or absent directory.
@@ -95,9 +127,9 @@ async fn copy(
     writers: &Writers,
 ) -> Result<CloneOutcome, CloneError> {
     let began = Instant::now();
-    let mut slot = ReplicationClient::connect(connect).await?;
-    let system_id = slot.identify_system().await?.system_id;
-    slot.create_physical_slot(&format!("pgherd_clone_{}", Uuid::new_v4().simple()), true, true).await?;
+    let mut client = ReplicationClient::connect(connect).await?;
+    let (system_id, segment_bytes) = (client.identify_system().await?.system_id, client.wal_segment_bytes().await?);
+    let slot = WalSlot::reserve(client, "pgherd_clone").await?;
     let client = ReplicationClient::connect(connect).await?;
     // Refused before the source is asked for a checkpoint.
     let (root, writer) = (target.to_owned(), writers.enter());
@@ -122,26 +154,45 @@ async fn copy(
     target.validate_space(estimate.unwrap_or(0))?;
     progress.send_modify(|progress| progress.bytes_total = estimate);
 
+    let start = WalStart { system_id: system_id.clone(), timeline, lsn, segment_bytes };
+    let wal = wal_stream::open(slot, connect.clone(), start, HELD_WAL_FLOOR_BYTES);
     let (queue, pieces) = mpsc::channel(QUEUED_PIECES);
-    let writer = tokio::task::spawn_blocking(move || TarWriter::new(target).write_all(pieces));
-    let streamed = feed(&mut backup, queue, progress).await;
+    let writer = tokio::task::spawn_blocking(move || write_all(TarWriter::new(target), pieces));
+    let received = Box::pin(receive(backup, wal, queue, progress)).await;
     // The writer's error is the cause when its queue closed early.
-    let written = writer.await?;
-    let (writer, (manifest, stop_lsn, stop_timeline)) = (written?, streamed?);
+    let ((writer, bytes), received) = (writer.await??, received?);
+    let Received { stop_lsn, stop_timeline, .. } = received;
     if stop_timeline != timeline {
         return Err(CloneError::TimelineChanged { start: timeline, stop: stop_timeline });
     }
-    slot.close().await;
-    let bytes = writer.bytes();
-    tokio::task::spawn_blocking(move || finish(writer, &manifest, timeline, lsn, stop_lsn)).await??;
+    tokio::task::spawn_blocking(move || finish(writer, &received, lsn)).await??;
     let seconds = began.elapsed().as_secs_f64();
     Ok(CloneOutcome { system_id, start_lsn: lsn, stop_lsn, timeline, bytes, seconds })
 }
 
-/// Passes the archive to the writer; returns the manifest and the end.
-async fn feed(
-    backup: &mut BaseBackup,
-    queue: mpsc::Sender<Bytes>,
+/// Passes the archive and the WAL to the writer, both at the same time.
+async fn receive(
+    backup: BaseBackup,
+    (taker, mut files): (WalTaker, WalFiles),
+    queue: mpsc::Sender<Piece>,
+    progress: &watch::Sender<RestoreProgress>,
+) -> Result<Received, CloneError> {
+    let stop_at = files.stopper();
+    let data = async {
+        let (manifest, stop_lsn, stop_timeline) = feed_archive(backup, &queue, progress).await?;
+        stop_at(stop_lsn);
+        Ok::<_, CloneError>((manifest, stop_lsn, stop_timeline))
+    };
+    let taken = async { taker.run().await.map_err(CloneError::from) };
+    let ((manifest, stop_lsn, stop_timeline), (), ()) =
+        tokio::try_join!(data, taken, feed_wal(&mut files, &queue, progress))?;
+    Ok(Received { manifest, stop_lsn, stop_timeline, surplus: files.list_surplus(stop_lsn) })
+}
+
+/// Returns the manifest and the end.
+async fn feed_archive(
+    mut backup: BaseBackup,
+    queue: &mpsc::Sender<Piece>,
     progress: &watch::Sender<RestoreProgress>,
 ) -> Result<(Vec<u8>, Lsn, TimelineId), CloneError> {
     let mut manifest = Vec::new();
@@ -150,11 +201,7 @@ async fn feed(
             BaseBackupEvent::Start { .. } => return Err(CloneError::Order),
             BaseBackupEvent::Archive { name, .. } if name == "base.tar" => {}
             BaseBackupEvent::Archive { path, .. } => return Err(RestoreError::Tablespaces(vec![path]).into()),
-            BaseBackupEvent::Data(data) => {
-                let length = data.len() as u64;
-                queue.send(data).await.map_err(|_| CloneError::Order)?;
-                progress.send_modify(|progress| progress.bytes_done += length);
-            }
+            BaseBackupEvent::Data(data) => feed(Piece::Archive(data), queue, progress).await?,
             BaseBackupEvent::Manifest(data) => manifest.extend_from_slice(&data),
             BaseBackupEvent::Progress(_) => {}
             BaseBackupEvent::End { stop_lsn, timeline } => return Ok((manifest, stop_lsn, timeline)),
@@ -162,12 +209,59 @@ async fn feed(
     }
 }
 
+async fn feed_wal(
+    files: &mut WalFiles,
+    queue: &mpsc::Sender<Piece>,
+    progress: &watch::Sender<RestoreProgress>,
+) -> Result<(), CloneError> {
+    while let Some(file) = files.next_file().await? {
+        let ([path, mark], mut offset) = (file.paths(), 0);
+        while let Some(bytes) = files.next_bytes().await? {
+            let length = bytes.len() as u64;
+            feed(Piece::Wal { path: path.clone(), offset, bytes }, queue, progress).await?;
+            offset += length;
+        }
+        feed(Piece::Wal { path: mark, offset: 0, bytes: Bytes::new() }, queue, progress).await?;
+    }
+    Ok(())
+}
+
+async fn feed(
+    piece: Piece,
+    queue: &mpsc::Sender<Piece>,
+    progress: &watch::Sender<RestoreProgress>,
+) -> Result<(), CloneError> {
+    let (Piece::Archive(bytes) | Piece::Wal { bytes, .. }) = &piece;
+    let length = bytes.len() as u64;
+    queue.send(piece).await.map_err(|_| CloneError::Order)?;
+    progress.send_modify(|progress| progress.bytes_done += length);
+    Ok(())
+}
+
+/// Writes all pieces of the queue. Also returns the bytes that went into files.
+fn write_all(mut writer: TarWriter, mut pieces: mpsc::Receiver<Piece>) -> Result<(TarWriter, u64), RestoreError> {
+    let mut wal_bytes = 0;
+    while let Some(piece) = pieces.blocking_recv() {
+        match piece {
+            Piece::Archive(bytes) => writer.write(&bytes)?,
+            Piece::Wal { path, offset, bytes } => {
+                let target = writer.target();
+                target.write_at(&target.open(&path, WAL_FILE_MODE)?, &path, &bytes, offset)?;
+                wal_bytes += bytes.len() as u64;
+            }
+        }
+    }
+    let bytes = writer.bytes() + wal_bytes;
+    Ok((writer, bytes))
+}
+
 /// Proves the copy by the manifest and completes the directory.
-fn finish(writer: TarWriter, manifest: &[u8], timeline: TimelineId, start: Lsn, stop: Lsn) -> Result<(), RestoreError> {
+fn finish(writer: TarWriter, received: &Received, start: Lsn) -> Result<(), RestoreError> {
     let (target, seen) = writer.finish()?;
-    let parsed = Manifest::parse(manifest)?;
+    let parsed = Manifest::parse(&received.manifest)?;
     parsed.compare(&seen)?;
-    parsed.validate_wal(timeline, start, stop)?;
-    target.write_file(MANIFEST_NAME, manifest)?;
+    parsed.validate_wal(received.stop_timeline, start, received.stop_lsn)?;
+    received.surplus.iter().try_for_each(|path| target.remove_file(path))?;
+    target.write_file(MANIFEST_NAME, &received.manifest)?;
     target.finish()
 }

@@ -2,9 +2,6 @@
 
 use std::{collections::HashMap, fs::File};
 
-use bytes::Bytes;
-use tokio::sync::mpsc;
-
 use super::{RestoreError, Target};
 use crate::format::{
     manifest::SeenFile,
@@ -25,17 +22,14 @@ impl TarWriter {
         Self { target, scanner: TarScanner::new(), open: None, seen: HashMap::new(), bytes: 0 }
     }
 
+    /// The directory, for files that come beside the archive.
+    pub(crate) fn target(&self) -> &Target {
+        &self.target
+    }
+
     /// Bytes written into files so far.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
-    }
-
-    /// Writes all pieces of the queue.
-    pub(crate) fn write_all(mut self, mut pieces: mpsc::Receiver<Bytes>) -> Result<Self, RestoreError> {
-        while let Some(piece) = pieces.blocking_recv() {
-            self.write(&piece)?;
-        }
-        Ok(self)
     }
 
     /// Writes the next bytes of the archive.

@@ -28,6 +28,9 @@ pub fn describe_failure(error: &BackupError) -> BackupFailure {
         BackupError::SlotLost(_) => (Reason::SourceLost, true),
         // Around a major upgrade, the next attempt has the new identifier, or another source.
         BackupError::WrongSystem { .. } => (Reason::WrongSystem, true),
+        // After a switchover the other replicas are in the same state, so the next attempt reads the primary.
+        BackupError::TimelineChanged { .. } => (Reason::SourceBehind, true),
+        BackupError::TooManyFiles => (Reason::BackupFailed, false),
         BackupError::Cancelled => (Reason::Cancelled, true),
         _ => (Reason::BackupFailed, true),
     };
@@ -41,7 +44,7 @@ pub fn describe_store_failure(error: &StoreError) -> BackupFailure {
         StoreError::Config(_) => (Reason::StoreConfig, false),
         StoreError::CredentialsFile { .. } => (Reason::CredentialsUnreadable, false),
         StoreError::NoCredentials { passing, .. } => (Reason::NoCredentials, *passing),
-        StoreError::WrongCredentials { .. } => (Reason::WrongCredentials, false),
+        StoreError::WrongCredentials { .. } => (Reason::WrongCredentials, error.is_expired()),
         StoreError::NoSuchBucket(_) => (Reason::NoSuchBucket, false),
         StoreError::Tls { .. } => (Reason::StoreTls, false),
         StoreError::Unreachable { .. } => (Reason::StoreUnreachable, true),
@@ -77,6 +80,13 @@ mod tests {
         let failure = describe_failure(&BackupError::Store(StoreError::NoSuchBucket("backups".to_owned())));
         assert_eq!((failure.reason.as_str(), failure.retry), ("NoSuchBucket", false));
         assert!(failure.error.contains("backups"), "{}", failure.error);
+    }
+
+    #[test]
+    fn a_token_that_has_expired_is_tried_again_because_it_is_renewed() {
+        let (what, code) = ("PUT".to_owned(), "ExpiredToken".to_owned());
+        let failure = describe_store_failure(&StoreError::WrongCredentials { advice: None, what, origin: None, code });
+        assert_eq!((failure.reason.as_str(), failure.retry), ("WrongCredentials", true));
     }
 
     #[test]

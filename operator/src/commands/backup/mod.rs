@@ -22,6 +22,7 @@ use std::{
 use jiff::Timestamp;
 use pgherd_backup::{
     create::{BackupError, BackupKind, BackupOptions, BackupOwner, BackupProgress, IncrementalOptions, run_backup},
+    memory::observe_allowance,
     replication::{ConnectOptions, tls::PostgresTls},
     restore::{list_tablespaces, render_tablespace},
     store::ObjectStore,
@@ -30,6 +31,7 @@ use pgherd_core::agent_api::paths::SERVER_CA;
 use pgherd_core::backup::{
     chain::ParentChoice,
     record::{BackupRecord, LOCAL_METHOD},
+    windows::Beside,
 };
 use pgherd_crds::Reason;
 use tokio::{sync::watch, time::timeout};
@@ -161,6 +163,7 @@ fn build_options(config: &BackupJobConfig, level: i32) -> BackupOptions {
         max_chain: wanted.max_chain,
         damaged: wanted.damaged.clone(),
     });
+    options.fit(observe_allowance(config.parallelism), Beside::Nobody);
     options
 }
 

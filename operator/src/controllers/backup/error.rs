@@ -23,6 +23,9 @@ pub enum BackupError {
     },
     #[error(transparent)]
     Job(#[from] JobError),
+    /// The Job of an attempt that has stalled could not be deleted.
+    #[error("failed to delete the Job of a stalled attempt")]
+    DeleteJob(#[source] kube::Error),
     /// The status could not be patched; a conflict means that the Backup has changed since it was read.
     #[error("failed to patch the status of the Backup")]
     PatchStatus(#[source] kube::Error),
@@ -33,6 +36,7 @@ impl RoundError for BackupError {
         match self {
             Self::Incomplete(_) | Self::ListBackups(_) | Self::ListJobs(_) | Self::ReadSecret { .. } => "observe",
             Self::Job(error) => error.stage(),
+            Self::DeleteJob(_) => "apply",
             Self::PatchStatus(_) => "status",
         }
     }

@@ -56,6 +56,11 @@ pub async fn reconcile(backup: Arc<Watched<Backup>>, context: Arc<Context>) -> R
         Decision::Wait(wait) => round.wait(&wait).await,
         Decision::Start { attempt, source_pod } => round.start(&observed, attempt, &source_pod).await,
         Decision::Run { source_pod, trouble } => {
+            if let Some(action) =
+                round.end_stalled(observed.facts.attempts.last().map_or(1, |last| last.number)).await?
+            {
+                return Ok(action);
+            }
             let report = Report::Running { source_pod: &source_pod, trouble: trouble.as_deref() };
             round.publish(&report, false).await?;
             if trouble.is_some() {

@@ -46,7 +46,16 @@ impl FramePool {
     /// # Errors
     /// [`FrameError::Zstd`] for a level that zstd does not know.
     pub fn new(level: i32, workers: usize) -> Result<Self, FrameError> {
-        let (home, free) = mpsc::channel(count_slots(workers));
+        Self::with_slots(level, count_slots(workers))
+    }
+
+    /// Makes a pool for one frame at a time.
+    pub(crate) fn single(level: i32) -> Result<Self, FrameError> {
+        Self::with_slots(level, 1)
+    }
+
+    fn with_slots(level: i32, slots: usize) -> Result<Self, FrameError> {
+        let (home, free) = mpsc::channel(slots);
         while let Ok(room) = home.try_reserve() {
             room.send(build_slot(level).map_err(FrameError::Zstd)?);
         }

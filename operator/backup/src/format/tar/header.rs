@@ -37,6 +37,12 @@ pub(super) fn parse_header(header: &[u8; TAR_BLOCK], offset: u64) -> Result<TarE
     Ok(TarEntry { path, kind, mode, size, offset })
 }
 
+/// The numbers of the user and the group; zero for one that is malformed.
+pub(super) fn parse_owner(header: &[u8; TAR_BLOCK]) -> (u32, u32) {
+    let number = |at: usize| u32::try_from(parse_number(header.get(at..at + 8)?)?).ok();
+    (number(108).unwrap_or_default(), number(116).unwrap_or_default())
+}
+
 fn text(header: &[u8; TAR_BLOCK], range: std::ops::Range<usize>) -> Result<String, TarError> {
     let field = header.get(range).unwrap_or_default();
     let end = field.iter().position(|byte| *byte == 0).unwrap_or(field.len());

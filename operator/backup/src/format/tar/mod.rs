@@ -4,15 +4,19 @@
 //! no path that leads out of the data directory.
 
 mod header;
+mod render;
 
 use serde::{Deserialize, Serialize};
 
 use super::crc;
-use header::parse_header;
 pub use header::validate_path;
+use header::{parse_header, parse_owner};
+pub(crate) use render::{HeaderFields, HeaderKind, render_header};
 
 /// Size of a header, and what content is padded to.
 pub(crate) const TAR_BLOCK: usize = 512;
+/// What ends an archive.
+pub(crate) static END_MARK: [u8; 2 * TAR_BLOCK] = [0; 2 * TAR_BLOCK];
 
 /// What an entry is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,6 +130,26 @@ impl TarScanner {
     #[must_use]
     pub fn position(&self) -> u64 {
         self.position
+    }
+
+    /// Whether a header or the end mark comes next. It holds once [`Self::next`] has returned `None`.
+    pub(crate) fn is_between_entries(&self) -> bool {
+        matches!(self.state, State::Header) && self.filled == 0 && self.zero_blocks == 0
+    }
+
+    /// [`Self::is_between_entries`] can't turn true before so many more bytes, at least one, have passed.
+    pub(crate) fn bytes_to_border(&self) -> u64 {
+        match self.state {
+            State::Header => (TAR_BLOCK - self.filled) as u64,
+            State::Data { left, padding, .. } => left.saturating_add(padding).max(1),
+            State::Padding(left) => left.max(1),
+            State::End => u64::MAX,
+        }
+    }
+
+    /// The numbers of the user and the group of the entry that [`Self::next`] has just returned.
+    pub(crate) fn owner(&self) -> (u32, u32) {
+        parse_owner(&self.header)
     }
 
     /// Takes from the front of `input` up to the next piece; `None` when the input is used up.

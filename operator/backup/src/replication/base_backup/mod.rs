@@ -10,7 +10,7 @@ use bytes::Bytes;
 use pgherd_core::postgres::{lsn::Lsn, timeline::TimelineId};
 use postgres_protocol::message::{backend::Message, frontend};
 
-use super::{ReplicationClient, ReplicationError, ServerError, render_literal};
+use super::{ReplicationClient, ReplicationError, SILENCE_TIMEOUT, ServerError, render_literal};
 use decoder::{Decoder, State};
 pub(crate) use lz4::PIECE_BYTES;
 use lz4::Unpacker;
@@ -171,14 +171,14 @@ impl BaseBackup {
     }
 }
 
-/// `BASE_BACKUP` as PostgreSQL 15 and later want it. WAL is included, so that a backup restores alone; the server does
-/// not wait for its archiver.
+/// `BASE_BACKUP` as PostgreSQL 15 and later want it. The WAL comes by [`super::wal_stream`], and the server does not wait for its
+/// archiver.
 fn render_command(options: &BaseBackupOptions, compression: WireCompression) -> String {
     let mut parts = vec![
         format!("LABEL {}", render_literal(&options.label)),
         "PROGRESS true".to_owned(),
         format!("CHECKPOINT '{}'", if options.fast_checkpoint { "fast" } else { "spread" }),
-        "WAL true".to_owned(),
+        "WAL false".to_owned(),
         "WAIT false".to_owned(),
         "TABLESPACE_MAP true".to_owned(),
         "VERIFY_CHECKSUMS true".to_owned(),
@@ -200,8 +200,7 @@ fn render_command(options: &BaseBackupOptions, compression: WireCompression) -> 
 const NO_LZ4: [&str; 2] = ["42601", "0A000"];
 /// A spread checkpoint, or the restart point of a standby, takes as long as `checkpoint_timeout` says.
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(45 * 60);
-/// The server sends without pause once it has begun, down to 32 kB/s.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+
 /// Bytes of all tablespaces by the server's count; `None` where it does not say.
 pub(crate) fn estimate_bytes(tablespaces: &[Tablespace]) -> Option<u64> {
     tablespaces.iter().try_fold(0u64, |sum, tablespace| Some(sum.saturating_add(tablespace.size?)))
@@ -225,7 +224,7 @@ mod tests {
         let incremental = render_command(&BaseBackupOptions { incremental: true, ..options }, WireCompression::None);
         assert!(incremental.contains(", INCREMENTAL true"), "{incremental}");
         assert!(command.starts_with("BASE_BACKUP (LABEL 'it''s', "), "{command}");
-        for part in ["WAL true", "WAIT false", "MANIFEST 'yes'", "MANIFEST_CHECKSUMS 'CRC32C'", "MAX_RATE 32"] {
+        for part in ["WAL false", "WAIT false", "MANIFEST 'yes'", "MANIFEST_CHECKSUMS 'CRC32C'", "MAX_RATE 32"] {
             assert!(command.contains(part), "{part} in {command}");
         }
     }

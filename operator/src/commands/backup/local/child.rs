@@ -14,7 +14,7 @@ use pgherd_backup::{
     local::{DEFAULT_READERS, LocalOptions},
     replication::ConnectOptions,
 };
-use pgherd_core::backup::{compression::choose_level, local::LocalBackupOrder};
+use pgherd_core::backup::{compression::choose_level, local::LocalBackupOrder, windows::Beside};
 use tokio::{
     sync::watch,
     time::{MissedTickBehavior, interval},
@@ -71,7 +71,7 @@ async fn perform(order: LocalBackupOrder) -> BackupOutcome {
 }
 
 fn build_options(order: LocalBackupOrder) -> Result<BackupOptions, pgherd_core::backup::compression::LevelError> {
-    let LocalBackupOrder { request, data, socket_dir, port, user, .. } = order;
+    let LocalBackupOrder { request, data, socket_dir, port, user, allowance } = order;
     let connect = ConnectOptions {
         server_name: socket_dir.clone(),
         host: socket_dir,
@@ -89,6 +89,7 @@ fn build_options(order: LocalBackupOrder) -> Result<BackupOptions, pgherd_core::
     options.owner = Some(BackupOwner { id: request.backup_uid, attempt: request.attempt });
     options.made_by = request.made_by;
     options.local = Some(LocalOptions { data: data.into(), readers: DEFAULT_READERS });
+    options.fit(allowance, Beside::Server);
     Ok(options)
 }
 

@@ -4,13 +4,15 @@ use std::{error::Error, path::PathBuf, time::Duration};
 
 use clap::Args;
 use pgherd_backup::{
-    create::IncrementalOptions,
+    create::{BackupOptions, IncrementalOptions},
     local::{DEFAULT_READERS, LocalOptions, find_socket},
+    memory::observe_allowance,
     replication::{ConnectOptions, tls::PostgresTls},
 };
 use pgherd_core::backup::{
     chain::{DEFAULT_MAX_CHAIN, ParentChoice},
     compression::{LevelError, choose_level},
+    windows::Beside,
 };
 
 use super::LocationArgs;
@@ -61,16 +63,16 @@ pub struct BackupArgs {
     /// Frames compressed at the same time.
     #[arg(long, default_value_t = 2)]
     pub workers: usize,
-    /// Parts uploaded at the same time.
-    #[arg(long, default_value_t = 3)]
-    pub concurrency: usize,
+    /// Parts uploaded at the same time; by default 3 to 48, as many as the memory allows.
+    #[arg(long)]
+    pub concurrency: Option<usize>,
     /// Size of a part in MiB; at least 5.
     #[arg(long, default_value_t = 5)]
     pub part_mebibytes: usize,
     /// Parts of an object at most, 1 to 10000: what follows goes into the next object.
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub object_parts: u64,
-    /// Kilobytes per second that the server sends, or that are read, at most.
+    /// Kilobytes of the data directory that the server sends, or that are read, at most in a second.
     #[arg(long)]
     pub max_rate: Option<u32>,
     /// Waits for a spread checkpoint instead of an immediate one.
@@ -107,6 +109,14 @@ impl BackupArgs {
     #[must_use]
     pub fn local_options(&self) -> Option<LocalOptions> {
         self.local.clone().map(|data| LocalOptions { data, readers: self.readers })
+    }
+
+    /// Fits the windows to the memory. `--concurrency` holds whatever the memory is.
+    pub fn fit(&self, options: &mut BackupOptions) {
+        let parallelism = self.concurrency.map(|parts| u32::try_from(parts).unwrap_or(u32::MAX));
+        let beside = if self.local.is_some() { Beside::Server } else { Beside::Nobody };
+        options.fit(observe_allowance(parallelism), beside);
+        options.concurrency = self.concurrency.unwrap_or(options.concurrency);
     }
 
     /// The level of compression.

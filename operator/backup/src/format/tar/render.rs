@@ -1,31 +1,31 @@
 //! Headers of the tar archives, in the form that PostgreSQL writes (`src/port/tar.c`). Pure.
 
-use crate::format::tar::TAR_BLOCK;
+use super::TAR_BLOCK;
 
 /// Longest name that PostgreSQL puts into an archive, in bytes.
 const MAX_NAME: usize = 99;
 
 /// What the entry is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum HeaderKind {
+pub(crate) enum HeaderKind {
     File,
     Directory,
 }
 
 /// What a header says besides the name.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct HeaderFields {
-    pub(super) kind: HeaderKind,
-    pub(super) mode: u32,
-    pub(super) user: u32,
-    pub(super) group: u32,
-    pub(super) size: u64,
+pub(crate) struct HeaderFields {
+    pub(crate) kind: HeaderKind,
+    pub(crate) mode: u32,
+    pub(crate) user: u32,
+    pub(crate) group: u32,
+    pub(crate) size: u64,
     /// Seconds since 1970.
-    pub(super) modified: i64,
+    pub(crate) modified: i64,
 }
 
 /// Renders a header; `None` for a name that PostgreSQL would refuse as too long.
-pub(super) fn render_header(path: &str, fields: &HeaderFields) -> Option<[u8; TAR_BLOCK]> {
+pub(crate) fn render_header(path: &str, fields: &HeaderFields) -> Option<[u8; TAR_BLOCK]> {
     let directory = fields.kind == HeaderKind::Directory;
     let name = if directory { format!("{path}/") } else { path.to_owned() };
     if name.len() > MAX_NAME {

@@ -1,0 +1,129 @@
+//! A connection over which WAL is read. It is closed whenever no complete segment is left, and so no WAL sender waits on it in between.
+
+use std::time::Duration;
+
+use bytes::{Buf, Bytes, BytesMut};
+use fallible_iterator::FallibleIterator;
+use pgherd_core::postgres::{lsn::Lsn, timeline::TimelineId};
+use postgres_protocol::message::{backend::Message, frontend};
+use tokio::time::timeout;
+
+use super::{WalStart, WalStreamError, limit};
+use crate::replication::{
+    ConnectOptions, ReplicationClient, ReplicationError, SILENCE_TIMEOUT, query::converse, wire::parse_server_error,
+};
+
+const WHAT: &str = "the WAL of a backup";
+const UNDEFINED_FILE: &str = "58P01";
+/// Before the WAL in a message come a tag, its position, the server's position and a time.
+const HEAD_BYTES: usize = 25;
+const GOODBYE_TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Debug)]
+pub(super) struct Receiver {
+    client: ReplicationClient,
+    flushed: Lsn,
+    /// The position that the next message must have.
+    expected: Lsn,
+    /// What is left of the last message.
+    rest: Bytes,
+}
+
+impl Receiver {
+    /// Connects, and checks that this server writes the WAL that the backup needs.
+    pub(super) async fn connect(options: &ConnectOptions, start: &WalStart) -> Result<Self, WalStreamError> {
+        let mut client = ReplicationClient::connect(options).await?;
+        let system = client.identify_system().await?;
+        if system.system_id != start.system_id {
+            return Err(violation("another database system has answered").into());
+        }
+        start.validate_timeline(system.timeline)?;
+        Ok(Self { client, flushed: system.lsn, expected: Lsn(0), rest: Bytes::new() })
+    }
+
+    /// How far the server's WAL was at the time of the connection.
+    pub(super) fn flushed(&self) -> Lsn {
+        self.flushed
+    }
+
+    /// The bytes of a history file, which need not be UTF-8. None if the server lacks it, as a standby that was set up by hand may.
+    pub(super) async fn read_history(&mut self, timeline: TimelineId) -> Result<Option<Bytes>, ReplicationError> {
+        let (command, mut content) = (format!("TIMELINE_HISTORY {}", timeline.0), None);
+        let hear = |message| {
+            if let Message::DataRow(row) = message {
+                let range = row.ranges().nth(1)?.flatten();
+                content = range.and_then(|range| row.buffer().get(range)).map(Bytes::copy_from_slice);
+            }
+            Ok(())
+        };
+        let ask = |buffer: &mut BytesMut| frontend::query(&command, buffer);
+        match converse(self.client.wire(), ask, hear, SILENCE_TIMEOUT).await {
+            Err(error) if error.code() == Some(UNDEFINED_FILE) => Ok(None),
+            answered => answered.map(|()| content),
+        }
+    }
+
+    /// Has the server send its WAL.
+    pub(super) async fn start(&mut self, timeline: TimelineId, from: Lsn) -> Result<(), ReplicationError> {
+        self.expected = from;
+        let command = format!("START_REPLICATION PHYSICAL {from} TIMELINE {}", timeline.0);
+        self.client.wire().send(|buffer| frontend::query(&command, buffer)).await
+    }
+
+    /// The next WAL: at least one byte, and at most `most`.
+    pub(super) async fn read(&mut self, most: u64) -> Result<Bytes, ReplicationError> {
+        let silent = |_| ReplicationError::Timeout { what: "WAL", after: SILENCE_TIMEOUT };
+        timeout(SILENCE_TIMEOUT, self.fill()).await.map_err(silent)??;
+        Ok(self.rest.split_to(limit(self.rest.len(), most)))
+    }
+
+    async fn fill(&mut self) -> Result<(), ReplicationError> {
+        while self.rest.is_empty() {
+            match self.client.wire().read(WHAT).await? {
+                Message::CopyData(body) => self.accept(body.into_bytes())?,
+                Message::CopyOutResponse(_) | Message::NoticeResponse(_) | Message::ParameterStatus(_) => {}
+                Message::ErrorResponse(body) => return Err(parse_server_error(body.fields())?.into()),
+                _ => return Err(ReplicationError::UnexpectedEnd(WHAT)),
+            }
+        }
+        Ok(())
+    }
+
+    fn accept(&mut self, mut body: Bytes) -> Result<(), ReplicationError> {
+        match body.first() {
+            // A sign of life. The session has no `wal_sender_timeout`, so it needs no answer.
+            Some(b'k') => Ok(()),
+            Some(b'w') if body.len() >= HEAD_BYTES => {
+                let wal = body.split_off(HEAD_BYTES);
+                body.advance(1);
+                if body.get_u64() != self.expected.0 {
+                    return Err(violation("a piece is out of order"));
+                }
+                self.expected = Lsn(self.expected.0.saturating_add(wal.len() as u64));
+                self.rest = wal;
+                Ok(())
+            }
+            _ => Err(violation("a piece of unknown kind")),
+        }
+    }
+
+    /// Says goodbye, and reads what is still on its way, so that the server logs no broken connection.
+    pub(super) async fn close(mut self) {
+        let wire = self.client.wire();
+        let goodbye = async {
+            let sent = wire.send(|buffer| {
+                frontend::terminate(buffer);
+                Ok(())
+            });
+            if sent.await.is_ok() {
+                while wire.read(WHAT).await.is_ok() {}
+            }
+        };
+        // All that was wanted has been read.
+        let _ = timeout(GOODBYE_TIMEOUT, goodbye).await;
+    }
+}
+
+fn violation(what: &str) -> ReplicationError {
+    ReplicationError::Protocol(format!("in {WHAT}: {what}"))
+}

@@ -1,0 +1,99 @@
+//! The temporary slot that keeps a backup's WAL on the server. Its session is idle nearly all the time, so a server that shuts down ends it
+//! at once.
+
+use std::{convert::Infallible, time::Duration};
+
+use bytes::{BufMut, BytesMut};
+use pgherd_core::postgres::lsn::Lsn;
+use postgres_protocol::message::frontend;
+use tokio::{sync::watch, time::sleep};
+use uuid::Uuid;
+
+use super::{Positions, WalStart, WalStreamError};
+use crate::replication::{
+    ReplicationClient, ReplicationError, SILENCE_TIMEOUT,
+    query::{converse, render_identifier},
+};
+
+/// The server is asked this often how far its WAL is.
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+
+/// The slot goes with this value.
+#[derive(Debug)]
+pub(crate) struct WalSlot {
+    client: ReplicationClient,
+    name: String,
+}
+
+impl WalSlot {
+    /// Keeps all WAL since the server's last checkpoint. The slot's name begins with `prefix`.
+    pub(crate) async fn reserve(mut client: ReplicationClient, prefix: &str) -> Result<Self, ReplicationError> {
+        let name = format!("{prefix}_{}", Uuid::new_v4().simple());
+        client.create_physical_slot(&name, true, true).await?;
+        Ok(Self { client, name })
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Tells how far the server's WAL is, and lets go of what was taken. Returns only when the backup can't be completed.
+    pub(super) async fn keep(&mut self, start: &WalStart, positions: &watch::Sender<Positions>) -> WalStreamError {
+        let Err(error) = self.try_keep(start, positions).await;
+        match error {
+            WalStreamError::Receive(error) => WalStreamError::SlotLost(error),
+            error => error,
+        }
+    }
+
+    async fn try_keep(
+        &mut self,
+        start: &WalStart,
+        positions: &watch::Sender<Positions>,
+    ) -> Result<Infallible, WalStreamError> {
+        let mut kept = positions.borrow().taken;
+        loop {
+            let system = self.client.identify_system_within(SILENCE_TIMEOUT).await?;
+            start.validate_timeline(system.timeline)?;
+            positions.send_modify(|positions| positions.flushed = system.lsn.max(positions.flushed));
+            let taken = positions.borrow().taken;
+            if kept < taken && taken <= system.lsn {
+                self.advance(taken).await?;
+                kept = taken;
+            }
+            tokio::select! {
+                biased;
+                error = self.client.watch() => return Err(error.into()),
+                () = sleep(LOOK_EVERY) => {}
+            }
+        }
+    }
+
+    /// Only a stream can move a slot without SQL. This one ends before it sends anything, because the server finds the report and the
+    /// end together with the command.
+    async fn advance(&mut self, to: Lsn) -> Result<(), ReplicationError> {
+        let command = format!("START_REPLICATION SLOT {} PHYSICAL {to}", render_identifier(&self.name));
+        let ask = |buffer: &mut BytesMut| {
+            frontend::query(&command, buffer)?;
+            frontend::CopyData::new(render_report(to))?.write(buffer);
+            frontend::copy_done(buffer);
+            Ok(())
+        };
+        converse(self.client.wire(), ask, |_| Ok(()), SILENCE_TIMEOUT).await
+    }
+
+    pub(super) async fn close(self) {
+        self.client.close().await;
+    }
+}
+
+/// A standby status update: written and flushed up to `lsn`, nothing applied, no time, and no wish for an answer.
+fn render_report(lsn: Lsn) -> BytesMut {
+    let mut report = BytesMut::new();
+    report.put_u8(b'r');
+    for field in [lsn.0, lsn.0, 0, 0] {
+        report.put_u64(field);
+    }
+    report.put_u8(0);
+    report
+}
