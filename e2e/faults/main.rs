@@ -30,6 +30,7 @@ mod recoveries;
 mod register;
 mod registry;
 mod report;
+mod restartpoints;
 mod rollouts;
 mod run;
 mod scene;

@@ -6,8 +6,8 @@ use pgherd_e2e::Result;
 
 use crate::{
     archive, backups, clients, control_plane, departures, former_primary, hibernations, membership, migrations,
-    mode::Mode, network, node_faults, operator, pods, power, processes, recoveries, register, rollouts, scene::Scene,
-    shortages, slowness, standbys, succession, upgrades, volumes,
+    mode::Mode, network, node_faults, operator, pods, power, processes, recoveries, register, restartpoints, rollouts,
+    scene::Scene, shortages, slowness, standbys, succession, upgrades, volumes,
 };
 
 /// Does something to a cluster, undoes it, and claims what the fault alone can claim.
@@ -231,6 +231,7 @@ fn faults_of_surroundings() -> Vec<Fault> {
         "62" "slow-busy-primary" "80 sessions compute on a primary that has a quarter of a processor" required (slowness::busy_primary);
         "62" "slow-all-starved" "every instance is busy, and has 15 % of a processor" required (slowness::all_starved);
         "62" "slow-all-disks" "the disks of all instances stand still for 25 s" disk (slowness::all_disks_stall);
+        "62" "slow-restartpoints" "the primary's pod is deleted during heavy writes, while the replicas' restartpoints are late" required (restartpoints::late_in_failover);
         "63" "former-primary-read" "a client on the primary's node reads through -rw while that node is cut off and healed" short (former_primary::read_on_healed_node);
         "64" "pods-deleted-in-turn-off" "all pods are deleted, the primary's last" short_off (departures::primary_last);
         "64" "pods-deleted-in-every-order-off" "all pods are deleted in each order, and at once" off (departures::every_order);
