@@ -13,7 +13,9 @@ use pgherd_core::{
         preferred::{Attendance, MISSING_MS, decide_acks},
         quorum::proves,
         register::{FailoverKind, FailoverNote, Holder, MemberId, Register, Term, Voter, VoterSet},
-        switchover::{MAX_REPLAY_LAG, PATIENCE_MS, SwitchoverInput, SwitchoverVerdict, decide_switchover},
+        switchover::{
+            MAX_REPLAY_LAG, PATIENCE_MS, SwitchoverInput, SwitchoverVerdict, decide_switchover, may_cut_stop_short,
+        },
         transitions::{
             register_claimed, register_forced, register_handed_over, register_handover_withdrawn, register_regranted,
             register_sealed,
@@ -122,6 +124,17 @@ impl Scene {
 fn begins(verdict: &SwitchoverVerdict) -> &str {
     let SwitchoverVerdict::Begin { target, .. } = verdict else { panic!("{verdict:?}") };
     target
+}
+
+#[test]
+fn a_slow_stop_is_cut_short_only_if_the_replicas_can_go_on_without_the_holder() {
+    let standbys = status(0).standbys;
+    for (instances, acks, streaming, may_cut) in
+        [(3, 1, 2, true), (3, 1, 1, false), (3, 0, 2, false), (3, 2, 2, false), (2, 1, 1, false), (1, 0, 0, false)]
+    {
+        let register = Scene::new(instances, acks).register;
+        assert_eq!(may_cut_stop_short(&register, &standbys[..streaming]), may_cut, "{instances} {acks} {streaming}");
+    }
 }
 
 #[test]

@@ -15,6 +15,7 @@ use async_trait::async_trait;
 use pgherd_agent::{
     base::{clock::Boottime, layout::Layout},
     postgres::{
+        activity::Activity,
         config::Role,
         control::ControlData,
         error::PostgresError,
@@ -204,6 +205,14 @@ impl interface::Postgres for Server {
         self.count();
     }
 
+    fn is_stopping(&self) -> bool {
+        false
+    }
+
+    fn activity(&self) -> Activity {
+        Activity::default()
+    }
+
     fn kill(&self) {
         if let Some(running) = self.process() {
             note(format!("{} kills PostgreSQL", self.pod));
@@ -386,7 +395,7 @@ impl LocalSession for Session {
                 replayed: if in_recovery { data.lsn_at(data.replayed) } else { received },
                 wal_file: Some(format!("{timeline}{:08X}{:08X}", segment >> 8, segment & 0xFF)),
                 synchronous_standby_names: process.names(),
-                checkpointer_idle: true,
+                is_commit_wait_published: true,
                 replay_waits: !in_recovery || data.replayed >= data.flushed,
                 between_tries: process.is_between_tries(),
                 replay_paused: false,
@@ -491,6 +500,7 @@ impl UpstreamSession for Peer {
             in_recovery: !self.process.is_primary(),
             history: data.history.clone(),
             origin: None,
+            checkpoint_timeline: data.history.timeline,
             lsn: data.flushed_lsn(),
         }))
     }

@@ -2,7 +2,7 @@
 //! `std::time::Instant` is CLOCK_MONOTONIC and stands still during a suspend, so it must not be used for a deadline
 //! that keeps two primaries apart.
 
-use std::{sync::OnceLock, time::Duration};
+use std::{ops::Sub, sync::OnceLock, time::Duration};
 
 use jiff::Timestamp;
 use nix::time::{ClockId, clock_gettime};
@@ -69,6 +69,14 @@ impl Boottime {
     #[must_use]
     pub fn millis_since(self, earlier: Self) -> u64 {
         self.0.saturating_sub(earlier.0) / 1_000_000
+    }
+}
+
+impl Sub for Boottime {
+    type Output = Duration;
+
+    fn sub(self, earlier: Self) -> Duration {
+        self.since(earlier)
     }
 }
 

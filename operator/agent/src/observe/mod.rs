@@ -7,3 +7,4 @@ pub mod metrics;
 pub mod postmaster_watch;
 pub mod sampling;
 pub mod slowness;
+pub mod work;

@@ -79,6 +79,17 @@ pub enum Role {
 }
 
 impl Role {
+    /// `synchronous_standby_names` in this role. If a client promotes a standby, no commit is ever acknowledged.
+    pub(super) fn standby_names(&self) -> String {
+        match self {
+            Self::Primary { synchronous_standby_names: names, .. } | Self::Standby { promotion: Some(names), .. } => {
+                names.clone()
+            }
+            Self::Standby { promotion: None, .. } | Self::Following { admits_clients: true } => names_of_nobody(),
+            Self::Following { admits_clients: false } | Self::Recovery { .. } | Self::Masking => String::new(),
+        }
+    }
+
     /// A standby that refuses clients because it was the primary a moment ago.
     #[must_use]
     pub fn is_closed_standby(&self) -> bool {
@@ -118,43 +129,30 @@ fn build_conf_input(
     let tls = |name: &str| layout.tls().join(name).display().to_string();
     let archiving = config.store.is_some();
     let restore = |wanted: bool| if wanted { restore_command(layout) } else { String::new() };
-    let (standby, names) = match role {
-        Role::Primary { synchronous_standby_names, .. } => (None, synchronous_standby_names.clone()),
-        Role::Masking => (None, String::new()),
+    let standby = match role {
+        Role::Primary { .. } | Role::Masking => None,
         Role::Standby { upstream: None, promotion, .. } => {
-            let conf = StandbyConf { is_about_to_end: promotion.is_some(), ..StandbyConf::default() };
-            (Some(conf), render_names(promotion.as_ref()))
+            Some(StandbyConf { is_about_to_end: promotion.is_some(), ..StandbyConf::default() })
         }
-        Role::Standby { upstream: Some(upstream), receiver_name, promotion, .. } => {
-            let conf = StandbyConf {
-                primary_conninfo: render_receiver_conninfo(
-                    upstream,
-                    &layout.tls(),
-                    receiver_name,
-                    started.copies_slots,
-                ),
-                copies_slots: started.copies_slots,
-                primary_slot_name: slot_name(pod),
-                restore_command: restore(archiving),
-                ..StandbyConf::default()
-            };
-            (Some(conf), render_names(promotion.as_ref()))
-        }
-        Role::Following { admits_clients } => {
-            let conf = StandbyConf { restore_command: restore(true), is_about_to_end: true, ..StandbyConf::default() };
-            // If a client promotes it, no commit is ever acknowledged.
-            (Some(conf), if *admits_clients { names_of_nobody() } else { String::new() })
+        Role::Standby { upstream: Some(upstream), receiver_name, .. } => Some(StandbyConf {
+            primary_conninfo: render_receiver_conninfo(upstream, &layout.tls(), receiver_name, started.copies_slots),
+            copies_slots: started.copies_slots,
+            primary_slot_name: slot_name(pod),
+            restore_command: restore(archiving),
+            ..StandbyConf::default()
+        }),
+        Role::Following { .. } => {
+            Some(StandbyConf { restore_command: restore(true), is_about_to_end: true, ..StandbyConf::default() })
         }
         Role::Recovery { target, archived, timeline } => {
-            let conf = StandbyConf {
+            Some(StandbyConf {
                 // PostgreSQL insists on a command; this one says that there is no such file.
                 restore_command: if *archived { restore(true) } else { "/bin/false".to_owned() },
                 recovery_target: Some(target.clone()),
                 recovery_timeline: *timeline,
                 is_about_to_end: true,
                 ..StandbyConf::default()
-            };
-            (Some(conf), String::new())
+            })
         }
     };
     Ok(ConfInput {
@@ -172,7 +170,7 @@ fn build_conf_input(
             _ if archiving => archive_command(layout),
             _ => String::new(),
         },
-        synchronous_standby_names: names,
+        synchronous_standby_names: role.standby_names(),
         keeps_files: layout.kept_wal().exists(),
         parameters: with_wal_limits(config.parameters.clone(), observe_wal_room(layout), segment_bytes),
         segment_bytes,
@@ -190,17 +188,13 @@ fn build_conf_input(
 }
 
 /// Fixed when the data directory was made, by whomever. None where there is no control file to read.
-fn observe_segment_bytes(pgdata: &Path) -> Option<u64> {
+pub(super) fn observe_segment_bytes(pgdata: &Path) -> Option<u64> {
     parse_segment_bytes(&fs::read(pgdata.join("global/pg_control")).ok()?)
 }
 
 /// The major version that the data is of, which the server is then of as well; 0 where there is none yet.
 pub(crate) fn observe_major(pgdata: &Path) -> u32 {
     read_text(&pgdata.join("PG_VERSION")).trim().parse().unwrap_or_default()
-}
-
-fn render_names(promotion: Option<&String>) -> String {
-    promotion.cloned().unwrap_or_else(names_of_nobody)
 }
 
 /// Writes the files that a running server reads again at a reload; true when one changed.

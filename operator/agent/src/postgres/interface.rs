@@ -13,6 +13,7 @@ use tokio::sync::watch;
 
 pub use super::probe::PATIENCE;
 use super::{
+    activity::Activity,
     config::Role,
     control::ControlData,
     error::PostgresError,
@@ -46,8 +47,12 @@ pub trait Postgres: Send + Sync {
     async fn start(&self, role: &Role) -> Result<(), PostgresError>;
     /// Starts a server whose recovery ended early once more, with the files as PostgreSQL left them.
     async fn resume_recovery(&self, role: &Role) -> Result<(), PostgresError>;
-    /// When this returns, no process of the server is left. A fast stop that takes longer than `patience` becomes an immediate one.
+    /// When this returns, no process of the server is left. A fast stop that has not advanced for `patience` becomes an immediate one.
     async fn stop(&self, mode: StopMode, patience: Duration);
+    /// A stop has begun and has not ended.
+    fn is_stopping(&self) -> bool;
+    /// The evidence that the server advances. It needs no session.
+    fn activity(&self) -> Activity;
     /// Sends SIGKILL to every process of the server, without waiting for them or for the disk. None of them can answer a client afterwards.
     fn kill(&self);
     /// Lowers the priority of the clients' sessions that are using a processor now.

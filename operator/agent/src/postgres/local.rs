@@ -23,8 +23,12 @@ use tokio::sync::{OnceCell, watch};
 use tokio_util::sync::CancellationToken;
 
 use super::{
+    activity::Activity,
     binaries::{Binaries, ProgramError},
-    config::{Role, apply_config, apply_signal_file, apply_start_config, forget_altered_settings, observe_major},
+    config::{
+        Role, apply_config, apply_signal_file, apply_start_config, forget_altered_settings, observe_altered_settings,
+        observe_major,
+    },
     conninfo::render_upstream_conninfo,
     control::{ControlData, observe_control},
     error::PostgresError,
@@ -72,11 +76,17 @@ impl LocalPostgres {
         Arc::clone(&self.config.borrow())
     }
 
+    /// Call this before the server can read a configuration with these synchronous standbys.
+    fn note_standby_names(&self, names: &str) {
+        self.lockout.borrow().commit_wait.note_names(names);
+    }
+
     async fn launch(&self, role: &Role, config: &InstanceConfig) -> Result<(), PostgresError> {
         self.place_wal().await?;
         let binaries = Binaries::observe()?;
         let options = self.choose_options(&binaries, role, config).await?;
         self.lockout.send_replace(LockoutWatch::new(&self.layout, self.process.log()));
+        self.note_standby_names(&role.standby_names());
         Ok(self.process.start(&binaries, &options).await?)
     }
 
@@ -206,6 +216,14 @@ impl Postgres for LocalPostgres {
         self.process.stop(mode, patience).await;
     }
 
+    fn is_stopping(&self) -> bool {
+        self.process.is_stopping()
+    }
+
+    fn activity(&self) -> Activity {
+        self.process.activity()
+    }
+
     fn kill(&self) {
         stray::kill_all(&self.layout.pgdata);
     }
@@ -218,6 +236,7 @@ impl Postgres for LocalPostgres {
     }
 
     async fn configure(&self, role: &Role) -> Result<bool, PostgresError> {
+        self.note_standby_names(&role.standby_names());
         let changed = apply_config(&self.layout, &self.config(), role, &self.pod)?;
         if changed {
             self.process.reload().await;
@@ -226,6 +245,11 @@ impl Postgres for LocalPostgres {
     }
 
     async fn change_role(&self, role: &Role) -> Result<(), PostgresError> {
+        self.note_standby_names(&role.standby_names());
+        if observe_altered_settings(&self.layout).iter().any(|name| name == "synchronous_standby_names") {
+            // ALTER SYSTEM may have emptied it.
+            self.note_standby_names("");
+        }
         forget_altered_settings(&self.layout)?;
         apply_config(&self.layout, &self.config(), role, &self.pod)?;
         if matches!(role, Role::Primary { .. }) {

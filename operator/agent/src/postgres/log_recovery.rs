@@ -1,5 +1,7 @@
 //! What the log says of a standby's recovery. It is the only source for that while the standby admits no session.
 
+use pgherd_core::postgres::lsn::Lsn;
+
 use crate::base::clock::Boottime;
 
 /// What was logged since the server's start.
@@ -11,23 +13,40 @@ pub struct RecoveryLog {
     pub pauses: u64,
     /// A WAL receiver has begun to stream, and the startup process has not paused since.
     pub is_streaming: bool,
+    /// When the startup process last ran out of WAL, and about where. Only then does it pause, or start a WAL receiver.
+    pub ran_out: Option<(Boottime, Lsn)>,
 }
 
 impl RecoveryLog {
     pub(super) fn note_line(&mut self, line: &str) {
         let Some((_, message)) = line.split_once("LOG:  ") else { return };
         // log_error_verbosity = verbose puts the SQLSTATE before the text.
-        let begins = |words: &str| message.trim_start_matches("00000: ").starts_with(words);
+        let behind = |words: &str| message.trim_start_matches("00000: ").strip_prefix(words);
+        let begins = |words: &str| behind(words).is_some();
         if begins("consistent recovery state reached at ") {
             self.consistent_at.get_or_insert_with(Boottime::now);
-        } else if begins("waiting for WAL to become available at ") {
+        } else if let Some(rest) = behind("waiting for WAL to become available at ") {
+            // The line names the end of what is to be read, which may be the end of the segment.
+            self.note_ran_out(parse_position(rest).map(|end| Lsn(end.0.saturating_sub(1))));
             (self.pauses, self.is_streaming) = (self.pauses + 1, false);
-        } else if begins("started streaming WAL from primary at ") || begins("restarted WAL streaming at ") {
+        } else if let Some(rest) =
+            behind("started streaming WAL from primary at ").or_else(|| behind("restarted WAL streaming at "))
+        {
+            self.note_ran_out(parse_position(rest));
             self.is_streaming = true;
         } else if begins("replication terminated by primary server") {
             self.is_streaming = false;
         }
     }
+
+    fn note_ran_out(&mut self, position: Option<Lsn>) {
+        let furthest = position.max(self.ran_out.map(|(_, before)| before));
+        self.ran_out = furthest.map(|position| (Boottime::now(), position));
+    }
+}
+
+fn parse_position(text: &str) -> Option<Lsn> {
+    text.split_whitespace().next()?.parse().ok()
 }
 
 #[cfg(test)]
@@ -42,5 +61,6 @@ mod tests {
         assert_eq!((log.pauses, log.is_streaming), (0, true));
         log.note_line("[6] LOG:  waiting for WAL to become available at 0/3000078");
         assert_eq!((log.pauses, log.is_streaming), (1, false));
+        assert_eq!(log.ran_out.map(|(_, position)| position), Some(Lsn(0x300_0077)));
     }
 }

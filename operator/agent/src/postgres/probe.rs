@@ -12,7 +12,10 @@ use pgherd_core::{
 use tokio::sync::OnceCell;
 use tokio_postgres::{Row, Statement};
 
-use super::sql::{Session, SqlError};
+use super::{
+    commit_wait::{Checkpointer, CommitWait},
+    sql::{Session, SqlError},
+};
 use crate::base::clock::Boottime;
 
 /// How long one question may take.
@@ -61,8 +64,8 @@ pub struct Sample {
     pub wal_file: Option<String>,
     /// `synchronous_standby_names` as this session sees it.
     pub synchronous_standby_names: String,
-    /// The checkpointer sleeps in a loop in which it has read the configuration.
-    pub checkpointer_idle: bool,
+    /// All sessions are proven to know whether that setting is empty. `commit_wait.rs` has the proof.
+    pub is_commit_wait_published: bool,
     /// The startup process waits for more WAL: what there is, is replayed.
     pub replay_waits: bool,
     /// The startup process pauses between two tries to get WAL. Only then is it sure that no WAL receiver runs: `receiver` does not
@@ -100,7 +103,8 @@ const STATE: &str = "SELECT r.rec, \
     ARRAY(SELECT name FROM pg_settings WHERE pending_restart AND source <> 'command line' ORDER BY name), \
     ARRAY(SELECT name || '=' || setting FROM pg_settings WHERE name IN ('max_connections', 'max_worker_processes', 'max_wal_senders', \
         'max_prepared_transactions', 'max_locks_per_transaction', 'max_replication_slots')), \
-    (extract(epoch FROM pg_last_xact_replay_timestamp()) * 1000000)::int8 \
+    (extract(epoch FROM pg_last_xact_replay_timestamp()) * 1000000)::int8, \
+    EXISTS (SELECT FROM pg_stat_activity a WHERE a.backend_type = 'checkpointer' AND a.wait_event_type = 'IO') \
     FROM (SELECT pg_is_in_recovery() AS rec) r";
 
 const RECEIVER: &str = "SELECT status = 'streaming', \
@@ -117,10 +121,11 @@ const SLOTS: &str = "SELECT slot_name::text, active FROM pg_replication_slots WH
 ///
 /// # Errors
 /// [`SqlError`]; the session should then be opened anew.
-pub async fn observe_sample(
+pub(super) async fn observe_sample(
     session: &Session,
     prepared: &OnceCell<Vec<Statement>>,
     generation: u64,
+    commit_wait: &CommitWait,
 ) -> Result<Sample, SqlError> {
     let at = Boottime::now();
     let answers = session.query_all(&[STATE, RECEIVER, STANDBYS, SLOTS], prepared).await?;
@@ -134,6 +139,11 @@ pub async fn observe_sample(
     let slots = slots.iter().map(|row| (row.get(0), row.get(1))).collect();
     let streamed = read_lsn(row, 6);
     let replayed = read_lsn(row, 7).or_else(|| read_lsn(row, 4)).unwrap_or_default();
+    let checkpointer = match (row.get(9), row.get(15)) {
+        (true, _) => Checkpointer::Sleeps,
+        (false, true) => Checkpointer::Works,
+        (false, false) => Checkpointer::Unknown,
+    };
     Ok(Sample {
         at,
         generation,
@@ -148,7 +158,7 @@ pub async fn observe_sample(
         last_commit: row.get::<_, Option<i64>>(14).and_then(|time| Timestamp::from_microsecond(time).ok()),
         wal_file: row.get(5),
         synchronous_standby_names: row.get(8),
-        checkpointer_idle: row.get(9),
+        is_commit_wait_published: commit_wait.is_published(row.get(8), checkpointer),
         replay_waits: between_tries || startup_waits_for.as_deref() == Some(FOR_RECEIVER),
         between_tries,
         replay_paused: row.get(11),

@@ -7,8 +7,8 @@ use std::{
     path::Path,
     process::{ExitStatus, Stdio},
     sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
+        Arc, MutexGuard, PoisonError,
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -17,6 +17,7 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
+use pgherd_core::agent_api::WorkKind;
 use tokio::{
     process::{Child, Command},
     sync::Mutex,
@@ -24,6 +25,7 @@ use tokio::{
 };
 
 use super::{
+    activity::{Activity, ActivityMeter, await_stall},
     binaries::Binaries,
     log::{self, LogWatch},
     priority, stray,
@@ -113,6 +115,8 @@ pub struct Process {
     inner: Mutex<Inner>,
     generation: AtomicU64,
     log: Arc<LogWatch>,
+    meter: std::sync::Mutex<ActivityMeter>,
+    is_stopping: AtomicBool,
 }
 
 impl Process {
@@ -120,6 +124,8 @@ impl Process {
     #[must_use]
     pub fn new(layout: Layout) -> Self {
         Self {
+            meter: ActivityMeter::new(&layout.pgdata).into(),
+            is_stopping: AtomicBool::new(false),
             layout,
             inner: Mutex::new(Inner { child: None, died: None, started_at: None, quick_deaths: (0, None) }),
             generation: AtomicU64::new(0),
@@ -137,6 +143,22 @@ impl Process {
     #[must_use]
     pub fn log(&self) -> &Arc<LogWatch> {
         &self.log
+    }
+
+    /// The evidence that the server advances.
+    #[must_use]
+    pub fn activity(&self) -> Activity {
+        self.meter().observe()
+    }
+
+    fn meter(&self) -> MutexGuard<'_, ActivityMeter> {
+        self.meter.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A stop has begun and has not ended.
+    #[must_use]
+    pub fn is_stopping(&self) -> bool {
+        self.is_stopping.load(Ordering::SeqCst)
     }
 
     /// Starts the server; returns as soon as the process exists.
@@ -157,6 +179,8 @@ impl Process {
         }
         command.stdin(Stdio::null()).stderr(Stdio::piped());
         self.log.reset();
+        *self.meter() = ActivityMeter::new(&self.layout.pgdata);
+        self.is_stopping.store(false, Ordering::SeqCst);
         let mut child = command.spawn().map_err(ProcessError::Spawn)?;
         priority::lower_child(&child);
         if let Some(stderr) = child.stderr.take() {
@@ -214,21 +238,26 @@ impl Process {
         send(inner.child.as_ref(), Signal::SIGHUP);
     }
 
-    /// Stops the server; when this returns, no process of it is left. A fast stop that takes longer than `patience`
+    /// Stops the server; when this returns, no process of it is left. A fast stop that has not advanced for `patience`
     /// becomes an immediate one. It ends once everything is on disk and sent: what PostgreSQL still does then is to refuse clients that keep
     /// trying, and to archive, and [`crate::archive::unarchived`] brings to the archive what is not there yet.
     pub async fn stop(&self, mode: StopMode, patience: Duration) {
         let mut inner = self.inner.lock().await;
         let Some(child) = inner.child.as_mut() else {
+            self.is_stopping.store(false, Ordering::SeqCst);
             self.kill_strays().await;
             return;
         };
+        self.is_stopping.store(true, Ordering::SeqCst);
         let mut gone = false;
         if mode == StopMode::Fast {
             send(Some(child), Signal::SIGINT);
             gone = tokio::select! {
                 _ = child.wait() => true,
-                () = sleep(patience) => false,
+                () = await_stall(patience, || self.activity().advances(WorkKind::Stop)) => {
+                    tracing::warn!(?patience, "the clean stop of PostgreSQL does not advance; stopping it at once");
+                    false
+                }
                 () = await_last_write(&self.layout) => {
                     let _ = child.start_kill();
                     let _ = child.wait().await;
@@ -248,6 +277,7 @@ impl Process {
             tracing::warn!(error = %error, "failed to remove the lock files of the stopped server");
         }
         self.generation.fetch_add(1, Ordering::SeqCst);
+        self.is_stopping.store(false, Ordering::SeqCst);
         (inner.child, inner.died) = (None, None);
     }
 

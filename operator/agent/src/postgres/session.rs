@@ -1,6 +1,6 @@
 //! The agent's session on its own server, as the steps use it.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use tokio::{
@@ -11,6 +11,7 @@ use tokio_postgres::Statement;
 
 use super::{
     clients::end_clients,
+    commit_wait::CommitWait,
     error::PostgresError,
     interface::LocalSession,
     probe::{Replication, Sample, observe_replication, observe_sample},
@@ -49,6 +50,7 @@ pub(super) struct OwnSession {
     pub(super) sampling: OnceCell<Vec<Statement>>,
     pub(super) generation: u64,
     pub(super) layout: Layout,
+    pub(super) commit_wait: Arc<CommitWait>,
     /// For each statement.
     pub(super) patience: Duration,
 }
@@ -66,7 +68,7 @@ impl LocalSession for OwnSession {
     }
 
     async fn sample(&self) -> Result<Sample, SqlError> {
-        observe_sample(&self.session, &self.sampling, self.generation).await
+        observe_sample(&self.session, &self.sampling, self.generation, &self.commit_wait).await
     }
 
     async fn replication(&self) -> Result<Option<Replication>, SqlError> {

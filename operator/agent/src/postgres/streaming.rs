@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use pgherd_core::postgres::lsn::Lsn;
+use pgherd_core::{headway::Headway, postgres::lsn::Lsn};
 
 use crate::base::clock::Boottime;
 
@@ -20,10 +20,8 @@ pub struct StreamingWatch(Mutex<Streaming>);
 struct Streaming {
     silent_since: Option<Boottime>,
     checked_at: Option<Boottime>,
-    /// How far it is, and when it was first seen there.
-    position: Option<(Lsn, Boottime)>,
-    /// The last segments that it asked for. At a gap it asks for the same few again and again.
-    asked: [Option<u64>; 8],
+    /// Its mark is the furthest position, and the advances of the startup process.
+    replay: Option<Headway<(Lsn, u64), Boottime>>,
     receiver: Option<(i32, Boottime)>,
     /// How often its server ended in its recovery since it last streamed.
     deaths: u32,
@@ -70,15 +68,10 @@ impl StreamingWatch {
         due
     }
 
-    /// Remembers how far the standby is; for how long it has not got any farther.
+    /// Remembers how far the standby is. Returns for how long it had not advanced when it was last seen waiting for WAL, at `waited_at`.
     #[must_use]
-    pub fn note_position(&self, position: Lsn) -> Duration {
-        self.lock().stands_for(position, Boottime::now())
-    }
-
-    /// The standby asks the archive for a file. Until it is consistent, only that shows its progress.
-    pub fn note_request(&self, name: &str) {
-        self.lock().note_request(name);
+    pub fn note_replay(&self, position: Lsn, advances: u64, waited_at: Boottime) -> Duration {
+        self.lock().observe_replay(position, advances, Boottime::now()).idle(waited_at)
     }
 
     /// The standby's server ended in its recovery; how often it has done so since it last streamed.
@@ -103,24 +96,11 @@ impl Streaming {
         }
     }
 
-    fn note_request(&mut self, name: &str) {
-        // Behind the timeline, since it tries each segment on every timeline.
-        let segment = name.get(8..).and_then(|number| u64::from_str_radix(number, 16).ok());
-        if segment.is_some() && !self.asked.contains(&segment) {
-            self.asked.rotate_right(1);
-            (self.asked[0], self.position) = (segment, None);
-        }
-    }
-
-    /// For how long the standby has not got farther than `position`.
-    fn stands_for(&mut self, position: Lsn, now: Boottime) -> Duration {
-        match self.position {
-            Some((known, since)) if position <= known => now.since(since),
-            _ => {
-                self.position = Some((position, now));
-                Duration::ZERO
-            }
-        }
+    fn observe_replay(&mut self, position: Lsn, advances: u64, now: Boottime) -> Headway<(Lsn, u64), Boottime> {
+        let replay = self.replay.get_or_insert(Headway::new(now));
+        let furthest = replay.mark().map_or(position, |(before, _)| position.max(*before));
+        replay.observe(Some((furthest, advances)), now);
+        *replay
     }
 }
 
@@ -135,7 +115,7 @@ mod tests {
     #[test]
     fn a_standby_stands_still_only_from_where_it_last_got_farther() {
         let mut streaming = Streaming::default();
-        let mut stands = |lsn, seconds| streaming.stands_for(Lsn(lsn), at(seconds)).as_secs();
+        let mut stands = |lsn, seconds| streaming.observe_replay(Lsn(lsn), 0, at(seconds)).idle(at(seconds)).as_secs();
         assert_eq!(stands(100, 10), 0, "the first look says nothing");
         assert_eq!((stands(100, 20), stands(100, 50)), (10, 40));
         assert_eq!((stands(101, 60), stands(101, 70)), (0, 10));
@@ -143,14 +123,11 @@ mod tests {
     }
 
     #[test]
-    fn a_standby_that_asks_for_new_segments_does_not_stand_still() {
+    fn a_standby_that_works_or_no_longer_waits_does_not_stand_still() {
         let mut streaming = Streaming::default();
-        let mut stands = |name, seconds| {
-            streaming.note_request(name);
-            streaming.stands_for(Lsn(100), at(seconds)).as_secs()
-        };
-        assert_eq!((stands("000000010000000000000003", 10), stands("000000010000000000000004", 90)), (0, 0));
-        assert_eq!((stands("000000020000000000000003", 100), stands("00000003.history", 110)), (10, 20));
+        let mut stood =
+            |advances, now, waited| streaming.observe_replay(Lsn(100), advances, at(now)).idle(at(waited)).as_secs();
+        assert_eq!((stood(0, 10, 10), stood(0, 90, 12), stood(0, 100, 99), stood(1, 110, 99)), (0, 2, 89, 0));
     }
 
     #[test]

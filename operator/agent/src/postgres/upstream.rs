@@ -5,7 +5,10 @@ use std::{net::IpAddr, path::Path};
 use pgherd_backup::replication::{ConnectOptions, ReplicationError};
 use pgherd_core::{
     agent_api::REPLICATION_ROLE,
-    postgres::{lsn::Lsn, timeline::TimelineHistory},
+    postgres::{
+        lsn::Lsn,
+        timeline::{TimelineHistory, TimelineId},
+    },
 };
 
 use super::probe::PATIENCE;
@@ -54,6 +57,8 @@ pub struct UpstreamState {
     pub history: TimelineHistory,
     /// The origin that this history names: of the archives with its system identifier, only those with the same origin are its own.
     pub origin: Option<String>,
+    /// The timeline of its last checkpoint. After a promotion, it is the former one until a whole checkpoint is written.
+    pub checkpoint_timeline: TimelineId,
     /// Flushed, or replayed in recovery.
     pub lsn: Lsn,
 }

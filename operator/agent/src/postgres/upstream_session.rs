@@ -27,7 +27,8 @@ const STATE: &str = "SELECT r.rec, current_setting('server_version_num'), \
     (SELECT system_identifier FROM pg_control_system()), \
     CASE WHEN r.rec THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END, \
     CASE WHEN r.rec THEN (SELECT to_hex(timeline_id) FROM pg_control_checkpoint()) \
-    ELSE substr(pg_walfile_name(pg_current_wal_flush_lsn()), 1, 8) END \
+    ELSE substr(pg_walfile_name(pg_current_wal_flush_lsn()), 1, 8) END, \
+    (SELECT timeline_id FROM pg_control_checkpoint()) \
     FROM (SELECT pg_is_in_recovery() AS rec) r";
 
 /// A session with an instance.
@@ -102,6 +103,7 @@ impl UpstreamSession for TlsUpstream {
             server_version: column(1, "version")?.parse().map_err(|_| self.unusable("version"))?,
             system_id: column(2, "system identifier")?.to_owned(),
             lsn: column(3, "position")?.parse().map_err(|_| self.unusable("position"))?,
+            checkpoint_timeline: TimelineId(column(5, "checkpoint")?.parse().map_err(|_| self.unusable("checkpoint"))?),
             history,
             origin,
         })

@@ -30,6 +30,7 @@ use crate::{
     postgres::probe::Sample,
     state::{
         archive::{Archive, intake::Rest},
+        patience::Patience,
         script_runner::ScriptRunner,
         server::Server,
         source_watch::SourceWatch,
@@ -81,6 +82,7 @@ pub struct Agent {
     pub name_member: fn() -> MemberId,
     /// Whether the volume has room for a second data directory.
     pub has_room: fn(&Layout) -> bool,
+    pub patience: Patience,
     config: watch::Receiver<Arc<InstanceConfig>>,
     beat: AtomicU64,
 }
@@ -117,6 +119,7 @@ impl Agent {
             acting: tokio::sync::Mutex::new(()),
             name_member: || MemberId(uuid::Uuid::new_v4().to_string()),
             has_room: has_room_for_another,
+            patience: Patience::default(),
             config,
             beat: AtomicU64::new(Boottime::now().0),
         }

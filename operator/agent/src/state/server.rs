@@ -95,6 +95,7 @@ pub struct Server {
     diverged: AtomicBool,
     mark: Mutex<Option<Mark>>,
     has_seen_primary: AtomicBool,
+    is_handing_over: AtomicBool,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -120,6 +121,7 @@ impl Server {
             diverged: AtomicBool::new(false),
             mark: Mutex::default(),
             has_seen_primary: AtomicBool::new(false),
+            is_handing_over: AtomicBool::new(false),
         }
     }
 
@@ -279,6 +281,16 @@ impl Server {
 
     pub fn set_diverged(&self, diverged: bool) {
         self.diverged.store(diverged, Ordering::SeqCst);
+    }
+
+    /// The step that hands the primary role over is running.
+    #[must_use]
+    pub fn is_handing_over(&self) -> bool {
+        self.is_handing_over.load(Ordering::SeqCst)
+    }
+
+    pub fn set_handing_over(&self, is_handing_over: bool) {
+        self.is_handing_over.store(is_handing_over, Ordering::SeqCst);
     }
 
     /// The roles were made since this start of the server, with these credentials.

@@ -10,6 +10,7 @@ use pgherd_core::{
         quorum::receiver_name,
         register::{Register, Term},
     },
+    postgres::lsn::Lsn,
 };
 use tokio::time::Instant;
 
@@ -22,7 +23,7 @@ use super::{
 };
 use crate::{
     archive::{kept, timeline_numbers::release_numbers},
-    base::{causes::describe_chain, layout::slot_name},
+    base::{causes::describe_chain, clock::Boottime, layout::slot_name},
     postgres::{
         config::Role,
         interface::{PATIENCE, UpstreamSession},
@@ -35,14 +36,10 @@ use crate::{
     volume::{self, local_state::LocalState},
 };
 
-/// A standby whose settings are too low is stopped cleanly within this time, or killed.
-const STOP_PATIENCE: Duration = Duration::from_secs(10);
-/// A standby that does not stream for this long is compared with the primary again.
-const CHECK_AFTER: Duration = Duration::from_secs(10);
+/// A standby that does not stream is compared with the primary so many times before it may be built anew.
+const CHECKS: u32 = 6;
 /// What was received must be replayed within this time before somebody else is followed.
 const SETTLE: Duration = Duration::from_secs(3);
-/// A standby whose WAL the primary no longer has, and that got none elsewhere for this long, is built anew.
-const REBUILD_AFTER: Duration = Duration::from_secs(60);
 
 fn standby_role(agent: &Agent, upstream: Option<Upstream>, local: &LocalState) -> Role {
     // Until a former primary has compared its WAL with its successor's, it may show rows that were never committed.
@@ -118,7 +115,7 @@ pub async fn stop_if_outgrown(agent: &Agent) -> Result<bool, StepError> {
         ?outgrown,
         "replay is paused because the primary has higher values of some parameters; restarting this standby with the same values"
     );
-    agent.server.postgres.stop(StopMode::Fast, STOP_PATIENCE).await;
+    agent.server.postgres.stop(StopMode::Fast, agent.patience.stop).await;
     agent.wake.notify_one();
     Ok(true)
 }
@@ -275,8 +272,8 @@ async fn check_when_silent(
     sample: Option<&Sample>,
 ) -> Result<(), StepError> {
     let streaming = &agent.server.streaming;
-    let silent = streaming.not_streaming_for();
-    if silent < CHECK_AFTER || !streaming.take_check_turn(CHECK_AFTER) {
+    let (silent, patience) = (streaming.not_streaming_for(), agent.patience.missing_wal);
+    if silent < patience / CHECKS || !streaming.take_check_turn(patience / CHECKS) {
         return Ok(());
     }
     let (session, theirs) = meet(agent, register, &locate(agent, pod)).await?;
@@ -284,23 +281,19 @@ async fn check_when_silent(
         return Ok(());
     }
     let kept_from = session.ensure_slot(&slot_name(&agent.identity.pod)).await?;
-    let (position, segment_bytes) = match sample {
-        Some(sample) => (sample.replayed, sample.segment_bytes),
-        None => {
-            let control = agent.server.postgres.control().await?;
-            (control.lsn, control.segment_bytes)
-        }
+    let Some((waited_at, position)) = find_wait_for_wal(agent, sample) else { return Ok(()) };
+    let segment_bytes = match sample {
+        Some(sample) => sample.segment_bytes,
+        None => agent.server.postgres.control().await?.segment_bytes,
     };
-    // With an archive the gap may close by itself; without progress for long enough it will not. One that has WAL and is held up in
-    // it, by a query for example, goes on later.
-    let stands = streaming.note_position(position);
+    // With an archive the gap may close by itself; without progress for long enough it will not.
+    let stands = streaming.note_replay(position, agent.server.postgres.activity().startup, waited_at);
     let timeline = agent.board.status().history.map_or(theirs.history.timeline, |mine| mine.timeline);
     let segment = segment_name(timeline, position, segment_bytes);
     // The one that is being written need not be there yet.
     let is_past = position.0 / segment_bytes.max(1) < theirs.lsn.0 / segment_bytes.max(1);
-    if silent.min(stands) >= REBUILD_AFTER
+    if silent.min(stands) >= patience
         && (kept_from > position || (is_past && !session.has_segment(&segment).await?))
-        && sample.is_none_or(|sample| sample.replay_waits)
         && agent.server.postgres.state().await == ProcessState::Running
     {
         let why = format!(
@@ -311,4 +304,13 @@ async fn check_when_silent(
         move_aside(agent, why).await?;
     }
     Ok(())
+}
+
+/// When and where PostgreSQL itself last said that it waits for WAL. A standby that has WAL, and is slow or held up in it, goes on later.
+/// Until it admits sessions, only its log can tell: the position in pg_control does not move before the data is consistent.
+fn find_wait_for_wal(agent: &Agent, sample: Option<&Sample>) -> Option<(Boottime, Lsn)> {
+    match sample {
+        Some(sample) => sample.replay_waits.then_some((sample.at, sample.replayed)),
+        None => agent.server.postgres.log().recovery().ran_out,
+    }
 }

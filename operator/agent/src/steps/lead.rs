@@ -171,11 +171,10 @@ async fn apply_settings(agent: &Agent, register: &Register, admits_clients: bool
 }
 
 /// Takes the barrier once the setting is in effect, and sees whether enough voters have flushed it. In effect means: a
-/// session sees it, every process had time to read it, and the checkpointer, which publishes to all backends whether
-/// commits wait at all, was seen idle after that.
+/// session sees it, every process had time to read it, and all sessions know whether commits wait at all.
 fn pass_barrier(server: &Server, term: Option<Term>, sample: &Sample) {
     server.update_quorum(|progress| {
-        let in_effect = sample.synchronous_standby_names == progress.names && sample.checkpointer_idle;
+        let in_effect = sample.synchronous_standby_names == progress.names && sample.is_commit_wait_published;
         if progress.barrier.is_none() && in_effect && sample.at.since(progress.since) >= SETTLE {
             progress.barrier = Some(sample.received);
         }

@@ -8,16 +8,8 @@ use pgherd_core::{
     postgres::outdated::find_outdated,
 };
 
-use crate::{
-    base::clock::Boottime,
-    postgres::{probe::Sample, process::StopMode},
-    state::agent::Agent,
-};
-
-/// The checkpoint of the stop writes what was replayed since the last one. A longer one is cut off, and its WAL replayed.
-const STOP_PATIENCE: Duration = Duration::from_secs(10);
-/// For what comes around the stop.
-const MARGIN_MS: u64 = 5_000;
+use super::stop::stop_within;
+use crate::{postgres::probe::Sample, state::agent::Agent};
 
 /// Stops the server that was just promoted if it has more than it was configured with; true then. The next step starts it as the
 /// primary that it is.
@@ -35,10 +27,7 @@ pub async fn stop_if_raised(agent: &Agent, register: &Register, sample: &Sample)
         return false;
     }
     tracing::info!(parameters = ?raised, "the new primary starts once more, with less of them");
-    let patience = u64::try_from(STOP_PATIENCE.as_millis()).unwrap_or_default() + MARGIN_MS;
-    let excused_until = Boottime::now().plus_millis(patience);
-    agent.lease.excuse_until(excused_until);
-    agent.server.postgres.stop(StopMode::Fast, STOP_PATIENCE).await;
+    stop_within(agent, Duration::MAX).await;
     agent.server.set_role(None);
     agent.wake.notify_one();
     true

@@ -36,8 +36,6 @@ use crate::{
     },
 };
 
-/// A standby that is about to be rewound is stopped cleanly within this time, or killed.
-const STOP_PATIENCE: Duration = Duration::from_secs(10);
 /// One look at a standby whose replay should end.
 const REPLAY_PATIENCE: Duration = Duration::from_secs(3);
 
@@ -94,6 +92,9 @@ pub async fn rejoin(agent: &Agent, register: &Register, pod: &str) -> Result<(),
     tracing::info!(plan = ?plan, timeline = %own.history.timeline, end = %own.lsn, "rejoin");
     let (fork, why) = match plan {
         Plan::Follow => return follow::resume(agent, register, session.as_ref(), upstream).await,
+        Plan::Rewind { .. } if !is_ready_for_rewind(&theirs) => {
+            return Err(StepError::NotYet(format!("pg_rewind waits until {pod} has completed its first checkpoint")));
+        }
         Plan::Rewind { fork } => (fork, None),
         Plan::Copy { fork, why } => (fork, Some(why)),
     };
@@ -105,9 +106,15 @@ pub async fn rejoin(agent: &Agent, register: &Register, pod: &str) -> Result<(),
         return move_aside(agent, why).await;
     }
     session.ensure_slot(&slot_name(&agent.identity.pod)).await?;
-    // pg_rewind reads the source's control file: the new timeline must be in it.
+    // pg_rewind reads the source's control file, which a checkpoint brings up to date.
     session.checkpoint().await?;
     rewind_or_copy(agent, &upstream, &theirs, &local).await
+}
+
+/// Before PostgreSQL 16, pg_rewind takes the source's timeline from its last checkpoint. With the former timeline there, it would report
+/// success and rewind nothing.
+fn is_ready_for_rewind(source: &UpstreamState) -> bool {
+    source.server_version >= 160_000 || source.checkpoint_timeline == source.history.timeline
 }
 
 /// The end of this data directory's WAL. Where only a recovery can tell, a standby that follows nobody does it.
@@ -197,7 +204,7 @@ async fn rewind_or_copy(
     theirs: &UpstreamState,
     old: &LocalState,
 ) -> Result<(), StepError> {
-    agent.server.postgres.stop(StopMode::Fast, STOP_PATIENCE).await;
+    agent.server.postgres.stop(StopMode::Fast, agent.patience.stop).await;
     agent.server.set_role(None);
     let started = Instant::now();
     match rewind(agent, upstream, &theirs.history).await {

@@ -1,13 +1,15 @@
 //! Gives a standby's data directory up: it is moved aside, the next step makes a new copy, and the old one is deleted once that is safe.
 
-use std::{path::Path, time::Duration};
+use std::path::Path;
 
 use pgherd_core::cluster::removal::RemovalError;
 
-use super::upstream::{locate, meet};
+use super::{
+    stop::stop_within,
+    upstream::{locate, meet},
+};
 use crate::{
     lease::holding::LeaseError,
-    postgres::process::StopMode,
     state::{agent::Agent, error::StepError},
     volume::{
         VolumeError,
@@ -19,12 +21,10 @@ use crate::{
     },
 };
 
-/// A standby is stopped cleanly within this time, or killed.
-const STOP_PATIENCE: Duration = Duration::from_secs(10);
-
 /// Moves the data directory aside and marks what comes next as a copy, for the reason `why`.
 pub async fn move_aside(agent: &Agent, why: String) -> Result<(), StepError> {
-    agent.server.postgres.stop(StopMode::Fast, STOP_PATIENCE).await;
+    // This data is given up, so a long checkpoint of it would only delay the copy.
+    stop_within(agent, agent.patience.stop).await;
     agent.server.set_role(None);
     pgdata::clear(&agent.layout)?;
     mark_because(&agent.layout, Purpose::Copy, Some(why))?;

@@ -179,7 +179,7 @@ mod tests {
             replayed: Lsn(replayed),
             wal_file: None,
             synchronous_standby_names: String::new(),
-            checkpointer_idle: true,
+            is_commit_wait_published: true,
             replay_waits,
             between_tries: replay_waits,
             replay_paused: false,

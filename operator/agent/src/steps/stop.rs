@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use pgherd_core::{
-    agent_api::Phase,
+    agent_api::{Phase, WorkKind},
     cluster::{
         mark::Mark,
         register::{Position, Register, Term},
+        switchover::may_cut_stop_short,
     },
+    headway::Headway,
     postgres::{content::WalPoint, lsn::Lsn},
 };
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -16,15 +18,18 @@ use crate::{
     archive::unarchived,
     base::clock::Boottime,
     lease::holding::{LeaseError, Seen},
-    postgres::{config::Role, control::ControlData, process::StopMode},
+    postgres::{
+        activity::{LOOK_EVERY, await_stall},
+        config::Role,
+        control::ControlData,
+        process::StopMode,
+    },
     state::{agent::Agent, error::StepError, server::QuorumProgress, status},
     volume,
 };
 
-/// A clean stop may take this long, then it is an immediate one; the pod's grace period must be longer.
-const CLEAN_STOP: Duration = Duration::from_secs(10);
-/// A checkpoint while clients are still served shortens the one that they wait for. The bound when the role is handed over.
-const HANDOVER_CHECKPOINT: Duration = Duration::from_secs(20);
+/// A primary whose stop stands still counts as slow only this long after the stop should have been cut short.
+const STALL_MARGIN: Duration = Duration::from_secs(5);
 /// How long who is connected is still served once the operator has begun to change what Services lead to (docs/developers/decisions.md, no. 6). A node's
 /// kube-proxy changes its rules once a second by default (`minSyncPeriod`): the successor takes over as that second ends.
 const ROUTES_CHANGE: Duration = Duration::from_millis(700);
@@ -36,7 +41,7 @@ const LAST_CHECK: Duration = Duration::from_secs(4);
 const NODES_LEARN: Duration = Duration::from_secs(1);
 /// For how long a former primary may stay down for its successor.
 const STAYS_DOWN: Duration = Duration::from_millis(2500);
-/// The bound when the pod ends: then its Service does not lead to it any more.
+/// The bound of the preparing checkpoint when the pod ends: then its Service does not lead to it any more.
 const LAST_CHECKPOINT: Duration = Duration::from_secs(2);
 /// How long a pod that ends may take to bring the last of its WAL into the archive: nobody waits for it any more.
 const LAST_ARCHIVING: Duration = Duration::from_secs(5);
@@ -88,9 +93,16 @@ pub fn show_waiting(agent: &Agent, why: &str) {
 /// take over at once, with nothing lost, and this one follows it without a rewind.
 ///
 /// # Errors
-/// If the last check fails, the primary keeps serving. After a later [`StepError::Lease`] the control loop releases, since PostgreSQL is down.
+/// If the checkpoint before a switchover stands still, or the last check fails, the primary keeps serving. After a later [`StepError::Lease`] the control loop releases, since PostgreSQL is down.
 pub async fn hand_over(agent: &Agent, term: Term, why: &str) -> Result<(), StepError> {
-    prepare_stop(agent, HANDOVER_CHECKPOINT).await;
+    agent.server.set_handing_over(true);
+    let outcome = stop_and_give_up(agent, term, why).await;
+    agent.server.set_handing_over(false);
+    outcome
+}
+
+async fn stop_and_give_up(agent: &Agent, term: Term, why: &str) -> Result<(), StepError> {
+    prepare_handover(agent, term).await?;
     agent.board.set_phase(Phase::HandingOver, why);
     sleep(ROUTES_CHANGE - LAST_CHECK_AHEAD).await;
     let (checked, ()) = tokio::join!(check_handover(agent, term), sleep(LAST_CHECK_AHEAD));
@@ -98,19 +110,49 @@ pub async fn hand_over(agent: &Agent, term: Term, why: &str) -> Result<(), StepE
         agent.board.set_phase(Phase::Primary, "");
         return Err(error);
     }
-    let control = stop_cleanly(agent, why).await;
+    let control = stop_cleanly(agent, why, Duration::MAX).await;
     give_up(agent, term, find_shutdown(agent, control.as_ref()), why).await
+}
+
+/// Prepares the stop for as long as the checkpoint advances and the stop is asked for.
+async fn prepare_handover(agent: &Agent, term: Term) -> Result<(), StepError> {
+    let withdrawn = async {
+        let mut register = agent.lease.register.subscribe();
+        let is_over = |seen: &Option<Seen>| {
+            !seen.as_ref().is_some_and(|seen| is_asked_to_stop(agent, &seen.lease.register, term))
+        };
+        let _ended = register.wait_for(is_over).await.map(drop);
+    };
+    let advances = || agent.server.postgres.activity().advances(WorkKind::Checkpoint);
+    tokio::select! {
+        biased;
+        () = prepare_stop(agent) => return Ok(()),
+        () = withdrawn => return Err(keeps_serving("the switchover was withdrawn")),
+        () = await_stall(agent.patience.checkpoint, advances) => {}
+    }
+    if agent.lease.known().is_some_and(|register| has_successor(&register)) {
+        return Err(keeps_serving("the checkpoint before the switchover does not advance"));
+    }
+    tracing::warn!("the checkpoint before the stop does not advance");
+    Ok(())
+}
+
+fn is_asked_to_stop(agent: &Agent, register: &Register, term: Term) -> bool {
+    agent.lease.still_holds(register, term) && register.handover.is_some()
+}
+
+fn keeps_serving(why: &str) -> StepError {
+    StepError::NotYet(format!("the primary keeps serving, because {why}"))
 }
 
 /// The last check before the stop. Without the API server the role could not move, and the operator may have withdrawn the request.
 async fn check_handover(agent: &Agent, term: Term) -> Result<(), StepError> {
-    let kept = |why: &str| StepError::NotYet(format!("the primary keeps serving, because {why}"));
     timeout(LAST_CHECK, agent.lease.refresh())
         .await
-        .map_err(|_| kept("the API server does not answer"))?
+        .map_err(|_| keeps_serving("the API server does not answer"))?
         .map_err(LeaseError::from)?;
-    let is_asked = agent.lease.known().is_some_and(|register| register.term == term && register.handover.is_some());
-    if is_asked { Ok(()) } else { Err(kept("the switchover was withdrawn")) }
+    let is_asked = agent.lease.known().is_some_and(|register| is_asked_to_stop(agent, &register, term));
+    if is_asked { Ok(()) } else { Err(keeps_serving("the switchover was withdrawn")) }
 }
 
 /// Tells the register that PostgreSQL is down, and keeps it down for the successor.
@@ -151,9 +193,12 @@ async fn stay_down(agent: &Agent, term: Term, why: &str) {
 fn is_spared(agent: &Agent) -> bool {
     let seen = agent.lease.register.borrow();
     let register = seen.as_ref().map(|seen| &seen.lease.register);
-    register
-        .filter(|register| register.retirement().is_none())
-        .is_some_and(|register| register.can_spare_holder() && !register.awaits_restore() && !register.awaits_upgrade())
+    register.is_some_and(|register| has_successor(register) && register.can_spare_holder())
+}
+
+/// A replica is to go on with the same data. That is not so after a retirement, a restore or an upgrade.
+fn has_successor(register: &Register) -> bool {
+    register.retirement().is_none() && !register.awaits_restore() && !register.awaits_upgrade()
 }
 
 /// The pod ends: as [`hand_over`] for a primary, which then archives what PostgreSQL did not: there may be nobody else who
@@ -166,10 +211,11 @@ pub async fn shut_down(agent: &Agent) {
     let tenure = *agent.lease.tenure.borrow();
     let last = agent.board.status().history.zip(agent.server.sample().map(|sample| sample.segment_bytes));
     let is_open = agent.server.admission.is_open(agent.server.postgres.generation());
-    if tenure.is_some() {
-        prepare_stop(agent, LAST_CHECKPOINT).await;
+    let began = Instant::now();
+    if tenure.is_some() && timeout(LAST_CHECKPOINT, prepare_stop(agent)).await.is_err() {
+        tracing::info!("the checkpoint before the stop goes on during the stop");
     }
-    let control = stop_cleanly(agent, "shutting down").await;
+    let control = stop_cleanly(agent, "shutting down", agent.patience.pod_end.saturating_sub(began.elapsed())).await;
     // A term that this pod was given and has not begun yet is released too, so that the next election knows that the pod was ended.
     let given = agent
         .lease
@@ -197,31 +243,58 @@ fn is_promotion(register: &Register) -> bool {
     register.holder.as_ref().is_some_and(|holder| holder.member.is_some()) && register.upgrade_of_term().is_none()
 }
 
-/// What would take its time during the stop is done while clients are served: a checkpoint, which may go on if it takes longer, and most of what is left of
+/// What would take its time during the stop is done while clients are served: a checkpoint, and most of what is left of
 /// the WAL segment. A server that archives ends its segment when it stops, and sends each standby all of it.
-async fn prepare_stop(agent: &Agent, bound: Duration) {
+async fn prepare_stop(agent: &Agent) {
     let prepare = async {
-        let session = agent.server.postgres.connect(bound).await?;
+        let session = agent.server.postgres.connect(Duration::MAX).await?;
         session.checkpoint().await?;
         session.fill_segment().await?;
         // Near the end of a segment a checkpoint makes the next one, into which the server writes its last record.
         session.checkpoint().await
     };
-    match timeout(bound, prepare).await {
-        Ok(Ok(())) => {}
-        Ok(Err(error)) => tracing::warn!(error = %error, "the stop could not be prepared"),
-        Err(_) => tracing::warn!("the checkpoint before the stop did not end in time"),
+    if let Err(error) = prepare.await {
+        tracing::warn!(error = %error, "the stop could not be prepared");
+    }
+}
+
+/// Stops the server cleanly, for as long as that advances, and at once after `limit`. A primary's renewals go on meanwhile.
+pub(super) async fn stop_within(agent: &Agent, limit: Duration) {
+    let postgres = &agent.server.postgres;
+    tokio::select! {
+        biased;
+        () = postgres.stop(StopMode::Fast, agent.patience.stop) => return,
+        () = sleep(limit) => {}
+        () = keep_excusing(agent) => {}
+    }
+    tracing::warn!(?limit, "the clean stop of PostgreSQL can't be waited for any longer; stopping it at once");
+    postgres.stop(StopMode::Immediate, Duration::ZERO).await;
+}
+
+/// A primary that stops answers no query. That is no stall while its stop advances. Never ends.
+async fn keep_excusing(agent: &Agent) {
+    let (mut headway, mut advances) = (Headway::new(Instant::now()), None);
+    loop {
+        headway.observe(advances, Instant::now());
+        let left = (agent.patience.stop + STALL_MARGIN).saturating_sub(headway.idle(Instant::now()));
+        if left.is_zero() {
+            return std::future::pending().await;
+        }
+        agent.lease.excuse_until(Boottime::now().plus_millis(u64::try_from(left.as_millis()).unwrap_or(u64::MAX)));
+        sleep(LOOK_EVERY).await;
+        advances = Some(agent.server.postgres.activity().advances(WorkKind::Stop));
     }
 }
 
 /// Stops the server so that whoever is connected has everything, and gives up the tenure; a primary's control data where it is
-/// known. The renewals go on until PostgreSQL is down, and its last checkpoint does not count as a stall.
-async fn stop_cleanly(agent: &Agent, why: &str) -> Option<ControlData> {
+/// known. Where a replica can take over without a clean stop, a slow one does not keep the clients waiting.
+async fn stop_cleanly(agent: &Agent, why: &str, limit: Duration) -> Option<ControlData> {
     let tenure = *agent.lease.tenure.borrow();
-    let patience = u64::try_from(CLEAN_STOP.as_millis()).unwrap_or(u64::MAX) + 5_000;
-    agent.lease.excuse_until(Boottime::now().plus_millis(patience));
+    let known = agent.lease.known().zip(agent.server.last_sample()).filter(|_| tenure.is_some());
+    let is_replaceable = known
+        .is_some_and(|(register, sample)| has_successor(&register) && may_cut_stop_short(&register, &sample.standbys));
     agent.board.set_phase(Phase::Stopped, why);
-    agent.server.postgres.stop(StopMode::Fast, CLEAN_STOP).await;
+    stop_within(agent, if is_replaceable { limit.min(agent.patience.stop) } else { limit }).await;
     end_tenure(agent);
     tenure?;
     timeout(Duration::from_millis(500), agent.server.postgres.control()).await.ok()?.ok()

@@ -18,9 +18,6 @@ use crate::{
     volume::{VolumeError, local_state::LocalState, upgrade::Volume, upgrade_record::Record},
 };
 
-/// A standby that is in the way is stopped cleanly within this time, or killed.
-const STOP_PATIENCE: Duration = Duration::from_secs(10);
-
 /// Upgrades. The renewals go on meanwhile.
 ///
 /// # Errors
@@ -33,7 +30,7 @@ pub async fn upgrade(agent: &Agent, register: &Register, version: u32) -> Result
     if let Some((_, why)) = failure.as_ref().filter(|(term, _)| *term == register.term) {
         return Err(failed(why.clone()));
     }
-    agent.server.postgres.stop(StopMode::Fast, STOP_PATIENCE).await;
+    agent.server.postgres.stop(StopMode::Fast, agent.patience.stop).await;
     agent.server.set_role(None);
     agent.board.set_phase(Phase::Initializing, format!("bringing the data to PostgreSQL {version}"));
     let errand =

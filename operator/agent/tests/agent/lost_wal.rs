@@ -1,11 +1,11 @@
 //! A replica whose slot lost its WAL: with an archive it catches up by itself, without one it is built anew, with a reason. So is one
 //! whose own files are damaged.
 
-use std::{fs, os::unix::fs::PermissionsExt};
+use std::{fs, os::unix::fs::PermissionsExt, time::Duration};
 
 use crate::support::{
     Cluster, Instance, ran_as_postgres,
-    takeover::{bring_up, first_register, session, streams, wait_for},
+    takeover::{bring_up, first_register, session, streams, wait_for, written},
 };
 use pgherd_agent::lease::store::MemoryRegister;
 
@@ -19,8 +19,7 @@ fn small_wal() -> Cluster {
 }
 
 /// The replica is away until its slot is invalid. Only meanwhile do slots keep next to nothing: a copy needs its WAL.
-async fn lose_the_slot(cluster: &Cluster, first: &Instance, second: Instance) -> Instance {
-    second.terminate().await;
+async fn lose_the_slot(cluster: &Cluster, first: &Instance) -> Instance {
     let open = session(first, "app").await;
     open.execute("SET synchronous_commit = local; CREATE TABLE public.t (id int)").await.unwrap();
     open.execute("ALTER SYSTEM SET max_slot_wal_keep_size = '1MB'").await.unwrap();
@@ -45,11 +44,13 @@ async fn a_replica_whose_wal_is_gone_is_built_anew_and_says_why() {
     if ran_as_postgres("lost_wal::a_replica_whose_wal_is_gone_is_built_anew_and_says_why") {
         return;
     }
-    let cluster = small_wal();
+    let mut cluster = small_wal();
+    cluster.patience.missing_wal = Duration::from_secs(3);
     let mut all = bring_up(&cluster, 2).await;
     let (second, first) = (all.pop().unwrap(), all.pop().unwrap());
     let member = second.agent.board.status().member;
-    let second = lose_the_slot(&cluster, &first, second).await;
+    second.terminate().await;
+    let second = lose_the_slot(&cluster, &first).await;
     let back = wait_for(&second, "built anew", |status| status.source.is_some() && streams(status)).await;
     let source = back.source.unwrap();
     assert!(
@@ -58,6 +59,33 @@ async fn a_replica_whose_wal_is_gone_is_built_anew_and_says_why() {
         source.reason
     );
     assert_ne!(back.member, member);
+    second.terminate().await;
+    first.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn a_replica_that_cannot_open_without_wal_that_is_gone_is_built_anew() {
+    if ran_as_postgres("lost_wal::a_replica_that_cannot_open_without_wal_that_is_gone_is_built_anew") {
+        return;
+    }
+    let mut cluster = small_wal();
+    cluster.patience.missing_wal = Duration::from_secs(3);
+    // No checkpoint may follow the change that the replica will lack.
+    cluster.config.parameters.insert("max_wal_size".into(), "1GB".into());
+    let mut all = bring_up(&cluster, 2).await;
+    let (second, first) = (all.pop().unwrap(), all.pop().unwrap());
+    let open = session(&first, "app").await;
+    open.execute("SELECT pg_switch_wal(); CREATE TABLE public.lacking AS SELECT 1").await.unwrap();
+    let segment: String = open.query("SELECT pg_walfile_name(pg_current_wal_lsn())", &[]).await.unwrap()[0].get(0);
+    let end = written(&first).await;
+    wait_for(&second, "up to date", |status| status.replayed_lsn >= end).await;
+    second.terminate().await;
+    fs::remove_file(cluster.layout("c-1").pgdata.join("pg_wal").join(&segment)).unwrap();
+    let second = lose_the_slot(&cluster, &first).await;
+    let back = wait_for(&second, "built anew", |status| status.source.is_some() && streams(status)).await;
+    let reason = back.source.unwrap().reason;
+    assert!(reason.contains(&format!("no longer has the WAL segment {segment}")), "{reason}");
     second.terminate().await;
     first.terminate().await;
 }
@@ -79,7 +107,8 @@ async fn a_replica_whose_wal_is_in_the_archive_catches_up_as_it_is() {
     let mut all = bring_up(&cluster, 2).await;
     let (second, first) = (all.pop().unwrap(), all.pop().unwrap());
     let member = second.agent.board.status().member;
-    let second = lose_the_slot(&cluster, &first, second).await;
+    second.terminate().await;
+    let second = lose_the_slot(&cluster, &first).await;
     let back = wait_for(&second, "streaming again", streams).await;
     assert_eq!((back.member, back.source), (member, None));
     second.terminate().await;

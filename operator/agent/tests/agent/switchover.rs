@@ -114,7 +114,7 @@ async fn an_archive_that_hangs_does_not_hold_a_stop_up() {
     first.terminate().await;
     let took = began.elapsed();
     println!("stopped with a hanging archive after {took:?}");
-    // The bound of a clean stop, after which it is killed, is 10 s.
+    // A clean stop that does not advance is cut short after 10 s.
     assert!(took < Duration::from_secs(9), "{took:?}");
     let pgdata = cluster.layout("c-0").pgdata;
     let works_there = |entry: fs::DirEntry| fs::read_link(entry.path().join("cwd")).is_ok_and(|cwd| cwd == pgdata);

@@ -18,6 +18,7 @@ mod slowness;
 mod standby;
 mod status;
 mod upgrade;
+mod work;
 
 use serde::{Deserialize, Serialize};
 
@@ -46,6 +47,7 @@ pub use status::{
     UpstreamSilence, VolumeRoom,
 };
 pub use upgrade::{UpgradeAnswer, UpgradeQuestion, UpgradeReport};
+pub use work::{Work, WorkKind};
 
 /// Port of PostgreSQL, and of its poolers.
 pub const POSTGRES_PORT: u16 = 5432;
@@ -55,6 +57,8 @@ pub const AGENT_PORT: u16 = 8443;
 pub const PROBE_PORT: u16 = 8080;
 /// Port of PostgreSQL's metrics, in plain HTTP: postgres_exporter's.
 pub const METRICS_PORT: u16 = 9187;
+/// An instance's pod is killed so many seconds after it was told to end.
+pub const GRACE_PERIOD_SECONDS: u32 = 60;
 /// Common name of the operator's client certificate: only it may seal.
 pub const OPERATOR_CN: &str = "pgherd-operator";
 /// Role and certificate common name for replication, pg_rewind and base backups.

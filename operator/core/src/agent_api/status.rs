@@ -13,6 +13,7 @@ use super::{
     slowness::Slowness,
     standby::{FollowerStatus, TokenFate},
     upgrade::UpgradeReport,
+    work::Work,
 };
 use crate::{
     backup::lost::LostBranch,
@@ -260,6 +261,9 @@ pub struct InstanceStatus {
     /// Progress of a running restore or clone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<CopyProgress>,
+    /// What PostgreSQL has been doing for more than a moment. Agents up to 0.6.0 don't send this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub work: Option<Work>,
     /// The archiver, on the primary.
     #[serde(default)]
     pub archive: ArchiveStatus,

@@ -6,11 +6,11 @@ use std::{collections::BTreeMap, fmt};
 
 use super::view::{ClusterView, receives, replay_lag};
 use crate::{
-    agent_api::{InstanceStatus, Phase},
+    agent_api::{InstanceStatus, Phase, Standby},
     cluster::{
         election::pod_order,
-        quorum::Unproven,
-        register::{Holder, MemberId, VoterSet},
+        quorum::{Unproven, find_unproven},
+        register::{Holder, MemberId, Register, Voter, VoterSet},
     },
     quantity::render_bytes,
 };
@@ -19,7 +19,7 @@ use crate::{
 pub const MAX_REPLAY_LAG: u64 = 16 << 20;
 /// A request that can't be carried out within this time, in milliseconds, is refused.
 pub const PATIENCE_MS: u64 = 60_000;
-/// A holder that has not stopped within this time, in milliseconds, goes on.
+/// A holder goes on if it has not stopped, and its checkpoint has not advanced, for so many milliseconds.
 pub const RELEASE_WITHIN_MS: u64 = 30_000;
 /// Differences of lag below this, in bytes, don't decide between replicas: they change from moment to moment.
 const SAME_LAG: u64 = 1 << 20;
@@ -126,6 +126,16 @@ pub fn decide_switchover(input: &SwitchoverInput<'_>) -> SwitchoverVerdict {
             _ => SwitchoverVerdict::Wait { why },
         },
     }
+}
+
+/// Whether a slow stop of the holder may be cut short: the voters among its `standbys` have every commit, can elect a successor, and can
+/// acknowledge its commits. Otherwise they would have to wait for the holder's crash recovery, which takes longer than the stop.
+#[must_use]
+pub fn may_cut_stop_short(register: &Register, standbys: &[Standby]) -> bool {
+    let is_sent_to = |voter: &Voter| {
+        standbys.iter().any(|it| it.member == voter.member && it.term == Some(register.term) && it.state == "streaming")
+    };
+    register.every_commit_waits() && register.can_spare_holder() && find_unproven(register, is_sent_to).is_none()
 }
 
 fn choose(input: &SwitchoverInput<'_>, holder: &Holder, primary: &InstanceStatus) -> Result<(String, u64), Unfit> {

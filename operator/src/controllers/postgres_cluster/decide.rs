@@ -16,7 +16,7 @@ pub mod standby;
 mod unusable;
 
 use pgherd_core::{
-    agent_api::{Phase, SealReport},
+    agent_api::{Phase, SealReport, WorkKind},
     cluster::{
         election::{ElectionRules, Obstacle},
         failover::{FailoverInput, Step, decide_step},
@@ -41,7 +41,7 @@ use crate::clock::Now;
 pub const POLL_MS: u64 = 1_000;
 /// Nothing is looked at again sooner, in milliseconds.
 const SOONEST_MS: u64 = 50;
-/// A promotion that is not complete after this many milliseconds is given up.
+/// A promotion that has not advanced for this many milliseconds is given up.
 pub const PROMOTION_MS: u64 = 30_000;
 
 /// What a plan is made from, beside the memory.
@@ -214,7 +214,9 @@ fn promotion_failed(view: &ClusterView<'_>, memory: &Memory, now: Now) -> bool {
     // Its timeline is written down when it is first seen as primary of the term.
     let never_led = register.timeline.is_none();
     let steady = register.system_id.is_some() && !register.is_sealing();
-    overdue && idle && !status.is_primary && never_led && steady && replaceable
+    // A recovery does not count here: each start after a crash has one.
+    let advances = status.work.is_some_and(|work| work.kind != WorkKind::Recovery && work.idle_ms < PROMOTION_MS);
+    overdue && idle && !advances && !status.is_primary && never_led && steady && replaceable
 }
 
 /// Somebody asks for a promotion in this very term: only an election that was found blocked can grant it.

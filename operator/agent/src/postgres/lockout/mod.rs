@@ -21,6 +21,7 @@ use pgherd_core::agent_api::Lockout;
 
 use self::wal::WalReader;
 use super::{
+    commit_wait::CommitWait,
     log::LogWatch,
     sql::{SUPERUSER, SqlError},
     stray,
@@ -44,6 +45,7 @@ pub(super) struct LockoutWatch {
     /// A session has had a timeout, whose cause may still be there.
     has_timed_out: AtomicBool,
     wal: WalReader,
+    pub(super) commit_wait: Arc<CommitWait>,
 }
 
 impl LockoutWatch {
@@ -54,6 +56,7 @@ impl LockoutWatch {
             has_opened: AtomicBool::new(false),
             has_timed_out: AtomicBool::new(false),
             wal: WalReader::default(),
+            commit_wait: Arc::default(),
         })
     }
 

@@ -12,6 +12,7 @@ use super::{LockoutWatch, failed_to};
 use crate::{
     base::clock::Boottime,
     postgres::{
+        commit_wait::Checkpointer,
         config::observe_major,
         greeting::{greet, locate_socket},
         probe::{ReceiverSample, Sample},
@@ -66,6 +67,13 @@ impl LockoutWatch {
             host: String::new(),
         });
         let mut settings = merge_conf(&[&read_text(&pgdata.join("postgresql.conf"))]);
+        let names = settings.remove("synchronous_standby_names").unwrap_or_default();
+        let checkpointer =
+            match stray::of_kind(pgdata, "checkpointer").pop().and_then(|pid| stray::read_state(pid.as_raw())) {
+                Some('S') => Checkpointer::Sleeps,
+                Some('D') => Checkpointer::Works,
+                _ => Checkpointer::Unknown,
+            };
         Ok(Sample {
             at,
             generation,
@@ -79,10 +87,8 @@ impl LockoutWatch {
             replayed: end.lsn,
             last_commit: end.last_commit,
             wal_file: None,
-            synchronous_standby_names: settings.remove("synchronous_standby_names").unwrap_or_default(),
-            checkpointer_idle: stray::of_kind(pgdata, "checkpointer")
-                .iter()
-                .any(|pid| stray::read_state(pid.as_raw()) == Some('S')),
+            is_commit_wait_published: self.commit_wait.is_published(&names, checkpointer),
+            synchronous_standby_names: names,
             replay_waits: is_at_end || log.is_streaming,
             between_tries: is_at_end && receiver.is_none(),
             replay_paused: false,

@@ -74,7 +74,8 @@ impl FallbackSession {
     async fn connect(&self, database: &str) -> Result<Arc<OwnSession>, SqlError> {
         let (layout, generation, patience) = (&self.watch.layout, self.generation, self.patience);
         let session = self.watch.note(Session::connect_own(layout, database, patience).await)?;
-        Ok(Arc::new(OwnSession { session, sampling: OnceCell::new(), generation, layout: layout.clone(), patience }))
+        let (layout, commit_wait) = (layout.clone(), Arc::clone(&self.watch.commit_wait));
+        Ok(Arc::new(OwnSession { session, sampling: OnceCell::new(), generation, layout, commit_wait, patience }))
     }
 
     /// Returns once the server admits sessions.

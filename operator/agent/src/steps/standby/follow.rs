@@ -37,9 +37,6 @@ use crate::{
     volume::{followed::remove_superseded, validate_room, wal_dir::observe_history},
 };
 
-/// A follower is stopped cleanly within this time, or killed.
-const STOP_PATIENCE: Duration = Duration::from_secs(10);
-
 /// The pause after a download that failed. It has read much, unlike a plan that failed.
 const COPY_PAUSE: Duration = Duration::from_secs(600);
 
@@ -233,7 +230,7 @@ pub(super) async fn start_server(agent: &Agent, role: Role) -> Result<(), StepEr
 
 pub(super) async fn stop_server(agent: &Agent) {
     agent.archive.feed.set_source(None);
-    agent.server.postgres.stop(StopMode::Fast, STOP_PATIENCE).await;
+    agent.server.postgres.stop(StopMode::Fast, agent.patience.stop).await;
     agent.server.set_role(None);
     status::show_silence(&agent.board);
 }

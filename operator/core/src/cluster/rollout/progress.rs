@@ -1,6 +1,8 @@
 //! Since when each instance serves, and since when one that does not has made no progress; on the observer's own clock.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
+
+use crate::headway::Headway;
 
 /// What was seen of an instance in this round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,8 +19,8 @@ pub struct Sighting<'a> {
 struct Seen {
     uid: Option<String>,
     good_since_ms: Option<u64>,
-    furthest: u64,
-    moved_ms: u64,
+    /// Its mark is the furthest position, because each start after a crash replays the same WAL again.
+    headway: Headway<u64, Duration>,
 }
 
 /// Kept by the caller between rounds; lost without harm.
@@ -30,18 +32,19 @@ pub struct Progress {
 impl Progress {
     /// Takes in a round.
     pub fn update<'a>(&mut self, now_ms: u64, seen: impl IntoIterator<Item = (&'a str, Sighting<'a>)>) {
+        let now = Duration::from_millis(now_ms);
         let mut before = std::mem::take(&mut self.by_pod);
         for (pod, sighting) in seen {
             // The time without a pod counts for the one that follows: it may be that none can be made.
             let known = before.remove(pod).filter(|known| known.uid.is_none() || known.uid.as_deref() == sighting.uid);
-            let has_moved =
-                known.as_ref().is_none_or(|known| sighting.position > known.furthest || known.good_since_ms.is_some());
-            let good_since_ms = known.as_ref().and_then(|known| known.good_since_ms).unwrap_or(now_ms);
+            let good_since_ms = known.as_ref().and_then(|known| known.good_since_ms);
+            let mut headway =
+                known.filter(|_| good_since_ms.is_none()).map_or(Headway::new(now), |known| known.headway);
+            headway.observe(headway.mark().copied().max(Some(sighting.position)), now);
             let seen = Seen {
                 uid: sighting.uid.map(str::to_owned),
-                good_since_ms: sighting.is_good.then_some(good_since_ms),
-                furthest: known.as_ref().map_or(0, |known| known.furthest).max(sighting.position),
-                moved_ms: known.filter(|_| !has_moved).map_or(now_ms, |known| known.moved_ms),
+                good_since_ms: sighting.is_good.then_some(good_since_ms.unwrap_or(now_ms)),
+                headway,
             };
             self.by_pod.insert(pod.to_owned(), seen);
         }
@@ -57,7 +60,9 @@ impl Progress {
     #[must_use]
     pub fn stuck_ms(&self, pod: &str, now_ms: u64) -> u64 {
         let seen = self.by_pod.get(pod).filter(|seen| seen.good_since_ms.is_none());
-        seen.map_or(0, |seen| now_ms.saturating_sub(seen.moved_ms))
+        seen.map_or(0, |seen| {
+            u64::try_from(seen.headway.idle(Duration::from_millis(now_ms)).as_millis()).unwrap_or(u64::MAX)
+        })
     }
 }
 

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use pgherd_core::{
     agent_api::{
         AppliedQuorum, ArchiveFinding, FollowerStage, FollowerStatus, InstanceStatus, Phase, Reached, Receiver,
-        SealReport, Standby,
+        SealReport, Standby, Work, WorkKind,
     },
     cluster::register::{Holder, MemberId, Register, Term, Voter, VoterSet},
     postgres::{
@@ -89,6 +89,7 @@ pub(crate) fn empty_agent(ordinal: u32) -> InstanceStatus {
         applied_quorum: None,
         source: None,
         progress: None,
+        work: None,
         archive: Default::default(),
         health: Default::default(),
         promise: None,
@@ -252,4 +253,9 @@ pub(crate) fn delete_claim(pod: &mut ObservedPod) {
     let replaced = vec![Claim { name: name.clone(), uid: "c".into(), unbound_at: None }];
     let deleted = vec![DeletedClaim { name, volume: format!("pv-{}", pod.ordinal) }];
     pod.volume_change = Some(VolumeChange { replaced, deleted, ..VolumeChange::default() });
+}
+
+/// Work that has not advanced for `idle_ms`.
+pub(crate) fn at_work(kind: WorkKind, idle_ms: u64) -> Work {
+    Work { kind, advances: 1, idle_ms, replayed_lsn: None, written_bytes: None }
 }

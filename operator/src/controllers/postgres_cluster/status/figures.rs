@@ -17,16 +17,18 @@ const USAGE_STEP: u32 = 5;
 const NEARLY_FULL: u32 = 90;
 const FINER_STEP: u32 = 2;
 
-/// None unless it copies data, or replays WAL without streaming.
+/// None unless it copies data, replays WAL without streaming, or writes a checkpoint for a stop.
 pub(super) fn build_progress(
     status: &InstanceStatus,
     published: Option<&MemberProgress>,
     now: Timestamp,
 ) -> Option<MemberProgress> {
     let recovers = status.postgres_up && !status.is_primary && !receives(status);
-    let replays = recovers && matches!(status.phase, Phase::Starting | Phase::Replica);
-    let replayed_lsn = replays.then(|| status.replayed_lsn.to_string());
-    let bytes_done = status.progress.and_then(|copy| i64::try_from(copy.bytes_done).ok());
+    let is_open = recovers && matches!(status.phase, Phase::Starting | Phase::Replica);
+    let replayed = is_open.then_some(status.replayed_lsn).or_else(|| status.work?.replayed_lsn);
+    let (replays, replayed_lsn) = (replayed.is_some(), replayed.map(|lsn| lsn.to_string()));
+    let bytes_done = status.progress.map(|copy| copy.bytes_done).or_else(|| status.work?.written_bytes);
+    let bytes_done = bytes_done.and_then(|bytes| i64::try_from(bytes).ok());
     if bytes_done.is_none() && !replays {
         return None;
     }
@@ -63,10 +65,13 @@ pub(super) fn build_usage(room: Option<VolumeRoom>, published: Option<&VolumeUsa
 
 #[cfg(test)]
 mod tests {
-    use pgherd_core::agent_api::CopyProgress;
+    use pgherd_core::{
+        agent_api::{CopyProgress, Work, WorkKind},
+        postgres::lsn::Lsn,
+    };
 
     use super::*;
-    use crate::controllers::postgres_cluster::observe::testing::{at, empty_agent, replica};
+    use crate::controllers::postgres_cluster::observe::testing::{at, at_work, empty_agent, replica};
 
     #[test]
     fn a_copy_shows_its_part_and_the_time_left_every_five_seconds() {
@@ -91,6 +96,17 @@ mod tests {
         assert_eq!(shown.replayed_lsn.as_deref(), Some("0/3000000"));
         assert_eq!(build_progress(&behind, Some(&shown), at(60_000).wall).as_ref(), Some(&shown));
         assert_eq!(build_progress(&replica(1), Some(&shown), at(60_000).wall), None);
+    }
+
+    #[test]
+    fn a_server_that_does_not_answer_shows_how_far_its_recovery_or_its_stop_is() {
+        let show = |work| {
+            let shown = build_progress(&InstanceStatus { work: Some(work), ..empty_agent(1) }, None, at(0).wall);
+            shown.map(|shown| (shown.replayed_lsn, shown.bytes_done))
+        };
+        let recovery = Work { replayed_lsn: Some(Lsn(0x300_0000)), ..at_work(WorkKind::Recovery, 0) };
+        assert_eq!(show(recovery), Some((Some("0/3000000".to_owned()), None)));
+        assert_eq!(show(Work { written_bytes: Some(8_192), ..at_work(WorkKind::Stop, 0) }), Some((None, Some(8_192))));
     }
 
     #[test]

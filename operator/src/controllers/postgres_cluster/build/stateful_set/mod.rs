@@ -17,6 +17,7 @@ use k8s_openapi::api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::api::ObjectMeta;
+use pgherd_core::agent_api::GRACE_PERIOD_SECONDS;
 use pgherd_crds::names::{self, keys};
 
 use super::{BuildError, BuildInput, config_map::build_instance_config, labels, metadata, selector, selector_labels};
@@ -105,7 +106,7 @@ pub fn build_base_pod_spec(cluster: &ValidatedCluster, labels: &BTreeMap<String,
         automount_service_account_token: Some(true),
         enable_service_links: Some(false),
         // A smart stop: checkpoint, the last WAL to the archive and to the replicas.
-        termination_grace_period_seconds: Some(60),
+        termination_grace_period_seconds: Some(GRACE_PERIOD_SECONDS.into()),
         security_context: Some(build_server_pod_security()),
         node_selector: scheduling.node_selector.clone(),
         tolerations: scheduling.tolerations.clone(),

@@ -110,7 +110,9 @@ fn plan_open_switchover(input: &PlanInput<'_>, memory: &ChangesMemory, plan: &mu
         return;
     };
     let since = memory.switchover_since_ms.unwrap_or(input.now.monotonic_ms);
-    let left_ms = RELEASE_WITHIN_MS.saturating_sub(input.now.monotonic_ms.saturating_sub(since));
+    let waited_ms = input.now.monotonic_ms.saturating_sub(since);
+    let work = input.view.holder_pod().and_then(|pod| pod.status?.work);
+    let left_ms = RELEASE_WITHIN_MS.saturating_sub(work.map_or(waited_ms, |work| work.idle_ms.min(waited_ms)));
     let status = |phase: SwitchoverPhase, message: String| SwitchoverStatus {
         phase,
         reason: handover.reason.clone(),
@@ -125,7 +127,8 @@ fn plan_open_switchover(input: &PlanInput<'_>, memory: &ChangesMemory, plan: &mu
         plan.action = Action::Planned(PlannedAction::HandOver(SwitchoverStep::Await { left_ms }));
         return;
     }
-    let message = format!("{holder} did not stop within {} s and stays primary", RELEASE_WITHIN_MS / 1_000);
+    let message =
+        format!("{holder} made no progress with its stop for {} s and stays primary", RELEASE_WITHIN_MS / 1_000);
     let step =
         SwitchoverStep::Withdraw { register: Box::new(register), status: status(SwitchoverPhase::Withdrawn, message) };
     plan.action = Action::Planned(PlannedAction::HandOver(step));

@@ -45,9 +45,7 @@ pub(super) fn observe_instances(
         let is_good = is_applied(input, &config)
             && pod.is_some_and(|pod| !pod.terminating)
             && status.is_some_and(|status| serves(input, status) && has_read(status, &config));
-        let position = status.map_or(0, |status| {
-            status.replayed_lsn.0.saturating_add(status.progress.map_or(0, |progress| progress.bytes_done))
-        });
+        let position = status.map_or(0, find_position);
         (name.as_str(), Sighting { uid: pod.map(|pod| pod.uid.as_str()), is_good, position })
     });
     progress.update(now_ms, seen);
@@ -82,6 +80,13 @@ pub(super) fn observe_instances(
         (name, Instance { state, is_outdated })
     };
     wanted.into_iter().map(instance).collect()
+}
+
+/// A number that grows while the instance copies data or replays WAL, also before PostgreSQL opens.
+fn find_position(status: &InstanceStatus) -> u64 {
+    let replayed = status.work.and_then(|work| work.replayed_lsn).unwrap_or_default().max(status.replayed_lsn);
+    let copied = status.progress.map_or(0, |progress| progress.bytes_done);
+    replayed.0.saturating_add(copied).saturating_add(status.work.map_or(0, |work| work.advances))
 }
 
 /// For how many milliseconds the instance must have served before the rollout goes on.
@@ -135,4 +140,26 @@ fn has_read(status: &InstanceStatus, config: &str) -> bool {
 fn is_broken(pod: &ObservedPod) -> bool {
     let has_failed = pod.status().is_some_and(|status| status.phase == Phase::Failed);
     !pod.terminating && (has_failed || (pod.problem.is_some() && pod.answer.is_none()))
+}
+
+#[cfg(test)]
+mod tests {
+    use pgherd_core::{
+        agent_api::{Work, WorkKind},
+        postgres::lsn::Lsn,
+    };
+
+    use super::*;
+    use crate::controllers::postgres_cluster::observe::testing::{at_work, empty_agent};
+
+    #[test]
+    fn an_instance_that_recovers_without_opening_gets_further() {
+        let positions = [(1, None), (2, None), (2, Some(Lsn(16 << 20))), (3, Some(Lsn(16 << 20)))].map(
+            |(advances, replayed_lsn)| {
+                let work = Some(Work { advances, replayed_lsn, ..at_work(WorkKind::Recovery, 0) });
+                find_position(&InstanceStatus { work, ..empty_agent(1) })
+            },
+        );
+        assert!(positions.is_sorted_by(|before, after| before < after), "{positions:?}");
+    }
 }

@@ -1,0 +1,32 @@
+//! For how long the agent waits for PostgreSQL. Tests shorten these times.
+
+use std::time::Duration;
+
+use pgherd_core::agent_api::GRACE_PERIOD_SECONDS;
+
+/// After its stop, a pod that ends needs this time to release the Lease and to archive its last WAL.
+const AFTER_THE_STOP: Duration = Duration::from_secs(10);
+
+/// See the module.
+#[derive(Clone, Copy, Debug)]
+pub struct Patience {
+    /// A clean stop that has not advanced for this long becomes an immediate one. If nobody needs the stop to be clean, all time counts.
+    pub stop: Duration,
+    /// The checkpoint before a planned stop is given up when it has not advanced for this long.
+    pub checkpoint: Duration,
+    /// A standby that has waited this long for WAL which the primary no longer has is built anew.
+    pub missing_wal: Duration,
+    /// In a pod that ends, PostgreSQL must be down within this time. All time counts, because the kubelet does not wait.
+    pub pod_end: Duration,
+}
+
+impl Default for Patience {
+    fn default() -> Self {
+        Self {
+            stop: Duration::from_secs(10),
+            checkpoint: Duration::from_secs(20),
+            missing_wal: Duration::from_secs(60),
+            pod_end: Duration::from_secs(GRACE_PERIOD_SECONDS.into()).saturating_sub(AFTER_THE_STOP),
+        }
+    }
+}

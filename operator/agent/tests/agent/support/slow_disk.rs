@@ -1,0 +1,48 @@
+//! Makes a small database as slow as a large one: `slow_disk.c` delays each write of a process of PostgreSQL.
+
+use std::{
+    fs,
+    os::unix::fs::{PermissionsExt, symlink},
+    process::Command,
+    time::Duration,
+};
+
+use super::{Cluster, ran_as_postgres, ran_as_postgres_with};
+
+const LIBRARY: &str = "slow_disk.so";
+
+/// [`ran_as_postgres`] with the library loaded into each PostgreSQL.
+pub fn ran_with_slow_disk(test: &str) -> bool {
+    if std::env::var("LD_PRELOAD").is_ok_and(|libraries| libraries.ends_with(LIBRARY)) {
+        return ran_as_postgres(test);
+    }
+    assert!(nix::unistd::getuid().is_root(), "this test must be started as root");
+    let folder = tempfile::tempdir_in("/tmp").unwrap();
+    fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755)).unwrap();
+    let (source, library) = (folder.path().join("slow_disk.c"), folder.path().join(LIBRARY));
+    fs::write(&source, include_str!("slow_disk.c")).unwrap();
+    let mut compiler = Command::new("cc");
+    compiler.args(["-shared", "-fPIC", "-Wall", "-Wextra", "-Werror", "-o"]).args([&library, &source]);
+    assert!(compiler.status().unwrap().success(), "slow_disk.c does not compile");
+    ran_as_postgres_with(test, &[("LD_PRELOAD", library.display().to_string())])
+}
+
+/// A process whose writes can be delayed.
+#[derive(Clone, Copy)]
+pub enum Writer {
+    Startup,
+    Checkpointer,
+}
+
+impl Cluster {
+    /// Delays each write of this process from now on, also after a restart. No delay lets a write that waits go on at once.
+    pub fn delay_writes(&self, pod: &str, writer: Writer, delay: Duration) {
+        let name = match writer {
+            Writer::Startup => "slow-startup",
+            Writer::Checkpointer => "slow-checkpointer",
+        };
+        let home = self.root.path().join(pod);
+        symlink(delay.as_millis().to_string(), home.join("next-delay")).unwrap();
+        fs::rename(home.join("next-delay"), home.join(name)).unwrap();
+    }
+}
