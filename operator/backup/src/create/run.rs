@@ -209,13 +209,16 @@ impl Run<'_> {
         frames: FramePool,
         (taker, files): (WalTaker, WalFiles),
     ) -> Result<(ScannedBackup, (Vec<StoredArchive>, ObjectWriter)), BackupError> {
+        // As a task of its own, so that the slot advances however busy the copy is.
+        let taking = AbortOnDropHandle::new(tokio::spawn(taker.run()));
         let lost = async {
-            match taker.run().await {
-                Ok(()) => std::future::pending().await,
-                Err(error) => BackupError::from(error),
+            match taking.await {
+                Ok(Ok(())) => std::future::pending().await,
+                Ok(Err(error)) => BackupError::from(error),
+                Err(error) => BackupError::Task(error),
             }
         };
-        self.unless_lost(Box::pin(self.pass(source, frames, Weaver::new(files))), Box::pin(lost)).await
+        self.unless_lost(Box::pin(self.pass(source, frames, Weaver::new(files))), lost).await
     }
 
     /// Does the work for as long as what it needs is not lost; then it is cancelled, but never dropped: what it has on its way it ends
