@@ -79,7 +79,11 @@ impl Server {
             return found.unwrap_or_else(|| refuse(StatusCode::NOT_FOUND, "NotFound"));
         }
         let mut lease: Value = serde_json::from_slice(body).unwrap();
-        if self.lease.is_some() && lease["metadata"]["resourceVersion"] != self.writes.to_string() {
+        if self
+            .lease
+            .as_ref()
+            .is_some_and(|known| known["metadata"]["resourceVersion"] != lease["metadata"]["resourceVersion"])
+        {
             return refuse(StatusCode::CONFLICT, "Conflict");
         }
         self.writes += 1;

@@ -80,10 +80,10 @@ fn a_slow_api_server_alone_stops_neither_the_primary_nor_the_operator() {
 #[test]
 fn a_crashed_cluster_gets_a_primary_while_the_api_server_is_slow() {
     for (instances, mode, fault) in [
-        (1, Mode::Off, Fault::KillAllContainers),
+        (1, Mode::Off, Fault::DeletePod(Whom::Primary)),
         (2, Mode::Off, Fault::KillAllContainers),
         (2, Mode::Off, Fault::Away(Whom::Primary)),
-        (2, Mode::Required, Fault::KillAllContainers),
+        (2, Mode::Required, Fault::ForceDelete(Whom::Primary)),
         (3, Mode::Required, Fault::KillAllContainers),
         (3, Mode::Required, Fault::Freeze(Whom::Primary)),
     ] {

@@ -75,7 +75,9 @@ pub fn describe_failure(error: &VerifyError) -> VerifyFailure {
         VerifyError::Amcheck(_) => (Reason::AmcheckFailed.to_string(), Blame::Content),
         VerifyError::NoDatabase(_) => (Reason::NoDatabase.to_string(), Blame::Content),
         VerifyError::Statement { .. } => (Reason::StatementFailed.to_string(), Blame::Content),
-        VerifyError::Sql(SqlError::Timeout) => (Reason::ServerSlow.to_string(), Blame::Circumstances),
+        VerifyError::Sql(SqlError::Timeout) | VerifyError::Stalled => {
+            (Reason::ServerSlow.to_string(), Blame::Circumstances)
+        }
         VerifyError::Sql(_) => (Reason::ServerFailed.to_string(), Blame::Content),
         VerifyError::Version { .. } => (Reason::WrongVersion.to_string(), Blame::Circumstances),
         VerifyError::Cancelled => (Reason::Cancelled.to_string(), Blame::Circumstances),

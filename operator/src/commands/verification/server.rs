@@ -15,7 +15,10 @@ use pgherd_agent::postgres::{
     extensions,
     sql::{SUPERUSER, Session, SqlError},
 };
-use pgherd_backup::replication::settings::{render_options, settings_of_superuser};
+use pgherd_backup::{
+    memory::observe_memory_limit,
+    replication::settings::{render_options, settings_of_superuser},
+};
 use pgherd_core::{
     agent_api::paths,
     backup::record::BackupRecord,
@@ -95,11 +98,14 @@ pub(super) async fn validate_version(binaries: &Binaries, record: &BackupRecord)
 fn render_settings(trial: &Trial, control: &str, record: &BackupRecord) -> String {
     let mut text = String::from(
         "listen_addresses = ''\nssl = off\narchive_mode = off\nhot_standby = off\nfsync = off\nautovacuum = off\n\
-         logging_collector = off\nlog_destination = stderr\nlc_messages = 'C'\nhuge_pages = off\nshared_buffers = 64MB\n\
+         logging_collector = off\nlog_destination = stderr\nlc_messages = 'C'\nhuge_pages = off\n\
          allow_in_place_tablespaces = on\n\
          restore_command = 'false'\nrecovery_target_action = 'promote'\n\
          recovery_target_timeline = 'current'\n",
     );
+    // A long replay is slow with few buffers.
+    let buffers_mib = ((observe_memory_limit().unwrap_or(0) / 16) >> 20).clamp(64, 512);
+    text.push_str(&format!("shared_buffers = {buffers_mib}MB\n"));
     // PostgreSQL reaches this target only by reading one more record. A quiet replica's backup can end where the fetched WAL does.
     if !ends_with_segment(record) {
         text.push_str("recovery_target = 'immediate'\n");

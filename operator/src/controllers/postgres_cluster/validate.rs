@@ -98,10 +98,7 @@ pub fn validate_cluster(
     let image = image::choose_image(cluster, references, images, &mut problems);
     let store = spec.backup.as_ref().map(|backup| validate_own_store(backup, &namespace, &mut problems));
     let (bootstrap, recovery_store) = bootstrap::validate_bootstrap(cluster, store.as_ref(), references, &mut problems);
-    let Some(owner) = cluster.controller_owner_ref(&()) else {
-        problems.add("metadata", "has no name or UID yet");
-        return Err(InvalidSpec { problems: problems.0, watchable: None });
-    };
+    let Some(owner) = cluster.controller_owner_ref(&()) else { return Err(refuse_unnamed(problems)) };
     let (upgrade, standby) = (image::find_upgrade(cluster, &image), standby::validate_standby(cluster, &mut problems));
     let validated = ValidatedCluster {
         app_secret: find_app_secret(&name, spec),
@@ -171,6 +168,11 @@ pub fn validate_cluster(
         status: cluster.status.clone().unwrap_or_default(),
     };
     refuse(validated, problems.0)
+}
+
+fn refuse_unnamed(mut problems: Problems) -> InvalidSpec {
+    problems.add("metadata", "has no name or UID yet");
+    InvalidSpec { problems: problems.0, watchable: None }
 }
 
 /// The name of the cluster, and its namespace.
