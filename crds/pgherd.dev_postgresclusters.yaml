@@ -885,6 +885,15 @@ spec:
                       rule: '!has(self.region) || !(has(self.azure) || has(self.google))'
                     - message: azure needs either credentialsSecretRef, or azure.clientId with azure.tenantId, and not both
                       rule: '!has(self.azure) || has(self.azure.clientId) != has(self.credentialsSecretRef)'
+                  parallelism:
+                    description: |-
+                      The most requests that a backup, a restore or the WAL archive has on their way to the object store, from 1 to
+                      128. A pod's memory can lower the number. Default: 48 for a backup, 64 for a restore, and 32 for WAL.
+                    format: int64
+                    maximum: 128.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
                   resources:
                     description: |-
                       CPU and memory of the Jobs that make, test and delete backups. pgherd chooses the values that you leave out. The
@@ -3500,6 +3509,26 @@ spec:
                         type: string
                     type: object
                 type: object
+              certificates:
+                description: When each certificate and CA of the cluster expires.
+                items:
+                  description: A certificate or a CA that the cluster uses.
+                  properties:
+                    expiresAt:
+                      description: When it expires. If the key holds several CAs, this is when the last of them expires.
+                      type: string
+                    key:
+                      description: Its key in that Secret.
+                      type: string
+                    secret:
+                      description: The Secret that holds it.
+                      type: string
+                  required:
+                  - expiresAt
+                  - key
+                  - secret
+                  type: object
+                type: array
               changes:
                 description: The planned change that runs now, and those that wait for it. Absent while none runs.
                 nullable: true
@@ -3596,6 +3625,10 @@ spec:
                     to:
                       description: The new primary's pod.
                       type: string
+                    withoutWritesAtLeast:
+                      description: True if that is only a lower bound, as in `lastFailover`.
+                      nullable: true
+                      type: boolean
                     withoutWritesMs:
                       description: For how long no commit worked, in milliseconds.
                       format: int64
@@ -3903,6 +3936,10 @@ spec:
                   to:
                     description: The new primary's pod.
                     type: string
+                  withoutWritesAtLeast:
+                    description: True if `withoutWritesMs` is only a lower bound, because no operator saw the outage begin.
+                    nullable: true
+                    type: boolean
                   withoutWritesMs:
                     description: From the last sign that commits worked until they worked again, in milliseconds. Absent until then.
                     format: int64
@@ -4061,7 +4098,7 @@ spec:
                       description: The pod.
                       type: string
                     progress:
-                      description: How far a copy, a restore or the replay of WAL is. Renewed at most every five seconds.
+                      description: How far a copy, a restore, the replay of WAL or a clean stop is. Renewed at most every five seconds.
                       nullable: true
                       properties:
                         at:
@@ -4069,7 +4106,7 @@ spec:
                           format: date-time
                           type: string
                         bytesDone:
-                          description: Bytes copied.
+                          description: Bytes copied, replayed from WAL by a restore, or written by the checkpoint of a stop or a switchover.
                           format: int64
                           nullable: true
                           type: integer
@@ -4299,6 +4336,11 @@ spec:
                 required:
                 - from
                 type: object
+              recoveryAdvancedAt:
+                description: When the recovery of a copy with `keepFor` last advanced, RFC 3339. Absent once it has completed.
+                format: date-time
+                nullable: true
+                type: string
               requests:
                 description: For each annotation, the last request that was refused; for `pgherd.dev/rebuild` also one that was accepted.
                 items:
