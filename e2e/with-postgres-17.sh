@@ -16,7 +16,7 @@ unpack() {
   need_packages patchelf
   rm -rf "$FOLDER"
   mkdir -p "$FOLDER"
-  tar -xOf "$IMAGE" --wildcards '*/layer.tar' | tar -x --no-same-owner --no-same-permissions -C "$FOLDER" ./usr/lib ./usr/share/postgresql
+  tar -xOf "$IMAGE" --wildcards '*/layer.tar' | tar -x --ignore-zeros --no-same-owner --no-same-permissions -C "$FOLDER" ./usr/lib ./usr/share/postgresql
   for program in "$PGHERD_PG_BIN"/*; do
     patchelf --set-interpreter "$libraries"/ld-linux* "$program"
     patchelf --force-rpath --set-rpath "$libraries" "$program"

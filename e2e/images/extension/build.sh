@@ -24,7 +24,8 @@ OUT=$IMAGES/$NAME-$MAJOR.tar
 unpack_packages() {
   local apt=$TMP/apt package
   mkdir -p "$apt/lists/partial" "$apt/archives/partial" "$apt/empty"
-  tar -xOf "$BASE" --wildcards '*/layer.tar' | tar -xO ./var/lib/dpkg/status >"$apt/status"
+  # Without --ignore-zeros, the second tar can end before the first has written the padding. The first then dies of SIGPIPE.
+  tar -xOf "$BASE" --wildcards '*/layer.tar' | tar -xO --ignore-zeros ./var/lib/dpkg/status >"$apt/status"
   echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $MIRROR $SUITE main" >"$apt/sources.list"
   cat >"$apt/apt.conf" <<CONF
 $ACCEPT_OLD_LISTS;

@@ -24,7 +24,7 @@ if [ -s "$OUT/pgherd-earlier.tar" ] && [ -x "$OUT/pgherd" ]; then exit 0; fi
 mkdir -p "$OUT"
 TMP=$(mktemp -d "$OUT/.tmp.XXXXXX")
 trap 'rm -rf "$TMP"' EXIT
-git -C "$CHECKOUT" archive --prefix=source/ "$COMMIT" | tar -x -C "$TMP"
+git -C "$CHECKOUT" archive --prefix=source/ "$COMMIT" | tar -x --ignore-zeros -C "$TMP"
 (
   target=$(realpath -m "$TARGET")
   cd "$TMP/source"
