@@ -76,6 +76,7 @@ main() {
   exec 9>"$CACHE/bench/setup.lock"
   flock 9
   if [ ! -e "$ROOT" ]; then
+    need_packages mmdebstrap debian-archive-keyring >&2
     rm -rf "$CACHE"/bench/root-*
     with_heartbeat "root file system with PostgreSQL 17, pgBackRest and barman-cloud" "$CACHE/log/bench-root.log" \
       root_file_system "$ROOT.tmp" >&2
