@@ -94,6 +94,9 @@ pub enum Command {
         /// Where to put it, relative to the data directory (%p).
         path: String,
     },
+    /// Makes an idle standby look for new WAL at once. The plugin runs it before a regional switchover.
+    #[command(hide = true)]
+    ExpectWal,
     /// Prints the custom resource definitions as YAML.
     Crds,
 }
@@ -139,6 +142,7 @@ pub fn run(cli: Cli) -> Result<ExitCode, Box<dyn Error>> {
         }
         Command::ArchiveWal { path, name } => Ok(pgherd_agent::archive_wal(&path, &name)),
         Command::RestoreWal { name, path } => Ok(pgherd_agent::restore_wal(&name, &path)),
+        Command::ExpectWal => Ok(pgherd_agent::expect_wal()),
         Command::Crds => print_crds(),
     }
 }

@@ -62,6 +62,7 @@ pub(crate) async fn serve(args: StandInArgs) -> Result<()> {
         let answer = match serde_json::from_str(&line)? {
             Request::Archive { name, .. } => archive.push(&name).await,
             Request::Restore { name, path } => archive.fetch(&name, Path::new(&path)).await,
+            Request::ExpectWal => Err("the benchmark has no standby".into()),
         };
         let answer = answer.unwrap_or_else(|error| Answer::Failed(error.to_string()));
         let mut text = serde_json::to_vec(&answer)?;

@@ -13,6 +13,8 @@ use crate::{
 };
 
 pub(crate) const EXEC: Kind = Kind("v1", "pods/exec");
+/// pgherd's own program in an instance. The init container puts it there.
+pub(crate) const PROGRAM: &str = "/run/pgherd/bin/pgherd";
 
 /// What the plugin's own SQL runs with, whatever the users have set for the database.
 const SETTINGS: &str = "-csearch_path=pg_catalog -cdefault_transaction_read_only=off -cstatement_timeout=0 \

@@ -58,6 +58,8 @@ async fn three_moves_there_and_back_lose_no_row_and_make_no_copy() -> Result<()>
             regions.writer.reset_gap().await?;
             print!("{}", regions.take_over().await?);
             println!("{} ms without a write", regions.writer.wait_progress(20).await?.longest_gap_ms);
+            let log = kubectl(&regions.standby.cluster.namespace, &["logs", "c-0", "-c", "postgres"]).await?;
+            claim(log.contains("new WAL is expected"), || "the standby was not told to expect WAL".to_owned())?;
             regions.bring_back().await?;
             let now = regions.identify_data().await?;
             claim(now == data, || format!("data was copied: it was {data:?}, and is {now:?}"))?;

@@ -44,6 +44,12 @@ pub fn restore_wal(name: &str, dest: &str) -> ExitCode {
     ExitCode::from(decide_restore_exit(answer, goes_on))
 }
 
+/// Tells the agent of a standby that its source is about to archive WAL. The exit code is 0 if the agent has heard it.
+#[must_use]
+pub fn expect_wal() -> ExitCode {
+    ExitCode::from(decide_exit(ask(&Layout::pod().agent_socket(), &Request::ExpectWal, Some(PATIENCE))))
+}
+
 /// Whether no recovery ends for want of this file.
 fn has_other_source(pgdata: &Path, dest: &str) -> bool {
     Path::new(dest).is_absolute() || pgdata.join("standby.signal").exists()

@@ -49,6 +49,13 @@ pub(super) async fn fetch_for_follower(agent: &Agent, shared: &Shared, name: &st
     answer.inspect(|answer| feed.note(name, generation, answer)).unwrap_or(Answer::Absent)
 }
 
+/// Ends the long pauses of an idle standby. They grow again if no WAL arrives.
+pub(super) fn expect_wal(agent: &Agent) -> Answer {
+    tracing::info!("new WAL is expected, so the object store is asked more often");
+    agent.archive.feed.stay_awake();
+    Answer::Done
+}
+
 /// The archive comes first: if it has the token's segment, the source has gone on, and the token is stale.
 async fn fetch_segment(agent: &Agent, shared: &Shared, source: &RecoverySource, name: &str, dest: &Path) -> Answer {
     let feed = &agent.archive.feed;

@@ -90,6 +90,7 @@ async fn converse(agent: &Agent, shared: &Shared, stream: UnixStream) -> io::Res
             // The server has stopped. Its file must not arrive later, in the place of one that the next server asks for.
             Err(error) = read.read_u8() => return Err(error),
         },
+        Ok(Request::ExpectWal) => feed::expect_wal(agent),
         Err(error) => Answer::Failed(format!("malformed request: {error}")),
     };
     let mut text = serde_json::to_vec(&answer).map_err(io::Error::other)?;

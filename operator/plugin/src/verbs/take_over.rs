@@ -12,7 +12,7 @@ use self::{
     checks::{check_pair, check_standby, describe_reached, find_reached},
     losses::{UNKNOWN_LOSSES, observe_losses},
     progress::{judge_promotion, judge_retirement},
-    proof::{await_replay, find_goal},
+    proof::prove_replay,
     token::{Stage, build_note, note_token},
 };
 use super::gitops::refuse_if_managed;
@@ -81,7 +81,7 @@ async fn run_move(session: &Session, change: &Change, standby: &Value, at_source
 
     let all_steps = async {
         if !is_retiring {
-            await_replay(session, &source, standby.name(), find_goal(&source, primary).await?).await?;
+            prove_replay(session, &source, primary, standby).await?;
         }
         session.note_unfinished(
             "The source may have stopped. Run this command again to finish the regional switchover.".to_owned(),

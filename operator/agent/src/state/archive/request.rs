@@ -1,4 +1,4 @@
-//! What archive_command and restore_command ask the agent over its socket, one line of JSON each, and its answers.
+//! What archive_command, restore_command and the plugin ask the agent over its socket, one line of JSON each, and its answers.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +20,8 @@ pub enum Request {
         /// Where to put it (`%p`): relative to PGDATA, or absolute where pg_rewind asks.
         path: String,
     },
+    /// The source of this standby is about to archive WAL that somebody waits for.
+    ExpectWal,
 }
 
 /// What the agent answers.

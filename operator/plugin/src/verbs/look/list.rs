@@ -19,15 +19,13 @@ use crate::{
     cli::{Before, Look},
     entry_id::{EntrySpan, Position},
     error::{DONE, Error, Result},
-    exec::{EXEC, Instance, Server, describe_failure, failed_to_run},
+    exec::{EXEC, Instance, PROGRAM, Server, describe_failure, failed_to_run},
     json::Fields,
     session::Session,
     terminal, time,
     verbs::require_store,
 };
 
-/// The init container puts it there.
-const PROGRAM: &str = "/run/pgherd/bin/pgherd";
 /// With this exit code the program refuses its command line.
 const UNKNOWN_COMMAND: i32 = 2;
 const DEFAULT_MIN_ROWS: u64 = 1000;

@@ -1,17 +1,22 @@
 //! Before the source stops, its standby must replay WAL that the source has just written. No comparison of the two specs can show that
 //! they mean the same archive.
 
-use std::time::{Duration, Instant};
+use std::{
+    convert::Infallible,
+    time::{Duration, Instant},
+};
 
+use futures::future::join_all;
 use serde_json::Value;
 
 use crate::{
     api::CLUSTERS,
     entry_id::Position,
     error::{Error, Result},
-    exec::{Instance, Server},
+    exec::{Instance, PROGRAM, Server, describe_failure, failed_to_run},
     json::Fields,
     session::Session,
+    terminal,
     wait::{self, Step},
 };
 
@@ -23,8 +28,40 @@ const WRITE: &str = "SET synchronous_commit = local;
     SELECT json_build_object('lsn', pg_current_wal_insert_lsn(), 'transaction', pg_current_xact_id());
     DO 'BEGIN PERFORM pg_switch_wal(); END'";
 
+/// Waits until the standby has replayed the source's newest WAL. `primary` is the source's, if the user may run SQL there.
+pub(super) async fn prove_replay(
+    session: &Session,
+    source: &Value,
+    primary: Option<Instance<'_>>,
+    standby: &Value,
+) -> Result<()> {
+    let proof = async { await_replay(session, source, standby.name(), find_goal(source, primary).await?).await };
+    tokio::select! {
+        proven = proof => proven,
+        never = announce_wal(session, standby) => match never {},
+    }
+}
+
+/// An idle standby asks its store seldom, so its instances are told that WAL is coming. This only saves time, so the proof never waits for it.
+async fn announce_wal(session: &Session, standby: &Value) -> Infallible {
+    let tell = async |member: &Value| {
+        let program = Instance { session, pod: member.text("pod") }.start(&[PROGRAM, "expect-wal"], None)?;
+        let output = program.wait_with_output().await.map_err(failed_to_run)?;
+        if output.status.success() { Ok(()) } else { Err(Error::Failed(describe_failure(&output))) }
+    };
+    let answers = join_all(standby.items("status.members").iter().map(tell)).await;
+    // The status shows the instance that is furthest ahead, so one instance is enough.
+    if !answers.iter().any(Result::is_ok)
+        && let Some(Err(error)) = answers.first()
+    {
+        let name = standby.name();
+        terminal::warn(&format!("{name} could not be told to expect new WAL, so it may notice it later: {error}"));
+    }
+    std::future::pending().await
+}
+
 /// The position that the standby must pass. If the user may not run SQL on the primary, it is the last one that the source has archived.
-pub(super) async fn find_goal(source: &Value, primary: Option<Instance<'_>>) -> Result<Position> {
+async fn find_goal(source: &Value, primary: Option<Instance<'_>>) -> Result<Position> {
     let goal = match primary {
         Some(primary) => Position::parse(primary.query("postgres", WRITE, &[]).await?.text("lsn")),
         None => Position::parse(source.text("status.backup.latestLsn")),
@@ -34,7 +71,7 @@ pub(super) async fn find_goal(source: &Value, primary: Option<Instance<'_>>) -> 
 }
 
 /// Waits until the standby has replayed the source's WAL at `goal`.
-pub(super) async fn await_replay(session: &Session, source: &Value, standby: &str, goal: Position) -> Result<()> {
+async fn await_replay(session: &Session, source: &Value, standby: &str, goal: Position) -> Result<()> {
     let (mut position, mut since) = (None, Instant::now());
     let judge = async |standby: &Value| {
         if find_position(standby) != position {
