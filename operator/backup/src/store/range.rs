@@ -6,16 +6,12 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use futures::{TryStreamExt, stream::BoxStream};
-use tokio::time::timeout;
 
 use super::{
     ObjectStore, StoreError, StoreSource,
     backend::Body,
-    read::{BODY_TIMEOUT, BodyError},
+    read::{BodyError, Pieces, next_piece},
 };
-
-type Pieces = BoxStream<'static, Result<Bytes, StoreSource>>;
 
 /// See the module. The first read sends the request.
 pub(crate) struct RangeReader<'a> {
@@ -82,7 +78,7 @@ async fn ask(store: &ObjectStore, key: &str, range: &Range<u64>) -> Result<(Byte
 /// At least one byte.
 async fn receive_piece(pieces: &mut Pieces) -> Result<Bytes, StoreSource> {
     loop {
-        let piece = timeout(BODY_TIMEOUT, pieces.try_next()).await??.ok_or("the body is shorter than announced")?;
+        let piece = next_piece(pieces).await?.ok_or("the body is shorter than announced")?;
         if !piece.is_empty() {
             return Ok(piece);
         }

@@ -16,7 +16,7 @@ pub const MAX_WHOLE_BYTES: u64 = (1 << 30) + (64 << 20);
 /// A body that stops in the middle is asked for again this often.
 const BODY_ATTEMPTS: usize = 5;
 /// Each piece of a body must come within this time.
-pub(super) const BODY_TIMEOUT: Duration = Duration::from_secs(180);
+const BODY_TIMEOUT: Duration = Duration::from_secs(180);
 
 pub(super) enum BodyError {
     Answer(StoreError),
@@ -125,6 +125,9 @@ impl ObjectStore {
     }
 }
 
+/// The bytes of an answer, as they arrive.
+pub(super) type Pieces = BoxStream<'static, Result<Bytes, StoreSource>>;
+
 /// Takes the body as it comes, and never more of it than was announced or is allowed.
 async fn collect(answer: Body, limit: u64) -> Result<(Vec<u8>, Notes), BodyError> {
     let Body { length: announced, notes, mut pieces } = answer;
@@ -133,7 +136,7 @@ async fn collect(answer: Body, limit: u64) -> Result<(Vec<u8>, Notes), BodyError
     }
     let mut bytes = Vec::with_capacity(usize::try_from(announced.unwrap_or_default()).unwrap_or_default());
     let read = async {
-        while let Some(piece) = next_piece(&mut pieces).await? {
+        while let Some(piece) = next_piece(&mut pieces).await.map_err(BodyError::Broken)? {
             if (bytes.len() + piece.len()) as u64 > limit {
                 return Err(BodyError::TooLong);
             }
@@ -151,9 +154,8 @@ async fn collect(answer: Body, limit: u64) -> Result<(Vec<u8>, Notes), BodyError
 }
 
 /// A body may take any time, as long as it keeps coming.
-async fn next_piece(pieces: &mut BoxStream<'static, Result<Bytes, StoreSource>>) -> Result<Option<Bytes>, BodyError> {
-    let piece = tokio::time::timeout(BODY_TIMEOUT, pieces.try_next()).await;
-    piece.map_err(|silence| BodyError::Broken(Box::new(silence)))?.map_err(BodyError::Broken)
+pub(super) async fn next_piece(pieces: &mut Pieces) -> Result<Option<Bytes>, StoreSource> {
+    tokio::time::timeout(BODY_TIMEOUT, pieces.try_next()).await?
 }
 
 #[cfg(test)]

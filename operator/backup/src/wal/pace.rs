@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use pgherd_core::backup::windows::PARALLELISM;
 use tokio::time::Instant;
 
 /// A transfer that takes longer narrows the window. This is well below every timeout of a transfer.
@@ -13,7 +14,7 @@ const SLOW: Duration = Duration::from_secs(15);
 /// Slow transfers that succeed keep this width: the limit may be that of each connection, and not that of the link.
 const STEADY: usize = 4;
 /// No window is wider.
-const WIDEST: usize = 128;
+const WIDEST: usize = *PARALLELISM.end() as usize;
 
 /// The width that recent transfers allow. Clones share it.
 #[derive(Clone, Debug)]
