@@ -138,7 +138,7 @@ impl Elector {
         }
     }
 
-    /// Renews until leadership is lost. A late renewal only pauses it, as long as the Lease shows that nobody else has led.
+    /// Renews until leadership is lost. A renewal that is not answered in time only pauses it, as long as the Lease shows that nobody else has led.
     pub async fn hold(&mut self) {
         let mut ticks = interval(RENEW);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -264,7 +264,10 @@ impl Elector {
         let slowdown = self.answers.iter().copied().max().unwrap_or_default();
         if slowdown != self.leadership.slowdown() {
             let lease_seconds = slowdown.stretch(LEASE).as_secs();
-            tracing::info!(lease_seconds, "the time limits now follow another pace of the API server");
+            tracing::info!(
+                lease_seconds,
+                "the API server answers more slowly or more quickly than before, so the Lease has a new duration"
+            );
             self.leadership.set_slowdown(slowdown);
         }
     }

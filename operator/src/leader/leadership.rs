@@ -34,7 +34,8 @@ impl Leadership {
         self.elapsed() < self.state.borrow().until
     }
 
-    /// Returns at once while this process leads. After a late renewal it waits for the next one, which succeeds only if nobody else has led.
+    /// Returns at once while this process leads. If the Lease was not renewed in time, it waits for the next renewal, which succeeds
+    /// only if nobody else has led.
     pub async fn await_lead(&self) {
         let mut states = self.state.subscribe();
         // An error would mean that the sender is gone, and `self` holds it.

@@ -5,7 +5,6 @@ use std::{path::Path, time::Duration};
 use pgherd_backup::{store::ObjectStore, wal};
 use pgherd_core::{
     backup::windows::Beside,
-    headway::Headway,
     postgres::timeline::{TimelineHistory, TimelineId},
 };
 use tokio::time::{Instant, sleep};
@@ -106,7 +105,7 @@ async fn insist<F>(agent: &Agent, name: &str, patience: Duration, attempt: impl 
 where
     F: Future<Output = Result<Answer, Refusal>>,
 {
-    let (headway, mut remark) = (Headway::<(), _>::new(Instant::now()), agent.board.remark());
+    let (began, mut remark) = (Instant::now(), agent.board.remark());
     let waiting = format!("waiting for the object store to deliver the WAL file {name}");
     loop {
         let mut running = Box::pin(attempt());
@@ -118,10 +117,10 @@ where
             }
         };
         match outcome {
-            Err(refusal) if refusal.fault.is_some() && !headway.has_stalled(patience, Instant::now()) => {
+            Err(refusal) if refusal.fault.is_some() && began.elapsed() < patience => {
                 tracing::warn!(file = name, error = refusal.text, "waiting for the object store");
                 remark.say(format!("{waiting}: {}", refusal.text));
-                sleep((headway.idle(Instant::now()) / 4).clamp(PAUSES.0, PAUSES.1)).await;
+                sleep((began.elapsed() / 4).clamp(PAUSES.0, PAUSES.1)).await;
             }
             outcome => return outcome.unwrap_or_else(Answer::from),
         }

@@ -15,7 +15,8 @@ use crate::{commands::backup::outcome::BackupFailure, kubernetes::owner::is_cont
 
 const STALL_HOURS: i64 = 48;
 
-/// The Job and the Backup's status keep the times, so a new operator counts on where the last one stopped.
+/// The Job and the Backup's status keep the times, so a new operator counts on where the last one stopped. A time in the future is believed
+/// here, because a wrong clock must not end a backup that advances. The cluster's status warns of such a time.
 fn has_stalled(job: &Job, status: Option<&BackupStatus>, now: Timestamp) -> bool {
     let progress = status.and_then(|status| status.last_progress_time.as_ref()?.parse::<Timestamp>().ok());
     let advanced_at = job.creation_timestamp().map(|time| time.0).max(progress);
