@@ -28,6 +28,8 @@ const PARTS: Width = Width { floor: 3, usual: 48 };
 const RANGES: Width = Width { floor: 4, usual: 64 };
 const WAL_FILES: u32 = 32;
 const WAL_FLOOR_BYTES: u64 = 64 * MIB;
+/// Uploads free many large buffers, which the allocator keeps for a while. With this window, the archiver's process stays below 512 MiB.
+const ARCHIVER_MOST_BYTES: u64 = 256 * MIB;
 /// The least room for the WAL that waits for its place in a backup.
 pub const HELD_WAL_FLOOR_BYTES: u64 = MIB;
 
@@ -106,7 +108,8 @@ impl Allowance {
     #[must_use]
     pub fn wal(self, beside: Beside) -> WalWindow {
         let files = to_count(self.parallelism.unwrap_or(WAL_FILES).into());
-        WalWindow { files, bytes: self.share(beside).max(WAL_FLOOR_BYTES) }
+        let most = if beside == Beside::Server { ARCHIVER_MOST_BYTES } else { MOST_BYTES };
+        WalWindow { files, bytes: self.share(beside).clamp(WAL_FLOOR_BYTES, most) }
     }
 
     /// The bytes for one window.
@@ -157,7 +160,7 @@ mod tests {
         assert_eq!(windows(Some(256), None), [18, 24, 4, 4]);
         assert_eq!(windows(Some(1 << 10), None), [48, 64, 8, 4]);
         assert_eq!(windows(Some(4 << 10), None), [48, 64, 28, 16]);
-        assert_eq!(windows(Some(1 << 20), None), [48, 64, 28, 28]);
+        assert_eq!(windows(Some(1 << 20), None), [48, 64, 28, 16]);
     }
 
     #[test]
