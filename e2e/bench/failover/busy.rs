@@ -7,7 +7,7 @@ use pgherd_e2e::{
     Result,
     cluster::Cluster,
     kubectl::{apply, run},
-    namespace,
+    namespace::with_namespace,
     writer::WriterPod,
 };
 use serde_json::json;
@@ -19,7 +19,10 @@ const LASTS: Duration = Duration::from_secs(600);
 
 /// One cluster in mode `Required` under a writer, and one in `Off`.
 pub(crate) async fn measure(client: &kube::Client) -> Result<()> {
-    namespace::recreate(NAMESPACE).await?;
+    with_namespace(NAMESPACE, async |_| measure_in_namespace(client).await).await
+}
+
+async fn measure_in_namespace(client: &kube::Client) -> Result<()> {
     let mut clusters = Vec::new();
     for (name, mode) in [("required", "Required"), ("async", "Off")] {
         let spec = json!({"version": 17, "instances": 3, "storage": {"size": "1Gi"}, "synchronous": {"mode": mode}});
@@ -48,6 +51,5 @@ pub(crate) async fn measure(client: &kube::Client) -> Result<()> {
         ledger.longest_gap_ms
     );
     println!("{result}");
-    namespace::remove(NAMESPACE).await?;
     if (given_up, lost) == (0, 0) { Ok(()) } else { Err(result.into()) }
 }

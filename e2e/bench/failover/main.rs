@@ -15,6 +15,7 @@ mod ways;
 
 use clap::Parser;
 use figures::{Figures, Run};
+use futures::FutureExt;
 use pgherd_e2e::{
     Result,
     cluster::{self, Cluster},
@@ -47,6 +48,12 @@ struct Cli {
     only: Vec<String>,
 }
 
+impl Cli {
+    fn is_chosen(&self, name: &str) -> bool {
+        self.only.is_empty() || self.only.iter().any(|prefix| name.starts_with(prefix))
+    }
+}
+
 #[tokio::main]
 async fn main() -> Result<()> {
     let cli = Cli::parse();
@@ -59,9 +66,7 @@ async fn main() -> Result<()> {
     apply(NAMESPACE, &CLUSTER.replace("Required", &json!(cli.mode).to_string())).await?;
     let cluster = Cluster::new(&client, NAMESPACE, "b");
     let mut all = Vec::new();
-    for way in
-        Way::ALL.iter().filter(|way| cli.only.is_empty() || cli.only.iter().any(|name| way.name().starts_with(name)))
-    {
+    for way in Way::ALL.iter().filter(|way| cli.is_chosen(way.name())) {
         let mut figures = Figures::new(*way);
         for number in 1..=cli.runs {
             match run_once(&cluster, *way).await {
@@ -87,24 +92,19 @@ async fn main() -> Result<()> {
     let lost: u64 = all.iter().flat_map(|figures| &figures.runs).map(|run| run.lost).sum();
     namespace::remove(NAMESPACE).await?;
     let mut wrong = figures::missed(&all);
-    let is_chosen = |way: &str| cli.only.is_empty() || cli.only.iter().any(|name| way.starts_with(name));
-    if is_chosen(upgrade::NAME) {
-        wrong.extend(upgrade::measure(&client).await.err().map(|error| error.to_string()));
-    }
-    if is_chosen(migration::NAME) {
-        wrong.extend(migration::measure(&client).await.err().map(|error| error.to_string()));
-    }
-    if is_chosen(planned_move::NAME) {
-        wrong.extend(planned_move::measure(&client).await.err().map(|error| error.to_string()));
-    }
-    if is_chosen(restore::NAME) {
-        wrong.extend(restore::measure(&client).await.err().map(|error| error.to_string()));
-    }
-    if is_chosen(reset::NAME) {
-        wrong.extend(reset::measure(&client).await.err().map(|error| error.to_string()));
-    }
-    if is_chosen(busy::NAME) {
-        wrong.extend(busy::measure(&client).await.err().map(|error| error.to_string()));
+    let parts = [
+        (upgrade::NAME, upgrade::measure(&client).boxed_local()),
+        (migration::NAME, migration::measure(&client).boxed_local()),
+        (planned_move::NAME, planned_move::measure(&client).boxed_local()),
+        (restore::NAME, restore::measure(&client).boxed_local()),
+        (reset::NAME, reset::measure(&client).boxed_local()),
+        (busy::NAME, busy::measure(&client).boxed_local()),
+    ];
+    for (name, part) in parts.into_iter().filter(|(name, _)| cli.is_chosen(name)) {
+        if let Err(error) = part.await {
+            println!("{name} failed: {error}");
+            wrong.push(error.to_string());
+        }
     }
     if lost > 0 {
         wrong.push(format!("{lost} acknowledged rows are missing"));

@@ -2,7 +2,14 @@
 
 use std::time::Instant;
 
-use pgherd_e2e::{Result, cluster::Cluster, kubectl::apply, namespace, postgres::psql, writer::WriterPod};
+use pgherd_e2e::{
+    Result,
+    cluster::Cluster,
+    kubectl::{apply, kubectl},
+    namespace::with_namespace,
+    postgres::psql,
+    writer::WriterPod,
+};
 use serde_json::json;
 
 use crate::{LOAD, upgrade::FILL};
@@ -12,6 +19,8 @@ const NAMESPACE: &str = "bench-migration";
 const GOAL_MS: u64 = 1_000;
 /// There and back, so many times each.
 const ROUNDS: usize = 5;
+/// The first copy can take longer than the usual waits allow.
+const COPY_TIMEOUT: &str = "--timeout=30m";
 
 fn manifest(name: &str, version: u32, more: &str) -> String {
     format!(
@@ -23,7 +32,10 @@ fn manifest(name: &str, version: u32, more: &str) -> String {
 
 /// From 15 to 17 and back, over and over.
 pub(crate) async fn measure(client: &kube::Client) -> Result<()> {
-    namespace::recreate(NAMESPACE).await?;
+    with_namespace(NAMESPACE, async |_| measure_in_namespace(client).await).await
+}
+
+async fn measure_in_namespace(client: &kube::Client) -> Result<()> {
     apply(NAMESPACE, &manifest("old", 15, "")).await?;
     let old = Cluster::new(client, NAMESPACE, "old");
     old.wait_ready(2).await?;
@@ -31,6 +43,8 @@ pub(crate) async fn measure(client: &kube::Client) -> Result<()> {
     let writer = WriterPod::start_with(client, NAMESPACE, "old", "none", LOAD).await?;
     apply(NAMESPACE, &manifest("new", 17, "  migration: {from: {clusterRef: {name: old}}}\n")).await?;
     let (new, begun) = (Cluster::new(client, NAMESPACE, "new"), Instant::now());
+    let following = "--for=jsonpath={.status.migration.phase}=Following";
+    kubectl(NAMESPACE, &["wait", following, "pgc/new", COPY_TIMEOUT]).await?;
     new.wait_migration("Following").await?;
     println!("{NAME}: all was copied after {} s", begun.elapsed().as_secs());
     let mut gaps = Vec::new();
@@ -44,7 +58,6 @@ pub(crate) async fn measure(client: &kube::Client) -> Result<()> {
     let verified = writer.verify().await?;
     let lost = verified.lost + verified.lists.lost + verified.phantom;
     println!("{NAME}: {gaps:?} ms without a write, {lost} rows lost or doubled");
-    namespace::remove(NAMESPACE).await?;
     match gaps.iter().max() {
         Some(longest) if *longest <= GOAL_MS && lost == 0 => Ok(()),
         longest => {

@@ -5,7 +5,7 @@ use pgherd_e2e::{
     Result,
     cluster::{Cluster, PATIENCE},
     kubectl::{apply, kubectl, run},
-    namespace,
+    namespace::with_namespace,
     postgres::major,
     wait::{Look, until},
 };
@@ -20,7 +20,10 @@ const PROBE: &str = "psql -Xqc 'SET statement_timeout = 77000' && psql -XAtc 'SH
 
 /// Turns the reset on and off in turns, and prints the transactions a second of each run.
 pub(crate) async fn measure(client: &kube::Client) -> Result<()> {
-    namespace::recreate(NAMESPACE).await?;
+    with_namespace(NAMESPACE, async |_| measure_in_namespace(client).await).await
+}
+
+async fn measure_in_namespace(client: &kube::Client) -> Result<()> {
     let spec = json!({
         "version": major().parse::<u32>()?, "instances": 1, "storage": {"size": "1Gi"}, "pooler": {"mode": "Transaction", "instances": 1},
     });
@@ -41,7 +44,7 @@ pub(crate) async fn measure(client: &kube::Client) -> Result<()> {
             with / without
         );
     }
-    namespace::remove(NAMESPACE).await
+    Ok(())
 }
 
 /// A new pod has the setting sooner than the kubelet would bring it to the old one.

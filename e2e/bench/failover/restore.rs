@@ -11,7 +11,7 @@ use pgherd_e2e::{
     Result,
     cluster::{Cluster, PATIENCE, describe, wait_backup},
     kubectl::{apply, kubectl},
-    namespace,
+    namespace::with_namespace,
     postgres::{position, psql},
     store,
     store_faults::{Rule, StoreFault, StoreProxy},
@@ -36,7 +36,11 @@ const BATCH: &str =
 
 /// Measures one restore of a single instance.
 pub(crate) async fn measure(client: &kube::Client) -> Result<()> {
-    namespace::recreate(NAMESPACE).await?;
+    let outcome = with_namespace(NAMESPACE, async |_| measure_in_namespace(client).await).await;
+    outcome.and(store::forget(NAMESPACE).await)
+}
+
+async fn measure_in_namespace(client: &kube::Client) -> Result<()> {
     store::forget(NAMESPACE).await?;
     store::provide_credentials(client, NAMESPACE).await?;
     let proxy = StoreProxy::start(client, NAMESPACE).await?;
@@ -57,8 +61,6 @@ pub(crate) async fn measure(client: &kube::Client) -> Result<()> {
     let replay = observe_replay().await?.as_secs_f64();
     let ratio = outage / replay;
     println!("{NAME}: {total:.1} s in all, {outage:.1} s without a write, {replay:.1} s of replay, ratio {ratio:.2}");
-    namespace::remove(NAMESPACE).await?;
-    store::forget(NAMESPACE).await?;
     if ratio <= GOAL { Ok(()) } else { Err(format!("{NAME}: the ratio is {ratio:.2} (goal {GOAL})").into()) }
 }
 

@@ -4,7 +4,7 @@ use pgherd_e2e::{
     Result,
     cluster::{Cluster, PATIENCE, describe},
     kubectl::apply,
-    namespace,
+    namespace::with_namespace,
     postgres::psql,
     wait::{Look, until},
     writer::WriterPod,
@@ -23,7 +23,10 @@ pub(crate) const FILL: &str = "CREATE TABLE filler AS SELECT n, repeat(md5(n::te
 
 /// From 15 to 17, once.
 pub(crate) async fn measure(client: &kube::Client) -> Result<()> {
-    namespace::recreate(NAMESPACE).await?;
+    with_namespace(NAMESPACE, async |_| measure_in_namespace(client).await).await
+}
+
+async fn measure_in_namespace(client: &kube::Client) -> Result<()> {
     apply(NAMESPACE, CLUSTER).await?;
     let cluster = Cluster::new(client, NAMESPACE, "u");
     cluster.wait_ready(3).await?;
@@ -42,7 +45,6 @@ pub(crate) async fn measure(client: &kube::Client) -> Result<()> {
     writer.set_paused(true).await?;
     let verified = writer.verify().await?;
     println!("{NAME}: {} ms without a write, {} rows lost", ledger.longest_gap_ms, verified.lost);
-    namespace::remove(NAMESPACE).await?;
     match (verified.lost, ledger.longest_gap_ms) {
         (0, ..=GOAL_MS) => Ok(()),
         (lost, gap) => Err(format!("{NAME}: {gap} ms without a write (goal {GOAL_MS}), {lost} rows lost").into()),
