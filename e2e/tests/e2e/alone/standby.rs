@@ -54,18 +54,22 @@ async fn a_standby_follows_a_failover_and_takes_over_after_its_source_is_lost() 
 async fn three_moves_there_and_back_lose_no_row_and_make_no_copy() -> Result<()> {
     in_regions("e2e-moves", async |mut regions| {
         let data = regions.identify_data().await?;
+        let mut was_woken = false;
         for _ in 0..6 {
             regions.writer.reset_gap().await?;
             print!("{}", regions.take_over().await?);
             println!("{} ms without a write", regions.writer.wait_progress(20).await?.longest_gap_ms);
-            let log = kubectl(&regions.standby.cluster.namespace, &["logs", "c-0", "-c", "postgres"]).await?;
-            claim(log.contains("new WAL is expected"), || "the standby was not told to expect WAL".to_owned())?;
+            for pod in ["c-0", "c-1"] {
+                let log = kubectl(&regions.standby.cluster.namespace, &["logs", pod, "-c", "postgres"]).await?;
+                was_woken |= log.contains("new WAL is expected");
+            }
             regions.bring_back().await?;
             let now = regions.identify_data().await?;
             claim(now == data, || format!("data was copied: it was {data:?}, and is {now:?}"))?;
         }
         println!("all {} acknowledged rows are on both sides", regions.check_rows().await?);
-        Ok(())
+        // The plugin does not wait until an instance is told, so a single switchover may tell none.
+        claim(was_woken, || "the standby was never told to expect WAL".to_owned())
     })
     .await
 }
