@@ -7,13 +7,13 @@ use pgherd_e2e::{
     Result,
     certificates::{put_certificate, put_certificate_until},
     cluster::{Cluster, PATIENCE},
-    kubectl::apply,
+    kubectl::{apply, kubectl},
     postgres::psql,
     wait::{Look, until},
 };
 
 use crate::{
-    checks::{claim, fail_over, take_backup, wait_answer, wait_complaint},
+    checks::{claim, take_backup, wait_answer, wait_complaint},
     in_namespace, manifests,
 };
 
@@ -48,7 +48,7 @@ async fn an_expired_certificate_stops_no_restart_no_backup_and_no_replica() -> R
         let reason = wait_complaint(&cluster, CONDITION, "the instances present pgherd's own").await?;
         claim(reason == "CertificateExpired", || format!("the expiry is reported as {reason}"))?;
 
-        fail_over(&cluster, 1).await?;
+        restart(&cluster).await?;
         wait_answer(&cluster, "SELECT count(*) FROM orders", "1000").await?;
         take_backup(client, namespace, "b", "c").await?;
         cluster.scale(2).await?;
@@ -62,4 +62,16 @@ async fn an_expired_certificate_stops_no_restart_no_backup_and_no_replica() -> R
         .await
     })
     .await
+}
+
+/// A single instance that restarts begins a new term, but the status records no failover.
+async fn restart(cluster: &Cluster) -> Result<()> {
+    let before = cluster.status().await?.term;
+    kubectl(&cluster.namespace, &["delete", "pod", "c-0"]).await?;
+    until("the instance to serve again", PATIENCE, async || {
+        let term = cluster.status().await?.term;
+        Ok(if term > before { Look::Done(()) } else { Look::NotYet(format!("the term is {term:?}")) })
+    })
+    .await?;
+    cluster.wait_ready(1).await.map(drop)
 }
