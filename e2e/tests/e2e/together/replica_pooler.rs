@@ -54,11 +54,14 @@ async fn readers_leave_a_replica_that_was_promoted() -> Result<()> {
     .await
 }
 
-/// Cancels sixteen queries as Ctrl-C does, and prints how many of them ended for that.
+/// Cancels sixteen queries as Ctrl-C does, each once its notice shows that it runs, and prints how many of them ended for that.
 const CANCEL: &str = r#"
 export PGPASSWORD=$(cat /etc/app/password)
 for _ in $(seq 16); do
-  timeout -s INT 2 psql -X -h c-pooler-ro -U app -c 'SELECT pg_sleep(5)' app 2>&1 || true
+  exec 3< <(exec psql -X -h c-pooler-ro -U app -c "DO 'BEGIN RAISE NOTICE ''running''; PERFORM pg_sleep(20); END'" app 2>&1 </dev/null)
+  read -r -u 3
+  kill -INT $!
+  cat <&3
 done | grep -c 'due to user request'
 "#;
 
@@ -81,7 +84,7 @@ async fn cancel_requests_arrive_and_readers_leave_a_replica_that_is_behind() -> 
         })
         .await?;
         let cancelled = toolbox.bash(CANCEL).await?;
-        claim(cancelled.trim() == "16", || format!("{cancelled} of 16 queries were cancelled"))?;
+        claim(cancelled.trim() == "16", || format!("{} of 16 queries were cancelled", cancelled.trim()))?;
 
         // Without a serving replica, the poolers must give no old rows either.
         for (replica, expected) in replicas.into_iter().zip(["f", "refused"]) {
