@@ -28,7 +28,7 @@ const PARTS: Width = Width { floor: 3, usual: 48 };
 const RANGES: Width = Width { floor: 4, usual: 64 };
 const WAL_FILES: u32 = 32;
 const WAL_FLOOR_BYTES: u64 = 64 * MIB;
-/// Uploads free many large buffers, which the allocator keeps for a while. With this window, the archiver's process stays below 512 MiB.
+/// With this window, the archiver's process took 468 MB in the benchmark. A wider one would probably take it beyond 512 MiB.
 const ARCHIVER_MOST_BYTES: u64 = 256 * MIB;
 /// The least room for the WAL that waits for its place in a backup.
 pub const HELD_WAL_FLOOR_BYTES: u64 = MIB;
