@@ -148,3 +148,12 @@ pub(crate) async fn fail_over(cluster: &Cluster, instances: u32) -> Result<()> {
     cluster.wait_term_after(before.term, PATIENCE).await?;
     cluster.wait_ready(instances).await.map(drop)
 }
+
+/// Waits until a term after `before` has begun. This needs no record of a failover, because an instance that only restarts leaves none.
+pub(crate) async fn wait_new_term(cluster: &Cluster, before: Option<u64>) -> Result<()> {
+    until("a new pod to begin a term", PATIENCE, async || {
+        let term = cluster.status().await?.term;
+        Ok(if term > before { Look::Done(()) } else { Look::NotYet(format!("the term is {term:?}")) })
+    })
+    .await
+}

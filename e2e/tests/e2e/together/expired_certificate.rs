@@ -13,7 +13,7 @@ use pgherd_e2e::{
 };
 
 use crate::{
-    checks::{claim, take_backup, wait_answer, wait_complaint},
+    checks::{claim, take_backup, wait_answer, wait_complaint, wait_new_term},
     in_namespace, manifests,
 };
 
@@ -48,7 +48,10 @@ async fn an_expired_certificate_stops_no_restart_no_backup_and_no_replica() -> R
         let reason = wait_complaint(&cluster, CONDITION, "the instances present pgherd's own").await?;
         claim(reason == "CertificateExpired", || format!("the expiry is reported as {reason}"))?;
 
-        restart(&cluster).await?;
+        let before = cluster.status().await?.term;
+        kubectl(namespace, &["delete", "pod", "c-0"]).await?;
+        wait_new_term(&cluster, before).await?;
+        cluster.wait_ready(1).await?;
         wait_answer(&cluster, "SELECT count(*) FROM orders", "1000").await?;
         take_backup(client, namespace, "b", "c").await?;
         cluster.scale(2).await?;
@@ -62,16 +65,4 @@ async fn an_expired_certificate_stops_no_restart_no_backup_and_no_replica() -> R
         .await
     })
     .await
-}
-
-/// A single instance that restarts begins a new term, but the status records no failover.
-async fn restart(cluster: &Cluster) -> Result<()> {
-    let before = cluster.status().await?.term;
-    kubectl(&cluster.namespace, &["delete", "pod", "c-0"]).await?;
-    until("the instance to serve again", PATIENCE, async || {
-        let term = cluster.status().await?.term;
-        Ok(if term > before { Look::Done(()) } else { Look::NotYet(format!("the term is {term:?}")) })
-    })
-    .await?;
-    cluster.wait_ready(1).await.map(drop)
 }

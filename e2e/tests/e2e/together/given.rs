@@ -2,16 +2,15 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::Cluster,
     kubectl::{apply, kubectl},
     postgres::psql,
-    wait::{Look, until},
 };
 use serde_json::json;
 
 use super::verification::{verify, wait_verified};
 use crate::{
-    checks::{claim, fail_over, take_backup, wait_answer, wait_complaint},
+    checks::{claim, fail_over, take_backup, wait_answer, wait_complaint, wait_new_term},
     in_namespace, manifests,
 };
 
@@ -89,11 +88,7 @@ async fn pods_whose_account_was_created_again_are_replaced_without_a_loss() -> R
                 claim(reason == "AccountMissing" && message.contains("ServiceAccount database"), || message.clone())?;
             }
             kubectl(namespace, &["create", "serviceaccount", "database"]).await?;
-            until("a new pod to begin a term", PATIENCE, async || {
-                let term = cluster.status().await?.term;
-                Ok(if term > before.term { Look::Done(()) } else { Look::NotYet(format!("{term:?}")) })
-            })
-            .await?;
+            wait_new_term(&cluster, before.term).await?;
             cluster.wait_ready(2).await?;
             wait_answer(&cluster, "SELECT count(*) FROM orders", "1000").await?;
         }
