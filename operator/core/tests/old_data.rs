@@ -40,7 +40,8 @@ impl Case {
         let (mut register, pods) = example::cluster();
         (register.quorum.acks, register.released) = (acks, true);
         let point = |lsn| Some(WalPoint { timeline: TimelineId(3), lsn: Lsn(lsn) });
-        let mark = Mark { term: Term(2), flushed: point(FLUSHED), acknowledged: point(ACKNOWLEDGED), is_final: false };
+        let mark =
+            Mark { term: Term(2), flushed: point(FLUSHED), acknowledged: point(ACKNOWLEDGED), ..Mark::default() };
         Self { register, pods, mark: Some(mark) }
     }
 
@@ -143,6 +144,18 @@ fn an_asynchronous_failover_accepts_a_replica_that_lags_but_not_a_cluster_that_h
     assert!(matches!(case.winner(&[report(1, OLD)]), Ok((_, Some(1..)))));
     assert!(matches!(case.winner(&[report(0, OLD), report(1, ACKNOWLEDGED)]), Ok((pod, Some(1..))) if pod == "c-1"));
     assert_eq!(case.winner(&[report(0, OLD), report(1, OLD)]), Err(Obstacle::OldData));
+}
+
+#[test]
+fn beside_a_holder_with_old_data_a_replica_that_is_one_commit_newer_stays_closed() {
+    let snapshots = [report(0, OLD), report(1, OLD + 0x40)];
+    let mut case = Case::with_acks(0);
+    let mark = case.mark.expect("a mark");
+    for mark in [Mark { is_final: true, ..mark }, Mark { streamed: mark.acknowledged, ..mark }] {
+        case.mark = Some(mark);
+        assert_eq!(case.winner(&snapshots), Err(Obstacle::OldData), "{mark:?}");
+        assert!(matches!(case.winner(&[report(0, OLD), report(1, FLUSHED)]), Ok((pod, _)) if pod == "c-1"));
+    }
 }
 
 #[test]

@@ -4,11 +4,16 @@ use pgherd_core::{
     agent_api::{InstanceStatus, SlowPart, Slowness},
     cluster::{
         election::ElectionRules,
+        mark::Mark,
         register::{Holder, MemberId, Position, PrimaryStall, Register, Voter, VoterSet},
         slowness::{LASTING_MS, Silences, StallInput, StallVerdict, decide_stall, find_slowness, find_stall, is_hung},
         view::{ClusterView, PodView},
     },
-    postgres::lsn::Lsn,
+    postgres::{
+        content::WalPoint,
+        lsn::Lsn,
+        timeline::{TimelineHistory, TimelineId},
+    },
 };
 use serde_json::json;
 
@@ -111,6 +116,18 @@ fn a_replica_beyond_max_lag_is_no_successor() {
         |max_lag| ElectionRules { last: Position::end(Lsn(0x200)), max_lag: Some(max_lag), ..ElectionRules::default() };
     assert_eq!(Case { rules: rules(0x100), ..Case::new(1, 0) }.decide(), Some(StallVerdict::GiveUp));
     assert_eq!(Case { rules: rules(0xFF), ..Case::new(1, 0) }.decide(), Some(StallVerdict::NoSuccessor));
+}
+
+#[test]
+fn a_replica_that_was_not_streaming_is_no_successor() {
+    let decide = |streamed| {
+        let mut case = Case::new(1, 0);
+        case.replicas[0].history = Some(TimelineHistory::root(TimelineId(1)));
+        let streamed = Some(WalPoint { timeline: TimelineId(1), lsn: Lsn(streamed) });
+        case.rules.last.mark = Some(Mark { streamed, ..Mark::default() });
+        case.decide()
+    };
+    assert_eq!([0x100, 0x101].map(decide), [Some(StallVerdict::GiveUp), Some(StallVerdict::NoSuccessor)]);
 }
 
 #[test]

@@ -2,6 +2,8 @@
 //! failover without the fact that the rule rests on.
 #![allow(clippy::panic, reason = "a test fails by it; clippy knows only functions marked #[test] as tests")]
 
+#[path = "without_quorum/absence.rs"]
+mod absence;
 mod example;
 mod pods;
 
@@ -36,6 +38,7 @@ struct Case {
     register: Register,
     pods: Pods,
     waited_ms: u64,
+    rules: ElectionRules,
 }
 
 impl Case {
@@ -43,7 +46,8 @@ impl Case {
     fn silent() -> Self {
         let (mut register, pods) = example::cluster();
         register.quorum.acks = 0;
-        let mut case = Self { register, pods, waited_ms: 0 };
+        let rules = ElectionRules { last: Position::end(Lsn(END)), ..ElectionRules::default() };
+        let mut case = Self { register, pods, waited_ms: 0, rules };
         case.answer(None);
         case
     }
@@ -76,7 +80,7 @@ impl Case {
             seals,
             timings: &Timings::default(),
             delay_ms: 0,
-            rules: ElectionRules { last: Position::end(Lsn(END)), ..ElectionRules::default() },
+            rules: self.rules,
             waited_ms: self.waited_ms,
         })
     }
@@ -164,7 +168,7 @@ fn a_primary_whose_container_has_ended_is_awaited_like_one_that_has_crashed() {
 }
 
 #[test]
-fn a_former_primary_that_cannot_bring_its_data_back_is_not_waited_for() {
+fn a_streaming_replica_does_not_wait_for_a_former_primary_that_cannot_bring_its_data_back() {
     let status = Case::crashed().pods["c-0"].status.clone().expect("a status");
     for useless in [
         InstanceStatus { member: None, has_no_data: true, ..status.clone() },

@@ -217,9 +217,9 @@ impl Lease {
         self.register.borrow().as_ref().map(|seen| known_mark(&seen.lease)).unwrap_or_default()
     }
 
-    /// From now on this agent leads `term`, and renews. Nothing serves without that, so every primary has passed the gate.
-    pub fn lead(&self, _pass: Pass, term: Term, excused_until: Boottime) {
-        self.tenure.send_replace(Some(Tenure { term, duty: Duty::Serve { excused_until } }));
+    /// From now on this agent leads the pass's term, and renews. Nothing serves without that, so every primary has passed the gate.
+    pub fn lead(&self, pass: &Pass, excused_until: Boottime) {
+        self.tenure.send_replace(Some(Tenure { term: pass.term(), duty: Duty::Serve { excused_until } }));
     }
 
     /// From now on this agent renews `term` without the fence, while it makes the data directory. PostgreSQL must not run as a primary.

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use pgherd_backup::restore::RestoreProgress;
 use pgherd_core::{
     agent_api::InitdbOptions,
+    cluster::gate::Pass,
     postgres::{lsn::Lsn, timeline::TimelineHistory},
 };
 use tokio::sync::watch;
@@ -96,8 +97,8 @@ pub trait LocalSession: Send + Sync {
     async fn end_conflicts(&self) -> Result<u64, SqlError>;
     /// Ends the sessions of all clients. The server must have been told before to let no more in.
     async fn end_clients(&self) -> Result<(), SqlError>;
-    /// Ends the recovery; returns once the server takes writes.
-    async fn promote(&self) -> Result<(), SqlError>;
+    /// Ends the recovery; returns once the server takes writes. Only data that has passed the gate may do so.
+    async fn promote(&self, pass: &Pass) -> Result<(), SqlError>;
     async fn checkpoint(&self) -> Result<(), SqlError>;
     /// Fills most of the present WAL segment.
     async fn fill_segment(&self) -> Result<(), SqlError>;

@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use pgherd_core::cluster::gate::Pass;
 use tokio::{
     sync::OnceCell,
     time::{Instant, sleep},
@@ -88,7 +89,7 @@ impl LocalSession for OwnSession {
         end_clients(&self.session, &self.layout).await
     }
 
-    async fn promote(&self) -> Result<(), SqlError> {
+    async fn promote(&self, _pass: &Pass) -> Result<(), SqlError> {
         if !self.is("SELECT NOT pg_is_in_recovery() OR pg_promote(false)").await? {
             return Err(SqlError::Timeout);
         }

@@ -10,9 +10,10 @@ use std::{
 
 use pgherd_core::{
     agent_api::UpstreamSilence,
-    cluster::{mark::Mark, register::Term},
     cluster::{
-        register::{MemberId, Position},
+        absence::{BRIEF_ABSENCE_MS, LONG_ABSENCE_MS, StreamLook, StreamMeter},
+        mark::Mark,
+        register::{MemberId, Position, Term},
         wal_rate::WalRate,
     },
     postgres::lsn::Lsn,
@@ -94,6 +95,7 @@ pub struct Server {
     upstream_met_at: Mutex<Option<Boottime>>,
     diverged: AtomicBool,
     mark: Mutex<Option<Mark>>,
+    stream_meter: Mutex<StreamMeter>,
     has_seen_primary: AtomicBool,
     is_handing_over: AtomicBool,
 }
@@ -120,6 +122,7 @@ impl Server {
             upstream_met_at: Mutex::default(),
             diverged: AtomicBool::new(false),
             mark: Mutex::default(),
+            stream_meter: Mutex::default(),
             has_seen_primary: AtomicBool::new(false),
             is_handing_over: AtomicBool::new(false),
         }
@@ -189,17 +192,26 @@ impl Server {
         *lock(&self.mark)
     }
 
-    /// Takes the next mark from a sample of the primary of `term`.
-    pub fn note_mark(&self, term: Term, history: &TimelineHistory, sample: &Sample) {
+    /// Takes the next mark from a sample of the primary of `term`. `is_stalled` says that nothing advances on that primary.
+    pub fn note_mark(&self, term: Term, history: &TimelineHistory, sample: &Sample, is_stalled: bool) {
         let serves =
             matches!(self.role(), Some(Role::Primary { .. })) && sample.generation == self.postgres.generation();
-        let Some(flushed) = WalPoint::of_flush(history, sample.received).filter(|_| serves && !sample.in_recovery)
-        else {
-            return;
+        let last = self.mark().filter(|last| last.term == term);
+        let to_point = |lsn: Option<Lsn>| WalPoint::of_flush(history, lsn?);
+        // An idle primary may rest at the end of a segment, and the time of an absent replica must go on counting then.
+        let flushed = to_point(Some(sample.received)).or_else(|| last?.flushed);
+        let Some(flushed) = flushed.filter(|_| serves && !sample.in_recovery) else { return };
+        // A backup is among the standbys too, but it names no term.
+        let replicas = sample.standbys.iter().filter(|standby| standby.term.is_some());
+        let flushed_by_all = replicas.map(|replica| replica.flush_lsn).fold(flushed.lsn, Lsn::min);
+        let [streamed, overdue] = {
+            let mut meter = lock(&self.stream_meter);
+            meter.note(StreamLook { term, at_ms: sample.at.0 / 1_000_000, flushed_by_all, is_stalled });
+            [BRIEF_ABSENCE_MS, LONG_ABSENCE_MS].map(|window_ms| to_point(meter.find_streamed(window_ms)))
         };
-        let acknowledged =
-            self.quorum().find_acknowledged(term, sample).and_then(|lsn| WalPoint::of_flush(history, lsn));
-        *lock(&self.mark) = Some(Mark { term, flushed: Some(flushed), acknowledged, is_final: false });
+        let acknowledged = to_point(self.quorum().find_acknowledged(term, sample));
+        let next = Mark { term, flushed: Some(flushed), acknowledged, streamed, overdue, is_final: false };
+        *lock(&self.mark) = Some(last.map_or(next, |last| last.followed_by(next)));
     }
 
     /// Since this agent started, its server has been the primary or has streamed from one. Before that, nothing shows that the volume

@@ -4,6 +4,7 @@
 use pgherd_backup::wal::find_origin;
 use pgherd_core::{
     agent_api::{AppliedQuorum, Defect, Receiver, VolumeContent},
+    cluster::slowness::find_stall,
     postgres::{
         outdated::find_outdated,
         timeline::{TimelineHistory, TimelineId},
@@ -42,7 +43,7 @@ pub fn observe_origin(layout: &Layout, timeline: TimelineId) -> Option<String> {
 pub fn show_sample(agent: &Agent, sample: &Sample) {
     let history = observe_history(&agent.layout, sample);
     if let Some((term, history)) = agent.lease.led_term().zip(history.as_ref()) {
-        agent.server.note_mark(term, history, sample);
+        agent.server.note_mark(term, history, sample, find_stall(agent.board.status().slowness).is_some());
     }
     let receiver = sample.receiver.as_ref().map(|receiver| build_receiver(agent, receiver));
     let quorum = agent.server.quorum();

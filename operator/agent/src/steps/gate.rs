@@ -52,7 +52,7 @@ pub(super) async fn pass_running(agent: &Agent, register: &Register) -> Result<P
         None => agent.server.sample_now().await?,
     };
     let so_far = observe_content(agent, &sample).filter(|_| !asks_archive);
-    if let Some(Ok(pass)) = so_far.map(|content| decide_gate(&content, ask_lease(agent))) {
+    if let Some(Ok(pass)) = so_far.map(|content| decide_gate(register.term, agent.lease.known_mark(), &content, [])) {
         return Ok(pass);
     }
     let sample = if sample.in_recovery { finish_replay(agent).await? } else { agent.server.sample_now().await? };
@@ -61,6 +61,14 @@ pub(super) async fn pass_running(agent: &Agent, register: &Register) -> Result<P
     let of_archive =
         if asks_archive { ask_archive(agent, register, &content, sample.segment_bytes).await } else { None };
     judge(agent, register, &content, of_archive.into_iter().collect()).await
+}
+
+/// The gate for the data of a standby cluster, which is about to be promoted. The cluster's own archive begins only afterwards.
+///
+/// # Errors
+/// [`StepError::NotYet`] if it stays closed.
+pub(super) async fn pass_followed(agent: &Agent, register: &Register, content: &Content) -> Result<Pass, StepError> {
+    judge(agent, register, content, Vec::new()).await
 }
 
 /// Only the Lease speaks for a volume that this agent has neither made nor seen in use.
@@ -78,10 +86,6 @@ async fn finish_replay(agent: &Agent) -> Result<Sample, StepError> {
 
 fn observe_content(agent: &Agent, sample: &Sample) -> Option<Content> {
     Some(Content { history: status::observe_history(&agent.layout, sample)?, lsn: sample.replayed })
-}
-
-fn ask_lease(agent: &Agent) -> Option<Evidence> {
-    agent.lease.known_mark().flushed.map(Evidence::Lease)
 }
 
 async fn ask_archive(agent: &Agent, register: &Register, content: &Content, segment_bytes: u64) -> Option<Evidence> {
@@ -109,7 +113,7 @@ async fn judge(
     content: &Content,
     evidence: Vec<Evidence>,
 ) -> Result<Pass, StepError> {
-    match decide_gate(content, evidence.into_iter().chain(ask_lease(agent))) {
+    match decide_gate(register.term, agent.lease.known_mark(), content, evidence) {
         Ok(pass) => Ok(pass),
         Err(shortfall) => {
             tracing::warn!(why = %shortfall, "this instance has old data, and gives up the primary role");

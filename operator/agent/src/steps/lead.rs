@@ -56,7 +56,7 @@ pub async fn start(agent: &Agent, register: &Register) -> Result<(), StepError> 
     if local.promoted_term < register.term {
         LocalState { term: register.term, promoted_term: register.term, ..local }.write(&agent.layout.pgdata)?;
     }
-    agent.lease.lead(pass, register.term, Boottime::now().plus_millis(RECOVERY_PATIENCE_MS));
+    agent.lease.lead(&pass, Boottime::now().plus_millis(RECOVERY_PATIENCE_MS));
     former::note_leading(&agent.layout)?;
     note_quorum(&agent.server, register);
     let role = primary_role(register, admits_at_once(register));
@@ -95,7 +95,7 @@ pub async fn keep(agent: &Agent, register: &Register) -> Result<(), StepError> {
     if agent.lease.led_term() != Some(register.term) {
         let pass = gate::pass_running(agent, register).await?;
         renew(agent, register.term).await?;
-        agent.lease.lead(pass, register.term, Boottime(0));
+        agent.lease.lead(&pass, Boottime(0));
     }
     let (generation, admission) = (agent.server.postgres.generation(), &agent.server.admission);
     admission.begin(generation, register);

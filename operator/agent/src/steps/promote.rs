@@ -34,7 +34,7 @@ const PROMOTE_PATIENCE: Duration = Duration::from_secs(60);
 pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError> {
     let pass = gate::pass_running(agent, register).await?;
     renew(agent, register.term).await?;
-    agent.lease.lead(pass, register.term, Boottime(0));
+    agent.lease.lead(&pass, Boottime(0));
     former::note_leading(&agent.layout)?;
     let mut local = read_local(&agent.layout)?;
     local.term = register.term;
@@ -61,7 +61,7 @@ pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError
     {
         hold_taken_numbers(agent, history.timeline).await;
     }
-    session.promote().await?;
+    session.promote(&pass).await?;
     // A replica that never streamed has replayed all that it needs.
     agent.archive.hold_backup(None);
     local.promoted_term = register.term;

@@ -11,6 +11,7 @@ use std::{cmp::Reverse, collections::BTreeMap};
 use crate::{
     agent_api::{ArchiveFinding, SealReport},
     cluster::{
+        absence::Absence,
         catch_up::has_every_commit,
         divergence::sort,
         gate::Shortfall,
@@ -18,7 +19,7 @@ use crate::{
         quorum::{Unproven, find_unproven},
         register::{CandidateVerdict, CompletedRestore, MemberId, Position, Register, Voter},
         wal_rate::estimate_loss,
-        witnesses::{Witnesses, explain_old_data},
+        witnesses::{Witnesses, explain_old_data, find_replica_absence},
     },
     postgres::{
         lsn::Lsn,
@@ -49,7 +50,7 @@ pub enum Obstacle {
     FormerPrimaryAwaited,
     /// Those that answer hold the data from before a restore in place.
     RestoreWouldBeUndone,
-    /// The best of those that answer lacks WAL that a witness knows.
+    /// The best of those that answer lacks WAL that a witness knows, and more of it than an asynchronous failover may lose.
     OldData,
 }
 
@@ -92,6 +93,7 @@ pub enum Election {
 pub fn elect(register: &Register, reports: &[SealReport], rules: ElectionRules) -> Election {
     let ballot = Ballot::count(register, reports, rules);
     let best = if register.quorum.acks > 0 { ballot.with_quorum() } else { ballot.without_quorum(rules) };
+    let best = best.map(|best| ballot.replace_if_stale(best));
     let (obstacle, why) = match best.map(|best| (best, ballot.witnesses.find_shortfall(best))) {
         Ok((winner, None)) => {
             let (candidates, possible_loss_bytes) =
@@ -195,6 +197,13 @@ impl<'a> Ballot<'a> {
         let winner = self.within_lag(&others, rules);
         // It would win again and again by what it is ahead, and never serve.
         if idle.is_empty() { winner } else { winner.or_else(|_| self.within_lag(&idle, rules)) }
+    }
+
+    /// A holder that has failed to become primary is passed over, but never in favour of a stale replica.
+    fn replace_if_stale(&self, best: &'a SealReport) -> &'a SealReport {
+        let is_stale = find_replica_absence(self.register, self.witnesses.mark, best).is_some_and(Absence::is_stale);
+        let holder = self.sealed.iter().copied().find(|report| self.is_holder(report) && self.stands(report));
+        holder.filter(|_| is_stale).unwrap_or(best)
     }
 
     /// The furthest of these, if it is not too far behind.

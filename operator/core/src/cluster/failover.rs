@@ -166,11 +166,13 @@ fn decide_sealed(input: &FailoverInput<'_>) -> Step {
             return Step::Blocked { obstacle, missing, why, candidates };
         }
     };
-    let (view, last, waited_ms) = (input.view, rules.last.flushed, input.waited_ms);
-    if let Some(why) = (Undecided { view, reports: seals, winner: &winner, last, waited_ms }).find_reason_to_wait() {
+    let (view, last, waited_ms) = (input.view, rules.last, input.waited_ms);
+    if let Some((obstacle, why)) =
+        (Undecided { view, reports: seals, winner: &winner, last, waited_ms }).find_obstacle()
+    {
         let holder = register.holder.iter();
         let missing = holder.filter_map(|it| Some(Voter { member: it.member.clone()?, pod: it.pod.clone() })).collect();
-        return Step::Blocked { obstacle: Obstacle::FormerPrimaryAwaited, missing, why, candidates };
+        return Step::Blocked { obstacle, missing, why, candidates };
     }
     match pods.get(winner.pod.as_str()) {
         Some(view) => Step::Claim {

@@ -1,18 +1,22 @@
 //! What an election owes to the former primary while commits wait for no replica (I15). It may be the only instance that has the newest
 //! commits, so the election waits for it for a bounded time, and passes over it only if it has tried to serve and has failed. Pure.
 //!
-//! A primary that has only fallen silent is never waited for: its node may be lost, and writes must go on.
+//! A replica that was streaming never waits for a primary that has only fallen silent, or that can't start: writes must go on. A replica
+//! that was absent gets no such benefit, and its wait has no deadline.
 
 use jiff::Timestamp;
 
 use super::{
+    absence::Absence,
     catch_up::has_every_commit,
-    register::{Register, Term},
+    election::Obstacle,
+    register::{Position, Register, Term},
     view::ClusterView,
+    witnesses::{explain_force, find_replica_absence},
 };
 use crate::{
     agent_api::{InstanceStatus, Phase, SealReport, SlowPart},
-    postgres::lsn::Lsn,
+    postgres::content::{Content, WalPoint},
 };
 
 /// An election waits for so many milliseconds if its winner is known to lack WAL of the former primary.
@@ -29,14 +33,61 @@ pub(super) struct Undecided<'a> {
     pub(super) reports: &'a [SealReport],
     pub(super) winner: &'a SealReport,
     /// The last position that a primary wrote beside the register.
-    pub(super) last: Lsn,
+    pub(super) last: Position,
     /// For how many milliseconds this failover has lasted.
     pub(super) waited_ms: u64,
 }
 
 impl Undecided<'_> {
     /// Says why the winner is not promoted yet. None if it is.
-    pub(super) fn find_reason_to_wait(&self) -> Option<String> {
+    ///
+    /// A stale winner is never promoted. One that was absent only briefly waits for as long as an instance with newer data answers.
+    pub(super) fn find_obstacle(&self) -> Option<(Obstacle, String)> {
+        let register = self.view.register;
+        let mark = register.known_mark(self.last.mark);
+        let bounded_wait = self.find_bounded_wait().map(|why| (Obstacle::FormerPrimaryAwaited, why));
+        let Some(absence) = find_replica_absence(register, mark, self.winner) else { return bounded_wait };
+        let newer = self.find_newer_instance(mark.streamed);
+        if !absence.is_stale() && (bounded_wait.is_some() || newer.is_none()) {
+            return bounded_wait;
+        }
+        // Nobody has to act while the former primary is expected back.
+        let obstacle = bounded_wait.map_or(Obstacle::OldData, |(obstacle, _)| obstacle);
+        Some((obstacle, self.explain_absence(absence, newer)))
+    }
+
+    /// An instance that answers but has not reported in this election, and that has WAL which the winner lacks. That is the holder, or a
+    /// replica that has reached `streamed`.
+    fn find_newer_instance(&self, streamed: Option<WalPoint>) -> Option<&InstanceStatus> {
+        let register = self.view.register;
+        let lacked = streamed.filter(|point| !self.winner.content().reaches(*point));
+        let is_newer = |status: &&InstanceStatus| {
+            let is_holders = register.holder.as_ref().is_some_and(|holder| holder.pod == status.pod);
+            let content = status.history.clone().map(|history| Content { history, lsn: status.received_lsn });
+            let has_lacked = content.zip(lacked).is_some_and(|(content, point)| content.reaches(point));
+            has_lacked || (is_holders && !has_other_data(register, status))
+        };
+        let has_reported =
+            |pod: &str| self.reports.iter().any(|it| it.pod == pod && it.sealed_term == register.seal_term);
+        self.view.pods.values().filter_map(|pod| pod.status).filter(|status| !has_reported(&status.pod)).find(is_newer)
+    }
+
+    fn explain_absence(&self, absence: Absence, newer: Option<&InstanceStatus>) -> String {
+        let (candidate, force) = (&self.winner.pod, explain_force(&self.winner.pod));
+        let former = self.view.register.holder.as_ref().map_or("", |holder| holder.pod.as_str());
+        let awaited = match newer {
+            Some(status) if is_full(status) => format!("{}, whose volume is full, has room to start", status.pod),
+            Some(status) => format!("{} can start", status.pod),
+            None => format!("the former primary {former} is back with its data"),
+        };
+        format!(
+            "{candidate} takes no writes, because {absence}. The failover waits until {awaited}, or until the WAL archive supplies the \
+             newer commits. {force}"
+        )
+    }
+
+    /// Says why the winner waits for a former primary that is likely to return. None if it does not, or once the time is over.
+    fn find_bounded_wait(&self) -> Option<String> {
         let (register, winner) = (self.view.register, self.winner);
         let holder = register.holder.as_ref().filter(|holder| holder.member.is_some())?;
         let is_sealed = |report: &SealReport| report.sealed_term == register.seal_term;
@@ -49,7 +100,7 @@ impl Undecided<'_> {
             return None;
         }
         let is_on_other_timeline = register.timeline.is_some_and(|timeline| timeline != winner.history.timeline);
-        let is_behind = is_on_other_timeline || winner.reach() < self.last;
+        let is_behind = is_on_other_timeline || winner.reach() < self.last.flushed;
         let is_deleted = self.view.holder_pod().is_none();
         let is_restarting = register.failover.as_ref().is_some_and(|note| note.is_restarting);
         let is_expected = answer.is_some() || register.released || is_restarting || (is_deleted && is_behind);
@@ -113,10 +164,16 @@ fn can_return(register: &Register, answer: Option<&InstanceStatus>) -> bool {
         return false;
     }
     let Some(status) = answer else { return true };
-    let has_other_data = status.has_no_data || status.member.as_ref().is_some_and(|member| !register.is_holder(member));
     let has_slow_disk = status.slowness.is_some_and(|slowness| slowness.part == SlowPart::Disk);
-    let is_full = status.wal_volume.or(status.volume).is_some_and(|room| room.free < RECOVERY_BYTES);
-    !has_other_data && !has_slow_disk && !is_full && status.phase != Phase::Failed
+    !has_other_data(register, status) && !has_slow_disk && !is_full(status) && status.phase != Phase::Failed
+}
+
+fn has_other_data(register: &Register, status: &InstanceStatus) -> bool {
+    status.has_no_data || status.member.as_ref().is_some_and(|member| !register.is_holder(member))
+}
+
+fn is_full(status: &InstanceStatus) -> bool {
+    status.wal_volume.or(status.volume).is_some_and(|room| room.free < RECOVERY_BYTES)
 }
 
 /// If the holder has not become primary in its term, that is no failure of its own. Either its pod was deleted, or it has not begun the

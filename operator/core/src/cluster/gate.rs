@@ -1,12 +1,16 @@
 //! The gate before every first write (I20). It compares what a data directory holds with what the witnesses know: the Lease, the
 //! archive and the other volumes. A member's id, its term and the number of its timeline prove nothing here. Pure.
 //!
-//! An agent can't lead a term without a [`Pass`], and only [`decide_gate`] makes one. An election asks the same function about its winner.
-//! A loss that a user has accepted is no evidence any more: the claim or the restore replaces the register's [`super::mark::Mark`].
+//! Without a [`Pass`], an agent can neither lead a term nor promote its server, and only [`decide_gate`] makes one. An election compares its winner
+//! in the same way.
+//! A loss that a user has accepted is no evidence any more: the claim or the restore replaces the register's [`Mark`].
 
 use std::fmt;
 
-use super::register::Register;
+use super::{
+    mark::Mark,
+    register::{Register, Term},
+};
 use crate::{
     agent_api::ArchiveFinding,
     postgres::content::{Content, WalPoint},
@@ -25,9 +29,17 @@ pub enum Evidence {
     Successor(String),
 }
 
-/// The proof that a data directory may take writes.
+/// The proof that a data directory may take writes in one term.
 #[derive(Debug)]
-pub struct Pass(());
+pub struct Pass(Term);
+
+impl Pass {
+    /// The term for which it holds.
+    #[must_use]
+    pub fn term(&self) -> Term {
+        self.0
+    }
+}
 
 /// Why a data directory may take no writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,11 +50,22 @@ pub struct Shortfall {
     pub evidence: Evidence,
 }
 
-/// Decides whether a data directory with this content may take writes.
+/// Decides whether a data directory with this content may take writes in `term`. `mark` is what the Lease knows, and `others` is what
+/// the other witnesses have said.
 ///
 /// # Errors
 /// [`Shortfall`] if a witness knows WAL that it lacks.
-pub fn decide_gate(content: &Content, evidence: impl IntoIterator<Item = Evidence>) -> Result<Pass, Shortfall> {
+pub fn decide_gate(
+    term: Term,
+    mark: Mark,
+    content: &Content,
+    others: impl IntoIterator<Item = Evidence>,
+) -> Result<Pass, Shortfall> {
+    find_shortfall(content, others.into_iter().chain(mark.flushed.map(Evidence::Lease))).map_or(Ok(Pass(term)), Err)
+}
+
+/// The most that this content lacks of the evidence.
+pub(super) fn find_shortfall(content: &Content, evidence: impl IntoIterator<Item = Evidence>) -> Option<Shortfall> {
     let unmet = evidence.into_iter().filter(|evidence| match evidence {
         Evidence::Lease(point) => !content.reaches(*point),
         Evidence::Archive(other) | Evidence::Volume(_, other) => !content.covers(other),
@@ -50,10 +73,7 @@ pub fn decide_gate(content: &Content, evidence: impl IntoIterator<Item = Evidenc
     });
     let weight =
         |evidence: &Evidence| evidence.end().map_or((true, None), |end| (false, Some((end.timeline, end.lsn))));
-    match unmet.max_by_key(weight) {
-        Some(evidence) => Err(Shortfall { end: content.end(), evidence }),
-        None => Ok(Pass(())),
-    }
+    unmet.max_by_key(weight).map(|evidence| Shortfall { end: content.end(), evidence })
 }
 
 impl Evidence {
@@ -114,12 +134,22 @@ mod tests {
         Content { history: TimelineHistory::root(TimelineId(1)), lsn: Lsn(lsn) }
     }
 
+    fn mark() -> Mark {
+        Mark { term: Term(4), flushed: Some(first(0x200).end()), ..Mark::default() }
+    }
+
+    #[test]
+    fn a_pass_needs_all_that_the_lease_knows_and_names_its_term() {
+        let decide = |lsn| decide_gate(Term(5), mark(), &first(lsn), []).ok().map(|pass| pass.term());
+        assert_eq!([0x1FF, 0x200].map(decide), [None, Some(Term(5))]);
+    }
+
     #[test]
     fn the_refusal_names_the_witness_that_knows_the_most() {
-        let evidence = || [Evidence::Lease(first(0x200).end()), Evidence::Archive(first(0x300))];
-        assert!(decide_gate(&first(0x300), evidence()).is_ok());
+        let decide = |lsn| decide_gate(Term(5), mark(), &first(lsn), [Evidence::Archive(first(0x300))]);
+        assert!(decide(0x300).is_ok());
         assert_eq!(
-            decide_gate(&first(0x100), evidence()).unwrap_err().to_string(),
+            decide(0x100).unwrap_err().to_string(),
             "its data ends at 0/100 on timeline 1, but the archive has WAL up to 0/300 on timeline 1"
         );
     }

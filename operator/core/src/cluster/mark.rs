@@ -21,6 +21,12 @@ pub struct Mark {
     /// As many voters had this as a commit waits for, so every successor must have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<WalPoint>,
+    /// Every replica that was streaming had this. Agents up to 0.7.0 don't write it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub streamed: Option<WalPoint>,
+    /// Every replica that has streamed within the last minute had this. Agents up to 0.7.0 don't write it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overdue: Option<WalPoint>,
     /// The holder has stopped cleanly, and no commit follows `flushed`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_final: bool,
@@ -36,14 +42,22 @@ impl Mark {
     /// The mark of a claim: the winner's content is the cluster's from `term` on. What it lacks of `self` was given up.
     #[must_use]
     pub fn after_claim(self, term: Term, winner: &Content) -> Self {
-        let acknowledged = self.acknowledged.filter(|point| winner.reaches(*point));
-        Self { term, flushed: Some(winner.end()), acknowledged, is_final: false }
+        let [acknowledged, streamed, overdue] =
+            [self.acknowledged, self.streamed, self.overdue].map(|point| point.filter(|point| winner.reaches(*point)));
+        Self { term, flushed: Some(winner.end()), acknowledged, streamed, overdue, is_final: false }
     }
 
-    /// The mark that replaces `self`. A primary that knows of no acknowledgement yet does not take back an earlier one.
+    /// The mark that replaces `self`. A primary that knows of no acknowledgement yet does not take back an earlier one. What
+    /// a replica has missed stays missed, also while it catches up.
     #[must_use]
     pub fn followed_by(self, next: Self) -> Self {
-        Self { acknowledged: next.acknowledged.or(self.acknowledged), ..next }
+        let furthest = |points: [Option<WalPoint>; 2]| points.into_iter().flatten().max_by_key(|point| point.lsn);
+        Self {
+            acknowledged: next.acknowledged.or(self.acknowledged),
+            streamed: furthest([self.streamed, next.streamed]),
+            overdue: furthest([self.overdue, next.overdue]),
+            ..next
+        }
     }
 }
 
@@ -74,11 +88,15 @@ mod tests {
             register::{Holder, RestoreOrder},
             transitions::{register_regranted, register_restoring},
         },
-        postgres::{lsn::Lsn, timeline::TimelineId},
+        postgres::{
+            lsn::Lsn,
+            timeline::{TimelineHistory, TimelineId},
+        },
     };
 
     const END: Option<WalPoint> = Some(WalPoint { timeline: TimelineId(1), lsn: Lsn(900) });
-    const WRITTEN: Mark = Mark { term: Term(3), flushed: END, acknowledged: END, is_final: true };
+    const WRITTEN: Mark =
+        Mark { term: Term(3), flushed: END, acknowledged: END, streamed: END, overdue: END, is_final: true };
 
     fn register() -> Register {
         Register { term: Term(3), seal_term: Term(3), holder: Some(Holder::default()), ..Register::default() }
@@ -91,6 +109,15 @@ mod tests {
         let target = crate::agent_api::RecoveryTarget::Latest;
         let order = RestoreOrder { backup_id: "b".into(), target, timeline: TimelineId(1), term: None };
         assert_eq!(register_restoring(&twice, "r", &order, "c-0", "v").known_mark(Some(WRITTEN)).flushed, None);
+    }
+
+    #[test]
+    fn what_a_replica_has_missed_is_taken_back_only_by_a_claim_of_a_member_that_lacks_it() {
+        let earlier = END.map(|end| WalPoint { lsn: Lsn(100), ..end });
+        let next = WRITTEN.followed_by(Mark { streamed: earlier, overdue: None, ..WRITTEN });
+        assert_eq!((next.streamed, next.overdue), (END, END));
+        let winner = |lsn| Content { history: TimelineHistory::root(TimelineId(1)), lsn: Lsn(lsn) };
+        assert_eq!([900, 899].map(|lsn| next.after_claim(Term(4), &winner(lsn)).overdue), [END, None]);
     }
 
     #[test]

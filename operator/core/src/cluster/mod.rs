@@ -1,6 +1,7 @@
 //! Failover: when the holder is suspected, and which single step comes next. Level-triggered: everything follows from
 //! the register and from what answers now, so that any replica of the operator can go on where another one stopped.
 
+pub mod absence;
 pub mod admission;
 pub mod catch_up;
 pub mod changes;

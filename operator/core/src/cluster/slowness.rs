@@ -7,10 +7,12 @@
 use crate::{
     agent_api::{InstanceStatus, Phase, SlowPart, Slowness},
     cluster::{
+        absence::find_absence,
         election::ElectionRules,
         register::{PrimaryStall, Register},
         view::ClusterView,
     },
+    postgres::content::Content,
 };
 
 /// A part that has not responded for this many milliseconds is slow.
@@ -102,7 +104,9 @@ pub fn decide_stall(input: &StallInput<'_>) -> Option<StallVerdict> {
     let can_succeed = |status: &InstanceStatus| is_healthy_replica(register, status);
     let healthy: Vec<&InstanceStatus> = view.others().filter(|status| can_succeed(status)).collect();
     let can_elect = match register.quorum.acks {
-        0 => healthy.iter().any(|status| is_within_lag(status, input.rules)),
+        0 => healthy
+            .iter()
+            .any(|status| is_within_lag(status, input.rules) && !was_absent(register, status, input.rules)),
         _ => {
             let mut voters = register.sets().flat_map(|set| &set.voters).filter_map(|voter| view.answer_of(voter));
             voters.any(can_succeed) && view.can_elect(can_succeed)
@@ -135,4 +139,11 @@ fn is_healthy_replica(register: &Register, status: &InstanceStatus) -> bool {
 
 fn is_within_lag(status: &InstanceStatus, rules: ElectionRules) -> bool {
     rules.max_lag.is_none_or(|bound| rules.last.flushed.bytes_since(status.received_lsn) <= bound)
+}
+
+/// An election would not promote such a replica while the stalled primary answers.
+fn was_absent(register: &Register, status: &InstanceStatus, rules: ElectionRules) -> bool {
+    let content = status.history.clone().map(|history| Content { history, lsn: status.received_lsn });
+    let mark = register.known_mark(rules.last.mark);
+    content.and_then(|content| find_absence(register, mark, status.term, &content)).is_some()
 }

@@ -116,7 +116,7 @@ pub fn register_continued(register: &Register, pod: &str, pod_uid: &str) -> Regi
         return next;
     };
     let flushed = Some(WalPoint::before_record(timeline, checkpoint));
-    let mark = Mark { term: register.term, flushed, acknowledged: None, is_final: true };
+    let mark = Mark { term: register.term, flushed, is_final: true, ..Mark::default() };
     Register { timeline: Some(timeline), mark: Some(mark), ..next }
 }
 

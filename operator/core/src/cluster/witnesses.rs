@@ -1,7 +1,9 @@
-//! What speaks against each member of an election: the evidence that [`decide_gate`] gets. Pure.
+//! What speaks against each member of an election: the evidence that [`find_shortfall`] gets. Pure.
 
 use super::{
-    gate::{Evidence, Shortfall, decide_gate},
+    absence::{Absence, find_absence},
+    catch_up::has_every_commit,
+    gate::{Evidence, Shortfall, find_shortfall},
     mark::Mark,
     register::Register,
 };
@@ -23,7 +25,7 @@ impl Witnesses<'_> {
         if self.is_loss_accepted(member) {
             evidence.retain(|evidence| matches!(evidence, Evidence::Successor(_)));
         }
-        decide_gate(&member.content(), evidence).err()
+        find_shortfall(&member.content(), evidence)
     }
 
     /// Why this member takes no part. The others are ranked as usual, and only the winner has to pass the gate: a member that is
@@ -65,13 +67,19 @@ impl Witnesses<'_> {
     }
 
     /// A user who lets commits wait for no replica accepts what a replica lacks when it replaces the primary. That does not cover
-    /// a cluster whose volumes have all gone back, which shows in a replica that has no more than the holder's old data.
+    /// a replica whose volume has gone back together with the holder's. So if the holder has old data, the replica must have more than
+    /// that, and nothing may show that it was behind when the primary ended: a clean stop gives every streaming replica all WAL.
     fn is_loss_accepted(&self, member: &SealReport) -> bool {
-        let mut holders = self.reports.iter().filter(|other| self.replaces_holder(other));
-        !self.register.every_commit_waits()
-            && !self.replaces_holder(member)
-            && !holders
-                .any(|holder| self.find_shortfall(holder).is_some() && holder.content().covers(&member.content()))
+        if self.register.every_commit_waits() || self.replaces_holder(member) {
+            return false;
+        }
+        let was_behind = self.mark.is_final || find_replica_absence(self.register, self.mark, member).is_some();
+        let is_old_holder = |other: &&&SealReport| self.replaces_holder(other) && self.find_shortfall(other).is_some();
+        !self
+            .reports
+            .iter()
+            .filter(is_old_holder)
+            .any(|holder| was_behind || holder.content().covers(&member.content()))
     }
 
     /// It claims to be the holder's data directory, or lies in its place.
@@ -81,11 +89,22 @@ impl Witnesses<'_> {
     }
 }
 
+/// How long a sealed member was absent. None for the holder, and for a member that has every commit of a clean stop.
+pub(super) fn find_replica_absence(register: &Register, mark: Mark, member: &SealReport) -> Option<Absence> {
+    let is_complete = register.is_holder(&member.member) || has_every_commit(register, member);
+    find_absence(register, mark, member.term, &member.content()).filter(|_| !is_complete)
+}
+
 /// Says that `pod` stays closed, and how a user accepts the loss.
 pub(super) fn explain_old_data(pod: &str, shortfall: &Shortfall) -> String {
-    let cluster = pod.rsplit_once('-').map_or(pod, |(cluster, _)| cluster);
+    let force = explain_force(pod);
     format!(
-        "{pod} takes no writes, because it has old data: {shortfall}. Bring back the newer data if you can. To accept the loss, run \
-         kubectl pgherd move {cluster} {pod} --force"
+        "{pod} takes no writes, because it has old data: {shortfall}. Bring back the newer data if you can. {force}"
     )
+}
+
+/// Says how a user promotes `pod` with what it has.
+pub(super) fn explain_force(pod: &str) -> String {
+    let cluster = pod.rsplit_once('-').map_or(pod, |(cluster, _)| cluster);
+    format!("To accept the loss, run kubectl pgherd move {cluster} {pod} --force")
 }

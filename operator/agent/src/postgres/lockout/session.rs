@@ -3,7 +3,7 @@
 use std::{ffi::OsStr, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use pgherd_core::agent_api::Lockout;
+use pgherd_core::{agent_api::Lockout, cluster::gate::Pass};
 use tokio::{
     sync::{Mutex, OnceCell},
     time::{sleep, timeout},
@@ -132,13 +132,13 @@ impl LocalSession for FallbackSession {
         Ok(())
     }
 
-    async fn promote(&self) -> Result<(), SqlError> {
+    async fn promote(&self, pass: &Pass) -> Result<(), SqlError> {
         if let Access::Outside(lockout) = self.access().await? {
             tracing::info!(?lockout, "PostgreSQL admits no session, so it is promoted by a signal");
             timeout(self.patience, self.promote_by_signal()).await.map_err(|_| SqlError::Timeout)??;
         }
         // After a signal, this only waits until the server takes writes.
-        self.sql().await?.promote().await
+        self.sql().await?.promote(pass).await
     }
 
     async fn checkpoint(&self) -> Result<(), SqlError> {

@@ -7,6 +7,7 @@ use pgherd_core::{
     agent_api::{Demand, FollowerStage, Phase, SourceReport, Verdict},
     cluster::register::Register,
     headway::Headway,
+    postgres::content::Content,
 };
 use tokio::time::{Instant, sleep};
 
@@ -29,11 +30,13 @@ use crate::{
     state::{agent::Agent, error::StepError, source_watch::SourceWatch},
     steps::{
         bootstrap::{RecoveryKind, describe_first_member, look_after},
+        gate,
         origin::give_origin,
         replay_end::await_replay_end,
         subscriptions::render_disabled,
     },
     tenure::keep::renew,
+    volume::wal_dir::observe_history,
 };
 
 /// The source's store may be silent or failing for so long before the promotion goes on without the rest of its archive.
@@ -74,7 +77,7 @@ pub async fn take_over(agent: &Agent, register: &Register) -> Result<(), StepErr
         }
         leave_history(agent, &mut followed)?;
     }
-    end_recovery(agent, &followed).await?;
+    end_recovery(agent, register, &followed).await?;
     let mut report = finish(agent, &followed, &demand).await?;
     report.differences.extend(describe_unreplayed(&followed, &watch));
     followed.complete(agent, &describe_first_member(agent, register))?;
@@ -128,7 +131,7 @@ fn describe_unreplayed(followed: &Followed, watch: &SourceWatch) -> Option<Strin
 }
 
 /// Ends the sessions of all clients, and then the recovery.
-async fn end_recovery(agent: &Agent, followed: &Followed) -> Result<(), StepError> {
+async fn end_recovery(agent: &Agent, register: &Register, followed: &Followed) -> Result<(), StepError> {
     let (server, role) = (&agent.server, Role::Following { admits_clients: false });
     agent.archive.feed.set_source(None);
     if server.postgres.state().await != ProcessState::Running {
@@ -150,7 +153,9 @@ async fn end_recovery(agent: &Agent, followed: &Followed) -> Result<(), StepErro
             );
             return Err(StepError::Bootstrap { what: "this instance can't be promoted", why });
         }
-        session.promote().await?;
+        let content =
+            Content { history: observe_history(&agent.layout.pgdata, followed.reached.timeline), lsn: replayed };
+        session.promote(&gate::pass_followed(agent, register, &content).await?).await?;
     }
     Ok(())
 }
