@@ -26,12 +26,19 @@ pub(crate) struct Archive {
     stored: Mutex<BTreeSet<String>>,
     /// The WAL of the history with the highest timeline.
     newest: Mutex<Option<DataDir>>,
+    /// The commits that it has beside that history.
+    others: Mutex<BTreeSet<u64>>,
 }
 
 impl Archive {
     /// The commits on the newest history.
     pub(crate) fn ids(&self) -> BTreeSet<u64> {
         self.newest.lock().unwrap().as_ref().map(DataDir::ids).unwrap_or_default()
+    }
+
+    /// The commits of all histories.
+    pub(crate) fn all_ids(&self) -> BTreeSet<u64> {
+        &self.ids() | &*self.others.lock().unwrap()
     }
 
     /// The newest history, if there is one. None while the store refuses.
@@ -50,6 +57,8 @@ impl Archive {
         let is_newer =
             |known: &DataDir| wal.history.timeline > known.history.timeline || wal.wal.starts_with(&known.wal);
         if newest.as_ref().is_none_or(is_newer) {
+            let left = newest.as_ref().filter(|known| !wal.wal.starts_with(&known.wal));
+            self.others.lock().unwrap().extend(left.map(DataDir::ids).unwrap_or_default());
             *newest = Some(wal);
         }
     }
@@ -104,7 +113,7 @@ pub(crate) async fn keep_archiving(instance: Arc<Instance>) {
 pub(crate) fn check_archive(world: &World) {
     let (completed, stored) = (world.archive.completed.lock().unwrap(), world.archive.stored.lock().unwrap());
     let missing = completed.difference(&stored).count();
-    if missing > 0 && !world.past.has_replaced() {
+    if missing > 0 && !world.past.has_replaced() && !world.archive.refuses.load(Ordering::SeqCst) {
         world.violate(format!("I11: {missing} of {} segments never reached the archive", completed.len()));
     }
 }

@@ -165,8 +165,9 @@ fn check_data(world: &World) {
         return;
     };
     let kept = primary.ids();
-    let ledger = world.ledger.lock().unwrap();
+    let mut ledger = world.ledger.lock().unwrap();
     let lost: Vec<u64> = ledger.acknowledged.keys().filter(|id| !kept.contains(id)).copied().collect();
+    ledger.lost_until = lost.iter().map(|id| ledger.acknowledged[id].saturating_sub(ledger.faults_began_at)).max();
     let risen: Vec<u64> = ledger.failed.iter().filter(|id| kept.contains(id)).copied().collect();
     let vanished: Vec<u64> = ledger.seen.iter().filter(|id| !kept.contains(id)).copied().collect();
     note(format!("{} kept, {} lost, {} seen and gone", kept.len(), lost.len(), vanished.len()));

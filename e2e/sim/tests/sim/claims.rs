@@ -26,6 +26,7 @@ const PATIENCE: Duration = Duration::from_secs(600);
 pub(crate) fn delete_claim(world: &World, ordinal: u32) {
     let key = key(CLAIMS, &format!("data-shop-{ordinal}"));
     note(format!("a user deletes the claim {}", key.2));
+    world.commits.deleted_claims.lock().unwrap().insert(ordinal);
     let unseen = json!({"metadata": {"annotations": {UNSEEN: "true"}}});
     world.api.edit(|objects| match world.mutant {
         Mutant::IgnoresDeletedClaims => objects.patch(key, unseen, false, false, ""),

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use tokio::{sync::watch, time::sleep};
 
 use crate::{
+    commits::excuse_volume,
     instance::Instance,
     scope::{API, elapsed, node_name, node_of, wall},
     stateful_set::{bind_claims, claims_of},
@@ -332,5 +333,6 @@ pub(crate) fn wipe(world: &World, ordinal: u32) {
     for instance in world.running().iter().filter(|instance| instance.pod == format!("shop-{ordinal}")) {
         instance.end(137);
     }
+    excuse_volume(world, ordinal);
     world.volume(ordinal).wipe();
 }

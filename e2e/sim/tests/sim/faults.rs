@@ -14,8 +14,9 @@ use crate::{
     claims::delete_claim,
     control::{cordon, delete_pod, evict, force_delete_pod, wipe},
     earlier_manifests::Way,
+    incidents::{fill_volume, grow_volume},
     lockouts::{begin_long_transaction, end_long_transaction},
-    old_volumes::{Replacement, replace_volumes},
+    old_volumes::{Replacement, force_best, replace_volumes},
     operators::Operator,
     random::Random,
     restores::{completing_restore_spec, restore_spec},
@@ -111,6 +112,12 @@ pub(crate) enum Fault {
     DeleteAllClaims,
     /// The object store takes no WAL.
     StoreRefuses,
+    /// The same for the rest of the run.
+    StoreBreaks,
+    /// The volume has no room until the fault is over.
+    FullVolume(Whom),
+    /// A user forces the failover that is blocked.
+    ForceBlocked,
     /// A client keeps a transaction with many savepoints open on the primary.
     LongTransaction,
     /// A long query on a replica keeps it from replaying.
@@ -244,6 +251,7 @@ impl Targets {
             | Fault::Drain(whom)
             | Fault::StalledDisk(whom)
             | Fault::DeleteClaim(whom)
+            | Fault::FullVolume(whom)
             | Fault::SlowDisk(whom, _) => self.ordinal(*whom),
             Fault::Wipe | Fault::Rebuild | Fault::ReplayStands | Fault::NeedsWal => self.ordinal(Whom::Replica),
             _ => self.ordinal(Whom::Primary),
@@ -335,7 +343,8 @@ impl Targets {
             Fault::NeedsWal => world.volume(ordinal).needs_wal.store(true, Ordering::SeqCst),
             Fault::NoNode => world.lacks_nodes.store(true, Ordering::SeqCst),
             Fault::Quota => world.quota_refuses.store(true, Ordering::SeqCst),
-            Fault::StoreRefuses => world.archive.refuses.store(true, Ordering::SeqCst),
+            Fault::StoreRefuses | Fault::StoreBreaks => world.archive.refuses.store(true, Ordering::SeqCst),
+            Fault::FullVolume(_) => fill_volume(world, ordinal),
             Fault::ReplayStands => _ = world.server_of(&pod).map(|server| server.block_replay(true)),
             _ => self.begin_as_user(fault, ordinal),
         }
@@ -373,6 +382,7 @@ impl Targets {
                 world.away.lock().unwrap().push(ordinal);
                 delete_pod(world, &format!("shop-{ordinal}"));
             }
+            Fault::ForceBlocked => assert!(force_best(world), "no failover is blocked"),
             Fault::LongTransaction => begin_long_transaction(world),
             Fault::DeleteClaim(_) => delete_claim(world, ordinal),
             Fault::DeleteAllClaims => (0..self.instances).for_each(|ordinal| delete_claim(world, ordinal)),
@@ -445,6 +455,7 @@ impl Targets {
             Fault::FailingRestore { is_withdrawn: true } => set_spec(world, json!({"spec": {"restore": null}})),
             Fault::ReplayStands => _ = world.server_of(&format!("shop-{ordinal}")).map(|it| it.block_replay(false)),
             Fault::StoreRefuses => world.archive.refuses.store(false, Ordering::SeqCst),
+            Fault::FullVolume(_) => grow_volume(world, ordinal),
             Fault::LongTransaction => end_long_transaction(world),
             Fault::DamagedRegister => edit_seal_term(world, 0),
             Fault::Acks(_) => set_spec(world, json!({"spec": {"synchronous": {"replicas": 1}}})),

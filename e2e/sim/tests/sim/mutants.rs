@@ -84,6 +84,8 @@ pub(crate) enum Mutant {
     UnknownIsEmpty,
     /// The gate hears neither from the Lease nor from the archive how far the cluster has come.
     NoGate,
+    /// An election counts a full volume as lost, and the Lease has no mark that tells what the other instances have missed.
+    PassesOverFullPrimary,
 }
 
 impl Mutant {
@@ -110,6 +112,7 @@ impl Mutant {
             Self::IgnoresReplay => |shown| shown.health.lag = None,
             Self::IgnoresUnarchivedWal => |shown| shown.archive.left_over = 0,
             Self::ForgetsRestoreIds => |shown| shown.used_restores = None,
+            Self::PassesOverFullPrimary => |shown| shown.has_no_data |= shown.volume.is_some_and(|room| room.free == 0),
             Self::UnknownIsEmpty => |shown| {
                 if shown.content == Some(VolumeContent::Unknown) {
                     shown.content = Some(VolumeContent::Empty);
@@ -132,7 +135,7 @@ impl Mutant {
                 (register["usedRestores"], register["earlierRestore"]) = (json!({}), Value::Null)
             });
         }
-        if self == Self::NoGate {
+        if matches!(self, Self::NoGate | Self::PassesOverFullPrimary) {
             drop_marks(&mut sent);
         }
         if self == Self::HidesOrderlyEnd {

@@ -15,6 +15,7 @@ use tokio::time::sleep;
 use crate::{
     changes::Change,
     checks::condition,
+    commits::excuse_volume,
     control::delete_pod,
     earlier_manifests::{Way, recreate},
     faults::{Fault, Planned, Whom, set_spec},
@@ -134,10 +135,7 @@ pub(crate) async fn watch_past(world: Arc<World>) {
         let cluster = world.cluster().unwrap_or_default();
         let is_blocked = condition(&cluster, FAILOVER_BLOCKED).is_some_and(|said| said["status"] == "True");
         blocked_for = if is_blocked { blocked_for + 1 } else { 0 };
-        if let Some(pod) = cluster["status"]["election"]["answered"][0]["pod"].as_str()
-            && blocked_for >= FORCES_AFTER
-        {
-            force(&world, pod);
+        if blocked_for >= FORCES_AFTER && force_best(&world) {
             blocked_for = 0;
         }
         sleep(Duration::from_secs(1)).await;
@@ -162,12 +160,16 @@ fn note_witnesses(world: &World, has_new_position: bool) {
     }
 }
 
-fn force(world: &World, pod: &str) {
+/// Forces the promotion of the instance that the status lists first. False if it lists none.
+pub(crate) fn force_best(world: &World) -> bool {
+    let cluster = world.cluster().unwrap_or_default();
+    let Some(pod) = cluster["status"]["election"]["answered"][0]["pod"].as_str() else { return false };
     let request = format!("{pod}@{}", world.register().map_or(0, |register| register.term.0));
     note(format!("a user forces {request}"));
     world.past.facts.lock().unwrap().is_forced = true;
     world.ledger.lock().unwrap().discarded.clear();
     set_spec(world, json!({"metadata": {"annotations": {"pgherd.dev/force-promote": request}}}));
+    true
 }
 
 /// Replaces the volumes while no container uses them. `primary` is the ordinal of the holder.
@@ -207,6 +209,7 @@ pub(crate) async fn replace_volumes(world: &Arc<World>, replacement: Replacement
 }
 
 fn put_state(world: &World, ordinal: u32, state: State) {
+    excuse_volume(world, ordinal);
     let snapshots = world.past.snapshots.lock().unwrap();
     let fitting: Vec<_> = snapshots.iter().filter(|(of, _)| state == State::Any || *of == ordinal).collect();
     if state == State::Empty {

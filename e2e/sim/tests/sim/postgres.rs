@@ -19,6 +19,7 @@ use pgherd_core::postgres::lsn::Lsn;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
+    commits::check_not_stale,
     data::{DataDir, What, ids_of},
     old_volumes::check_first_commit,
     random::Random,
@@ -472,7 +473,9 @@ impl Postgres {
                 let is_first = !std::mem::replace(&mut state.has_acknowledged, true);
                 drop(state);
                 if is_first {
-                    check_first_commit(&self.world, &self.pod, &self.with(|data| data.ids()));
+                    let served = self.with(|data| data.ids());
+                    check_first_commit(&self.world, &self.pod, &served);
+                    check_not_stale(&self.world, &self.pod, &served);
                 }
                 if let Some(local) = local {
                     self.world.check_acknowledged(id, local.term, &local.member, &self.pod);

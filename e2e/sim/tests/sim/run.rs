@@ -16,10 +16,12 @@ use crate::{
     changes::{draw_change, draw_shortage, draw_volumes_at_risk},
     checks,
     claims::follow_advice,
+    commits::watch_commits,
     control::create_nodes,
     departures::{check_promise, draw_departures, draw_missed_restore},
     earlier_manifests::{Way, draw_history, draw_return, go_back},
     faults::{Fault, Planned, Targets, draw},
+    incidents::draw_incident,
     instance::forget_members,
     lockouts::draw_long_transaction,
     mutants::{Mutant, replace_unguarded},
@@ -66,7 +68,7 @@ impl Scenario {
     pub(crate) fn of(seed: u64) -> Self {
         let (mut scenario, random) = (Self::draw(seed), Random::new(seed ^ 0x510E));
         scenario.faults.extend(draw_long_transaction(seed));
-        if matches!(seed % 8, 2 | 3 | 6) {
+        if matches!(seed % 8, 2 | 3 | 5 | 6) {
             // A slow instance would excuse the loss that these draws look for.
             return scenario;
         }
@@ -82,7 +84,7 @@ impl Scenario {
     /// Two faults, or up to three changes with a fault and perhaps a shortage. Every eighth seed puts a volume at risk,
     /// and another eighth stop the replay of a replica or begin a restore that fails. In a third eighth, pods leave and come back while
     /// commits wait for no replica. A fourth eighth go back to earlier manifests, and so do half of the draws with changes.
-    /// In a fifth eighth, volumes go back in time.
+    /// In a fifth eighth, volumes go back in time, and in a sixth eighth they fill one after the other.
     fn draw(seed: u64) -> Self {
         let random = Random::new(seed ^ 0xFA17);
         let mode = match random.between(0, 100) {
@@ -97,6 +99,11 @@ impl Scenario {
             let lasts = Duration::from_secs(random.between(30, 180));
             let faults = vec![Planned { fault, at: Duration::ZERO, lasts }, draw(&random, mode)];
             return Self { mode, acks, ..Self::new(seed, Mutant::None, faults) };
+        }
+        if seed % 8 == 5 {
+            let (mode, instances) =
+                (*random.pick(&[Mode::Off, Mode::Off, Mode::Preferred, Mode::Required]), *random.pick(&[2, 2, 3]));
+            return Self { mode, instances, ..Self::new(seed, Mutant::None, draw_incident(&random, instances)) };
         }
         if seed % 8 == 6 {
             let (mode, instances) = (*random.pick(&[Mode::Off, Mode::Off, Mode::Preferred]), *random.pick(&[2, 3]));
@@ -152,6 +159,7 @@ pub(crate) struct Report {
     pub(crate) unknown: usize,
     pub(crate) terms: u64,
     pub(crate) longest_gap: Duration,
+    pub(crate) lost_until: Option<Duration>,
     pub(crate) simulated: Duration,
 }
 
@@ -205,6 +213,7 @@ pub(crate) fn run(scenario: Scenario) -> Report {
         unknown: ledger.unknown.len(),
         terms: world.register().map_or(0, |register| register.term.0),
         longest_gap: ledger.longest_gap,
+        lost_until: ledger.lost_until,
         simulated,
         scenario,
     }
@@ -224,6 +233,7 @@ async fn play(world: &Arc<World>, scenario: &Scenario) {
     world.ledger.lock().unwrap().longest_gap = Duration::ZERO;
     take_backup(world);
     tokio::spawn(watch_copies(Arc::clone(world)));
+    tokio::spawn(watch_commits(Arc::clone(world)));
     tokio::spawn(watch_orders(Arc::clone(world)));
     tokio::spawn(watch_wellness(Arc::clone(world)));
     tokio::spawn(watch_conditions(Arc::clone(world)));
@@ -235,6 +245,7 @@ async fn play(world: &Arc<World>, scenario: &Scenario) {
     }
     let targets = Targets { world: Arc::clone(world), operators, instances: scenario.instances };
     let begun_at = elapsed();
+    world.ledger.lock().unwrap().faults_began_at = begun_at;
     let concurrent = scenario.faults.iter().filter(|planned| !matches!(planned.fault, Fault::GoBack { .. }));
     futures::future::join_all(concurrent.map(|planned| targets.inflict(planned))).await;
     follow_advice(world).await;
@@ -257,8 +268,9 @@ fn create_cluster(world: &World, scenario: &Scenario) {
     let size = *world.random.pick(&["10Gi", "20Gi"]);
     let mut cluster = json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": {},
         "spec": {"instances": scenario.instances, "storage": {"size": size}, "synchronous": synchronous}});
-    let needs_store =
-        |it: &Planned| matches!(it.fault, Fault::StoreRefuses | Fault::FailingRestore { .. } | Fault::Restore);
+    let needs_store = |it: &Planned| {
+        matches!(it.fault, Fault::StoreRefuses | Fault::StoreBreaks | Fault::FailingRestore { .. } | Fault::Restore)
+    };
     let has_store = |it: &Planned| matches!(it.fault, Fault::OldVolumes(replacement) if replacement.has_store);
     if scenario.faults.iter().any(|planned| needs_store(planned) || has_store(planned)) {
         cluster["spec"]["backup"] = backup_spec();

@@ -32,7 +32,7 @@ use pgherd_agent::{
 use pgherd_backup::restore::RestoreProgress;
 use pgherd_core::{
     agent_api::{InitdbOptions, InstanceConfig, Lockout, Standby},
-    cluster::quorum::parse_receiver_name,
+    cluster::{gate::Pass, quorum::parse_receiver_name},
     postgres::{lsn::Lsn, standby_minimums::Minimums, timeline::TimelineHistory},
 };
 use tokio::{
@@ -115,6 +115,10 @@ impl Server {
         }
     }
 
+    fn validate_room(&self) -> Result<(), PostgresError> {
+        if self.volume.is_full() { Err(PostgresError::Copy("no space left on device".to_owned())) } else { Ok(()) }
+    }
+
     /// The source's data, as long as it can be reached for so long.
     async fn fetch(&self, from: &Upstream, millis: u64) -> Result<DataDir, PostgresError> {
         let broken = || PostgresError::Copy("the connection broke off".to_owned());
@@ -128,6 +132,7 @@ impl Server {
                 return Err(broken());
             }
         }
+        self.validate_room()?;
         Ok(source.with(|data| DataDir::copied(data)))
     }
 }
@@ -164,8 +169,9 @@ impl interface::Postgres for Server {
         }
     }
 
+    /// This stands in for the agent's check of the free room, which sees the file system of the test.
     async fn restart_pause(&self) -> Option<Duration> {
-        None
+        self.volume.is_full().then_some(Duration::from_secs(1))
     }
 
     async fn keeps_dying(&self) -> bool {
@@ -179,6 +185,7 @@ impl interface::Postgres for Server {
     async fn start(&self, role: &Role) -> Result<(), PostgresError> {
         let content = self.volume.content();
         let content = content.ok_or_else(|| PostgresError::Copy("there is no data directory".to_owned()))?;
+        self.validate_room()?;
         place_wal(&self.layout).unwrap();
         let started_with = self.config.borrow().parameters.get(SHARED_BUFFERS).cloned();
         let running = Postgres::start(&self.world, &self.pod, &self.scope, &self.volume, content, role);
@@ -427,7 +434,7 @@ impl LocalSession for Session {
         self.ask(0).await
     }
 
-    async fn promote(&self) -> Result<(), SqlError> {
+    async fn promote(&self, _pass: &Pass) -> Result<(), SqlError> {
         self.ask(0).await?;
         let is_promoted = self.process.promote().await;
         if self.world.is_overloaded.load(Ordering::SeqCst) {

@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use pgherd_core::agent_api::VolumeRoom;
 use tokio::time::sleep;
 
 use crate::{
@@ -121,7 +122,7 @@ pub(crate) async fn fence_when_slow(instance: Arc<Instance>) {
     instance.fence();
 }
 
-/// Restates the agent's test writes, and its check of the WAL files while PostgreSQL is silent.
+/// Restates the agent's test writes, its report of a full volume, and its check of the WAL files while PostgreSQL is silent.
 pub(crate) async fn keep_proving_the_disk(instance: &Instance, volume: &Volume, ordinal: u32) {
     let (world, vitals) = (&instance.world, &instance.agent.server.vitals);
     let mut flushed = None;
@@ -129,6 +130,8 @@ pub(crate) async fn keep_proving_the_disk(instance: &Instance, volume: &Volume, 
         sleep(Duration::from_millis(world.random.between(1, 5) + volume.slow_ms.load(Ordering::SeqCst))).await;
         world.slowness.await_disk(ordinal).await;
         vitals.disk.note();
+        let room = volume.is_full().then_some(VolumeRoom { size: 10 << 30, free: 0 });
+        instance.agent.board.update(|status| status.volume = room);
         let before = std::mem::replace(&mut flushed, instance.server().map(|server| server.with(|data| data.flushed)));
         if before.is_some() && flushed > before {
             vitals.wal.note();

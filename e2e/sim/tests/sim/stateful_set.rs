@@ -11,6 +11,7 @@ use tokio::time::sleep;
 
 use crate::{
     claims::is_going,
+    commits::excuse_volume,
     control::{delete_pod, key, run_pod, second},
     random::mix,
     store::{name_of, ordinal_of},
@@ -151,6 +152,9 @@ fn remove_claims(world: &World) {
         let is_mounted = world.running().iter().any(|instance| ordinal_of(&instance.pod) == ordinal_of(&name));
         if !is_mounted && !world.api.list("pods").iter().any(uses) {
             note(format!("claim {name} goes, and its volume"));
+            if world.commits.deleted_claims.lock().unwrap().remove(&ordinal_of(&name)) {
+                excuse_volume(world, ordinal_of(&name));
+            }
             world.volume(ordinal_of(&name)).remove(&name);
             world.api.edit(|objects| objects.delete(&key(CLAIMS, &name)));
         }

@@ -65,6 +65,8 @@ pub(crate) struct Volume {
     pub(crate) slow_ms: AtomicU64,
     /// A server on it answers only once it follows a primary.
     pub(crate) needs_wal: AtomicBool,
+    /// So many faults keep it full.
+    pub(crate) fillings: AtomicU64,
 }
 
 impl Volume {
@@ -75,7 +77,12 @@ impl Volume {
             user: AtomicU64::new(0),
             slow_ms: AtomicU64::new(0),
             needs_wal: AtomicBool::new(false),
+            fillings: AtomicU64::new(0),
         }
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.fillings.load(Ordering::SeqCst) > 0
     }
 
     pub(crate) fn pgdata(&self) -> PathBuf {

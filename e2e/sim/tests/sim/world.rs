@@ -20,6 +20,7 @@ use tokio::time::Instant;
 use crate::{
     api::Api,
     archive::Archive,
+    commits::Commits,
     data::DataDir,
     instance::Instance,
     mutants::Mutant,
@@ -61,6 +62,10 @@ pub(crate) struct Ledger {
     pub(crate) restores: BTreeSet<String>,
     pub(crate) last_acknowledged_at: Duration,
     pub(crate) longest_gap: Duration,
+    /// When the faults' times count from.
+    pub(crate) faults_began_at: Duration,
+    /// For how long after that a commit was still acknowledged that the primary lacks at the end.
+    pub(crate) lost_until: Option<Duration>,
 }
 
 /// What servers acknowledged.
@@ -103,6 +108,7 @@ pub(crate) struct World {
     pub(crate) volumes: Mutex<BTreeMap<u32, Arc<Volume>>>,
     pub(crate) slowness: Slowness,
     pub(crate) past: Past,
+    pub(crate) commits: Commits,
     frozen: Mutex<BTreeSet<Node>>,
     thawed_at: Mutex<BTreeMap<Node, Duration>>,
     acknowledged: Mutex<Acknowledged>,
@@ -139,6 +145,7 @@ impl World {
             volumes: Mutex::default(),
             slowness: Slowness::default(),
             past: Past::default(),
+            commits: Commits::default(),
             frozen: Mutex::default(),
             thawed_at: Mutex::default(),
             acknowledged: Mutex::default(),
