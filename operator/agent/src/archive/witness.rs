@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout};
 use super::{shared::own_location, timeline_numbers::PATIENCE};
 use crate::{
     base::causes::describe_chain,
+    postgres::lockout::wal::observe_unfinished_end,
     state::{agent::Agent, status::observe_origin},
 };
 
@@ -19,9 +20,10 @@ pub async fn look_beyond(agent: &Agent, own: &Content, segment_bytes: u64) -> Ar
     let Some(location) = own_location(agent) else { return ArchiveFinding::NotAsked };
     let origin = observe_origin(&agent.layout, own.history.timeline);
     let why = match timeout(PATIENCE, Box::pin(find_end(&location, origin.as_deref(), segment_bytes))).await {
-        Ok(Ok(end)) => {
-            return end.filter(|end| !own.covers(end)).map_or(ArchiveFinding::Level, ArchiveFinding::Further);
+        Ok(Ok(Some(end))) if lacks_wal_of(agent, own, &end, segment_bytes).await => {
+            return ArchiveFinding::Further(end);
         }
+        Ok(Ok(_)) => return ArchiveFinding::Level,
         Ok(Err(OwnerError::Displaced { by, .. })) => return ArchiveFinding::Displaced(by),
         // The place has never been this cluster's, so it knows nothing of this data.
         Ok(Err(error)) if error.is_refusal() => return ArchiveFinding::NotAsked,
@@ -33,6 +35,21 @@ pub async fn look_beyond(agent: &Agent, own: &Content, segment_bytes: u64) -> Ar
     };
     tracing::warn!(why, "failed to find out whether the archive has newer WAL");
     ArchiveFinding::Unreachable
+}
+
+/// The archive ends with a segment, and `own` with a record. After a crash, the rest of that segment may be the beginning of one record.
+/// A data directory that has that beginning too lacks nothing.
+async fn lacks_wal_of(agent: &Agent, own: &Content, archive: &Content, segment_bytes: u64) -> bool {
+    if own.covers(archive) {
+        return false;
+    }
+    match observe_unfinished_end(&agent.layout.pgdata, own.lsn, segment_bytes).await {
+        Ok(lsn) => !Content { lsn, ..own.clone() }.covers(archive),
+        Err(error) => {
+            tracing::warn!(error = %error, "failed to read the end of this instance's WAL");
+            true
+        }
+    }
 }
 
 async fn find_end(

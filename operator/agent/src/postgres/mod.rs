@@ -16,7 +16,7 @@ pub(crate) mod greeting;
 mod initdb;
 pub mod interface;
 pub mod local;
-mod lockout;
+pub(crate) mod lockout;
 pub mod log;
 pub mod log_clues;
 pub mod log_recovery;

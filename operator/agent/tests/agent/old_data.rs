@@ -6,11 +6,11 @@ use bytes::Bytes;
 use jiff::Timestamp;
 use pgherd_agent::{
     archive::{shared::own_location, window::check_backups},
-    lease::store::MemoryRegister,
+    lease::store::{MemoryRegister, RegisterStore},
 };
 use pgherd_backup::prune::{PruneOptions, plan_prune};
 use pgherd_core::{
-    agent_api::InstanceConfig,
+    agent_api::{InstanceConfig, InstanceStatus},
     backup::retention::RetentionPolicy,
     cluster::register::{Register, Term, Voter, VoterSet},
     postgres::timeline::TimelineId,
@@ -200,6 +200,36 @@ async fn commits_that_a_silent_store_hid_are_reported_and_kept_until_they_are_di
     let dismissal = Some(lost.found_at.to_string());
     primary.config.send_replace(Arc::new(InstanceConfig { dismissal, ..cluster.config.clone() }));
     assert_eq!((count_expired("after").await, list_lost()), (1, Vec::new()));
+    primary.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_crash_within_a_record_whose_beginning_is_archived_needs_no_election() {
+    if minio::ran_as_postgres("old_data::a_crash_within_a_record_whose_beginning_is_archived_needs_no_election") {
+        return;
+    }
+    let (cluster, _minio) = prepare_with_store().await;
+    let primary = bring_up(&cluster, 1).await.pop().unwrap();
+    wait_primary(&cluster, &[&primary]).await.unwrap();
+    wait_write(&primary, "CREATE TABLE public.rows AS SELECT 1 AS id").await;
+    write_and_archive(&primary).await;
+    let before = cluster.register.view();
+    wait_write(&primary, "SELECT pg_logical_emit_message(true, 'test', repeat('x', 2500000))").await;
+    let sql = "SELECT pg_walfile_name(lsn - 1048576), pg_walfile_name(lsn) FROM pg_current_wal_flush_lsn() AS lsn";
+    let names = session(&primary, "postgres").await.query(sql, &[]).await.unwrap().remove(0);
+    let (archived, last): (String, String) = (names.get(0), names.get(1));
+    let is_archived = |status: &InstanceStatus| status.archive.last_archived.as_ref() == Some(&archived);
+    wait_for(&primary, "archived", is_archived).await;
+    primary.lose_power().await;
+    // The crash came before the end of the record was written, and so before the Lease could hear of it.
+    fs::remove_file(cluster.layout("c-0").pgdata.join("pg_wal").join(last)).unwrap();
+    let lease = cluster.register.view();
+    cluster.register.replace(lease.version, lease.register, Some(before.position)).await.unwrap();
+
+    let primary = cluster.start("c-0", "uid-0");
+    wait_primary(&cluster, &[&primary]).await.unwrap();
+    assert_eq!((cluster.register.view().register.term, primary.count_rows().await), (before.register.term, 1));
+    write_and_archive(&primary).await;
     primary.terminate().await;
 }
 

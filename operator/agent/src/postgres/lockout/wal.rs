@@ -38,14 +38,26 @@ impl WalReader {
         let (folder, segment_bytes) = (pgdata.to_owned(), control.segment_bytes.max(1));
         let end =
             file_work::run(move || read_on(&folder, from, segment_bytes)).await.map_err(io::Error::other).flatten();
-        let end = end.map_err(|source| PostgresError::Files { action: "read", path: pgdata.join("pg_wal"), source })?;
+        let (end, _) =
+            end.map_err(|source| PostgresError::Files { action: "read", path: pgdata.join("pg_wal"), source })?;
         Ok(known.insert((control, end)).clone())
     }
 }
 
-fn read_on(pgdata: &Path, mut end: WalEnd, segment_bytes: u64) -> io::Result<WalEnd> {
-    let mut segment = None;
+/// How far pg_wal reaches with the beginning of a record that starts at `from` and was never completed, as after a crash during a
+/// large write. The result is `from` if there is no such record.
+pub(crate) async fn observe_unfinished_end(pgdata: &Path, from: Lsn, segment_bytes: u64) -> io::Result<Lsn> {
+    let (folder, segment_bytes) = (pgdata.to_owned(), segment_bytes.max(1));
+    let read = file_work::run(move || read_on(&folder, WalEnd::at(from, segment_bytes), segment_bytes));
+    let (end, last_page) = read.await.map_err(io::Error::other).flatten()?;
+    Ok(if end.lsn == from { last_page.max(from) } else { from })
+}
+
+/// Returns the end, and the position of the page on which the valid WAL has ended.
+fn read_on(pgdata: &Path, mut end: WalEnd, segment_bytes: u64) -> io::Result<(WalEnd, Lsn)> {
+    let (mut segment, mut last_page) = (None, end.lsn);
     end.advance(|position| {
+        last_page = position;
         let offset = position.0 % segment_bytes;
         if offset == 0 || segment.is_none() {
             segment = open_segment(pgdata, position, segment_bytes)?;
@@ -53,7 +65,7 @@ fn read_on(pgdata: &Path, mut end: WalEnd, segment_bytes: u64) -> io::Result<Wal
         let mut page = [0; PAGE_BYTES];
         segment.as_ref().map(|file| file.read_exact_at(&mut page, offset).map(|()| page)).transpose()
     })?;
-    Ok(end)
+    Ok((end, last_page))
 }
 
 /// Like PostgreSQL, this prefers the file of the newest timeline.
