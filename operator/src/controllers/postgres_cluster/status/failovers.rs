@@ -89,8 +89,9 @@ pub(super) fn build_election(input: &StatusInput<'_>, is_blocked: bool) -> Optio
     let view = input.observed.view().filter(|view| is_blocked || view.register.is_sealing())?;
     let register = view.register;
     let answers = view.pods.values().filter_map(|pod| pod.status);
+    // An instance whose PostgreSQL is down, as on a full volume, takes no part and can't be forced, so it counts as missing.
     let mut answers: Vec<_> = answers
-        .filter(|status| status.system_id == register.system_id)
+        .filter(|status| status.postgres_up && status.system_id == register.system_id)
         .filter_map(|status| Some((status, status.member.as_ref()?, status.history.as_ref()?.timeline)))
         .collect();
     // A position that still moves would be a new status in each round.

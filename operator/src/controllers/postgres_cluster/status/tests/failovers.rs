@@ -60,6 +60,12 @@ fn an_open_election_names_who_is_ahead_and_who_is_missing() {
     let answered: Vec<_> = election.answered.iter().map(|it| (it.pod.as_str(), it.lsn.as_deref().unwrap())).collect();
     assert_eq!(answered, [("shop-2", "0/4000000"), ("shop-1", "0/3000000")]);
     assert_eq!(election.missing, ["shop-0"]);
+    round.observed.pods[2].answer.as_mut().unwrap().postgres_up = false;
+    let election = round.next().election.unwrap();
+    assert_eq!(
+        (election.answered[0].pod.as_str(), election.missing),
+        ("shop-1", vec!["shop-0".into(), "shop-2".into()])
+    );
 }
 
 #[test]
