@@ -29,6 +29,8 @@ pub struct Judgement {
     pub window: Option<RestorableWindow>,
     /// The end of the oldest backup that waits for the archive.
     pub awaited: Option<Lsn>,
+    /// Where recoveries end for now, if the history of the present timeline still waits for its upload.
+    pub stops_at: Option<Lsn>,
     /// Ids of the backups whose later WAL retention deletes on request.
     pub own_wal_only: BTreeSet<String>,
     /// Ids of the backups that no window counts, whatever their verdict is: they have tablespaces, or have failed a test restore.
@@ -60,6 +62,8 @@ pub(crate) fn judge_with(
     history: &TimelineHistory,
     archived: Lsn,
 ) -> Judgement {
+    let stops_at = find_end_before_promotion(inventory, history, archived);
+    let archived = stops_at.unwrap_or(archived);
     let judge_one = |backup| (backup, judge_backup(inventory, exceptions, backup, history, archived));
     let judged: Vec<_> = inventory.found.backups.iter().map(judge_one).collect();
     let is_left_out =
@@ -75,9 +79,25 @@ pub(crate) fn judge_with(
         verdicts: unreadable.chain(readable).collect(),
         window,
         awaited,
+        stops_at,
         own_wal_only: exceptions.own_wal_only.clone(),
         left_out,
     }
+}
+
+/// The primary has archived nothing of its timeline yet, not even the history. That file is not lost then.
+fn is_history_pending(inventory: &Inventory, history: &TimelineHistory, archived: Lsn) -> bool {
+    let switch = history.ancestors.last().map(|entry| entry.switch_lsn);
+    !inventory.has_history(history.timeline) && switch.is_some_and(|switch| archived <= switch)
+}
+
+/// How far the archive leads while that history is pending. The former primary's last segments wait for the store too.
+fn find_end_before_promotion(inventory: &Inventory, history: &TimelineHistory, archived: Lsn) -> Option<Lsn> {
+    if !is_history_pending(inventory, history, archived) {
+        return None;
+    }
+    let earlier = inventory.list_usable(Some(history)).filter(|backup| backup.timeline < history.timeline);
+    earlier.map(|backup| inventory.reach_along(backup, history, None).end.min(archived)).max()
 }
 
 fn judge_backup(
@@ -101,8 +121,12 @@ fn judge_backup(
     if !history.contains(backup.timeline, backup.stop_lsn) {
         return BackupVerdict::OffHistory;
     }
+    let reach = match is_history_pending(inventory, history, archived) {
+        true => Ok(inventory.reach_along(backup, history, None)),
+        false => inventory.reach(backup, history.timeline),
+    };
     // The backup is whole and on the history, so only the archive's copy of that history can be at fault.
-    let Ok(reach) = inventory.reach(backup, history.timeline) else {
+    let Ok(reach) = reach else {
         return BackupVerdict::WalMissing { files: vec![format!("{}.history", history.timeline)], count: 1 };
     };
     if reach.end >= archived {
@@ -210,6 +234,16 @@ pub(crate) mod tests {
         let (verdicts, window) = look(&place((3..7).chain([9])).await, 7).await;
         assert_eq!(verdicts, [BackupVerdict::Recovers, BackupVerdict::WalPending]);
         assert_eq!(window.unwrap().gap_count, 0);
+    }
+
+    #[tokio::test]
+    async fn a_history_that_waits_for_its_upload_only_ends_the_window_and_a_lost_one_closes_it() {
+        let fake = place(3..9).await;
+        let inventory = Inventory::observe(&fake.connect().await, &fake.location()).await.unwrap();
+        let promoted = TimelineHistory::root(TimelineId(1)).fork(Lsn(12 * SEGMENT + 96), TimelineId(2));
+        let window = judge(&inventory, &promoted, Lsn(12 * SEGMENT)).window.expect("a window");
+        assert_eq!((window.backups, window.latest_lsn, window.gap_count), (2, Some(Lsn(9 * SEGMENT)), 0));
+        assert_eq!(judge(&inventory, &promoted, Lsn(13 * SEGMENT)).window, None);
     }
 
     #[tokio::test]

@@ -120,7 +120,7 @@ impl ObjectKind {
             Self::MirrorProbe     => (Database, "mirror-probe",             64 * KIB,        LOCAL,  &[Writer]),
             Self::TokenNote       => (Database, "notes/token-*.json",       256 * KIB,       LOCAL,  &[]),
             Self::Departure       => (Database, "notes/departure.json",     256 * KIB,       LOCAL,  &[Writer]),
-            Self::BranchNote      => (Database, "notes/branch-*.json",      64 * KIB,        LOCAL,  &[]),
+            Self::BranchNote      => (Database, "notes/branch-*.json",      64 * KIB,        COPIED, &[]),
             Self::Lock            => (Database, "locks/*.json",             KIB,             LOCAL,  &[Writer]),
         };
         Row { base, path, max_bytes, is_mirrored, deleters }

@@ -1,12 +1,14 @@
 //! One look of the primary at its place in the store: it puts back what it can, then has the rest judged.
 
+use std::ops::Range;
+
 use jiff::Timestamp;
 use pgherd_backup::{
     catalog::find_earlier,
     judge::Judgement,
     store::ObjectStore,
     survey::{Archiver, Survey},
-    wal::{self, WalError},
+    wal::{self, Rival, WalError},
 };
 use pgherd_core::{
     agent_api::{ArchiveLook, BackupVerdict, EarlierDatabase},
@@ -17,7 +19,9 @@ use pgherd_core::{
 use super::{
     lost::{Review, ReviewError},
     owner::validate_own,
+    push,
     put_back::put_back,
+    rival::{self, find_rival},
     shared::{observe_archived, own_location},
     unarchived::bring_again,
 };
@@ -88,6 +92,12 @@ impl Writer {
             }
         }
         found.judgement = self.judge(&store, survey).await?;
+        let rival = Box::pin(find_rival(agent, &store, location)).await?;
+        if let Some(rival) = &rival {
+            // The archiver of an idle database has not been refused yet.
+            push::note(agent, "", Err(&rival::describe(rival)));
+            disown(&mut found.judgement);
+        }
         if let Some(first) = find_mendable(agent, &found.judgement).filter(|_| !found.is_unfinished) {
             bring_again(agent, &self.history, &first, self.archived, self.segment_bytes).await;
             found.judgement = self.judge(&store, survey).await?;
@@ -95,7 +105,7 @@ impl Writer {
         let mut verdicts = found.judgement.verdicts.iter().map(|(_, verdict)| verdict);
         found.summary.newest = verdicts.rfind(|verdict| **verdict != BackupVerdict::OffHistory).cloned();
         found.summary.earlier = self.find_earlier(&store).await;
-        found.summary.lost = self.review_branches(agent, &store, survey).await.unwrap_or_else(|error| {
+        found.summary.lost = self.review_branches(agent, &store, survey, rival).await.unwrap_or_else(|error| {
             tracing::warn!(error = %describe_chain(&error), "failed to look for commits that the present history lacks");
             found.is_unfinished = true;
             agent.board.status().archive.look.map(|look| look.lost).unwrap_or_default()
@@ -116,10 +126,11 @@ impl Writer {
         agent: &Agent,
         store: &ObjectStore,
         survey: &Survey,
+        rival: Option<Rival>,
     ) -> Result<Vec<LostBranch>, ReviewError> {
         let (register, branches) = (agent.lease.known().unwrap_or_default(), survey.list_branches(self.archiver()));
-        let review = Review { store, location: &self.location, register: &register, segment_bytes: self.segment_bytes };
-        Box::pin(review.run(&branches, agent.config().dismissal.as_deref())).await
+        let review = Review { store, location: &self.location, register: &register, archiver: self.archiver() };
+        Box::pin(review.run(&branches, rival, agent.config().dismissal.as_deref())).await
     }
 
     async fn find_earlier(&self, store: &ObjectStore) -> Option<EarlierDatabase> {
@@ -132,11 +143,11 @@ impl Writer {
         found.ok()?.map(|backup| EarlierDatabase { system_id: backup.system_id, last_backup: backup.stopped_at })
     }
 
-    /// The last time and position that the archived WAL after `from` proves. The time of an upload proves nothing: the archiver may lag.
-    pub(super) async fn find_end(&self, agent: &Agent, from: Lsn) -> Result<Option<(Timestamp, Lsn)>, WalError> {
-        let (bytes, next) = (self.segment_bytes, self.archived.0 / self.segment_bytes);
+    /// The last time and position that the archived WAL in `span` proves. The time of an upload proves nothing: the archiver may lag.
+    pub(super) async fn find_end(&self, agent: &Agent, span: Range<Lsn>) -> Result<Option<(Timestamp, Lsn)>, WalError> {
+        let (bytes, next) = (self.segment_bytes, span.end.0 / self.segment_bytes);
         let (mut time, mut lsn) = (None, None);
-        for number in next.saturating_sub(SEARCHED).max(from.0 / bytes)..next {
+        for number in next.saturating_sub(SEARCHED).max(span.start.0 / bytes)..next {
             let begin = Lsn(number * bytes);
             let Some(name) = wal::decide_needed(&self.history, begin, Lsn(begin.0 + 1), bytes)?.pop() else { break };
             let segment = match tokio::fs::read(agent.layout.pgdata.join("pg_wal").join(&name)).await {
@@ -152,6 +163,16 @@ impl Writer {
             (time, lsn) = (time.max(last_time), lsn.max(last_record));
         }
         Ok(time.zip(lsn))
+    }
+}
+
+/// The archive has another history, so no backup leads to the present database.
+fn disown(judgement: &mut Judgement) {
+    (judgement.window, judgement.awaited) = (None, None);
+    for (_, verdict) in &mut judgement.verdicts {
+        if !matches!(verdict, BackupVerdict::Gone(_)) {
+            *verdict = BackupVerdict::OffHistory;
+        }
     }
 }
 

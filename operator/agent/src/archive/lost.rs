@@ -3,15 +3,16 @@
 
 use jiff::Timestamp;
 use pgherd_backup::{
-    lost::{dismiss, find_last_commit, list_notes, note},
+    lost::{dismiss, list_notes, note, search_branch},
     notes::NoteError,
     recovery_plan::Branch,
     store::{ObjectStore, StoreError},
-    wal::{WalError, find_archive_end},
+    survey::Archiver,
+    wal::{Rival, WalError, find_archive_end},
 };
 use pgherd_core::{
     backup::{
-        lost::{Fate, LostBranch, decide_fate, find_dismissed},
+        lost::{Fate, LostBranch, decide_fate, decide_noted_fate, find_dismissed},
         record::ClusterLocation,
     },
     cluster::register::Register,
@@ -36,7 +37,7 @@ pub(super) struct Review<'a> {
     pub(super) store: &'a ObjectStore,
     pub(super) location: &'a ClusterLocation,
     pub(super) register: &'a Register,
-    pub(super) segment_bytes: u64,
+    pub(super) archiver: Archiver<'a>,
 }
 
 /// The note about a branch that was found just now.
@@ -46,7 +47,16 @@ pub(super) fn describe(
     last_commit: Option<Timestamp>,
 ) -> LostBranch {
     let found_at = Timestamp::from_second(wall_time().as_second()).unwrap_or_default();
-    LostBranch { timeline, from_lsn: from, to_lsn: to, last_commit, system_id: None, found_at, fate }
+    LostBranch {
+        timeline,
+        from_lsn: from,
+        to_lsn: to,
+        last_commit,
+        system_id: None,
+        shared_after: None,
+        found_at,
+        fate,
+    }
 }
 
 /// Writes a note, and returns the one that counts. Commits are reported even if the store takes no writes.
@@ -62,15 +72,25 @@ impl Review<'_> {
     pub(super) async fn run(
         &self,
         branches: &[Branch],
+        rival: Option<Rival>,
         dismissal: Option<&str>,
     ) -> Result<Vec<LostBranch>, ReviewError> {
         let (store, location) = (self.store, self.location);
         let mut notes = list_notes(store, location).await?;
+        // A rival that still archives grows all the time, and is noted only once.
+        if let Some(Rival { branch, archived_at }) = rival
+            && !notes
+                .iter()
+                .any(|note| note.shared_after.is_some() && note.covers(branch.timeline, branch.from, branch.from))
+        {
+            // No election has known of this WAL, so only its content counts.
+            let found = LostBranch { shared_after: archived_at.or(Some(wall_time())), ..self.search(branch).await? };
+            notes.push(try_note(store, location, found).await);
+        }
         for branch in branches {
-            let is_same =
-                |it: &LostBranch| (it.timeline, it.from_lsn, it.to_lsn) == (branch.timeline, branch.from, branch.to);
-            if !notes.iter().any(is_same) {
-                notes.push(try_note(store, location, self.examine(*branch).await?).await);
+            if !notes.iter().any(|note| note.covers(branch.timeline, branch.from, branch.to)) {
+                let found = self.examine(*branch, &notes).await?;
+                notes.push(try_note(store, location, found).await);
             }
         }
         if let Some(system_id) = self.register.rolled_back_system()
@@ -88,24 +108,25 @@ impl Review<'_> {
         Ok(notes)
     }
 
-    async fn examine(&self, branch: Branch) -> Result<LostBranch, WalError> {
-        let fate = decide_fate(self.register, branch.timeline);
-        if fate != Fate::Lost {
-            return Ok(describe(branch, fate, None));
+    async fn examine(&self, branch: Branch, notes: &[LostBranch]) -> Result<LostBranch, WalError> {
+        let Branch { timeline, from, to } = branch;
+        let fates = [decide_fate(self.register, timeline, from), decide_noted_fate(notes, timeline, from, to)];
+        match fates.into_iter().find(|fate| *fate != Fate::Lost) {
+            Some(fate) => Ok(describe(branch, fate, None)),
+            None => self.search(branch).await,
         }
-        match find_last_commit(self.store, self.location, &branch, self.segment_bytes).await {
-            Ok(None) => Ok(describe(branch, Fate::Harmless, None)),
-            Ok(last_commit) => Ok(describe(branch, fate, last_commit)),
-            // WAL that can't be read may have commits.
-            Err(WalError::Damaged { .. } | WalError::Key(_)) => Ok(describe(branch, fate, None)),
-            Err(error) => Err(error),
-        }
+    }
+
+    async fn search(&self, branch: Branch) -> Result<LostBranch, WalError> {
+        let Archiver { history, segment_bytes, .. } = self.archiver;
+        let commits = Box::pin(search_branch(self.store, self.location, branch, history, segment_bytes)).await?;
+        Ok(describe(branch, commits.fate(), commits.last()))
     }
 
     /// The upgraded database has an archive of its own, from which retention deletes nothing any more.
     async fn examine_upgrade(&self, system_id: &str) -> Result<Option<LostBranch>, WalError> {
         let upgraded = ClusterLocation { system_id: system_id.to_owned(), ..self.location.clone() };
-        let end = find_archive_end(self.store, &upgraded, None, self.segment_bytes).await?;
+        let end = find_archive_end(self.store, &upgraded, None, self.archiver.segment_bytes).await?;
         Ok(end.map(|end| {
             let branch = Branch { timeline: end.history.timeline, from: Lsn::ZERO, to: end.lsn };
             LostBranch { system_id: Some(upgraded.system_id), ..describe(branch, Fate::Lost, None) }

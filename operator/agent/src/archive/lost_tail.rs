@@ -1,17 +1,18 @@
 //! Lost commits that only a rejoining instance has (I21). They go into the archive under their own timeline, so that a copy can be
 //! recovered to them like to any other branch.
 
-use std::{fs, ops::Range, time::Duration};
+use std::time::Duration;
 
-use jiff::Timestamp;
 use pgherd_backup::{
+    lost::{list_notes, search_commits},
+    notes::NoteError,
     recovery_plan::Branch,
     store::ObjectStore,
     wal::{self, Destination},
 };
 use pgherd_core::{
     backup::{
-        lost::{Fate, LostBranch, decide_fate},
+        lost::{Commits, Fate, LostBranch, decide_fate, decide_noted_fate},
         record::ClusterLocation,
     },
     postgres::{lsn::Lsn, timeline::HistoryEntry},
@@ -25,34 +26,82 @@ use super::{
     tail::{TailSegment, name_tail},
     upload::{WalFile, open_uploader, upload_all},
 };
-use crate::{
-    base::{causes::describe_chain, file_work},
-    postgres::branch::OwnEnd,
-    state::agent::Agent,
-};
+use crate::{base::causes::describe_chain, postgres::branch::OwnEnd, state::agent::Agent};
 
 /// The instance rejoins once the store has made no progress for this time, whether the archive has the commits or not.
 const PATIENCE: Duration = Duration::from_secs(30);
+/// The notes in the store are not awaited for longer.
+const NOTES_PATIENCE: Duration = Duration::from_secs(10);
 
-/// The lost commits beyond `fork`, if there are any, and whether the archive has got them.
-pub(super) async fn keep_commits(agent: &Agent, own: &OwnEnd, fork: Lsn) -> (Option<LostBranch>, bool) {
+/// Whether clients may rely on the WAL that only this instance has.
+#[derive(Clone, Debug)]
+pub(super) enum TailVerdict {
+    /// It has no acknowledged commit, or a user has given it up.
+    NeedsNoCare(Fate),
+    /// Nothing proves that.
+    MayBeLost(LostBranch),
+}
+
+/// Asks the register, the WAL itself, and the notes in the store about the tail beyond `fork`.
+pub(super) async fn judge_tail(agent: &Agent, own: &OwnEnd, fork: Lsn) -> TailVerdict {
     let (timeline, bytes) = (own.history.timeline, own.segment_bytes.max(1));
-    if agent.lease.known().is_some_and(|register| decide_fate(&register, timeline) != Fate::Lost) {
-        return (None, false);
+    let fate = agent.lease.known().map_or(Fate::Lost, |register| decide_fate(&register, timeline, fork));
+    if fate != Fate::Lost {
+        return TailVerdict::NeedsNoCare(fate);
     }
+    let segments = list_replayed(agent, own, fork);
+    let read = |begin: Lsn| {
+        let path = segments.iter().find(|segment| segment.begin == begin).map(|segment| segment.file.path.clone());
+        async move {
+            let Some(path) = path else { return Ok(None) };
+            Ok(tokio::fs::read(path).await.ok())
+        }
+    };
+    let commits = Box::pin(search_commits(fork..own.lsn, bytes, read)).await.unwrap_or(Commits::Unknown);
+    let fate = match commits.fate() {
+        Fate::Lost => decide_noted_fate(&Box::pin(try_list_notes(agent)).await, timeline, fork, own.lsn),
+        fate => fate,
+    };
+    if fate != Fate::Lost {
+        return TailVerdict::NeedsNoCare(fate);
+    }
+    let branch = Branch { timeline, from: fork, to: Lsn(own.lsn.0.next_multiple_of(bytes)) };
+    TailVerdict::MayBeLost(describe(branch, fate, commits.last()))
+}
+
+/// A cluster that was created again has a new register, and only the notes remember its restores. Notes that can't be read excuse nothing.
+async fn try_list_notes(agent: &Agent) -> Vec<LostBranch> {
+    let Some(location) = own_location(agent) else { return Vec::new() };
+    let list = async {
+        let store = ObjectStore::connect(&location.store).await.map_err(NoteError::Store)?.with_short_patience();
+        list_notes(&store, &location).await
+    };
+    let why = match timeout(NOTES_PATIENCE, list).await {
+        Ok(Ok(notes)) => return notes,
+        Ok(Err(error)) => describe_chain(&error),
+        Err(_) => "the object store is too slow".to_owned(),
+    };
+    tracing::warn!(why, "failed to read the notes about WAL that the cluster has left");
+    Vec::new()
+}
+
+fn list_replayed(agent: &Agent, own: &OwnEnd, fork: Lsn) -> Vec<TailSegment> {
     let mut segments = name_tail(&agent.layout.pgdata.join("pg_wal"), own, fork);
     segments.retain(|segment| segment.is_replayed);
-    let (searched, range) = (segments.clone(), fork..own.lsn);
-    let last_commit = match file_work::run(move || find_last_commit(&searched, &range)).await {
-        Ok(Ok(None)) => return (None, false),
-        Ok(Ok(time)) => time,
-        // WAL that can't be read may have commits.
-        _ => None,
+    segments
+}
+
+/// The lost commits beyond `fork`, if there may be any, and whether the archive has got them.
+pub(super) async fn keep_commits(agent: &Agent, own: &OwnEnd, fork: Lsn) -> (Option<LostBranch>, bool) {
+    let lost = match Box::pin(judge_tail(agent, own, fork)).await {
+        TailVerdict::NeedsNoCare(fate) => {
+            tracing::info!(?fate, "no client relies on the WAL that only this instance has");
+            return (None, false);
+        }
+        TailVerdict::MayBeLost(lost) => lost,
     };
-    let branch = Branch { timeline, from: fork, to: Lsn(own.lsn.0.next_multiple_of(bytes)) };
-    let lost = describe(branch, Fate::Lost, last_commit);
     let Some(location) = own_location(agent) else { return (Some(lost), false) };
-    let files: Vec<WalFile> = segments.into_iter().map(|segment| segment.file).collect();
+    let files: Vec<WalFile> = list_replayed(agent, own, fork).into_iter().map(|segment| segment.file).collect();
     match archive(agent, &location, own, &files, &lost).await {
         Ok(noted) => (Some(noted), true),
         Err(why) => {
@@ -60,15 +109,6 @@ pub(super) async fn keep_commits(agent: &Agent, own: &OwnEnd, fork: Lsn) -> (Opt
             (Some(lost), false)
         }
     }
-}
-
-fn find_last_commit(segments: &[TailSegment], range: &Range<Lsn>) -> std::io::Result<Option<Timestamp>> {
-    for segment in segments.iter().rev() {
-        if let Some(time) = wal::last_commit(&fs::read(&segment.file.path)?, segment.begin, range) {
-            return Ok(Some(time));
-        }
-    }
-    Ok(None)
 }
 
 async fn archive(
@@ -83,7 +123,7 @@ async fn archive(
     let uploader = open_uploader(agent, &store, location)?;
     timeout(PATIENCE, Box::pin(prove_left(agent, &store, location, own, lost))).await.map_err(too_slow)??;
     // The primary has archived and recycled the beginning of a long tail.
-    upload_all(&uploader, &Destination::Gaps, files, PATIENCE, |_, outcome| outcome.map(drop)).await?;
+    upload_all(&uploader, &Destination::Tail(own.lsn), files, PATIENCE, |_, outcome| outcome.map(drop)).await?;
     timeout(PATIENCE, try_note(&store, location, lost.clone())).await.map_err(too_slow)
 }
 

@@ -15,6 +15,7 @@ pub mod owner;
 pub mod presence;
 pub mod push;
 pub mod put_back;
+mod rival;
 pub mod shared;
 pub mod socket;
 mod tail;

@@ -10,7 +10,7 @@ use pgherd_backup::{
 use pgherd_core::{backup::record::ClusterLocation, postgres::timeline::TimelineId};
 use tokio::time::Instant;
 
-use super::shared::observe_archived;
+use super::{rival::refuse_rival, shared::observe_archived};
 use crate::{
     base::causes::describe_chain,
     postgres::probe::Sample,
@@ -33,11 +33,16 @@ pub(crate) fn refuse_unmasked(agent: &Agent) -> Result<(), String> {
     }
 }
 
-/// Makes the archive this cluster's own, or says whose it is.
+/// Makes the archive this cluster's own, or says whose it is. It also makes sure that this instance's WAL continues the archive.
 ///
 /// # Errors
 /// [`Refusal`]: then nothing may be written there.
 pub async fn claim_own(agent: &Agent, store: &ObjectStore, location: &ClusterLocation) -> Result<(), Refusal> {
+    claim_place(agent, store, location).await?;
+    refuse_rival(agent, store, location).await
+}
+
+async fn claim_place(agent: &Agent, store: &ObjectStore, location: &ClusterLocation) -> Result<(), Refusal> {
     // A copy gets its own origin last. Until then it would take the place in the name of its source, and be refused there ever after.
     if agent.layout.building_marker().exists() {
         return Err(Refusal::passing("the data directory is still being made"));
@@ -46,12 +51,12 @@ pub async fn claim_own(agent: &Agent, store: &ObjectStore, location: &ClusterLoc
     Box::pin(prove(agent, store, location, true)).await
 }
 
-/// [`claim_own`] that asks the store whatever it said before: `owner.json` may be gone.
+/// Claims the place whatever the store said before, because `owner.json` may be gone. It does not look at the WAL.
 pub(super) async fn claim_again(agent: &Agent, store: &ObjectStore, location: &ClusterLocation) -> Result<(), Refusal> {
     if let Some(known) = agent.archive.owner.lock().await.as_mut() {
         known.until = Some(Instant::now());
     }
-    claim_own(agent, store, location).await
+    claim_place(agent, store, location).await
 }
 
 /// Makes sure that the archive is not another cluster's; writes nothing.
@@ -122,7 +127,7 @@ async fn prove(agent: &Agent, store: &ObjectStore, location: &ClusterLocation, c
 }
 
 /// None unless PostgreSQL runs as primary. It archives right after a promotion, while the last sample still shows a standby.
-async fn sample_primary(agent: &Agent) -> Option<Sample> {
+pub(super) async fn sample_primary(agent: &Agent) -> Option<Sample> {
     let mut sample = agent.server.sample()?;
     if sample.in_recovery {
         sample = agent.server.sample_now().await.inspect_err(|error| tracing::debug!(%error, "no sample")).ok()?;

@@ -73,11 +73,11 @@ pub(super) async fn archive(agent: &Agent, shared: &Shared, path: &str, name: &s
             tracing::warn!(key, "the archive has another version of this incomplete segment; this one is not archived");
             Ok(())
         }
-        Err(error) => Err(refuse(shared, location, name, error).await),
+        Err(error) => Err(refuse(agent, shared, location, name, error).await),
     }
 }
 
-async fn refuse(shared: &Shared, location: ClusterLocation, name: &str, error: WalError) -> Refusal {
+async fn refuse(agent: &Agent, shared: &Shared, location: ClusterLocation, name: &str, error: WalError) -> Refusal {
     let refusal = Refusal::of(&error);
     tracing::warn!(file = name, error = %refusal.text, "archiving failed; PostgreSQL tries again");
     // The next try reads the credentials anew.
@@ -86,6 +86,8 @@ async fn refuse(shared: &Shared, location: ClusterLocation, name: &str, error: W
     if !matches!(error, WalError::WalConflict { .. }) {
         return refusal;
     }
+    // The end of the archive is compared again before any further upload.
+    *agent.archive.rival.lock().await = None;
     let text = format!("{}. Another cluster seems to archive there: {REMEDY}", refusal.text);
     let conflict = Conflict { location, name: name.to_owned(), text: text.clone(), at: Instant::now() };
     *shared.conflict.lock().await = Some(conflict);

@@ -7,16 +7,17 @@ use pgherd_backup::{
 };
 use pgherd_core::backup::record::ClusterLocation;
 
-use super::{owner::claim_again, push::await_turn};
+use super::{owner::claim_again, push::await_turn, rival::refuse_rival};
 use crate::state::{agent::Agent, archive::Refusal};
 
 /// Has the primary write those that are missing.
 ///
 /// # Errors
-/// [`Refusal`]; a lasting one where the place is another cluster's.
+/// [`Refusal`]; a lasting one where the place is another cluster's, or has another history.
 pub async fn put_back(agent: &Agent, store: &ObjectStore, location: &ClusterLocation) -> Result<(), Refusal> {
     await_turn(agent).await.map_err(Refusal::passing)?;
     claim_again(agent, store, location).await?;
+    refuse_rival(agent, store, location).await?;
     Box::pin(put_histories(agent, store, location)).await.map_err(|error| Refusal::of(&error))
 }
 

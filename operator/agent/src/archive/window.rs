@@ -126,6 +126,7 @@ async fn look_if_due(agent: &Agent, looks: &mut Looks, writer: &Writer) {
     match &mut found {
         Ok(found) => {
             (looks.seen, looks.has_worked) = (Some(Instant::now()), true);
+            looks.stops_at = found.judgement.stops_at;
             if let Some(window) = &mut found.judgement.window {
                 add_end(agent, looks, writer, window).await;
             }
@@ -163,11 +164,12 @@ async fn move_end(agent: &Agent, looks: &mut Looks, writer: &Writer) {
 }
 
 async fn add_end(agent: &Agent, looks: &mut Looks, writer: &Writer, window: &mut RestorableWindow) {
-    match Box::pin(writer.find_end(agent, looks.searched.max(window.earliest_lsn))).await {
+    let archived = looks.stops_at.unwrap_or(writer.archived);
+    match Box::pin(writer.find_end(agent, looks.searched.max(window.earliest_lsn)..archived)).await {
         Ok(end) => looks.end = looks.end.max(end),
         Err(error) => tracing::warn!(error = %describe_chain(&error), "failed to read the newest archived WAL"),
     }
-    looks.searched = writer.archived;
+    looks.searched = archived;
     let earliest = window.earliest_time.parse().ok().map(|time| (time, window.earliest_lsn));
     window.end = looks.end.max(earliest).map(|(time, lsn)| WindowEnd { time: time.to_string(), lsn });
 }

@@ -1,5 +1,7 @@
 //! No instance takes writes on old data without saying so (I20), with real agents, PostgreSQL and MinIO.
 
+mod lost_commits;
+
 use std::{collections::BTreeSet, fs, process::Command, sync::Arc, time::Duration};
 
 use bytes::Bytes;

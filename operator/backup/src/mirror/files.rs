@@ -1,4 +1,4 @@
-//! Copies the objects that are written once and in one piece: timeline histories and WAL files.
+//! Copies the objects that are written in one piece: timeline histories, WAL files, and the notes about branches.
 
 use std::{collections::BTreeMap, pin::pin};
 
@@ -8,6 +8,9 @@ use tokio::sync::Semaphore;
 use super::{MirrorError, Side, in_source, in_target};
 use crate::{
     layout::{ObjectKind, is_mirrored},
+    lost::{list_notes, render_key},
+    notes::render,
+    prune::{PruneError, put_unless_full},
     store::{MAX_WHOLE_BYTES, PutOutcome, StoreError},
     survey::list_histories,
 };
@@ -41,6 +44,18 @@ pub(super) async fn copy_histories(source: Side<'_>, target: Side<'_>) -> Result
     }
     for (timeline, _) in offered.iter().filter(|(timeline, _)| !present.contains_key(timeline)) {
         copy_whole(source, target, &path(*timeline)).await?;
+    }
+    Ok(())
+}
+
+/// Copies the notes about branches that are new or have changed. The mirror's retention deletes no branch without its note.
+pub(super) async fn copy_branch_notes(source: Side<'_>, target: Side<'_>) -> Result<(), MirrorError> {
+    let offered =
+        list_notes(source.store, source.location).await.map_err(PruneError::LostCommits).map_err(in_source)?;
+    let present =
+        list_notes(target.store, target.location).await.map_err(PruneError::LostCommits).map_err(in_target)?;
+    for note in offered.iter().filter(|note| !present.contains(note)) {
+        put_unless_full(target.store, &render_key(target.location, note), render(note)).await.map_err(in_target)?;
     }
     Ok(())
 }

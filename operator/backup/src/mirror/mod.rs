@@ -22,7 +22,7 @@ use pgherd_core::{
 use self::{
     backups::copy_chain,
     error::{in_source, in_target},
-    files::{copy_histories, copy_missing},
+    files::{copy_branch_notes, copy_histories, copy_missing},
     plan::MirrorPlan,
     progress::{Proof, prove_two_stores},
     rare::find_rare,
@@ -101,7 +101,10 @@ pub async fn run_mirror(
     // A mirror without room takes nothing more until its retention has run.
     let may_prune = copied.as_ref().err().is_none_or(MirrorError::is_mirror_full);
     let deleted = match may_prune && prove_two_stores(source, target).await? == Proof::TwoStores {
-        true => prune(target, &noted, options).await.map_err(in_target)?,
+        true => {
+            copy_branch_notes(source, target).await?;
+            prune(target, &noted, options).await.map_err(in_target)?
+        }
         false => Vec::new(),
     };
     let mut outcome = MirrorOutcome { deleted, ..copied? };

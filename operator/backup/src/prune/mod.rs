@@ -1,9 +1,10 @@
 //! Retention in the store: deletes the backups that [`pgherd_core::backup::retention`] gives up, and the WAL that no kept backup needs.
 //!
-//! It never deletes the newest good backup, one that somebody reads, or anything of a running backup; when in doubt it
+//! It never deletes the newest good backup, one that somebody reads, the last copy of a commit, or anything of a running backup; when in doubt it
 //! deletes nothing. What it plans is a list; what it deletes becomes invisible before the first of its data goes.
 
 mod backup;
+mod lost;
 mod makers;
 pub(crate) mod mirrored;
 mod wal;
@@ -35,6 +36,7 @@ use crate::{
 };
 use backup::delete_backup;
 pub(crate) use backup::put_unless_full;
+use lost::{BranchWal, Evidence, LastCopies};
 pub use makers::{find_makers, read_noted_makers, write_noted_makers};
 pub use wal::{HeldWal, WalTally, measure_held_wal, measure_wal};
 pub(crate) use wal::{keeps_segment, parse_segment_end};
@@ -55,7 +57,8 @@ pub struct PruneOptions {
     pub own_wal_only: BTreeSet<String>,
     /// Backups that pgherd made by itself. They expire, but do not count for `keep_last`.
     pub extra: BTreeSet<String>,
-    /// Backups that go whatever the policy says, unless they are in use or the newest good one.
+    /// Backups that go whatever the policy says, unless they are in use or the newest good one. A cluster can't give up the last copy of a
+    /// commit in this way.
     pub doomed: BTreeSet<String>,
     /// Backups that were found unusable: they do not count as good.
     pub damaged: BTreeSet<String>,
@@ -73,6 +76,8 @@ pub struct PrunePlan {
     facts: Vec<BackupFact>,
     records: BTreeMap<String, BackupRecord>,
     wal: WalPlan,
+    /// It stays besides what `wal` keeps.
+    branch_wal: Vec<BranchWal>,
 }
 
 /// What went.
@@ -155,30 +160,33 @@ pub async fn plan_prune(
     let time = store.observe_time().await?;
     let now = options.now.min(time);
     let locks = observe_locks(store, location, time).await?;
-    let inventory = Inventory::observe(store, location).await?;
+    let mut inventory = Inventory::observe(store, location).await?;
     if let Some(unreadable) = inventory.found.unreadable.first() {
         return Err(unreadable.to_error().into());
     }
+    let notes = list_notes(store, location).await.map_err(PruneError::LostCommits)?;
+    inventory.set_foreign_aside(&notes);
+    let has_judge = options.actor != Actor::User || store.head(&ObjectKind::Owner.key(location)).await?.is_some();
+    let last_copies = LastCopies::decide(&Evidence { inventory: &inventory, notes: &notes, options, has_judge, now });
     let mut facts = list_facts(&inventory, &options.damaged)?;
-    let lost = list_notes(store, location).await.map_err(PruneError::LostCommits)?;
-    let bases: BTreeSet<String> =
-        lost.iter().filter(|branch| branch.is_kept(now)).filter_map(|branch| inventory.find_base(branch)).collect();
     let records = inventory.found.backups;
     for fact in &mut facts {
         let is_foreign = options.deletable.as_ref().is_some_and(|ids| !ids.contains(&fact.id));
-        fact.pinned = is_foreign || options.pinned.contains(&fact.id) || bases.contains(&fact.id);
-        fact.own_wal_only = options.own_wal_only.contains(&fact.id) && !bases.contains(&fact.id);
+        fact.pinned = is_foreign || options.pinned.contains(&fact.id);
+        fact.own_wal_only = options.own_wal_only.contains(&fact.id);
         fact.extra = options.extra.contains(&fact.id);
         fact.in_use = locks.contains(&fact.id);
         fact.doomed = options.doomed.contains(&fact.id);
+        last_copies.protect(fact);
     }
-    let backups = plan_retention(&facts, &options.policy, now);
+    let mut backups = plan_retention(&facts, &options.policy, now);
+    last_copies.explain(&mut backups);
     let held = find_held(&facts, &options.policy, now);
     let mut wal = plan_wal(&facts, &backups);
     let records = records.into_iter().map(|record| (record.id.clone(), record)).collect();
     lower_floor(&mut wal, &observe_unfinished(store, location, &records).await?);
     lower_floor(&mut wal, mirrored::observe_mirrored(store, location, time).await?.as_slice());
-    Ok(PrunePlan { backups, held, facts, records, wal })
+    Ok(PrunePlan { backups, held, facts, records, wal, branch_wal: last_copies.wal })
 }
 
 /// What retention knows of these backups before it hears of pins and readers.
@@ -295,6 +303,8 @@ async fn validate_kept(store: &ObjectStore, location: &ClusterLocation, plan: &P
     }
 }
 
+#[cfg(test)]
+mod lost_tests;
 #[cfg(test)]
 mod store_tests;
 

@@ -11,7 +11,7 @@ use pgherd_core::{
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
 
-use super::{PruneError, PrunePlan, backup::put_unless_full, observe_unfinished};
+use super::{PruneError, PrunePlan, backup::put_unless_full, lost::BranchWal, observe_unfinished};
 use crate::{
     format::names::OWN_WAL_NAME,
     layout::Deleter,
@@ -47,6 +47,7 @@ struct Sieve {
     root: String,
     segment_bytes: u64,
     wal: WalPlan,
+    branch_wal: Vec<BranchWal>,
 }
 
 impl Sieve {
@@ -54,13 +55,21 @@ impl Sieve {
     fn of(plan: &PrunePlan, location: &ClusterLocation) -> Option<Self> {
         let segment_bytes = find_segment_bytes(plan.records.values())?;
         let root = location.root();
-        (!plan.backups.keep.is_empty()).then(|| Self { root, segment_bytes, wal: plan.wal.clone() })
+        (!plan.backups.keep.is_empty()).then(|| Self {
+            root,
+            segment_bytes,
+            wal: plan.wal.clone(),
+            branch_wal: plan.branch_wal.clone(),
+        })
     }
 
     fn goes(&self, key: &str) -> bool {
         let path = key.strip_prefix(&self.root).and_then(|rest| rest.strip_prefix("/wal/"));
         let end = path.and_then(|path| parse_segment_end(path, self.segment_bytes));
-        end.is_some_and(|end| !keeps_segment(&self.wal, end, self.segment_bytes))
+        let Some((timeline, end)) = end else { return false };
+        let segment = Lsn(end.0 - self.segment_bytes)..end;
+        !keeps_segment(&self.wal, (timeline, end), self.segment_bytes)
+            && !self.branch_wal.iter().any(|branch| branch.has(timeline, &segment))
     }
 }
 
@@ -233,6 +242,7 @@ mod tests {
             root: "p/shop/7".to_owned(),
             segment_bytes: 16 << 20,
             wal: WalPlan { floor, ..WalPlan::default() },
+            branch_wal: Vec::new(),
         };
         let goes = |folder: &str| sieve.goes(&format!("{folder}/00000001/00000000/000000010000000000000003.zst"));
         assert!(goes("p/shop/7/wal"));

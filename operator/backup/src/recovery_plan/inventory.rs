@@ -36,6 +36,8 @@ pub struct Inventory {
     /// The ids of backups that are marked for deletion. A restore refuses them.
     deleting: HashSet<String>,
     pub(super) segments: Segments,
+    /// The ids of backups that hold another history than the archived WAL of their timeline.
+    pub(super) foreign: HashSet<String>,
 }
 
 impl Inventory {
@@ -129,6 +131,7 @@ impl Inventory {
     pub fn list_usable(&self, history: Option<&TimelineHistory>) -> impl Iterator<Item = &BackupRecord> {
         self.found.backups.iter().filter(move |backup| {
             history.is_none_or(|history| history.contains(backup.timeline, backup.stop_lsn))
+                && !self.foreign.contains(&backup.id)
                 && self.prove_backup(backup).is_ok()
         })
     }
@@ -170,10 +173,11 @@ impl Inventory {
         self.choose_history(&self.select(named), &Target::EndOfArchive)
     }
 
-    /// The named backup, or all that are not on a stray timeline.
+    /// The named backup, or all that are neither foreign nor on a stray timeline.
     pub(super) fn select(&self, named: Option<&str>) -> Vec<BackupRecord> {
         let strays = self.histories.strays();
-        let is_wanted = |backup: &&BackupRecord| named.map_or(!strays.contains(&backup.timeline), |id| backup.id == id);
+        let is_usual = |backup: &BackupRecord| !strays.contains(&backup.timeline) && !self.foreign.contains(&backup.id);
+        let is_wanted = |backup: &&BackupRecord| named.map_or_else(|| is_usual(backup), |id| backup.id == id);
         self.found.backups.iter().filter(is_wanted).cloned().collect()
     }
 
@@ -219,7 +223,7 @@ impl Inventory {
         }
     }
 
-    pub(super) fn reach_along(&self, backup: &BackupRecord, history: &TimelineHistory, written: Option<Lsn>) -> Reach {
+    pub(crate) fn reach_along(&self, backup: &BackupRecord, history: &TimelineHistory, written: Option<Lsn>) -> Reach {
         let fork = |timeline: TimelineId| {
             let other = self.histories.parse(timeline).ok()??;
             match history.compare(Lsn(u64::MAX), &other, Lsn(u64::MAX)) {

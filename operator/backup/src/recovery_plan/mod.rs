@@ -52,6 +52,7 @@ pub use self::{
 };
 use crate::{
     catalog::{resolve, resolve_system},
+    lost::list_notes,
     store::ObjectStore,
 };
 
@@ -149,7 +150,12 @@ pub async fn prove_recovery(
     question: &RecoveryQuestion,
 ) -> Result<ProvenRecovery, ProofError> {
     let target = Target::parse(question)?;
-    let inventory = Inventory::observe(store, location).await?;
+    let mut inventory = Inventory::observe(store, location).await?;
+    // A damaged note must not stop a restore.
+    match list_notes(store, location).await {
+        Ok(notes) => inventory.set_foreign_aside(&notes),
+        Err(error) => tracing::warn!(%error, "failed to read the notes about lost commits"),
+    }
     let mut history = decide_history(&inventory, question, &target)?;
     if let (Target::Time(time), None) = (&target, question.timeline) {
         history = branches::find_live(store, location, &inventory, history, *time).await?;
@@ -228,6 +234,9 @@ fn decide_backup(
     let mut backups = inventory.select(named);
     backups.retain(|backup| history.contains(backup.timeline, backup.stop_lsn));
     let newest = choose(&backups, named, history.timeline, target)?;
+    if inventory.foreign.contains(&newest.id) && *target != Target::EndOfBackup {
+        return Err(ProofError::OffHistory { id: newest.id.clone(), timeline: history.timeline });
+    }
     // An older backup stands in for an unusable one where it leads to the same data.
     let leads_past = |backup: &&BackupRecord| {
         let reach = || inventory.reach(backup, history.timeline);

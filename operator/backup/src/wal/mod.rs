@@ -23,6 +23,7 @@ mod owner;
 mod pace;
 mod push;
 mod records;
+mod rival;
 mod room;
 mod segment;
 mod succession;
@@ -51,6 +52,7 @@ pub use owner::{
 };
 pub use push::{Destination, PushOutcome, Uploader, push};
 pub use records::{Record, RecordReader, last_record};
+pub use rival::{Rival, VolumeWal, find_rival};
 pub use room::UploadRoom;
 pub use succession::OwnWal;
 pub use takeover::{Actor, replace_owner};

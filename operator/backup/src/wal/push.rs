@@ -8,9 +8,12 @@ use std::{
 };
 
 use bytes::Bytes;
-use pgherd_core::backup::{
-    record::{AGE_SUFFIX, ClusterLocation},
-    windows::{Allowance, Beside, WalWindow},
+use pgherd_core::{
+    backup::{
+        record::{AGE_SUFFIX, ClusterLocation},
+        windows::{Allowance, Beside, WalWindow},
+    },
+    postgres::lsn::Lsn,
 };
 use tokio::task::spawn_blocking;
 
@@ -44,8 +47,10 @@ pub enum PushOutcome {
 pub enum Destination {
     /// Into the archive. A file of this name that is there already must be the same.
     Archive,
-    /// Into the archive, unless it has a file of this name. Neither of the two is read then.
+    /// The same for segments that PostgreSQL may have recycled. One that the volume no longer has is done if the archive has it.
     Gaps,
+    /// As [`Self::Gaps`], for WAL that ends at this position. The archive may have more of the last segment.
+    Tail(Lsn),
     /// Under this prefix and not into the archive: it is a segment of a branch that was left.
     Divergent(String),
 }
@@ -103,23 +108,36 @@ impl Uploader {
     /// # Errors
     /// [`WalError`]; [`WalError::WalConflict`] when the store holds other bytes under this name.
     pub async fn push(&self, destination: &Destination, file: &Path, name: &str) -> Result<PushOutcome, WalError> {
-        let (parsed, keys) = (WalName::parse(name)?, Keys::of(&self.location.store)?);
         let names = match destination {
-            Destination::Archive | Destination::Gaps => Names::of(&self.location, name),
+            Destination::Archive | Destination::Gaps | Destination::Tail(_) => Names::of(&self.location, name),
             Destination::Divergent(prefix) => {
                 Names { plain: format!("{prefix}{name}.zst"), sealed: Some(format!("{prefix}{name}.zst{AGE_SUFFIX}")) }
             }
         };
-        let pushed = Pushed { uploader: self, keys: &keys, names: &names, file, name, parsed };
+        let end = if let Destination::Tail(end) = destination { Some(*end) } else { None };
+        let (parsed, keys) = (WalName::parse(name)?, Keys::of(&self.location.store)?);
+        let pushed = Pushed { uploader: self, keys: &keys, names: &names, file, name, parsed, end };
         let present = names.observe(&self.store).await?;
         if present.is_empty() {
             return pushed.create().await;
         }
         // PostgreSQL archives a file again when it did not hear of the success: the same bytes are fine.
-        if *destination != Destination::Gaps {
-            pushed.compare(&present).await?;
+        let may_be_recycled = matches!(destination, Destination::Gaps | Destination::Tail(_));
+        match pushed.compare(&present).await {
+            Err(WalError::File { .. }) if may_be_recycled && !file.exists() => {}
+            // Its header shows that the file holds no WAL of this position.
+            Err(WalError::Foreign { .. }) if may_be_recycled => {}
+            compared => compared?,
         }
         Ok(PushOutcome::AlreadyThere)
+    }
+
+    /// Makes sure that the archive has no other bytes under this name. Writes nothing.
+    pub(super) async fn validate_same(&self, file: &Path, name: &str) -> Result<(), WalError> {
+        let (parsed, keys, names) =
+            (WalName::parse(name)?, Keys::of(&self.location.store)?, Names::of(&self.location, name));
+        let pushed = Pushed { uploader: self, keys: &keys, names: &names, file, name, parsed, end: None };
+        pushed.compare(&names.observe(&self.store).await?).await
     }
 }
 
@@ -151,6 +169,8 @@ struct Pushed<'a> {
     file: &'a Path,
     name: &'a str,
     parsed: WalName,
+    /// The file holds no WAL from this position on.
+    end: Option<Lsn>,
 }
 
 impl Pushed<'_> {
@@ -228,10 +248,12 @@ impl Pushed<'_> {
     }
 
     async fn is_same(&self, key: &str, content: &[u8]) -> Result<bool, WalError> {
-        let store = &self.uploader.store;
+        let (store, written) = (&self.uploader.store, self.find_written(content));
         if self.names.is_sealed(key) {
             let digest = store.head_note(key, DIGEST_NOTE).await?;
-            if let Some(same) = digest.and_then(|digest| fits_digest(&digest, content)) {
+            let same = digest.and_then(|digest| fits_digest(&digest, content));
+            // A digest tells nothing about a part of the file.
+            if let Some(same) = same.filter(|same| *same || written.is_none()) {
                 return Ok(same);
             }
             if !self.keys.has_identity() {
@@ -239,13 +261,44 @@ impl Pushed<'_> {
             }
         }
         let archived = read_object(store, self.keys, self.names, key, self.name).await?;
-        Ok(archived.is_some_and(|archived| archived == content))
+        Ok(archived
+            .is_some_and(|archived| written.map_or(archived == content, |written| archived.starts_with(written))))
+    }
+
+    /// The part of a segment that was written, if the WAL ends within it.
+    fn find_written<'c>(&self, content: &'c [u8]) -> Option<&'c [u8]> {
+        let WalName::Segment { log, segment, .. } = self.parsed else { return None };
+        let begin = Lsn((u64::from(log) << 32) + u64::from(segment) * content.len() as u64);
+        let bytes = usize::try_from(self.end?.bytes_since(begin)).ok()?;
+        content.get(..bytes).filter(|written| written.len() < content.len())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{store::fake::FakeStore, wal::segment_with};
+
+    #[tokio::test]
+    async fn every_upload_into_the_archive_compares_what_the_volume_has() {
+        const NAME: &str = "000000010000000000000003";
+        const BEGIN: u64 = 3 << 20;
+        let (fake, dir) = (FakeStore::start(), tempfile::tempdir().unwrap());
+        let location = ClusterLocation { system_id: "77".to_owned(), ..fake.location() };
+        let (uploader, file) = (Uploader::alone(&fake.connect().await, &location), dir.path().join(NAME));
+        std::fs::write(&file, segment_with(BEGIN, 0, &[32, 32])).unwrap();
+        uploader.push(&Destination::Archive, &file, NAME).await.unwrap();
+        // Its first record is the same, and ends 72 bytes into the segment.
+        std::fs::write(&file, segment_with(BEGIN, 0, &[32, 48])).unwrap();
+        for destination in [Destination::Archive, Destination::Gaps, Destination::Tail(Lsn(BEGIN + 120))] {
+            let outcome = uploader.push(&destination, &file, NAME).await;
+            assert!(matches!(outcome, Err(WalError::WalConflict { .. })), "{destination:?}: {outcome:?}");
+        }
+        let shorter = uploader.push(&Destination::Tail(Lsn(BEGIN + 72)), &file, NAME).await;
+        assert_eq!(shorter.unwrap(), PushOutcome::AlreadyThere);
+        std::fs::remove_file(&file).unwrap();
+        assert_eq!(uploader.push(&Destination::Gaps, &file, NAME).await.unwrap(), PushOutcome::AlreadyThere);
+    }
 
     #[test]
     fn a_segment_that_is_recycled_while_it_is_read_is_not_taken() {

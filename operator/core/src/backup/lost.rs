@@ -4,11 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    cluster::{
-        promotions::present_promotion,
-        register::{FailoverKind, Register},
-        restore::is_restoring,
-    },
+    cluster::{proofs::is_unacknowledged, register::Register, restore::is_restoring},
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
 
@@ -31,6 +27,10 @@ pub struct LostBranch {
     /// Set if it belongs to a major upgrade that was rolled back. That database has an archive of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system_id: Option<String>,
+    /// Set if a primary with other data has gone on with the same timeline. The store got the branch's last file at this time, so later
+    /// backups of that timeline hold the other data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shared_after: Option<Timestamp>,
     /// When it was found, in whole seconds.
     pub found_at: Timestamp,
     /// Whether it is reported.
@@ -41,17 +41,54 @@ pub struct LostBranch {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Fate {
-    /// Clients may rely on them.
+    /// Clients may rely on them, or nothing proves the opposite.
     Lost,
     /// A restore in place has discarded them.
     Ordered,
-    /// It has none, or a quorum has proven that none of them was acknowledged.
+    /// All of its WAL was read and has none, or an election has proven that none of them was acknowledged.
     Harmless,
     /// They were lost, and a user has dismissed the report.
     Dismissed,
 }
 
+/// What a search in the WAL of a branch has found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Commits {
+    /// The last commit has this time.
+    Until(Timestamp),
+    /// Every segment was read, and none has a commit.
+    ProvenAbsent,
+    /// A segment is missing or can't be read.
+    Unknown,
+}
+
+impl Commits {
+    /// The fate of a branch that neither a restore nor an election accounts for.
+    #[must_use]
+    pub fn fate(self) -> Fate {
+        match self {
+            Self::Until(_) | Self::Unknown => Fate::Lost,
+            Self::ProvenAbsent => Fate::Harmless,
+        }
+    }
+
+    /// The time of the last commit, if one was found.
+    #[must_use]
+    pub fn last(self) -> Option<Timestamp> {
+        match self {
+            Self::Until(time) => Some(time),
+            Self::ProvenAbsent | Self::Unknown => None,
+        }
+    }
+}
+
 impl LostBranch {
+    /// Whether this note judges all WAL that `timeline` has between these positions.
+    #[must_use]
+    pub fn covers(&self, timeline: TimelineId, from: Lsn, to: Lsn) -> bool {
+        self.system_id.is_none() && self.timeline == timeline && self.from_lsn <= from && to <= self.to_lsn
+    }
+
     /// Until when it is reported and kept.
     #[must_use]
     pub fn kept_until(&self) -> Timestamp {
@@ -65,18 +102,29 @@ impl LostBranch {
     }
 }
 
-/// The fate of the commits that `timeline` has beyond the present history.
+/// What the register says of the commits that `timeline` has after `fork`, where it leaves the present history. [`Fate::Lost`] means that
+/// the register has no proof.
 #[must_use]
-pub fn decide_fate(register: &Register, timeline: TimelineId) -> Fate {
+pub fn decide_fate(register: &Register, timeline: TimelineId, fork: Lsn) -> Fate {
     let is_discarded = register.completed_restore().is_some_and(|restore| timeline <= restore.left_timeline);
     // The operator notes a restore as complete only after its data has begun to serve.
     if is_discarded || is_restoring(register) {
         return Fate::Ordered;
     }
-    let note = register.failover.as_ref().filter(|note| note.kind != FailoverKind::Forced);
-    let is_proven = note.is_some_and(|note| note.possible_loss_bytes == Some(0));
-    let has_left_it = present_promotion(register).is_some_and(|promotion| promotion.parent_timeline == timeline);
-    if is_proven && has_left_it { Fate::Harmless } else { Fate::Lost }
+    if is_unacknowledged(register, timeline, fork) { Fate::Harmless } else { Fate::Lost }
+}
+
+/// What the notes in the store say of the commits that `timeline` has from `fork` to `end`. They outlast the register. Only a user's
+/// decision counts here, because a search in the archive says nothing about the WAL on a volume.
+#[must_use]
+pub fn decide_noted_fate(notes: &[LostBranch], timeline: TimelineId, fork: Lsn, end: Lsn) -> Fate {
+    let applies = |note: &&LostBranch| match note.fate {
+        // A restore discards all that follows its target, also on the timelines before the last one.
+        Fate::Ordered => note.from_lsn == fork && timeline <= note.timeline,
+        Fate::Dismissed => note.shared_after.is_none() && note.covers(timeline, fork, end),
+        Fate::Lost | Fate::Harmless => false,
+    };
+    notes.iter().find(applies).map_or(Fate::Lost, |note| note.fate)
 }
 
 /// A user dismisses a report by naming the time at which its newest branch was found. That covers all earlier branches, and never a
@@ -93,49 +141,54 @@ pub fn find_dismissed<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::register::{CompletedRestore, FailoverNote, Promotion, Term};
+    use crate::cluster::register::{CompletedRestore, Term};
 
-    fn after_failover(kind: FailoverKind, possible_loss_bytes: Option<u64>) -> Register {
-        Register {
-            term: Term(4),
-            promotions: vec![Promotion { term: Term(4), parent_term: Term(3), parent_timeline: TimelineId(3) }],
-            failover: Some(FailoverNote { kind, possible_loss_bytes, ..FailoverNote::default() }),
-            ..Register::default()
+    fn at(text: &str) -> Timestamp {
+        text.parse().unwrap()
+    }
+
+    fn branch(fate: Fate) -> LostBranch {
+        LostBranch {
+            timeline: TimelineId(2),
+            from_lsn: Lsn(100),
+            to_lsn: Lsn(200),
+            last_commit: None,
+            system_id: None,
+            shared_after: None,
+            found_at: at("2026-12-01T10:00:00Z"),
+            fate,
         }
     }
 
     #[test]
-    fn commits_count_as_lost_unless_the_failover_that_left_them_had_proof() {
-        for (kind, loss, timeline, expected) in [
-            (FailoverKind::PodGone, Some(0), 3, Fate::Harmless),
-            (FailoverKind::PodGone, Some(0), 2, Fate::Lost),
-            (FailoverKind::PodGone, Some(8192), 3, Fate::Lost),
-            (FailoverKind::Unknown, None, 3, Fate::Lost),
-            (FailoverKind::Forced, Some(0), 3, Fate::Lost),
+    fn a_note_excuses_a_tail_only_if_a_user_has_given_up_that_wal() {
+        for (noted, timeline, fork, end, expected) in [
+            (Fate::Ordered, 2, 100, 300, Fate::Ordered),
+            (Fate::Ordered, 1, 100, 150, Fate::Ordered),
+            (Fate::Ordered, 3, 100, 150, Fate::Lost),
+            (Fate::Ordered, 2, 90, 150, Fate::Lost),
+            (Fate::Dismissed, 2, 100, 200, Fate::Dismissed),
+            (Fate::Dismissed, 2, 100, 201, Fate::Lost),
+            (Fate::Harmless, 2, 100, 200, Fate::Lost),
         ] {
-            assert_eq!(decide_fate(&after_failover(kind, loss), TimelineId(timeline)), expected, "{kind:?} {loss:?}");
+            let fate = decide_noted_fate(&[branch(noted)], TimelineId(timeline), Lsn(fork), Lsn(end));
+            assert_eq!(fate, expected, "{noted:?} {timeline} {fork} {end}");
         }
     }
 
     #[test]
     fn a_restore_covers_only_the_timelines_before_it() {
         let restore = CompletedRestore { id: "r".into(), term: Term(3), left_timeline: TimelineId(2) };
-        let register = Register { earlier_restore: Some(restore), ..after_failover(FailoverKind::Silent, None) };
-        assert_eq!([2, 3].map(|timeline| decide_fate(&register, TimelineId(timeline))), [Fate::Ordered, Fate::Lost]);
+        let register = Register { earlier_restore: Some(restore), ..Register::default() };
+        assert_eq!(
+            [2, 3].map(|timeline| decide_fate(&register, TimelineId(timeline), Lsn(1))),
+            [Fate::Ordered, Fate::Lost]
+        );
     }
 
     #[test]
     fn a_branch_is_kept_for_fourteen_days_and_only_its_own_time_dismisses_it() {
-        let at = |text: &str| text.parse::<Timestamp>().unwrap();
-        let branch = LostBranch {
-            timeline: TimelineId(1),
-            from_lsn: Lsn(1),
-            to_lsn: Lsn(2),
-            last_commit: None,
-            system_id: None,
-            found_at: at("2026-12-01T10:00:00Z"),
-            fate: Fate::Lost,
-        };
+        let branch = branch(Fate::Lost);
         assert!(branch.is_kept(at("2026-12-15T09:59:59Z")) && !branch.is_kept(at("2026-12-15T10:00:00Z")));
         let dismisses = |text| find_dismissed([&branch], Some(text)).is_some();
         assert_eq!(["2026-12-01T10:00:00Z", "2099-01-01T00:00:00Z", "yes"].map(dismisses), [true, false, false]);

@@ -19,6 +19,7 @@ pub mod mark;
 pub mod observation;
 pub mod preferred;
 pub mod promotions;
+pub mod proofs;
 pub mod quorum;
 pub mod rebuild;
 pub mod register;

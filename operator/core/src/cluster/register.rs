@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     agent_api::{RecoveryTarget, SlowPart},
-    cluster::{mark::Mark, rollback::Rollback, state::RoleState, used_restores::UsedRestores},
+    cluster::{mark::Mark, proofs::ProvenEnd, rollback::Rollback, state::RoleState, used_restores::UsedRestores},
     postgres::{handover_token::HandoverToken, lsn::Lsn, timeline::TimelineId},
 };
 
@@ -160,6 +160,9 @@ pub struct Register {
     /// How the last terms began, oldest first: tells timelines of the same number apart.
     #[serde(default, rename = "forks", skip_serializing_if = "Vec::is_empty")]
     pub promotions: Vec<Promotion>,
+    /// What the last elections have proven about the timelines that they left, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub proven_ends: Vec<ProvenEnd>,
     /// The holder is asked to stop and release, because the role is to move on purpose. Gone with the next claim.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handover: Option<Handover>,

@@ -202,6 +202,7 @@ fn held(register: &Register, term: Term, holder: Holder, quorum: VoterSet, pendi
         predecessor: None,
         stall: None,
         promotions: remembered(register),
+        proven_ends: register.proven_ends.clone(),
         handover: None,
         failover: register.failover.clone(),
         restore: register.restore.clone(),

@@ -139,6 +139,7 @@ fn register_of_other_system(
         predecessor: None,
         stall: None,
         promotions: Vec::new(),
+        proven_ends: Vec::new(),
         handover: None,
         failover: register.failover.clone(),
         restore: register.restore_without_effect(),

@@ -173,7 +173,9 @@ impl StoreTarget {
 
     /// Id of the newest restorable backup that this schedule made.
     pub(super) fn newest_of(&self, schedule: &str) -> Option<String> {
-        self.list_ids(|backup| is_of_schedule(backup, schedule) && is_restorable(backup)).pop()
+        // Retention waits for the primary's look at a new backup, because that look notes the commits which must stay.
+        let newest = self.newest_known(|backup| is_of_schedule(backup, schedule) && is_restorable(backup))?;
+        self.id_of(newest).map(str::to_owned)
     }
 
     /// The newest restorable backup of the cluster, once it is known whether the archive has its WAL.

@@ -65,6 +65,13 @@ fn a_backup_dated_a_year_ahead_is_not_the_newest() {
 }
 
 #[test]
+fn a_new_backup_starts_retention_only_after_the_primary_has_judged_it() {
+    let newest =
+        |ready| target(vec![backup(1, "a", json!({})), backup(2, "b", json!({"pitrReady": ready}))]).newest_of("s");
+    assert_eq!([None, Some(false), Some(true)].map(newest).map(Option::unwrap), ["a", "b", "b"]);
+}
+
+#[test]
 fn a_condemned_backup_is_not_the_newest_and_not_forgotten() {
     let pruned =
         json!({"type": "Ready", "status": "False", "reason": "Pruned", "message": "", "lastTransitionTime": ""});

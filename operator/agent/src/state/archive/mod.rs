@@ -15,7 +15,11 @@ use std::{
 };
 
 use jiff::Timestamp;
-use pgherd_backup::{restore::BackupHold, survey::Survey, wal::UploadRoom};
+use pgherd_backup::{
+    restore::BackupHold,
+    survey::Survey,
+    wal::{Rival, UploadRoom},
+};
 use pgherd_core::{
     agent_api::{BackupCheck, RestoreAnswer, RestoreQuestion},
     backup::{fault::StoreFault, record::ClusterLocation},
@@ -80,6 +84,15 @@ pub(crate) struct OwnerFinding {
     pub(crate) was_owner: bool,
 }
 
+/// What was found out last about another history on one of this data's timelines.
+#[derive(Debug)]
+pub(crate) struct RivalFinding {
+    /// The place, the data's newest timeline, and whether this instance has written that timeline.
+    pub(crate) of: (ClusterLocation, TimelineId, bool),
+    pub(crate) rival: Option<Rival>,
+    pub(crate) at: Instant,
+}
+
 /// The primary's looks at one place on one timeline.
 #[derive(Debug, Default)]
 pub(crate) struct Looks {
@@ -104,6 +117,8 @@ pub(crate) struct Looks {
     /// The end of the window, and up to where WAL was searched for it.
     pub(crate) end: Option<(Timestamp, Lsn)>,
     pub(crate) searched: Lsn,
+    /// The last look has found that recoveries end here, although later WAL does not wait in pg_wal.
+    pub(crate) stops_at: Option<Lsn>,
     /// The agent has uploaded the WAL before this position itself, or has looked for it in the store.
     pub(crate) accounted: Lsn,
     pub(crate) backlog: Backlog,
@@ -112,6 +127,7 @@ pub(crate) struct Looks {
 /// See the module.
 pub struct Archive {
     pub(crate) owner: tokio::sync::Mutex<Option<OwnerFinding>>,
+    pub(crate) rival: tokio::sync::Mutex<Option<RivalFinding>>,
     pub(crate) looks: tokio::sync::Mutex<Looks>,
     /// Whether the cluster can be restored in place.
     pub(crate) restore_check: Arc<Inquiry<RestoreQuestion, RestoreAnswer>>,
@@ -138,6 +154,7 @@ impl Default for Archive {
     fn default() -> Self {
         Self {
             owner: tokio::sync::Mutex::default(),
+            rival: tokio::sync::Mutex::default(),
             looks: tokio::sync::Mutex::default(),
             restore_check: Arc::default(),
             search: pgherd_backup::recovery_plan::SearchLog::default(),

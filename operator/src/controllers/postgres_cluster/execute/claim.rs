@@ -8,6 +8,7 @@ use pgherd_core::{
     cluster::{
         mark::Mark,
         promotions::{came_to_nothing, register_promoted},
+        proofs::register_proven,
         register::{CandidateVerdict, FailoverKind, FailoverNote, Holder, LeaseView, MemberId, Promotion, Register},
         transitions::{register_claimed, register_forced},
     },
@@ -202,7 +203,9 @@ fn claimed_register(register: &Register, winner: &Winner, address: Option<IpAddr
         ..note
     };
     let holder = claimed.holder.clone().map(|holder| Holder { address, ..holder });
-    register_promoted(Register { holder, failover: Some(note), mark: Some(winner.mark), ..claimed }, winner.promotion)
+    let claimed =
+        register_proven(register, Register { holder, failover: Some(note), mark: Some(winner.mark), ..claimed });
+    register_promoted(claimed, winner.promotion)
 }
 
 #[cfg(test)]

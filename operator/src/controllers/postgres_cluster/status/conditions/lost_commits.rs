@@ -49,9 +49,11 @@ fn describe(cluster: &str, (branch, pod): Finding<'_>) -> String {
         );
     }
     let timeline = branch.timeline.0;
-    let last = branch.last_commit.map(|time| format!(", the last of them from {time:.0}")).unwrap_or_default();
-    let found =
-        format!("Timeline {timeline} has commits after {} that the present database lacks{last}", branch.from_lsn);
+    let lacking = format!("commits after {} that the present database lacks", branch.from_lsn);
+    let found = match branch.last_commit {
+        Some(time) => format!("Timeline {timeline} has {lacking}, the last of them from {time:.0}"),
+        None => format!("Timeline {timeline} may have {lacking}, because some of its WAL could not be read"),
+    };
     match pod {
         Some(pod) => format!("{found}. The entry of {pod} in status.members says where their WAL is"),
         None => format!(

@@ -18,6 +18,7 @@ fn lost_commits_are_shown_with_the_command_that_opens_them_until_they_are_dismis
         to_lsn: Lsn(0x200),
         last_commit: None,
         system_id: None,
+        shared_after: None,
         found_at,
         fate: Fate::Lost,
     };
@@ -28,6 +29,7 @@ fn lost_commits_are_shown_with_the_command_that_opens_them_until_they_are_dismis
     assert_eq!(status.attention.as_deref(), Some("CommitsLost"));
     let message = &condition(&status, "HistoryComplete").message;
     assert!(message.contains("kubectl pgherd restore shop --to latest --timeline 2 --into shop-lost"), "{message}");
+    assert!(message.starts_with("Timeline 2 may have commits after 0/100"), "{message}");
     let (_, dismissal) = message.rsplit_once("pgherd.dev/dismiss-lost-commits=").unwrap();
     round.cluster.requests.dismissal = Some("yes".to_owned());
     assert_eq!(round.next().attention.as_deref(), Some("CommitsLost"));
