@@ -7,7 +7,7 @@ use std::{path::PathBuf, time::Duration};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use jiff::SignedDuration;
 
-pub(crate) use self::look::{Before, Look};
+pub(crate) use self::look::{Before, Inclusion, Look};
 
 const EXIT_CODES: &str = "Exit codes: 0 all is well, or done; 1 error; 2 wrong call; 3 needs you;
 4 no writes, or commits wait; 5 refused; 6 --timeout is over; 7 partly undone; 130 Ctrl-C";

@@ -13,7 +13,7 @@ use pgherd_core::{
 };
 use tokio::task::spawn_blocking;
 
-use super::{Findings, Flaw, Loss, LossSearch, Wanted};
+use super::{Findings, Flaw, Loss, LossSearch, Surroundings, Wanted};
 use crate::{
     recovery_plan::{Inventory, ProofError, Reach, read_ahead},
     store::ObjectStore,
@@ -46,6 +46,7 @@ pub struct LossQuestion {
     /// See [`Wanted`].
     pub include_until: Option<Lsn>,
     pub with_spans: bool,
+    pub with_neighbours: bool,
     /// Whose history is searched. None for the newest one.
     pub timeline: Option<TimelineId>,
 }
@@ -81,6 +82,8 @@ pub struct LossList {
     pub gaps: Vec<Gap>,
     /// The WAL was read up to here.
     pub end: Lsn,
+    /// None unless the question asks for the neighbours of a transaction that the WAL has.
+    pub surroundings: Option<Surroundings>,
 }
 
 /// The search from one backup up to the end of the archive, or up to a gap.
@@ -107,11 +110,13 @@ pub async fn list_losses(
     let before = backups.iter().rfind(|(_, stopped)| *stopped <= question.since);
     let &(mut backup, stopped) = before.or(backups.first()).ok_or(ProofError::NoBackup(timeline))?;
     let from = stopped.max(question.since);
-    let mut list = LossList { losses: Vec::new(), history, from, to: from, gaps: Vec::new(), end: Lsn::ZERO };
+    let mut list =
+        LossList { losses: Vec::new(), history, from, to: from, gaps: Vec::new(), end: Lsn::ZERO, surroundings: None };
     loop {
         let reach = inventory.reach(backup, timeline)?;
         let Stretch { findings, end, gap } = search(store, location, backup, &reach, question).await?;
         list.losses.extend(findings.losses);
+        list.surroundings = list.surroundings.or(findings.surroundings);
         (list.to, list.end) = (findings.last_time.unwrap_or(list.to).max(list.to), end);
         let Some(cause) = gap else { return Ok(list) };
         let next = backups.iter().find(|(next, _)| next.stop_lsn > end.max(backup.stop_lsn));
@@ -137,10 +142,18 @@ async fn search(
     location: &ClusterLocation,
     backup: &BackupRecord,
     reach: &Reach,
-    LossQuestion { since, min_rows, include, include_until, with_spans, .. }: LossQuestion,
+    LossQuestion { since, min_rows, include, include_until, with_spans, with_neighbours, .. }: LossQuestion,
 ) -> Result<Stretch, LossError> {
     let layout = VersionLayout::of(backup.server_version / 10_000)?;
-    let wanted = Wanted { reachable_from: backup.stop_lsn, since, min_rows, include, include_until, with_spans };
+    let wanted = Wanted {
+        reachable_from: backup.stop_lsn,
+        since,
+        min_rows,
+        include,
+        include_until,
+        with_spans,
+        with_neighbours,
+    };
     let begin = || LossSearch::new(layout, wanted);
     let (mut search, mut end) = (begin(), reach.end);
     let mut gap = reach.gaps.first().cloned().map(GapCause::Missing);

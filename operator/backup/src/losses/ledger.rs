@@ -6,11 +6,13 @@ use jiff::Timestamp;
 use pgherd_core::postgres::lsn::Lsn;
 
 use super::{
-    Loss, LossKind, Wanted,
+    Loss, LossKind, Surroundings, Wanted,
     bursts::Bursts,
     catalog::Catalogs,
     commit::Ending,
+    marks::Extent,
     runs::Runs,
+    surroundings::Observer,
     work::{SchemaChange, Work},
 };
 use crate::wal::RelationFile;
@@ -23,14 +25,18 @@ pub(super) struct Ledger {
     runs: Runs,
     /// Where the last transaction that wrote to each file has committed.
     last_writes: HashMap<RelationFile, Lsn>,
-    /// For each position that an undo has marked, whether the last such undo was whole.
-    undone: HashMap<Lsn, bool>,
+    /// For each position that an undo has marked, what the last such mark says.
+    undone: HashMap<Lsn, Extent>,
+    /// None unless the neighbours are wanted.
+    pub(super) observer: Option<Observer>,
 }
 
 impl Ledger {
     pub(super) fn new(wanted: Wanted) -> Self {
+        let accident = wanted.include.map(|first| first..=wanted.include_until.unwrap_or(first));
         Self {
             wanted,
+            observer: accident.filter(|_| wanted.with_neighbours).map(Observer::new),
             losses: Vec::new(),
             bursts: Bursts::default(),
             runs: Runs::new(wanted.min_rows),
@@ -48,9 +54,14 @@ impl Ledger {
         // What an undo changes is no new accident, and what follows it does not belong to an earlier one.
         if marks.is_empty() {
             self.note_losses(commit, &work, time, catalogs);
+        } else if let Some(observer) = &mut self.observer {
+            observer.note_undo(commit);
         }
         for mark in marks {
-            self.undone.insert(mark.lsn, mark.is_whole);
+            match mark.extent {
+                Extent::TakenBack => self.undone.remove(&mark.lsn),
+                extent => self.undone.insert(mark.lsn, extent),
+            };
             self.bursts.end(mark.database);
             self.runs.end(mark.database);
         }
@@ -59,22 +70,24 @@ impl Ledger {
     }
 
     /// The losses in the order of their commits.
-    pub(super) fn finish(self) -> Vec<Loss> {
+    pub(super) fn finish(self) -> (Vec<Loss>, Option<Surroundings>) {
+        let (neighbours, surroundings) = self.observer.and_then(Observer::finish).unzip();
         let mut losses = self.losses;
+        losses.extend(neighbours.into_iter().flatten());
         losses.extend(self.runs.finish());
         losses.sort_by_key(|loss| loss.commit_lsn);
         for loss in &mut losses {
             // Version 0.6.0 marked a burst instead of its transactions.
             let first = self.undone.get(&loss.lsn).or(loss.burst_lsn.and_then(|lsn| self.undone.get(&lsn)));
             let last = loss.run.map_or(first, |run| self.undone.get(&run.last_lsn));
-            loss.is_undone = (first, last) == (Some(&true), Some(&true));
+            loss.is_undone = (first, last) == (Some(&Extent::Whole), Some(&Extent::Whole));
             loss.is_partly_undone = !loss.is_undone && first.or(last).is_some();
             if !self.wanted.with_spans && loss.kind != LossKind::Dropped {
                 // The plugin of 0.6.0 can only undo the drops of a burst.
                 loss.burst_lsn = None;
             }
         }
-        losses
+        (losses, surroundings)
     }
 
     /// A recovery that stops at the record before the commit rolls the transaction back, and has all commits before it.
@@ -87,7 +100,9 @@ impl Ledger {
         let change = work.find_schema_change(found.iter().any(|loss| loss.kind == LossKind::Dropped));
         let change = change.filter(|change| change.before_drop.unwrap_or(lsn) >= reachable_from);
         let burst = change.filter(|change| self.bursts.admit(*change, commit.transaction, time));
-        let is_large = !found.is_empty() || rows.iter().filter_map(|loss| loss.rows).sum::<u64>() >= min_rows;
+        let row_count: u64 = rows.iter().filter_map(|loss| loss.rows).sum();
+        // Applications empty their unlogged tables all the time, so these are only named beside another loss.
+        let is_large = found.iter().any(|loss| !loss.is_unlogged) || row_count >= min_rows;
         let deletes = || rows.iter().filter(|loss| loss.kind == LossKind::Deleted && lsn >= reachable_from);
         if with_spans && !is_large && burst.is_none() {
             deletes().for_each(|loss| self.runs.note_delete(loss, commit.begin));
@@ -96,18 +111,28 @@ impl Ledger {
             || include == Some(lsn)
             || with_spans && burst.is_some()
             || deletes().next().is_some_and(|loss| self.wants_small_delete(loss));
-        if is_listed {
+        let is_neighbour = !is_listed && self.observer.is_some() && row_count > 0 && lsn >= reachable_from;
+        found.retain(|_| is_large);
+        if is_listed || is_neighbour {
             found.extend(rows);
             if with_spans {
                 found.extend(work.decide_added_rows(commit, lsn, time));
                 found.extend(change.map(|change| describe_change(change, work, lsn, time)));
             }
         }
+        let neighbour = is_neighbour.then(|| self.locate(found.drain(..), commit, work));
+        if let Some(observer) = &mut self.observer {
+            observer.note_commit(lsn, time, work, burst.is_some());
+            if let Some(losses) = neighbour {
+                observer.offer(lsn, time, row_count, losses);
+            }
+        }
         let databases = commit.dropped_databases.iter().map(|&database| {
             Loss::new(catalogs.find_intact_until(database).unwrap_or(lsn), time, LossKind::DatabaseDropped, database)
         });
         let first_new = self.losses.len();
-        self.add(databases.chain(found).filter(|loss| loss.lsn >= reachable_from), commit, work);
+        let listed = self.locate(databases.chain(found).filter(|loss| loss.lsn >= reachable_from), commit, work);
+        self.losses.extend(listed);
         if let Some(change) = burst {
             self.bursts.label(change.database, &mut self.losses, first_new);
         }
@@ -119,18 +144,20 @@ impl Ledger {
             || self.wanted.with_spans && self.bursts.admit_neighbour(loss.database_oid, loss.time)
     }
 
-    fn add(&mut self, losses: impl Iterator<Item = Loss>, commit: &Ending, work: &Work) {
+    /// Adds the positions of the commit, and of the write before it.
+    fn locate(&self, losses: impl Iterator<Item = Loss>, commit: &Ending, work: &Work) -> Vec<Loss> {
         // A table had the first of its files before the transaction.
         let mut files = HashMap::new();
         for (oid, file) in work.list_table_files() {
             files.entry(oid).or_insert(file);
         }
-        for loss in losses {
+        let locate = |loss: Loss| {
             let file = loss.file.map(|number| RelationFile { database: loss.database_oid, number });
             let file = file.or_else(|| files.get(&loss.table_oid?).copied());
             let previous_write_lsn = file.and_then(|file| self.last_writes.get(&file).copied());
-            self.losses.push(Loss { commit_lsn: commit.begin, previous_write_lsn, ..loss });
-        }
+            Loss { commit_lsn: commit.begin, previous_write_lsn, ..loss }
+        };
+        losses.map(locate).collect()
     }
 
     /// A table that gets a new file keeps the position of its last write.

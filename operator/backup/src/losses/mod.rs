@@ -10,9 +10,13 @@ mod bursts;
 mod catalog;
 mod commit;
 mod ledger;
+mod marks;
+mod places;
 mod rows;
 mod runs;
 mod search;
+mod short_lived;
+mod surroundings;
 mod transactions;
 mod work;
 
@@ -22,7 +26,9 @@ use serde::Serialize;
 
 pub use self::{
     archive::{Gap, GapCause, LossError, LossList, LossQuestion, list_losses},
+    places::Place,
     search::{Findings, Flaw, LossSearch, Wanted},
+    surroundings::Surroundings,
 };
 
 /// `FirstNormalObjectId`. Objects and files with a lower number are PostgreSQL's own.
@@ -93,6 +99,11 @@ pub struct Loss {
     /// It has undone a part, and has said what is left.
     pub is_partly_undone: bool,
     pub run: Option<Run>,
+    /// The truncated table is unlogged, so no recovery has its rows.
+    pub is_unlogged: bool,
+    /// Where the deleted or updated rows were before. It is only known for a few rows, and only `with_neighbours`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub places: Option<Vec<Place>>,
 }
 
 impl Loss {
@@ -121,6 +132,8 @@ impl Loss {
             is_undone: false,
             is_partly_undone: false,
             run: None,
+            is_unlogged: false,
+            places: None,
         }
     }
 }

@@ -106,7 +106,9 @@ pub(super) enum RelationKind {
     Rewrite,
     /// A relation of any kind that ends with its session.
     Temporary,
-    /// An index, a view, a sequence, or an unlogged table.
+    /// A user's table whose rows are not in the WAL.
+    Unlogged,
+    /// An index, a view, or a sequence.
     Other,
 }
 
@@ -138,6 +140,7 @@ impl Relation {
             _ if rewritten_table != 0 => RelationKind::Rewrite,
             (b'p', b'r' | b'p') if oid >= FIRST_USER_OID => RelationKind::Table,
             (b'p', b'r' | b't' | b'm') => RelationKind::Internal,
+            (b'u', b'r') => RelationKind::Unlogged,
             (b't', _) => RelationKind::Temporary,
             _ => RelationKind::Other,
         };

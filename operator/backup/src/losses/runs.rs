@@ -32,8 +32,12 @@ impl Runs {
             self.keep(sum);
         }
         // A busy table can have a run without an end, so the transactions' numbers are not kept.
-        let sum =
-            self.open.entry(key).or_insert_with(|| Loss { rows: None, transactions: Vec::new(), ..delete.clone() });
+        let sum = self.open.entry(key).or_insert_with(|| Loss {
+            rows: None,
+            transactions: Vec::new(),
+            places: None,
+            ..delete.clone()
+        });
         sum.rows = Some(sum.rows.unwrap_or_default() + delete.rows.unwrap_or_default());
         sum.run = Some(Run { last_lsn: delete.lsn, commits: sum.run.map_or(0, |run| run.commits) + 1 });
         (sum.time, sum.commit_lsn) = (delete.time, commit_lsn);

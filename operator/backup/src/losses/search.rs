@@ -8,21 +8,13 @@ use jiff::Timestamp;
 use pgherd_core::postgres::{lsn::Lsn, version::VersionLayout};
 
 use super::{
-    FIRST_USER_OID, Loss,
-    catalog::Catalogs,
-    commit::Ending,
-    ledger::Ledger,
-    transactions::OpenTransactions,
-    work::{Action, UndoMark},
+    FIRST_USER_OID, Loss, Surroundings, catalog::Catalogs, commit::Ending, ledger::Ledger, marks::read_undo_mark,
+    places::RowChange, transactions::OpenTransactions, work::Action,
 };
 use crate::wal::{Cursor, Event, Record, RecordHeader, RecordReader, RelationFile, WholeRecord};
 
 /// Only the beginning of a larger record is read.
 const RECORD_LIMIT_BYTES: usize = 16 << 20;
-/// The prefix of the logical message with which the plugin marks the transaction of an undo. The message is the undone position.
-const UNDO_PREFIX: &[u8] = b"pgherd.undo\0";
-/// This follows the position if the undo has left damage. Versions before 0.7.0 ignore such a message.
-const PARTLY: &str = " partly";
 
 // The flags of a delete that loses no row: `ON CONFLICT` takes back its own insert, or an update moves the row to another partition.
 const IS_TAKEN_BACK: u8 = 0x08;
@@ -86,6 +78,8 @@ pub struct Wanted {
     pub include_until: Option<Lsn>,
     /// Also report runs of small deletes, all that a reported transaction or a burst did, and the small deletes during a burst.
     pub with_spans: bool,
+    /// Also report the small transactions around `include` and `include_until`, and the [`Surroundings`].
+    pub with_neighbours: bool,
 }
 
 /// Why the search could not go on.
@@ -107,6 +101,8 @@ pub struct Findings {
     /// The latest time in the WAL that was read.
     pub last_time: Option<Timestamp>,
     pub flaw: Option<Flaw>,
+    /// None unless they are wanted, and the WAL has reached the included transaction.
+    pub surroundings: Option<Surroundings>,
 }
 
 /// A search under way.
@@ -172,8 +168,9 @@ impl LossSearch {
     /// Names are added only now, because the WAL may show a name long after the loss.
     #[must_use]
     pub fn finish(self) -> Findings {
-        let losses = self.ledger.finish().into_iter().filter_map(|loss| self.catalogs.name(loss)).collect();
-        Findings { losses, last_time: self.last_time, flaw: self.flaw }
+        let (losses, surroundings) = self.ledger.finish();
+        let losses = losses.into_iter().filter_map(|loss| self.catalogs.name(loss)).collect();
+        Findings { losses, last_time: self.last_time, flaw: self.flaw, surroundings }
     }
 
     fn note(&mut self, record: Record<'_>) -> Result<(), Flaw> {
@@ -203,7 +200,8 @@ impl LossSearch {
             Operation::Row(operation) => self.note_row(record, operation),
             // An `xl_heap_multi_insert` has the number of its rows behind its flags.
             Operation::InsertRows => {
-                self.count_rows(record, RowOperation::Insert, Cursor::at(record.main_data, 2).u16()?)
+                self.count_rows(record, RowOperation::Insert, Cursor::at(record.main_data, 2).u16()?);
+                self.follow_places(record, || RowChange::read_inserts(record));
             }
             Operation::TruncateFile => {
                 let mut cursor = Cursor(record.main_data);
@@ -241,8 +239,24 @@ impl LossSearch {
                     self.note_action(record, Action::DropColumn { database, previous });
                 }
             }
-            None => self.count_rows(record, operation, 1),
+            None => {
+                self.count_rows(record, operation, 1);
+                if operation != RowOperation::Delete || !has_flag(record, IS_TAKEN_BACK) {
+                    self.follow_places(record, || RowChange::read(record, operation));
+                }
+            }
         }
+    }
+
+    /// Only the search for an undo reads where the rows are.
+    fn follow_places(&mut self, record: &WholeRecord<'_>, read: impl FnOnce() -> Option<RowChange>) {
+        let Some(observer) = &mut self.ledger.observer else { return };
+        let is_of_user = |file: &RelationFile| file.number >= FIRST_USER_OID && file.database != 0;
+        let Some(file) = record.block(0).map(|block| block.file).filter(is_of_user) else { return };
+        let Some(change) = read().filter(|_| !self.catalogs.has_dependencies(file)) else { return };
+        let counts = self.transactions.find_counts(record.header.transaction, file);
+        counts.note_place(&change);
+        counts.ends_new_row |= observer.follow_row(record.header.transaction, file, &change);
     }
 
     fn count_rows(&mut self, record: &WholeRecord<'_>, operation: RowOperation, inserted: u16) {
@@ -256,11 +270,12 @@ impl LossSearch {
             }
         } else if file.number >= FIRST_USER_OID && file.database != 0 {
             let counts = self.transactions.find_counts(record.header.transaction, file);
-            let has_flag = |flag: u8| record.main_data.get(7).is_some_and(|flags| flags & flag != 0);
             match operation {
                 RowOperation::Insert => counts.inserted += u64::from(inserted),
-                RowOperation::Delete if has_flag(IS_PARTITION_MOVE) => counts.moved += 1,
-                RowOperation::Delete if has_flag(IS_TAKEN_BACK) => counts.inserted = counts.inserted.saturating_sub(1),
+                RowOperation::Delete if has_flag(record, IS_PARTITION_MOVE) => counts.moved += 1,
+                RowOperation::Delete if has_flag(record, IS_TAKEN_BACK) => {
+                    counts.inserted = counts.inserted.saturating_sub(1)
+                }
                 RowOperation::Delete => counts.deleted += 1,
                 RowOperation::Update => counts.updated += 1,
                 RowOperation::UpdateInPlace => {}
@@ -269,15 +284,9 @@ impl LossSearch {
     }
 }
 
-/// Reads an `xl_logical_message`, if an undo has written it.
-fn read_undo_mark(message: &[u8]) -> Option<UndoMark> {
-    let text = str::from_utf8(message.get(24..)?.strip_prefix(UNDO_PREFIX)?).ok()?;
-    let position = text.strip_suffix(PARTLY);
-    Some(UndoMark {
-        database: Cursor(message).u32()?,
-        lsn: position.unwrap_or(text).parse().ok()?,
-        is_whole: position.is_none(),
-    })
+/// Whether the `xl_heap_delete` of the record has this flag.
+fn has_flag(record: &WholeRecord<'_>, flag: u8) -> bool {
+    record.main_data.get(7).is_some_and(|flags| flags & flag != 0)
 }
 
 #[cfg(test)]

@@ -9,18 +9,40 @@ use super::{
     Loss, LossKind,
     catalog::RelationChange,
     commit::Ending,
+    marks::UndoMark,
+    places::{Place, RowChange},
     rows::{Relation, RelationKind},
 };
 use crate::wal::RelationFile;
 
+/// The places of so many deleted rows, and of as many updated rows, are kept for each transaction and file.
+const MOST_PLACES: usize = 200;
+
 /// What one transaction or subtransaction did to the rows in one file.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Debug, Default)]
 pub(super) struct RowCounts {
     pub(super) inserted: u64,
     pub(super) deleted: u64,
     pub(super) updated: u64,
     /// An update moved these rows to another partition.
     pub(super) moved: u64,
+    /// It may have deleted a row that was inserted after the accident.
+    pub(super) ends_new_row: bool,
+    deleted_places: Vec<Place>,
+    updated_places: Vec<Place>,
+}
+
+impl RowCounts {
+    pub(super) fn note_place(&mut self, change: &RowChange) {
+        let (places, place) = match change {
+            RowChange::Insert(_) => return,
+            RowChange::Delete(place) => (&mut self.deleted_places, place),
+            RowChange::Update { old, .. } => (&mut self.updated_places, old),
+        };
+        if places.len() < MOST_PLACES {
+            places.push(*place);
+        }
+    }
 }
 
 /// Something that a transaction does besides changing the rows of tables.
@@ -44,15 +66,6 @@ pub(super) enum Action {
         previous: Lsn,
     },
     Undo(UndoMark),
-}
-
-/// The transaction undoes the entry or burst with the position `lsn`.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct UndoMark {
-    pub(super) database: u32,
-    pub(super) lsn: Lsn,
-    /// It has left no damage.
-    pub(super) is_whole: bool,
 }
 
 /// A transaction has created or dropped permanent objects.
@@ -88,7 +101,12 @@ impl Work {
         let mut lost: Vec<_> = unknown.into_iter().map(|database| build(LossKind::Dropped, database)).collect();
         let (truncated, emptied, refilled) = (self.find_truncated(commit), self.find_emptied(), self.find_refilled());
         for (key @ (database, oid), table) in originals {
-            let Some(table) = table.filter(|table| table.kind == RelationKind::Table) else { continue };
+            let is_wanted = |table: &&Relation| match table.kind {
+                RelationKind::Table => true,
+                RelationKind::Unlogged => !commit.dropped_relations.contains(&key),
+                _ => false,
+            };
+            let Some(table) = table.filter(is_wanted) else { continue };
             let kind = if commit.dropped_relations.contains(&key) {
                 LossKind::Dropped
             } else if truncated.contains(&key) || emptied.contains(&oid) {
@@ -101,6 +119,7 @@ impl Work {
                 table: Some(table.name.clone()),
                 table_oid: Some(oid),
                 rows: table.rows,
+                is_unlogged: table.kind == RelationKind::Unlogged,
                 is_refilled: kind == LossKind::Truncated && refilled.contains(&oid) && !emptied.contains(&oid),
                 ..build(kind, database)
             });
@@ -126,6 +145,7 @@ impl Work {
                 rows: Some(rows),
                 transactions: writers.iter().map(|(transaction, _)| *transaction).collect(),
                 has_moved_rows: kind == LossKind::Updated && moved > 0,
+                places: list_places(writers, kind, rows),
                 moved_rows: if kind == LossKind::Updated { moved } else { 0 },
                 ..Loss::new(lsn, time, kind, file.database)
             }));
@@ -242,4 +262,13 @@ impl Work {
         replaced.retain(|file, _| commit.deleted_files.contains(file) && !rewritten.contains(file));
         replaced.into_iter().map(|(file, oid)| (file.database, oid)).collect()
     }
+}
+
+/// None unless the places of all `rows` are known.
+fn list_places(writers: &[(u32, RowCounts)], kind: LossKind, rows: u64) -> Option<Vec<Place>> {
+    let places = writers.iter().flat_map(|(_, counts)| {
+        if kind == LossKind::Deleted { &counts.deleted_places } else { &counts.updated_places }
+    });
+    let places: Vec<Place> = places.copied().take(MOST_PLACES).collect();
+    (places.len() as u64 == rows).then_some(places)
 }

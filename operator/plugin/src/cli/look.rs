@@ -1,6 +1,6 @@
 //! The flags of `look`.
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 
 use super::parse_cluster;
 use crate::entry_id::EntrySpan;
@@ -22,9 +22,15 @@ pub(crate) struct Look {
     /// Undo this entry of the list, or the range FIRST..LAST, in the running cluster; "last" is the newest entry
     #[arg(long, value_name = "ID", value_parser = parse_before, conflicts_with_all = ["dropped", "before", "at", "take", "from", "end"])]
     pub undo: Option<Before>,
-    /// Let --undo also revert columns of rows that were written since, and remove rows that the accident added. It saves the rows that it changes or can't put back
+    /// Let --undo also revert columns of rows that were written since, and remove rows that the accident added
     #[arg(long)]
     pub merge: bool,
+    /// Let --undo also undo the neighbours that it shows, which are other transactions from about the same time
+    #[arg(long, value_name = "WHICH")]
+    pub neighbours: Option<Inclusion>,
+    /// Take back the last undo of this id, with the rows that it has saved
+    #[arg(long, value_name = "ID", conflicts_with_all = ["dropped", "undo", "before", "at", "take", "from", "end"])]
+    pub take_back: Option<EntrySpan>,
     /// Only show what --undo would do. This restores the copy too
     #[arg(long)]
     pub dry_run: bool,
@@ -58,6 +64,15 @@ pub(crate) struct Look {
 pub(crate) enum Before {
     Entry(EntrySpan),
     LastEntry,
+}
+
+/// Which of an accident's neighbours an undo includes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Inclusion {
+    /// Those that look like a part of the accident
+    Similar,
+    /// All of them, including the application's own writes
+    All,
 }
 
 fn parse_before(text: &str) -> Result<Before, &'static str> {

@@ -3,10 +3,14 @@
 //! The temporary copy `NAME-look` is an ordinary restored copy that the operator deletes after two hours.
 
 mod accident;
+mod commit;
+mod evidence;
 mod list;
 mod loss;
+mod neighbours;
 mod open;
 mod rescue;
+mod run;
 mod take;
 mod undo;
 #[cfg(test)]
@@ -37,6 +41,9 @@ pub(crate) async fn run(session: &Session, call: &Look) -> Result<i32> {
     if let Some(entry) = call.undo {
         return undo::run(session, call, &cluster, entry).await;
     }
+    if let Some(id) = call.take_back {
+        return undo::take_back::run(session, call, &cluster, id).await;
+    }
     let mut database = call.database.clone();
     let goal = match (call.before, &call.at) {
         (Some(Before::Entry(id)), _) => Some(Goal::before(id.first)),
@@ -44,7 +51,7 @@ pub(crate) async fn run(session: &Session, call: &Look) -> Result<i32> {
             let last = wait::limit(session, list::find_last(session, call, &cluster)).await?;
             last.warnings.iter().chain(&last.describe_missed_writes()).for_each(|warning| terminal::warn(warning));
             database = database.or(last.newest.database);
-            Some(Goal::before(last.id.first))
+            Some(Goal::before(last.start))
         }
         (None, Some(at)) => {
             Some(Goal { time: Some(time::parse_moment("--at", "", at, &session.now())?), ..Goal::default() })
@@ -70,11 +77,11 @@ pub(crate) async fn run(session: &Session, call: &Look) -> Result<i32> {
 /// Some flags have an effect only together with others.
 fn refuse_unused_flags(call: &Look, wants_json: bool) -> Result<()> {
     let (opens, takes) = (call.before.is_some() || call.at.is_some(), call.take.is_some());
-    let searches = call.before == Some(Before::LastEntry) || !(opens || takes || call.end);
+    let searches = call.before == Some(Before::LastEntry) || !(opens || takes || call.end || call.take_back.is_some());
     let problem = if !searches && (call.since.is_some() || call.min_rows.is_some()) {
         "--since and --min-rows go only with --dropped, --undo or --before last."
-    } else if (call.dry_run || call.merge) && call.undo.is_none() {
-        "--dry-run and --merge go only with --undo."
+    } else if (call.dry_run || call.merge || call.neighbours.is_some()) && call.undo.is_none() {
+        "--dry-run, --merge and --neighbours go only with --undo."
     } else if call.database.is_some() && !opens && !takes {
         "--database goes only with --before, --at or --take."
     } else if !call.arguments.is_empty() && (!opens || takes || wants_json) {
@@ -144,6 +151,8 @@ mod tests {
             "--take t --from c",
             "--undo last --since 7d --dry-run",
             "--undo 1:0/8..2:0/10 --min-rows 1 --merge",
+            "--undo last --neighbours similar",
+            "--take-back 1:0/8..2:0/10 --yes",
         ] {
             assert!(is_valid(flags), "{flags}");
         }
@@ -155,6 +164,11 @@ mod tests {
             "--from c",
             "--take t --dry-run",
             "--take t --merge",
+            "--neighbours all",
+            "--take-back last",
+            "--take-back 1:0/8 --undo 1:0/8",
+            "--take-back 1:0/8 --dry-run",
+            "--take-back 1:0/8 --since 1h",
             "--undo 1:0/10..1:0/8",
             "--undo last --take t",
             "--undo last -d x",

@@ -52,6 +52,7 @@ pub fn list_losses(args: &LossesArgs) -> Outcome {
         include: args.include,
         include_until: args.include_until,
         with_spans: args.spans,
+        with_neighbours: args.neighbours,
         timeline: args.timeline.map(TimelineId),
     };
     build_runtime()?.block_on(async {
@@ -77,7 +78,10 @@ fn print(list: &LossList) -> Outcome {
         eprintln!("pgherd: the list is incomplete after {}: {cause}", gap.from);
         gaps.push(json!({"from": gap.from, "to": gap.to, "cause": cause}));
     }
-    let covered = json!({"from": list.from, "to": list.to, "endLsn": list.end, "gaps": gaps});
+    let mut covered = json!({"from": list.from, "to": list.to, "endLsn": list.end, "gaps": gaps});
+    if let Some(surroundings) = &list.surroundings {
+        covered["surroundings"] = json!(surroundings);
+    }
     writeln!(out, "{}", json!({"covered": covered}))?;
     out.flush()?;
     Ok(if list.gaps.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })

@@ -112,3 +112,27 @@ async fn a_loop_of_small_deletes_is_one_entry_whose_id_is_a_range() {
     let after = site.recover("after", "", &["--target-lsn", run["commitLsn"].as_str().unwrap()]).await;
     assert_eq!(after.sql("SELECT count(*), (SELECT count(*) FROM items) FROM orders"), "1800|3000");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_neighbours_of_an_entry_are_listed_with_the_places_of_their_rows() {
+    if without_real_parts() {
+        return;
+    }
+    let statements = [
+        "TRUNCATE cache",
+        "UPDATE items SET note = 'new' WHERE id = 2",
+        "DELETE FROM orders; TRUNCATE cache",
+        "INSERT INTO orders VALUES (7)",
+        "DELETE FROM orders",
+    ];
+    let (site, list) = stage(&[TABLES, "CREATE UNLOGGED TABLE cache ()"], &statements).await;
+    assert_eq!(list.describe(), ["Truncated public.cache null", "Deleted public.orders 3000"]);
+    let (first, orders) = (&list.losses[0], &list.losses[1]);
+    assert_eq!(first["isUnlogged"], true);
+
+    let list = List::read(&site, &["--include", first["lsn"].as_str().unwrap(), "--neighbours"]);
+    let rows: Value = list.losses.iter().map(|loss| loss["rows"].clone()).collect();
+    assert_eq!(rows, json!([1, null, 3000, 1]));
+    assert_eq!([&list.losses[0]["places"], &list.losses[2]["places"]], [&json!([[0, 2]]), &Value::Null]);
+    assert_eq!(list.covered["surroundings"]["shortLivedRows"], json!([[orders["databaseOid"], orders["file"]]]));
+}

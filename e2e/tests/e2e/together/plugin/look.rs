@@ -74,8 +74,8 @@ async fn await_answer(cluster: &Cluster, sql: &str, expected: &str) -> Result<()
 
 async fn dump_definitions(cluster: &Cluster) -> Result<String> {
     let primary = cluster.primary().await?;
-    let dump = ["-n", &cluster.namespace, "exec", &primary, "-c", "postgres", "--", "pg_dump", "--schema-only", "app"];
-    let dump = run("kubectl", &dump, None).await?;
+    let dump = ["-n", &cluster.namespace, "exec", &primary, "-c", "postgres", "--", "pg_dump", "--schema-only"];
+    let dump = run("kubectl", &[&dump[..], &["--exclude-schema=pgherd_saved_*", "app"]].concat(), None).await?;
     // The commands for psql have a random key.
     Ok(dump.lines().filter(|line| !line.starts_with('\\')).collect::<Vec<_>>().join("\n"))
 }
@@ -153,7 +153,10 @@ async fn merges_rows_that_are_in_use(cluster: &Cluster, edit: &Plugin) -> Result
     edit.expect(&format!("look c --undo {id} --yes"), 7, "is partly undone").await?;
     edit.expect(&format!("look c --undo {id} --merge --yes"), 0, "public.customers: 3 rows reverted").await?;
     let rows = ask(cluster, "SELECT count(*), count(is_active) FROM customers WHERE name = 'old'").await?;
-    claim(rows == "2001|3", || format!("the merge has left these rows: {rows}"))
+    claim(rows == "2001|3", || format!("the merge has left these rows: {rows}"))?;
+    edit.expect(&format!("look c --take-back {id} --yes"), 0, "public.customers: 3 rows reverted").await?;
+    let rows = ask(cluster, "SELECT count(*), count(is_active) FROM customers WHERE name = 'lost'").await?;
+    claim(rows == "3|3", || format!("these rows have the accident's value again: {rows}"))
 }
 
 async fn deletes_only_its_own_copy(cluster: &Cluster, edit: &Plugin) -> Result<()> {

@@ -61,6 +61,7 @@ const WANTED: Wanted = Wanted {
     include: None,
     include_until: None,
     with_spans: true,
+    with_neighbours: false,
 };
 
 fn search(segment: &[u8]) -> Findings {

@@ -3,6 +3,7 @@
 
 pub(super) mod names;
 mod render;
+pub(super) mod survey;
 
 use jiff::{Span, Timestamp, Zoned};
 use pgherd_crds::Reason;
@@ -38,7 +39,29 @@ struct List {
     omissions: Vec<String>,
 }
 
+/// What the search is asked for.
+#[derive(Clone, Copy)]
+struct Question {
+    since: Timestamp,
+    min_rows: u64,
+    /// This entry is listed however few rows it has, and so are the small transactions around it.
+    include: Option<EntrySpan>,
+}
+
+impl Question {
+    fn new(session: &Session, call: &Look) -> Result<Self> {
+        let since = parse_since(call.since.as_deref().unwrap_or("24h"), &session.now())?;
+        Ok(Self { since, min_rows: find_min_rows(call), include: None })
+    }
+}
+
 impl List {
+    /// Each gap has one of the omissions. A further one says that the newest WAL is missing.
+    fn is_complete_since(&self, time: Timestamp) -> bool {
+        let gaps = self.covered.items("gaps");
+        self.omissions.len() == gaps.len() && gaps.iter().all(|gap| gap.time("to").is_some_and(|end| end < time))
+    }
+
     fn require_complete(&self) -> Result<()> {
         match self.omissions.is_empty() {
             true => Ok(()),
@@ -48,7 +71,7 @@ impl List {
 }
 
 pub(super) async fn run(session: &Session, call: &Look, cluster: &Value) -> Result<i32> {
-    let (list, now) = (observe_list(session, call, cluster, None).await?, session.now());
+    let (list, now) = (observe_list(session, cluster, Question::new(session, call)?).await?, session.now());
     let min_rows = find_min_rows(call);
     let shown = list_shown(&list.losses, min_rows);
     if session.wants_json {
@@ -72,41 +95,22 @@ pub(super) async fn run(session: &Session, call: &Look, cluster: &Value) -> Resu
     list.require_complete().map(|()| DONE)
 }
 
-pub(super) async fn find_last(session: &Session, call: &Look, cluster: &Value) -> Result<Accident> {
-    let (list, now) = (observe_list(session, call, cluster, None).await?, session.now());
+/// Returns the id of the newest entry, and the list that has it.
+async fn find_last_id(session: &Session, call: &Look, cluster: &Value) -> Result<(EntrySpan, List)> {
+    let (list, now) = (observe_list(session, cluster, Question::new(session, call)?).await?, session.now());
     list.require_complete().map_err(|error| Error::Failed(format!("{error} Choose an id from --dropped instead.")))?;
     let none = || Error::Failed(format!("No loss was found {}.", render::describe_times(&list.covered, &now)));
-    let id = Accident::find_last_id(&list.losses, find_min_rows(call)).ok_or_else(none)?;
+    Ok((Accident::find_last_id(&list.losses, find_min_rows(call)).ok_or_else(none)?, list))
+}
+
+pub(super) async fn find_last(session: &Session, call: &Look, cluster: &Value) -> Result<Accident> {
+    let (id, list) = find_last_id(session, call, cluster).await?;
     // This list has only the sum of a run.
     let Some(last) = Accident::find(&list.losses, id, find_min_rows(call)).filter(|_| id.last.is_none()) else {
-        return find_id(session, call, cluster, id).await;
+        return survey::find_accident(session, call, cluster, Before::Entry(id)).await;
     };
-    session.say(&format!("The last entry is {id}, {}.", render::describe_accident(&last, &now)))?;
+    session.say(&format!("The last entry is {id}, {}.", render::describe_accident(&last, &session.now())))?;
     Ok(last)
-}
-
-pub(super) async fn find(session: &Session, call: &Look, cluster: &Value, entry: Before) -> Result<Accident> {
-    match entry {
-        Before::Entry(id) => find_id(session, call, cluster, id).await,
-        Before::LastEntry => find_last(session, call, cluster).await,
-    }
-}
-
-/// Finds a single entry however few rows it has.
-async fn find_id(session: &Session, call: &Look, cluster: &Value, id: EntrySpan) -> Result<Accident> {
-    let (list, now) = (observe_list(session, call, cluster, Some(id)).await?, session.now());
-    if let Err(error) = list.require_complete() {
-        terminal::warn(&format!("{error} So an earlier undo of this entry may go unnoticed."));
-    }
-    let accident = Accident::find(&list.losses, id, find_min_rows(call)).ok_or_else(|| {
-        let times = render::describe_times(&list.covered, &now);
-        Error::NotFound(match id.last {
-            Some(_) => format!("The list {times} lacks an end of {id}, or has them in two databases. Give the same --since and --min-rows as for the list."),
-            None => format!("The list {times} has no entry {id}. For an older entry, add --since."),
-        })
-    })?;
-    session.say(&format!("The entry is {id}, {}.", render::describe_accident(&accident, &now)))?;
-    Ok(accident)
 }
 
 fn find_min_rows(call: &Look) -> u64 {
@@ -121,10 +125,9 @@ pub(super) fn refuse_old_instances(session: &Session, cluster: &Value, needed: &
     ))
 }
 
-async fn observe_list(session: &Session, call: &Look, cluster: &Value, include: Option<EntrySpan>) -> Result<List> {
+async fn observe_list(session: &Session, cluster: &Value, question: Question) -> Result<List> {
     require_store(cluster)?;
-    let now = session.now();
-    let since = parse_since(call.since.as_deref().unwrap_or("24h"), &now)?;
+    let (now, Question { since, min_rows, include }) = (session.now(), question);
     let reader = Instance { session, pod: choose_reader(cluster)? };
     session.api.require("create", EXEC, reader.pod).await?;
     let primary = cluster.given("status.primary").map(|pod| Instance { session, pod });
@@ -136,14 +139,20 @@ async fn observe_list(session: &Session, call: &Look, cluster: &Value, include: 
         written.as_ref().ok().and_then(|written| written.number("timeline")).or(cluster.number("status.timeline"));
     let mut flags = vec![format!("--system-id={}", cluster.text("status.systemId")), format!("--since={since}")];
     flags.extend(timeline.map(|timeline| format!("--timeline={timeline}")));
-    flags.push(format!("--min-rows={}", find_min_rows(call)));
+    flags.push(format!("--min-rows={min_rows}"));
     flags.extend(include.map(|id| format!("--include={}", id.first.position)));
     flags.extend(include.and_then(|id| id.last).map(|last| format!("--include-until={}", last.position)));
-    // An instance before 0.7.0 refuses --spans, but can still make a list. Only an undo includes an entry.
-    let found = match search(reader, cluster, &[&flags[..], &["--spans".to_owned()]].concat()).await? {
-        None if include.is_none() => search(reader, cluster, &flags).await?,
-        found => found,
-    };
+    // An instance before 0.8.0 refuses --neighbours. One before 0.7.0 refuses --spans too, and can only make a plain list.
+    let attempts: [&[&str]; 2] =
+        if include.is_some() { [&["--spans", "--neighbours"], &["--spans"]] } else { [&["--spans"], &[]] };
+    let mut found = None;
+    for more in attempts {
+        let flags: Vec<String> = flags.iter().cloned().chain(more.iter().map(ToString::to_string)).collect();
+        found = search(reader, cluster, &flags).await?;
+        if found.is_some() {
+            break;
+        }
+    }
     let (mut losses, covered) = found.ok_or_else(|| refuse_old_instances(session, cluster, "0.7.0"))?;
     if let Err(error) = add_names(&primary.unwrap_or(reader), &mut losses).await {
         terminal::warn(&format!("Some names may be missing. {error}"));

@@ -38,12 +38,31 @@ pub(super) struct Loss {
     pub is_undone: bool,
     #[serde(default)]
     pub is_partly_undone: bool,
+    #[serde(default)]
+    pub is_unlogged: bool,
+    #[serde(default, skip_serializing)]
+    pub places: Option<Vec<(u32, u16)>>,
+    /// The running cluster knows it, and the WAL does not.
+    #[serde(skip)]
+    pub family: Family,
     /// `-o json` passes these on.
     #[serde(flatten)]
     other_fields: Map<String, Value>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+/// How a table is related to others. A partition has the OID of its topmost partitioned table here.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Family {
+    /// The table's own OID.
+    pub root: Option<i64>,
+    /// The other tables to which its foreign keys refer.
+    pub parents: Vec<i64>,
+    /// The tables in which a delete updates its rows, with `SET NULL` or `SET DEFAULT`.
+    pub nulling_parents: Vec<i64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize)]
 pub(super) enum Kind {
     DatabaseDropped,
     Dropped,
@@ -79,6 +98,10 @@ impl Loss {
         matches!(self.kind, Kind::Inserted | Kind::ObjectDropped | Kind::ObjectCreated)
     }
 
+    pub(super) fn has_changed_old_rows(&self) -> bool {
+        matches!(self.kind, Kind::Deleted | Kind::Updated)
+    }
+
     /// An undo has been committed for it, whatever its result was.
     pub(super) fn has_had_undo(&self) -> bool {
         self.is_undone || self.is_partly_undone
@@ -99,6 +122,7 @@ impl Loss {
         match &self.kind {
             Kind::DatabaseDropped => "the whole database was dropped".to_owned(),
             Kind::Dropped => format!("{table} was dropped{estimate}"),
+            Kind::Truncated if self.is_unlogged => format!("{table} was truncated{estimate}, and is unlogged"),
             Kind::Truncated if self.is_refilled => format!("{table} was truncated{estimate}, and filled again"),
             Kind::Truncated => format!("{table} was truncated{estimate}"),
             Kind::Deleted => format!("{table} had {rows} deleted{run}"),

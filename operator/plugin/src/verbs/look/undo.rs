@@ -1,5 +1,6 @@
-//! `look --undo`: shows what it takes to undo one accident, asks, and does it in one transaction. It never drops or overwrites what
-//! was written after the accident, and it calls an accident undone only if none of its damage is left.
+//! `look --undo`: shows what it takes to undo one accident, asks, and does it in one transaction. The WAL does not say which
+//! transactions the user regards as the accident. So an undo names those that it undoes and their neighbours, and it ends with 0 only
+//! if it knows of no damage that is left and of no later write that it has reversed. It saves what it overwrites, for `take_back`.
 //!
 //! `drops` brings back objects, and `rows` repairs tables that still exist. If that is impossible, because the database is gone or
 //! the names are in use again, `database` restores the whole database.
@@ -7,9 +8,12 @@
 mod database;
 mod drops;
 pub(super) mod plan;
+mod record;
 pub(super) mod repair;
 mod report;
 mod rows;
+pub(super) mod take_back;
+mod unlogged;
 mod verdict;
 
 use std::{
@@ -39,14 +43,14 @@ pub(super) const PREFIX: &str = "pgherd_undo_";
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(super) async fn run(session: &Session, call: &Look, cluster: &Value, entry: Before) -> Result<i32> {
-    let accident = wait::limit(session, list::find(session, call, cluster, entry)).await?;
+    let accident = wait::limit(session, list::survey::find_accident(session, call, cluster, entry)).await?;
     let end = accident.find_end().ok_or_else(|| list::refuse_old_instances(session, cluster, "0.7.0"))?;
     // A merge goes on, because version 0.6.0 also marked accidents of which it left damage.
     if !call.merge && accident.losses.iter().all(|loss| loss.is_undone || loss.is_detail()) {
-        return report::finish_undone(session, accident.id);
+        return report::finish_undone(session, call, &accident);
     }
     let after = repair::needs_later_copy(&accident, call.merge).then(|| Goal::before(end));
-    let (look, later) = open::open(session, call, cluster, Goal::before(accident.id.first), after).await?;
+    let (look, later) = open::open(session, call, cluster, Goal::before(accident.start), after).await?;
     // The restore may have taken long enough for the primary or the free space to change.
     let cluster = session.api.get(CLUSTERS, &call.name).await?;
     let (from, into) = find_instances(session, &look, &cluster).await?;
@@ -66,7 +70,7 @@ pub(super) async fn run(session: &Session, call: &Look, cluster: &Value, entry: 
     let explain = |error| explain_failure(session, call, error);
     let mut undo = wait::limit(session, Undo::prepare(&rescue, &accident, call.merge)).await.map_err(explain)?;
     require_room(&cluster, undo.count_bytes())?;
-    report::show_plan(session, call, &undo)?;
+    report::show_plan(session, call, &accident, &undo)?;
     let outcome = if call.dry_run {
         wait::limit(session, undo.rehearse(&rescue)).await
     } else {
@@ -75,7 +79,7 @@ pub(super) async fn run(session: &Session, call: &Look, cluster: &Value, entry: 
             .note_unfinished("An undo happens either completely or not at all. You can repeat the command.".to_owned());
         wait::limit(session, undo.apply(&rescue)).await
     };
-    report::finish(session, call, &undo, &outcome.map_err(explain)?)
+    report::finish(session, call, &accident, &undo, &outcome.map_err(explain)?)
 }
 
 fn explain_failure(session: &Session, call: &Look, error: Error) -> Error {

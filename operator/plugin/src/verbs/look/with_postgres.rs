@@ -2,11 +2,14 @@
 //! repaired from a real recovery. pg_dump judges the result.
 
 mod accidents;
+mod claims;
 mod leftovers;
 #[expect(dead_code, reason = "the tests of backups use the rest")]
 #[path = "../../../../tests/streams/postgres.rs"]
 mod postgres;
 mod random;
+mod scene;
 mod site;
+mod take_backs;
 mod takes;
 mod undos;

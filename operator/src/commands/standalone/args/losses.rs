@@ -41,6 +41,9 @@ pub struct LossesArgs {
     /// Also list runs of small deletes, and what else each accident did, such as inserts and dropped columns.
     #[arg(long)]
     pub spans: bool,
+    /// Also list the small transactions from two minutes before --include until two minutes after it, or after --include-until.
+    #[arg(long, requires = "include")]
+    pub neighbours: bool,
     /// The number of the timeline whose history is searched; the newest one when absent.
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
     pub timeline: Option<u32>,

@@ -9,7 +9,7 @@ use crate::{
     error::Result,
     exec::Server,
     verbs::look::{
-        loss::Loss,
+        loss::{Family, Loss},
         rescue::{ask, list_databases},
     },
 };
@@ -27,6 +27,7 @@ struct FileName {
     schema: String,
     table: String,
     is_users: bool,
+    family: Family,
 }
 
 /// The WAL has only the names on pages that have changed. The running cluster knows those of everything that still exists.
@@ -58,6 +59,7 @@ fn apply_names(loss: &mut Loss, database: &str, names: &Names) -> bool {
     }
     let Some(name) = loss.file.and_then(|file| names.files.get(&file)) else { return true };
     (loss.schema, loss.table) = (Some(name.schema.clone()), Some(name.table.clone()));
+    loss.family = name.family.clone();
     name.is_users
 }
 
@@ -68,7 +70,9 @@ mod tests {
 
     #[test]
     fn the_running_cluster_names_files_and_hides_those_that_are_no_users_tables() {
-        let file = |is_users: bool| json!({"schema": "public", "table": "items", "isUsers": is_users});
+        let family = json!({"root": 7, "parents": [], "nullingParents": []});
+        let file =
+            |is_users: bool| json!({"schema": "public", "table": "items", "isUsers": is_users, "family": family});
         let names = json!({"schemas": {"9": "billing"}, "files": {"7": file(true), "8": file(false)}});
         let names = serde_json::from_value(names).unwrap();
         let apply = |fields| {

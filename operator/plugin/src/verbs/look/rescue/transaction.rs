@@ -47,6 +47,11 @@ impl Transaction {
         self.call::<serde::de::IgnoredAny>(function, argument).await.map(drop)
     }
 
+    /// Locks must not outlive a plugin whose network has failed silently.
+    pub(crate) async fn limit_idle_time(&mut self) -> Result<()> {
+        self.execute("SET idle_in_transaction_session_timeout = '30s'").await
+    }
+
     pub(crate) async fn commit(mut self) -> Result<()> {
         self.execute("DROP SCHEMA pgherd_rescue CASCADE").await?;
         self.execute("COMMIT").await.map_err(|error| Error::UnknownOutcome(Box::new(error)))?;

@@ -40,9 +40,9 @@ impl<'a> Transfer<'a> {
         copy_rows((&mut self.from, origin), (&mut self.into, &stage), &table.name, self.progress).await
     }
 
-    /// From here on the transaction takes locks, which must not outlive a plugin whose network has failed silently.
+    /// From here on the transaction takes locks.
     pub(crate) async fn end_staging(&mut self) -> Result<()> {
-        self.into.execute("SET idle_in_transaction_session_timeout = '30s'").await
+        self.into.limit_idle_time().await
     }
 }
 

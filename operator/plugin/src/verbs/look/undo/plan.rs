@@ -2,11 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use serde_json::json;
+
 use super::{
     database::NewDatabase,
     drops::{self, Drops, Restorable},
+    record::{Record, RecordedUndo},
     repair::{Repair, Setting},
     rows::Repairs,
+    unlogged,
     verdict::Counts,
 };
 use crate::{
@@ -38,6 +42,10 @@ pub(crate) struct Undo {
     pub notes: Vec<String>,
     /// Sentences about the damage of which the plan already shows that it stays.
     pub(super) left: Vec<String>,
+    /// What it adds to the record if it repairs rows.
+    entry: Option<RecordedUndo>,
+    /// The doubts of the earlier undos that are still in force.
+    earlier_doubts: Vec<String>,
 }
 
 pub(super) enum Target {
@@ -49,12 +57,18 @@ pub(super) enum Target {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Outcome {
     pub tables: Vec<(String, Counts)>,
-    /// Sentences about all damage that stays. The accident is undone only if there are none.
+    /// Sentences about all damage that stays. The transactions are undone only if there are none.
     pub left: Vec<String>,
+    /// Those of them that are about later writes which this undo may have reversed.
+    pub doubts: Vec<String>,
+    /// It has reverted columns of rows that were written since.
+    pub has_merged: bool,
     /// A merge could repair more.
     pub can_merge: bool,
     /// The schema in which rows are saved.
     pub saved_in: Option<String>,
+    /// This publication would send the saved rows, so their tables are unlogged.
+    pub publication: Option<String>,
 }
 
 impl Undo {
@@ -93,7 +107,10 @@ impl Undo {
                 Ok(Self::of_database(accident, origin, &past, target))
             }
             Drops::Restorable(drops) => {
-                Self::in_place(&Setting { accident, past: &past, present: &present, merges }, origin, database, drops)
+                let record = Record::observe(rescue.into, database, accident.id).await?;
+                record.require_covered_by(accident)?;
+                let setting = Setting { accident, past: &past, present: &present, record: &record, merges };
+                Self::in_place(&setting, origin, database, drops)
             }
         }
     }
@@ -104,16 +121,29 @@ impl Undo {
             return Err(Error::Refused("the temporary copy has nothing of this entry that is missing now.".to_owned()));
         }
         let restoration = Restoration::new(setting.past, &drops.entries, str::to_owned);
+        let positions: BTreeSet<Position> = accident.losses.iter().map(Loss::position).collect();
+        let entry = RecordedUndo {
+            number: setting.record.find_next_number(),
+            id: accident.id,
+            positions: positions.clone(),
+            sources: Vec::new(),
+            doubts: Vec::new(),
+            has_drops: accident.list_of_kind(Kind::Dropped).next().is_some() || !drops.entries.is_empty(),
+            is_taken_back: false,
+        };
+        let unlogged = unlogged::describe_losses(setting.past, setting.present, accident);
         Ok(Self {
             id: accident.id,
-            positions: accident.losses.iter().map(Loss::position).collect(),
+            positions,
+            entry: Some(entry),
+            earlier_doubts: setting.record.list_in_force().flat_map(|undo| undo.doubts.clone()).collect(),
             origin: origin.to_owned(),
             target: Target::InPlace(database.to_owned()),
             repairs: Repairs::new(tables, restoration.list_tables()),
             restoration,
             objects: drops.objects,
             notes: accident.warnings.iter().cloned().chain(drops.note).collect(),
-            left: drops.left,
+            left: [accident.list_doubts(), drops.left, unlogged].concat(),
         })
     }
 
@@ -139,6 +169,8 @@ impl Undo {
             objects: vec![format!("database {}", target.name)],
             target: Target::New(Box::new(target)),
             notes: accident.warnings.clone(),
+            entry: None,
+            earlier_doubts: Vec::new(),
             left,
         }
     }
@@ -184,6 +216,13 @@ impl Undo {
         let created = self.restoration.create_tables(&mut transfer).await?;
         let mut outcome = self.repairs.apply(&mut transfer).await?;
         outcome.left.extend(self.restoration.link_tables(&mut transfer).await?);
+        if let Some(entry) = self.entry.take().filter(|_| outcome.saved_in.is_some()) {
+            let sources = self.repairs.list_written().map(|repair| json!(repair)).collect();
+            transfer
+                .into
+                .perform("record_undo", &RecordedUndo { sources, doubts: outcome.doubts.clone(), ..entry })
+                .await?;
+        }
         let outcome = self.complete(outcome, created);
         let last = match &self.target {
             Target::InPlace(_) => transfer.into,
@@ -203,11 +242,12 @@ impl Undo {
         outcome
             .tables
             .extend(created.into_iter().map(|(table, inserted)| (table, Counts { inserted, ..Counts::default() })));
-        outcome.left.extend(self.left.iter().cloned());
+        let doubts: BTreeSet<&String> = outcome.doubts.iter().chain(&self.earlier_doubts).collect();
+        outcome.left.extend(self.left.iter().chain(doubts).cloned());
         outcome
     }
 
-    /// The messages in the WAL tell later lists how far the accident is undone. `backup/src/losses/search.rs` reads them.
+    /// The messages in the WAL tell later lists how far the accident is undone. `backup/src/losses/marks.rs` reads them.
     async fn commit(&self, mut transaction: Transaction, is_whole: bool) -> Result<()> {
         let extent = if is_whole { "" } else { " partly" };
         let marks: Vec<String> = self.positions.iter().map(|position| format!("{position}{extent}")).collect();

@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 
 use serde::Serialize;
 
-use super::verdict::{Counts, Damage, Method};
+use super::{
+    record::Record,
+    verdict::{Counts, Damage, Method},
+};
 use crate::{
     error::{Error, Result},
     verbs::look::{
@@ -28,12 +31,24 @@ pub(super) struct Repair {
     pub damage: Damage,
     /// The transactions and subtransactions of the accident that wrote to it.
     transactions: BTreeSet<u32>,
-    /// The schema for the rows that a merge saves.
+    /// None if nobody else wrote to it between the accident's transactions, or if their rows are unknown.
+    pub others: Option<OtherRows>,
+    /// The schema for the saved rows, and the number that this undo has there.
     pub saved_in: String,
+    undo: i64,
     // The undo learns the rest as it goes.
     pub sequences: Vec<Sequence>,
     pub counts: Counts,
     pub saves: bool,
+}
+
+/// The rows that others wrote between the accident's transactions, by their `ctid` in the copy from before it.
+#[derive(Serialize)]
+pub(super) struct OtherRows {
+    pub deleted: Vec<String>,
+    pub updated: Vec<String>,
+    /// The copy tells the digests of the updated rows.
+    pub digests: Vec<String>,
 }
 
 /// What the repairs of one undo have in common.
@@ -41,6 +56,7 @@ pub(super) struct Setting<'a> {
     pub accident: &'a Accident,
     pub past: &'a Catalog,
     pub present: &'a Catalog,
+    pub record: &'a Record,
     pub merges: bool,
 }
 
@@ -71,14 +87,16 @@ impl Setting<'_> {
         let dropped: BTreeSet<i64> =
             self.accident.list_of_kind(Kind::Dropped).filter_map(|loss| loss.table_oid).collect();
         let mut repairs = BTreeMap::new();
-        let refills = refills.iter().map(|table| (*table, false));
-        for (table, is_repeated) in refills.chain(self.list_partly_refilled().map(|table| (table, true))) {
-            let mut repair = self.begin_repair(table, is_repeated)?;
+        let mut losses = BTreeMap::<_, Vec<&Loss>>::new();
+        for table in refills.iter().copied().chain(self.list_partly_refilled()) {
+            let drops = self.accident.list_of_kind(Kind::Dropped).filter(|loss| loss.table_oid == Some(table.oid));
+            losses.insert(&table.name, drops.collect());
+            let mut repair = self.begin_repair(table)?;
             repair.damage.is_emptied = true;
             repairs.insert(&table.name, repair);
         }
         let has_later_copy = needs_later_copy(self.accident, self.merges);
-        for loss in self.accident.losses.iter().filter(|loss| is_about_rows(loss)) {
+        for loss in self.accident.losses.iter().filter(|loss| is_about_rows(loss) && !loss.is_unlogged) {
             let Some(table) =
                 self.find_damaged_table(loss, has_later_copy)?.filter(|table| !dropped.contains(&table.oid))
             else {
@@ -90,9 +108,10 @@ impl Setting<'_> {
             }
             let repair = match repairs.entry(&table.name) {
                 Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(place) => place.insert(self.begin_repair(table, loss.has_had_undo())?),
+                Entry::Vacant(place) => place.insert(self.begin_repair(table)?),
             };
             repair.add(loss)?;
+            losses.entry(&table.name).or_default().push(loss);
         }
         for loss in self.accident.list_contested() {
             let table = self.find_damaged_table(loss, true)?.filter(|table| !dropped.contains(&table.oid));
@@ -100,19 +119,38 @@ impl Setting<'_> {
                 repair.damage.is_contested = true;
             }
         }
-        for Repair { damage, .. } in repairs.values_mut() {
+        for (name, repair) in &mut repairs {
+            let losses = losses.remove(name).unwrap_or_default();
+            let mixed =
+                || format!("some of these changes of {name} have had an undo already. Undo the others without them.");
+            let damage = &mut repair.damage;
+            damage.history = self.record.decide_history(&losses).ok_or_else(|| Error::Refused(mixed()))?;
             damage.method = match (has_later_copy, damage.is_emptied) {
                 (_, true) if damage.inserted == 0 => Method::Whole,
                 (true, _) => Method::Difference,
                 (false, _) => Method::Marks,
             };
+            repair.others = self.find_other_rows(repair, &losses);
         }
         Ok(repairs.into_values().collect())
     }
 
-    /// The dropped tables of which an earlier merge has saved rows. `name_saved` in `save.sql` ends such a name with the table's OID.
+    /// The places of rows mean nothing once their table has another file.
+    fn find_other_rows(&self, repair: &Repair, losses: &[&Loss]) -> Option<OtherRows> {
+        let (file, damage) = (repair.table.file, repair.damage);
+        let is_possible = damage.method == Method::Difference
+            && damage.deleted + damage.updated > 0
+            && losses.iter().all(|loss| loss.file == Some(file));
+        let list = |kind| self.accident.evidence.list_other_places(file, &kind).filter(|_| is_possible);
+        let (deleted, updated) = (list(Kind::Deleted)?, list(Kind::Updated)?);
+        let has_others = damage.is_contested || !deleted.is_empty() || !updated.is_empty();
+        has_others.then_some(OtherRows { deleted, updated, digests: Vec::new() })
+    }
+
+    /// The dropped tables that an earlier undo has filled again. Version 0.7.0 has no record, and shows that only by saved rows.
+    /// `name_saved` in `save.sql` ends the name of their table with the OID of the dropped one.
     fn list_partly_refilled(&self) -> impl Iterator<Item = &Table> {
-        let schema = self.name_saved_schema() + ".";
+        let schema = format!("{}.", self.record.schema);
         let has_saved_rows = move |oid: &i64| {
             self.present.database.tables.iter().any(|saved| {
                 saved.name.starts_with(&schema) && saved.name.trim_end_matches('"').ends_with(&format!("_{oid}"))
@@ -123,11 +161,9 @@ impl Setting<'_> {
             .list_of_kind(Kind::Dropped)
             .filter(|loss| loss.has_had_undo())
             .filter_map(|loss| loss.table_oid);
-        dropped.filter(has_saved_rows).filter_map(|oid| self.past.find_table(oid))
-    }
-
-    fn name_saved_schema(&self) -> String {
-        format!("pgherd_saved_{}", self.accident.id.first.position).replace('/', "_").to_lowercase()
+        dropped
+            .filter(move |oid| self.record.has_repaired(*oid) || has_saved_rows(oid))
+            .filter_map(|oid| self.past.find_table(oid))
     }
 
     /// The table may have a new name by now, or an earlier undo may have given it a new OID.
@@ -137,7 +173,7 @@ impl Setting<'_> {
             .or_else(|| self.present.database.tables.iter().find(|table| table.name == past.name))
     }
 
-    fn begin_repair(&self, past: &Table, is_repeated: bool) -> Result<Repair> {
+    fn begin_repair(&self, past: &Table) -> Result<Repair> {
         let (origin, found) = (past.name.clone(), self.find_present(past));
         let found = found.ok_or_else(|| Error::Refused(format!("{origin} was dropped later. Undo that first.")))?;
         if let Some(column) = past.find_column_missing_in(found) {
@@ -146,12 +182,21 @@ impl Setting<'_> {
                 column.name, column.type_
             )));
         }
+        let evidence = &self.accident.evidence;
         Ok(Repair {
             table: Table { name: found.name.clone(), ..past.clone() },
             origin,
-            damage: Damage { is_repeated, merges: self.merges, ..Damage::default() },
+            damage: Damage {
+                had_short_lived_rows: evidence.had_short_lived_rows(past.file)
+                    || evidence.had_short_lived_rows(found.file),
+                is_truncated_later: evidence.is_truncated_later(found.oid),
+                merges: self.merges,
+                ..Damage::default()
+            },
+            others: None,
+            undo: self.record.find_next_number(),
             transactions: BTreeSet::new(),
-            saved_in: self.name_saved_schema(),
+            saved_in: self.record.schema.clone(),
             sequences: Vec::new(),
             counts: Counts::default(),
             saves: false,
@@ -213,11 +258,6 @@ impl Repair {
 
     fn add(&mut self, loss: &Loss) -> Result<()> {
         let name = &self.table.name;
-        if loss.has_had_undo() != self.damage.is_repeated {
-            return Err(Error::Refused(format!(
-                "some of these changes of {name} have had an undo already. Undo the others without them."
-            )));
-        }
         if loss.moved_rows > 0 && !self.damage.merges {
             return Err(Error::Refused(format!(
                 "the accident has moved rows of {name} to another partition. Add --merge, which removes them there."

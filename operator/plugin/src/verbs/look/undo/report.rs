@@ -1,7 +1,10 @@
 //! Prints what an undo will do, and what it has done. The result fits on a screen, and ends with the damage that is left.
 
+mod commands;
+
 use serde_json::{Value, json};
 
+use self::commands::Commands;
 use super::{
     plan::{Outcome, Target, Undo},
     repair::Repair,
@@ -12,13 +15,19 @@ use crate::{
     entry_id::EntrySpan,
     error::{DONE, PARTLY_UNDONE, Result},
     session::Session,
-    verbs::look::{count, count_rows, print_statements},
+    verbs::look::{
+        accident::Accident,
+        count, count_rows,
+        neighbours::{Group, describe_transactions},
+        print_statements,
+    },
 };
 
 /// A list has at most so many lines. `-o json` has all of them.
 const MOST_LINES: usize = 6;
+const MERGE_WARNING: &str = "A merge can't tell the accident's value from the same value that somebody wrote on purpose later, and reverts both.";
 
-pub(super) fn show_plan(session: &Session, call: &Look, undo: &Undo) -> Result<()> {
+pub(super) fn show_plan(session: &Session, call: &Look, accident: &Accident, undo: &Undo) -> Result<()> {
     let mut lines = Vec::new();
     if let Target::New(database) = &undo.target {
         lines.extend(database.explanation.clone());
@@ -33,44 +42,89 @@ pub(super) fn show_plan(session: &Session, call: &Look, undo: &Undo) -> Result<(
         "The undo repairs these tables. Writes to them, and to the tables that they refer to, wait meanwhile:",
         &repairs,
     ));
+    if let Target::InPlace(_) = undo.target {
+        let commands = Commands { session, call, id: undo.id };
+        lines.extend(
+            [true, false].into_iter().flat_map(|are_similar| commands.describe_neighbours(accident, are_similar)),
+        );
+        lines.extend(call.merge.then(|| MERGE_WARNING.to_owned()));
+    }
     // A dry run prints these with its result right away.
     if !call.dry_run {
         lines.extend(undo.notes.iter().cloned());
-        lines.extend(build_list("It can't repair this:", &undo.left));
+        let shown: Vec<String> = accident.neighbours.iter().map(Group::describe_as_left_out).collect();
+        let left: Vec<String> = undo.left.iter().filter(|sentence| !shown.contains(sentence)).cloned().collect();
+        lines.extend(build_list("It can't repair or check this:", &left));
     }
     lines.iter().try_for_each(|line| session.say(line))
 }
 
-pub(super) fn finish_undone(session: &Session, id: EntrySpan) -> Result<i32> {
+/// An earlier plugin may have overlooked a part of the accident.
+pub(super) fn finish_undone(session: &Session, call: &Look, accident: &Accident) -> Result<i32> {
+    let id = accident.id;
     session.say(&format!("{id} is undone already. Nothing was changed."))?;
-    if session.wants_json { session.print_object(&json!({"id": id, "result": "AlreadyUndone"})) } else { Ok(DONE) }
+    let similar = Commands { session, call, id }.describe_neighbours(accident, true);
+    similar.iter().try_for_each(|line| session.say(line))?;
+    if session.wants_json {
+        session.print_object(&json!({"id": id, "result": "AlreadyUndone", "neighbours": accident.neighbours}))?;
+    }
+    Ok(if similar.is_empty() { DONE } else { PARTLY_UNDONE })
 }
 
-pub(super) fn finish(session: &Session, call: &Look, undo: &Undo, outcome: &Outcome) -> Result<i32> {
+pub(super) fn finish(
+    session: &Session,
+    call: &Look,
+    accident: &Accident,
+    undo: &Undo,
+    outcome: &Outcome,
+) -> Result<i32> {
     let code = if outcome.left.is_empty() { DONE } else { PARTLY_UNDONE };
     if session.wants_json {
-        return session.print_object(&summarize(undo, outcome, call.dry_run)).map(|_| code);
+        return session.print_object(&summarize(accident, undo, outcome, call.dry_run)).map(|_| code);
     }
     let (id, database) = (undo.id, undo.database());
-    describe_outcome(id, database, outcome, &undo.notes, call.dry_run).iter().try_for_each(|line| session.say(line))?;
-    let command = |flags: &str| session.style().command(&format!("kubectl pgherd look {} {flags}", call.name));
+    let commands = Commands { session, call, id };
+    let mut notes = vec![format!("This covers only {}.", describe_transactions(&accident.list_transactions()))];
+    notes.extend(undo.notes.iter().cloned());
+    if !call.dry_run {
+        notes.extend(describe_way_back(undo, outcome, &commands.build(&format!("--take-back {id}"))));
+    }
+    describe_outcome(id, database, outcome, &notes, call.dry_run).iter().try_for_each(|line| session.say(line))?;
+    let has_similar = accident.neighbours.iter().any(|group| group.is_similar);
     if !call.dry_run && !undo.statements().is_empty() {
         session.say(&format!(
             "To use {database}, stop the applications, and run these statements in the database postgres:"
         ))?;
         print_statements(undo.statements())?;
+    } else if has_similar && matches!(undo.target, Target::InPlace(_)) {
+        session.say(&commands.advise_on_neighbours(true))?;
     } else if outcome.can_merge {
-        let since = call.since.as_ref().map(|since| format!(" --since '{since}'")).unwrap_or_default();
-        let min_rows = call.min_rows.map(|rows| format!(" --min-rows {rows}")).unwrap_or_default();
-        session
-            .say(&format!("To repair these rows too: {}", command(&format!("--undo {id}{since}{min_rows} --merge"))))?;
+        session.say(&format!("To repair these rows too: {}", commands.repeat(call.neighbours, true)))?;
+        session.say(MERGE_WARNING)?;
     } else if code == PARTLY_UNDONE {
-        session.say(&format!(
-            "To see the data from before the accident: {}",
-            command(&format!("--before {}", id.first))
-        ))?;
+        let command = commands.build(&format!("--before {}", accident.start));
+        session.say(&format!("To see the data from before the accident: {command}"))?;
     }
     Ok(code)
+}
+
+fn describe_way_back(undo: &Undo, outcome: &Outcome, command: &str) -> Vec<String> {
+    let Some(schema) = &outcome.saved_in else {
+        let advice = "It has overwritten nothing. To take the undo back, drop what it has created.";
+        return (!undo.objects.is_empty()).then(|| advice.to_owned()).into_iter().collect();
+    };
+    let mut lines = vec![format!(
+        "The schema {schema} has the rows that were overwritten, removed or not repaired, and a record of this undo. \
+         Drop it when you are done, because only a superuser can dump it."
+    )];
+    lines.extend(outcome.has_merged.then(|| {
+        "Look there among the rows \"before the merge\" for values that somebody wrote on purpose after the accident.".to_owned()
+    }));
+    lines.extend(outcome.publication.iter().map(|publication| {
+        format!("Its tables are unlogged, so that the publication {publication} does not send them. A crash or a failover empties them.")
+    }));
+    lines.push(format!("To take the undo back: {command}"));
+    lines
 }
 
 fn describe_outcome(
@@ -87,24 +141,28 @@ fn describe_outcome(
         }
         false => format!("{id} is {extent} in the database {database}."),
     };
-    let changed = outcome.tables.iter().filter(|(_, counts)| *counts != Counts::default());
-    let tables: Vec<String> = changed.map(|(table, counts)| format!("{table}: {}", describe_counts(*counts))).collect();
-    let mut lines = if tables.is_empty() { vec![heading] } else { build_list(&heading, &tables) };
-    if tables.len() > 1 {
-        let sum = |field: fn(&Counts) -> i64| outcome.tables.iter().map(|(_, counts)| field(counts)).sum();
+    let mut lines = describe_tables(heading, &outcome.tables);
+    lines.extend(notes.iter().cloned());
+    lines.extend(build_list("This damage is left:", &outcome.left));
+    lines
+}
+
+/// The heading, and a line for each table that has any counts.
+pub(super) fn describe_tables(heading: String, tables: &[(String, Counts)]) -> Vec<String> {
+    let changed = tables.iter().filter(|(_, counts)| *counts != Counts::default());
+    let changed: Vec<String> =
+        changed.map(|(table, counts)| format!("{table}: {}", describe_counts(*counts))).collect();
+    let mut lines = if changed.is_empty() { vec![heading] } else { build_list(&heading, &changed) };
+    if changed.len() > 1 {
+        let sum = |field: fn(&Counts) -> i64| tables.iter().map(|(_, counts)| field(counts)).sum();
         let total = Counts {
             inserted: sum(|counts| counts.inserted),
             reverted: sum(|counts| counts.reverted),
             removed: sum(|counts| counts.removed),
             changed_since: sum(|counts| counts.changed_since),
         };
-        lines.push(format!("  In {}: {}", count(tables.len() as i64, "table"), describe_counts(total)));
+        lines.push(format!("  In {}: {}", count(changed.len() as i64, "table"), describe_counts(total)));
     }
-    lines.extend(notes.iter().cloned());
-    lines.extend(outcome.saved_in.iter().filter(|_| !is_dry_run).map(|schema| {
-        format!("The rows that were merged, removed or not repaired are saved in the schema {schema}. Drop it when you have checked them.")
-    }));
-    lines.extend(build_list("This damage is left:", &outcome.left));
     lines
 }
 
@@ -116,18 +174,15 @@ fn build_list(heading: &str, items: &[String]) -> Vec<String> {
     heading.into_iter().chain(items[..shown].iter().map(|item| format!("  {item}"))).chain(rest).collect()
 }
 
-fn summarize(undo: &Undo, outcome: &Outcome, is_dry_run: bool) -> Value {
-    let summarize_table = |(table, counts): &(String, Counts)| {
-        let mut object = json!(counts);
-        object["table"] = json!(table);
-        object
-    };
+fn summarize(accident: &Accident, undo: &Undo, outcome: &Outcome, is_dry_run: bool) -> Value {
     json!({
         "id": undo.id,
         "result": if is_dry_run { "DryRun" } else if outcome.left.is_empty() { "Undone" } else { "PartlyUndone" },
         "database": undo.database(),
+        "transactions": accident.list_transactions(),
+        "neighbours": accident.neighbours,
         "objects": undo.objects,
-        "tables": outcome.tables.iter().map(summarize_table).collect::<Value>(),
+        "tables": outcome.tables.iter().map(|(table, counts)| counts.summarize(table)).collect::<Value>(),
         // Scripts for 0.6.0 look here for what does not come back.
         "notes": undo.notes.iter().chain(&outcome.left).collect::<Vec<_>>(),
         "left": outcome.left,

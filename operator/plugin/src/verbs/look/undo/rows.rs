@@ -1,16 +1,17 @@
-//! Repairs the rows of tables that still exist, with the functions in `sql/`. Only a merge removes rows, and it saves them first.
+//! Repairs the rows of tables that still exist, with the functions in `sql/`. It saves each row before it overwrites or removes it.
 //!
 //! 1. `collect.sql` finds in the copies the rows that the accident has touched, and these are staged in the running cluster.
-//! 2. `compare.sql` makes a plan for each table, and `obstacles.sql` marks the rows that would break a constraint.
+//! 2. `separate.sql` takes out what others wrote meanwhile. `compare.sql` makes a plan for each table, and
+//!    `obstacles.sql` marks the rows that would break a constraint.
 //! 3. [`verdict`] decides whether the plan is safe, and what it leaves. A dry run ends here.
-//! 4. `save.sql` and `write.sql` carry it out.
+//! 4. `save.sql`, `journal.sql` and `write.sql` carry it out.
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{
     plan::Outcome,
-    repair::Repair,
+    repair::{OtherRows, Repair},
     verdict::{self, Method, Survey, Tally},
 };
 use crate::{
@@ -20,15 +21,18 @@ use crate::{
         rescue::{
             restore::require_unpublished,
             tables::Table,
+            transaction::Transaction,
             transfer::{Transfer, copy_rows},
         },
     },
 };
 
 const FOR_COPIES: &str = concat!(include_str!("sql/common.sql"), include_str!("sql/collect.sql"));
-const FOR_CLUSTER: &str = concat!(
+pub(super) const FOR_CLUSTER: &str = concat!(
     include_str!("sql/common.sql"),
     include_str!("sql/save.sql"),
+    include_str!("sql/journal.sql"),
+    include_str!("sql/separate.sql"),
     include_str!("sql/compare.sql"),
     include_str!("sql/obstacles.sql"),
     include_str!("sql/write.sql")
@@ -90,6 +94,10 @@ impl Repairs {
                 Method::Difference => transfer.from.call("collect_past", repair).await?,
             };
             transfer.stage(&rows, &repair.table).await?;
+            if repair.others.as_ref().is_some_and(|others| !others.updated.is_empty()) {
+                let digests = transfer.from.call("digest_shared_rows", repair).await?;
+                repair.others = repair.others.take().map(|others| OtherRows { digests, ..others });
+            }
         }
         Ok(())
     }
@@ -111,10 +119,17 @@ impl Repairs {
             let tallies: Vec<Tally> = transfer.into.call("tally", repair).await?;
             let verdict = verdict::decide(repair.name(), repair.damage, &survey, &tallies)?;
             (repair.counts, repair.saves) = (verdict.counts, verdict.saves);
-            if repair.saves {
-                require_unpublished(&mut transfer.into, &format!("{}.saved", repair.saved_in)).await?;
-                outcome.saved_in = Some(repair.saved_in.clone());
+            let saved = format!("{}.saved", repair.saved_in);
+            // Nothing but the saved rows has the later writes that a merge overwrites, so those must survive a crash.
+            if verdict.merged > 0 {
+                require_unpublished(&mut transfer.into, &saved).await?;
             }
+            if repair.may_write() && outcome.saved_in.is_none() {
+                outcome.saved_in = Some(repair.saved_in.clone());
+                outcome.publication = transfer.into.call("find_publication", &saved).await?;
+            }
+            outcome.has_merged |= verdict.merged > 0;
+            outcome.doubts.extend(verdict.doubts);
             outcome.tables.push((repair.name().to_owned(), verdict.counts));
             outcome.can_merge |= verdict.can_merge;
             outcome.left.extend(verdict.left);
@@ -144,16 +159,11 @@ impl Repairs {
         for repair in self.list_written() {
             (transfer.progress)(&format!("repairing {}", repair.name()))?;
             transfer.into.perform("save", repair).await?;
-            if let Some(error) = transfer.into.call::<Option<String>>("put_back", repair).await? {
-                return Err(Error::Refused(format!("an old row no longer fits into {}: {error}", repair.name())));
-            }
+            transfer.into.perform("write_journal", repair).await?;
+            put_back(&mut transfer.into, repair.name(), repair).await?;
         }
         for repair in self.list_written() {
-            if let Some(key) = transfer.into.call::<Option<String>>("find_broken_key", repair).await? {
-                return Err(Error::Refused(format!(
-                    "the foreign key {key} would not hold, because rows were deleted or changed since. If that was an accident too, undo it first."
-                )));
-            }
+            require_foreign_keys(&mut transfer.into, repair).await?;
             if repair.damage.is_emptied || repair.damage.deleted > 0 {
                 transfer.into.perform("advance_sequences", repair).await?;
             }
@@ -161,7 +171,7 @@ impl Repairs {
         Ok(outcome)
     }
 
-    fn list_written(&self) -> impl Iterator<Item = &Repair> {
+    pub(super) fn list_written(&self) -> impl Iterator<Item = &Repair> {
         self.tables.iter().filter(|repair| repair.may_write())
     }
 
@@ -181,6 +191,23 @@ impl Repairs {
             }
         }
         Ok(())
+    }
+}
+
+/// Carries out the plan for the `source`, which has this `name`.
+pub(super) async fn put_back(into: &mut Transaction, name: &str, source: &impl Serialize) -> Result<()> {
+    match into.call::<Option<String>>("put_back", source).await? {
+        Some(error) => Err(Error::Refused(format!("an old row no longer fits into {name}: {error}"))),
+        None => Ok(()),
+    }
+}
+
+pub(super) async fn require_foreign_keys(into: &mut Transaction, source: &impl Serialize) -> Result<()> {
+    match into.call::<Option<String>>("find_broken_key", source).await? {
+        Some(key) => Err(Error::Refused(format!(
+            "the foreign key {key} would not hold, because rows were deleted or changed since. If that was an accident too, undo it first."
+        ))),
+        None => Ok(()),
     }
 }
 

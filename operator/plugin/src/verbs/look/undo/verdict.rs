@@ -1,7 +1,12 @@
 //! Decides whether the plan for one table can be carried out without harm, and names the damage that it leaves. Pure.
 
-use serde::{Deserialize, Serialize};
+mod sentences;
 
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use self::sentences::{describe_conflict, describe_left, list_doubts};
+use super::record::History;
 use crate::{
     error::{Error, Result},
     verbs::look::count_rows,
@@ -32,8 +37,10 @@ pub(super) struct Damage {
     pub inserted: i64,
     /// Others wrote to it between the accident's transactions. The old rows lack those writes.
     pub is_contested: bool,
-    /// An earlier undo has inserted the missing rows already.
-    pub is_repeated: bool,
+    /// Since the accident, rows were inserted into it and deleted again.
+    pub had_short_lived_rows: bool,
+    pub is_truncated_later: bool,
+    pub history: History,
     pub method: Method,
     /// The user has given `--merge`.
     pub merges: bool,
@@ -43,13 +50,18 @@ impl Damage {
     pub(super) fn has_lost_rows(&self) -> bool {
         self.is_emptied || self.deleted + self.updated > 0
     }
+
+    /// An earlier undo has inserted the missing rows already.
+    fn is_repeated(&self) -> bool {
+        matches!(self.history, History::Recorded | History::Unrecorded)
+    }
 }
 
 /// The answer of `compare` in `compare.sql`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Survey {
-    /// The table has a key, or no rows but those that the accident wrote.
+    /// The table has a key, or no rows but those that the accident wrote, or the accident has only deleted rows.
     is_comparable: bool,
     /// The added rows were looked up by their keys, so those that were changed since are found too.
     is_traced: bool,
@@ -58,6 +70,15 @@ pub(super) struct Survey {
     /// With two copies: so many keys are only in the first, and so many that the accident wrote are only in the second.
     vanished: i64,
     appeared: i64,
+    /// What others wrote between the accident's transactions is told apart row by row.
+    #[serde(default)]
+    is_separated: bool,
+    /// Others have then updated so many rows before the accident deleted them.
+    #[serde(default)]
+    stale: i64,
+    has_natural_key: bool,
+    /// So many of the merged rows were written since with just the accident's values.
+    rewritten: i64,
     /// An earlier merge has removed so many added rows.
     removed_earlier: i64,
     /// The old rows have these OIDs, and no large object has them now.
@@ -73,7 +94,7 @@ enum State {
     Revert,
     /// The row was written since. The columns that still have the accident's values get their old ones.
     Merge,
-    /// The row as it is before such a merge, which is only saved.
+    /// The row as it is before it is reverted or merged, which is only saved.
     Replaced,
     /// The accident added the row, and nobody has changed it.
     Remove,
@@ -89,6 +110,8 @@ enum State {
     Contested,
     /// The row was deleted or corrected since, so none of the damage is left.
     Settled,
+    /// The old row is missing or differs, but an earlier undo without a record may have inserted it.
+    Skipped,
 }
 
 /// The rows of the plan that have one state and one obstacle.
@@ -106,7 +129,7 @@ pub(super) struct Tally {
 }
 
 /// What an undo does with the rows of one table.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Counts {
     pub inserted: i64,
@@ -116,15 +139,28 @@ pub(crate) struct Counts {
     pub changed_since: i64,
 }
 
+impl Counts {
+    /// For `-o json`.
+    pub(super) fn summarize(self, table: &str) -> Value {
+        let mut object = json!(self);
+        object["table"] = json!(table);
+        object
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Verdict {
     pub counts: Counts,
     pub conflicts: Vec<Conflict>,
     /// Sentences about the other damage that stays.
     pub left: Vec<String>,
+    /// Sentences about later writes that the undo may reverse.
+    pub doubts: Vec<String>,
+    /// So many rows were written since, and get old values in some columns.
+    pub merged: i64,
     /// A merge could repair more.
     pub can_merge: bool,
-    /// This is a merge, and it has rows to save.
+    /// It has rows to save.
     pub saves: bool,
 }
 
@@ -155,17 +191,30 @@ pub(super) fn decide(table: &str, damage: Damage, survey: &Survey, tallies: &[Ta
             count_rows(untraced)
         ));
     }
-    if count_surplus(damage, survey) != 0 {
-        left.push(format!("The copies don't show all rows of {table} that the accident deleted or added."));
+    match count_surplus(damage, survey) {
+        0 => {}
+        ..0 => left.push(format!("The copies don't show all rows of {table} that the accident deleted or added.")),
+        rows => left.push(format!(
+            "Others deleted {} of {table} during the accident. They can't be told from the accident's, and come back too.",
+            count_rows(rows)
+        )),
     }
-    if damage.is_contested && damage.has_lost_rows() {
+    if damage.is_contested && damage.has_lost_rows() && !survey.is_separated {
         left.push(format!("Others wrote to {table} during the accident. The rows that came back lack those writes."));
     }
+    if survey.stale > 0 {
+        left.push(format!(
+            "Others updated {} of {table} during the accident, which then deleted them. They come back without those updates.",
+            count_rows(survey.stale)
+        ));
+    }
     let held_back = sum(tallies, &[State::Insert, State::Revert, State::Merge], |tally| tally.obstacle.is_some());
+    let can_merge = !damage.merges && held_back + untraced + done(&[State::Added, State::Changed]) > 0;
     let to_save =
         held_back + done(&[State::Replaced, State::Remove, State::Changed, State::Overwritten, State::Contested]);
-    let can_merge = !damage.merges && to_save + untraced + done(&[State::Added]) > 0;
-    Ok(Verdict { counts, conflicts, left, can_merge, saves: damage.merges && to_save > 0 })
+    let merged = done(&[State::Merge]);
+    let doubts = list_doubts(table, damage, survey, counts.inserted, merged);
+    Ok(Verdict { counts, conflicts, left, doubts, merged, can_merge, saves: to_save > 0 })
 }
 
 fn sum(tallies: &[Tally], states: &[State], is_wanted: impl Fn(&Tally) -> bool) -> i64 {
@@ -177,8 +226,8 @@ fn find_refusal(table: &str, damage: Damage, survey: &Survey, tallies: &[Tally])
         (sum(tallies, &[State::Insert], |_| true), sum(tallies, &[State::Added, State::Adopted], |_| true));
     let is_marked = damage.method == Method::Marks;
     // The marks are also on rows that the accident has only locked.
-    let has_locked_rows = is_marked && damage.deleted > 0 && survey.staged > damage.deleted && !damage.is_repeated;
-    Some(if !survey.is_comparable && survey.staged > 0 && !(damage.is_repeated && damage.updated == 0) {
+    let has_locked_rows = is_marked && damage.deleted > 0 && survey.staged > damage.deleted && !damage.is_repeated();
+    Some(if !survey.is_comparable && survey.staged > 0 && !(damage.is_repeated() && damage.updated == 0) {
         format!("{table} has no primary key and is not empty, so its old rows can't be matched with the present ones.")
     } else if is_marked && damage.updated > 0 && added > 0 {
         format!(
@@ -188,10 +237,10 @@ fn find_refusal(table: &str, damage: Damage, survey: &Survey, tallies: &[Tally])
         format!(
             "rows of {table} were changed or deleted since, and one copy can't tell them from those that the accident deleted. Add --merge."
         )
-    } else if count_surplus(damage, survey) > 0 && survey.vanished > 0 && !damage.is_repeated {
+    } else if count_surplus(damage, survey) > 0 && survey.vanished > 0 && !damage.is_repeated() && !damage.merges {
         format!(
             "others deleted or changed rows of {table} during the accident, and these can't be told from the accident's. \
-             Undo its entries one by one, or include the others with a range and --min-rows 1."
+             Undo its entries one by one, or add --merge, which brings back those rows too."
         )
     } else if missing > 0 && added > 0 && !damage.merges {
         format!(
@@ -219,45 +268,4 @@ fn count_untraced(damage: Damage, survey: &Survey, tallies: &[Tally]) -> i64 {
     let added = if damage.method == Method::Difference { survey.appeared } else { damage.inserted };
     let found = sum(tallies, &[State::Added, State::Remove], |_| true) + survey.removed_earlier;
     if survey.is_traced { 0 } else { (added - found).max(0) }
-}
-
-fn describe_conflict(table: &str, tally: &Tally) -> Option<Conflict> {
-    let action = match tally.state {
-        State::Insert => "come back",
-        State::Remove => "be removed",
-        _ => "be reverted",
-    };
-    let (rows, obstacle) = (count_rows(tally.rows), tally.obstacle.as_ref()?);
-    Some(Conflict {
-        sentence: format!("{rows} of {table} can't {action}, because {obstacle}{}.", describe_keys(tally)),
-        is_taken: tally.is_taken,
-    })
-}
-
-fn describe_left(table: &str, damage: Damage, tally: &Tally) -> Option<String> {
-    let (rows, keys) = (count_rows(tally.rows), describe_keys(tally));
-    Some(match tally.state {
-        State::Added => format!("{table} still has {rows} that the accident added{keys}."),
-        State::Adopted => format!("{table} still has {rows} that the accident added and somebody changed since{keys}."),
-        State::Changed if damage.method == Method::Marks => {
-            format!(
-                "{table} may still have the accident's values in {rows} that somebody changed or deleted since{keys}."
-            )
-        }
-        State::Changed => format!("{table} still has the accident's values in {rows}{keys}."),
-        State::Overwritten => {
-            format!("{table} has newer values in {rows}, which may be computed from the accident's{keys}.")
-        }
-        State::Contested => format!(
-            "{table} may still have the accident's values in {rows} that others may have written during it{keys}."
-        ),
-        State::Insert | State::Revert | State::Merge | State::Replaced | State::Remove | State::Settled => return None,
-    })
-}
-
-fn describe_keys(Tally { keys, rows, .. }: &Tally) -> String {
-    match keys.len() as i64 {
-        0 => String::new(),
-        shown => format!(": {}{}", keys.join(", "), if shown < *rows { " and more" } else { "" }),
-    }
 }

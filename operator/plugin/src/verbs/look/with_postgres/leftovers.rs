@@ -3,7 +3,7 @@
 use super::{site::Site, undos::expect_refusal};
 use crate::{entry_id::EntrySpan, verbs::look::undo::plan::Outcome};
 
-fn expect_left(outcome: &Outcome, words: &[&str]) {
+pub(super) fn expect_left(outcome: &Outcome, words: &[&str]) {
     let left = outcome.left.join("\n");
     assert!(outcome.left.len() == words.len() && words.iter().all(|words| left.contains(words)), "{words:?}: {left}");
 }
@@ -23,20 +23,20 @@ async fn a_merge_reverts_the_columns_of_rows_that_are_in_use() {
     let site = Site::new().await;
     let scene = site.stage("UPDATE users SET phone = 'same', score = score * 100").await;
     site.live
-        .run("UPDATE users SET profile = '[]' WHERE id <= 150; UPDATE users SET score = score + 1 WHERE id = 200")
+        .run("UPDATE users SET profile = '[]' WHERE id <= 50; UPDATE users SET score = score + 1 WHERE id = 200")
         .await;
-    expect_left(&scene.undo_as_predicted(false).await.unwrap(), &["may still have the accident's values in 151 rows"]);
+    expect_left(&scene.undo_as_predicted(false).await.unwrap(), &["may still have the accident's values in 51 rows"]);
     assert!(scene.find_accident().await.newest.is_partly_undone);
 
     let outcome = scene.undo_as_predicted(true).await.unwrap();
     expect_left(&outcome, &["newer values in 1 row, which may be computed from the accident's: (id)=(200)."]);
     let facts = "SELECT count(*) FILTER (WHERE phone = '555-' || id), count(*) FILTER (WHERE profile::text = '[]'),
         string_agg(score::text, ' ') FILTER (WHERE score <> id) FROM users";
-    assert_eq!(site.live.run(facts).await, "599|150|20001");
-    assert_eq!(count_saved(&site, &outcome, "users").await, "before the merge|151\nnot repaired|1");
+    assert_eq!(site.live.run(facts).await, "599|50|20001");
+    assert_eq!(count_saved(&site, &outcome, "users").await, "before the merge|51\nbefore the undo|548\nnot repaired|1");
     // The default privileges of the shop would give it to others.
-    let readers = "SELECT relrowsecurity, has_table_privilege('reader', oid, 'SELECT'), has_schema_privilege('clerk', relnamespace, 'USAGE')
-        FROM pg_class WHERE relnamespace::regnamespace::text LIKE 'pgherd_saved%'";
+    let readers = "SELECT DISTINCT relrowsecurity, has_table_privilege('reader', oid, 'SELECT'), has_schema_privilege('clerk', relnamespace, 'USAGE')
+        FROM pg_class WHERE relkind = 'r' AND relnamespace::regnamespace::text LIKE 'pgherd_saved%'";
     assert_eq!(site.live.run(readers).await, "t|f|f");
 
     site.live.run("UPDATE users SET score = 200 WHERE id = 200").await;
@@ -51,11 +51,13 @@ async fn the_same_wrong_update_twice_is_undone_by_a_merge_or_as_a_range() {
     let (before, update) = (site.live.dump(), "UPDATE comments SET body = 'lost'");
     let scene = site.stage(update).await;
     site.live.run(update).await;
-    expect_left(&scene.undo().await.unwrap().1, &["values in 1,900 rows"]);
-    expect_left(&scene.merge().await.unwrap().1, &[]);
+    let second = "left out: public.comments had 1,900 rows updated";
+    expect_left(&scene.undo().await.unwrap().1, &["values in 1,900 rows", second]);
+    expect_left(&scene.merge().await.unwrap().1, &["written the accident's values again to 1,900 rows", second]);
     site.live.dump().assert_same(&before, "the merge");
     drop(scene);
 
+    site.forget_the_past();
     let first = site.stage(update).await.id.first;
     let last = site.stage(&format!("{update}; DELETE FROM comments WHERE id < 9")).await;
     assert!(last.find_accident().await.warnings[0].contains("had 1,900 rows updated. If the accident began there"));
@@ -123,7 +125,7 @@ async fn all_else_that_the_accident_did_is_named() {
 
     let script = "DELETE FROM comments WHERE id <= 60; UPDATE comments SET body = 'new' WHERE id = 70; DELETE FROM comments WHERE id <= 120";
     let scene = site.stage_with(script, 100).await;
-    expect_left(&scene.undo().await.unwrap().1, &["Others wrote to public.comments during the accident"]);
+    expect_left(&scene.undo().await.unwrap().1, &["Others updated 1 row of public.comments during the accident"]);
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! A running server with the database `shop`, and copies of its past.
 
 use std::{
+    cell::Cell,
     fs,
     path::Path,
     process::{Command, Stdio},
@@ -12,24 +13,15 @@ use pgherd_backup::losses::{self, LossSearch, Wanted};
 use pgherd_core::postgres::{lsn::Lsn, version::VersionLayout};
 use serde_json::json;
 use tempfile::TempDir;
-use tokio::{io::AsyncWriteExt, sync::OnceCell};
+use tokio::io::AsyncWriteExt;
 
 use super::postgres::{Postgres, major_version, run, workspace};
+pub(super) use super::scene::{Flags, Scene};
 use crate::{
     entry_id::EntrySpan,
-    error::Result,
     exec::Server,
     verbs::look::{
-        accident::Accident,
-        list::names::add_names,
-        loss::Loss,
-        open::roll_back_prepared,
-        rescue::Rescue,
-        undo::{
-            PREFIX,
-            plan::{Outcome, Undo},
-            repair::needs_later_copy,
-        },
+        accident::Accident, evidence::Surroundings, list::names::add_names, loss::Loss, open::roll_back_prepared,
     },
 };
 
@@ -128,6 +120,8 @@ pub(super) struct Site {
     pub live: Postgres,
     /// Where the WAL stood when the backup was made.
     start: Lsn,
+    /// The lists begin at this time.
+    since: Cell<Timestamp>,
     dir: TempDir,
 }
 
@@ -148,21 +142,35 @@ impl Site {
         run(Command::new("cp").arg("-a").arg(&live.data).arg(dir.path().join("backup")));
         Postgres::start(&mut live, SETTINGS);
         let start = live.sql("SELECT redo_lsn FROM pg_control_checkpoint()").parse().unwrap();
-        Self { live, start, dir }
+        Self { live, start, since: Cell::new(Timestamp::UNIX_EPOCH), dir }
     }
 
-    /// The list as the plugin gets it when it looks for this id.
+    pub(super) fn forget_the_past(&self) {
+        self.since.set(Timestamp::now());
+    }
+
+    /// The list as the plugin gets it from an instance of 0.7.0 when it looks for this id.
     pub(super) async fn list(&self, min_rows: u64, id: Option<EntrySpan>) -> Vec<Loss> {
+        self.search(min_rows, id, false).await.0
+    }
+
+    pub(super) async fn search(
+        &self,
+        min_rows: u64,
+        id: Option<EntrySpan>,
+        with_neighbours: bool,
+    ) -> (Vec<Loss>, Option<Surroundings>) {
         let end: Lsn = self.live.sql("SELECT pg_switch_wal() FROM pg_create_restore_point('test')").parse().unwrap();
         let [include, include_until] = [id.map(|id| id.first), id.and_then(|id| id.last)]
             .map(|id| id.map(|id| id.position.to_string().parse().unwrap()));
         let wanted = Wanted {
             reachable_from: self.start,
-            since: Timestamp::UNIX_EPOCH,
+            since: self.since.get(),
             min_rows,
             include,
             include_until,
             with_spans: true,
+            with_neighbours,
         };
         let mut search = LossSearch::new(VersionLayout::of(major_version()).unwrap(), wanted);
         for number in self.start.0 / SEGMENT_BYTES..end.0.div_ceil(SEGMENT_BYTES) {
@@ -181,9 +189,10 @@ impl Site {
             entry["burstId"] = json!(loss.burst_lsn.map(|lsn| format!("1:{lsn}")));
             serde_json::from_value(entry).unwrap()
         };
-        let mut list = search.finish().losses.iter().map(add_ids).collect();
+        let findings = search.finish();
+        let mut list = findings.losses.iter().map(add_ids).collect();
         add_names(&self.live, &mut list).await.unwrap();
-        list
+        (list, serde_json::from_value(json!(findings.surroundings)).unwrap())
     }
 
     /// Runs the script, and restores the moment before the last accident.
@@ -199,13 +208,7 @@ impl Site {
     }
 
     pub(super) async fn open_scene(&self, id: EntrySpan, min_rows: u64) -> Scene<'_> {
-        Scene {
-            site: self,
-            id,
-            min_rows,
-            look: self.open_look(&id.first.position.to_string()).await,
-            later: OnceCell::new(),
-        }
+        Scene::open(self, id, min_rows).await
     }
 
     /// The copy before it must have been dropped.
@@ -213,7 +216,7 @@ impl Site {
         self.open_copy("look", lsn).await
     }
 
-    async fn open_copy(&self, name: &str, lsn: &str) -> Postgres {
+    pub(super) async fn open_copy(&self, name: &str, lsn: &str) -> Postgres {
         let data = self.dir.path().join(name);
         run(Command::new("rm").arg("-rf").arg(&data));
         run(Command::new("cp").arg("-a").arg(self.dir.path().join("backup")).arg(&data));
@@ -229,58 +232,4 @@ impl Site {
         roll_back_prepared(&look).await.unwrap();
         look
     }
-}
-
-/// An accident with its temporary copies.
-pub(super) struct Scene<'a> {
-    site: &'a Site,
-    pub id: EntrySpan,
-    min_rows: u64,
-    look: Postgres,
-    later: OnceCell<Postgres>,
-}
-
-impl Scene<'_> {
-    /// As the list shows it now.
-    pub(super) async fn find_accident(&self) -> Accident {
-        Accident::find(&self.site.list(self.min_rows, Some(self.id)).await, self.id, self.min_rows).unwrap()
-    }
-
-    pub(super) async fn undo(&self) -> Result<(Undo, Outcome)> {
-        self.run(Flags::default()).await
-    }
-
-    pub(super) async fn merge(&self) -> Result<(Undo, Outcome)> {
-        self.run(Flags { merge: true, ..Flags::default() }).await
-    }
-
-    /// Also checks that a dry run predicts the result or the refusal.
-    pub(super) async fn undo_as_predicted(&self, merge: bool) -> Result<Outcome> {
-        let foreseen = self.run(Flags { merge, dry_run: true }).await.map(|(_, outcome)| outcome);
-        let outcome = self.run(Flags { merge, dry_run: false }).await.map(|(_, outcome)| outcome);
-        assert_eq!(
-            foreseen.as_ref().map_err(ToString::to_string),
-            outcome.as_ref().map_err(ToString::to_string),
-            "the dry run"
-        );
-        outcome
-    }
-
-    pub(super) async fn run(&self, Flags { merge, dry_run }: Flags) -> Result<(Undo, Outcome)> {
-        let accident = self.find_accident().await;
-        let mut rescue = Rescue::new(PREFIX, &self.look, &self.site.live, &|_| Ok(()));
-        if needs_later_copy(&accident, merge) {
-            let end = accident.find_end().unwrap().position.to_string();
-            rescue.later = Some(self.later.get_or_init(|| self.site.open_copy("later", &end)).await);
-        }
-        let mut undo = Undo::prepare(&rescue, &accident, merge).await?;
-        let outcome = if dry_run { undo.rehearse(&rescue).await } else { undo.apply(&rescue).await }?;
-        Ok((undo, outcome))
-    }
-}
-
-#[derive(Clone, Copy, Default)]
-pub(super) struct Flags {
-    pub merge: bool,
-    pub dry_run: bool,
 }

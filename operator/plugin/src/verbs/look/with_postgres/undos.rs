@@ -81,7 +81,7 @@ async fn slow_rows_that_cannot_be_put_back_safely_are_refused() {
     let site = Site::new().await;
     site.live.run("CREATE TABLE teams (id int PRIMARY KEY, code text UNIQUE, parent text REFERENCES teams (code)); INSERT INTO teams VALUES (1, 'a')").await;
     for (script, since, words) in [
-        ("DELETE FROM visits WHERE page = ''", "", "has no primary key and is not empty"),
+        ("UPDATE visits SET day = NULL WHERE page = ''", "", "has no primary key and is not empty"),
         ("DELETE FROM comments WHERE post = 3", "DELETE FROM posts WHERE id = 3", "comments_post_fkey"),
         ("UPDATE teams SET code = 'b'", "INSERT INTO teams VALUES (2, 'c', 'b')", "teams_parent_fkey"),
         ("UPDATE comments SET id = -id", "", "may have changed keys"),

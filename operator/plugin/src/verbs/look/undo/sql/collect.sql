@@ -41,7 +41,7 @@ BEGIN
   ));
 END $$;
 
-CREATE FUNCTION pgherd_rescue.collect_pages(target regclass, staged jsonb, columns text) RETURNS text LANGUAGE plpgsql AS $$
+CREATE FUNCTION pgherd_rescue.collect_pages(target regclass, staged jsonb, columns text, skipped jsonb) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
   stage text := pgherd_rescue.name_stage(staged);
 BEGIN
@@ -49,19 +49,31 @@ BEGIN
   DELETE FROM pg_temp.own_pages own USING pg_temp.other_pages other WHERE (own.page, own.digest) = (other.page, other.digest);
   ANALYZE pg_temp.own_pages;
   PERFORM pgherd_rescue.run_on(target, 'pg_temp.own_pages, ' || stage, format(
-    'INSERT INTO %s SELECT %s FROM ONLY %s present WHERE (present.ctid::text::point)[0]::bigint IN (SELECT own.page FROM pg_temp.own_pages own)',
-    stage, columns, target
+    'INSERT INTO %s SELECT %s FROM ONLY %s present
+    WHERE (present.ctid::text::point)[0]::bigint IN (SELECT own.page FROM pg_temp.own_pages own)
+      AND present.ctid NOT IN (SELECT jsonb_array_elements_text(%L)::tid)',
+    stage, columns, target, skipped
   ));
   RETURN stage;
 END $$;
 
--- These two return a table with the rows of the pages that differ from those of the other copy.
-CREATE FUNCTION pgherd_rescue.collect_past(source jsonb) RETURNS text
-RETURN pgherd_rescue.collect_pages(pgherd_rescue.find_origin(source), source, pgherd_rescue.list_columns(source, 'present.%s'));
+-- These two return a table with the rows of the pages that differ from those of the other copy. The first leaves out the rows that
+-- others have deleted during the accident.
+CREATE FUNCTION pgherd_rescue.collect_past(source jsonb) RETURNS text RETURN pgherd_rescue.collect_pages(
+  pgherd_rescue.find_origin(source), source, pgherd_rescue.list_columns(source, 'present.%s'), coalesce(source #> '{others, deleted}', '[]')
+);
 
 CREATE FUNCTION pgherd_rescue.collect_later(source jsonb) RETURNS text RETURN pgherd_rescue.collect_pages(
   pgherd_rescue.find_origin(source), pgherd_rescue.as_later(source),
-  concat_ws(', ', pgherd_rescue.list_columns(source, 'present.%s'), pgherd_rescue.build_is_of_accident(source))
+  concat_ws(', ', pgherd_rescue.list_columns(source, 'present.%s'), pgherd_rescue.build_is_of_accident(source)), '[]'
+);
+
+-- The digests of the rows that others have updated during the accident, as they were before it.
+CREATE FUNCTION pgherd_rescue.digest_shared_rows(source jsonb) RETURNS jsonb RETURN pgherd_rescue.run_on(
+  pgherd_rescue.find_origin(source), 'pg_temp.own_pages', has_value => true, sql => format(
+    $q$SELECT coalesce(jsonb_agg(%s), '[]') FROM ONLY %s past WHERE past.ctid = ANY (ARRAY(SELECT jsonb_array_elements_text(%L)::tid))$q$,
+    pgherd_rescue.build_digest(source, 'past.%s'), pgherd_rescue.find_origin(source), source #> '{others, updated}'
+  )
 );
 
 CREATE FUNCTION pgherd_rescue.read_sequences(source jsonb) RETURNS jsonb[] RETURN ARRAY(

@@ -26,6 +26,11 @@ CREATE FUNCTION pgherd_rescue.append_columns(source jsonb, pattern text) RETURNS
   FROM jsonb_array_elements(source -> 'columns') c WHERE c -> 'isGenerated' = 'false'
 $$;
 
+-- A digest of a row's values, which is the same for a row of the table and for its text in a stage. The pattern names each column.
+CREATE FUNCTION pgherd_rescue.build_digest(source jsonb, pattern text) RETURNS text RETURN format(
+  $q$left(encode(sha256(convert_to(ROW(%s)::text, %L)), 'hex'), 32) COLLATE "C"$q$, pgherd_rescue.list_columns(source, pattern), getdatabaseencoding()
+);
+
 -- Whether the stage has this column, whose name is quoted.
 CREATE FUNCTION pgherd_rescue.is_staged(source jsonb, name text) RETURNS bool
 RETURN source -> 'columns' @> jsonb_build_array(jsonb_build_object('name', name, 'isGenerated', false));

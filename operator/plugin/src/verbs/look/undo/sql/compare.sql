@@ -52,7 +52,7 @@ BEGIN
     format('WHEN NOT %s THEN NULL', differs),
     format($q$WHEN %L::bool THEN '{Contested}'$q$, source ->> 'isContested'),
     format($q$WHEN %s THEN '{Changed}'$q$, pgherd_rescue.build_differs(pgherd_rescue.select_columns(source, false))),
-    format($q$WHEN %s THEN '{Revert}'$q$, pgherd_rescue.build_is_of_accident(source)),
+    format($q$WHEN %s THEN '{Revert, Replaced}'$q$, pgherd_rescue.build_is_of_accident(source)),
     'ELSE', CASE WHEN is_exact THEN pgherd_rescue.build_states_of_used_row(source) ELSE $q$'{Changed}'$q$ END, 'END'
   );
 END $$;
@@ -102,6 +102,23 @@ BEGIN
   ) INTO numbers;
 END $$;
 
+-- The application chooses the values of the table's key, so a new row can get the key of a deleted one. Without a key, all columns count.
+CREATE FUNCTION pgherd_rescue.has_natural_key(source jsonb) RETURNS bool RETURN NOT EXISTS (
+  SELECT FROM pg_attribute LEFT JOIN pg_attrdef ON (adrelid, adnum) = (attrelid, attnum) AND attgenerated = ''
+  WHERE attrelid = (source ->> 'name')::regclass AND coalesce(attnum = ANY ((pgherd_rescue.find_key(source)).numbers), true)
+    AND (attidentity <> '' OR pg_get_expr(adbin, adrelid) ~ '\w\((''|\))')
+);
+
+-- The merged rows that somebody has written since with just the accident's values, in all columns.
+CREATE FUNCTION pgherd_rescue.count_rewritten(source jsonb, OUT rows bigint) LANGUAGE plpgsql AS $$
+BEGIN
+  EXECUTE format(
+    $q$SELECT count(*) FROM %1$s WHERE pgherd_state = 'Replaced' AND pgherd_place IN (SELECT pgherd_place FROM %1$s WHERE pgherd_state = 'Merge')
+      AND %2$s IN (SELECT %2$s FROM %3$s)$q$,
+    pgherd_rescue.name_plan(source), pgherd_rescue.build_digest(source, '%s'), pgherd_rescue.name_stage(pgherd_rescue.as_later(source))
+  ) INTO rows;
+END $$;
+
 -- Makes the plan. `Survey` in verdict.rs explains the answer.
 CREATE FUNCTION pgherd_rescue.compare(source jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$
 DECLARE
@@ -112,20 +129,30 @@ DECLARE
   scratch text := concat_ws(', ', stage, later, plan);
   has_key bool := (pgherd_rescue.find_key(source)).names IS NOT NULL;
   is_traced bool := has_key AND source ->> 'method' = 'Difference';
-  survey jsonb;
+  is_contested bool := source -> 'isContested';
+  survey jsonb := '{}';
   may_have_new_keys bool;
 BEGIN
   CALL pgherd_rescue.create_scratch(plan, 'pgherd_state text, pgherd_obstacle text, pgherd_place tid' || pgherd_rescue.append_columns(source, ', %s text'));
   EXECUTE format('ANALYZE %s, %s', stage, later);
+  source := pgherd_rescue.add_take_backs(source);
+  IF source ->> 'method' = 'Difference' AND pgherd_rescue.is_keyless_delete(source) THEN
+    CALL pgherd_rescue.forget_survivors(source);
+  END IF;
+  IF source -> 'others' <> 'null' THEN
+    survey := pgherd_rescue.separate(source);
+    source := source || jsonb_build_object('isContested', NOT survey ? 'isSeparated');
+  END IF;
   CALL pgherd_rescue.plan_old_rows(source, scratch);
-  survey := pgherd_rescue.run_on(target, scratch, has_value => true, sql => format(
+  survey := survey || pgherd_rescue.run_on(target, scratch, has_value => true, sql => format(
     $q$SELECT jsonb_build_object(
       'isComparable', %5$L::bool OR NOT EXISTS (SELECT FROM ONLY %3$s present WHERE NOT %6$s),
       'staged', (SELECT count(*) FROM %1$s),
       'vanished', (SELECT count(*) FROM %1$s past WHERE NOT EXISTS (SELECT FROM %2$s later WHERE %4$s)),
       'appeared', (SELECT count(*) FROM %2$s later WHERE later.pgherd_is_own = 't' AND NOT EXISTS (SELECT FROM %1$s past WHERE %4$s))
     )$q$,
-    stage, later, target, pgherd_rescue.build_match(source, 'later', 'past'), has_key, pgherd_rescue.build_is_of_accident(source)
+    stage, later, target, pgherd_rescue.build_match(source, 'later', 'past'), has_key OR pgherd_rescue.is_keyless_delete(source),
+    pgherd_rescue.build_is_of_accident(source)
   ));
   -- Without the second copy, the search for added rows reads the whole table.
   EXECUTE format($q$SELECT $1 > 0 AND ($1 > $2 OR EXISTS (SELECT FROM %s WHERE pgherd_place IS NULL))$q$, plan)
@@ -134,11 +161,17 @@ BEGIN
     CALL pgherd_rescue.plan_added_rows(source, scratch, is_traced);
   END IF;
   EXECUTE format($q$UPDATE %s SET pgherd_state = 'Insert', pgherd_obstacle = $1 WHERE pgherd_state = 'Taken'$q$, plan) USING pgherd_rescue.describe_taken();
-  IF source -> 'isRepeated' THEN
-    CALL pgherd_rescue.forget_restored(source);
+  -- If the numbers don't add up, others may have inserted the rows that look added, and the accident has only updated them.
+  IF is_contested AND is_traced AND NOT (source -> 'isEmptied')::bool AND (survey -> 'appeared')::bigint - (survey -> 'vanished')::bigint
+    > (source -> 'inserted')::bigint - (source -> 'deleted')::bigint - (source -> 'moved')::bigint
+  THEN
+    EXECUTE format($q$UPDATE %s SET pgherd_state = 'Contested' WHERE pgherd_state IN ('Added', 'Remove')$q$, plan);
   END IF;
+  EXECUTE format('ANALYZE %s', plan);
+  CALL pgherd_rescue.forget_repaired(source);
   survey := survey || jsonb_build_object(
-    'isTraced', is_traced, 'removedEarlier', pgherd_rescue.count_removed(source), 'danglingNumbers', pgherd_rescue.list_dangling_numbers(source)
+    'isTraced', is_traced, 'removedEarlier', pgherd_rescue.count_removed(source), 'danglingNumbers', pgherd_rescue.list_dangling_numbers(source),
+    'hasNaturalKey', pgherd_rescue.has_natural_key(source), 'rewritten', pgherd_rescue.count_rewritten(source)
   );
   EXECUTE format('TRUNCATE %s, %s; ANALYZE %s', stage, later, plan);
   RETURN survey;

@@ -1,29 +1,41 @@
--- Keeps the rows that a merge removes, overwrites or can't put back. Their table is in the schema `savedIn`, and only superusers can
+-- Keeps the rows that an undo removes, overwrites or can't put back. Their table is in the schema `savedIn`, and only superusers can
 -- read it. A column whose type is not PostgreSQL's own has text there, so that no code of a user runs.
 
-CREATE FUNCTION pgherd_rescue.name_saved(source jsonb) RETURNS text RETURN (
-  -- The OID keeps tables of different schemas apart. The name must fit into 63 bytes, whatever its letters are.
-  SELECT format('%I.%I', source ->> 'savedIn', concat(left(regexp_replace(source ->> 'origin', '^.*\.|[^A-Za-z0-9_]', '', 'g'), 50), '_', source ->> 'oid'))
-);
+CREATE FUNCTION pgherd_rescue.name_saved(source jsonb) RETURNS text
+-- The OID keeps tables of different schemas apart. The name must fit into 63 bytes, whatever its letters are.
+RETURN concat(left(regexp_replace(source ->> 'origin', '^.*\.|[^A-Za-z0-9_]', '', 'g'), 50), '_', source ->> 'oid');
 
--- The table that an earlier undo has saved rows in, if there is one. Anybody else's could run that user's code as the superuser.
-CREATE FUNCTION pgherd_rescue.find_saved(source jsonb) RETURNS regclass LANGUAGE plpgsql AS $$
+-- The table with this name that an earlier undo has created, if there is one. Anybody else's could run that user's code as the superuser.
+CREATE FUNCTION pgherd_rescue.find_kept(source jsonb, name text) RETURNS regclass LANGUAGE plpgsql AS $$
 BEGIN
   IF EXISTS (SELECT FROM pg_namespace JOIN pg_roles r ON r.oid = nspowner WHERE nspname = source ->> 'savedIn' AND NOT rolsuper) THEN
     RAISE 'the schema % belongs to a role that is no superuser. Rename it', source ->> 'savedIn';
   END IF;
-  RETURN (SELECT c.oid FROM pg_class c JOIN pg_roles r ON r.oid = relowner WHERE c.oid = to_regclass(pgherd_rescue.name_saved(source)) AND rolsuper);
+  RETURN (
+    SELECT c.oid FROM pg_class c JOIN pg_roles r ON r.oid = relowner WHERE c.oid = to_regclass(format('%I.%I', source ->> 'savedIn', name)) AND rolsuper
+  );
 END $$;
 
--- An earlier undo has inserted all missing rows but those that it has saved. The others were deleted or changed on purpose since.
-CREATE PROCEDURE pgherd_rescue.forget_restored(source jsonb) LANGUAGE plpgsql AS $$
+CREATE FUNCTION pgherd_rescue.find_saved(source jsonb) RETURNS regclass RETURN pgherd_rescue.find_kept(source, pgherd_rescue.name_saved(source));
+
+-- Returns a table of the schema `savedIn`, and creates it if it is missing.
+CREATE FUNCTION pgherd_rescue.open_kept(source jsonb, name text, columns text) RETURNS text LANGUAGE plpgsql AS $$
+DECLARE
+  schema text := quote_ident(source ->> 'savedIn');
+  kept text := format('%s.%I', schema, name);
 BEGIN
-  EXECUTE format($q$DELETE FROM %s plan WHERE pgherd_state = 'Insert' %s$q$, pgherd_rescue.name_plan(source), (
-    SELECT format(
-      $q$AND NOT EXISTS (SELECT FROM (SELECT pgherd_key FROM %s WHERE pgherd_reason = 'not restored') saved WHERE saved.pgherd_key = %s)$q$,
-      saved, pgherd_rescue.build_key_text(source)
-    ) FROM pgherd_rescue.find_saved(source) saved WHERE saved IS NOT NULL
-  ));
+  IF pgherd_rescue.find_kept(source, name) IS NULL THEN
+    IF to_regnamespace(schema) IS NULL THEN
+      EXECUTE format('CREATE SCHEMA %s', schema);
+      CALL pgherd_rescue.reset_privileges('SCHEMA', schema);
+    END IF;
+    -- Row security without a policy also keeps out the members of pg_read_all_data.
+    EXECUTE format('CREATE TABLE %1$s (%2$s); ALTER TABLE %1$s ENABLE ROW LEVEL SECURITY', kept, columns);
+    CALL pgherd_rescue.reset_privileges('TABLE', kept);
+  END IF;
+  -- A new table in a publication would stop the subscribers, and no publication has an unlogged table.
+  EXECUTE format('ALTER TABLE %s SET %s', kept, CASE WHEN pgherd_rescue.find_publication(to_jsonb(kept)) IS NULL THEN 'LOGGED' ELSE 'UNLOGGED' END);
+  RETURN kept;
 END $$;
 
 CREATE FUNCTION pgherd_rescue.count_removed(source jsonb, OUT rows bigint) LANGUAGE plpgsql AS $$
@@ -36,46 +48,45 @@ BEGIN
   END IF;
 END $$;
 
-CREATE PROCEDURE pgherd_rescue.create_saved(source jsonb, typed jsonb) LANGUAGE plpgsql AS $$
-DECLARE
-  saved text := pgherd_rescue.name_saved(source);
-  schema text := quote_ident(source ->> 'savedIn');
-BEGIN
-  IF to_regnamespace(schema) IS NULL THEN
-    EXECUTE format('CREATE SCHEMA %s', schema);
-    CALL pgherd_rescue.reset_privileges('SCHEMA', schema);
-  END IF;
-  -- Row security without a policy also keeps out the members of pg_read_all_data.
-  EXECUTE format(
-    'CREATE TABLE %1$s (pgherd_reason text, pgherd_key text %2$s); ALTER TABLE %1$s ENABLE ROW LEVEL SECURITY',
-    saved, pgherd_rescue.append_columns(typed, ', %s %s')
-  );
-  CALL pgherd_rescue.reset_privileges('TABLE', saved);
-END $$;
+-- The rows of the plan that are saved, with their reasons and keys. A row that is overwritten also has the digest of its new values.
+CREATE FUNCTION pgherd_rescue.build_rows_to_save(source jsonb) RETURNS text RETURN format(
+  $q$(
+    SELECT * FROM (
+      SELECT CASE
+        WHEN pgherd_state = 'Insert' AND pgherd_obstacle IS NOT NULL THEN 'not restored'
+        WHEN pgherd_state = 'Remove' THEN CASE WHEN pgherd_obstacle IS NULL THEN 'removed' END
+        WHEN pgherd_state = 'Replaced' THEN CASE pgherd_action WHEN 'Merge' THEN 'before the merge' WHEN 'Revert' THEN 'before the undo' END
+        WHEN pgherd_state IN ('Changed', 'Overwritten', 'Contested') OR pgherd_obstacle IS NOT NULL THEN 'not repaired'
+      END AS pgherd_reason, %1$s AS pgherd_key, *
+      FROM %2$s LEFT JOIN (
+        SELECT pgherd_place, pgherd_state AS pgherd_action, %3$s AS pgherd_digest FROM %2$s
+        WHERE pgherd_state IN ('Revert', 'Merge') AND pgherd_obstacle IS NULL
+      ) written USING (pgherd_place)
+    ) plan WHERE plan.pgherd_reason IS NOT NULL
+  ) saved$q$,
+  pgherd_rescue.build_key_text(source), pgherd_rescue.name_plan(source), pgherd_rescue.build_digest(source, '%s')
+);
 
--- Saves rows of the plan, and forgets those that an earlier undo had saved and that are back now.
+-- Saves rows of the plan, and forgets those that an earlier undo had left.
 CREATE FUNCTION pgherd_rescue.save(source jsonb) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-  saved text := pgherd_rescue.name_saved(source);
+  saved text;
   typed jsonb := jsonb_build_object('columns', ARRAY(
     SELECT CASE WHEN t.oid < 16384 AND format_type(t.oid, NULL) !~ '^reg' THEN c ELSE c || '{"type": "text"}' END
     FROM jsonb_array_elements(source -> 'columns') c JOIN pg_type t ON t.oid = (c ->> 'type')::regtype
   ));
-  rows text := format($q$(SELECT CASE
-      WHEN pgherd_state = 'Insert' AND pgherd_obstacle IS NOT NULL THEN 'not restored'
-      WHEN pgherd_state = 'Remove' THEN CASE WHEN pgherd_obstacle IS NULL THEN 'removed' END
-      WHEN pgherd_state = 'Replaced' THEN 'before the merge'
-      WHEN pgherd_state IN ('Changed', 'Overwritten', 'Contested') OR pgherd_obstacle IS NOT NULL THEN 'not repaired'
-    END AS pgherd_reason, %s AS pgherd_key, * FROM %s) plan WHERE plan.pgherd_reason IS NOT NULL$q$,
-    pgherd_rescue.build_key_text(source), pgherd_rescue.name_plan(source)
-  );
 BEGIN
-  IF pgherd_rescue.find_saved(source) IS NOT NULL THEN
-    EXECUTE format($q$DELETE FROM %s WHERE pgherd_reason = 'not restored' OR $1 AND pgherd_reason = 'not repaired'$q$, saved) USING (source -> 'saves')::bool;
-  ELSIF source -> 'saves' THEN
-    CALL pgherd_rescue.create_saved(source, typed);
+  IF pgherd_rescue.find_saved(source) IS NULL AND NOT (source -> 'saves')::bool THEN
+    RETURN;
   END IF;
-  IF source -> 'saves' THEN
-    EXECUTE format('INSERT INTO %s SELECT pgherd_reason, pgherd_key %s FROM %s', saved, pgherd_rescue.append_columns(typed, ', %s::%s'), rows);
-  END IF;
+  saved := pgherd_rescue.open_kept(
+    source, pgherd_rescue.name_saved(source), 'pgherd_reason text, pgherd_key text' || pgherd_rescue.append_columns(typed, ', %s %s')
+  );
+  -- A table of version 0.7.0 lacks the number of the undo.
+  EXECUTE format('ALTER TABLE %s ADD COLUMN IF NOT EXISTS pgherd_undo int', saved);
+  EXECUTE format($q$DELETE FROM %s WHERE pgherd_reason IN ('not restored', 'not repaired')$q$, saved);
+  EXECUTE format(
+    'INSERT INTO %s SELECT pgherd_reason, pgherd_key %s, $1 FROM %s',
+    saved, pgherd_rescue.append_columns(typed, ', %s::%s'), pgherd_rescue.build_rows_to_save(source)
+  ) USING (source -> 'undo')::int;
 END $$;

@@ -1,0 +1,48 @@
+//! Reads from a WAL record where in a table's file it has changed rows. The layouts are those of `heapam_xlog.h`. Pure.
+
+use serde::Serialize;
+
+use super::search::RowOperation;
+use crate::wal::{Cursor, WholeRecord};
+
+/// In the record's `info`: the page is new, so its rows have the first places.
+const INIT_PAGE: u8 = 0x80;
+/// In the `old_infobits_set` of an update: it has changed a column of a unique index.
+const KEYS_UPDATED: u8 = 0x10;
+
+/// The `ctid` of a version of a row: its page, and its item on that page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
+pub struct Place(pub u32, pub u16);
+
+#[derive(Debug)]
+pub(super) enum RowChange {
+    Insert(Vec<Place>),
+    Delete(Place),
+    Update { old: Place, new: Place, changes_key: bool },
+}
+
+impl RowChange {
+    /// None for an update in place, and for a record that is too short.
+    pub(super) fn read(record: &WholeRecord<'_>, operation: RowOperation) -> Option<Self> {
+        let (page, item_at) = (record.block(0)?.number, |offset| Cursor::at(record.main_data, offset).u16());
+        match operation {
+            RowOperation::Insert => Some(Self::Insert(vec![Place(page, item_at(0)?)])),
+            RowOperation::Delete => Some(Self::Delete(Place(page, item_at(4)?))),
+            RowOperation::Update => Some(Self::Update {
+                // Block 1 is the page of the old row, if that is another page.
+                old: Place(record.block(1).map_or(page, |block| block.number), item_at(4)?),
+                new: Place(page, item_at(12)?),
+                changes_key: record.main_data.get(6)? & KEYS_UPDATED != 0,
+            }),
+            RowOperation::UpdateInPlace => None,
+        }
+    }
+
+    /// Reads an `xl_heap_multi_insert`.
+    pub(super) fn read_inserts(record: &WholeRecord<'_>) -> Option<Self> {
+        let (page, mut cursor) = (record.block(0)?.number, Cursor::at(record.main_data, 2));
+        let (rows, is_new_page) = (cursor.u16()?, record.header.info & INIT_PAGE != 0);
+        let places = (1..=rows).map(|number| Some(Place(page, if is_new_page { number } else { cursor.u16()? })));
+        places.collect::<Option<_>>().map(Self::Insert)
+    }
+}

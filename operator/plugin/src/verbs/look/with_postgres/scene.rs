@@ -1,0 +1,120 @@
+//! An accident with its temporary copies. It takes the steps of `look --undo` without Kubernetes.
+
+use tokio::sync::Mutex;
+
+use super::{postgres::Postgres, site::Site};
+use crate::{
+    cli::Inclusion,
+    entry_id::{EntrySpan, Position},
+    error::Result,
+    verbs::look::{
+        accident::Accident,
+        evidence::Coverage,
+        list::survey::merge_lists,
+        rescue::Rescue,
+        undo::{
+            PREFIX,
+            plan::{Outcome, Undo},
+            repair::needs_later_copy,
+        },
+    },
+};
+
+/// A temporary copy with the moment that it shows.
+type Restored = Option<(Position, Postgres)>;
+
+pub(super) struct Scene<'a> {
+    site: &'a Site,
+    pub id: EntrySpan,
+    min_rows: u64,
+    /// From before and from after the accident.
+    copies: Mutex<(Restored, Restored)>,
+}
+
+#[derive(Clone, Copy, Default)]
+pub(super) struct Flags {
+    pub merge: bool,
+    pub dry_run: bool,
+    pub neighbours: Option<Inclusion>,
+    /// The search is asked only what that of 0.7.0 can answer.
+    pub has_older_instance: bool,
+}
+
+impl<'a> Scene<'a> {
+    pub(super) async fn open(site: &'a Site, id: EntrySpan, min_rows: u64) -> Self {
+        let look = site.open_look(&id.first.position.to_string()).await;
+        Self { site, id, min_rows, copies: Mutex::new((Some((id.first.position, look)), None)) }
+    }
+
+    /// As the list shows it now.
+    pub(super) async fn find_accident(&self) -> Accident {
+        self.survey(None).await
+    }
+
+    pub(super) async fn survey(&self, neighbours: Option<Inclusion>) -> Accident {
+        let (list, surroundings) = self.site.search(self.min_rows, Some(self.id), true).await;
+        let coverage = Coverage::Known(surroundings.unwrap());
+        Accident::find(&list, self.id, self.min_rows).unwrap().survey(&list, &coverage, neighbours)
+    }
+
+    async fn survey_with_two_lists(&self, neighbours: Option<Inclusion>) -> Accident {
+        let mut list = self.site.list(self.min_rows, Some(self.id)).await;
+        let accident = Accident::find(&list, self.id, self.min_rows).unwrap();
+        let surroundings = merge_lists(&mut list, self.site.list(1, None).await, accident.find_end().unwrap().position);
+        accident.survey(&list, &Coverage::Known(surroundings), neighbours)
+    }
+
+    pub(super) async fn undo(&self) -> Result<(Undo, Outcome)> {
+        self.run(Flags::default()).await
+    }
+
+    pub(super) async fn merge(&self) -> Result<(Undo, Outcome)> {
+        self.run(Flags { merge: true, ..Flags::default() }).await
+    }
+
+    pub(super) async fn undo_with_similar(&self) -> Outcome {
+        self.run(Flags { neighbours: Some(Inclusion::Similar), ..Flags::default() }).await.unwrap().1
+    }
+
+    pub(super) async fn undo_as_predicted(&self, merge: bool) -> Result<Outcome> {
+        self.run_as_predicted(merge, None).await
+    }
+
+    /// Also checks that a dry run predicts the result or the refusal.
+    pub(super) async fn run_as_predicted(&self, merge: bool, neighbours: Option<Inclusion>) -> Result<Outcome> {
+        let flags = Flags { merge, neighbours, ..Flags::default() };
+        let foreseen = self.run(Flags { dry_run: true, ..flags }).await.map(|(_, outcome)| outcome);
+        let outcome = self.run(flags).await.map(|(_, outcome)| outcome);
+        assert_eq!(
+            foreseen.as_ref().map_err(ToString::to_string),
+            outcome.as_ref().map_err(ToString::to_string),
+            "the dry run"
+        );
+        outcome
+    }
+
+    pub(super) async fn run(&self, flags: Flags) -> Result<(Undo, Outcome)> {
+        let accident = match flags.has_older_instance {
+            true => self.survey_with_two_lists(flags.neighbours).await,
+            false => self.survey(flags.neighbours).await,
+        };
+        let (look, later) = &mut *self.copies.lock().await;
+        let look = self.restore(look, "look", accident.start.position).await;
+        let mut rescue = Rescue::new(PREFIX, look, &self.site.live, &|_| Ok(()));
+        if needs_later_copy(&accident, flags.merge) {
+            rescue.later = Some(self.restore(later, "later", accident.find_end().unwrap().position).await);
+        }
+        let mut undo = Undo::prepare(&rescue, &accident, flags.merge).await?;
+        let outcome = if flags.dry_run { undo.rehearse(&rescue).await } else { undo.apply(&rescue).await }?;
+        Ok((undo, outcome))
+    }
+
+    /// A copy of the same moment is used again.
+    async fn restore<'b>(&self, copy: &'b mut Restored, name: &str, moment: Position) -> &'b Postgres {
+        if copy.as_ref().is_none_or(|(shown, _)| *shown != moment) {
+            drop(copy.take());
+            *copy = Some((moment, self.site.open_copy(name, &moment.to_string()).await));
+        }
+        &copy.as_ref().unwrap().1
+    }
+}

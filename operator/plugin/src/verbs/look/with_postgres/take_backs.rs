@@ -1,0 +1,88 @@
+//! An undo can be taken back, and works with what older versions offer and have left.
+
+use super::{
+    claims::{NEWSLETTER, build_loop, stage_range},
+    leftovers::expect_left,
+    site::{Flags, Scene, Site},
+};
+use crate::{cli::Inclusion, error::Error, verbs::look::undo::take_back::TakeBack};
+
+/// Returns the number of the rows that stay.
+async fn take_back(site: &Site, scene: &Scene<'_>) -> i64 {
+    let tables = TakeBack::prepare(&site.live, scene.id).await.unwrap().apply(&site.live).await.unwrap();
+    tables.iter().map(|(_, counts)| counts.changed_since).sum()
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn an_undo_and_a_merge_are_taken_back_and_can_be_done_again() {
+    let site = Site::new().await;
+    let before = site.live.dump();
+    let scene = site
+        .stage("BEGIN; DELETE FROM users WHERE id = 1; UPDATE users SET phone = NULL; TRUNCATE visits; COMMIT")
+        .await;
+    let damaged = site.live.dump();
+    for _ in 0..2 {
+        expect_left(&scene.undo().await.unwrap().1, &[]);
+        site.live.dump().assert_same(&before, "the undo");
+        assert_eq!(take_back(&site, &scene).await, 0);
+        site.live.dump().assert_same(&damaged, "the undo that was taken back");
+    }
+    assert!(matches!(TakeBack::prepare(&site.live, scene.id).await, Err(Error::NotFound(_))));
+    drop(scene);
+
+    let scene =
+        site.stage("BEGIN; UPDATE comments SET body = 'wrong'; INSERT INTO comments (post) VALUES (1); COMMIT").await;
+    site.live.run("UPDATE comments SET post = 1 WHERE id = 1").await;
+    let damaged = site.live.dump();
+    expect_left(&scene.merge().await.unwrap().1, &[]);
+    assert_eq!(take_back(&site, &scene).await, 0);
+    site.live.dump().assert_same(&damaged, "the merge that was taken back");
+    assert!(!scene.find_accident().await.newest.has_had_undo());
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn to_take_an_undo_back_reverses_no_later_write_and_publishes_no_saved_row() {
+    let site = Site::with(&format!("{NEWSLETTER} RESET ROLE; CREATE PUBLICATION everything FOR ALL TABLES")).await;
+    let scene = stage_range(&site, "DELETE FROM members WHERE id <= 101").await;
+    assert_eq!(scene.undo().await.unwrap().1.publication.unwrap(), "everything");
+    assert_eq!(site.live.run("SELECT count(*) FROM pg_publication_tables").await, "3");
+    let since = "UPDATE members SET email = 'new' WHERE id = 1; INSERT INTO subscriptions VALUES (2, 9); DELETE FROM members WHERE id = 3";
+    site.live.run(since).await;
+    assert_eq!(take_back(&site, &scene).await, 4);
+    let facts = "SELECT string_agg(id::text, ' ' ORDER BY id) FROM members WHERE id <= 101; SELECT member, list FROM subscriptions WHERE member <= 101";
+    assert_eq!(site.live.run(facts).await, "1 2\n2|9");
+
+    expect_left(&scene.undo().await.unwrap().1, &[]);
+    let facts = "SELECT count(*), bool_or(id = 3), count(*) FILTER (WHERE email = 'new'), (SELECT count(*) FROM subscriptions) FROM members";
+    assert_eq!(site.live.run(facts).await, "339|f|1|340");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn without_the_record_of_the_earlier_undo_a_repeated_one_is_not_exact() {
+    let site = Site::with(NEWSLETTER).await;
+    let scene =
+        stage_range(&site, "BEGIN; UPDATE subscriptions SET status = 'confirmed'; DELETE FROM bounces; COMMIT").await;
+    site.live.run("UPDATE subscriptions SET seen = 1 WHERE member = 1").await;
+    let schema = scene.undo().await.unwrap().1.saved_in.unwrap();
+    site.live.run(&format!("DROP SCHEMA {schema} CASCADE; DELETE FROM bounces WHERE id = 1")).await;
+    let left = ["public.bounces lacks the old values of 1 row: (id)=(1).", "An earlier undo has left no record"];
+    expect_left(&scene.merge().await.unwrap().1, &left);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_lists_of_an_older_instance_show_the_last_batch_and_a_key_that_was_used_again() {
+    let site = Site::with(NEWSLETTER).await;
+    let before = site.live.dump();
+    let scene =
+        stage_range(&site, &build_loop("0..3", &["DELETE FROM subscriptions WHERE (member - 1) / 100 = n"])).await;
+    let flags = Flags { has_older_instance: true, ..Flags::default() };
+    expect_left(&scene.run(flags).await.unwrap().1, &["left out: public.subscriptions had 40 rows deleted"]);
+    site.live.run("INSERT INTO subscriptions VALUES (333, 1); DELETE FROM subscriptions WHERE member = 333").await;
+    let outcome = scene.run(Flags { neighbours: Some(Inclusion::Similar), ..flags }).await.unwrap().1;
+    expect_left(&outcome, &["inserted into public.subscriptions and deleted again"]);
+    site.live.dump().assert_same(&before, "the batches");
+}
