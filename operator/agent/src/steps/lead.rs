@@ -195,6 +195,9 @@ async fn ensure_roles(agent: &Agent) -> Result<(), StepError> {
         return Ok(());
     }
     agent.server.postgres.connect(ROLES_PATIENCE).await?.ensure_roles(&wanted).await?;
+    // After a clean start the checkpointer plans its first sleep while the server still counts as recovering, so it would ignore
+    // `archive_timeout` for a whole `checkpoint_timeout`. A reload wakes it.
+    agent.server.postgres.reload().await;
     agent.server.note_roles(generation, wanted);
     Ok(())
 }

@@ -1,0 +1,40 @@
+//! `archive_timeout` bounds how long a commit of a quiet server stays out of the archive.
+
+use std::time::Duration;
+
+use pgherd_agent::lease::store::MemoryRegister;
+use pgherd_core::agent_api::Phase;
+use tokio::time::{Instant, sleep};
+
+use crate::support::{
+    Cluster, ran_as_postgres,
+    takeover::{PATIENCE, bring_up, first_register, session, wait_for},
+};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_single_instance_ends_its_segment_after_a_clean_start() {
+    if ran_as_postgres("archive_timeout::a_single_instance_ends_its_segment_after_a_clean_start") {
+        return;
+    }
+    let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
+    cluster.register.edit(|register| register.quorum.acks = 0);
+    let parameters = [("archive_timeout", "1s"), ("checkpoint_timeout", "1h")];
+    cluster.config.parameters.extend(parameters.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    bring_up(&cluster, 1).await.remove(0).terminate().await;
+    cluster.register.edit(|register| register.released = false);
+    let only = cluster.start("c-0", "uid-0");
+    wait_for(&only, "primary again", |status| status.is_primary && status.phase == Phase::Primary).await;
+
+    let open = session(&only, "app").await;
+    let find_segment = async || -> String {
+        open.query("SELECT pg_walfile_name(pg_current_wal_insert_lsn())", &[]).await.unwrap()[0].get(0)
+    };
+    let segment = find_segment().await;
+    open.execute("CREATE TABLE public.t (id int)").await.unwrap();
+    let end = Instant::now() + PATIENCE;
+    while find_segment().await == segment {
+        assert!(Instant::now() < end, "the segment {segment} with the commit was not ended");
+        sleep(Duration::from_millis(100)).await;
+    }
+    only.terminate().await;
+}
