@@ -6,7 +6,7 @@ mod pods;
 use std::collections::BTreeMap;
 
 use pgherd_core::{
-    agent_api::{ArchiveFinding, InstanceStatus, Phase, Receiver, SealReport, Standby},
+    agent_api::{ArchiveFinding, InstanceStatus, Phase, Receiver, SealReport, SlotState, Standby},
     cluster::{
         election::{Election, ElectionRules, elect},
         force::{ForceError, decide_force, parse_force},
@@ -14,7 +14,8 @@ use pgherd_core::{
         quorum::proves,
         register::{FailoverKind, FailoverNote, Holder, MemberId, Register, Term, Voter, VoterSet},
         switchover::{
-            MAX_REPLAY_LAG, PATIENCE_MS, SwitchoverInput, SwitchoverVerdict, decide_switchover, may_cut_stop_short,
+            COPIES_WITHIN_MS, MAX_REPLAY_LAG, PATIENCE_MS, SwitchoverCause, SwitchoverInput, SwitchoverVerdict,
+            decide_switchover, may_cut_stop_short,
         },
         transitions::{
             register_claimed, register_forced, register_handed_over, register_handover_withdrawn, register_regranted,
@@ -104,7 +105,28 @@ impl Scene {
             barred: &self.barred,
             waited_ms: self.waited_ms,
             patience_ms: Some(PATIENCE_MS),
+            awaits_slot_copies: SwitchoverCause::Requested.awaits_slot_copies(),
         })
+    }
+
+    /// A switchover that nobody has asked for.
+    fn need(&self, cause: &SwitchoverCause) -> SwitchoverVerdict {
+        decide_switchover(&SwitchoverInput {
+            view: &view(&self.register, &self.pods),
+            target: None,
+            barred: &self.barred,
+            waited_ms: self.waited_ms,
+            patience_ms: None,
+            awaits_slot_copies: cause.awaits_slot_copies(),
+        })
+    }
+
+    /// Gives each instance the slot `feed` in this state. An instance without a state has an agent of an earlier release.
+    fn set_slots(&mut self, states: [Option<SlotState>; 3]) {
+        self.change(0, |primary| primary.logical_slots = vec!["feed".into()]);
+        for (ordinal, state) in (0..).zip(states) {
+            self.change(ordinal, |status| status.health.slots = state.map(|state| [("feed".into(), state)].into()));
+        }
     }
 
     #[track_caller]
@@ -124,6 +146,47 @@ impl Scene {
 fn begins(verdict: &SwitchoverVerdict) -> &str {
     let SwitchoverVerdict::Begin { target, .. } = verdict else { panic!("{verdict:?}") };
     target
+}
+
+#[test]
+fn the_replica_with_usable_copies_of_the_slots_is_preferred() {
+    use SlotState::{Failover, Local, PendingCopy, UsableCopy};
+    for (states, expected) in [
+        ([Some(Failover), Some(PendingCopy), Some(UsableCopy)], "c-2"),
+        ([Some(Failover), None, Some(UsableCopy)], "c-2"),
+        ([Some(Failover), Some(PendingCopy), None], "c-2"),
+        ([None, Some(PendingCopy), Some(UsableCopy)], "c-2"),
+        ([Some(Local), Some(Local), None], "c-1"),
+    ] {
+        let mut scene = Scene::new(3, 1);
+        scene.set_slots(states);
+        assert_eq!(begins(&scene.need(&SwitchoverCause::Update)), expected, "{states:?}");
+        assert_eq!(begins(&scene.ask(Some("c-1"))), "c-1", "the user's choice holds");
+    }
+}
+
+#[test]
+fn a_rollout_waits_a_bounded_time_for_a_copy_and_a_drain_or_a_request_does_not() {
+    use SlotState::{Failover, Invalid, Local, NotCopied, PendingCopy};
+    for (primary, replicas, waits) in [
+        (Some(Failover), Some(PendingCopy), true),
+        (Some(Failover), Some(Local), true),
+        (None, Some(PendingCopy), true),
+        (Some(Failover), None, false),
+        (Some(NotCopied), Some(Local), false),
+        (Some(Invalid), Some(PendingCopy), false),
+        (None, Some(Local), false),
+    ] {
+        let mut scene = Scene::new(3, 1);
+        scene.set_slots([primary, replicas, replicas]);
+        let verdict = scene.need(&SwitchoverCause::Update);
+        let names_slot = matches!(&verdict, SwitchoverVerdict::Wait { why } if why.contains("slots feed"));
+        assert_eq!(names_slot, waits, "{primary:?} and {replicas:?}: {verdict:?}");
+        assert_eq!(begins(&scene.need(&SwitchoverCause::Drain { node: "n".into() })), "c-1");
+        assert_eq!(begins(&scene.ask(None)), "c-1");
+        scene.waited_ms = COPIES_WITHIN_MS;
+        assert_eq!(begins(&scene.need(&SwitchoverCause::Update)), "c-1");
+    }
 }
 
 #[test]

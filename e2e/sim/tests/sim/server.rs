@@ -203,7 +203,7 @@ impl interface::Postgres for Server {
         if let Some(running) = self.process() {
             note(format!("{} stops PostgreSQL: {mode:?}", self.pod));
             note_end(&self.world, &running);
-            if mode == StopMode::Fast {
+            if mode != StopMode::Immediate {
                 running.shut_down(patience).await;
             }
             running.kill();
@@ -411,6 +411,8 @@ impl LocalSession for Session {
                 receiver,
                 standbys: list_standbys(process),
                 slots: data.slots.clone().into_iter().collect(),
+                logical_slots: None,
+                replies: Vec::new(),
             }
         }))
     }

@@ -28,7 +28,7 @@ use crate::{
 const SAMPLE_EVERY: Duration = Duration::from_millis(400);
 /// While it starts, or its primary is silent: who waits for it is told at once.
 const SAMPLE_SOON: Duration = Duration::from_millis(100);
-/// An idle primary is heard at half of `wal_sender_timeout`.
+/// An idle primary is heard at half of the timeout between the instances.
 const KEEPALIVE_MS: u64 = 2_600;
 /// A start that takes longer than so many questions is a recovery.
 const STARTING_TRIES: u32 = 50;

@@ -14,7 +14,7 @@ use nix::unistd::Pid;
 use pgherd_core::{agent_api::WorkKind, headway::Headway, postgres::lsn::Lsn};
 use tokio::time::{Instant, sleep};
 
-use super::{config::observe_segment_bytes, stray};
+use super::{config::observe_segment_bytes, senders::serves_consumer, stray};
 use crate::volume::wal_dir::parse_segment_name;
 
 /// Whoever waits for the work looks this often. The processes are not looked at more often.
@@ -27,6 +27,7 @@ const DATA_BYTES_PER_CALL: u64 = 2 << 10;
 pub struct Activity {
     pub startup: u64,
     pub checkpointer: u64,
+    /// What the senders of logical consumers do is not counted.
     pub wal_senders: u64,
     /// All bytes that the checkpointer has written.
     pub checkpointer_bytes: u64,
@@ -117,6 +118,11 @@ impl ActivityMeter {
         self.activity
     }
 
+    /// The stop waits on purpose, and for a bounded time. Nobody may take that for a stall.
+    pub(super) fn note_wait(&mut self) {
+        self.activity.wal_senders += 1;
+    }
+
     fn look_at(&mut self, pid: Pid, before: Option<&Counters>) {
         const READS: (&str, &str) = ("rchar", "syscr");
         const WRITES: (&str, &str) = ("wchar", "syscw");
@@ -134,7 +140,7 @@ impl ActivityMeter {
             let (advances, bytes) = count_advance(WRITES);
             activity.checkpointer += advances;
             activity.checkpointer_bytes = activity.checkpointer_bytes.max(bytes);
-        } else if stray::is_of_kind(&title, "walsender") {
+        } else if stray::is_of_kind(&title, "walsender") && !serves_consumer(&title) {
             activity.wal_senders += count_advance(READS).0;
         }
     }

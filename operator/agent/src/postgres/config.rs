@@ -242,6 +242,12 @@ pub fn note_standby_slots(layout: &Layout, voters: &VoterSet, slots: &[(String, 
     Started { standby_slots, ..started }.write(layout).map(|_| ())
 }
 
+/// Whether the running server takes part in the copying of failover slots.
+#[must_use]
+pub fn copies_slots(layout: &Layout) -> bool {
+    Started::read(layout).copies_slots
+}
+
 /// Writes everything for a start in this role: also the signal file, and an empty postgresql.auto.conf, since whatever
 /// ALTER SYSTEM left there would win over the register. A standby that was promoted runs already.
 pub fn apply_start_config(layout: &Layout, config: &InstanceConfig, role: &Role, pod: &str) -> Result<(), ConfigError> {

@@ -5,7 +5,7 @@ use std::path::Path;
 use pgherd_backup::replication::settings::{EVERY_SESSION, render_options};
 use pgherd_core::{
     agent_api::{REPLICATION_ROLE, paths::SERVER_CA},
-    postgres::quote::render_conninfo,
+    postgres::{conf::REPLICA_TIMEOUT_SECONDS, quote::render_conninfo},
 };
 
 use super::upstream::Upstream;
@@ -13,12 +13,15 @@ use super::upstream::Upstream;
 /// The database that pgherd's own sessions are in.
 const DATABASE: &str = "postgres";
 
-/// The connection string of a WAL receiver. Where the standby copies slots an ordinary session goes by it too, which needs a database; the
-/// receiver itself takes no notice of that.
+/// The connection string of a WAL receiver. It asks for the short timeout, which the primary does not set for everybody. Where the standby copies
+/// slots an ordinary session goes by it too, which needs a database; the receiver itself takes no notice of that.
 #[must_use]
 pub fn render_receiver_conninfo(upstream: &Upstream, tls: &Path, application_name: &str, copies_slots: bool) -> String {
     let conninfo = render_upstream_conninfo(upstream, tls, application_name, None);
-    if copies_slots { format!("{conninfo} {}", render_conninfo(&[("dbname", DATABASE)])) } else { conninfo }
+    let options = render_options(&[("wal_sender_timeout", &format!("{REPLICA_TIMEOUT_SECONDS}s"))]);
+    let mut more = vec![("options", options.as_str())];
+    more.extend(copies_slots.then_some(("dbname", DATABASE)));
+    format!("{conninfo} {}", render_conninfo(&more))
 }
 
 /// The connection string of a WAL receiver or of pg_rewind: verified TLS, and a dead peer is noticed within seconds.
@@ -81,7 +84,7 @@ mod tests {
         let upstream = Upstream { pod: "c-0".into(), host: "c-0.c-pods.db.svc".into(), address: None, port: 5432 };
         let render =
             |copies_slots| render_receiver_conninfo(&upstream, Path::new("/run/pgherd/tls"), "m-1", copies_slots);
-        assert!(render(true).ends_with(" dbname='postgres'") && !render(true).contains("options="));
+        assert!(render(true).ends_with(" options='-cwal_sender_timeout=5s' dbname='postgres'"));
         assert_eq!(render(true).strip_suffix(" dbname='postgres'"), Some(render(false).as_str()));
     }
 

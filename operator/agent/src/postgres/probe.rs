@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use jiff::Timestamp;
 use pgherd_core::{
-    agent_api::{Lockout, Standby},
+    agent_api::{Lockout, SlotState, Standby},
     cluster::quorum::parse_receiver_name,
     postgres::lsn::Lsn,
 };
@@ -32,6 +32,15 @@ pub struct ReceiverSample {
     pub silent_ms: u64,
     /// `sender_host`; empty if it is not known.
     pub host: String,
+}
+
+/// The last reply of a replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Reply {
+    /// The process of its WAL sender.
+    pub sender: i32,
+    /// When it was sent, in microseconds on the replica's clock; none before the first reply.
+    pub sent_at: Option<i64>,
 }
 
 /// One look at the server.
@@ -81,6 +90,10 @@ pub struct Sample {
     pub standbys: Vec<Standby>,
     /// Replication slots that pgherd made, with whether they are in use.
     pub slots: Vec<(String, bool)>,
+    /// The logical slots by name; none where they can't be read.
+    pub logical_slots: Option<BTreeMap<String, SlotState>>,
+    /// On a primary: one for each connected replica.
+    pub replies: Vec<Reply>,
 }
 
 /// What the startup process waits for between two tries to get WAL. Before it does it has stopped the receiver and seen it end.
@@ -112,10 +125,17 @@ const RECEIVER: &str = "SELECT status = 'streaming', \
     coalesce(sender_host, ''), pid FROM pg_stat_wal_receiver";
 
 /// A session that only asks stays in the state `startup`.
-const STANDBYS: &str = "SELECT application_name, state, flush_lsn::text, replay_lsn::text FROM pg_stat_replication \
+const STANDBYS: &str = "SELECT application_name, state, flush_lsn::text, replay_lsn::text, pid, \
+    (extract(epoch FROM reply_time) * 1000000)::int8 FROM pg_stat_replication \
     WHERE usename = 'pgherd_replication' AND state <> 'startup' ORDER BY application_name";
 
 const SLOTS: &str = "SELECT slot_name::text, active FROM pg_replication_slots WHERE slot_type = 'physical' AND slot_name LIKE 'pgherd\\_%' AND NOT temporary";
+
+/// Only PostgreSQL 17 and later have the columns that are read as JSON. A copy is temporary until it is usable.
+const LOGICAL_SLOTS: &str = "SELECT slot_name::text, temporary, \
+    coalesce(wal_status = 'lost', false) OR more ->> 'invalidation_reason' IS NOT NULL, \
+    coalesce((more ->> 'failover')::bool, false), coalesce((more ->> 'synced')::bool, false) \
+    FROM pg_replication_slots slot, to_jsonb(slot) more WHERE slot_type = 'logical'";
 
 /// Takes a sample.
 ///
@@ -128,11 +148,12 @@ pub(super) async fn observe_sample(
     commit_wait: &CommitWait,
 ) -> Result<Sample, SqlError> {
     let at = Boottime::now();
-    let answers = session.query_all(&[STATE, RECEIVER, STANDBYS, SLOTS], prepared).await?;
-    let [state, receiver, standbys, slots] = answers.as_slice() else { return Err(SqlError::Timeout) };
+    let answers = session.query_all(&[STATE, RECEIVER, STANDBYS, SLOTS, LOGICAL_SLOTS], prepared).await?;
+    let [state, receiver, standbys, slots, logical_slots] = answers.as_slice() else { return Err(SqlError::Timeout) };
     let row = state.first().ok_or(SqlError::Timeout)?;
     let in_recovery: bool = row.get(0);
     let receiver = receiver.first().filter(|_| in_recovery).map(read_receiver);
+    let replies = standbys.iter().filter_map(read_reply).collect();
     let standbys = standbys.iter().filter(|_| !in_recovery).map(read_standby).collect();
     let startup_waits_for: Option<String> = row.get(10);
     let between_tries = startup_waits_for.as_deref() == Some(BETWEEN_TRIES);
@@ -167,6 +188,8 @@ pub(super) async fn observe_sample(
         receiver,
         standbys,
         slots,
+        logical_slots: Some(logical_slots.iter().filter_map(|row| read_logical_slot(row, in_recovery)).collect()),
+        replies,
     })
 }
 
@@ -212,6 +235,27 @@ fn read_receiver(row: &Row) -> ReceiverSample {
         host: row.get(2),
         pid: row.get(3),
     }
+}
+
+/// None for a backup, which may be silent for as long as its store is slow.
+fn read_reply(row: &Row) -> Option<Reply> {
+    parse_receiver_name(row.get(0)).1.map(|_| Reply { sender: row.get(4), sent_at: row.get(5) })
+}
+
+/// None for a slot that ends with its session anyway.
+fn read_logical_slot(row: &Row, in_recovery: bool) -> Option<(String, SlotState)> {
+    let (is_temporary, is_invalid, has_failover): (bool, bool, bool) = (row.get(1), row.get(2), row.get(3));
+    // A promoted copy stays marked as synchronized.
+    let is_copy = in_recovery && row.get::<_, bool>(4);
+    let state = match (is_copy, is_temporary) {
+        (false, true) => return None,
+        _ if is_invalid => SlotState::Invalid,
+        (true, true) => SlotState::PendingCopy,
+        (true, false) => SlotState::UsableCopy,
+        _ if has_failover && !in_recovery => SlotState::Failover,
+        _ => SlotState::Local,
+    };
+    Some((row.get(0), state))
 }
 
 fn read_standby(row: &Row) -> Standby {

@@ -28,7 +28,7 @@ use super::{
     activity::{Activity, ActivityMeter, await_stall},
     binaries::Binaries,
     log::{self, LogWatch},
-    priority, stray,
+    priority, senders, stray,
 };
 use crate::base::{file_work::remove_stale, layout::Layout};
 
@@ -62,8 +62,11 @@ const MAX_PAUSE: Duration = Duration::from_secs(15);
 /// How to stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StopMode {
-    /// SIGINT: sessions are cut, a checkpoint is written, and everything is sent to the standbys that follow.
+    /// SIGINT: sessions are cut, a checkpoint is written, and everything is sent to the standbys that follow. Logical consumers and backups
+    /// get only a moment.
     Fast,
+    /// As `Fast`, but logical consumers get time to confirm all WAL. Otherwise pg_upgrade refuses their slots.
+    BeforeUpgrade,
     /// SIGQUIT, then SIGKILL after a second: as if the machine had lost power.
     Immediate,
 }
@@ -250,10 +253,13 @@ impl Process {
         };
         self.is_stopping.store(true, Ordering::SeqCst);
         let mut gone = false;
-        if mode == StopMode::Fast {
+        if mode != StopMode::Immediate {
+            let backups = senders::observe_backups(&self.layout).await;
+            let (is_before_upgrade, note_wait) = (mode == StopMode::BeforeUpgrade, || self.meter().note_wait());
             send(Some(child), Signal::SIGINT);
             gone = tokio::select! {
                 _ = child.wait() => true,
+                () = senders::keep_ending(&self.layout.pgdata, &backups, is_before_upgrade, note_wait) => false,
                 () = await_stall(patience, || self.activity().advances(WorkKind::Stop)) => {
                     tracing::warn!(?patience, "the clean stop of PostgreSQL does not advance; stopping it at once");
                     false

@@ -14,6 +14,7 @@ use super::{
     clients::end_clients,
     commit_wait::CommitWait,
     error::PostgresError,
+    former_slots::replace_with_copies,
     interface::LocalSession,
     probe::{Replication, Sample, observe_replication, observe_sample},
     roles::{WantedRoles, ensure_app, ensure_pooler, ensure_replication_role},
@@ -35,9 +36,6 @@ const FILL_SEGMENT: &str = "WITH segment AS (SELECT setting::int8 AS bytes FROM 
     rest AS (SELECT bytes - (pg_current_wal_insert_lsn() - '0/0')::int8 % bytes AS bytes FROM segment) \
     SELECT count(pg_logical_emit_message(false, 'pgherd', repeat(' ', 1048576))) FROM rest, generate_series(1, rest.bytes / 1048576 - 1)";
 
-/// A server that was primary has slots under the names that its successor's copies need: PostgreSQL copies none while one of them is there.
-const DROP_FORMER: &str = "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots \
-    WHERE pg_is_in_recovery() AND slot_type = 'logical' AND failover AND NOT synced AND NOT active";
 /// The caller's sample may be out of date: the slot may be gone, or have come into use. That must not put an ERROR into the log.
 const DROP_UNUSED: &str =
     "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = $1::text AND NOT active";
@@ -124,7 +122,7 @@ impl LocalSession for OwnSession {
 
     async fn drop_slots(&self, names: &[String]) -> Result<(), SqlError> {
         if self.is(KNOWS_FAILOVER).await? {
-            self.session.query(DROP_FORMER, &[]).await?;
+            replace_with_copies(&self.session).await?;
         }
         for name in names {
             self.session.query(DROP_UNUSED, &[name]).await?;

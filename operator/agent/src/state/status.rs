@@ -1,9 +1,11 @@
 //! Turns samples and the local state into what the status shows. Shows only what was observed: a server that does not
 //! answer is shown as down, not as it last was.
 
+use std::collections::BTreeMap;
+
 use pgherd_backup::wal::find_origin;
 use pgherd_core::{
-    agent_api::{AppliedQuorum, Defect, Receiver, VolumeContent},
+    agent_api::{AppliedQuorum, Defect, Receiver, SlotState, VolumeContent},
     cluster::slowness::find_stall,
     postgres::{
         outdated::find_outdated,
@@ -14,7 +16,7 @@ use pgherd_core::{
 use crate::{
     base::{layout::Layout, status_board::Board},
     postgres::{
-        config::{Role, observe_altered_settings},
+        config::{Role, copies_slots, observe_altered_settings},
         probe::{ReceiverSample, Sample},
         slot_files::observe_logical_slots,
     },
@@ -64,6 +66,7 @@ pub fn show_sample(agent: &Agent, sample: &Sample) {
     let scarce = observe_scarcity(&agent.layout, sample.segment_bytes, agent.board.status().volume_nearly_full);
     // Files are read before the board is locked: a disk that hangs must not block the tasks that report it.
     let logical_slots = if sample.in_recovery { Vec::new() } else { observe_logical_slots(&agent.layout.pgdata) };
+    let slots = observe_slot_states(&agent.layout, sample);
     let origin =
         history.as_ref().filter(|_| !sample.in_recovery).and_then(|it| observe_origin(&agent.layout, it.timeline));
     let refuses_clients = agent.server.role().is_some_and(|role| role.is_closed_standby());
@@ -85,11 +88,22 @@ pub fn show_sample(agent: &Agent, sample: &Sample) {
         status.standbys.clone_from(&sample.standbys);
         status.applied_quorum = applied;
         status.altered_parameters = altered;
-        status.logical_slots = logical_slots;
+        (status.logical_slots, status.health.slots) = (logical_slots, slots);
         status.plain_refusals = agent.server.postgres.log().plain_refusals();
         (status.pending_restart, status.raised_parameters) = (outdated.restart, outdated.raised);
         status.cancelled_waits = if sample.in_recovery { 0 } else { agent.server.postgres.log().cancelled_waits() };
     });
+}
+
+fn observe_slot_states(layout: &Layout, sample: &Sample) -> Option<BTreeMap<String, SlotState>> {
+    let mut slots = sample.logical_slots.clone()?;
+    if !slots.is_empty() && !copies_slots(layout) {
+        slots
+            .values_mut()
+            .filter(|state| **state == SlotState::Failover)
+            .for_each(|state| *state = SlotState::NotCopied);
+    }
+    Some(slots)
 }
 
 /// Shows which configuration is in force, whether the server answers or not.
@@ -115,6 +129,7 @@ pub fn show_silence(board: &Board) {
         status.raised_parameters.clear();
         status.altered_parameters.clear();
         status.logical_slots.clear();
+        status.health.slots = None;
     });
 }
 

@@ -188,6 +188,8 @@ mod tests {
             receiver: None,
             standbys: Vec::new(),
             slots: Vec::new(),
+            logical_slots: None,
+            replies: Vec::new(),
         }
     }
 

@@ -110,7 +110,11 @@ async fn stop_and_give_up(agent: &Agent, term: Term, why: &str) -> Result<(), St
         agent.board.set_phase(Phase::Primary, "");
         return Err(error);
     }
-    let control = stop_cleanly(agent, why, Duration::MAX).await;
+    let is_before_upgrade = agent.lease.known().is_some_and(|register| {
+        register.awaits_upgrade() && register.upgrade.as_ref().is_some_and(|mark| !mark.goes_back)
+    });
+    let mode = if is_before_upgrade { StopMode::BeforeUpgrade } else { StopMode::Fast };
+    let control = stop_cleanly(agent, why, mode, Duration::MAX).await;
     give_up(agent, term, find_shutdown(agent, control.as_ref()), why).await
 }
 
@@ -215,7 +219,8 @@ pub async fn shut_down(agent: &Agent) {
     if tenure.is_some() && timeout(LAST_CHECKPOINT, prepare_stop(agent)).await.is_err() {
         tracing::info!("the checkpoint before the stop goes on during the stop");
     }
-    let control = stop_cleanly(agent, "shutting down", agent.patience.pod_end.saturating_sub(began.elapsed())).await;
+    let limit = agent.patience.pod_end.saturating_sub(began.elapsed());
+    let control = stop_cleanly(agent, "shutting down", StopMode::Fast, limit).await;
     // A term that this pod was given and has not begun yet is released too, so that the next election knows that the pod was ended.
     let given = agent
         .lease
@@ -260,10 +265,14 @@ async fn prepare_stop(agent: &Agent) {
 
 /// Stops the server cleanly, for as long as that advances, and at once after `limit`. A primary's renewals go on meanwhile.
 pub(super) async fn stop_within(agent: &Agent, limit: Duration) {
+    stop_in_mode(agent, StopMode::Fast, limit).await;
+}
+
+async fn stop_in_mode(agent: &Agent, mode: StopMode, limit: Duration) {
     let postgres = &agent.server.postgres;
     tokio::select! {
         biased;
-        () = postgres.stop(StopMode::Fast, agent.patience.stop) => return,
+        () = postgres.stop(mode, agent.patience.stop) => return,
         () = sleep(limit) => {}
         () = keep_excusing(agent) => {}
     }
@@ -286,15 +295,15 @@ async fn keep_excusing(agent: &Agent) {
     }
 }
 
-/// Stops the server so that whoever is connected has everything, and gives up the tenure; a primary's control data where it is
+/// Stops the server so that each connected replica has everything, and gives up the tenure; a primary's control data where it is
 /// known. Where a replica can take over without a clean stop, a slow one does not keep the clients waiting.
-async fn stop_cleanly(agent: &Agent, why: &str, limit: Duration) -> Option<ControlData> {
+async fn stop_cleanly(agent: &Agent, why: &str, mode: StopMode, limit: Duration) -> Option<ControlData> {
     let tenure = *agent.lease.tenure.borrow();
     let known = agent.lease.known().zip(agent.server.last_sample()).filter(|_| tenure.is_some());
     let is_replaceable = known
         .is_some_and(|(register, sample)| has_successor(&register) && may_cut_stop_short(&register, &sample.standbys));
     agent.board.set_phase(Phase::Stopped, why);
-    stop_within(agent, if is_replaceable { limit.min(agent.patience.stop) } else { limit }).await;
+    stop_in_mode(agent, mode, if is_replaceable { limit.min(agent.patience.stop) } else { limit }).await;
     end_tenure(agent);
     tenure?;
     timeout(Duration::from_millis(500), agent.server.postgres.control()).await.ok()?.ok()

@@ -198,6 +198,12 @@ impl ReplicationClient {
         query_within(&mut self.wire, sql, within).await
     }
 
+    /// Gives up the idle session's connection, for a caller that speaks the protocol itself, such as a logical consumer.
+    #[must_use]
+    pub fn into_stream(self) -> Box<dyn wire::ByteStream> {
+        self.wire.into_stream()
+    }
+
     /// Says goodbye and closes the connection.
     pub async fn close(self) {
         say_goodbye(self.wire).await;

@@ -39,6 +39,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
         Self { stream, buffer: BytesMut::new() }
     }
 
+    /// Gives the stream back. Bytes that were read ahead are lost.
+    pub(super) fn into_stream(self) -> S {
+        self.stream
+    }
+
     /// Sends what `build` writes.
     pub async fn send(&mut self, build: impl FnOnce(&mut BytesMut) -> io::Result<()>) -> Result<(), ReplicationError> {
         let mut message = BytesMut::new();

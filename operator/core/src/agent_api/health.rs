@@ -55,6 +55,9 @@ pub struct Health {
     /// On a primary: what has held WAL or transaction IDs for long. Each is a sentence with the statement that ends it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cleanup_blockers: Vec<String>,
+    /// The logical replication slots by name. None while PostgreSQL does not say, and from agents up to 0.7.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub slots: Option<BTreeMap<String, super::SlotState>>,
 }
 
 /// Why a standby admits no session. Each cause is a transaction of the primary. If the primary has crashed, only a promotion ends it.

@@ -14,6 +14,7 @@ mod promise;
 mod restore;
 mod resume;
 mod scripts;
+mod slots;
 mod slowness;
 mod standby;
 mod status;
@@ -38,6 +39,7 @@ pub use promise::{Promise, PromiseRequest, SealReport, SealRequest};
 pub use restore::{RestoreAnswer, RestoreQuestion};
 pub use resume::{KNOCK_INTERVAL_MS, Presence, ResumeConfig, ResumeStatus, Standing};
 pub use scripts::{MAX_SCRIPT_BYTES, Script, ScriptPlan, ScriptRecord, ScriptRepeat, ScriptsReport, ScriptsRequest};
+pub use slots::SlotState;
 pub use slowness::{SlowPart, Slowness};
 pub use standby::{
     Demand, FollowerStage, FollowerStatus, Reached, StandbyConfig, TokenFate, Trouble, TroubleKind, Verdict,

@@ -12,6 +12,7 @@ use crate::{
         quorum::{Unproven, find_unproven},
         register::{Holder, MemberId, Register, Voter, VoterSet},
     },
+    postgres::logical_slots::copies::{list_awaited, rank_by_copies},
     quantity::render_bytes,
 };
 
@@ -21,6 +22,9 @@ pub const MAX_REPLAY_LAG: u64 = 16 << 20;
 pub const PATIENCE_MS: u64 = 60_000;
 /// A holder goes on if it has not stopped, and its checkpoint has not advanced, for so many milliseconds.
 pub const RELEASE_WITHIN_MS: u64 = 30_000;
+/// A change that can wait does so for at most this many milliseconds until its target has usable copies of the failover slots. A consumer
+/// that confirms once a minute may need two confirmations for that, and PostgreSQL copies a slot at least every 30 seconds.
+pub const COPIES_WITHIN_MS: u64 = 300_000;
 /// Differences of lag below this, in bytes, don't decide between replicas: they change from moment to moment.
 const SAME_LAG: u64 = 1 << 20;
 
@@ -43,6 +47,14 @@ pub enum SwitchoverCause {
         /// The number of instances asked for.
         instances: u32,
     },
+}
+
+impl SwitchoverCause {
+    /// Whether the role waits for copies of the failover slots. It does not if a person, a drain or a deletion is waiting for the move.
+    #[must_use]
+    pub fn awaits_slot_copies(&self) -> bool {
+        matches!(self, Self::Update | Self::ScaleDown { .. })
+    }
 }
 
 impl fmt::Display for SwitchoverCause {
@@ -70,6 +82,8 @@ pub struct SwitchoverInput<'a> {
     pub waited_ms: u64,
     /// After how long it is refused; None to wait for ever.
     pub patience_ms: Option<u64>,
+    /// By [`SwitchoverCause::awaits_slot_copies`].
+    pub awaits_slot_copies: bool,
 }
 
 /// What becomes of a request.
@@ -142,8 +156,17 @@ fn choose(input: &SwitchoverInput<'_>, holder: &Holder, primary: &InstanceStatus
     let fit = |pod: &str| fitness(input, holder, primary, pod).map(|lag| (pod.to_owned(), lag));
     let chosen = match input.target {
         Some(target) => fit(target)?,
-        None => best(input, holder, fit)?,
+        None => best(input, holder, primary, fit)?,
     };
+    let awaited = find_status(input.view, &chosen.0).map(|target| list_awaited(primary, target)).unwrap_or_default();
+    if input.awaits_slot_copies && input.waited_ms < COPIES_WITHIN_MS && !awaited.is_empty() {
+        return Err(Unfit::Yet(format!(
+            "{} has no usable copy of the failover slots {} yet; the switchover waits for that for at most {} minutes",
+            chosen.0,
+            awaited.join(", "),
+            COPIES_WITHIN_MS / 60_000
+        )));
+    }
     // An election without the holder would be blocked: then it would have to take its role back.
     match input.view.find_unproven(receives) {
         None => Ok(chosen),
@@ -155,10 +178,11 @@ fn choose(input: &SwitchoverInput<'_>, holder: &Holder, primary: &InstanceStatus
     }
 }
 
-/// The replica with the least to replay; of those that are about level, the lowest ordinal.
+/// The replica that keeps the most logical slots, and then the one with the least to replay; of those that are about level, the lowest ordinal.
 fn best(
     input: &SwitchoverInput<'_>,
     holder: &Holder,
+    primary: &InstanceStatus,
     fit: impl Fn(&str) -> Result<(String, u64), Unfit>,
 ) -> Result<(String, u64), Unfit> {
     let mut others: Vec<&str> = input.view.pods.keys().copied().filter(|pod| *pod != holder.pod).collect();
@@ -172,7 +196,8 @@ fn best(
         }
     }
     // The sort keeps the order of names within one step of lag.
-    found.sort_by_key(|(pod, lag)| (is_stalled(input.view, pod), lag / SAME_LAG));
+    let rank = |pod: &str| find_status(input.view, pod).map(|replica| rank_by_copies(primary, replica));
+    found.sort_by_key(|(pod, lag)| (rank(pod), is_stalled(input.view, pod), lag / SAME_LAG));
     match (found.into_iter().next(), waiting.is_empty()) {
         (Some(candidate), _) => Ok(candidate),
         (None, false) => Err(Unfit::Yet(waiting.join("; "))),
@@ -218,6 +243,10 @@ fn fitness(input: &SwitchoverInput<'_>, holder: &Holder, primary: &InstanceStatu
         return yet(format!("{pod} has more than {} of WAL to replay", render_bytes(MAX_REPLAY_LAG)));
     }
     Ok(lag)
+}
+
+fn find_status<'a>(view: &ClusterView<'a>, pod: &str) -> Option<&'a InstanceStatus> {
+    view.pods.get(pod)?.status
 }
 
 /// Such a replica can take over, but only by ending the queries that block its replay.

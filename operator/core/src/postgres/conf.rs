@@ -86,6 +86,10 @@ pub struct KeptSlots {
     pub any_logical: bool,
 }
 
+/// A replica and its primary give each other up after so many seconds of silence. The failover's times rest on it. Subscriptions and
+/// logical consumers have PostgreSQL's timeouts, or the user's.
+pub const REPLICA_TIMEOUT_SECONDS: u64 = 5;
+
 /// What every instance runs with, whatever the user says.
 pub(super) const FIXED: &[(&str, &str)] = &[
     ("listen_addresses", "*"),
@@ -100,8 +104,6 @@ pub(super) const FIXED: &[(&str, &str)] = &[
     ("hot_standby", "on"),
     ("archive_mode", "on"),
     ("recovery_target_timeline", "latest"),
-    ("wal_sender_timeout", "5s"),
-    ("wal_receiver_timeout", "5s"),
     ("wal_receiver_status_interval", "1s"),
     ("wal_retrieve_retry_interval", "500ms"),
     ("ssl", "on"),
@@ -188,6 +190,8 @@ pub fn render_conf(input: &ConfInput) -> String {
     text.push_str("\n# Role\n");
     if input.standby.is_some() {
         render_isolation(&mut text, &user);
+        // No subscription runs on a standby, so this reaches only its WAL receiver.
+        set(&mut text, "wal_receiver_timeout", &format!("{REPLICA_TIMEOUT_SECONDS}s"));
     }
     let standby = input.standby.clone().unwrap_or_default();
     if standby.is_about_to_end && user.contains_key(SUMMARIZE_WAL) {

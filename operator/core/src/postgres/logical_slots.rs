@@ -1,6 +1,8 @@
 //! Logical replication slots over a failover. From PostgreSQL 17 on standbys keep copies of those that were made for it (`failover`), which is
 //! PostgreSQL's own work; here is when it may be left to it. All other slots are lost with their primary, and named. Pure.
 
+pub mod copies;
+
 use std::collections::BTreeMap;
 
 use super::{amount::is_same_value, conf::find_configured, parameters::WAL_LEVEL, version::parse_major};

@@ -272,7 +272,7 @@ mod tests {
             ("Archive_Mode", "true", "always"),
             ("ssl", "on", "off"),
             ("port", "5432", "5433"),
-            ("wal_sender_timeout", "5000", "60s"),
+            ("wal_receiver_status_interval", "1000ms", "10s"),
             ("password_encryption", "scram-sha-256", "md5"),
             ("recovery_target_timeline", "latest", "current"),
         ] {

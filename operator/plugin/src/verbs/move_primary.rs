@@ -31,6 +31,10 @@ pub(crate) async fn run(session: &Session, change: &Change, pod: Option<&str>) -
         session.say(&format!("{primary} is the primary already."))?;
         return session.finish(&cluster);
     }
+    // This is no part of the question, because `--yes` must not hide it.
+    if let Some(warning) = warn_of_lost_slots(&cluster, pod) {
+        terminal::warn(&warning);
+    }
     let annotation = Annotation {
         key: keys::SWITCHOVER,
         value: pod.unwrap_or("any").to_owned(),
@@ -68,6 +72,26 @@ pub(crate) async fn force(session: &Session, change: &Change, pod: &str) -> Resu
         _ => judge_new_term(before, now, Some(pod)),
     };
     annotation.carry_out(session, change, &cluster, judge).await
+}
+
+/// Without a `wanted` pod, the operator prefers the replica that keeps the most slots.
+fn warn_of_lost_slots(cluster: &Value, wanted: Option<&str>) -> Option<String> {
+    let list_missing = |pod: &str| -> Vec<&str> {
+        let slots = cluster.items("status.logicalSlots").iter();
+        let missing = slots.filter(|slot| slot.items("missingOn").iter().any(|replica| replica == pod));
+        missing.map(|slot| slot.text("name")).collect()
+    };
+    let replicas = cluster.items("status.members").iter().filter(|member| member["role"] == "replica");
+    let best = replicas.map(|member| member.text("pod")).min_by_key(|pod| list_missing(pod).len());
+    let pod = wanted.or(best)?;
+    let lost = list_missing(pod);
+    (!lost.is_empty()).then(|| {
+        format!(
+            "{pod} has no usable copy of these logical replication slots, so they will be LOST: {}. \
+             Their consumers must then copy the tables again.",
+            lost.join(", ")
+        )
+    })
 }
 
 /// `status.switchover` tells of an earlier one until `is_answered`.
@@ -110,6 +134,18 @@ mod tests {
             let before = with(cluster(), json!({"switchover": {"phase": phase}}));
             assert_eq!(judge_switchover(&before, &before, None, false).unwrap(), Step::Unanswered);
         }
+    }
+
+    #[test]
+    fn a_move_names_the_slots_that_its_target_would_lose() {
+        let members = ["old-1", "old-2"].map(|pod| json!({"pod": pod, "role": "replica"}));
+        let warn = |missing_on: &[&str], wanted| {
+            let slots = json!([{"name": "feed", "missingOn": missing_on}, {"name": "safe"}]);
+            warn_of_lost_slots(&json!({"status": {"members": members, "logicalSlots": slots}}), wanted)
+        };
+        assert!(warn(&["old-1"], Some("old-1")).unwrap().contains("LOST: feed."));
+        assert!(warn(&["old-1", "old-2"], None).unwrap().contains("LOST: feed."));
+        assert_eq!((warn(&["old-1"], Some("old-2")), warn(&["old-1"], None)), (None, None));
     }
 
     #[test]

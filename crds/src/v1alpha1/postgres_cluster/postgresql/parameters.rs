@@ -26,8 +26,6 @@ const KEPT: &[(&str, &[&str])] = &[
     ("ssl", ON),
     ("synchronous_commit", ON),
     ("wal_log_hints", ON),
-    ("wal_receiver_timeout", &["5s"]),
-    ("wal_sender_timeout", &["5s"]),
 ];
 
 /// No user's value can be right for these. What helps instead.

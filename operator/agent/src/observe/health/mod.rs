@@ -7,6 +7,8 @@ mod cleanup;
 mod extension_uses;
 pub mod own_roles;
 pub mod replay;
+mod silent_replicas;
+mod slot_copies;
 mod slow_resets;
 
 use std::{sync::Arc, time::Duration};
@@ -37,6 +39,8 @@ pub async fn keep_checking(agent: Arc<Agent>) {
         checksums::keep_counting(&agent),
         own_roles::keep_repairing(&agent),
         keep_reporting_kills(&agent),
+        silent_replicas::keep_disconnecting(&agent),
+        slot_copies::keep_refreshing(&agent),
         slow_resets::keep_reporting(&agent),
         extension_uses::keep_reporting(&agent),
     );

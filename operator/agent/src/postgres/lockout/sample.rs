@@ -97,6 +97,8 @@ impl LockoutWatch {
             receiver,
             standbys: Vec::new(),
             slots: Vec::new(),
+            logical_slots: None,
+            replies: Vec::new(),
         })
     }
 }

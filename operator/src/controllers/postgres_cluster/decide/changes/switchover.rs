@@ -14,6 +14,7 @@ use pgherd_core::cluster::{
     },
     transitions::{register_handed_over, register_handover_withdrawn},
 };
+use pgherd_core::postgres::logical_slots::copies::list_lost;
 use pgherd_crds::{
     names::{self, keys},
     v1alpha1::postgres_cluster::{SwitchoverPhase, SwitchoverStatus},
@@ -187,6 +188,7 @@ fn plan_wish(input: &PlanInput<'_>, wish: Wish, memory: &mut ChangesMemory, plan
         barred: &barred,
         waited_ms,
         patience_ms: wish.request.is_some().then_some(PATIENCE_MS),
+        awaits_slot_copies: wish.cause.awaits_slot_copies(),
     });
     let reason = wish.cause.to_string();
     let status = |phase: SwitchoverPhase, target: Option<String>, message: Option<String>| SwitchoverStatus {
@@ -199,7 +201,8 @@ fn plan_wish(input: &PlanInput<'_>, wish: Wish, memory: &mut ChangesMemory, plan
     match (verdict, wish.request) {
         (SwitchoverVerdict::Begin { target, .. }, request) => {
             let Some(register) = register_handed_over(input.view.register, Some(&target), &reason) else { return };
-            let status = status(SwitchoverPhase::Running, Some(target), None);
+            let warning = warn_of_lost_slots(input, &target);
+            let status = status(SwitchoverPhase::Running, Some(target), warning);
             plan.action = Action::Planned(PlannedAction::HandOver(SwitchoverStep::Begin {
                 register: Box::new(register),
                 request,
@@ -215,6 +218,11 @@ fn plan_wish(input: &PlanInput<'_>, wish: Wish, memory: &mut ChangesMemory, plan
             plan.changes.switchover = Some(status(SwitchoverPhase::Waiting, wish.target, Some(why)));
         }
     }
+}
+
+fn warn_of_lost_slots(input: &PlanInput<'_>, target: &str) -> Option<String> {
+    let lost = list_lost(input.view.admitting_primary()?, input.observed.pod(target)?.status()?);
+    (!lost.is_empty()).then(|| format!("{target} takes over without the logical replication slots {}", lost.join(", ")))
 }
 
 /// Whether the primary's pod is kept from being evicted: only where a drain is noticed and somebody could take over. A
