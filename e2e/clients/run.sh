@@ -6,22 +6,12 @@ set -euo pipefail
 
 NAMESPACE=clients
 NAME=shop
-NODE=${NODES[0]}
 FOLDER=$(mktemp -d)
 k() { kubectl --namespace "$NAMESPACE" "$@"; }
 
 stop() {
   kubectl delete namespace "$NAMESPACE" --ignore-not-found --wait=false >/dev/null
   rm -rf "$FOLDER"
-}
-
-# Names of Services are known there alone. The file is seen by the clients only: this machine's stays as it is.
-on_node() {
-  printf 'nameserver 172.30.0.1\nsearch %s.svc.cluster.local svc.cluster.local cluster.local\noptions ndots:5\n' \
-    "$NAMESPACE" >"$FOLDER/resolv.conf"
-  # shellcheck disable=SC2016
-  unshare --mount sh -euc 'mount --bind "$0" /etc/resolv.conf; net=$1; shift; exec nsenter --net="$net" "$@"' \
-    "$FOLDER/resolv.conf" "/run/netns/$NODE" "$@"
 }
 
 read_key() { k get secret "$NAME-app" -o "go-template={{index .data \"$1\" | base64decode}}"; }
