@@ -44,6 +44,10 @@ pub mod keys {
     pub const CONFIG: &str = "pgherd.dev/config";
     /// Annotation on pods: the images that the operator asked for, separated by commas. An admission policy may rewrite those in the spec.
     pub const IMAGES: &str = "pgherd.dev/images";
+    /// Annotation on volume claims: the keys that `spec.storage` or `spec.walStorage` has put there, as JSON.
+    pub const CLAIM_KEYS: &str = "pgherd.dev/claim-keys";
+    /// Label that Kubernetes gives each pod of a StatefulSet: the pod's name.
+    pub const POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
     /// The standard label whose value is `pgherd`.
     pub const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
     /// The standard label whose value is `postgresql`, `pgherd-backup` or the like.

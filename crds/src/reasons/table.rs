@@ -170,7 +170,11 @@ reasons! {
     Unschedulable | Unreachable | Terminating => Passing, "a pod has no node, does not answer, or is being deleted",
         "read the pod's Events: `kubectl describe pod POD`";
     PodRefused | ApplyFailed | PodMonitorFailed => NeedsYou, "Kubernetes refuses an object that pgherd needs",
-        "check the namespace's admission policies and quotas: `kubectl describe quota,limitrange`";
+        "find the rule and its fix: `kubectl pgherd check CLUSTER`", "platforms.md#admission-policies";
+    LabelsRefused => NeedsYou, "the pods' role labels can't be changed, so the Services select instances by name",
+        "find the policy or the webhook that refuses them: `kubectl pgherd check CLUSTER`", "platforms.md#if-pods-cannot-be-changed";
+    MemoryLimitLowered => Notice, "a policy or an autoscaler has given a pod less memory than `spec.resources` allows",
+        "raise the request to the limit: `kubectl edit pgc CLUSTER`", "platforms.md#admission-policies";
     AccountMissing => NeedsYou, "the pods' ServiceAccount was deleted, so the API server refuses the instances",
         "create the account again, with its annotations: `kubectl create serviceaccount NAME`";
     AccountReplaced => Passing, "the pods' ServiceAccount was created again, and pgherd replaces the pods",

@@ -8,6 +8,7 @@ mod mirror;
 mod monitoring;
 mod network_policy;
 mod phases;
+mod platform;
 mod pods;
 mod pooler;
 mod postgresql;
@@ -38,6 +39,7 @@ pub use self::{
         MemberPhase, MigrationPhase, RequestPhase, RestorePhase, RolloutPhase, StandbyPhase, SwitchoverPhase,
         UpgradePhase,
     },
+    platform::{DisruptionBudget, JobSettings, RunAs},
     pods::{EnvVariable, InheritedMetadata, MountedFiles, ServiceAccounts},
     pooler::{PoolMode, Pooler},
     postgresql::{ExtensionImage, HbaMethod, HbaRule, Postgresql, Tls, TlsMode},
@@ -96,6 +98,8 @@ use super::{role::ClusterRole, shared::LocalReference};
         .message("restore cannot be set on a standby: promote it first, or restore the source"),
     validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.handover) || (has(self.spec.retired) && self.spec.retired)")
         .message("retired cannot be removed once status.handover shows a token, because the standby may take writes by now: delete this cluster, and apply it as a standby"),
+    validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.systemId) || (has(self.spec.runAs) ? has(oldSelf.spec.runAs) && self.spec.runAs == oldSelf.spec.runAs : !has(oldSelf.spec.runAs))")
+        .message("runAs cannot be changed once the cluster has its database, because PostgreSQL opens only its own user's files: restore a backup into a new cluster"),
     validation = Rule::new("!has(self.spec.migration) || !has(oldSelf.spec.migration) || self.spec.migration.from == oldSelf.spec.migration.from || !has(oldSelf.status) || !has(oldSelf.status.migration) || !(oldSelf.status.migration.phase in ['Copying', 'Following', 'Leading'])")
         .message("migration.from cannot be changed once databases have begun to come over: remove migration first")
 )]
@@ -240,6 +244,16 @@ pub struct PostgresClusterSpec {
     /// The priority class of the instances, and of all Jobs except test restores.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority_class_name: Option<String>,
+    /// Which evictions the PodDisruptionBudgets hold back. Default: `Primary`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disruption_budget: Option<DisruptionBudget>,
+    /// Settings for the Jobs alone, which make, test, mirror and delete backups. A change restarts no instance.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jobs: Option<JobSettings>,
+    /// The user and the group of all pods. They can't be changed once the cluster has its database. Default: 10001, and
+    /// 65532 for Jobs. On OpenShift, the platform assigns them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub run_as: Option<RunAs>,
     /// Secrets to pull the image with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_pull_secrets: Option<Vec<LocalReference>>,
@@ -268,6 +282,19 @@ pub struct Storage {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub storage_class_name: Option<String>,
+    /// The VolumeAttributesClass, which sets properties such as IOPS. Existing volumes get it too, without a restart. If
+    /// you remove the field, they keep their class. Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub volume_attributes_class_name: Option<String>,
+    /// Labels for the volume claims. Existing claims follow a change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxProperties" = 50))]
+    pub labels: Option<BTreeMap<String, String>>,
+    /// Annotations for the volume claims. Existing claims follow a change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxProperties" = 50))]
+    pub annotations: Option<BTreeMap<String, String>>,
 }
 
 /// How far volumes grow by themselves.

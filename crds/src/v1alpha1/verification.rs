@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 /// without a network, replays the archive's WAL until it is consistent, and runs pg_amcheck and the statements.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("!has(self.storageClassName) || !has(self.scratch) || self.scratch == 'Volume'")
+    .message("storageClassName needs scratch: Volume, because an emptyDir has no storage class"))]
 pub struct Verify {
     /// How often, such as 12h, 7d or 2w.
     #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]{0,4}[hdw]$')").message("every must be a whole number with h, d or w, such as 12h, 7d or 2w"))]
@@ -25,6 +27,11 @@ pub struct Verify {
     /// Where the backup is restored to. Default: `Volume`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scratch: Option<Scratch>,
+    /// The storage class of the temporary volume, and of the temporary copies that `kubectl pgherd look` makes. Set it if
+    /// the cluster's class has `reclaimPolicy: Retain`. Default: the class of `spec.storage`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub storage_class_name: Option<String>,
 }
 
 /// Where a test restore puts the data. `Volume`: on a temporary volume of the cluster's size and class, or a larger one

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::v1alpha1::shared::{KeyReference, LocalReference};
 
-/// Labels and annotations for what pgherd makes: pods, Jobs, Services, volume claims and connection Secrets. Labels of pgherd's own can't
-/// be changed by them. Pods that run, volume claims and Secrets keep what they were made with.
+/// Labels for the objects that pgherd makes, and annotations for its pods, Jobs, Services, volume claims and Secrets. Labels of pgherd's
+/// own can't be changed by them. Running pods, volume claims, Secrets and the Lease keep what they were made with.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct InheritedMetadata {
