@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use crate::context::Context;
+use crate::kubernetes::answers::is_gone;
 
 /// The object has it.
 pub(super) fn has_finalizer(object: &impl Resource, finalizer: &str) -> bool {
@@ -36,7 +37,7 @@ where
     context.metrics.api_writes.inc();
     match api.patch(&object.name_any(), &PatchParams::default(), &Patch::Merge(&patch)).await {
         Ok(_) => Ok(()),
-        Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
+        Err(kube::Error::Api(status)) if is_gone(&status) => Ok(()),
         Err(error) => Err(error),
     }
 }

@@ -1,6 +1,7 @@
 //! The only generic pieces that talk to the API server or to agents.
 
 pub mod agent_client;
+pub mod answers;
 pub mod apply;
 pub mod cache;
 pub mod changes;
@@ -10,6 +11,7 @@ pub mod events;
 pub mod kept;
 pub mod nodes;
 pub mod owner;
+pub mod pins;
 pub mod primary;
 pub mod refusals;
 pub mod register;

@@ -1,6 +1,8 @@
 //! Reads and writes the registers of clusters for the operator: what it puts into a Lease besides the register. The register
 //! itself is read and written as by agents, in [`pgherd_agent::lease::kubernetes`]. It decides nothing.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use k8s_openapi::{
     api::coordination::v1::Lease,
@@ -52,22 +54,8 @@ impl RegisterClient {
     }
 
     /// Creates the Lease. Fails with [`WriteOutcome::Conflict`] when there is one already.
-    pub async fn create(
-        &self,
-        cluster: &str,
-        owner: OwnerReference,
-        register: &Register,
-        timings: &Timings,
-    ) -> Result<WriteOutcome, RegisterError> {
-        let labels = [(keys::CLUSTER, cluster), (keys::MANAGED_BY, MANAGER)];
-        let metadata = ObjectMeta {
-            name: Some(cluster.to_owned()),
-            labels: Some(labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into()),
-            owner_references: Some(vec![owner]),
-            ..ObjectMeta::default()
-        };
-        let lease = render_lease(Lease { metadata, ..Lease::default() }, None, register, timings)?;
-        outcome(self.api.create(&PostParams::default(), &lease).await)
+    pub async fn create(&self, lease: &Lease) -> Result<WriteOutcome, RegisterError> {
+        outcome(self.api.create(&PostParams::default(), lease).await)
     }
 
     /// Adds the owner to the Lease that was read, whether or not it was renewed since.
@@ -94,6 +82,24 @@ impl RegisterClient {
         let lease = render_lease(read.lease.clone(), Some(&read.view.register), register, timings)?;
         outcome(self.api.replace(cluster, &PostParams::default(), &lease).await)
     }
+}
+
+/// The Lease of a new cluster, with the user's `labels` beside pgherd's own.
+pub fn build_lease(
+    owner: &OwnerReference,
+    labels: &BTreeMap<String, String>,
+    timings: &Timings,
+) -> Result<Lease, RegisterError> {
+    let own = [(keys::CLUSTER, owner.name.as_str()), (keys::MANAGED_BY, MANAGER)];
+    let metadata = ObjectMeta {
+        name: Some(owner.name.clone()),
+        labels: Some(
+            labels.clone().into_iter().chain(own.map(|(key, value)| (key.to_owned(), value.to_owned()))).collect(),
+        ),
+        owner_references: Some(vec![owner.clone()]),
+        ..ObjectMeta::default()
+    };
+    render_lease(Lease { metadata, ..Lease::default() }, None, &Register::default(), timings)
 }
 
 /// A lost Lease is a conflict as well: what was read is not there any more.

@@ -1,6 +1,17 @@
 //! The kinds of volume that an instance has, and the names of their claims.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+
+/// What the claims of one kind carry. Unlike their storage class, all of it can change on an existing claim.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClaimSettings {
+    pub labels: BTreeMap<String, String>,
+    pub annotations: BTreeMap<String, String>,
+    /// The VolumeAttributesClass.
+    pub attributes_class: Option<String>,
+}
 
 /// What a volume of an instance holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

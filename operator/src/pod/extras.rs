@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::{ConfigMapKeySelector, EnvVar, EnvVarSource, ObjectFieldSelector, SecretKeySelector};
 use kube::api::ObjectMeta;
 use pgherd_core::agent_api::paths;
+use pgherd_crds::v1alpha1::postgres_cluster::RunAs;
 
 use super::files::{FileKind, Files, ObjectName};
 
@@ -23,6 +24,12 @@ pub struct PodExtras {
     pub account: Option<String>,
     /// Annotations of the ServiceAccounts.
     pub account_annotations: BTreeMap<String, String>,
+    /// `spec.jobs.labels`.
+    pub job_labels: BTreeMap<String, String>,
+    /// `spec.jobs.annotations`.
+    pub job_annotations: BTreeMap<String, String>,
+    /// `spec.runAs`.
+    pub run_as: Option<RunAs>,
 }
 
 /// An entry of `spec.files`.
@@ -34,6 +41,14 @@ pub struct UserFolder {
 }
 
 impl PodExtras {
+    /// The same, with the labels and annotations that Jobs inherit.
+    #[must_use]
+    pub fn for_jobs(mut self) -> Self {
+        self.labels.append(&mut self.job_labels);
+        self.annotations.append(&mut self.job_annotations);
+        self
+    }
+
     /// Mounts `spec.files`.
     pub fn add_files(&self, files: &mut Files) {
         for UserFolder { name, object, kind } in &self.files {
@@ -46,6 +61,11 @@ impl PodExtras {
 pub fn inherit(metadata: &mut ObjectMeta, extras: &PodExtras) {
     add(&mut metadata.labels, &extras.labels);
     add(&mut metadata.annotations, &extras.annotations);
+}
+
+/// Adds only the labels, which a policy may demand of every kind of object.
+pub fn inherit_labels(metadata: &mut ObjectMeta, extras: &PodExtras) {
+    add(&mut metadata.labels, &extras.labels);
 }
 
 fn add(entries: &mut Option<BTreeMap<String, String>>, more: &BTreeMap<String, String>) {

@@ -8,6 +8,8 @@ use k8s_openapi::api::core::v1::{
 };
 use pgherd_core::agent_api::paths;
 
+use super::token::{API_TOKEN_FOLDER, build_api_token};
+
 /// The user and the group of the pod can read a Secret's files.
 const SECRET_MODE: i32 = 0o440;
 /// The user and the group of the pod can read and run a program.
@@ -150,6 +152,11 @@ impl Files {
             items: select_keys(files.keys),
         };
         self.add_read_only(Volume { name: volume.to_owned(), secret: Some(source), ..Volume::default() }, folder);
+    }
+
+    /// What a pod needs to talk to the API server. Policies often refuse the token that Kubernetes would mount into every container.
+    pub fn add_api_token(&mut self) {
+        self.add_read_only(build_api_token(), API_TOKEN_FOLDER);
     }
 
     /// These keys of the user's object, or all if there are none. A pod starts also if the object was deleted.

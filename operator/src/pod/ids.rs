@@ -14,6 +14,15 @@ pub fn leave_ids_out(pod: Option<&mut PodSpec>) {
     }
 }
 
+/// Gives the pod the user and the groups of the live template. PostgreSQL starts on nobody else's data directory.
+pub fn keep_ids(pod: Option<&mut PodSpec>, live: Option<&PodSpec>) {
+    let live = live.and_then(|pod| pod.security_context.as_ref());
+    if let Some((security, live)) = pod.and_then(|pod| pod.security_context.as_mut()).zip(live) {
+        let PodSecurityContext { run_as_user, run_as_group, fs_group, .. } = security;
+        (*run_as_user, *run_as_group, *fs_group) = (live.run_as_user, live.run_as_group, live.fs_group);
+    }
+}
+
 /// The Job as it is to be created.
 #[must_use]
 pub fn fit_job(job: &Job, assigned: bool) -> Job {

@@ -8,6 +8,8 @@ pub mod extensions;
 pub mod extras;
 pub mod files;
 pub mod ids;
+pub mod probes;
 pub mod security;
 pub mod server;
+mod token;
 pub mod tracking;

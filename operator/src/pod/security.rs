@@ -1,6 +1,7 @@
 //! Security contexts that meet the Pod Security Standard "restricted".
 
 use k8s_openapi::api::core::v1::{Capabilities, PodSecurityContext, SeccompProfile, SecurityContext};
+use pgherd_crds::v1alpha1::postgres_cluster::RunAs;
 
 /// The user and group of instances and poolers. The init container writes a passwd entry for whatever user it runs as.
 const SERVER_ID: i64 = 10_001;
@@ -9,22 +10,27 @@ const JOB_ID: i64 = 65_532;
 
 /// For the pods of instances and poolers. A volume that already belongs to the group is not changed file by file at each start.
 #[must_use]
-pub fn build_server_pod_security() -> PodSecurityContext {
-    PodSecurityContext { fs_group_change_policy: Some("OnRootMismatch".to_owned()), ..build_pod_security(SERVER_ID) }
+pub fn build_server_pod_security(run_as: Option<RunAs>) -> PodSecurityContext {
+    PodSecurityContext {
+        fs_group_change_policy: Some("OnRootMismatch".to_owned()),
+        ..build_pod_security(run_as, SERVER_ID)
+    }
 }
 
 /// The security context for the pods of Jobs.
 #[must_use]
-pub fn build_job_pod_security() -> PodSecurityContext {
-    build_pod_security(JOB_ID)
+pub fn build_job_pod_security(run_as: Option<RunAs>) -> PodSecurityContext {
+    build_pod_security(run_as, JOB_ID)
 }
 
-fn build_pod_security(id: i64) -> PodSecurityContext {
+fn build_pod_security(run_as: Option<RunAs>, default_id: i64) -> PodSecurityContext {
+    let user = run_as.map_or(default_id, |ids| ids.user.into());
+    let group = run_as.and_then(|ids| ids.group).map_or(user, i64::from);
     PodSecurityContext {
         run_as_non_root: Some(true),
-        run_as_user: Some(id),
-        run_as_group: Some(id),
-        fs_group: Some(id),
+        run_as_user: Some(user),
+        run_as_group: Some(group),
+        fs_group: Some(group),
         seccomp_profile: Some(SeccompProfile { type_: "RuntimeDefault".to_owned(), localhost_profile: None }),
         ..PodSecurityContext::default()
     }

@@ -33,7 +33,9 @@ const TOOLS: [&str; 3] = ["argocd", "kustomize-controller", "helm"];
 
 type Entries = BTreeMap<String, String>;
 
-fn is_tracking(key: &str) -> bool {
+/// Whether a GitOps tool recognises its objects by this key.
+#[must_use]
+pub fn is_tracking(key: &str) -> bool {
     TRACKING_KEYS.contains(&key)
 }
 

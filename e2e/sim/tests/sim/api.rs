@@ -213,6 +213,10 @@ async fn exchange(
     if path.query.get("watch").is_some_and(|watch| watch == "true") {
         return Ok(start_watch(world, caller, path));
     }
+    if let Some(name) = path.name.as_ref().filter(|_| path.query.contains_key("dryRun")) {
+        let live = api.get(&path.plural, &path.namespace, name);
+        return Ok(Outcome::Plain(live.map_or_else(|| refusal(404, "NotFound"), |object| (200, object))));
+    }
     if is_write {
         die_if_due(caller, true).await;
     }

@@ -62,6 +62,10 @@ impl From<kube::Error> for RegisterError {
     fn from(error: kube::Error) -> Self {
         match error {
             kube::Error::Api(status) => match status.code {
+                // A webhook chooses its own code, which says nothing about the Lease or the pod's token.
+                401 | 404 | 409 if status.message.contains("admission webhook ") => {
+                    Self::Refused(status.message.clone())
+                }
                 409 => Self::Conflict,
                 404 => Self::NotFound,
                 401 => Self::Unauthorized,

@@ -48,6 +48,7 @@ pub fn run(config_file: &Path) -> Result<ExitCode, Box<dyn Error>> {
         }
     };
     let runtime = build_runtime()?;
+    let data = config.data.clone();
     let outcome = runtime.block_on(perform(config));
     // A file that is still being written must not delay the end.
     runtime.shutdown_timeout(std::time::Duration::from_secs(2));
@@ -63,7 +64,21 @@ pub fn run(config_file: &Path) -> Result<ExitCode, Box<dyn Error>> {
         }
     };
     write_message(&render_outcome(&outcome));
+    erase(&data);
     Ok(code)
+}
+
+/// A storage class with `reclaimPolicy: Retain` keeps the volume, and would keep a readable copy of the database with it.
+fn erase(data: &Path) {
+    match std::fs::remove_dir_all(data) {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+            tracing::error!(
+                error = error_chain(&error),
+                "failed to erase the restored data, which stays on the volume"
+            );
+        }
+        _ => {}
+    }
 }
 
 async fn perform(config: VerifyJobConfig) -> Result<VerifySummary, VerifyError> {

@@ -33,7 +33,7 @@ use crate::{
     },
     kubernetes::short_hash::hex8,
     pod::{
-        extras::PodExtras,
+        extras::{PodExtras, inherit_labels},
         files::{Files, OWN_STORE, SecretFiles, StoreSecrets},
     },
 };
@@ -125,8 +125,6 @@ pub fn build_attempt_job(input: &AttemptJob<'_>) -> Result<Job, JobError> {
     };
     let users_account = PodExtras::of(&input.cluster.spec).account;
     let pod = PodSpec {
-        // The Job reports to the API server, and the user's account may withhold its token by default.
-        automount_service_account_token: users_account.is_some().then_some(true),
         service_account_name: Some(users_account.unwrap_or_else(|| names::backup_account(&cluster))),
         termination_grace_period_seconds: Some(GRACE_SECONDS),
         ..build_pod(&job, list_files(input, &cluster))?
@@ -136,6 +134,7 @@ pub fn build_attempt_job(input: &AttemptJob<'_>) -> Result<Job, JobError> {
 
 fn list_files(input: &AttemptJob<'_>, cluster: &str) -> Files {
     let mut files = begin_files(BACKUP);
+    files.add_api_token();
     let keys = [paths::SERVER_CA, "replication.crt", "replication.key"];
     files.add_secret("tls", SecretFiles::optional(&names::tls_secret(cluster), &keys), paths::TLS);
     files.add_store(OWN_STORE, StoreSecrets { identity: find_identity(input), ..input.store.secrets() });
@@ -173,7 +172,11 @@ impl Account {
     /// account.
     #[must_use]
     pub fn fitted_to(mut self, cluster: &PostgresClusterSpec) -> Self {
-        let PodExtras { account, account_annotations: annotations, .. } = PodExtras::of(cluster);
+        let extras = PodExtras::of(cluster);
+        for metadata in [&mut self.account.metadata, &mut self.role.metadata, &mut self.binding.metadata] {
+            inherit_labels(metadata, &extras);
+        }
+        let PodExtras { account, account_annotations: annotations, .. } = extras;
         self.account.metadata.annotations = (!annotations.is_empty()).then_some(annotations);
         bind_accounts(&mut self.binding, account.iter());
         self
@@ -202,7 +205,11 @@ pub fn build_account(cluster: &str, namespace: &str, owner: &OwnerReference) -> 
         ..PolicyRule::default()
     };
     Account {
-        account: ServiceAccount { metadata: metadata.clone(), ..ServiceAccount::default() },
+        account: ServiceAccount {
+            metadata: metadata.clone(),
+            automount_service_account_token: Some(false),
+            ..ServiceAccount::default()
+        },
         role: Role {
             metadata: metadata.clone(),
             rules: Some(vec![rule("backups", &["get"]), rule("backups/status", &["get", "patch", "update"])]),

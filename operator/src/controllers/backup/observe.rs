@@ -35,7 +35,7 @@ use crate::{
             validate::{ValidatedStore, awaits_masking, store::find_store},
         },
     },
-    kubernetes::{owner::is_controlled_by, watched::Watched},
+    kubernetes::{owner::is_controlled_by, pins::Pins, watched::Watched},
 };
 
 /// What a round sees.
@@ -101,6 +101,7 @@ pub(in crate::controllers) fn find_completed_at(status: &BackupStatus) -> Option
 }
 
 fn observe_pods(context: &Context, namespace: &str, cluster: &str) -> Vec<PodFacts> {
+    let pins = Pins::observe(&context.stores, namespace, cluster);
     context
         .stores
         .pods
@@ -110,7 +111,7 @@ fn observe_pods(context: &Context, namespace: &str, cluster: &str) -> Vec<PodFac
         .map(|pod| PodFacts {
             name: pod.name_any(),
             role: match pod.labels().get(keys::ROLE).map(String::as_str) {
-                Some(names::ROLE_PRIMARY) => PodRole::Primary,
+                label if pins.selects_as_primary(&pod.name_any(), label) => PodRole::Primary,
                 Some(names::ROLE_REPLICA) => PodRole::Replica,
                 _ => PodRole::Unknown,
             },

@@ -18,6 +18,7 @@ use kube::ResourceExt;
 use pgherd_crds::{
     PostgresCluster,
     names::{self, keys},
+    v1alpha1::postgres_cluster::JobSettings,
 };
 use serde::Serialize;
 
@@ -26,12 +27,16 @@ use super::{JobKind, create::JobError, end::DISRUPTED, outdated::note_generation
 use crate::pod::{
     extras::{PodExtras, inherit},
     files::{Collision, Files},
+    probes::build_program_probe,
     security::{build_job_container_security, build_job_pod_security},
 };
 
 /// What it takes to begin anew is lost with a pod: autoscalers are asked to leave its node alone, each in its own words.
 const KEEP: [(&str, &str); 2] =
     [("cluster-autoscaler.kubernetes.io/safe-to-evict", "false"), ("karpenter.sh/do-not-disrupt", "true")];
+
+/// pgherd's program in its own image.
+const PROGRAM: &str = "/usr/bin/pgherd";
 
 /// A Job that Velero restored would run again, with what it was told long ago.
 const NOT_COPIED: (&str, &str) = ("velero.io/exclude-from-backup", "true");
@@ -58,7 +63,9 @@ pub struct NewJob<'a, Config> {
 pub fn build_job<Config: Serialize>(input: &NewJob<'_, Config>, pod: PodSpec) -> Result<Job, JobError> {
     let config = serde_json::to_string(input.config)
         .map_err(|source| JobError::RenderConfig { name: input.name.clone(), source })?;
-    let annotations = KEEP.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let extras = PodExtras::of(&input.cluster.spec);
+    let hints = KEEP.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let annotations = hints.chain(extras.job_annotations.clone());
     let own = [(keys::MANAGED_BY, names::MANAGER), (keys::NAME, input.kind.app), NOT_COPIED];
     let labels: BTreeMap<String, String> =
         own.iter().chain(&input.labels).map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
@@ -76,7 +83,7 @@ pub fn build_job<Config: Serialize>(input: &NewJob<'_, Config>, pod: PodSpec) ->
         owner_references: Some(vec![input.owner.clone()]),
         ..ObjectMeta::default()
     };
-    let extras = PodExtras::of(&input.cluster.spec);
+    let extras = extras.for_jobs();
     inherit(&mut of_job, &extras);
     inherit(&mut of_pod, &extras);
     let spec = JobSpec {
@@ -130,12 +137,16 @@ pub fn build_pod<Config>(input: &NewJob<'_, Config>, files: Files) -> Result<Pod
         env: build_store_env(&PodExtras::of(cluster)),
         termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
         resources: Some(build_resources(kind.needs, cluster)),
+        liveness_probe: Some(build_program_probe(PROGRAM.to_owned())),
+        readiness_probe: Some(build_program_probe(PROGRAM.to_owned())),
         security_context: Some(build_job_container_security()),
         volume_mounts: Some(mounts),
         ..Container::default()
     };
+    let JobSettings { node_selector, tolerations, .. } = cluster.jobs.clone().unwrap_or_default();
     // How instances are spread among each other says nothing of a Job.
     let nodes = cluster.affinity.as_ref().and_then(|affinity| affinity.node_affinity.clone());
+    let nodes = nodes.filter(|_| node_selector.is_none());
     let pull_secrets = cluster
         .image_pull_secrets
         .as_ref()
@@ -143,11 +154,12 @@ pub fn build_pod<Config>(input: &NewJob<'_, Config>, files: Files) -> Result<Pod
     Ok(PodSpec {
         restart_policy: Some("Never".to_owned()),
         enable_service_links: Some(false),
-        security_context: Some(build_job_pod_security()),
+        automount_service_account_token: Some(false),
+        security_context: Some(build_job_pod_security(cluster.run_as)),
         containers: vec![container],
         volumes: Some(volumes),
-        node_selector: cluster.node_selector.clone(),
-        tolerations: cluster.tolerations.clone(),
+        node_selector: node_selector.or_else(|| cluster.node_selector.clone()),
+        tolerations: tolerations.or_else(|| cluster.tolerations.clone()),
         priority_class_name: cluster.priority_class_name.clone(),
         affinity: nodes.map(|nodes| Affinity { node_affinity: Some(nodes), ..Affinity::default() }),
         image_pull_secrets: pull_secrets,
@@ -194,5 +206,34 @@ mod tests {
             assert!(!annotations.contains_key("bad key"));
         }
         assert_eq!(pod.annotations.unwrap()[BACKUP.config], "{}");
+    }
+
+    #[test]
+    fn the_settings_for_jobs_replace_the_hints_for_autoscalers_and_the_nodes_of_the_instances() {
+        let [(safe_to_evict, _), (do_not_disrupt, _)] = KEEP;
+        let spec = json!({"instances": 1, "storage": {"size": "1Gi"}, "nodeSelector": {"pool": "database"},
+            "affinity": {"nodeAffinity": {}}, "tolerations": [{"key": "database"}], "runAs": {"user": 20_000},
+            "inheritedMetadata": {"labels": {"team": "shop", "kind": "database"}},
+            "jobs": {"labels": {"kind": "batch", "app.kubernetes.io/name": "mine"}, "annotations": {safe_to_evict: "true"},
+                "nodeSelector": {"pool": "spot"}, "tolerations": [{"key": "spot"}]}});
+        let input = NewJob {
+            kind: BACKUP,
+            name: "nightly".to_owned(),
+            owner: OwnerReference::default(),
+            labels: Vec::new(),
+            cluster: &PostgresCluster::new("shop", serde_json::from_value(spec).unwrap()),
+            config: &json!({}),
+            image: "pgherd:1",
+        };
+        let job = json!(build_job(&input, build_pod(&input, Files::default()).unwrap()).unwrap());
+        let (metadata, pod) = (&job["spec"]["template"]["metadata"], &job["spec"]["template"]["spec"]);
+        assert_eq!([safe_to_evict, do_not_disrupt].map(|key| &metadata["annotations"][key]), ["true", "true"]);
+        assert_eq!(
+            ["team", "kind", keys::NAME].map(|key| &metadata["labels"][key]),
+            ["shop", "batch", "pgherd-backup"]
+        );
+        assert_eq!((&pod["nodeSelector"], &pod["affinity"]), (&json!({"pool": "spot"}), &json!(null)));
+        assert_eq!(pod["tolerations"], json!([{"key": "spot"}]));
+        assert_eq!(["runAsUser", "runAsGroup", "fsGroup"].map(|key| &pod["securityContext"][key]), [20_000; 3]);
     }
 }

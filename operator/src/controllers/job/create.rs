@@ -2,6 +2,7 @@
 
 use k8s_openapi::{api::batch::v1::Job, apimachinery::pkg::apis::meta::v1::OwnerReference};
 use kube::{Api, ResourceExt, api::PostParams};
+use pgherd_crds::names::keys;
 
 use crate::{
     context::Context,
@@ -58,8 +59,11 @@ pub async fn create_job(context: &Context, job: &Job) -> Result<bool, JobError> 
     let name = job.name_any();
     let failed = |source| JobError::Create { name: name.clone(), source };
     let api: Api<Job> = Api::namespaced(context.client.clone(), &job.namespace().unwrap_or_default());
+    let cluster = job.labels().get(keys::CLUSTER).zip(job.namespace());
+    let cluster = cluster.and_then(|(name, namespace)| context.stores.clusters.get(&namespace, name));
+    let is_assigned = context.settings.assigned_ids && cluster.is_none_or(|cluster| cluster.spec.run_as.is_none());
     context.metrics.api_writes.inc();
-    match api.create(&PostParams::default(), &fit_job(job, context.settings.assigned_ids)).await {
+    match api.create(&PostParams::default(), &fit_job(job, is_assigned)).await {
         Ok(_) => Ok(true),
         Err(kube::Error::Api(status)) if status.is_already_exists() => {
             let there = api.get_metadata_opt(&name).await.map_err(failed)?;

@@ -20,7 +20,7 @@ use super::{
 use crate::{
     context::Context,
     controllers::control_loop::{ControlLoop, RoundError},
-    kubernetes::client::watch_config,
+    kubernetes::{answers::is_gone_or_changed, client::watch_config},
 };
 
 const LOOP: ControlLoop = ControlLoop { name: "finished-jobs", object: "pod", concurrency: 4, retry_after: LOOK_AGAIN };
@@ -51,7 +51,7 @@ async fn reconcile(pod: Arc<Pod>, context: Arc<Context>) -> kube::Result<Action>
     context.metrics.api_writes.inc();
     match api.patch(&pod.name_any(), &PatchParams::default(), &Patch::Merge(&patch)).await {
         Ok(_) => tracing::info!("the work is done: what else runs in the pod has a minute to end"),
-        Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => {}
+        Err(kube::Error::Api(status)) if is_gone_or_changed(&status) => {}
         Err(error) => return Err(error),
     }
     Ok(Action::await_change())

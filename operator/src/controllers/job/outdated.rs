@@ -11,7 +11,11 @@ use kube::{
 use pgherd_crds::{BackupSchedule, PostgresCluster};
 
 use super::end::list_pods;
-use crate::{context::Context, kubernetes::owner::is_controlled_by, telemetry::error_chain};
+use crate::{
+    context::Context,
+    kubernetes::{answers::is_gone_or_changed, owner::is_controlled_by},
+    telemetry::error_chain,
+};
 
 /// The key of the Job's annotation that holds the generation of an object of this kind.
 fn name_annotation<K: Resource<DynamicType = ()>>() -> String {
@@ -65,7 +69,7 @@ pub async fn delete_outdated_jobs(context: &Context, namespace: &str, cluster: &
             Ok(_) => {
                 tracing::info!(job = name, "the Job has never run, and is replaced because its settings have changed")
             }
-            Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => {}
+            Err(kube::Error::Api(status)) if is_gone_or_changed(&status) => {}
             Err(error) => tracing::warn!(job = name, error = error_chain(&error), "failed to replace an outdated Job"),
         }
     }

@@ -49,8 +49,6 @@ pub fn build_store_pod<Config>(
     let own_account = store.credentials_secret.is_empty().then(|| names::instance_account(&input.cluster.name_any()));
     Ok(PodSpec {
         service_account_name: PodExtras::of(&input.cluster.spec).account.or(own_account),
-        // It has nothing to say to the API server.
-        automount_service_account_token: Some(false),
         ..build_pod(input, files)?
     })
 }

@@ -19,6 +19,7 @@ use crate::{
         backup::status::{NO_RECORD, Report, apply_status, build_status},
         retention_rules::is_extra,
     },
+    kubernetes::answers::is_gone_or_changed,
 };
 
 /// What a run found out about backups.
@@ -137,7 +138,7 @@ pub async fn delete_backup(context: &Context, namespace: &str, backup: &Backup) 
     context.metrics.api_writes.inc();
     match api.delete(&backup.name_any(), &params).await {
         Ok(_) => Ok(()),
-        Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => Ok(()),
+        Err(kube::Error::Api(status)) if is_gone_or_changed(&status) => Ok(()),
         Err(source) => Err(MaintenanceError::DeleteBackup { name: backup.name_any(), source }),
     }
 }

@@ -6,6 +6,7 @@ mod backups;
 #[cfg(test)]
 mod custody_tests;
 pub mod decide;
+mod kept_volume;
 pub mod retention;
 #[cfg(test)]
 mod retention_tests;
@@ -20,7 +21,7 @@ mod verification_tests;
 use std::collections::BTreeSet;
 
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use k8s_openapi::{api::batch::v1::Job, apimachinery::pkg::apis::meta::v1::OwnerReference};
 use pgherd_crds::{
     BackupSchedule, BackupScheduleStatus, Reason,
     names::keys,
@@ -31,6 +32,7 @@ pub use self::{backups::delete_backup, store_target::StoreTarget};
 use self::{
     backups::update_backups,
     decide::{Step, Task, decide, later},
+    kept_volume::warn_of_kept_volume,
     retention::RetentionTask,
     verification::VerificationTask,
 };
@@ -184,7 +186,7 @@ async fn run_task<T: Task>(
             let name = render_job_name(&round.owner.name, T::LETTER, &format!("{} {run}", round.owner.uid));
             if let Some(target) = &round.target
                 && let Some(job) = task.build_job(round, target, name, &subject)?
-                && let Err(error) = create_job(round.context, &note_generation(job, round.schedule)).await
+                && let Err(error) = start_job(round, note_generation(job, round.schedule)).await
             {
                 return Ok((
                     status,
@@ -204,4 +206,10 @@ async fn run_task<T: Task>(
             (Some(conclusion.status), Progress { condition, is_news, again: look_after(WATCH_RUN) })
         }
     })
+}
+
+async fn start_job(round: &ScheduleRound<'_>, job: Job) -> Result<(), JobError> {
+    create_job(round.context, &job).await?;
+    warn_of_kept_volume(round, &job).await;
+    Ok(())
 }

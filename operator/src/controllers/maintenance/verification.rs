@@ -133,9 +133,8 @@ impl Task for VerificationTask {
             config: &config,
             image: &image,
         };
-        let (pgherd_image, scratch) = (&round.context.settings.image, verify.scratch.unwrap_or_default());
         let bytes = target.estimate_restore(backup, find_largest_claim(round));
-        build_verification_job(&job, &target.store, pgherd_image, scratch, bytes).map(Some)
+        build_verification_job(&job, &target.store, &round.context.settings.image, verify, bytes).map(Some)
     }
 
     fn conclude(

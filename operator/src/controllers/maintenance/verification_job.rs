@@ -11,8 +11,12 @@ use k8s_openapi::{
     },
     apimachinery::pkg::api::resource::Quantity,
 };
+use kube::api::ObjectMeta;
 use pgherd_core::{agent_api::paths, quantity::parse_bytes};
-use pgherd_crds::{PostgresClusterSpec, v1alpha1::verification::Scratch};
+use pgherd_crds::{
+    PostgresClusterSpec,
+    v1alpha1::verification::{Scratch, Verify},
+};
 
 use crate::{
     commands::verification::config::VerifyJobConfig,
@@ -26,8 +30,9 @@ use crate::{
     },
     pod::{
         extensions,
-        extras::PodExtras,
+        extras::{PodExtras, inherit_labels},
         files::{OWN_STORE, empty},
+        probes::build_program_probe,
         security::build_job_container_security,
         server::{ScratchFolder, build_install_container, program},
     },
@@ -43,13 +48,13 @@ pub fn build_verification_job(
     input: &NewJob<'_, VerifyJobConfig>,
     store: &ValidatedStore,
     pgherd_image: &str,
-    scratch: Scratch,
+    verify: &Verify,
     bytes: u64,
 ) -> Result<Job, JobError> {
     let cluster = &input.cluster.spec;
     let mut files = begin_files(input.kind);
     files.add_store(OWN_STORE, store.secrets());
-    files.add_writable(build_scratch(cluster, scratch, bytes), paths::VOLUME);
+    files.add_writable(build_scratch(cluster, verify, bytes), paths::VOLUME);
     files.add_server([ScratchFolder::Socket, ScratchFolder::Temporary, ScratchFolder::SharedMemory]);
     let (extras, images) = (PodExtras::of(cluster), ExtensionImages::of(input.cluster).images);
     files.add_extensions(&images);
@@ -66,12 +71,21 @@ pub fn build_verification_job(
     };
     for container in &mut pod.containers {
         container.command = Some(vec![program()]);
+        container.liveness_probe = Some(build_program_probe(program()));
+        container.readiness_probe = Some(build_program_probe(program()));
         container.image_pull_policy = Some("IfNotPresent".to_owned());
         container.env = Some(extras.env.clone()).filter(|env| !env.is_empty());
         container.resources.clone_from(&resources);
     }
     extensions::add_containers(&mut pod, &images);
     build_expiring_job(input, pod)
+}
+
+/// The claim that the Job's pod gets for its temporary volume.
+#[must_use]
+pub fn find_scratch_claim(job: &Job) -> Option<&PersistentVolumeClaimTemplate> {
+    let volumes = job.spec.as_ref()?.template.spec.as_ref()?.volumes.as_ref()?;
+    volumes.iter().find_map(|volume| volume.ephemeral.as_ref()?.volume_claim_template.as_ref())
 }
 
 /// What is said of Jobs, or else those of the instances, so that the server has what it needs to replay; without any, little is asked for.
@@ -84,8 +98,8 @@ fn build_resources(cluster: &PostgresClusterSpec) -> ResourceRequirements {
     })
 }
 
-fn build_scratch(cluster: &PostgresClusterSpec, scratch: Scratch, bytes: u64) -> Volume {
-    if scratch == Scratch::EmptyDir {
+fn build_scratch(cluster: &PostgresClusterSpec, verify: &Verify, bytes: u64) -> Volume {
+    if verify.scratch == Some(Scratch::EmptyDir) {
         return empty("scratch", None);
     }
     let storage = &cluster.storage;
@@ -93,11 +107,13 @@ fn build_scratch(cluster: &PostgresClusterSpec, scratch: Scratch, bytes: u64) ->
     let needed = bytes.saturating_add(bytes / 4);
     let fits = parse_bytes(&storage.size).is_ok_and(|size| size >= needed);
     let size = if fits { storage.size.clone() } else { format!("{}Gi", needed.div_ceil(1 << 30)) };
+    let mut metadata = ObjectMeta::default();
+    inherit_labels(&mut metadata, &PodExtras::of(cluster).for_jobs());
     let claim = PersistentVolumeClaimTemplate {
-        metadata: None,
+        metadata: metadata.labels.is_some().then_some(metadata),
         spec: PersistentVolumeClaimSpec {
             access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
-            storage_class_name: storage.storage_class_name.clone(),
+            storage_class_name: verify.storage_class_name.clone().or_else(|| storage.storage_class_name.clone()),
             resources: Some(VolumeResourceRequirements {
                 requests: Some([("storage".to_owned(), Quantity(size))].into()),
                 limits: None,
@@ -123,7 +139,7 @@ mod tests {
         postgres_cluster::test_support::{FULL, cluster, validated},
     };
 
-    fn build(spec: &str) -> Job {
+    fn build(spec: &str, verify: &str) -> Job {
         let store = validated(FULL).store.unwrap();
         let of_cluster = ClusterLocation { store: store.config.clone(), cluster: "shop".into(), system_id: "7".into() };
         let config = VerifyJobConfig {
@@ -146,11 +162,22 @@ mod tests {
             config: &config,
             image: "registry/pg:16",
         };
-        build_verification_job(&input, &store, "registry/pgherd:dev", Scratch::default(), 1 << 30).unwrap()
+        build_verification_job(&input, &store, "registry/pgherd:dev", &yaml_serde::from_str(verify).unwrap(), 1 << 30)
+            .unwrap()
     }
 
     #[test]
     fn the_job_of_a_test_restore() {
-        insta::assert_yaml_snapshot!(build(FULL));
+        insta::assert_yaml_snapshot!(build(FULL, "{every: 7d}"));
+    }
+
+    #[test]
+    fn the_temporary_volume_has_the_class_of_the_schedule_or_else_that_of_the_cluster() {
+        for (verify, class) in [("{every: 7d}", "fast"), ("{every: 7d, storageClassName: scratch}", "scratch")] {
+            assert_eq!(
+                find_scratch_claim(&build(FULL, verify)).unwrap().spec.storage_class_name.as_deref(),
+                Some(class)
+            );
+        }
     }
 }

@@ -17,7 +17,10 @@ use super::{
         pooler_peers::with_peers,
         services::keep_balancer_class,
     },
+    claim_settings::{ClaimsMemory, apply_claim_settings},
     deletion::await_former,
+    execute::{ExecuteError, Executed},
+    lowered_limit::find_lowered_limit,
     monitoring::{MonitoringMemory, keep_monitoring},
     observe::Observed,
     observe::pooler::list_pooler_pods,
@@ -29,6 +32,7 @@ use crate::{
     clock::Now,
     context::Context,
     kubernetes::{
+        answers::is_gone,
         apply::{AppliedObjects, Applier, ApplyError},
         kept::{Keepable, Kept},
         owner::is_controlled_by,
@@ -41,6 +45,7 @@ use crate::{
 pub struct ApplyMemory {
     objects: AppliedObjects,
     sizes: SizesMemory,
+    claims: ClaimsMemory,
     monitoring: MonitoringMemory,
 }
 
@@ -57,6 +62,24 @@ pub struct Applied {
     pub warnings: Vec<ApplyProblem>,
     /// Objects that were written in this round.
     pub writes: u32,
+}
+
+impl Applied {
+    /// Adds what kept the round from changing role labels. It is only a warning while the Services select by name instead.
+    pub(super) fn note_routing(&mut self, executed: &Result<Option<Executed>, ExecuteError>) {
+        match executed {
+            Ok(Some(Executed { label_failure: Some(why), .. })) => {
+                let message = format!(
+                    "{why}; pgherd's Services select instances by name, but a Service of your own may lead to the wrong one"
+                );
+                self.warnings.insert(0, ApplyProblem::new(Reason::LabelsRefused, message));
+            }
+            Err(error @ ExecuteError::Route { .. }) => {
+                self.problems.insert(0, ApplyProblem::new(Reason::ApplyFailed, error_chain(error)));
+            }
+            _ => {}
+        }
+    }
 }
 
 /// Applies everything. Objects of somebody else and objects that are refused become problems and don't keep the others
@@ -96,6 +119,11 @@ pub async fn apply_resources(
     for budget in budgets {
         round.note(applier.apply(&stores.budgets, budget, objects).await);
     }
+    for name in [names::pdb(&cluster.name), names::primary_pdb(&cluster.name)] {
+        if budgets.iter().all(|budget| budget.name_any() != name) {
+            round.delete_own(&stores.budgets, cluster, &name).await;
+        }
+    }
     match network_policy {
         Some(policy) => round.note(applier.apply(&stores.network_policies, policy, objects).await),
         None => round.delete_own(&stores.network_policies, cluster, &names::network_policy(&cluster.name)).await,
@@ -113,6 +141,8 @@ pub async fn apply_resources(
     let (writes, problem) = apply_sizes(context, cluster, observed, &mut memory.sizes, now).await;
     applied.writes += writes;
     applied.volumes = problem;
+    applied.warnings.extend(find_lowered_limit(cluster, observed));
+    apply_claim_settings(context, cluster, &mut memory.claims, &mut applied, now).await;
     applied
 }
 
@@ -173,7 +203,7 @@ impl Round<'_> {
         match api.delete(name, &DeleteParams::background().preconditions(same_object)).await {
             Ok(_) => {}
             // The watch has not yet shown the deletion of the last round.
-            Err(kube::Error::Api(status)) if status.code == 404 => {}
+            Err(kube::Error::Api(status)) if is_gone(&status) => {}
             Err(error) => {
                 let message = format!("failed to delete the {} {name}: {}", K::kind(&()), error_chain(&error));
                 self.applied.problems.push(ApplyProblem::new(Reason::ApplyFailed, message));

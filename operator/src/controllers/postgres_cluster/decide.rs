@@ -6,6 +6,7 @@
 pub mod bootstrap;
 pub mod changes;
 pub mod memory;
+pub mod pins;
 pub mod plan;
 pub mod retirement;
 pub mod revival;

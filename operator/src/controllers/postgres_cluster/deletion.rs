@@ -22,7 +22,10 @@ use super::{observe::claim_ordinal, problem::ApplyProblem};
 use crate::{
     clock::Now,
     context::Context,
-    kubernetes::owner::{controller_reference, is_controlled_by, is_orphan_of},
+    kubernetes::{
+        answers::is_gone_or_changed,
+        owner::{controller_reference, is_controlled_by, is_orphan_of},
+    },
     telemetry::error_chain,
 };
 
@@ -125,7 +128,7 @@ pub(super) async fn keep_claims(
             return wanted;
         }
         // Somebody else has changed the claim: the watch is about to show it.
-        Some(kube::Error::Api(status)) if status.is_conflict() || status.is_not_found() => {}
+        Some(kube::Error::Api(status)) if is_gone_or_changed(&status) => {}
         Some(error) => {
             memory.tried = Some(Tried { generation, at_ms, refused: true });
             let note = format!("the volume claims do not follow spec.deletionPolicy yet: {}", error_chain(&error));

@@ -1,6 +1,8 @@
 //! Brings a changed configuration to the instances at once. A kubelet refreshes a mounted ConfigMap within a minute, or whenever the pod
 //! changes: so the pod gets an annotation.
 
+use std::time::Duration;
+
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
     Api,
@@ -9,9 +11,13 @@ use kube::{
 use pgherd_core::agent_api::InstanceConfig;
 use pgherd_crds::names::{self, keys};
 use serde_json::json;
+use tokio::time::timeout;
 
 use super::{build::config_map::INSTANCE_JSON, observe::Observed, validate::ValidatedCluster};
 use crate::{context::Context, telemetry::error_chain};
+
+/// A webhook that does not answer must not keep the round from watching the primary.
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Annotates pods whose agent has read another configuration than the ConfigMap has. Returns how many.
 pub(super) async fn deliver_config(context: &Context, cluster: &ValidatedCluster, observed: &Observed) -> u32 {
@@ -30,8 +36,20 @@ pub(super) async fn deliver_config(context: &Context, cluster: &ValidatedCluster
         let patch = json!({"metadata": {"uid": seen.uid, "annotations": {keys::CONFIG: config.revision}}});
         context.metrics.api_writes.inc();
         writes += 1;
-        if let Err(error) = api.patch_metadata(&seen.name, &PatchParams::default(), &Patch::Merge(patch)).await {
-            tracing::warn!(pod = seen.name, error = error_chain(&error), "an instance gets its configuration later");
+        let (params, patch) = (PatchParams::default(), Patch::Merge(patch));
+        match timeout(context.api_timeout(TIMEOUT), api.patch_metadata(&seen.name, &params, &patch)).await {
+            Ok(Ok(_)) => {}
+            Ok(Err(error)) => {
+                tracing::warn!(
+                    pod = seen.name,
+                    error = error_chain(&error),
+                    "an instance gets its configuration later"
+                );
+            }
+            Err(_) => {
+                tracing::warn!(pod = seen.name, "the pod was not annotated in time, and gets its configuration later");
+                break;
+            }
         }
     }
     writes

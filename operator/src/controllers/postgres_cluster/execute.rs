@@ -8,7 +8,7 @@ mod copy_source;
 mod election;
 pub mod force;
 mod in_place;
-mod pin;
+pub mod pin;
 pub mod rebuild;
 pub mod record;
 pub mod register_change;
@@ -43,6 +43,7 @@ use crate::{
     context::Context,
     kubernetes::{
         agent_client::{AgentClient, AgentClientError, OperatorIdentity},
+        pins::Pins,
         register::{RegisterError, StoredRegister},
     },
     telemetry::error_chain,
@@ -50,8 +51,8 @@ use crate::{
 
 /// After a change of the register the next round follows at once, in milliseconds.
 const AT_ONCE_MS: u64 = 100;
-/// A failover waits for its changes of labels no longer than this.
-const LABELS_BOUND: Duration = Duration::from_secs(2);
+/// A failover waits no longer than this for the Services, when it could not change the labels.
+const SERVICES_BOUND: Duration = Duration::from_secs(1);
 
 /// What was done, and what is newer than what was observed.
 #[derive(Clone, Debug, Default)]
@@ -62,6 +63,10 @@ pub struct Executed {
     pub statuses: BTreeMap<String, InstanceStatus>,
     /// Labels that were changed, by pod.
     pub roles: BTreeMap<String, Option<String>>,
+    /// The pods that the Services select by name now.
+    pub pins: Pins,
+    /// Why a label was not changed.
+    pub label_failure: Option<String>,
     /// A failover that cannot be decided.
     pub blocked: Option<Blocked>,
     /// What became of a planned change of the primary.
@@ -82,6 +87,7 @@ impl Executed {
         if self.register.is_some() {
             observed.register.clone_from(&self.register);
         }
+        observed.pins.clone_from(&self.pins);
         for pod in &mut observed.pods {
             if let Some(status) = self.statuses.get(&pod.name).filter(|status| status.pod_uid == pod.uid) {
                 pod.answer = Some(Box::new(status.clone()));
@@ -99,13 +105,13 @@ pub enum ExecuteError {
     /// The Lease could not be read or written; whether it was written may be unknown.
     #[error("failed to change the register")]
     Register(#[from] RegisterError),
-    /// A role label could not be changed.
-    #[error("failed to change the role label of {pod}")]
-    Label {
-        pod: String,
-        /// What the API server said.
+    /// Neither a role label nor the selector of a Service could be changed.
+    #[error("{label}; the Services can't select by name either")]
+    Route {
+        /// Why the label was not changed.
+        label: String,
         #[source]
-        source: Box<kube::Error>,
+        source: pin::PinError,
     },
     /// The operator's certificate for this cluster cannot be used.
     #[error("failed to make a client for the agents")]
@@ -127,6 +133,9 @@ pub(super) struct Round<'a> {
     pub(super) observed: &'a Observed,
     pub(super) agents: Arc<AgentClient>,
     pub(super) done: Executed,
+    unchanged: route::Unchanged,
+    /// The pins that this round has written, by Service. The watch may not show them yet.
+    selected: BTreeMap<String, Option<String>>,
     /// Published at the end: nobody waits for them.
     pub(super) events: Vec<(EventType, &'static str, String)>,
 }
@@ -148,9 +157,11 @@ pub async fn execute(
         requeue_after_ms: plan.requeue_after_ms,
         note: plan.note.clone(),
         blocked: plan.blocked.clone(),
+        pins: observed.pins.clone(),
         ..Executed::default()
     };
-    let mut round = Round { context, cluster, observed, agents, done, events: Vec::new() };
+    let (unchanged, selected) = (route::Unchanged::default(), BTreeMap::new());
+    let mut round = Round { context, cluster, observed, agents, done, unchanged, selected, events: Vec::new() };
     let outcome = round.act(plan, memory).await;
     round.publish_events().await;
     outcome.map(|()| round.done)
@@ -162,9 +173,9 @@ impl Round<'_> {
         if is_urgent {
             self.try_roles(&plan.roles).await;
         } else {
-            self.change_roles(&plan.roles).await?;
+            self.follow_roles(plan).await?;
         }
-        self.unpin_route().await;
+        self.unpin_route(!is_urgent).await;
         if let Some(view) = self.observed.view() {
             self.record_failover(view.register, view.admitting_primary().is_some(), memory);
         }
@@ -190,13 +201,13 @@ impl Round<'_> {
     /// Labels in a failover, which does not depend on them: a webhook for pods may have been on the very node that is lost. What keeps
     /// an old primary from acknowledging is the seal, or the end of its Lease.
     async fn try_roles(&mut self, changes: &[RoleChange]) {
-        let why = match timeout(self.context.api_timeout(LABELS_BOUND), self.change_roles(changes)).await {
+        self.label(changes).await;
+        let why = match timeout(self.context.api_timeout(SERVICES_BOUND), self.route_by_name()).await {
             Ok(Ok(())) => return,
             Ok(Err(error)) => error_chain(&error),
             Err(_) => "the API server did not answer in time".to_owned(),
         };
-        tracing::warn!(cluster = self.cluster.name, why, "role labels can't be changed; the failover goes on");
-        self.tell(EventType::Warning, "LabelsNotChanged", format!("the role labels of pods can't be changed: {why}"));
+        tracing::warn!(cluster = self.cluster.name, why, "clients can't be led elsewhere; the failover goes on");
     }
 
     /// Notes an Event about the cluster, to be published when the round has ended.

@@ -19,7 +19,7 @@ use pgherd_crds::{
 };
 
 use super::problem::ApplyProblem;
-use crate::{clock::Now, context::Context, telemetry::error_chain};
+use crate::{clock::Now, context::Context, kubernetes::answers::is_gone_or_changed, telemetry::error_chain};
 
 /// A copy counts as overdue when it should have been deleted this long ago.
 const GRACE: SignedDuration = SignedDuration::from_mins(1);
@@ -45,7 +45,7 @@ pub(super) async fn delete_if_expired(context: &Context, cluster: &PostgresClust
             true
         }
         // The cluster has changed or is gone, and the watch is about to show that.
-        Err(kube::Error::Api(status)) if status.is_conflict() || status.is_not_found() => false,
+        Err(kube::Error::Api(status)) if is_gone_or_changed(&status) => false,
         Err(error) => {
             let note = format!("the copy has expired, but can't be deleted: {}", error_chain(&error));
             tracing::warn!("{note}");

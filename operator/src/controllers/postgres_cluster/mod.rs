@@ -2,6 +2,7 @@
 
 pub mod apply;
 pub mod build;
+mod claim_settings;
 pub mod decide;
 pub mod deletion;
 pub mod deliver_config;
@@ -13,6 +14,7 @@ pub mod given_certificate;
 pub mod guard;
 pub mod hibernation;
 pub mod lost_slots;
+mod lowered_limit;
 pub mod memory;
 mod missing;
 pub mod monitoring;

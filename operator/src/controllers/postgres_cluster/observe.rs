@@ -49,6 +49,7 @@ use crate::{
     context::Context,
     kubernetes::{
         agent_client::{AgentAddress, AgentClient, AgentClientError, OperatorIdentity},
+        pins::Pins,
         register::{RegisterClient, RegisterError, StoredRegister},
     },
     pod::claims::{ClaimName, VolumeKind, is_of_kind},
@@ -78,6 +79,8 @@ pub struct Observed {
     pub asked_ms: u64,
     /// The pods that exist, by ordinal.
     pub pods: Vec<ObservedPod>,
+    /// The pods that the Services select by name.
+    pub pins: Pins,
     /// The volume claims that exist, by ordinal. Only read while there is no holder.
     pub claims: BTreeMap<u32, ObservedClaim>,
     /// The storage class of each claim that has a volume, by the claim's name.
@@ -165,6 +168,12 @@ impl Observed {
         self.pod(&holder.pod).filter(|pod| pod.uid == holder.pod_uid)
     }
 
+    /// Whether `<cluster>-rw` leads to this pod, by its label or by its name.
+    #[must_use]
+    pub fn is_routed_to(&self, pod: &ObservedPod) -> bool {
+        self.pins.selects_as_primary(&pod.name, pod.role.as_deref())
+    }
+
     /// The register and the agents' answers as the decisions of `pgherd_core` want them; none without a register.
     #[must_use]
     pub fn view(&self) -> Option<ClusterView<'_>> {
@@ -242,6 +251,7 @@ pub async fn observe(
         read_ms,
         asked_ms,
         pods,
+        pins: Pins::observe(&context.stores, &cluster.namespace, &cluster.name),
         claims,
         volumes,
         growing,

@@ -280,6 +280,7 @@ fn validated_scheduling(spec: &PostgresClusterSpec) -> Scheduling {
         affinity: spec.affinity.clone(),
         topology_spread_constraints: spec.topology_spread_constraints.clone(),
         priority_class_name: spec.priority_class_name.clone(),
+        disruption_budget: spec.disruption_budget.unwrap_or_default(),
         image_pull_secrets: spec.image_pull_secrets.iter().flatten().map(|reference| reference.name.clone()).collect(),
     }
 }

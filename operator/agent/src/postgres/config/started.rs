@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, fs, io, process::Command};
 
+use pgherd_backup::memory::observe_memory_limit;
 use pgherd_core::{
     agent_api::{InstanceConfig, InstanceSize},
     postgres::{
@@ -35,7 +36,7 @@ impl Started {
     pub(super) fn observe(layout: &Layout, config: &InstanceConfig) -> Self {
         let copies_slots =
             wants_copied_slots(&config.parameters, observe_slots(&layout.pgdata).any_logical) && is_able_to_copy();
-        Self { size: config.size, copies_slots, standby_slots: Vec::new() }
+        Self { size: fit_to_limit(config.size, observe_memory_limit()), copies_slots, standby_slots: Vec::new() }
     }
 
     /// Of the server that runs; nothing before the first start.
@@ -59,6 +60,11 @@ impl Started {
     }
 }
 
+/// A policy or an autoscaler may have given the container less memory than the spec says.
+fn fit_to_limit(size: InstanceSize, limit: Option<u64>) -> InstanceSize {
+    InstanceSize { memory: size.memory.map(|memory| memory.min(limit.unwrap_or(memory))), ..size }
+}
+
 /// The data tells the major version alone. Only asked where there is logical replication: it takes a few milliseconds.
 fn is_able_to_copy() -> bool {
     let Ok(binaries) = Binaries::observe() else { return false };
@@ -79,7 +85,7 @@ mod tests {
         let mut config = InstanceConfig::new("shop", "db", 1, Bootstrap::Initdb);
         let fit = |config: &InstanceConfig| Started::read(&layout).fit(config, None);
         assert!(!fit(&config).contains_key("shared_buffers"));
-        for (memory, expected) in [(1_u64 << 30, "256MB"), (4 << 30, "1024MB")] {
+        for (memory, expected) in [(1_u64 << 30, "256MB"), (2 << 30, "512MB")] {
             config.size.memory = Some(memory);
             Started::observe(&layout, &config).write(&layout).unwrap();
             config.size.memory = Some(64 << 30);
@@ -87,6 +93,16 @@ mod tests {
         }
         config.parameters.insert("shared_buffers".to_owned(), "1GB".to_owned());
         assert!(!fit(&config).contains_key("shared_buffers"));
+    }
+
+    #[test]
+    fn the_buffers_fit_the_real_limit_if_the_spec_names_more_memory() {
+        let folder = tempfile::tempdir().unwrap();
+        let layout = Layout { pgdata: folder.path().into(), ..Layout::pod() };
+        let mut config = InstanceConfig::new("shop", "db", 1, Bootstrap::Initdb);
+        assert_eq!(Started::observe(&layout, &config).size.memory, None);
+        config.size.memory = Some(1 << 60);
+        assert_eq!(Started::observe(&layout, &config).size.memory, observe_memory_limit());
     }
 
     #[test]

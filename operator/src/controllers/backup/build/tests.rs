@@ -48,8 +48,8 @@ fn a_job_without_a_secret_has_its_account_alone() {
         assert_eq!(mounts.collect::<Vec<_>>(), volumes);
         volumes
     };
-    assert_eq!(volumes("minio"), ["config", "tls", "object-store"]);
-    assert_eq!(volumes(""), ["config", "tls"]);
+    assert_eq!(volumes("minio"), ["config", "api-token", "tls", "object-store"]);
+    assert_eq!(volumes(""), ["config", "api-token", "tls"]);
 }
 
 #[test]

@@ -62,12 +62,28 @@ mod tests {
         let set = built.stateful_set.spec.unwrap();
         let mut of_pods = set.template.metadata.unwrap();
         assert!(of_pods.annotations.as_mut().unwrap().remove(pgherd_crds::names::keys::IMAGES).is_some());
+        assert_eq!(
+            of_pods.annotations.as_mut().unwrap().remove("kubectl.kubernetes.io/default-container").unwrap(),
+            "postgres"
+        );
         assert!(carries(&of_pods));
         assert!(!set.selector.match_labels.unwrap().contains_key("team"));
         assert_eq!(built.services.len(), 4);
         for service in built.services {
             assert!(carries(&service.metadata));
             assert!(!service.spec.unwrap().selector.unwrap().contains_key("team"));
+        }
+    }
+
+    #[test]
+    fn the_objects_that_no_client_sees_have_the_labels_too() {
+        let Resources { account, role, role_binding, config_map, budgets, network_policy, stateful_set, .. } =
+            build(&validated(CARRYING));
+        let of_budgets = budgets.into_iter().map(|budget| budget.metadata);
+        let others =
+            [account.metadata, role.metadata, role_binding.metadata, config_map.metadata, stateful_set.metadata];
+        for metadata in others.into_iter().chain(of_budgets).chain(network_policy.map(|policy| policy.metadata)) {
+            assert_eq!(metadata.labels.unwrap()["team"], "shop");
         }
     }
 

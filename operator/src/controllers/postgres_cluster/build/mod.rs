@@ -34,7 +34,7 @@ use self::{
     pooler::{PoolerResources, build_pooler},
 };
 use super::validate::{ValidatedCluster, ValidatedPooler};
-use crate::pod::files::Collision;
+use crate::pod::{extras::inherit_labels, files::Collision};
 
 /// Value of the label `app.kubernetes.io/name` on everything of a cluster.
 pub const APP_NAME: &str = "postgresql";
@@ -96,7 +96,7 @@ pub fn build_resources(input: &BuildInput<'_>) -> Result<Resources, BuildError> 
         role_binding: rbac::build_role_binding(cluster),
         config_map: config_map::build_config_map(cluster, input.replicas)?,
         services: services::build_services(cluster),
-        budgets: pdb::build_budgets(cluster, input.protect_primary),
+        budgets: pdb::build_budgets(cluster, input.protect_primary, input.live.awaits_drain),
         network_policy: network_policy::build_network_policy(cluster, input.operator_namespace, &input.live.neighbours),
         poolers: cluster.poolers.iter().map(build_pooler).collect::<Result<_, _>>()?,
         stateful_set: stateful_set::build_stateful_set(input)?,
@@ -131,13 +131,15 @@ fn selector(cluster: &str) -> LabelSelector {
 
 /// Metadata of an owned object.
 fn metadata(cluster: &ValidatedCluster, name: String) -> ObjectMeta {
-    ObjectMeta {
+    let mut metadata = ObjectMeta {
         name: Some(name),
         namespace: Some(cluster.namespace.clone()),
         labels: Some(labels(&cluster.name)),
         owner_references: Some(vec![cluster.owner.clone()]),
         ..ObjectMeta::default()
-    }
+    };
+    inherit_labels(&mut metadata, &cluster.pods);
+    metadata
 }
 
 #[cfg(test)]

@@ -34,6 +34,7 @@ use crate::{
     pod::{
         extras::{field_variable, inherit},
         files::{Collision, Files, SecretFiles, folder_of},
+        probes::{TIMEOUT_SECONDS, build_program_probe},
         security::build_container_security,
         server::{build_install_container, program},
     },
@@ -192,6 +193,7 @@ fn render_config(cluster: &ValidatedCluster, pooler: &ValidatedPooler) -> Result
 fn list_files(cluster: &ValidatedCluster, pooler: &ValidatedPooler) -> Files {
     let mut files = Files::default();
     files.add_program();
+    files.add_api_token();
     files.add_config_map("config", &pooler_name(&cluster.name, pooler.target), folder_of(paths::POOLER_CONFIG));
     let keys = ["tls.crt", "tls.key", paths::SERVER_CA, "pooler.crt", "pooler.key"];
     files.add_secret("tls", SecretFiles::required(&names::tls_secret(&cluster.name), &keys), paths::TLS);
@@ -223,6 +225,7 @@ fn build_pod(
         }]),
         volume_mounts: Some(mounts),
         resources: resources.clone(),
+        liveness_probe: Some(build_program_probe(program())),
         readiness_probe: Some(build_readiness()),
         security_context: Some(build_container_security()),
         ..Container::default()
@@ -232,6 +235,7 @@ fn build_pod(
         command: Some(vec![program(), "pooler-version".to_owned()]),
         env: None,
         ports: None,
+        liveness_probe: None,
         readiness_probe: None,
         ..container.clone()
     };
@@ -251,5 +255,10 @@ fn build_pod(
 
 fn build_readiness() -> Probe {
     let port = IntOrString::String(POSTGRES_PORT_NAME.to_owned());
-    Probe { tcp_socket: Some(TCPSocketAction { port, host: None }), period_seconds: Some(2), ..Probe::default() }
+    Probe {
+        tcp_socket: Some(TCPSocketAction { port, host: None }),
+        period_seconds: Some(2),
+        timeout_seconds: Some(TIMEOUT_SECONDS),
+        ..Probe::default()
+    }
 }

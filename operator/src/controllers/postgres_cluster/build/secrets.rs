@@ -59,9 +59,7 @@ pub fn build_app_secret(cluster: &ValidatedCluster, role: &AppRole, ca: &str) ->
         ca,
     });
     let data = keys.into_iter().map(|(key, value)| (key, value.into_bytes())).collect();
-    let mut secret = build_secret(cluster, names::app_secret(&cluster.name), "kubernetes.io/basic-auth", &data);
-    inherit_untracked(&mut secret.metadata, &cluster.pods);
-    secret
+    build_secret(cluster, names::app_secret(&cluster.name), "kubernetes.io/basic-auth", &data)
 }
 
 /// `<cluster>-ca`: never mounted.
@@ -80,6 +78,7 @@ fn build_secret(cluster: &ValidatedCluster, name: String, type_: &str, data: &Se
     let data: BTreeMap<String, ByteString> =
         data.iter().map(|(key, value)| (key.clone(), ByteString(value.clone()))).collect();
     // Whether it goes with the cluster is decided apart from its content: `controllers/roles/owners.rs`.
-    let metadata = ObjectMeta { owner_references: None, ..metadata(cluster, name) };
+    let mut metadata = ObjectMeta { owner_references: None, ..metadata(cluster, name) };
+    inherit_untracked(&mut metadata, &cluster.pods);
     Secret { metadata, type_: Some(type_.to_owned()), data: Some(data), ..Secret::default() }
 }

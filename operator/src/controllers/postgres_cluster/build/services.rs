@@ -11,7 +11,7 @@ use kube::{ResourceExt, api::ObjectMeta};
 use pgherd_core::agent_api::AGENT_PORT;
 pub use pgherd_core::agent_api::POSTGRES_PORT;
 use pgherd_crds::{
-    names::{ROLE_PRIMARY, ROLE_REPLICA, keys, pods_service, r_service, ro_service, rw_service},
+    names::{MANAGER, ROLE_PRIMARY, ROLE_REPLICA, keys, pods_service, r_service, ro_service, rw_service},
     v1alpha1::postgres_cluster::{ServiceTemplate, ServiceType, TrafficPolicy},
 };
 
@@ -19,7 +19,10 @@ use super::{
     inherited::{inherited, inherited_metadata},
     metadata, selector_labels,
 };
-use crate::controllers::postgres_cluster::validate::ValidatedCluster;
+use crate::{
+    controllers::postgres_cluster::validate::ValidatedCluster,
+    kubernetes::pins::{Pins, find_pin, set_pin},
+};
 
 /// Its name in pods and Services.
 pub const POSTGRES_PORT_NAME: &str = "postgres";
@@ -42,8 +45,10 @@ fn build_client_service(
     role: Option<&str>,
     template: Option<&ServiceTemplate>,
 ) -> Service {
+    // Some platforms refuse two Services with the same selector. So `-r` differs from `-pods` by a label that every instance has.
+    let (key, value) = role.map_or((keys::MANAGED_BY, MANAGER), |role| (keys::ROLE, role));
     let mut selector = selector_labels(&cluster.name);
-    selector.extend(role.map(|role| (keys::ROLE.to_owned(), role.to_owned())));
+    selector.insert(key.to_owned(), value.to_owned());
     let template = template.cloned().unwrap_or_default();
     let type_ = match template.type_.unwrap_or_default() {
         ServiceType::ClusterIp => "ClusterIP",
@@ -66,12 +71,23 @@ fn build_client_service(
     Service { metadata: inherited(own, cluster), spec: Some(spec), ..Service::default() }
 }
 
-/// Where the live Service leads to another cluster it goes on doing so: `spec.migration` of that one decides.
-pub fn keep_leading(service: &mut Service, live: Option<&Service>) {
-    let Some(target) = live.and_then(|live| live.labels().get(keys::LEADS_TO)) else { return };
+/// Where the live Service leads to another cluster it goes on doing so, and that cluster decides. Returns whether it does.
+pub fn keep_leading(service: &mut Service, live: Option<&Service>) -> bool {
+    let Some(target) = live.and_then(|live| live.labels().get(keys::LEADS_TO)) else { return false };
     service.labels_mut().insert(keys::LEADS_TO.to_owned(), target.clone());
     if let Some(selector) = service.spec.as_mut().and_then(|spec| spec.selector.as_mut()) {
         selector.insert(keys::CLUSTER.to_owned(), target.clone());
+    }
+    set_pin(service, live.and_then(find_pin));
+    true
+}
+
+/// A Service that selects a pod by its name goes on doing so.
+pub fn keep_pin(service: &mut Service, cluster: &str, pins: &Pins) {
+    if service.name_any() == rw_service(cluster) {
+        set_pin(service, pins.primary.as_ref());
+    } else if service.name_any() == ro_service(cluster) {
+        set_pin(service, pins.replica.as_ref());
     }
 }
 
@@ -142,6 +158,17 @@ mod tests {
     fn build(template: &str) -> Service {
         let spec = format!("{{instances: 1, storage: {{size: 1Gi}}, services: {{rw: {{{template}}}}}}}");
         build_services(&validated(&spec)).remove(0)
+    }
+
+    #[test]
+    fn no_two_services_have_the_same_selector_and_each_selects_only_by_labels_that_older_pods_have() {
+        let services = build_services(&validated("{instances: 1, storage: {size: 1Gi}}"));
+        let selectors: Vec<_> = services.into_iter().map(|service| service.spec.unwrap().selector.unwrap()).collect();
+        let of_pods = crate::controllers::postgres_cluster::build::labels("shop");
+        for (index, selector) in selectors.iter().enumerate() {
+            assert!(!selectors[..index].contains(selector), "{selector:?}");
+            assert!(selector.iter().all(|(key, value)| key == keys::ROLE || of_pods.get(key) == Some(value)));
+        }
     }
 
     #[test]

@@ -132,7 +132,7 @@ fn everything_is_controlled_by_the_cluster_and_labelled() {
 /// `minAvailable` of the replicas' budget and of the primary's.
 fn available(instances: u32, protect_primary: bool) -> [i32; 2] {
     let cluster = validated(&format!("{{instances: {instances}, storage: {{size: 1Gi}}}}"));
-    let budgets = pdb::build_budgets(&cluster, protect_primary);
+    let budgets = pdb::build_budgets(&cluster, protect_primary, false);
     let number = |at: usize| match budgets[at].spec.clone().unwrap().min_available.unwrap() {
         k8s_openapi::apimachinery::pkg::util::intstr::IntOrString::Int(number) => number,
         text => panic!("{text:?}"),

@@ -78,10 +78,13 @@ fn decide_role(observed: &Observed, pod: &ObservedPod) -> Option<&'static str> {
         // An agent that does not answer the operator is no reason to unroute: its Lease says whether it serves.
         let in_force = register.is_some_and(|register| !register.state().is_term_over());
         let serves = observed.admitting_primary().is_some();
-        let keeps = pod.role.as_deref() == Some(ROLE_PRIMARY) && in_force;
+        let keeps = (pod.role.as_deref() == Some(ROLE_PRIMARY) || observed.is_routed_to(pod)) && in_force;
         return (serves || keeps).then_some(ROLE_PRIMARY);
     }
-    let as_before = (pod.role.as_deref() == Some(ROLE_REPLICA)).then_some(ROLE_REPLICA);
+    // While the Service selects a replica by name, the labels of the others may be out of date.
+    let was_replica =
+        observed.pins.replica.as_ref().map_or(pod.role.as_deref() == Some(ROLE_REPLICA), |name| *name == pod.name);
+    let as_before = was_replica.then_some(ROLE_REPLICA);
     match pod.status() {
         Some(status) if status.phase == Phase::Replica && status.postgres_up && !status.is_primary => {
             Some(ROLE_REPLICA)

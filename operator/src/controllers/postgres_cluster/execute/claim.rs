@@ -105,11 +105,14 @@ impl Round<'_> {
     /// Leads clients to the winner, and away from the old primary.
     async fn route(&mut self, change: &RoleChange, former: FormerPrimary) -> Result<(), ExecuteError> {
         let before = self.find_routed(change);
-        if former == FormerPrimary::MayRun && !before.is_empty() {
+        let must_leave = former == FormerPrimary::MayRun && !before.is_empty();
+        if must_leave || self.done.pins.primary.is_some() {
             self.pin_route(&change.pod).await;
-            self.try_roles(&before).await;
         }
-        self.change_role(change).await?;
+        if must_leave {
+            self.label(&before).await;
+        }
+        self.label(std::slice::from_ref(change)).await;
         self.change_roles(&before).await
     }
 

@@ -6,10 +6,7 @@ use pgherd_core::{
     cluster::register::{CandidateVerdict, FailoverKind, Register},
     postgres::content::PAGE_BYTES,
 };
-use pgherd_crds::{
-    names::ROLE_PRIMARY,
-    v1alpha1::postgres_cluster::{FailoverCandidate, LastFailover},
-};
+use pgherd_crds::v1alpha1::postgres_cluster::{FailoverCandidate, LastFailover};
 
 use super::Round;
 use crate::controllers::postgres_cluster::decide::{AwaitedWinner, Memory};
@@ -35,14 +32,14 @@ impl Round<'_> {
         }
     }
 
-    /// The holder has its label, from this round or from before.
+    /// `<cluster>-rw` leads to the holder, from this round or from before.
     fn is_routed(&self, register: &Register) -> bool {
         let Some(holder) = &register.holder else { return false };
         let label = match self.done.roles.get(&holder.pod) {
             Some(role) => role.as_deref(),
             None => self.observed.pod(&holder.pod).and_then(|pod| pod.role.as_deref()),
         };
-        label == Some(ROLE_PRIMARY)
+        self.done.pins.selects_as_primary(&holder.pod, label)
     }
 }
 

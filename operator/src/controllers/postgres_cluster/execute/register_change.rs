@@ -3,7 +3,7 @@
 use pgherd_core::cluster::register::{LeaseView, Register};
 
 use super::{AT_ONCE_MS, ExecuteError, Round};
-use crate::kubernetes::register::{RegisterClient, StoredRegister, WriteOutcome};
+use crate::kubernetes::register::{RegisterClient, StoredRegister, WriteOutcome, build_lease};
 
 impl Round<'_> {
     pub(super) fn registers(&self) -> RegisterClient {
@@ -14,8 +14,8 @@ impl Round<'_> {
     /// that a claim is new.
     pub(super) async fn create_register(&mut self) -> Result<(), ExecuteError> {
         self.context.metrics.api_writes.inc();
-        let (cluster, owner) = (&self.cluster.name, self.cluster.owner.clone());
-        let outcome = self.registers().create(cluster, owner, &Register::default(), &self.cluster.timings).await?;
+        let lease = build_lease(&self.cluster.owner, &self.cluster.pods.labels, &self.cluster.timings)?;
+        let outcome = self.registers().create(&lease).await?;
         if let WriteOutcome::Written(stored) = outcome {
             self.done.register = Some(*stored);
         }

@@ -19,7 +19,7 @@ use tokio::time::sleep;
 use super::Round;
 use crate::{
     controllers::postgres_cluster::decide::changes::{Answer, Request},
-    kubernetes::watched::Watched,
+    kubernetes::{answers::is_denial, watched::Watched},
     telemetry::error_chain,
 };
 
@@ -104,6 +104,13 @@ impl Round<'_> {
         let api: Api<Watched<PostgresCluster>> = Api::namespaced(self.context.client.clone(), &self.cluster.namespace);
         match api.patch(&self.cluster.name, &PatchParams::default(), &patch).await {
             Ok(_) => Some(true),
+            Err(kube::Error::Api(status)) if is_denial(&status) => {
+                let note =
+                    format!("{} waits, because pgherd may not remove that annotation: {}", request.key, status.message);
+                let about = &self.cluster.reference;
+                self.context.recorder.publish(about, EventType::Warning, "RequestNotRemoved", "Failover", &note).await;
+                None
+            }
             // The test failed.
             Err(kube::Error::Api(status)) if status.is_invalid() || status.is_not_found() || status.is_conflict() => {
                 Some(false)

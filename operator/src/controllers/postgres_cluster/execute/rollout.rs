@@ -15,6 +15,7 @@ use crate::{
         decide::changes::{PodResize, PodRestart, rollout::RolloutMemory},
         observe::pod::REVISION_LABEL,
     },
+    kubernetes::answers::is_gone_or_changed,
     telemetry::error_chain,
 };
 
@@ -68,7 +69,7 @@ impl Round<'_> {
         self.context.metrics.api_writes.inc();
         match api.delete(&self.cluster.name, &params).await {
             Ok(_) => tracing::info!(cluster = self.cluster.name, "the StatefulSet is made anew for other volumes"),
-            Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => {}
+            Err(kube::Error::Api(status)) if is_gone_or_changed(&status) => {}
             Err(error) => {
                 let error = error_chain(&error);
                 self.tell(

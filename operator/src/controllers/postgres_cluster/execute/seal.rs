@@ -162,7 +162,7 @@ impl Round<'_> {
         let observed = self.observed.pod(pod).filter(|pod| pod.role.as_deref() == Some(ROLE_PRIMARY));
         let Some(observed) = observed else { return };
         let change = RoleChange { pod: observed.name.clone(), uid: observed.uid.clone(), role: None };
-        if let Err(error) = self.patch_role(&change).await {
+        if let Err(error) = self.patch_role_briefly(&change).await {
             tracing::warn!(pod, error = error_chain(&error), "failed to remove the label of an old primary");
         }
     }

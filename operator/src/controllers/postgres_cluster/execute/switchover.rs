@@ -13,8 +13,13 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{AT_ONCE_MS, ExecuteError, Round};
 use crate::{
-    controllers::postgres_cluster::decide::{Memory, RoleChange, changes::SwitchoverStep, routing::decide_unrouted},
+    controllers::postgres_cluster::decide::{
+        Memory, RoleChange,
+        changes::{Request, SwitchoverStep},
+        routing::decide_unrouted,
+    },
     kubernetes::register::StoredRegister,
+    telemetry::error_chain,
 };
 
 /// How often the register is read while the holder stops, and whenever a watch shows a change.
@@ -35,6 +40,10 @@ impl Round<'_> {
                     && !self.request_stands(request).await
                 {
                     return Ok(());
+                }
+                // Once the primary has stopped, a route that can't move is an outage.
+                if let Err(error) = self.rehearse_route().await {
+                    return self.hold_back(request.as_ref(), error).await;
                 }
                 if self.replace_if_same(seen, register).await?.is_none() {
                     return Ok(());
@@ -67,6 +76,16 @@ impl Round<'_> {
                 Ok(())
             }
         }
+    }
+
+    /// A user's request is refused if the answer is final. Otherwise the next round tries again.
+    async fn hold_back(&mut self, request: Option<&Request>, error: ExecuteError) -> Result<(), ExecuteError> {
+        let is_final = matches!(&error, ExecuteError::Route { source, .. } if source.is_refusal());
+        let Some(request) = request.filter(|_| is_final) else { return Err(error) };
+        if self.drop_request(request).await == Some(true) {
+            self.refuse(request, &format!("clients would not reach the new primary: {}", error_chain(&error)));
+        }
+        Ok(())
     }
 
     fn tell_begun(&mut self, status: &SwitchoverStatus) {

@@ -176,7 +176,10 @@ pub(super) fn client(api: &Arc<Mutex<Api>>) -> Client {
             let (parts, body) = request.into_parts();
             let bytes = body.collect().await.unwrap().to_bytes();
             let body = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
-            let (code, answer) = api.lock().unwrap().ask(&parts.method, parts.uri.path(), body);
+            let (code, answer) = match parts.uri.query().is_some_and(|query| query.contains("dryRun")) {
+                true => (200, json!({"apiVersion": "v1", "kind": "Pod", "metadata": {}})),
+                false => api.lock().unwrap().ask(&parts.method, parts.uri.path(), body),
+            };
             let response =
                 Response::builder().status(code).body(Body::from(serde_json::to_vec(&answer).unwrap())).unwrap();
             Ok::<_, std::convert::Infallible>(response)

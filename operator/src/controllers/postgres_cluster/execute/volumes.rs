@@ -16,6 +16,7 @@ use crate::{
         guard::{Guard, KeepError},
         observe::{ObservedPod, volumes::Claim},
     },
+    kubernetes::answers::is_gone,
     telemetry::error_chain,
 };
 
@@ -55,7 +56,7 @@ impl Round<'_> {
         self.context.metrics.api_writes.inc();
         match api.delete(name, &DeleteParams::default()).await {
             Ok(_) => Ok(()),
-            Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
+            Err(kube::Error::Api(status)) if is_gone(&status) => Ok(()),
             Err(error) => Err(KeepError::Delete(name.to_owned(), Box::new(error))),
         }
     }

@@ -40,7 +40,7 @@ use crate::{
         },
         validate::ValidatedCluster,
     },
-    kubernetes::{agent_client::OperatorIdentity, register::StoredRegister},
+    kubernetes::{agent_client::OperatorIdentity, pins::Pins, register::StoredRegister},
     pod::ids::are_assigned,
     telemetry::error_chain,
 };
@@ -106,7 +106,13 @@ impl Round<'_> {
         }
         let executed: Result<Option<Executed>, ExecuteError> =
             if cluster.suspended { Ok(None) } else { self.execute(&plan, &observed, memory).await.map(Some) };
+        // Applying must not take back a selector that this round has set.
+        observed.pins = match &executed {
+            Ok(Some(executed)) => executed.pins.clone(),
+            _ => Pins::observe(&context.stores, &cluster.namespace, &cluster.name),
+        };
         let mut applied = self.apply(&plan, &observed, memory).await?;
+        applied.note_routing(&executed);
         apply_note(context, self.object, cluster, &observed, &mut applied).await;
         applied.warnings.extend(warn_if_overdue(context, self.object, now));
         tell_lost_slots(context, cluster, &observed, &mut memory.slots).await;
@@ -195,8 +201,12 @@ impl Round<'_> {
             live: Live {
                 stateful_set,
                 services: context.stores.services.of_cluster(&cluster.namespace, &cluster.name),
+                pins: observed.pins.clone(),
                 accounts: observed.pods.iter().filter_map(|pod| pod.account.as_ref()).collect(),
                 blocks_evictions: blocks_evictions(cluster, observed),
+                awaits_drain: observed.draining.as_ref().is_some_and(|draining| {
+                    observed.pods.iter().filter_map(|pod| pod.node.as_ref()).all(|node| !draining.contains(node))
+                }),
                 neighbours: observe_neighbours(&context.stores, cluster),
                 are_ids_assigned: are_assigned(
                     context.settings.assigned_ids,

@@ -53,6 +53,7 @@ fn volumes_grow_by_a_quarter_once_one_is_used_to_four_fifths_and_stop_at_the_lim
         bytes: 10 * GI,
         max_bytes: limit.map(|limit| limit * GI),
         class: None,
+        claims: Default::default(),
     };
     let room = |size: u64, used: u64| VolumeRoom {
         size: size * GI / 100 * 97,
@@ -73,7 +74,13 @@ fn volumes_grow_by_a_quarter_once_one_is_used_to_four_fifths_and_stop_at_the_lim
 
 #[test]
 fn four_changes_in_a_day_make_a_volume_ten_times_as_large() {
-    let storage = ValidatedStorage { size: "8Gi".to_owned(), bytes: 8 * GI, max_bytes: Some(200 * GI), class: None };
+    let storage = ValidatedStorage {
+        size: "8Gi".to_owned(),
+        bytes: 8 * GI,
+        max_bytes: Some(200 * GI),
+        class: None,
+        claims: Default::default(),
+    };
     let (mut size, mut recent) = (8, None);
     for expected in [10, 20, 40, 80] {
         // The second round sees the same claim: the watch is behind.

@@ -1,7 +1,6 @@
 //! When clients could write, over the rounds. It is for the status alone: no decision reads it.
 
 use jiff::Timestamp;
-use pgherd_crds::names::ROLE_PRIMARY;
 
 use crate::{clock::Now, controllers::postgres_cluster::observe::Observed};
 
@@ -50,7 +49,7 @@ impl Availability {
             *self = Self::default();
             return;
         }
-        let routed = observed.holder_pod().filter(|pod| pod.role.as_deref() == Some(ROLE_PRIMARY));
+        let routed = observed.holder_pod().filter(|pod| observed.is_routed_to(pod));
         let known = self.endpoint.take();
         self.endpoint = routed.filter(|pod| pod.ready).map(|pod| {
             known

@@ -10,7 +10,6 @@ use pgherd_core::{
 };
 use pgherd_crds::{
     Reason,
-    names::ROLE_PRIMARY,
     v1alpha1::{
         conditions::PRIMARY_AVAILABLE,
         postgres_cluster::{
@@ -116,7 +115,7 @@ impl StatusInput<'_> {
     pub(super) fn primary_available(&self) -> bool {
         let (Some(register), Some(pod)) = (self.observed.register(), self.observed.holder_pod()) else { return false };
         let in_force = !register.state().is_term_over() && self.lease_is_fresh();
-        if !in_force || pod.role.as_deref() != Some(ROLE_PRIMARY) {
+        if !in_force || !self.observed.is_routed_to(pod) {
             return false;
         }
         let slow_primary = pod.status().filter(|status| status.phase == Phase::Primary && status.term == register.term);

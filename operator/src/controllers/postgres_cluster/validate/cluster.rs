@@ -16,7 +16,7 @@ use pgherd_crds::{
     PostgresCluster, PostgresClusterStatus,
     names::keys,
     v1alpha1::{
-        postgres_cluster::{ReplicaSource, Services, SynchronousMode, WritesGo},
+        postgres_cluster::{DisruptionBudget, ReplicaSource, Services, SynchronousMode, WritesGo},
         role::ClusterRole,
     },
 };
@@ -27,7 +27,7 @@ use super::{
     former_retirement::FormerRetirement,
 };
 use crate::context::declared_script::DeclaredScript;
-use crate::pod::{extras::PodExtras, files::StoreSecrets};
+use crate::pod::{claims::ClaimSettings, extras::PodExtras, files::StoreSecrets};
 
 /// A cluster whose spec makes sense. Everything behind validation works on this alone.
 #[derive(Clone, Debug, PartialEq)]
@@ -230,6 +230,7 @@ pub struct ValidatedStorage {
     pub max_bytes: Option<u64>,
     /// Its class; none for the default.
     pub class: Option<String>,
+    pub claims: ClaimSettings,
 }
 
 /// Where instances may run.
@@ -245,6 +246,8 @@ pub struct Scheduling {
     pub topology_spread_constraints: Option<Vec<TopologySpreadConstraint>>,
     pub priority_class_name: Option<String>,
     pub image_pull_secrets: Vec<String>,
+    /// Which evictions are held back.
+    pub disruption_budget: DisruptionBudget,
 }
 
 /// Why a cluster keeps instances that its spec no longer asks for.

@@ -3,13 +3,17 @@
 use std::collections::BTreeMap;
 
 use pgherd_core::quantity::parse_duration;
-use pgherd_crds::{PostgresClusterSpec, v1alpha1::postgres_cluster::Services};
+use pgherd_crds::{
+    PostgresClusterSpec,
+    names::keys,
+    v1alpha1::postgres_cluster::{Services, Storage},
+};
 
 use super::{
     Problems, ValidatedCluster,
     sources::{check_env, check_files},
 };
-use crate::pod::extras::PodExtras;
+use crate::pod::{claims::ClaimSettings, extras::PodExtras, tracking::is_tracking};
 
 impl PodExtras {
     /// Those of a spec, without what is wrong in it: Jobs are made as long as there is a cluster, and the cluster's status names the rest.
@@ -35,12 +39,8 @@ const MAX_ANNOTATIONS: usize = 128 * 1024;
 /// Checks them.
 pub(super) fn validate_pods(spec: &PostgresClusterSpec, problems: &mut Problems) -> PodExtras {
     let inherited = spec.inherited_metadata.as_ref();
-    let field = "spec.inheritedMetadata.labels";
-    let mut labels = inherited.and_then(|inherited| inherited.labels.clone()).unwrap_or_default();
-    labels.retain(|key, value| {
-        let fault = find_owned(key).or_else(|| find_key_fault(key)).or_else(|| find_value_fault(value));
-        keep(fault, field, key, problems)
-    });
+    let labels = inherited.and_then(|inherited| inherited.labels.clone()).unwrap_or_default();
+    let labels = check_labels(labels, "spec.inheritedMetadata.labels", problems);
     let field = "spec.inheritedMetadata.annotations";
     let annotations = inherited.and_then(|inherited| inherited.annotations.clone()).unwrap_or_default();
     let annotations = check_annotations(annotations, field, find_owned, problems);
@@ -48,6 +48,10 @@ pub(super) fn validate_pods(spec: &PostgresClusterSpec, problems: &mut Problems)
     let of_account = spec.service_account.as_ref().and_then(|account| account.annotations.clone()).unwrap_or_default();
     let account_annotations = check_annotations(of_account, field, |_| None, problems);
     let account = spec.service_account.as_ref().and_then(|account| account.name.clone());
+    let jobs = spec.jobs.clone().unwrap_or_default();
+    if spec.run_as.is_some_and(|ids| ids.user == 0 || ids.group == Some(0)) {
+        problems.add("spec.runAs", "must not name root: choose IDs from 1 on");
+    }
     PodExtras {
         labels,
         annotations,
@@ -55,7 +59,54 @@ pub(super) fn validate_pods(spec: &PostgresClusterSpec, problems: &mut Problems)
         files: check_files(spec, problems),
         account,
         account_annotations,
+        job_labels: check_labels(jobs.labels.unwrap_or_default(), "spec.jobs.labels", problems),
+        job_annotations: check_annotations(
+            jobs.annotations.unwrap_or_default(),
+            "spec.jobs.annotations",
+            find_owned,
+            problems,
+        ),
+        run_as: spec.run_as,
     }
+}
+
+/// What the claims of a volume carry. `field` is the one that holds `storage`.
+pub(super) fn validate_claims(field: &str, storage: &Storage, problems: &mut Problems) -> ClaimSettings {
+    let mut check = |entries: &Option<BTreeMap<String, String>>, field: String| {
+        let mut entries = entries.clone().unwrap_or_default();
+        entries.retain(|key, _| keep(find_claim_fault(key), &field, key, problems));
+        (entries, field)
+    };
+    let (labels, of_labels) = check(&storage.labels, format!("{field}.labels"));
+    let (annotations, of_annotations) = check(&storage.annotations, format!("{field}.annotations"));
+    ClaimSettings {
+        labels: check_labels(labels, &of_labels, problems),
+        annotations: check_annotations(annotations, &of_annotations, find_owned, problems),
+        attributes_class: storage.volume_attributes_class_name.clone(),
+    }
+}
+
+fn find_claim_fault(key: &str) -> Option<String> {
+    if is_tracking(key) {
+        return Some("would let a GitOps tool delete the volumes: choose another key".to_owned());
+    }
+    let is_of_binding = ["pv.kubernetes.io/", "volume.kubernetes.io/", "volume.beta.kubernetes.io/"]
+        .iter()
+        .any(|it| key.starts_with(it));
+    (is_of_binding || [keys::NAME, keys::MANAGED_BY].contains(&key))
+        .then(|| "is set by pgherd or Kubernetes: choose another key".to_owned())
+}
+
+fn check_labels(
+    mut labels: BTreeMap<String, String>,
+    field: &str,
+    problems: &mut Problems,
+) -> BTreeMap<String, String> {
+    labels.retain(|key, value| {
+        let fault = find_owned(key).or_else(|| find_key_fault(key)).or_else(|| find_value_fault(value));
+        keep(fault, field, key, problems)
+    });
+    labels
 }
 
 /// The Services for clients, without annotations that can't be had.

@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::ResourceRequirements;
 use pgherd_core::quantity::parse_bytes;
 use pgherd_crds::{PostgresClusterSpec, v1alpha1::postgres_cluster::Storage};
 
-use super::{Problems, ValidatedStorage};
+use super::{Problems, ValidatedStorage, pods::validate_claims};
 use crate::kubernetes::resources::find_crossed;
 
 const MEBIBYTE: u64 = 1 << 20;
@@ -22,7 +22,13 @@ pub(super) fn validate_storage(field: &str, storage: &Storage, problems: &mut Pr
     if max_bytes.is_some_and(|limit| limit < bytes) {
         problems.add(&of_limit, format!("must be at least {of_size} ({})", storage.size));
     }
-    ValidatedStorage { size: storage.size.clone(), bytes, max_bytes, class: storage.storage_class_name.clone() }
+    ValidatedStorage {
+        size: storage.size.clone(),
+        bytes,
+        max_bytes,
+        class: storage.storage_class_name.clone(),
+        claims: validate_claims(field, storage, problems),
+    }
 }
 
 pub(super) fn check_resources(field: &str, resources: Option<&ResourceRequirements>, problems: &mut Problems) {

@@ -8,13 +8,19 @@ use k8s_openapi::{
     apimachinery::pkg::api::resource::Quantity,
 };
 use kube::{ResourceExt, api::ObjectMeta};
+use pgherd_crds::names::keys;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use crate::{
     controllers::postgres_cluster::{
         build::labels,
         validate::{ValidatedCluster, ValidatedStorage},
     },
-    pod::{claims::VolumeKind, tracking::inherit_untracked},
+    pod::{
+        claims::{ClaimSettings, VolumeKind},
+        tracking::inherit_untracked,
+    },
 };
 
 /// The volumes that an instance is to have.
@@ -27,15 +33,14 @@ pub fn wanted_volumes(cluster: &ValidatedCluster) -> impl Iterator<Item = (Volum
 #[must_use]
 pub fn build_claim_templates(cluster: &ValidatedCluster) -> Vec<PersistentVolumeClaim> {
     let build = |(kind, storage): (VolumeKind, &ValidatedStorage)| {
-        let labels = Some(labels(&cluster.name));
-        let mut metadata = ObjectMeta { name: Some(kind.name().to_owned()), labels, ..ObjectMeta::default() };
-        inherit_untracked(&mut metadata, &cluster.pods);
+        let metadata = build_claim_metadata(cluster, kind, &storage.claims);
         let size = Quantity(storage.size.clone());
         PersistentVolumeClaim {
             metadata,
             spec: Some(PersistentVolumeClaimSpec {
                 access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
                 storage_class_name: storage.class.clone(),
+                volume_attributes_class_name: storage.claims.attributes_class.clone(),
                 resources: Some(VolumeResourceRequirements {
                     requests: Some([("storage".to_owned(), size)].into()),
                     limits: None,
@@ -46,6 +51,39 @@ pub fn build_claim_templates(cluster: &ValidatedCluster) -> Vec<PersistentVolume
         }
     };
     wanted_volumes(cluster).map(build).collect()
+}
+
+/// The keys that the spec has put on a claim. The claim keeps this list, so that a key can be removed when it leaves the spec.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ClaimKeys {
+    pub labels: Vec<String>,
+    pub annotations: Vec<String>,
+}
+
+impl ClaimKeys {
+    /// Empty if the claim has no readable list.
+    #[must_use]
+    pub fn of(claim: &PersistentVolumeClaim) -> Self {
+        claim.annotations().get(keys::CLAIM_KEYS).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+    }
+}
+
+fn build_claim_metadata(cluster: &ValidatedCluster, kind: VolumeKind, settings: &ClaimSettings) -> ObjectMeta {
+    let mut extras = cluster.pods.clone();
+    extras.labels.extend(settings.labels.clone());
+    extras.annotations.extend(settings.annotations.clone());
+    let noted = ClaimKeys {
+        labels: settings.labels.keys().cloned().collect(),
+        annotations: settings.annotations.keys().cloned().collect(),
+    };
+    if noted != ClaimKeys::default() {
+        extras.annotations.insert(keys::CLAIM_KEYS.to_owned(), json!(noted).to_string());
+    }
+    let labels = Some(labels(&cluster.name));
+    let mut metadata = ObjectMeta { name: Some(kind.name().to_owned()), labels, ..ObjectMeta::default() };
+    inherit_untracked(&mut metadata, &extras);
+    metadata
 }
 
 /// Makes what was built one that the live StatefulSet can be changed to: with its claim templates, and without a mount that they have no volume for.
@@ -83,6 +121,7 @@ fn without_defaults(live: &PersistentVolumeClaim) -> PersistentVolumeClaim {
     let spec = live.spec.as_ref().map(|spec| PersistentVolumeClaimSpec {
         access_modes: spec.access_modes.clone(),
         storage_class_name: spec.storage_class_name.clone(),
+        volume_attributes_class_name: spec.volume_attributes_class_name.clone(),
         resources: spec.resources.clone(),
         ..PersistentVolumeClaimSpec::default()
     });

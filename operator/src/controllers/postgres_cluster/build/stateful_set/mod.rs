@@ -32,6 +32,9 @@ use crate::{
     },
 };
 
+/// The annotation by which kubectl chooses a container.
+const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
+
 /// The StatefulSet.
 pub fn build_stateful_set(input: &BuildInput<'_>) -> Result<StatefulSet, BuildError> {
     let cluster = input.cluster;
@@ -39,6 +42,9 @@ pub fn build_stateful_set(input: &BuildInput<'_>) -> Result<StatefulSet, BuildEr
     inherit(&mut of_pods, &cluster.pods);
     let images = format!("{},{}", input.pgherd_image, cluster.image);
     of_pods.annotations.get_or_insert_default().insert(keys::IMAGES.to_owned(), images);
+    // A policy may inject another container before it, which a plain `kubectl exec` would choose.
+    let default_container = of_pods.annotations.get_or_insert_default().entry(DEFAULT_CONTAINER.to_owned());
+    default_container.or_insert_with(|| containers::CONTAINER.to_owned());
     if let Some(restarted_at) = input.restarted_at {
         of_pods.annotations.get_or_insert_default().insert(keys::RESTART.to_owned(), restarted_at.to_owned());
     }
@@ -103,11 +109,11 @@ pub fn build_base_pod_spec(cluster: &ValidatedCluster, labels: &BTreeMap<String,
     let scheduling = &cluster.scheduling;
     let pull_secrets = |name: &String| LocalObjectReference { name: name.clone() };
     PodSpec {
-        automount_service_account_token: Some(true),
+        automount_service_account_token: Some(false),
         enable_service_links: Some(false),
         // A smart stop: checkpoint, the last WAL to the archive and to the replicas.
         termination_grace_period_seconds: Some(GRACE_PERIOD_SECONDS.into()),
-        security_context: Some(build_server_pod_security()),
+        security_context: Some(build_server_pod_security(cluster.pods.run_as)),
         node_selector: scheduling.node_selector.clone(),
         tolerations: scheduling.tolerations.clone(),
         topology_spread_constraints: scheduling

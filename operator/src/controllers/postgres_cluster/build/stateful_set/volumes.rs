@@ -28,6 +28,7 @@ pub fn list_files(cluster: &ValidatedCluster) -> Files {
     let mut files = Files::default();
     files.add_mount(mount(VolumeKind::Data.name(), paths::VOLUME));
     files.add_server([ScratchFolder::Temporary, ScratchFolder::Socket, ScratchFolder::SharedMemory]);
+    files.add_api_token();
     files.add_config_map("config", &names::config_map(&cluster.name), folder_of(paths::CONFIG));
     let (tls, app) = (names::tls_secret(&cluster.name), names::app_secret(&cluster.name));
     files.add_secret("tls", SecretFiles { mode: KEY_MODE, ..SecretFiles::required(&tls, &[]) }, paths::TLS);

@@ -6,7 +6,6 @@ use pgherd_core::{
 };
 use pgherd_crds::{
     Reason,
-    names::ROLE_PRIMARY,
     v1alpha1::{conditions::PRIMARY_AVAILABLE, postgres_cluster::SynchronousMode},
 };
 
@@ -70,7 +69,7 @@ pub(super) fn primary_available(input: &StatusInput<'_>) -> Draft {
             format!("{}, the primary's pod, was replaced, and the new pod does not serve yet", holder.pod)
         }
         None => format!("{}, the primary's pod, does not exist", holder.pod),
-        Some(pod) => explain_holder(pod, register),
+        Some(pod) => explain_holder(input, pod, register),
     };
     let restoring = register.awaits_restore() || register.restore_of_term().is_some_and(|_| holder.member.is_none());
     // The first primary gets its label a round after its database is on record.
@@ -97,7 +96,7 @@ fn is_switching_over(input: &StatusInput<'_>, register: &Register) -> bool {
 }
 
 /// Why clients can't write to the pod that holds the role.
-fn explain_holder(pod: &ObservedPod, register: &Register) -> String {
+fn explain_holder(input: &StatusInput<'_>, pod: &ObservedPod, register: &Register) -> String {
     let (name, term) = (&pod.name, register.term);
     let status = match (pod.status(), &pod.problem) {
         (Some(status), _) => status,
@@ -108,7 +107,7 @@ fn explain_holder(pod: &ObservedPod, register: &Register) -> String {
         _ if register.released => format!("{name} gave up the role: {}", said(&status.message)),
         Phase::Primary if !status.postgres_up => format!("PostgreSQL on {name} does not answer"),
         Phase::Primary if status.term != term || !status.is_primary => format!("{name} has not begun term {term} yet"),
-        Phase::Primary if pod.role.as_deref() != Some(ROLE_PRIMARY) => {
+        Phase::Primary if !input.observed.is_routed_to(pod) => {
             format!("{name} runs, but no Service leads to it yet")
         }
         Phase::Primary => format!("{name} runs, but the cluster's Lease does not confirm it as primary"),
