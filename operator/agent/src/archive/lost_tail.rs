@@ -1,55 +1,52 @@
 //! Lost commits that only a rejoining instance has (I21). They go into the archive under their own timeline, so that a copy can be
 //! recovered to them like to any other branch.
 
-use std::time::Duration;
+use std::{path::Path, time::Duration};
 
 use pgherd_backup::{
     lost::{list_notes, search_commits},
     notes::NoteError,
     recovery_plan::Branch,
     store::ObjectStore,
-    wal::{self, Destination},
+    wal::{self, Destination, find_origin},
 };
 use pgherd_core::{
     backup::{
+        branches::{can_archive_branch, list_timelines_beyond},
         lost::{Commits, Fate, LostBranch, decide_fate, decide_noted_fate},
         record::ClusterLocation,
     },
-    postgres::{lsn::Lsn, timeline::HistoryEntry},
+    postgres::{lsn::Lsn, timeline::TimelineHistory},
 };
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     lost::{describe, try_note},
-    owner::is_named_owner,
+    owner::validate_named_owner,
     shared::own_location,
     tail::{TailSegment, name_tail},
     upload::{WalFile, open_uploader, upload_all},
 };
-use crate::{base::causes::describe_chain, postgres::branch::OwnEnd, state::agent::Agent};
+use crate::{
+    base::causes::describe_chain,
+    state::{agent::Agent, archive::tails::Tail},
+    volume::inherited::read_text,
+};
 
-/// The instance rejoins once the store has made no progress for this time, whether the archive has the commits or not.
+/// The upload is given up once the store has made no progress for this time.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// The notes in the store are not awaited for longer.
 const NOTES_PATIENCE: Duration = Duration::from_secs(10);
+/// The archive is asked this often for the history of the primary's timeline.
+const HISTORY_POLL: Duration = Duration::from_millis(500);
 
-/// Whether clients may rely on the WAL that only this instance has.
-#[derive(Clone, Debug)]
-pub(super) enum TailVerdict {
-    /// It has no acknowledged commit, or a user has given it up.
-    NeedsNoCare(Fate),
-    /// Nothing proves that.
-    MayBeLost(LostBranch),
-}
-
-/// Asks the register, the WAL itself, and the notes in the store about the tail beyond `fork`.
-pub(super) async fn judge_tail(agent: &Agent, own: &OwnEnd, fork: Lsn) -> TailVerdict {
-    let (timeline, bytes) = (own.history.timeline, own.segment_bytes.max(1));
-    let fate = agent.lease.known().map_or(Fate::Lost, |register| decide_fate(&register, timeline, fork));
-    if fate != Fate::Lost {
-        return TailVerdict::NeedsNoCare(fate);
+/// Asks the register, the WAL in the folder `wal`, and the notes in the store whether clients may rely on commits of the tail.
+pub(super) async fn find_lost(agent: &Agent, wal: &Path, tail: &Tail) -> Option<LostBranch> {
+    let (timeline, bytes) = (tail.history.timeline, tail.segment_bytes.max(1));
+    if agent.lease.known().is_some_and(|register| decide_fate(&register, timeline, tail.fork) != Fate::Lost) {
+        return None;
     }
-    let segments = list_replayed(agent, own, fork);
+    let segments = list_replayed(wal, tail);
     let read = |begin: Lsn| {
         let path = segments.iter().find(|segment| segment.begin == begin).map(|segment| segment.file.path.clone());
         async move {
@@ -57,16 +54,16 @@ pub(super) async fn judge_tail(agent: &Agent, own: &OwnEnd, fork: Lsn) -> TailVe
             Ok(tokio::fs::read(path).await.ok())
         }
     };
-    let commits = Box::pin(search_commits(fork..own.lsn, bytes, read)).await.unwrap_or(Commits::Unknown);
+    let commits = match Box::pin(search_commits(tail.fork..tail.end, bytes, read)).await {
+        Ok(Commits::ProvenAbsent) if !tail.is_end_known => Commits::Unknown,
+        found => found.unwrap_or(Commits::Unknown),
+    };
     let fate = match commits.fate() {
-        Fate::Lost => decide_noted_fate(&Box::pin(try_list_notes(agent)).await, timeline, fork, own.lsn),
+        Fate::Lost => decide_noted_fate(&Box::pin(try_list_notes(agent)).await, timeline, tail.fork, tail.end),
         fate => fate,
     };
-    if fate != Fate::Lost {
-        return TailVerdict::NeedsNoCare(fate);
-    }
-    let branch = Branch { timeline, from: fork, to: Lsn(own.lsn.0.next_multiple_of(bytes)) };
-    TailVerdict::MayBeLost(describe(branch, fate, commits.last()))
+    let branch = Branch { timeline, from: tail.fork, to: Lsn(tail.end.0.next_multiple_of(bytes)) };
+    (fate == Fate::Lost).then(|| describe(branch, fate, commits.last()))
 }
 
 /// A cluster that was created again has a new register, and only the notes remember its restores. Notes that can't be read excuse nothing.
@@ -85,68 +82,68 @@ async fn try_list_notes(agent: &Agent) -> Vec<LostBranch> {
     Vec::new()
 }
 
-fn list_replayed(agent: &Agent, own: &OwnEnd, fork: Lsn) -> Vec<TailSegment> {
-    let mut segments = name_tail(&agent.layout.pgdata.join("pg_wal"), own, fork);
+fn list_replayed(wal: &Path, tail: &Tail) -> Vec<TailSegment> {
+    let mut segments = name_tail(wal, &tail.own_end(), tail.fork);
     segments.retain(|segment| segment.is_replayed);
     segments
 }
 
-/// The lost commits beyond `fork`, if there may be any, and whether the archive has got them.
-pub(super) async fn keep_commits(agent: &Agent, own: &OwnEnd, fork: Lsn) -> (Option<LostBranch>, bool) {
-    let lost = match Box::pin(judge_tail(agent, own, fork)).await {
-        TailVerdict::NeedsNoCare(fate) => {
-            tracing::info!(?fate, "no client relies on the WAL that only this instance has");
-            return (None, false);
-        }
-        TailVerdict::MayBeLost(lost) => lost,
-    };
-    let Some(location) = own_location(agent) else { return (Some(lost), false) };
-    let files: Vec<WalFile> = list_replayed(agent, own, fork).into_iter().map(|segment| segment.file).collect();
-    match archive(agent, &location, own, &files, &lost).await {
-        Ok(noted) => (Some(noted), true),
-        Err(why) => {
-            tracing::warn!(why, "the archive did not get the commits that only this instance had");
-            (Some(lost), false)
-        }
-    }
+/// The history files of the tail's timelines. The first timeline has none.
+pub(super) fn name_own_histories(wal: &Path, tail: &Tail) -> Vec<WalFile> {
+    let names = list_timelines_beyond(&tail.history, tail.fork).map(|timeline| format!("{timeline}.history"));
+    names.map(|name| WalFile { path: wal.join(&name), name }).filter(|file| file.path.exists()).collect()
 }
 
-async fn archive(
+/// Brings all of the tail into the archive, and returns the note about it that counts.
+pub(super) async fn archive(
     agent: &Agent,
-    location: &ClusterLocation,
-    own: &OwnEnd,
-    files: &[WalFile],
+    wal: &Path,
+    tail: &Tail,
     lost: &LostBranch,
+    history_timeout: Duration,
 ) -> Result<LostBranch, String> {
     let too_slow = |_| "the object store is too slow".to_owned();
+    let location = own_location(agent).ok_or("no object store is configured")?;
     let store = ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?;
-    let uploader = open_uploader(agent, &store, location)?;
-    timeout(PATIENCE, Box::pin(prove_left(agent, &store, location, own, lost))).await.map_err(too_slow)??;
+    let uploader = open_uploader(agent, &store, &location)?;
+    let proof = prove_left(agent, &store, &location, wal, tail, history_timeout);
+    timeout(PATIENCE + history_timeout, Box::pin(proof)).await.map_err(too_slow)??;
+    let histories = name_own_histories(wal, tail);
+    upload_all(&uploader, &Destination::Archive, &histories, PATIENCE, |_, outcome| outcome.map(drop)).await?;
     // The primary has archived and recycled the beginning of a long tail.
-    upload_all(&uploader, &Destination::Tail(own.lsn), files, PATIENCE, |_, outcome| outcome.map(drop)).await?;
-    timeout(PATIENCE, try_note(&store, location, lost.clone())).await.map_err(too_slow)
+    let segments: Vec<WalFile> = list_replayed(wal, tail).into_iter().map(|segment| segment.file).collect();
+    upload_all(&uploader, &Destination::Tail(tail.end), &segments, PATIENCE, |_, outcome| outcome.map(drop)).await?;
+    timeout(PATIENCE, try_note(&store, &location, lost.clone())).await.map_err(too_slow)
 }
 
-/// No recovery along the present history may ever read these segments. That is certain only for a timeline which that history has left
-/// at this very fork, and only once the archive says so.
+/// No recovery along the served history may ever read these segments. That is certain only for timelines which that history has left or
+/// skipped, and only once the archive says so.
 async fn prove_left(
     agent: &Agent,
     store: &ObjectStore,
     location: &ClusterLocation,
-    own: &OwnEnd,
-    lost: &LostBranch,
+    wal: &Path,
+    tail: &Tail,
+    history_timeout: Duration,
 ) -> Result<(), String> {
-    let left = HistoryEntry { timeline: lost.timeline, switch_lsn: lost.from_lsn };
-    let shared = [own.history.ancestors.as_slice(), &[left]].concat();
-    let present = agent.server.last_upstream().map(|upstream| upstream.history);
-    let present = present.filter(|present| present.ancestors.starts_with(&shared));
-    let present = present.ok_or("their timeline is not an ancestor of the present one")?;
-    if !is_named_owner(agent, store, location, lost.timeline).await.map_err(|error| describe_chain(&error))? {
-        return Err("the archive does not name this cluster as its owner".to_owned());
+    let served = find_served_history(agent).ok_or("the history of the primary is not known")?;
+    if !can_archive_branch(&tail.history, tail.fork, &served) {
+        return Err("the number of its timeline belongs to another history".to_owned());
     }
-    let history = format!("{}.history", present.timeline);
-    if !wal::is_archived(store, location, &history).await.map_err(|error| describe_chain(&error))? {
-        return Err(format!("the archive lacks {history}"));
+    let (history, deadline) = (format!("{}.history", served.timeline), Instant::now() + history_timeout);
+    while !wal::is_archived(store, location, &history).await.map_err(|error| describe_chain(&error))? {
+        if Instant::now() >= deadline {
+            return Err(format!("the archive lacks {history}"));
+        }
+        sleep(HISTORY_POLL).await;
     }
-    Ok(())
+    let own = read_text(&wal.join(format!("{}.history", tail.history.timeline)));
+    validate_named_owner(store, location, find_origin(&own)).await
+}
+
+/// The instance may have become the primary itself while it kept the tail.
+fn find_served_history(agent: &Agent) -> Option<TimelineHistory> {
+    let status = agent.board.status();
+    let own = status.history.filter(|_| status.is_primary);
+    own.or_else(|| agent.server.last_upstream().map(|upstream| upstream.history))
 }

@@ -18,6 +18,7 @@ pub mod put_back;
 mod rival;
 pub mod shared;
 pub mod socket;
+pub mod stranded;
 mod tail;
 pub mod timeline_numbers;
 pub mod unarchived;

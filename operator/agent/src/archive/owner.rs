@@ -7,10 +7,16 @@ use pgherd_backup::{
     store::ObjectStore,
     wal::{Claimant, OwnWal, OwnerError, claim_archive, find_first_timeline, find_origin, validate_owner},
 };
-use pgherd_core::{backup::record::ClusterLocation, postgres::timeline::TimelineId};
+use pgherd_core::{
+    backup::record::ClusterLocation,
+    postgres::timeline::{TimelineHistory, TimelineId},
+};
 use tokio::time::Instant;
 
-use super::{rival::refuse_rival, shared::observe_archived};
+use super::{
+    rival::{self, refuse_rival},
+    shared::observe_archived,
+};
 use crate::{
     base::causes::describe_chain,
     postgres::probe::Sample,
@@ -59,6 +65,38 @@ pub(super) async fn claim_again(agent: &Agent, store: &ObjectStore, location: &C
     claim_place(agent, store, location).await
 }
 
+/// [`claim_own`] for the data directory of a former primary, on which no server runs that could tell its `history`.
+pub(super) async fn claim_without_server(
+    agent: &Agent,
+    store: &ObjectStore,
+    location: &ClusterLocation,
+    history: &TimelineHistory,
+) -> Result<(), String> {
+    refuse_unmasked(agent)?;
+    let text = read_history(agent, history.timeline).ok_or("the history of its timeline can't be read")?;
+    let cluster = name_cluster(agent);
+    let claimant = Claimant { origin: find_origin(&text), history, cluster: &cluster, was_owner: false, wal: None };
+    claim_archive(store, location, &claimant).await.map_err(|error| refuse(&error).text)?;
+    let found = rival::find_rival_of(agent, store, location, history.clone(), true).await;
+    found.map_err(|refusal| refusal.text)?.map_or(Ok(()), |found| Err(rival::describe(&found).text))
+}
+
+/// Makes sure that the primary, whose history names this origin, has claimed the archive. It writes and remembers nothing.
+pub(super) async fn validate_named_owner(
+    store: &ObjectStore,
+    location: &ClusterLocation,
+    origin: Option<&str>,
+) -> Result<(), String> {
+    match validate_owner(store, location, origin).await.map_err(|error| describe_chain(&error))? {
+        true => Ok(()),
+        false => Err("the archive does not name this cluster as its owner".to_owned()),
+    }
+}
+
+fn name_cluster(agent: &Agent) -> String {
+    format!("{}/{}", agent.identity.namespace, agent.config().cluster)
+}
+
 /// Makes sure that the archive is not another cluster's; writes nothing.
 ///
 /// # Errors
@@ -102,7 +140,7 @@ async fn prove(agent: &Agent, store: &ObjectStore, location: &ClusterLocation, c
     }
     let was_owner = known.is_some_and(|known| known.was_owner);
     let found = if claims {
-        let cluster = format!("{}/{}", agent.identity.namespace, agent.config().cluster);
+        let cluster = name_cluster(agent);
         let pg_wal = agent.layout.pgdata.join("pg_wal");
         let wal = sample_primary(agent).await.map(|sample| OwnWal {
             first: find_first_timeline(&text, history.timeline),

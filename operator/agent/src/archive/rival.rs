@@ -57,6 +57,17 @@ pub(super) async fn find_rival(
     location: &ClusterLocation,
 ) -> Result<Option<Rival>, Refusal> {
     let (history, is_writer) = observe_writing(agent).await?;
+    find_rival_of(agent, store, location, history, is_writer).await
+}
+
+/// The same for a data directory with this history. `is_writer` says that it has written the newest timeline itself.
+pub(super) async fn find_rival_of(
+    agent: &Agent,
+    store: &ObjectStore,
+    location: &ClusterLocation,
+    history: TimelineHistory,
+    is_writer: bool,
+) -> Result<Option<Rival>, Refusal> {
     let (of, mut book) = ((location.clone(), history.timeline, is_writer), agent.archive.rival.lock().await);
     if let Some(known) =
         book.as_ref().filter(|known| known.of == of && (known.rival.is_none() || known.at.elapsed() < VALID))

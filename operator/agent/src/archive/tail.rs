@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use pgherd_backup::wal::segment_name;
-use pgherd_core::postgres::lsn::Lsn;
+use pgherd_core::{backup::branches::list_timelines_beyond, postgres::lsn::Lsn};
 
 use super::upload::WalFile;
 use crate::postgres::branch::OwnEnd;
@@ -20,8 +20,7 @@ pub(super) struct TailSegment {
 /// The segments under each timeline of this branch that reaches beyond the fork, oldest first. The last one is partly filled.
 pub(super) fn name_tail(pg_wal: &Path, own: &OwnEnd, fork: Lsn) -> Vec<TailSegment> {
     let (history, bytes) = (&own.history, own.segment_bytes.max(1));
-    let left_later = history.ancestors.iter().filter(|entry| entry.switch_lsn > fork).map(|entry| entry.timeline);
-    let timelines: Vec<_> = left_later.chain([history.timeline]).collect();
+    let timelines: Vec<_> = list_timelines_beyond(history, fork).collect();
     let mut segments = Vec::new();
     for begin in (fork.0 / bytes..own.lsn.0.div_ceil(bytes)).map(|number| Lsn(number * bytes)) {
         let replayed = history.timeline_at(Lsn(begin.0 + bytes - 1));

@@ -1,10 +1,9 @@
-//! Numbers of timelines that the archive knows and this instance does not: those of a primary that was promoted, archived, and was gone
-//! before anybody followed it. PostgreSQL takes the first number whose history it does not find; another history of the same number
-//! could never be archived, and nothing after it.
+//! Numbers of timelines that are taken, although this instance does not know them: those of a primary that it has never followed.
+//! PostgreSQL takes the first number whose history it does not find. Two histories under one number could never both be archived.
 //!
-//! With a quorum this can't happen: nothing is archived before W voters follow (see [`crate::archive`]), and one of them is in every
-//! election. So the archive is asked only where no quorum of running members has elected the primary, or where a displaced cluster may have
-//! left a timeline.
+//! The register knows the timelines of earlier terms. The archive also knows those from before the register. With a quorum it has no others,
+//! because nothing is archived before W voters follow (see [`crate::archive`]), and one of them is in every election. So the archive is asked
+//! only where no quorum of running members has elected the primary, or where a displaced cluster may have left a timeline.
 //!
 //! Such a number is held by a history file without content. It must not be the newest one when a standby starts: that would look for WAL of
 //! this timeline alone, and find none.
@@ -13,18 +12,40 @@ use std::{fs, path::Path, time::Duration};
 
 pub use pgherd_backup::wal::PLACEHOLDER;
 use pgherd_backup::{store::ObjectStore, wal};
-use pgherd_core::postgres::timeline::TimelineId;
+use pgherd_core::{
+    cluster::{promotions::find_taken_timeline, register::Register},
+    postgres::timeline::TimelineId,
+};
 use tokio::time::timeout;
 
 use crate::{
     archive::shared::own_location,
     base::causes::describe_chain,
-    state::agent::Agent,
+    state::{agent::Agent, error::StepError},
     volume::{local_state::write_durably, wal_dir::list},
 };
 
 /// Nobody can write while the archive is asked: longer than this it is not waited for.
 pub(super) const PATIENCE: Duration = Duration::from_secs(2);
+
+/// Keeps PostgreSQL from taking a number above `own` that the register knows.
+pub fn hold_known_numbers(pgdata: &Path, register: &Register, own: TimelineId) -> Result<(), StepError> {
+    for number in own.0.saturating_add(1)..=find_taken_timeline(register).map_or(0, |taken| taken.0) {
+        let path = pgdata.join("pg_wal").join(format!("{}.history", TimelineId(number)));
+        if !path.exists() {
+            tracing::warn!(
+                timeline = number,
+                "an earlier primary has used this timeline; the promotion skips its number"
+            );
+            write_durably(&path, PLACEHOLDER.as_bytes()).map_err(|source| StepError::Files {
+                action: "write",
+                path,
+                source,
+            })?;
+        }
+    }
+    Ok(())
+}
 
 /// Keeps PostgreSQL from taking a number above `own` whose history is in the archive. What can't be found out in time is left.
 pub async fn hold_taken_numbers(agent: &Agent, own: TimelineId) {

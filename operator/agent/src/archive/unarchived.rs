@@ -1,6 +1,7 @@
 //! WAL that a primary did not get into the archive before it went: a standby never archives, and marks what it received as
 //! archived. So a former primary brings what it has kept ([`crate::archive::kept`]) once it follows again, and a new primary looks
 //! after the segments that it holds from before its promotion. Only what lies on the history ever goes into the archive.
+//! [`super::stranded`] does the same for an instance that can't follow.
 
 use std::{fs, path::Path, sync::Arc, time::Duration};
 
@@ -126,7 +127,7 @@ pub(super) async fn bring_again(agent: &Agent, history: &TimelineHistory, first:
 }
 
 /// The kept segments that `history` is known to hold before `upto`. Those that it will never hold are forgotten.
-fn sort_out_kept(agent: &Agent, history: &TimelineHistory, upto: Lsn, segment_bytes: u64) -> Vec<String> {
+pub(super) fn sort_out_kept(agent: &Agent, history: &TimelineHistory, upto: Lsn, segment_bytes: u64) -> Vec<String> {
     let mut names = Vec::new();
     for name in kept::observe(&agent.layout) {
         match decide_kept(history, upto, &name, segment_bytes) {
@@ -173,7 +174,7 @@ async fn bring_all(agent: &Agent, mut names: Vec<String>) -> Result<(), String> 
     names.dedup();
     let location = own_location(agent).ok_or("no object store is configured")?;
     let store = ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?;
-    let (pg_wal, generation) = (agent.layout.pgdata.join("pg_wal"), agent.server.postgres.generation());
+    let generation = agent.server.postgres.generation();
     for batch in names.chunks(BATCH) {
         // A long round outlasts what it was planned for.
         if agent.server.postgres.generation() != generation || own_location(agent).as_ref() != Some(&location) {
@@ -181,11 +182,7 @@ async fn bring_all(agent: &Agent, mut names: Vec<String>) -> Result<(), String> 
         }
         let claimed = timeout(PATIENCE, claim_own(agent, &store, &location)).await.map_err(|_| TOO_SLOW)?;
         claimed.map_err(|refusal| refusal.text)?;
-        let locate = |name: &String| WalFile {
-            path: kept::find(&agent.layout, name).unwrap_or_else(|| pg_wal.join(name)),
-            name: name.clone(),
-        };
-        let files: Vec<WalFile> = batch.iter().map(locate).collect();
+        let files: Vec<WalFile> = batch.iter().map(|name| locate(agent, name)).collect();
         let uploader = open_uploader(agent, &store, &location)?;
         upload_all(&uploader, &Destination::Gaps, &files, PATIENCE, |file, outcome| settle(agent, file, outcome))
             .await?;
@@ -193,8 +190,14 @@ async fn bring_all(agent: &Agent, mut names: Vec<String>) -> Result<(), String> 
     Ok(())
 }
 
+/// The file of this name among the kept segments, or else in pg_wal.
+pub(super) fn locate(agent: &Agent, name: &str) -> WalFile {
+    let path = kept::find(&agent.layout, name).unwrap_or_else(|| agent.layout.pgdata.join("pg_wal").join(name));
+    WalFile { path, name: name.to_owned() }
+}
+
 /// Lets go of a segment that the archive has, or that nothing could ever bring there.
-fn settle(agent: &Agent, file: &WalFile, outcome: Result<PushOutcome, WalError>) -> Result<(), WalError> {
+pub(super) fn settle(agent: &Agent, file: &WalFile, outcome: Result<PushOutcome, WalError>) -> Result<(), WalError> {
     let (name, is_kept) = (file.name.as_str(), file.path.starts_with(agent.layout.kept_wal()));
     match outcome {
         Ok(PushOutcome::Pushed) => tracing::info!(file = name, "brought into the archive after the fact"),
@@ -217,7 +220,7 @@ fn settle(agent: &Agent, file: &WalFile, outcome: Result<PushOutcome, WalError>)
 }
 
 /// Complete segments of `history` before `upto`, oldest first. A copy leaves out the timelines of its source, which none of its backups needs.
-fn observe_segments(pgdata: &Path, history: &TimelineHistory, upto: Lsn, segment_bytes: u64) -> Vec<String> {
+pub(super) fn observe_segments(pgdata: &Path, history: &TimelineHistory, upto: Lsn, segment_bytes: u64) -> Vec<String> {
     let pg_wal = pgdata.join("pg_wal");
     let text = read_text(&pg_wal.join(format!("{}.history", history.timeline)));
     let first = wal::find_origin(&text).map(|_| wal::find_first_timeline(&text, history.timeline));
@@ -227,7 +230,7 @@ fn observe_segments(pgdata: &Path, history: &TimelineHistory, upto: Lsn, segment
 
 /// A segment that is complete on the timeline it is named after, before that was left. Timeline and position must fit
 /// each other: a recycled segment bears the name of a position that its timeline has not reached.
-fn is_on(history: &TimelineHistory, upto: Lsn, name: &str, segment_bytes: u64) -> bool {
+pub(super) fn is_on(history: &TimelineHistory, upto: Lsn, name: &str, segment_bytes: u64) -> bool {
     let Some((timeline, number)) = parse_segment_name(name, segment_bytes) else { return false };
     let end = Lsn(number.saturating_add(1).saturating_mul(segment_bytes));
     let begun = history.ancestors.iter().rev().find(|entry| entry.timeline < timeline).map(|entry| entry.switch_lsn);

@@ -109,7 +109,7 @@ impl Layout {
         self.volume.join("pgdata.building")
     }
 
-    /// What was last found beyond the history, for as long as nothing newer is.
+    /// The records of the WAL that was found beyond the history.
     #[must_use]
     pub fn divergent_record(&self) -> PathBuf {
         self.volume.join("pgherd.divergent.json")

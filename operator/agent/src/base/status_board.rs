@@ -99,6 +99,7 @@ impl Board {
             secrets_changed_at_ms: None,
             silence: None,
             divergent: None,
+            earlier_divergent: Vec::new(),
             follower: None,
             can_retire: true,
             resume: Some(ResumeStatus::default()),

@@ -1,5 +1,7 @@
 //! What a stopped data directory says of itself: the output of `pg_controldata`, parsed.
 
+pub mod needed_wal;
+
 use std::path::Path;
 
 use pgherd_core::postgres::{lsn::Lsn, standby_minimums::Minimums, timeline::TimelineId};

@@ -15,7 +15,7 @@ use tokio::{
 
 use crate::{
     api::{probes, server},
-    archive::{diverged, presence, socket, unarchived, window},
+    archive::{diverged, presence, socket, stranded, unarchived, window},
     base::{
         causes::describe_chain,
         identity::{Identity, observe_identity},
@@ -41,7 +41,7 @@ use crate::{
     postgres::{local::LocalPostgres, parameters::accept_parameters},
     process::control_loop,
     state::{
-        agent::Agent,
+        agent::{Agent, Readers},
         server::Server,
         settings::{read_config, watch_config},
     },
@@ -151,7 +151,8 @@ pub fn assemble(
     let promises = PromiseBook::open(&layout.volume);
     let lease = Lease::new(&identity, &config, store, promises, Arc::new(peers), fencer);
     let postgres = LocalPostgres::new(layout.clone(), &identity.pod, config.clone());
-    Agent::new(identity, layout, config, board, lease, Server::new(Arc::new(postgres)), Box::new(OwnArchive))
+    let readers = Readers { archive: Box::new(OwnArchive), tails: Box::new(diverged::TailFiles) };
+    Agent::new(identity, layout, config, board, lease, Server::new(Arc::new(postgres)), readers)
 }
 
 /// Starts the agent's tasks and runs the control loop until the agent is told to end.
@@ -183,12 +184,16 @@ async fn run_tasks(agent: Arc<Agent>, certificates: watch::Receiver<u64>, isolat
         tokio::spawn(health::keep_checking(Arc::clone(&agent))),
         tokio::spawn(metrics::serve(Arc::clone(&agent), METRICS_PORT)),
     ]);
-    diverged::show_recorded(&agent);
     let _volume = tokio::select! {
         lock = lock_volume(&agent) => lock,
         () = agent.shutdown.cancelled() => None,
     };
     show_recovery(&agent);
+    // These two change files on the volume, so they begin only with its lock.
+    let _saving = Tasks(vec![
+        tokio::spawn(diverged::keep_saving(Arc::clone(&agent))),
+        tokio::spawn(stranded::keep_uploading(Arc::clone(&agent))),
+    ]);
     Box::pin(control_loop::run(&agent)).await;
     stop::shut_down(&agent).await;
 }

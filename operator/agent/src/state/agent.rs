@@ -29,7 +29,7 @@ use crate::{
     lease::holding::Lease,
     postgres::probe::Sample,
     state::{
-        archive::{Archive, intake::Rest},
+        archive::{Archive, intake::Rest, tails::TailStorage},
         patience::Patience,
         script_runner::ScriptRunner,
         server::Server,
@@ -47,6 +47,12 @@ pub trait ArchiveReader: Send + Sync {
     async fn fetch(&self, agent: &Agent, own: &SealReport, sample: &Sample, is_asked: bool, deadline: Instant) -> Rest;
 }
 
+/// The parts that work on files of WAL. The simulation has no such files, and brings its own parts.
+pub struct Readers {
+    pub archive: Box<dyn ArchiveReader>,
+    pub tails: Box<dyn TailStorage>,
+}
+
 /// See the module.
 pub struct Agent {
     pub identity: Identity,
@@ -58,6 +64,7 @@ pub struct Agent {
     pub server: Server,
     pub archive: Archive,
     pub archive_reader: Box<dyn ArchiveReader>,
+    pub tail_storage: Box<dyn TailStorage>,
     /// Whether the data can be brought to another major version.
     pub upgrade_check: Arc<Inquiry<UpgradeQuestion, UpgradeAnswer>>,
     /// The scripts of `spec.scripts` that are running.
@@ -97,7 +104,7 @@ impl Agent {
         board: Board,
         lease: Lease,
         server: Server,
-        archive_reader: Box<dyn ArchiveReader>,
+        readers: Readers,
     ) -> Self {
         Self {
             identity,
@@ -106,7 +113,8 @@ impl Agent {
             lease,
             server,
             archive: Archive::default(),
-            archive_reader,
+            archive_reader: readers.archive,
+            tail_storage: readers.tails,
             upgrade_check: Arc::default(),
             scripts: ScriptRunner::default(),
             upgrade_failure: tokio::sync::Mutex::default(),

@@ -59,6 +59,13 @@ pub enum StepError {
     /// PostgreSQL can never start on the data directory.
     #[error("{damage}, and pgherd does not rebuild it because {why}")]
     Unreadable { damage: &'static str, why: &'static str },
+    /// A data directory must stay, and takes the room that its successor needs.
+    #[error(
+        "it can't rejoin, because its folder {folder} may have commits that are saved nowhere else, and the volume has no room for a \
+         second copy of the database. Repair the object store, or set a larger spec.storage.size. To give these commits up instead, \
+         dismiss the report CommitsLost"
+    )]
+    Unsaved { folder: String },
     /// Something that is expected to change by itself.
     #[error("{0}")]
     NotYet(String),
@@ -94,6 +101,7 @@ impl StepError {
                 | Self::EndsAtOnce { .. }
                 | Self::Volume(VolumeError::Full { .. })
                 | Self::Unreadable { .. }
+                | Self::Unsaved { .. }
                 | Self::Postgres(PostgresError::Program(ProgramError::NotFound | ProgramError::UnknownVersion(_)))
         )
     }

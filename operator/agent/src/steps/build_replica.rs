@@ -27,7 +27,7 @@ use super::{
     data_dir,
     download::{describe_intent, discard, download, observe_begun, take_up, watch_progress},
     relink::relink,
-    replace::{remove_aside, remove_orphans},
+    replace::{protect_aside, remove_aside, remove_orphans},
     upstream::{locate, meet},
 };
 use crate::{
@@ -35,7 +35,8 @@ use crate::{
     postgres::upstream::{Upstream, UpstreamState},
     state::{agent::Agent, error::StepError},
     volume::{
-        folders::Kind,
+        aside::observe_unsaved,
+        folders::{Kind, name_of},
         local_state::LocalState,
         marker::{self, Purpose},
         pgdata,
@@ -67,7 +68,7 @@ pub async fn build(agent: &Agent, register: &Register, pod: &str) -> Result<(), 
     let chosen = match choose_begun(agent, &theirs, slot_lsn).await {
         Some(chosen) => Ok(chosen),
         None => {
-            make_room(agent, pod, again.clone()).await?;
+            make_room(agent, register, pod, &theirs, again.clone()).await?;
             choose_source(agent, &theirs, slot_lsn, None).await
         }
     };
@@ -82,13 +83,24 @@ pub async fn build(agent: &Agent, register: &Register, pod: &str) -> Result<(), 
 }
 
 /// Leaves an empty PGDATA that is marked as a copy, which is made `again` for this reason.
-async fn make_room(agent: &Agent, pod: &str, again: Option<String>) -> Result<(), StepError> {
+async fn make_room(
+    agent: &Agent,
+    register: &Register,
+    pod: &str,
+    theirs: &UpstreamState,
+    again: Option<String>,
+) -> Result<(), StepError> {
     remove(&Kind::NextVersion.within(&agent.layout.volume), Proof::Unused)?;
     pgdata::clear(&agent.layout)?;
     remove_orphans(agent, pod).await?;
     // Old data stays until the new copy streams, unless it takes the room that the copy needs.
-    if !(agent.has_room)(&agent.layout) {
+    if (agent.has_room)(&agent.layout) {
+        protect_aside(agent, register, theirs).await?;
+    } else {
         remove_aside(agent, pod).await?;
+    }
+    if let Some(directory) = observe_unsaved(&agent.layout)?.first().filter(|_| !(agent.has_room)(&agent.layout)) {
+        return Err(StepError::Unsaved { folder: name_of(directory) });
     }
     Ok(marker::mark_because(&agent.layout, Purpose::Copy, again)?)
 }

@@ -72,6 +72,10 @@ pub async fn start(agent: &Agent, register: &Register, upstream: Option<&str>) -
                 // open before the next WAL record.
                 session.checkpoint().await?;
             }
+            // An old data directory goes once the new one streams, unless it takes the room that the start needs.
+            if volume::validate_room(&agent.layout).is_err() {
+                remove_aside(agent, pod).await?;
+            }
             enter_term(agent, register)?;
             start_as(agent, Some(upstream)).await
         }

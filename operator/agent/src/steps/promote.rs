@@ -15,7 +15,10 @@ use super::{
     lower,
 };
 use crate::{
-    archive::{timeline_numbers::hold_taken_numbers, unarchived::keep_received},
+    archive::{
+        timeline_numbers::{hold_known_numbers, hold_taken_numbers},
+        unarchived::keep_received,
+    },
     base::clock::{Boottime, poll_pause},
     postgres::{
         config::Role,
@@ -56,10 +59,11 @@ pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError
     tokio::try_join!(end_clients, await_strict(agent, &*session, &names))?;
     // From here on it refuses clients: the Service may lead to it.
     agent.board.set_phase(Phase::Promoting, format!("promotion in term {}", register.term));
-    if may_miss_timelines(agent, register)
-        && let Some(history) = agent.board.status().history
-    {
-        hold_taken_numbers(agent, history.timeline).await;
+    if let Some(history) = agent.board.status().history {
+        hold_known_numbers(&agent.layout.pgdata, register, history.timeline)?;
+        if may_miss_timelines(agent, register) {
+            hold_taken_numbers(agent, history.timeline).await;
+        }
     }
     session.promote(&pass).await?;
     // A replica that never streamed has replayed all that it needs.

@@ -1,12 +1,16 @@
 //! A data directory that may have a branch of its own comes back. Where all of its WAL is on the primary's history it just
 //! follows. Otherwise what it holds beyond the fork is kept and reported, then discarded by pg_rewind, and if that can't work,
-//! the data directory is moved aside and built anew. Clients are refused meanwhile, so none of them sees that tail.
+//! the data directory is moved aside and built anew. Clients are refused meanwhile, so none of them sees that tail. A data directory
+//! whose commits could be saved nowhere is never rewound.
 
 use std::time::Duration;
 
 use pgherd_core::{
     agent_api::{Phase, SourceReport},
-    cluster::register::Register,
+    cluster::{
+        register::Register,
+        removal::commits::{Dispensable, Whereabouts, prove_dispensable},
+    },
     postgres::{lsn::Lsn, timeline::TimelineHistory},
 };
 use tokio::time::Instant;
@@ -19,7 +23,10 @@ use super::{
     upstream::{locate, meet},
 };
 use crate::{
-    archive::{diverged, kept},
+    archive::{
+        diverged::{Book, keep_tail},
+        kept,
+    },
     base::{causes::describe_chain, layout::slot_name},
     postgres::{
         branch::{OwnEnd, Standing, compare_bytes, decide_standing},
@@ -28,8 +35,14 @@ use crate::{
         process::{ProcessState, StopMode},
         upstream::{Upstream, UpstreamState},
     },
-    state::{agent::Agent, error::StepError, status},
+    state::{
+        agent::Agent,
+        archive::tails::{FoundEnd, Tail},
+        error::StepError,
+        status,
+    },
     volume::{
+        folders::name_of,
         local_state::LocalState,
         marker::{Purpose, mark},
         wal_dir,
@@ -61,7 +74,7 @@ enum Plan {
 /// # Errors
 /// [`StepError`] while the holder can't be met; a failed pg_rewind is not an error but the way to a new copy.
 pub async fn rejoin(agent: &Agent, register: &Register, pod: &str) -> Result<(), StepError> {
-    agent.board.set_phase(Phase::Rewinding, format!("comparing with {pod}"));
+    show_progress(agent, format!("comparing with {pod}"));
     let upstream = locate(agent, pod);
     let (session, theirs) = match meet(agent, register, &upstream).await {
         Ok(met) => met,
@@ -81,11 +94,13 @@ pub async fn rejoin(agent: &Agent, register: &Register, pod: &str) -> Result<(),
     let own = match observe_end(agent).await {
         // Its source failed right after a rewind or a copy, and took the WAL along that makes this data consistent.
         Err(StepError::NotYet(_)) if ran_out && !local.was_primary && !agent.server.has_answered() => {
-            let why = format!("its data needs WAL that is not on the history of {pod}");
-            tracing::warn!(why, "the data directory is moved aside and rebuilt");
-            return move_aside(agent, why).await;
+            return rebuild(agent, format!("its data needs WAL that is not on the history of {pod}")).await;
         }
         own => own?,
+    };
+    let Some(own) = own else {
+        kept::keep_of(agent, &local)?;
+        return rebuild(agent, "its recovery fails, and its WAL is missing or damaged".to_owned()).await;
     };
     let led = local.was_primary && local.term < register.term;
     let plan = decide_plan(agent, session.as_ref(), &theirs, &own, led, pod).await?;
@@ -100,15 +115,36 @@ pub async fn rejoin(agent: &Agent, register: &Register, pod: &str) -> Result<(),
     };
     // What a restore in place left on purpose is in the archive already.
     let left = register.restore_of_term().is_some() && !local.was_primary;
-    keep_wal(agent, &local, &own, fork, !left).await?;
-    if let Some(why) = why {
-        tracing::warn!(why, "the data directory is moved aside and rebuilt");
-        return move_aside(agent, why).await;
-    }
+    let mut book = Book::open_for_step(agent).await?;
+    let whereabouts = if left {
+        keep_unarchived(agent, &local, &own, fork).map(|()| Whereabouts::Unneeded)?
+    } else {
+        keep_wal(agent, &mut book, &local, &own, fork).await?
+    };
+    let commits = match (prove_dispensable(whereabouts), why) {
+        (Ok(commits), None) => commits,
+        (Err(_), _) if !(agent.has_room)(&agent.layout) => {
+            return Err(StepError::Unsaved { folder: name_of(&agent.layout.pgdata) });
+        }
+        (Ok(_), Some(why)) => return rebuild(agent, why).await,
+        (Err(why), _) => return rebuild(agent, format!("its old data directory stays, because {why}")).await,
+    };
     session.ensure_slot(&slot_name(&agent.identity.pod)).await?;
     // pg_rewind reads the source's control file, which a checkpoint brings up to date.
     session.checkpoint().await?;
-    rewind_or_copy(agent, &upstream, &theirs, &local).await
+    rewind_or_copy(agent, &upstream, &theirs, &local, commits).await
+}
+
+/// An instance that needs a person keeps saying so while it tries again.
+fn show_progress(agent: &Agent, message: String) {
+    if agent.board.status().phase != Phase::Failed {
+        agent.board.set_phase(Phase::Rewinding, message);
+    }
+}
+
+async fn rebuild(agent: &Agent, why: String) -> Result<(), StepError> {
+    tracing::warn!(why, "the data directory is moved aside and rebuilt");
+    move_aside(agent, why).await
 }
 
 /// Before PostgreSQL 16, pg_rewind takes the source's timeline from its last checkpoint. With the former timeline there, it would report
@@ -117,8 +153,9 @@ fn is_ready_for_rewind(source: &UpstreamState) -> bool {
     source.server_version >= 160_000 || source.checkpoint_timeline == source.history.timeline
 }
 
-/// The end of this data directory's WAL. Where only a recovery can tell, a standby that follows nobody does it.
-async fn observe_end(agent: &Agent) -> Result<OwnEnd, StepError> {
+/// The end of this data directory's WAL. Where only a recovery can tell, a standby that follows nobody does it. None if that WAL
+/// is gone or damaged.
+async fn observe_end(agent: &Agent) -> Result<Option<OwnEnd>, StepError> {
     if agent.server.postgres.state().await == ProcessState::Running {
         if matches!(agent.server.role(), Some(Role::Standby { upstream: Some(_), .. })) {
             follow::detach(agent).await?;
@@ -128,16 +165,19 @@ async fn observe_end(agent: &Agent) -> Result<OwnEnd, StepError> {
         let history =
             status::observe_history(&agent.layout, &sample).ok_or_else(|| missing("its timeline is not known"))?;
         let (lsn, segment_bytes) = (sample.replayed, sample.segment_bytes);
-        return Ok(OwnEnd { history, lsn, known_to: lsn, segment_bytes });
+        return Ok(Some(OwnEnd { history, lsn, known_to: lsn, segment_bytes }));
     }
     let control = agent.server.postgres.control().await?;
     let history = wal_dir::observe_history(&agent.layout.pgdata, control.timeline);
     if control.shut_down_as_primary {
-        return Ok(OwnEnd::after_clean_stop(history, control.checkpoint, control.segment_bytes));
+        return Ok(Some(OwnEnd::after_clean_stop(history, control.checkpoint, control.segment_bytes)));
     }
     if agent.server.postgres.keeps_dying().await {
-        // It can't even recover. At least so far its WAL reached; pg_rewind will fail as well, and a copy follows.
-        return Ok(OwnEnd { history, lsn: control.lsn, known_to: control.lsn, segment_bytes: control.segment_bytes });
+        // It can't even recover, so the files tell where its WAL ends. Commits may follow the position in pg_control.
+        return Ok(match agent.tail_storage.observe_end(&agent.layout.pgdata).await {
+            Some(FoundEnd::At(own)) => Some(OwnEnd { known_to: control.lsn.min(own.lsn), ..own }),
+            Some(FoundEnd::AtLeast(_)) | None => None,
+        });
     }
     if agent.server.postgres.restart_pause().await.is_some() {
         return Err(StepError::ends_at_once(agent.server.postgres.log()));
@@ -181,21 +221,25 @@ async fn decide_plan(
     })
 }
 
-/// What was not archived from before the fork is kept for the archive, and with `tail` what lies beyond it beside that.
+/// Keeps the WAL from before the fork that the archive has yet to get.
+fn keep_unarchived(agent: &Agent, local: &LocalState, own: &OwnEnd, fork: Lsn) -> Result<(), StepError> {
+    kept::keep_of(agent, local)?;
+    kept::forget_beyond(&agent.layout, fork, own.segment_bytes)
+}
+
+/// Keeps the unarchived WAL from before the fork, saves the WAL beyond it, and says where the commits of that tail are now.
 pub(super) async fn keep_wal(
     agent: &Agent,
+    book: &mut Book<'_>,
     local: &LocalState,
     own: &OwnEnd,
     fork: Lsn,
-    tail: bool,
-) -> Result<(), StepError> {
-    agent.board.set_phase(Phase::Rewinding, format!("keeping its WAL from {fork} to {}", own.lsn));
-    kept::keep_of(agent, local)?;
-    kept::forget_beyond(&agent.layout, fork, own.segment_bytes)?;
-    if tail {
-        Box::pin(diverged::keep_tail(agent, local, own, fork)).await;
-    }
-    Ok(())
+) -> Result<Whereabouts, StepError> {
+    show_progress(agent, format!("keeping its WAL from {fork} to {}", own.lsn));
+    keep_unarchived(agent, local, own, fork)?;
+    let (member, history, segment_bytes) = (local.member.clone(), own.history.clone(), own.segment_bytes);
+    let tail = Tail { member, term: local.term, history, fork, end: own.lsn, segment_bytes, is_end_known: true };
+    Ok(Box::pin(keep_tail(agent, book, &agent.layout.pgdata.join("pg_wal"), tail)).await)
 }
 
 async fn rewind_or_copy(
@@ -203,11 +247,12 @@ async fn rewind_or_copy(
     upstream: &Upstream,
     theirs: &UpstreamState,
     old: &LocalState,
+    commits: Dispensable,
 ) -> Result<(), StepError> {
     agent.server.postgres.stop(StopMode::Fast, agent.patience.stop).await;
     agent.server.set_role(None);
     let started = Instant::now();
-    match rewind(agent, upstream, &theirs.history).await {
+    match rewind(agent, upstream, &theirs.history, commits).await {
         Ok(()) => {
             let local = LocalState { sealed_term: old.sealed_term, ..LocalState::new((agent.name_member)()) };
             data_dir::complete(agent, &local, &theirs.system_id)?;
@@ -235,7 +280,13 @@ fn report(agent: &Agent, pod: &str, started: Instant) {
     agent.board.update(|status| status.source = Some(source));
 }
 
-async fn rewind(agent: &Agent, upstream: &Upstream, history: &TimelineHistory) -> Result<(), StepError> {
+/// This overwrites the commits beyond the fork, so it needs the proof that they are dispensable.
+async fn rewind(
+    agent: &Agent,
+    upstream: &Upstream,
+    history: &TimelineHistory,
+    _commits: Dispensable,
+) -> Result<(), StepError> {
     mark(&agent.layout, Purpose::Rewind)?;
     // One that was killed recovers first, from what pg_wal holds.
     if agent.server.postgres.control().await?.shut_down {

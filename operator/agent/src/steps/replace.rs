@@ -2,18 +2,26 @@
 
 use std::path::Path;
 
-use pgherd_core::cluster::removal::RemovalError;
+use pgherd_core::cluster::{
+    register::Register,
+    removal::{
+        RemovalError,
+        commits::{Dispensable, prove_dispensable},
+    },
+};
 
 use super::{
     stop::stop_within,
     upstream::{locate, meet},
 };
 use crate::{
+    archive::diverged::{Book, locate_commits_aside},
     lease::holding::LeaseError,
+    postgres::upstream::UpstreamState,
     state::{agent::Agent, error::StepError},
     volume::{
         VolumeError,
-        aside::{keep_aside, observe_aside},
+        aside::{hold_unsaved, keep_aside, observe_aside},
         marker::{Purpose, mark_because},
         orphans::observe_orphans,
         pgdata,
@@ -34,23 +42,62 @@ pub async fn move_aside(agent: &Agent, why: String) -> Result<(), StepError> {
     Ok(())
 }
 
-/// Deletes the data directories that were moved aside, each only while `primary` is the holder and serves the same database.
-/// A directory of another or an unknown database gets a name under which it stays.
+/// Renames each data directory that was moved aside and has to stay, so that nothing takes it for one that may go.
+pub(super) async fn protect_aside(
+    agent: &Agent,
+    register: &Register,
+    primary: &UpstreamState,
+) -> Result<(), StepError> {
+    for directory in observe_aside(&agent.layout)? {
+        prove_or_protect(agent, register, primary, &directory).await?;
+    }
+    Ok(())
+}
+
+/// Deletes the data directories that were moved aside, each only while `primary` is the holder, serves the same database, and no commit is
+/// lost with it. Any other directory gets a name under which it stays.
 ///
 /// # Errors
-/// [`StepError::NotYet`] says why one has to stay.
+/// [`StepError::NotYet`] says why one has to stay for now.
 pub async fn remove_aside(agent: &Agent, primary: &str) -> Result<(), StepError> {
-    for path in observe_aside(&agent.layout)? {
-        match remove_with_primary(agent, primary, &path).await? {
-            Ok(()) => {}
-            Err(why @ RemovalError::OtherDatabase) => {
-                tracing::warn!(%why, "an old data directory stays until a person deletes it");
-                keep_aside(&path)?;
+    for directory in observe_aside(&agent.layout)? {
+        let (register, theirs) = meet_again(agent, primary).await?;
+        let Some(commits) = prove_or_protect(agent, &register, &theirs, &directory).await? else { continue };
+        // Saving commits can take long, and the proof holds only for the history that it was made for.
+        let (register, still) = meet_again(agent, primary).await?;
+        if still.history != theirs.history {
+            return Err(StepError::NotYet("its old data directory stays: the primary has changed".to_owned()));
+        }
+        match remove(&directory, Proof::Dispensable(describe_serving(agent, &register, primary, &still), commits)) {
+            Err(VolumeError::Refused(why)) => {
+                return Err(StepError::NotYet(format!("its old data directory stays: {why}")));
             }
-            Err(why) => return Err(StepError::NotYet(format!("its old data directory stays: {why}"))),
+            removed => removed?,
         }
     }
     remove_orphans(agent, primary).await
+}
+
+/// The proof that no commit is lost with this directory. Without one, the directory is renamed.
+async fn prove_or_protect(
+    agent: &Agent,
+    register: &Register,
+    primary: &UpstreamState,
+    directory: &Path,
+) -> Result<Option<Dispensable>, StepError> {
+    let mut book = Book::open_for_step(agent).await?;
+    match Box::pin(locate_commits_aside(agent, &mut book, register, primary, directory)).await.map(prove_dispensable) {
+        Some(Ok(commits)) => return Ok(Some(commits)),
+        Some(Err(why)) => {
+            tracing::warn!(%why, "an old data directory stays until its commits are saved or given up");
+            hold_unsaved(directory)?;
+        }
+        None => {
+            tracing::warn!("an old data directory with unknown content stays until a person deletes it");
+            keep_aside(directory)?;
+        }
+    }
+    Ok(None)
 }
 
 /// Deletes the WAL that a lost data volume has left, if `primary` and the archive have all of it.
@@ -60,29 +107,34 @@ pub(super) async fn remove_orphans(agent: &Agent, primary: &str) -> Result<(), S
         if kept.contains(&path) {
             continue;
         }
-        // The guard's other refusals pass, so the next turn asks again.
-        if let Err(why @ (RemovalError::OtherDatabase | RemovalError::KeptFolder(_) | RemovalError::Unarchived)) =
-            remove_with_primary(agent, primary, &path).await?
-        {
-            tracing::warn!(path = %path.display(), %why, "a folder of WAL stays until a person deletes it");
-            kept.insert(path);
+        let (register, theirs) = meet_again(agent, primary).await?;
+        match remove(&path, Proof::Primary(describe_serving(agent, &register, primary, &theirs))) {
+            Err(VolumeError::Refused(
+                why @ (RemovalError::OtherDatabase | RemovalError::KeptFolder(_) | RemovalError::Unarchived),
+            )) => {
+                tracing::warn!(path = %path.display(), %why, "a folder of WAL stays until a person deletes it");
+                kept.insert(path);
+            }
+            // The guard's other refusals pass, so the next turn asks again.
+            Err(VolumeError::Refused(_)) => {}
+            removed => removed?,
         }
     }
     Ok(())
 }
 
-/// Reads the register again, meets the primary, and deletes the folder unless the guard refuses.
-async fn remove_with_primary(
-    agent: &Agent,
-    primary: &str,
-    folder: &Path,
-) -> Result<Result<(), RemovalError>, StepError> {
-    let register = &agent.lease.refresh().await.map_err(LeaseError::from)?.lease.register;
-    let (_, theirs) = meet(agent, register, &locate(agent, primary)).await?;
-    let serving =
-        Serving { register, primary, history: &theirs.history, pod: &agent.identity.pod, layout: &agent.layout };
-    match remove(folder, Proof::Primary(serving)) {
-        Err(VolumeError::Refused(why)) => Ok(Err(why)),
-        removed => Ok(Ok(removed?)),
-    }
+/// Reads the register again, and then meets the primary.
+async fn meet_again(agent: &Agent, primary: &str) -> Result<(Register, UpstreamState), StepError> {
+    let register = agent.lease.refresh().await.map_err(LeaseError::from)?.lease.register;
+    let (_, theirs) = meet(agent, &register, &locate(agent, primary)).await?;
+    Ok((register, theirs))
+}
+
+fn describe_serving<'a>(
+    agent: &'a Agent,
+    register: &'a Register,
+    primary: &'a str,
+    theirs: &'a UpstreamState,
+) -> Serving<'a> {
+    Serving { register, primary, history: &theirs.history, pod: &agent.identity.pod, layout: &agent.layout }
 }

@@ -10,6 +10,7 @@ use super::{
     upstream::{locate, meet},
 };
 use crate::{
+    archive::diverged::Book,
     base::file_work,
     lease::holding::LeaseError,
     postgres::{
@@ -53,7 +54,8 @@ pub async fn replace_if_unreadable(agent: &Agent) -> Result<bool, StepError> {
                 left.map_or(own.lsn, |entry| entry.switch_lsn)
             }
         };
-        keep_wal(agent, &local, &own, fork, true).await?;
+        // The guard finds the record of this tail before it deletes the data directory.
+        keep_wal(agent, &mut Book::open_for_step(agent).await?, &local, &own, fork).await?;
     }
     failing::replace(agent, damage.to_owned()).await?;
     Ok(true)

@@ -35,9 +35,9 @@ pub fn set_aside(layout: &Layout) -> Result<(), VolumeError> {
     if is_complete(layout)? { rename(&layout.pgdata, &locate(layout)) } else { Ok(()) }
 }
 
-/// The restore has succeeded, and the former data is from now on like any other that was moved aside.
+/// The restore has succeeded, so the guard may let the former data go. The user has ordered the loss of its commits.
 pub fn give_up(layout: &Layout) -> Result<(), VolumeError> {
-    rename_aside(&locate(layout), Kind::Aside, &read_lineage(&locate(layout)))
+    rename_aside(&locate(layout), Kind::Discarded, &read_lineage(&locate(layout)))
 }
 
 /// Makes the former data PGDATA again. No server may run.

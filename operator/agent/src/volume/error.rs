@@ -23,7 +23,8 @@ pub enum VolumeError {
     LocalState(#[from] LocalStateError),
     /// There is no room for a server to start; it is tried again by itself.
     #[error(
-        "the volume is full: {free} bytes free, PostgreSQL needs {needed} to start. Set a larger spec.storage.size"
+        "the volume is full: {free} bytes free, PostgreSQL needs {needed} to start. Set a larger spec.storage.size. \
+         If archiving fails, repair that instead, and the instance makes room by itself"
     )]
     Full { free: u64, needed: u64 },
     /// An upgrade holds the lock of the data directories.

@@ -22,9 +22,14 @@ pub enum Kind {
     BeforeRestore,
     /// A standby's data that a new copy has replaced.
     Superseded,
+    /// A data directory whose commits were accounted for before it was moved aside: pg_rewind has begun on it, or a restore has replaced it.
+    Discarded,
     /// Any other data directory that was moved aside, and that the guard may let go.
     Aside,
-    /// A data directory that may hold commits which exist nowhere else.
+    /// A data directory with commits that are saved nowhere else. It stays until they are saved or given up. To agents up to 0.7.0, its
+    /// name is that of a [`Self::Former`] one.
+    Unsaved,
+    /// A data directory that may hold commits which exist nowhere else. It stays until a person deletes it.
     Former,
     /// A standby's new copy while it is made.
     Incoming,
@@ -42,19 +47,25 @@ pub enum Kind {
     Unarchived,
     /// The unarchived segments of a [`Self::Former`] data directory.
     FormerWal,
-    /// The newest divergent WAL that the object store did not get.
+    /// A copy of divergent WAL that the object store did not get.
     DivergentWal,
+    /// Another such copy, made while the first one was there.
+    LaterDivergentWal,
+    /// Such a copy while it is made.
+    UnfinishedWalCopy,
     /// In PGDATA: a replication slot.
     Slot,
 }
 
 impl Kind {
     /// The first kind whose name fits counts, so the special kinds come before [`Self::Aside`].
-    const BY_NAME: [Self; 14] = [
+    const BY_NAME: [Self; 18] = [
         Self::Data,
         Self::BeforeRestore,
         Self::Superseded,
+        Self::Discarded,
         Self::Aside,
+        Self::Unsaved,
         Self::Former,
         Self::Incoming,
         Self::Copied,
@@ -65,6 +76,8 @@ impl Kind {
         Self::Unarchived,
         Self::FormerWal,
         Self::DivergentWal,
+        Self::LaterDivergentWal,
+        Self::UnfinishedWalCopy,
     ];
 
     /// The name on the volume, which every release must understand. A name that ends with `-` goes on with a time or a number. For a
@@ -75,7 +88,9 @@ impl Kind {
             Self::Data => "pgdata",
             Self::BeforeRestore => "pgdata.aside-before-restore",
             Self::Superseded => "pgdata.aside-followed-",
+            Self::Discarded => "pgdata.aside-discarded-",
             Self::Aside => "pgdata.aside-",
+            Self::Unsaved => "pgdata.former-unsaved-",
             Self::Former => "pgdata.former-",
             Self::Incoming => "pgdata.incoming",
             Self::Copied => "pgdata.copied",
@@ -86,6 +101,8 @@ impl Kind {
             Self::Unarchived => KEPT_WAL,
             Self::FormerWal => "pgherd.former-wal-",
             Self::DivergentWal => "divergent-wal",
+            Self::LaterDivergentWal => "divergent-wal-",
+            Self::UnfinishedWalCopy => "divergent-wal.unfinished",
             Self::Slot => "pg_replslot",
         }
     }
@@ -158,12 +175,12 @@ fn is_data_directory(folder: &Path) -> bool {
 }
 
 /// The last part of the path, for people.
-pub(super) fn name_of(folder: &Path) -> String {
+pub(crate) fn name_of(folder: &Path) -> String {
     folder.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
 /// Unlike [`Path::exists`], this does not take an error for absence.
-pub(super) fn exists(path: &Path) -> Result<bool, VolumeError> {
+pub(crate) fn exists(path: &Path) -> Result<bool, VolumeError> {
     path.try_exists().map_err(VolumeError::file("look for", path))
 }
 
@@ -197,6 +214,8 @@ mod tests {
             ("pgdata.former-20260101T000000.000000Z", Some(Kind::Former)),
             ("pgdata.aside-20260101T000000.000000Z-of-7", Some(Kind::Aside)),
             ("pgdata.aside-followed-20260101T000000.000000Z", Some(Kind::Superseded)),
+            ("pgdata.aside-discarded-20260101T000000.000000Z-of-7", Some(Kind::Discarded)),
+            ("pgdata.former-unsaved-20260101T000000.000000Z-of-7", Some(Kind::Unsaved)),
             ("pgdata.aside-before-restore", Some(Kind::BeforeRestore)),
             ("pgdata/pg_replslot/pgdata", Some(Kind::Slot)),
             ("pgdata/pg_wal", None),

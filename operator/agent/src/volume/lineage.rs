@@ -10,7 +10,8 @@ use crate::volume::{local_state::LocalState, wal_scan::observe_newest_wal};
 pub(super) const OF: &str = "-of-";
 
 /// Whose data a directory holds, by its name, its `pg_control` or its WAL. What can't be read stays unknown, which keeps the data.
-pub(super) fn read_lineage(directory: &Path) -> Lineage {
+#[must_use]
+pub fn read_lineage(directory: &Path) -> Lineage {
     let named = directory.file_name().and_then(|name| Some(name.to_str()?.split_once(OF)?.1.to_owned()));
     let system_id =
         named.or_else(|| read_system_id(directory)).or_else(|| Some(observe_newest_wal(directory)?.system_id));

@@ -17,6 +17,7 @@ pub mod pgdata;
 pub mod removal;
 mod room;
 pub mod stored;
+pub mod tail_copies;
 pub mod upgrade;
 pub mod upgrade_record;
 pub mod wal;

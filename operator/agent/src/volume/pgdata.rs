@@ -4,7 +4,7 @@ use super::{
     VolumeError,
     aside::rename_aside,
     folders::{Kind, is_empty, rename},
-    marker::{Purpose, is_disposable, mark, observe_lineage},
+    marker::{Purpose, is_disposable, mark, observe_lineage, observe_purpose},
     removal::{Proof, remove, remove_scratch},
 };
 use crate::base::layout::Layout;
@@ -24,7 +24,9 @@ pub fn clear(layout: &Layout) -> Result<(), VolumeError> {
     if is_disposable(layout) {
         return remove(&layout.pgdata, Proof::Incomplete(layout));
     }
-    rename_aside(&layout.pgdata, Kind::Aside, &observe_lineage(layout))
+    // pg_rewind begins only with a proof about the commits, and then changes the WAL that would tell.
+    let kind = if observe_purpose(layout) == Some(Purpose::Rewind) { Kind::Discarded } else { Kind::Aside };
+    rename_aside(&layout.pgdata, kind, &observe_lineage(layout))
 }
 
 /// Puts a replica's upgraded data directory into PGDATA, as a copy that is not complete yet.

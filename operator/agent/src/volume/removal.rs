@@ -1,12 +1,18 @@
-//! The only place that deletes a folder on a volume. The caller brings a proof, and [`remove`] checks that it holds for this kind of folder.
+//! The only place that deletes a folder on a volume, or WAL to make room. The caller brings a proof, and [`remove`] checks that it holds for this kind of folder.
 //! `docs/developers/safeguards.md` lists each deletion.
 
 use std::{fs, io, path::Path};
 
+use pgherd_backup::wal::PushOutcome;
 use pgherd_core::{
     cluster::{
         register::Register,
-        removal::{Lineage, decide_directory_removal, superseded::may_remove_superseded},
+        removal::{
+            Lineage,
+            commits::{Dispensable, Whereabouts, prove_dispensable},
+            decide_directory_removal,
+            superseded::may_remove_superseded,
+        },
         standby::following::ArchiveOutline,
     },
     postgres::{lsn::Lsn, timeline::TimelineHistory},
@@ -20,7 +26,7 @@ use super::{
     marker::is_disposable,
     orphans::{list_unlinked, may_hold_commits, prove_redundant},
 };
-use crate::base::layout::Layout;
+use crate::base::{file_work::remove_stale, layout::Layout};
 
 /// Why a folder may go.
 #[derive(Clone, Copy, Debug)]
@@ -31,8 +37,12 @@ pub enum Proof<'a> {
     Unused,
     /// Its successor takes its place.
     Replaced,
-    /// A primary has everything, if the guard agrees.
+    /// A primary serves, and the data directory has no commit that exists nowhere else.
+    Dispensable(Serving<'a>, Dispensable),
+    /// A primary serves. The folder's WAL must turn out to lie on its history.
     Primary(Serving<'a>),
+    /// The commits in a copy of divergent WAL are in the object store, or nobody needs them.
+    Saved(Dispensable),
     /// A standby's new copy has replayed up to `lsn` on `history`, if the guard finds that enough.
     CaughtUp { archive: &'a ArchiveOutline, history: &'a TimelineHistory, lsn: Lsn },
 }
@@ -50,8 +60,8 @@ pub struct Serving<'a> {
 }
 
 impl Serving<'_> {
-    fn ask_guard(&self, lineage: &Lineage) -> Result<(), VolumeError> {
-        Ok(decide_directory_removal(self.register, Some(self.primary), self.pod, lineage)?)
+    fn ask_guard(&self, lineage: &Lineage, commits: Dispensable) -> Result<(), VolumeError> {
+        Ok(decide_directory_removal(self.register, Some(self.primary), self.pod, lineage, commits)?)
     }
 }
 
@@ -79,14 +89,42 @@ pub fn remove_scratch(target: &Path) -> Result<(), VolumeError> {
     pgherd_backup::restore::remove_scratch(target).map_err(VolumeError::file("remove the scratch directory of", target))
 }
 
+/// A segment of which the archive has the same bytes.
+#[derive(Clone, Debug)]
+pub struct ArchivedSegment(String);
+
+impl ArchivedSegment {
+    /// Only an upload that has succeeded has an outcome.
+    #[must_use]
+    pub fn new(name: &str, _outcome: PushOutcome) -> Self {
+        Self(name.to_owned())
+    }
+
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.0
+    }
+}
+
+/// Deletes these segments of a stopped server, with their marks.
+pub fn remove_segments(pg_wal: &Path, segments: &[ArchivedSegment]) -> Result<(), VolumeError> {
+    for ArchivedSegment(name) in segments {
+        for file in [name.clone(), format!("archive_status/{name}.ready"), format!("archive_status/{name}.done")] {
+            let path = pg_wal.join(file);
+            remove_stale(&path).map_err(VolumeError::file("remove", &path))?;
+        }
+    }
+    sync_folder(pg_wal).map_err(VolumeError::file("sync", pg_wal))
+}
+
 fn is_proven(folder: &Path, proof: Proof<'_>) -> Result<bool, VolumeError> {
     let Some(kind) = Kind::of(folder) else { return Ok(false) };
     let is_unlinked = |layout: &Layout| list_unlinked(layout).map(|all| all.iter().any(|it| it == folder));
     let is_replaced = matches!(proof, Proof::Replaced);
     Ok(match kind {
         Kind::Data => matches!(proof, Proof::Incomplete(layout) if layout.pgdata == folder && is_disposable(layout)),
-        Kind::Aside | Kind::BeforeRestore | Kind::Superseded => match proof {
-            Proof::Primary(serving) => serving.ask_guard(&read_lineage(folder)).map(|()| true)?,
+        Kind::Aside | Kind::Discarded | Kind::BeforeRestore | Kind::Superseded => match proof {
+            Proof::Dispensable(serving, commits) => serving.ask_guard(&read_lineage(folder), commits).map(|()| true)?,
             Proof::CaughtUp { archive, history, lsn } => {
                 kind == Kind::Superseded && may_remove_superseded(archive, history, lsn)
             }
@@ -95,15 +133,19 @@ fn is_proven(folder: &Path, proof: Proof<'_>) -> Result<bool, VolumeError> {
         Kind::Wal => match proof {
             Proof::Incomplete(layout) => is_unlinked(layout)? && !may_hold_commits(folder)?,
             Proof::Primary(serving) if is_unlinked(serving.layout)? => {
-                serving.ask_guard(&prove_redundant(folder, serving.history)?).map(|()| true)?
+                let lineage = prove_redundant(folder, serving.history)?;
+                serving.ask_guard(&lineage, prove_dispensable(Whereabouts::Served)?).map(|()| true)?
             }
             _ => false,
         },
-        Kind::Incoming | Kind::Copied | Kind::NextVersion | Kind::Slot => matches!(proof, Proof::Unused),
+        Kind::Incoming | Kind::Copied | Kind::NextVersion | Kind::Slot | Kind::UnfinishedWalCopy => {
+            matches!(proof, Proof::Unused)
+        }
         Kind::OldVersion => is_replaced && exists(&folder.with_file_name(Kind::Data.name()))?,
         Kind::MovedWal => is_replaced && exists(&folder.with_file_name("pg_wal"))?,
-        Kind::Unarchived | Kind::DivergentWal => is_replaced,
-        Kind::Former | Kind::FormerWal => false,
+        Kind::Unarchived => is_replaced,
+        Kind::DivergentWal | Kind::LaterDivergentWal => matches!(proof, Proof::Saved(it) if it.holds_without_volume()),
+        Kind::Unsaved | Kind::Former | Kind::FormerWal => false,
     })
 }
 
@@ -170,9 +212,17 @@ mod tests {
             Self { layout, register: serde_json::from_value(register).unwrap(), history, root }
         }
 
-        fn primary(&self) -> Proof<'_> {
+        fn serving(&self) -> Serving<'_> {
             let Self { layout, register, history, .. } = self;
-            Proof::Primary(Serving { register, primary: "c-0", history, pod: "c-1", layout })
+            Serving { register, primary: "c-0", history, pod: "c-1", layout }
+        }
+
+        fn primary(&self) -> Proof<'_> {
+            Proof::Primary(self.serving())
+        }
+
+        fn served(&self) -> Proof<'_> {
+            Proof::Dispensable(self.serving(), prove_dispensable(Whereabouts::Served).unwrap())
         }
 
         fn make(&self, path: &str) -> PathBuf {
@@ -198,9 +248,24 @@ mod tests {
         let scene = Scene::new();
         let in_use = scene.make_wal(1, 7, 100);
         symlink(&in_use, scene.make("data/pgdata").join("pg_wal")).unwrap();
-        let others = ["data/pgdata", "data/pgdata.former-1-of-7", "wal/pgherd.former-wal-1", "data/lost+found"];
+        let others = [
+            "data/pgdata",
+            "data/pgdata.former-1-of-7",
+            "data/pgdata.former-unsaved-1-of-7",
+            "data/divergent-wal",
+            "wal/pgherd.former-wal-1",
+            "data/lost+found",
+        ];
         for folder in others.map(|path| scene.make(path)).into_iter().chain([in_use]) {
-            for proof in [Proof::Incomplete(&scene.layout), Proof::Unused, Proof::Replaced, scene.primary()] {
+            let copied = Proof::Saved(prove_dispensable(Whereabouts::CopyOnVolume).unwrap());
+            for proof in [
+                Proof::Incomplete(&scene.layout),
+                Proof::Unused,
+                Proof::Replaced,
+                scene.primary(),
+                scene.served(),
+                copied,
+            ] {
                 assert!(matches!(remove(&folder, proof), Err(VolumeError::Unproven(_))), "{folder:?} {proof:?}");
             }
             assert!(folder.exists());
@@ -216,9 +281,10 @@ mod tests {
             symlink(&wal, directory.join("pg_wal")).unwrap();
         }
         remove(&first, Proof::Unused).unwrap_err();
-        remove(&first, scene.primary()).unwrap();
+        remove(&first, scene.primary()).unwrap_err();
+        remove(&first, scene.served()).unwrap();
         assert!(!first.exists() && wal.exists());
-        remove(&second, scene.primary()).unwrap();
+        remove(&second, scene.served()).unwrap();
         assert!(!second.exists() && !wal.exists());
     }
 

@@ -1,9 +1,12 @@
 //! What an instance says of itself: `GET /v1/status`.
 
+mod divergent;
+
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::divergent::DivergentTail;
 use super::{
     archive::ArchiveStatus,
     content::VolumeContent,
@@ -16,7 +19,6 @@ use super::{
     work::Work,
 };
 use crate::{
-    backup::lost::LostBranch,
     cluster::{
         register::{MemberId, Term},
         used_restores::UsedRestores,
@@ -332,6 +334,9 @@ pub struct InstanceStatus {
     /// What an earlier primary had beyond the history, and where it is kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub divergent: Option<DivergentTail>,
+    /// The tails before that one which are still reported or still on the volume, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_divergent: Vec<DivergentTail>,
     /// When the kubelet last changed a mounted Secret of the cluster, in Unix milliseconds. The operator then reads them again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secrets_changed_at_ms: Option<i64>,
@@ -368,28 +373,4 @@ impl InstanceStatus {
             })
         })
     }
-}
-
-/// WAL of an earlier primary that never became part of the cluster's history.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct DivergentTail {
-    /// The timeline that was left.
-    pub timeline: TimelineId,
-    /// Where the history parted.
-    pub from_lsn: Lsn,
-    /// Where the old primary's WAL ended.
-    pub to_lsn: Lsn,
-    /// The object store's prefix under which its segments are kept; none if there is no store or the upload failed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub kept_at: Option<String>,
-    /// Why it could not be kept.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub error: Option<String>,
-    /// Set if it has commits on which clients may rely.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lost: Option<LostBranch>,
-    /// The WAL archive has got these commits too, so a recovery along `timeline` reaches them.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_archived: bool,
 }

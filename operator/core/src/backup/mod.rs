@@ -1,5 +1,6 @@
 //! What backups are kept, which one a replica is built from, when a schedule runs.
 
+pub mod branches;
 pub mod chain;
 pub mod cloud;
 pub mod compression;

@@ -40,6 +40,23 @@ pub fn present_promotion(register: &Register) -> Option<Promotion> {
     register.promotions.iter().find(|promotion| promotion.term == register.term).copied()
 }
 
+/// The highest timeline that the present term or an earlier one has written, or may have written.
+#[must_use]
+pub fn find_highest_timeline(register: &Register) -> Option<TimelineId> {
+    let is_taken_up = register.holder.as_ref().is_some_and(|holder| !holder.boot_nonce.is_empty());
+    // The holder may have been promoted, and may have failed before the operator saw its timeline.
+    let unseen = present_promotion(register).filter(|_| is_taken_up && register.timeline.is_none());
+    let below = unseen.and_then(|promotion| register.highest_timeline.max(Some(promotion.parent_timeline)));
+    below.map(|timeline| TimelineId(timeline.0.saturating_add(1))).max(register.timeline).max(register.highest_timeline)
+}
+
+/// The highest timeline that the register or a candidate of its election knows. The holder's promotion must take a higher number.
+#[must_use]
+pub fn find_taken_timeline(register: &Register) -> Option<TimelineId> {
+    let candidates = register.failover.iter().flat_map(|note| &note.candidates);
+    candidates.filter_map(|candidate| candidate.timeline).max().max(register.highest_timeline)
+}
+
 /// This member was chosen for the present term and has not become primary: nobody has seen it as one, and the newest
 /// timeline that it has WAL of is not one that it began.
 #[must_use]
@@ -59,7 +76,8 @@ pub fn register_promoted(register: Register, promotion: Promotion) -> Register {
     promotions.push(promotion);
     promotions.sort_by_key(|promotion| promotion.term);
     let promotions = promotions.split_off(promotions.len().saturating_sub(KEPT));
-    Register { promotions, ..register }
+    let highest_timeline = register.highest_timeline.filter(|highest| *highest > promotion.parent_timeline);
+    Register { promotions, highest_timeline, ..register }
 }
 
 /// Whether two members that hold WAL of one timeline number hold it of the same promotion; each is given by the highest
@@ -110,6 +128,24 @@ mod tests {
 
     fn same(register: &Register, timeline: u32, term: u64, other: u64) -> Option<bool> {
         same_promotion(register, TimelineId(timeline), Term(term), Term(other))
+    }
+
+    #[test]
+    fn a_winner_that_has_missed_timelines_must_skip_their_numbers() {
+        use crate::cluster::transitions::{register_claimed, register_sealed};
+        let elect = |before: &Register, timeline: u32| {
+            let claimed = register_claimed(&register_sealed(before), "c-0", "u", &MemberId("m".into()));
+            let promotion =
+                Promotion { term: claimed.term, parent_term: Term(1), parent_timeline: TimelineId(timeline) };
+            register_promoted(claimed, promotion)
+        };
+        let serving = Register { term: Term(2), timeline: Some(TimelineId(2)), ..Register::default() };
+        assert_eq!(find_taken_timeline(&elect(&serving, 2)), None, "PostgreSQL takes the next number by itself");
+        let mut stale = elect(&serving, 1);
+        assert_eq!(find_taken_timeline(&stale), Some(TimelineId(2)));
+        assert_eq!(find_taken_timeline(&elect(&stale, 1)), Some(TimelineId(2)), "that claim was never taken up");
+        stale.holder.as_mut().unwrap().boot_nonce = "n".into();
+        assert_eq!(find_taken_timeline(&elect(&stale, 1)), Some(TimelineId(3)), "nobody has seen that promotion");
     }
 
     #[test]

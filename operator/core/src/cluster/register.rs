@@ -163,6 +163,10 @@ pub struct Register {
     /// What the last elections have proven about the timelines that they left, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub proven_ends: Vec<ProvenEnd>,
+    /// The highest timeline that an earlier term has written or may have written, if the holder's data does not have that one. The holder's
+    /// promotion takes a higher number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub highest_timeline: Option<TimelineId>,
     /// The holder is asked to stop and release, because the role is to move on purpose. Gone with the next claim.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handover: Option<Handover>,

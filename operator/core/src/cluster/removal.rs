@@ -1,15 +1,17 @@
 //! Whether the volume claims or the data directory of an instance may be deleted (I7). The operator and the agent both ask here, right
 //! before each deletion. Only what the user asks for by name is exempt: `deletionPolicy: Delete`, and a restore in place.
 //!
-//! The proof is the election's: the holder of a term has every commit that the mode promises to keep. That it takes writes shows that
-//! its volume still has them. A whole volume holds more than a data directory, so [`volumes`] adds conditions to this proof.
+//! Another instance must hold the primary role and serve. That alone does not show that it has every commit, so a data directory also needs
+//! a proof about its content, from [`commits`]. A whole volume holds more than a data directory, so [`volumes`] adds further conditions.
 //! [`expiry`] decides on the only whole cluster that may go: a restored copy whose `keepFor` is over.
 //! [`superseded`] decides for a standby, which has no holder.
 
+pub mod commits;
 pub mod expiry;
 pub mod superseded;
 pub mod volumes;
 
+use self::commits::Dispensable;
 use super::register::Register;
 
 /// Why the data stays.
@@ -33,6 +35,12 @@ pub enum RemovalError {
     /// The primary is no copy of what this folder holds.
     #[error("its folder {0} may hold commits that exist nowhere else")]
     KeptFolder(String),
+    /// The primary lacks commits of this data directory, and no other copy of them is known.
+    #[error("it may have commits that are saved nowhere else")]
+    Unsaved,
+    /// The primary has changed, and the instance has not compared its WAL with the new one's.
+    #[error("it has not rejoined since the primary changed, so it may have commits that the primary lacks")]
+    Uncompared,
     /// The primary has everything, but on a volume that goes with its pod.
     #[error("a volume claim of {0}, the primary, is being deleted, so the primary is no lasting copy")]
     PrimaryDeleted(String),
@@ -84,7 +92,7 @@ impl Lineage {
     }
 }
 
-/// Allows a data directory of `pod` to go if [`decide_removal`] does, and the primary serves the same database.
+/// Allows a data directory of `pod` to go if [`decide_removal`] does, the primary serves the same database, and no commit is lost with it.
 ///
 /// # Errors
 /// [`RemovalError`] says why it has to stay.
@@ -93,6 +101,7 @@ pub fn decide_directory_removal(
     serving: Option<&str>,
     pod: &str,
     lineage: &Lineage,
+    _commits: Dispensable,
 ) -> Result<(), RemovalError> {
     decide_removal(register, serving, pod)?;
     if lineage.belongs_to(register) { Ok(()) } else { Err(RemovalError::OtherDatabase) }
@@ -128,7 +137,8 @@ mod tests {
         let decide = |system_id: Option<&str>, upgraded_from: Option<&str>| {
             let lineage =
                 Lineage { system_id: system_id.map(Into::into), upgraded_from: upgraded_from.map(Into::into) };
-            decide_directory_removal(&register, Some("c-0"), "c-1", &lineage)
+            let commits = commits::prove_dispensable(commits::Whereabouts::Served).unwrap();
+            decide_directory_removal(&register, Some("c-0"), "c-1", &lineage, commits)
         };
         assert_eq!(decide(Some("7"), None), Ok(()));
         assert_eq!(decide(Some("6"), None), Ok(()), "it is from before the upgrade");

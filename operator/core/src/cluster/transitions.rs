@@ -5,7 +5,7 @@ use crate::{
     agent_api::InstanceStatus,
     cluster::{
         mark::Mark,
-        promotions::{present_promotion, register_promoted, remembered},
+        promotions::{find_highest_timeline, present_promotion, register_promoted, remembered},
         quorum::{Quorums, after_promotion, initial_quorum},
         register::{Handover, Holder, MemberId, Promotion, Register, RestoreMark, RestoreOrder, Term, Voter, VoterSet},
         state::RoleState,
@@ -155,7 +155,7 @@ pub fn register_restoring(register: &Register, id: &str, order: &RestoreOrder, p
     let (used_restores, mark) = (register.list_used_restores(), Some(Mark::of_new_data(term)));
     let next = Register { failover: None, restore, earlier_restore, used_restores, mark, ..next };
     // The branch that is left may be of a higher number than the one that is followed; the new timeline is above both.
-    match register.timeline.max(Some(order.timeline)) {
+    match find_highest_timeline(register).max(Some(order.timeline)) {
         Some(parent_timeline) => {
             register_promoted(next, Promotion { term, parent_term: register.term, parent_timeline })
         }
@@ -202,6 +202,7 @@ fn held(register: &Register, term: Term, holder: Holder, quorum: VoterSet, pendi
         predecessor: None,
         stall: None,
         promotions: remembered(register),
+        highest_timeline: find_highest_timeline(register),
         proven_ends: register.proven_ends.clone(),
         handover: None,
         failover: register.failover.clone(),

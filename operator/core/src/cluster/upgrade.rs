@@ -140,6 +140,7 @@ fn register_of_other_system(
         stall: None,
         promotions: Vec::new(),
         proven_ends: Vec::new(),
+        highest_timeline: None,
         handover: None,
         failover: register.failover.clone(),
         restore: register.restore_without_effect(),

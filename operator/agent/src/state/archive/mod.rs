@@ -7,6 +7,7 @@ pub mod feed_state;
 pub mod intake;
 mod progress;
 pub mod request;
+pub mod tails;
 
 use std::{
     collections::BTreeSet,
@@ -35,6 +36,7 @@ use self::{
     feed_state::Feed,
     intake::Intake,
     progress::{Backlog, Uploaded},
+    tails::TailRecord,
 };
 use crate::base::{causes::describe_chain, inquiry::Inquiry};
 
@@ -143,6 +145,8 @@ pub struct Archive {
     pub feed: Feed,
     /// What this member fetches during a failover.
     pub intake: tokio::sync::Mutex<Intake>,
+    /// The divergent tails of this volume; None until their file was read.
+    pub(crate) tails: tokio::sync::Mutex<Option<Vec<TailRecord>>>,
     /// The memory that all uploads of WAL share.
     pub(crate) upload_room: UploadRoom,
     uploaded: Mutex<Uploaded>,
@@ -163,6 +167,7 @@ impl Default for Archive {
             local_backups: Arc::new(Semaphore::new(1)),
             feed: Feed::default(),
             intake: tokio::sync::Mutex::default(),
+            tails: tokio::sync::Mutex::default(),
             upload_room: UploadRoom::default(),
             uploaded: Mutex::default(),
             recovery_source: Mutex::default(),

@@ -1,8 +1,11 @@
 //! Whether the volumes of an instance may go (I7, I11). They go when the operator deletes their claims. They also go when a pod ends whose
 //! claim somebody else has deleted: Kubernetes keeps such a claim only for as long as the pod exists.
 
-use super::{Lineage, RemovalError, decide_removal};
-use crate::{agent_api::VolumeContent, cluster::view::ClusterView};
+use super::{Lineage, RemovalError, commits::Custody, decide_removal};
+use crate::{
+    agent_api::{InstanceStatus, VolumeContent},
+    cluster::view::ClusterView,
+};
 
 /// What to do about WAL that an instance wrote as a primary and that has not reached the archive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +33,7 @@ pub struct VolumeRemoval<'a> {
     pub is_requested: bool,
 }
 
-/// Allows the volumes to go if [`decide_removal`] does, the primary's own volumes stay, and neither another database nor unarchived WAL is lost.
+/// Allows the volumes to go if [`decide_removal`] does, the primary's own volumes stay, and no other database, no commit and no unarchived WAL is lost.
 ///
 /// # Errors
 /// [`RemovalError`] says why they have to stay.
@@ -40,12 +43,8 @@ pub fn decide_volume_removal(input: &VolumeRemoval<'_>) -> Result<(), RemovalErr
     if let Some(primary) = serving.filter(|_| input.primary_is_deleted) {
         return Err(RemovalError::PrimaryDeleted(primary.to_owned()));
     }
-    if !input.is_requested && may_hold_other_database(input.view, input.pod) {
-        return Err(RemovalError::OtherDatabase);
-    }
-    let kept_folder = input.view.pods.get(input.pod).and_then(|pod| pod.status?.kept_folder.clone());
-    if let Some(folder) = kept_folder.filter(|_| !input.is_requested) {
-        return Err(RemovalError::KeptFolder(folder));
+    if !input.is_requested {
+        validate_content(input.view, input.pod)?;
     }
     match (input.wal, count_unarchived(input.view, input.pod)) {
         (UnarchivedWal::Ignored, _) | (_, Some(0)) | (UnarchivedWal::KeptIfReported, None) => Ok(()),
@@ -54,9 +53,32 @@ pub fn decide_volume_removal(input: &VolumeRemoval<'_>) -> Result<(), RemovalErr
     }
 }
 
-/// The instance answers, and its answer does not show that the primary is a copy of its data.
-fn may_hold_other_database(view: &ClusterView<'_>, pod: &str) -> bool {
-    let Some(status) = view.pods.get(pod).and_then(|pod| pod.status) else { return false };
+/// Makes sure that the primary is a copy of all that the instance reports.
+fn validate_content(view: &ClusterView<'_>, pod: &str) -> Result<(), RemovalError> {
+    let Some(status) = view.pods.get(pod).and_then(|pod| pod.status) else { return Ok(()) };
+    if may_hold_other_database(view, status) {
+        return Err(RemovalError::OtherDatabase);
+    }
+    if let Some(folder) = &status.kept_folder {
+        return Err(RemovalError::KeptFolder(folder.clone()));
+    }
+    if let Some(tail) = status.divergent_tails().find(|tail| tail.is_only_on_volume()) {
+        return Err(match &tail.custody {
+            Some(Custody::Copy { folder }) => RemovalError::KeptFolder(folder.clone()),
+            _ => RemovalError::Unsaved,
+        });
+    }
+    // An instance enters a term only after it has compared its WAL with that term's history.
+    let is_proven = |term: u64| view.register.proven_ends.iter().any(|proof| proof.term.0 == term);
+    let has_missed_a_loss = !(status.term.0 + 1..=view.register.term.0).all(is_proven);
+    if status.volume_content() == VolumeContent::Data && has_missed_a_loss {
+        return Err(RemovalError::Uncompared);
+    }
+    Ok(())
+}
+
+/// The instance's answer does not show that the primary serves the same database.
+fn may_hold_other_database(view: &ClusterView<'_>, status: &InstanceStatus) -> bool {
     let upgraded_from = status.upgraded.as_ref().map(|report| report.former_system_id.clone());
     match status.volume_content() {
         VolumeContent::Empty | VolumeContent::Unfinished => false,
@@ -83,10 +105,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::{UnarchivedWal::*, *};
-    use crate::{
-        agent_api::InstanceStatus,
-        cluster::{register::Register, view::PodView},
-    };
+    use crate::cluster::{register::Register, view::PodView};
 
     /// c-0 serves in term 2, and c-1 streams from it. A null stands for a replica that does not answer.
     fn decide(archives: [Value; 2], primary_is_deleted: bool, wal: UnarchivedWal) -> Result<(), RemovalError> {
@@ -134,6 +153,29 @@ mod tests {
             assert_eq!(decide_volume_removal(&removal).is_ok(), may_go, "{content:?} {system_id:?}");
             assert_eq!(decide_volume_removal(&VolumeRemoval { is_requested: true, ..removal }), Ok(()));
         }
+    }
+
+    #[test]
+    fn a_volume_that_may_have_the_last_copy_of_a_commit_goes_only_on_request() {
+        let decide = |proven_terms: &[u64], term: u64, custody: Value| {
+            let proofs: Vec<Value> =
+                proven_terms.iter().map(|term| json!({"term": term, "timeline": 1, "lsn": "0/1"})).collect();
+            let register = json!({"term": 3, "sealTerm": 3, "holder": {"pod": "c-0", "podUid": "u"}, "systemId": "7",
+                "provenEnds": proofs});
+            let register: Register = serde_json::from_value(register).unwrap();
+            let lost = json!({"timeline": 1, "fromLsn": "0/1", "toLsn": "0/2", "foundAt": "2026-12-01T10:00:00Z", "fate": "lost"});
+            let tail = json!({"timeline": 1, "fromLsn": "0/1", "toLsn": "0/2", "lost": lost, "custody": custody});
+            let own = json!({"pod": "c-1", "podUid": "u", "bootNonce": "n", "member": "m", "phase": "Failed", "postgresUp": false,
+                "isPrimary": false, "term": term, "sealedTerm": term, "systemId": "7", "content": "data", "earlierDivergent": [tail]});
+            let own: InstanceStatus = serde_json::from_value(own).unwrap();
+            let pods = [("c-1", PodView { uid: "u", status: Some(&own) })].into();
+            validate_content(&ClusterView { register: &register, pods }, "c-1")
+        };
+        assert_eq!(decide(&[], 3, json!("store")), Ok(()));
+        assert_eq!(decide(&[2, 3], 1, json!("store")), Ok(()));
+        assert_eq!(decide(&[3], 1, json!("store")), Err(RemovalError::Uncompared));
+        assert_eq!(decide(&[], 3, json!("dataDirectory")), Err(RemovalError::Unsaved));
+        assert_eq!(decide(&[], 3, json!({"copy": {"folder": "f"}})), Err(RemovalError::KeptFolder("f".into())));
     }
 
     #[test]

@@ -113,6 +113,7 @@ pub(crate) fn empty_agent(ordinal: u32) -> InstanceStatus {
         secrets_changed_at_ms: None,
         silence: None,
         divergent: None,
+        earlier_divergent: Vec::new(),
         follower: None,
         can_retire: true,
         resume: Some(pgherd_core::agent_api::ResumeStatus::default()),

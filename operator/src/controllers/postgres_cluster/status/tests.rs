@@ -573,6 +573,7 @@ fn what_the_old_primary_had_of_its_own_is_added_to_the_record_and_stays() {
         error: None,
         lost: None,
         is_archived: false,
+        custody: None,
     });
     round.observed.pods[2] = pod(2, Some("replica"), Some(came_back));
     let status = round.next();

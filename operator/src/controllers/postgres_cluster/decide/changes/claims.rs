@@ -89,7 +89,10 @@ pub fn name_way_out(pod: &str, why: &RemovalError) -> String {
         RemovalError::Uncounted => format!(
             ". It reports that within seconds once it runs. If it does not come back, {discard}, and take a new backup"
         ),
-        RemovalError::OtherDatabase | RemovalError::KeptFolder(_) => {
+        RemovalError::OtherDatabase
+        | RemovalError::KeptFolder(_)
+        | RemovalError::Unsaved
+        | RemovalError::Uncompared => {
             format!(". To give that data up, annotate {}={pod}:delete-volumes", keys::REBUILD)
         }
         RemovalError::PrimaryDeleted(_) => ". The condition VolumesStay says how to save the data".to_owned(),

@@ -1,6 +1,9 @@
 //! The condition `HistoryComplete`.
 
-use pgherd_core::backup::lost::{LostBranch, find_dismissed};
+use pgherd_core::{
+    backup::lost::{Fate, LostBranch, find_dismissed},
+    cluster::removal::commits::Custody,
+};
 use pgherd_crds::{Reason, names::keys, v1alpha1::conditions::HISTORY_COMPLETE};
 
 use super::{Draft, StatusInput};
@@ -8,28 +11,48 @@ use super::{Draft, StatusInput};
 /// So many branches are described.
 const DESCRIBED: usize = 3;
 
-/// Lost commits, and the pod that has set them aside if the archive lacks them.
-type Finding<'a> = (&'a LostBranch, Option<&'a str>);
+/// Where lost commits are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Place<'a> {
+    /// This pod has saved their WAL, but not in the archive.
+    SavedBy(&'a str),
+    Archive,
+    /// Only the old data directory of this pod has them.
+    DataDirectoryOf(&'a str),
+}
+
+type Finding<'a> = (&'a LostBranch, Place<'a>);
 
 /// Only there while the archive or an instance has commits that the present history lacks (I21).
 pub(super) fn history_complete(input: &StatusInput<'_>) -> Option<Draft> {
     let look = input.holder_status().and_then(|status| status.archive.look.as_ref());
-    let of_instances = input.observed.pods.iter().filter_map(|pod| {
-        let tail = pod.status()?.divergent.as_ref()?;
-        Some((tail.lost.as_ref()?, (!tail.is_archived).then_some(pod.name.as_str())))
+    let of_instances = input.observed.pods.iter().flat_map(|pod| {
+        pod.status().into_iter().flat_map(|status| status.divergent_tails()).filter_map(|tail| {
+            let place = match tail.custody {
+                Some(Custody::DataDirectory) => Place::DataDirectoryOf(&pod.name),
+                _ if tail.is_archived => Place::Archive,
+                _ => Place::SavedBy(&pod.name),
+            };
+            Some((tail.lost.as_ref()?, place))
+        })
     });
-    let of_archive = look.into_iter().flat_map(|look| &look.lost).map(|branch| (branch, None));
+    let of_archive = look.into_iter().flat_map(|look| &look.lost).map(|branch| (branch, Place::Archive));
     let mut findings: Vec<Finding<'_>> = of_archive.chain(of_instances).collect();
     let dismissed =
         find_dismissed(findings.iter().map(|(branch, _)| *branch), input.cluster.requests.dismissal.as_deref());
-    findings.retain(|(branch, _)| branch.is_kept(input.now.wall) && Some(branch.found_at) > dismissed);
+    findings.retain(|(branch, place)| match place {
+        // The report lasts as long as the data directory, whose agent carries out the dismissal.
+        Place::DataDirectoryOf(_) => branch.fate == Fate::Lost,
+        Place::Archive | Place::SavedBy(_) => branch.is_kept(input.now.wall) && Some(branch.found_at) > dismissed,
+    });
     let Some(newest) = findings.iter().map(|(branch, _)| branch.found_at).max() else {
         // A primary that has just started has not looked at the store yet.
         let is_unseen = look.is_none() && input.cluster.store.is_some();
         return input.published(HISTORY_COMPLETE).filter(|_| is_unseen).map(Draft::kept);
     };
     // A branch that has grown was noted again.
-    findings.sort_by_key(|(branch, _)| std::cmp::Reverse((branch.timeline, branch.from_lsn, branch.to_lsn)));
+    let holds = |place: &Place<'_>| matches!(place, Place::DataDirectoryOf(_));
+    findings.sort_by_key(|(it, place)| std::cmp::Reverse((holds(place), it.timeline, it.from_lsn, it.to_lsn, *place)));
     findings.dedup_by_key(|(branch, _)| (branch.timeline, branch.from_lsn, branch.system_id.clone()));
     let name = &input.cluster.name;
     let sentences: Vec<String> = findings.into_iter().take(DESCRIBED).map(|finding| describe(name, finding)).collect();
@@ -41,7 +64,7 @@ pub(super) fn history_complete(input: &StatusInput<'_>) -> Option<Draft> {
     Some(Draft::new(HISTORY_COMPLETE, "False", Reason::CommitsLost, message))
 }
 
-fn describe(cluster: &str, (branch, pod): Finding<'_>) -> String {
+fn describe(cluster: &str, (branch, place): Finding<'_>) -> String {
     if let Some(system_id) = &branch.system_id {
         return format!(
             "The rollback of a major upgrade has discarded what was written after the upgrade. To open that in a copy, create a \
@@ -54,9 +77,13 @@ fn describe(cluster: &str, (branch, pod): Finding<'_>) -> String {
         Some(time) => format!("Timeline {timeline} has {lacking}, the last of them from {time:.0}"),
         None => format!("Timeline {timeline} may have {lacking}, because some of its WAL could not be read"),
     };
-    match pod {
-        Some(pod) => format!("{found}. The entry of {pod} in status.members says where their WAL is"),
-        None => format!(
+    match place {
+        Place::DataDirectoryOf(pod) => format!(
+            "{found}. They are saved nowhere else, so {pod} keeps its old data directory, and can't rejoin unless its volume has room for a \
+             second one. That directory is deleted once the object store has these commits, or when you dismiss this report"
+        ),
+        Place::SavedBy(pod) => format!("{found}. The entry of {pod} in status.members says where their WAL is"),
+        Place::Archive => format!(
             "{found}. They are kept until {}. To open them in a copy, run kubectl pgherd restore {cluster} --to latest --timeline \
              {timeline} --into {cluster}-lost",
             branch.kept_until()

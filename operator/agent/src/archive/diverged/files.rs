@@ -1,0 +1,112 @@
+//! The real files of a tail: their end, their upload, and their copy on the volume.
+
+use std::{fs, io, path::Path, time::Duration};
+
+use async_trait::async_trait;
+use pgherd_backup::{store::ObjectStore, wal::Destination};
+use pgherd_core::backup::lost::LostBranch;
+
+use crate::{
+    archive::{
+        lost_tail,
+        shared::own_location,
+        tail::name_tail,
+        upload::{WalFile, open_uploader, upload_all},
+    },
+    base::{causes::describe_chain, file_work},
+    postgres::{binaries::Binaries, branch::OwnEnd, control::observe_control},
+    state::{
+        agent::Agent,
+        archive::tails::{FoundEnd, Tail, TailStorage, TailUpload},
+    },
+    volume::{local_state::sync_folder, observe_room, wal_dir::observe_history, wal_scan::observe_newest_wal},
+};
+
+/// The upload is given up once the store has taken no segment for this time.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// A copy may take one part in so many of the volume's free room. The instance needs the rest in order to follow.
+const PARTS_OF_ROOM: u64 = 4;
+
+/// The [`TailStorage`] of a real instance.
+#[derive(Clone, Copy, Debug)]
+pub struct TailFiles;
+
+#[async_trait]
+impl TailStorage for TailFiles {
+    async fn observe_end(&self, directory: &Path) -> Option<FoundEnd> {
+        let scanned = directory.to_owned();
+        let wal = file_work::run(move || observe_newest_wal(&scanned)).await.ok()?;
+        let control = observe_control(&Binaries::observe().ok()?, directory).await.ok();
+        let describe = |timeline, lsn, segment_bytes| {
+            let history = observe_history(directory, timeline);
+            OwnEnd { history, lsn, known_to: lsn, segment_bytes }
+        };
+        // The scan leaves out the zeros at the end of the last record, and the rest of a segment that was ended early.
+        let has_all = |wal_end: u64, bytes: u64| {
+            control.as_ref().is_none_or(|it| it.lsn.0 <= wal_end.next_multiple_of(bytes.max(1)))
+        };
+        match wal.filter(|wal| has_all(wal.end.0, wal.segment_bytes)) {
+            Some(wal) => Some(FoundEnd::At(describe(wal.timeline, wal.end, wal.segment_bytes))),
+            None => control.map(|it| FoundEnd::AtLeast(describe(it.timeline, it.lsn, it.segment_bytes))),
+        }
+    }
+
+    async fn find_lost(&self, agent: &Agent, wal: &Path, tail: &Tail) -> Option<LostBranch> {
+        Box::pin(lost_tail::find_lost(agent, wal, tail)).await
+    }
+
+    async fn upload(&self, agent: &Agent, wal: &Path, tail: &Tail) -> Result<TailUpload, String> {
+        let Some(location) = own_location(agent) else { return Err("no object store is configured".to_owned()) };
+        let store = ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?;
+        let (uploader, (files, missing)) = (open_uploader(agent, &store, &location)?, observe_files(wal, tail));
+        let prefix = location.divergent_prefix(tail.term, &tail.member);
+        let destination = Destination::Divergent(prefix.clone());
+        let uploaded = upload_all(&uploader, &destination, &files, PATIENCE, |_, outcome| outcome.map(drop)).await;
+        uploaded.map_err(|why| format!("under {prefix}, {why}"))?;
+        Ok(TailUpload { prefix, is_complete: missing == 0 })
+    }
+
+    async fn archive(
+        &self,
+        agent: &Agent,
+        wal: &Path,
+        tail: &Tail,
+        lost: &LostBranch,
+        timeout: Duration,
+    ) -> Result<LostBranch, String> {
+        Box::pin(lost_tail::archive(agent, wal, tail, lost, timeout)).await
+    }
+
+    async fn copy(&self, agent: &Agent, wal: &Path, tail: &Tail, folder: &Path) -> Result<(), String> {
+        let (mut files, missing) = observe_files(wal, tail);
+        if missing > 0 {
+            return Err(format!("no complete copy can be made, because {missing} of its segments are gone"));
+        }
+        let free = observe_room(&agent.layout.volume).map_or(u64::MAX, |room| room.free);
+        if (files.len() as u64).saturating_mul(tail.segment_bytes) > free / PARTS_OF_ROOM {
+            return Err("the volume has no room for a copy".to_owned());
+        }
+        files.extend(lost_tail::name_own_histories(wal, tail));
+        let folder = folder.to_owned();
+        let copied = file_work::run(move || copy_files(&files, &folder)).await.map_err(io::Error::other).flatten();
+        copied.map_err(|error| format!("a copy on the volume failed too: {error}"))
+    }
+}
+
+/// The tail's segments that are in the folder, and the number of those that a recovery needs and that are not there.
+fn observe_files(wal: &Path, tail: &Tail) -> (Vec<WalFile>, usize) {
+    let (present, absent): (Vec<_>, Vec<_>) =
+        name_tail(wal, &tail.own_end(), tail.fork).into_iter().partition(|segment| segment.file.path.exists());
+    let missing = absent.iter().filter(|segment| segment.is_replayed).count();
+    (present.into_iter().map(|segment| segment.file).collect(), missing)
+}
+
+/// Copies, and no second names: pg_rewind writes into the files that it finds.
+fn copy_files(files: &[WalFile], folder: &Path) -> io::Result<()> {
+    fs::create_dir(folder)?;
+    for WalFile { name, path } in files {
+        fs::copy(path, folder.join(name))?;
+        fs::File::open(folder.join(name))?.sync_all()?;
+    }
+    sync_folder(folder)
+}

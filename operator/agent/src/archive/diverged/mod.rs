@@ -1,0 +1,125 @@
+//! The divergent tail: what an instance has beyond the served history. It is saved and reported before pg_rewind or a new copy discards
+//! it. The object store gets it, or else a folder on the volume. If neither has all of it, the data directory stays (I22).
+
+mod aside;
+mod book;
+mod files;
+mod retry;
+
+use std::{path::Path, time::Duration};
+
+use pgherd_core::{
+    agent_api::DivergentTail,
+    backup::lost::LostBranch,
+    cluster::removal::commits::{Custody, Whereabouts},
+};
+
+pub use self::{aside::locate_commits_aside, book::Book, files::TailFiles, retry::keep_saving};
+use crate::{
+    base::causes::describe_chain,
+    state::{
+        agent::Agent,
+        archive::tails::{Tail, TailRecord},
+    },
+    volume::tail_copies,
+};
+
+/// A rejoining instance waits this long for the primary to archive the history of its timeline. Commits may wait for that instance.
+const HISTORY_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Saves and reports a tail whose segments are in the folder `wal`, and says where its commits are then. Only the first call for a tail
+/// tries to save it. [`keep_saving`] makes the later attempts.
+pub async fn keep_tail(agent: &Agent, book: &mut Book<'_>, wal: &Path, tail: Tail) -> Whereabouts {
+    if tail.end <= tail.fork {
+        return Whereabouts::Served;
+    }
+    if let Some(record) = book.find_covering(&tail) {
+        return record.report.locate_commits();
+    }
+    let lost = agent.tail_storage.find_lost(agent, wal, &tail).await;
+    save_and_record(agent, book, wal, tail, lost).await
+}
+
+async fn save_and_record(
+    agent: &Agent,
+    book: &mut Book<'_>,
+    wal: &Path,
+    tail: Tail,
+    lost: Option<LostBranch>,
+) -> Whereabouts {
+    let mut report = DivergentTail {
+        timeline: tail.history.timeline,
+        from_lsn: tail.fork,
+        to_lsn: tail.end,
+        kept_at: None,
+        error: None,
+        lost,
+        is_archived: false,
+        custody: None,
+    };
+    if let Err(why) = save_in_store(agent, wal, &tail, &mut report, HISTORY_TIMEOUT).await {
+        book.remove_needless_copies();
+        let outcome = match copy_to_volume(agent, wal, &tail).await {
+            Ok(folder) => {
+                let place = agent.layout.volume.join(&folder);
+                report.custody = Some(Custody::Copy { folder });
+                format!("a copy is on the instance's volume, in {}", place.display())
+            }
+            Err(why) => {
+                report.custody = report.lost.is_some().then_some(Custody::DataDirectory);
+                why
+            }
+        };
+        report.error = Some(format!("{why}; {outcome}"));
+    }
+    tracing::warn!(
+        timeline = %report.timeline, from = %tail.fork, to = %tail.end, bytes = tail.end.bytes_since(tail.fork),
+        custody = ?report.custody, kept_at = report.kept_at.as_deref(), error = report.error.as_deref(),
+        "this instance had WAL that the new primary does not have"
+    );
+    let whereabouts = report.locate_commits();
+    book.add(TailRecord { member: tail.member.clone(), report, source: Some(tail) });
+    whereabouts
+}
+
+/// Notes in `report` that the object store has all of the tail. After an error, `report` is unchanged.
+async fn save_in_store(
+    agent: &Agent,
+    wal: &Path,
+    tail: &Tail,
+    report: &mut DivergentTail,
+    history_timeout: Duration,
+) -> Result<(), String> {
+    if !tail.is_end_known {
+        return Err("its WAL is missing or damaged".to_owned());
+    }
+    let upload = agent.tail_storage.upload(agent, wal, tail).await?;
+    let archived = match &report.lost {
+        Some(lost) => Some(agent.tail_storage.archive(agent, wal, tail, lost, history_timeout).await),
+        None => None,
+    };
+    match archived {
+        Some(Ok(noted)) => (report.lost, report.is_archived) = (Some(noted), true),
+        Some(Err(why)) if !upload.is_complete => {
+            return Err(format!("some of its segments are no longer on the volume, and {why}"));
+        }
+        Some(Err(why)) => tracing::warn!(why, "the archive did not get the commits that only this instance had"),
+        None => {}
+    }
+    (report.kept_at, report.error, report.custody) = (Some(upload.prefix), None, Some(Custody::Store));
+    Ok(())
+}
+
+/// Returns the name of the folder with the copy. The folder gets that name only when it is complete.
+async fn copy_to_volume(agent: &Agent, wal: &Path, tail: &Tail) -> Result<String, String> {
+    if !tail.is_end_known {
+        return Err("no copy can be made".to_owned());
+    }
+    let failed = |error| format!("a copy on the volume failed too: {}", describe_chain(&error));
+    let unfinished = tail_copies::clear_unfinished(&agent.layout).map_err(failed)?;
+    if let Err(why) = agent.tail_storage.copy(agent, wal, tail, &unfinished).await {
+        tail_copies::clear_unfinished(&agent.layout).map_err(failed)?;
+        return Err(why);
+    }
+    tail_copies::finish(&agent.layout).map_err(failed)
+}

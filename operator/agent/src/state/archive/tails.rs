@@ -1,0 +1,89 @@
+//! Divergent tails as the agent's parts know them: what one is, what is remembered of it, and what can be done with its files.
+
+use std::{path::Path, time::Duration};
+
+use async_trait::async_trait;
+use pgherd_core::{
+    agent_api::DivergentTail,
+    backup::lost::LostBranch,
+    cluster::register::{MemberId, Term},
+    postgres::{lsn::Lsn, timeline::TimelineHistory},
+};
+use serde::{Deserialize, Serialize};
+
+use crate::{postgres::branch::OwnEnd, state::agent::Agent};
+
+/// The WAL of one data directory from where it leaves the served history to its end.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Tail {
+    pub member: MemberId,
+    /// The last term that the member has followed or led.
+    pub term: Term,
+    pub history: TimelineHistory,
+    pub fork: Lsn,
+    pub end: Lsn,
+    pub segment_bytes: u64,
+    /// False if the WAL is gone or damaged. The tail may then go on behind `end`, so it can't be saved.
+    pub is_end_known: bool,
+}
+
+impl Tail {
+    #[must_use]
+    pub fn own_end(&self) -> OwnEnd {
+        OwnEnd { history: self.history.clone(), lsn: self.end, known_to: self.end, segment_bytes: self.segment_bytes }
+    }
+}
+
+/// What was done about a tail. It is kept on the volume, outside of the data directory.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TailRecord {
+    pub member: MemberId,
+    #[serde(rename = "tail")]
+    pub report: DivergentTail,
+    /// What a later attempt to save it needs. Agents up to 0.7.0 did not note that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<Tail>,
+}
+
+/// Where the WAL of a data directory ends on which no server runs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FoundEnd {
+    /// Its WAL ends here.
+    At(OwnEnd),
+    /// Its WAL is gone or damaged, and reached at least so far.
+    AtLeast(OwnEnd),
+}
+
+/// Segments of a tail that the object store has got outside of the archive.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TailUpload {
+    pub prefix: String,
+    /// No segment of the tail was missing on the volume.
+    pub is_complete: bool,
+}
+
+/// Reads and saves the files of tails, and decides nothing. The real one is in [`crate::archive::diverged`], and the simulation has its own.
+/// `wal` is the folder with the segments: the `pg_wal` of a data directory, or a copy of the tail. An error says why for people.
+#[async_trait]
+pub trait TailStorage: Send + Sync {
+    /// None if neither the WAL nor `pg_control` of this data directory can be read.
+    async fn observe_end(&self, directory: &Path) -> Option<FoundEnd>;
+    /// None only if it is proven that no client relies on a commit of the tail, or that a user has ordered their loss.
+    async fn find_lost(&self, agent: &Agent, wal: &Path, tail: &Tail) -> Option<LostBranch>;
+    /// Uploads the segments that are still there to a prefix of their own.
+    async fn upload(&self, agent: &Agent, wal: &Path, tail: &Tail) -> Result<TailUpload, String>;
+    /// Makes sure that the archive has all of the tail and a note about it, and returns the note that counts. It waits for `timeout` until
+    /// the primary has archived the history of its own timeline.
+    async fn archive(
+        &self,
+        agent: &Agent,
+        wal: &Path,
+        tail: &Tail,
+        lost: &LostBranch,
+        timeout: Duration,
+    ) -> Result<LostBranch, String>;
+    /// Creates `folder` on the data volume with a complete copy of the tail, which is on disk when this returns.
+    async fn copy(&self, agent: &Agent, wal: &Path, tail: &Tail, folder: &Path) -> Result<(), String>;
+}

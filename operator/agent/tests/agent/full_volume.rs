@@ -1,0 +1,95 @@
+//! A failing archive fills a real, small volume with WAL. The tests mount that volume, so they need root.
+
+use std::{path::Path, process::Command};
+
+use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister};
+use pgherd_backup::wal::missing_segments;
+use pgherd_core::{
+    agent_api::InstanceStatus,
+    postgres::{
+        lsn::Lsn,
+        timeline::{TimelineHistory, TimelineId},
+    },
+};
+
+use crate::support::{
+    Cluster,
+    archive::CLIENT,
+    minio::{self, Minio},
+    ran_as_postgres_with,
+    takeover::{bring_up, first_register, session, wait_for, wait_write, written},
+};
+
+const VOLUME: &str = "PGHERD_TEST_SMALL_VOLUME";
+const SEGMENT: u64 = 16 << 20;
+
+/// A file system of 200 MiB, for as long as this value lives.
+struct SmallVolume(tempfile::TempDir);
+
+impl SmallVolume {
+    fn mount() -> Self {
+        let folder = tempfile::tempdir_in("/tmp").unwrap();
+        let mount = Command::new("mount").args(["-t", "tmpfs", "-o", "size=200m", "tmpfs"]).arg(folder.path()).status();
+        assert!(mount.unwrap().success(), "only root can mount a small volume");
+        Self(folder)
+    }
+}
+
+impl Drop for SmallVolume {
+    fn drop(&mut self) {
+        let unmounted = Command::new("umount").arg("--lazy").arg(self.0.path()).status();
+        assert!(unmounted.is_ok_and(|status| status.success()) || std::thread::panicking());
+    }
+}
+
+/// Runs the test again as the user `postgres`, with [`VOLUME`] set. True when that was done.
+fn ran_on_small_volume(test: &str) -> bool {
+    if std::env::var_os(VOLUME).is_some() {
+        return ran_as_postgres_with(test, &[]);
+    }
+    let (volume, shared) = (SmallVolume::mount(), tempfile::tempdir_in("/tmp").unwrap());
+    ran_as_postgres_with(test, &[minio::share(shared.path()), (VOLUME, volume.0.path().display().to_string())])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn a_full_instance_archives_its_wal_and_starts_once_the_store_works_again() {
+    if ran_on_small_volume("full_volume::a_full_instance_archives_its_wal_and_starts_once_the_store_works_again") {
+        return;
+    }
+    let register = MemoryRegister::new(first_register());
+    register.edit(|register| register.quorum.acks = 0);
+    let mut cluster = Cluster::within(Path::new(&std::env::var(VOLUME).unwrap()), register, 1);
+    let elsewhere = tempfile::tempdir_in("/tmp").unwrap();
+    let mut minio = Minio::start(elsewhere.path()).await;
+    cluster.stand_in(CLIENT);
+    cluster.config.store = Some(minio.config.clone());
+    let only = bring_up(&cluster, 1).await.remove(0);
+    wait_write(&only, "CREATE TABLE public.t (id int)").await;
+    minio.stop();
+    let (writer, mut rows) = (session(&only, "app").await, 0);
+    while writer.execute("INSERT INTO public.t VALUES (1)").await.is_ok() {
+        rows += 1;
+        assert!(rows < 30, "the volume does not fill");
+        if writer.execute("CHECKPOINT; SELECT pg_switch_wal()").await.is_err() {
+            break;
+        }
+    }
+    let is_full = |status: &InstanceStatus| !status.postgres_up && status.message.starts_with("the volume is full");
+    wait_for(&only, "full", is_full).await;
+
+    // The next agent knows nothing of the server that has filled the volume.
+    only.terminate().await;
+    cluster.register.edit(|register| register.released = false);
+    let only = cluster.start("c-0", "uid-0");
+    wait_for(&only, "still full", is_full).await;
+    minio.start_again().await;
+    wait_for(&only, "primary again", |status| status.is_primary && status.admits_clients).await;
+    let found: i64 = session(&only, "app").await.query("SELECT count(*) FROM public.t", &[]).await.unwrap()[0].get(0);
+    assert!(found >= rows, "{found} of {rows} rows");
+    let (store, location) = (minio.store().await, own_location(&only.agent).unwrap());
+    let (history, upto) = (TimelineHistory::root(TimelineId(1)), Lsn(written(&only).await.0 - 2 * SEGMENT));
+    let missing = missing_segments(&store, &location, &history, Lsn(SEGMENT), upto, SEGMENT).await;
+    assert_eq!(missing.unwrap(), Vec::<String>::new());
+    only.terminate().await;
+}

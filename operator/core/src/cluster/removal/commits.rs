@@ -1,0 +1,129 @@
+//! Whether the commits in a folder exist elsewhere (I22). A data directory is rewound or deleted only with a [`Dispensable`], and only
+//! [`prove_dispensable`] makes one.
+
+use serde::{Deserialize, Serialize};
+
+use super::RemovalError;
+use crate::{agent_api::DivergentTail, backup::lost::Fate};
+
+/// A place that has all WAL of a divergent tail.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Custody {
+    /// The object store.
+    Store,
+    /// A folder on the instance's data volume.
+    Copy {
+        /// The folder's name.
+        folder: String,
+    },
+    /// Only the data directory that wrote it, which therefore stays.
+    DataDirectory,
+}
+
+/// Where the commits of a data directory are, apart from that directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Whereabouts {
+    /// The primary that serves has all of them.
+    Served,
+    /// The primary lacks some WAL, but no client relies on it, or a user has ordered its loss.
+    Unneeded,
+    /// A user has given the missing commits up by name.
+    GivenUp,
+    /// The object store has all WAL that the primary lacks.
+    Store,
+    /// A folder on the same volume has a complete copy of that WAL.
+    CopyOnVolume,
+    /// No other copy is known. A save that failed, a missing segment and WAL that can't be read all end here.
+    Nowhere,
+}
+
+/// The proof that no commit is lost with a data directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Dispensable(Whereabouts);
+
+/// Allows a data directory to be rewound or deleted, as far as its commits are concerned.
+///
+/// # Errors
+/// [`RemovalError::Unsaved`] if it may have the last copy of a commit.
+pub fn prove_dispensable(whereabouts: Whereabouts) -> Result<Dispensable, RemovalError> {
+    match whereabouts {
+        Whereabouts::Nowhere => Err(RemovalError::Unsaved),
+        Whereabouts::Served
+        | Whereabouts::Unneeded
+        | Whereabouts::GivenUp
+        | Whereabouts::Store
+        | Whereabouts::CopyOnVolume => Ok(Dispensable(whereabouts)),
+    }
+}
+
+impl Dispensable {
+    /// The proof does not rest on a copy on the volume, so that copy and the whole volume may go too.
+    #[must_use]
+    pub fn holds_without_volume(self) -> bool {
+        self.0 != Whereabouts::CopyOnVolume
+    }
+}
+
+impl DivergentTail {
+    /// Where its commits are, apart from the data directory that wrote them.
+    #[must_use]
+    pub fn locate_commits(&self) -> Whereabouts {
+        match (self.lost.as_ref().map(|lost| lost.fate), &self.custody) {
+            (None | Some(Fate::Ordered | Fate::Harmless), _) => Whereabouts::Unneeded,
+            (Some(Fate::Dismissed), _) => Whereabouts::GivenUp,
+            (Some(Fate::Lost), Some(Custody::Store)) => Whereabouts::Store,
+            (Some(Fate::Lost), Some(Custody::Copy { .. })) => Whereabouts::CopyOnVolume,
+            (Some(Fate::Lost), Some(Custody::DataDirectory) | None) => Whereabouts::Nowhere,
+        }
+    }
+
+    /// The instance's volume has the only copy of commits on which clients may rely. An agent up to 0.7.0 does not say so.
+    #[must_use]
+    pub fn is_only_on_volume(&self) -> bool {
+        let is_safe = prove_dispensable(self.locate_commits()).is_ok_and(Dispensable::holds_without_volume);
+        self.custody.is_some() && !is_safe
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn tail(fate: Option<&str>, custody: Value) -> DivergentTail {
+        let range = json!({"timeline": 1, "fromLsn": "0/1", "toLsn": "0/2"});
+        let mut tail = range.clone();
+        if let Some(fate) = fate {
+            tail["lost"] = range;
+            (tail["lost"]["fate"], tail["lost"]["foundAt"]) = (json!(fate), json!("2026-12-01T10:00:00Z"));
+        }
+        // An earlier upload may have been incomplete, so these two fields prove nothing.
+        (tail["keptAt"], tail["isArchived"], tail["custody"]) = (json!("divergent/"), json!(true), custody);
+        serde_json::from_value(tail).unwrap()
+    }
+
+    #[test]
+    fn commits_that_were_saved_nowhere_keep_their_data_directory_until_they_are_given_up() {
+        let copy = json!({"copy": {"folder": "divergent-wal"}});
+        for (fate, custody, directory_may_go, volume_may_go) in [
+            (Some("lost"), json!("dataDirectory"), false, false),
+            (Some("lost"), copy.clone(), true, false),
+            (Some("lost"), json!("store"), true, true),
+            (Some("dismissed"), json!("dataDirectory"), true, true),
+            (Some("dismissed"), copy.clone(), true, true),
+            (None, copy, true, true),
+            (None, Value::Null, true, true),
+        ] {
+            let tail = tail(fate, custody);
+            assert_eq!(prove_dispensable(tail.locate_commits()).is_ok(), directory_may_go, "{tail:?}");
+            assert_eq!(!tail.is_only_on_volume(), volume_may_go, "{tail:?}");
+        }
+    }
+
+    #[test]
+    fn the_report_of_an_older_agent_is_no_proof() {
+        assert_eq!(prove_dispensable(tail(Some("lost"), Value::Null).locate_commits()), Err(RemovalError::Unsaved));
+    }
+}
