@@ -22,11 +22,21 @@ pub(crate) enum Mode {
     Former,
     /// As `Required`, with what another server needs to follow it.
     Logical,
+    /// As `Off` with two instances, each on a disk of its own, and with the object store of `Backed`.
+    SmallDisks,
 }
 
 impl Mode {
-    pub(crate) const ALL: [Self; 7] =
-        [Self::Required, Self::Off, Self::Single, Self::OwnDisk, Self::Backed, Self::Former, Self::Logical];
+    pub(crate) const ALL: [Self; 8] = [
+        Self::Required,
+        Self::Off,
+        Self::Single,
+        Self::OwnDisk,
+        Self::Backed,
+        Self::Former,
+        Self::Logical,
+        Self::SmallDisks,
+    ];
 
     /// The cluster's name.
     pub(crate) fn cluster(self) -> &'static str {
@@ -38,20 +48,38 @@ impl Mode {
             Self::Backed => "backed",
             Self::Former => "former",
             Self::Logical => "logical",
+            Self::SmallDisks => "small",
         }
     }
 
     pub(crate) fn instances(self) -> u32 {
-        if self == Self::Single { 1 } else { 3 }
+        match self {
+            Self::Single => 1,
+            Self::SmallDisks => 2,
+            _ => 3,
+        }
+    }
+
+    pub(crate) fn has_own_disks(self) -> bool {
+        matches!(self, Self::OwnDisk | Self::SmallDisks)
+    }
+
+    pub(crate) fn has_store(self) -> bool {
+        matches!(self, Self::Backed | Self::SmallDisks)
+    }
+
+    /// A failover may lose the newest commits.
+    pub(crate) fn may_lose_commits(self) -> bool {
+        matches!(self, Self::Off | Self::SmallDisks)
     }
 
     pub(crate) fn manifest(self) -> String {
-        let waits = !matches!(self, Self::Off | Self::Single);
+        let waits = !matches!(self, Self::Off | Self::Single | Self::SmallDisks);
         let mode = if waits { "{mode: Required, replicas: 1}" } else { "{mode: \"Off\"}" };
-        let class = if self == Self::OwnDisk { ", storageClassName: faults-disk" } else { "" };
+        let class = if self.has_own_disks() { ", storageClassName: faults-disk" } else { "" };
         let parameter = if self == Self::Logical { "wal_level: logical" } else { "max_prepared_transactions: \"2\"" };
         let store = format!("  backup:\n{}", StoreProxy::object_store_yaml(NAMESPACE, 4));
-        let more = if self == Self::Backed { store.as_str() } else { "" };
+        let more = if self.has_store() { store.as_str() } else { "" };
         format!(
             "apiVersion: pgherd.dev/v1alpha1\nkind: PostgresCluster\nmetadata: {{name: {}}}\nspec:\n  version: {}\n  instances: {}\n  \
              storage: {{size: 1Gi{class}}}\n  synchronous: {mode}\n  postgresql: {{parameters: {{{parameter}}}}}\n{more}",

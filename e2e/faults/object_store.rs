@@ -18,7 +18,7 @@ use pgherd_e2e::{
 
 use crate::{
     healing::remove_cluster,
-    mode::{Mode, NAMESPACE},
+    mode::NAMESPACE,
     scene::{Backed, Scene, claim},
 };
 
@@ -169,7 +169,7 @@ pub(crate) async fn forget_cluster(client: &Client, name: &str) -> Result<()> {
 pub(crate) async fn check(scene: &Scene) -> Result<()> {
     let backed = scene.backed()?;
     wait_archived(&scene.cluster).await?;
-    let prefix = format!("{}/base/", backed.root(Mode::Backed.cluster()));
+    let prefix = format!("{}/base/", backed.root(&scene.cluster.name));
     until("nothing half-made to be left in the store", PATIENCE, async || {
         let all = keys(&prefix).await?;
         let folder =
@@ -186,7 +186,7 @@ pub(crate) async fn check(scene: &Scene) -> Result<()> {
         })
     })
     .await?;
-    let recovery = backed.recovery(Mode::Backed.cluster(), "");
+    let recovery = backed.recovery(&scene.cluster.name, "");
     check_copy(scene, "copy", &recovery, None).await
 }
 

@@ -5,9 +5,9 @@ use futures::future::BoxFuture;
 use pgherd_e2e::Result;
 
 use crate::{
-    archive, backups, clients, control_plane, departures, former_primary, hibernations, membership, migrations,
-    mode::Mode, network, node_faults, operator, pods, power, processes, recoveries, register, restartpoints, rollouts,
-    scene::Scene, shortages, slowness, standbys, succession, upgrades, volumes,
+    archive, backups, clients, control_plane, departures, former_primary, full_archive, hibernations, membership,
+    migrations, mode::Mode, network, node_faults, operator, pods, power, processes, recoveries, register,
+    restartpoints, rollouts, scene::Scene, shortages, slowness, standbys, succession, upgrades, volumes,
 };
 
 /// Does something to a cluster, undoes it, and claims what the fault alone can claim.
@@ -85,6 +85,7 @@ macro_rules! faults {
     (@ short_single $inject:path) => { faults!(@@ Mode::Single, true, $inject) };
     (@ disk $inject:path) => { faults!(@@ Mode::OwnDisk, false, $inject) };
     (@ backed $inject:path) => { faults!(@@ Mode::Backed, false, $inject) };
+    (@ small $inject:path) => { faults!(@@ Mode::SmallDisks, false, $inject) };
     (@ former $inject:path) => { faults!(@@ Mode::Former, false, $inject) };
     (@ logical $inject:path) => { faults!(@@ Mode::Logical, false, $inject) };
     (@ not $reason:literal) => { Plan::NotInjected($reason) };
@@ -243,7 +244,7 @@ fn faults_of_surroundings() -> Vec<Fault> {
     }
 }
 
-/// Numbers 47 to 53: the object store, while WAL is archived, a backup is made, and one is read.
+/// Numbers 47 to 53, and 67: the object store, while WAL is archived, a backup is made, and one is read.
 #[rustfmt::skip]
 fn faults_of_stores() -> Vec<Fault> {
     faults! {
@@ -272,6 +273,10 @@ fn faults_of_stores() -> Vec<Fault> {
         "53" "recovery-into-own-path" "a living cluster is made anew elsewhere, with its own path in the store" backed (recoveries::into_own_path);
         "53" "recovery-segment-missing" "a WAL segment before the target is gone from the archive" backed (recoveries::segment_missing);
         "53" "recovery-before-base" "the target is older than the oldest backup" backed (recoveries::before_base);
+        "67" "wal-fills-stale-grows-first" "the archive fails, both volumes fill in turn, and the first primary's grows first" small (full_archive::stale_grows_first);
+        "67" "wal-fills-newest-grows-first" "the same, and the second primary's volume grows first" small (full_archive::newest_grows_first);
+        "67" "wal-fills-store-repaired" "the same, but no volume grows, and the store is repaired" small (full_archive::store_repaired);
+        "67" "wal-fills-stale-forced" "the same, and a user forces a failover to the first primary" small (full_archive::stale_is_forced);
     }
 }
 
@@ -285,7 +290,7 @@ mod tests {
     fn every_number_of_the_list_is_there_and_every_name_is_used_once() {
         let all = all();
         let numbers: BTreeSet<u32> = all.iter().filter_map(|fault| fault.number.parse().ok()).collect();
-        assert_eq!(numbers, (1..=53).chain(56..=66).collect());
+        assert_eq!(numbers, (1..=53).chain(56..=67).collect());
         let names: BTreeSet<&str> = all.iter().map(|fault| fault.name).collect();
         assert_eq!(names.len(), all.len());
     }

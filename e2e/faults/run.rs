@@ -145,10 +145,10 @@ async fn begin(client: &Client, mode: Mode, workload: Workload) -> Result<(Scene
     if mode == Mode::Former && cluster.status().await.is_ok() {
         remove_cluster(&cluster).await?;
     }
-    if mode == Mode::OwnDisk {
+    if mode.has_own_disks() {
         volumes::provide().await?;
     }
-    let proxy = if mode == Mode::Backed { Some(object_store::provide(client).await?) } else { None };
+    let proxy = if mode.has_store() { Some(object_store::provide(client).await?) } else { None };
     writer::remove(NAMESPACE).await?;
     apply(NAMESPACE, &mode.manifest()).await?;
     operators::wait_available().await?;
@@ -173,8 +173,8 @@ async fn begin(client: &Client, mode: Mode, workload: Workload) -> Result<(Scene
     })
     .await?;
     let scene = Scene::new(cluster, writer, probes, files.program, before, backed).await?;
-    // A migration waits for the open transactions of its source, so it could not begin.
-    let is_rough = workload == Workload::Rough && mode != Mode::Logical;
+    // A migration waits for the open transactions of its source, so it could not begin. A small disk has no room for their WAL.
+    let is_rough = workload == Workload::Rough && !matches!(mode, Mode::Logical | Mode::SmallDisks);
     // pg_upgrade refuses data with a prepared transaction.
     let has_prepared = mode != Mode::Former;
     let rough = if is_rough {
@@ -242,7 +242,7 @@ async fn check(scene: &Scene, mode: Mode, fault: &Fault, result: &mut FaultResul
     );
     settled?;
     claim(overlap == 0 || fault.may_overlap(), || format!("two instances took writes at once for {overlap} ms"))?;
-    check_promises(scene, mode == Mode::Off && !fault.must_lose_nothing(), &verified, &promised).await
+    check_promises(scene, mode.may_lose_commits() && !fault.must_lose_nothing(), &verified, &promised).await
 }
 
 /// Writes go on, the cluster is Ready and every replica streams.
@@ -276,9 +276,10 @@ async fn check_promises(
     if may_lose {
         let bytes = scene.cluster.status().await?.last_failover.map_or(0, |failover| failover.possible_loss_bytes);
         scene.note(format!("{gone} promises and {missing} probes gone, up to {bytes} bytes of WAL reported"));
-        return claim(gone == 0 || bytes > 0, || format!("{gone} promises are gone, and no loss was reported"));
+        claim(gone == 0 || bytes > 0, || format!("{gone} promises are gone, and no loss was reported"))?;
+    } else {
+        claim(gone == 0, || format!("commits are lost that had to be kept: {verified:?}"))?;
+        claim(missing == 0, || format!("{missing} rows that were acknowledged to clients of single pods are missing"))?;
     }
-    claim(gone == 0, || format!("commits are lost that had to be kept: {verified:?}"))?;
-    claim(missing == 0, || format!("{missing} rows that were acknowledged to clients of single pods are missing"))?;
     if scene.backed.is_some() { object_store::check(scene).await } else { Ok(()) }
 }

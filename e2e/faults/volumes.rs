@@ -120,6 +120,16 @@ async fn fill(node: &str) -> Result<()> {
     claim(have < 1_024, || format!("{have} KiB are left on the disk of {node}"))
 }
 
+/// Takes so many MiB of a node's disk. Less ballast stands for a volume that has grown.
+pub(crate) async fn resize_ballast(node: &str, mib: u64) -> Result<()> {
+    let (file, size) = (text(&folder(node).join("ballast")), format!("{mib}M"));
+    run("truncate", &["-s", &size, &file], None).await?;
+    if mib > 0 {
+        run("fallocate", &["-l", &size, &file], None).await?;
+    }
+    Ok(())
+}
+
 async fn df(node: &str) -> Result<(u64, u64)> {
     let out = run("df", &["--output=avail,size", "-k", &text(&folder(node))], None).await?;
     let mut numbers = out.lines().last().unwrap_or_default().split_whitespace().filter_map(|word| word.parse().ok());
