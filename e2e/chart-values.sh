@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # chart-values.sh : the chart postgres-cluster refuses mistakes that Helm 3 would turn into a weaker cluster, and accepts valid values.
-# It needs only Helm.
+# In the chart pgherd, an empty key gives the default. It needs only Helm.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -37,5 +37,17 @@ accepts 'cluster: {version: null, synchronous: null, backup: null, networkPolicy
 accepts 'cluster: {postgresql: {parameters: {work_mem: 16MB, max_connections: 200, jit: false, random_page_cost: 1.1}}}'
 accepts 'cluster: {resources: {requests: {cpu: 1, memory: 2Gi}}}'
 accepts "{cluster: {backup: {$STORE}}, schedules: {nightly: {schedule: '@daily', retention: {keepFor: 30d}}}}"
+
+render_operator() { helm template pgherd charts/pgherd --values - <<<"$1" 2>&1; }
+
+DEFAULT=$(render_operator '{}')
+# Each key of the first two levels, as "key:" or "key: {inner: }". An empty entry of two of the maps removes that entry.
+while read -r values; do
+  [ "$(render_operator "$values")" = "$DEFAULT" ] || fail "the values \"$values\" must render as the defaults do"
+done < <(awk -F: '/^[a-zA-Z]+:/ {key = $1; print key ":"}
+  /^  [a-zA-Z]+:/ && key != "resources" {print key ": {" $1 ": }"}' charts/pgherd/values.yaml)
+[[ $(render_operator 'resources: {limits: }') != *'memory: 512Mi'* ]] || fail "an empty resources.limits must remove the limit"
+[ "$(grep -cE '^ +(liveness|readiness)Probe:$' <<<"$DEFAULT")" = "$(grep -cE '^ +timeoutSeconds: ([5-9]|[0-9]{2})$' <<<"$DEFAULT")" ] ||
+  fail "each probe of the operator needs a timeout of five seconds or more"
 
 [ "$FAILURES" = 0 ]

@@ -61,6 +61,7 @@ build_image() {
 package_charts() {
   cp -r charts "$TMP/"
   sed -i "/^image:/,/^[a-z]/{s|repository: .*|repository: $REPOSITORY|; s|^  tag: .*|  tag: \"\"|}" "$TMP/charts/pgherd/values.yaml"
+  cp "$TMP/charts/pgherd/values.yaml" "$TMP/charts/pgherd/files/defaults.yaml"
   helm package --version "$TAG" --app-version "$TAG" --destination "$OUT" "$TMP"/charts/*/ >/dev/null
 }
 

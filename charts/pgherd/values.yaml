@@ -59,6 +59,9 @@ serviceAccount:
 
 # Two: one leads, the other takes over when it is gone.
 replicaCount: 2
+# With more than one pod, a drain evicts only one of them at a time.
+podDisruptionBudget:
+  enabled: true
 resources:
   requests:
     cpu: 20m

@@ -62,6 +62,7 @@ spec:
         readinessProbe:
           httpGet: {path: /minio/health/ready, port: https, scheme: HTTPS}
           periodSeconds: 2
+          timeoutSeconds: 5
         resources:
           requests: {cpu: 50m, memory: 256Mi}
           limits: {memory: 1Gi}

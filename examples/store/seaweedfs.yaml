@@ -67,6 +67,7 @@ spec:
         readinessProbe:
           httpGet: {path: /healthz, port: s3, scheme: HTTPS}
           periodSeconds: 2
+          timeoutSeconds: 5
         resources:
           requests: {cpu: 50m, memory: 256Mi}
           limits: {memory: 1Gi}

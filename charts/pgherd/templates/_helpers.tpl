@@ -1,3 +1,22 @@
+{{- /*
+Helm removes a value whose key is empty, together with its default. This puts the default back, and every template begins with it. An empty
+entry of `resources` or `postgresImages` stays removed, because that is how one takes away a limit or a version.
+*/ -}}
+{{- define "pgherd.restoreDefaults" -}}
+{{- range $key, $default := .Files.Get "files/defaults.yaml" | fromYaml }}
+{{- $given := index $.Values $key }}
+{{- if kindIs "invalid" $given }}
+{{- $_ := set $.Values $key $default }}
+{{- else if and (kindIs "map" $default) (not (has $key (list "resources" "postgresImages"))) }}
+{{- range $inner, $value := $default }}
+{{- if kindIs "invalid" (index $given $inner) }}
+{{- $_ := set $given $inner $value }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- define "pgherd.name" -}}
 {{- default .Chart.Name .Values.nameOverride | trunc 63 | trimSuffix "-" }}
 {{- end }}

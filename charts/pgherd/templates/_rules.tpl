@@ -1,6 +1,6 @@
 {{- /*
 What the operator may do where PostgresClusters are. It must itself hold what it grants: the Role of the instances
-(leases) and of the backup Jobs (backups, backups/status). It deletes nothing but old Backups, expired copies, PodMonitors, NetworkPolicies, pods that restart, and StatefulSets
+(leases) and of the backup Jobs (backups, backups/status). It deletes nothing but old Backups, expired copies, PodMonitors, NetworkPolicies, budgets, pods that restart, and StatefulSets
 and claims that it replaces: what belongs to a cluster goes with it, by owner references. On OpenShift only those who may delete an object may change its owner references.
 */ -}}
 {{- define "pgherd.rules" -}}
@@ -64,9 +64,10 @@ and claims that it replaces: what belongs to a cluster goes with it, by owner re
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [get, list, watch, create, patch, update{{ $owners }}]
+# Delete: spec.disruptionBudget can turn a cluster's budgets off.
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
-  verbs: [get, list, watch, create, patch{{ $owners }}]
+  verbs: [get, list, watch, create, patch, delete]
 # Delete: spec.networkPolicy can turn a cluster's policy off.
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]

@@ -1,3 +1,4 @@
+{{- include "pgherd.restoreDefaults" . -}}
 {{- $enabled := .Values.admissionPolicy.enabled }}
 {{- if eq (toString $enabled) "auto" }}
 {{- $enabled = or .Values.crds.enabled (not .Values.watch.namespaces) }}

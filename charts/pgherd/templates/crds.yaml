@@ -1,3 +1,4 @@
+{{- include "pgherd.restoreDefaults" . -}}
 {{- /*
 The definitions are copied from crds/ by `make chart`. They are text here, not values: reading them in and writing them
 out again would turn large numbers into floats.

@@ -1,3 +1,4 @@
+{{- include "pgherd.restoreDefaults" . -}}
 {{- if .Values.monitoring.dashboardEnabled }}
 apiVersion: v1
 kind: ConfigMap

@@ -1,3 +1,4 @@
+{{- include "pgherd.restoreDefaults" . -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -28,6 +29,8 @@ spec:
         {{- end }}
     spec:
       serviceAccountName: {{ include "pgherd.serviceAccountName" . }}
+      # Policies often refuse the default token. The volume api-token has the same files.
+      automountServiceAccountToken: false
       {{- with .Values.imagePullSecrets }}
       imagePullSecrets:
         {{- toYaml . | nindent 8 }}
@@ -77,13 +80,16 @@ spec:
             httpGet:
               path: /livez
               port: http
+            # On a crowded node, a healthy operator can need seconds to answer.
             periodSeconds: 10
-            failureThreshold: 3
+            timeoutSeconds: 10
+            failureThreshold: 6
           readinessProbe:
             httpGet:
               path: /readyz
               port: http
             periodSeconds: 2
+            timeoutSeconds: 5
             failureThreshold: 3
           {{- with .Values.resources }}
           resources:
@@ -98,7 +104,16 @@ spec:
             - name: postgres-images
               mountPath: /etc/pgherd/operator
               readOnly: true
+            - name: api-token
+              mountPath: /var/run/secrets/kubernetes.io/serviceaccount
+              readOnly: true
       volumes:
+        - name: api-token
+          projected:
+            sources:
+              - serviceAccountToken: {path: token, expirationSeconds: 3607}
+              - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
+              - downwardAPI: {items: [{path: namespace, fieldRef: {apiVersion: v1, fieldPath: metadata.namespace}}]}
         - name: postgres-images
           configMap:
             name: {{ include "pgherd.fullname" . }}-postgres-images

@@ -1,3 +1,4 @@
+{{- include "pgherd.restoreDefaults" . -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:

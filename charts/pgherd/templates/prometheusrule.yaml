@@ -1,3 +1,4 @@
+{{- include "pgherd.restoreDefaults" . -}}
 {{- if .Values.monitoring.alertsEnabled }}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule

@@ -1,3 +1,4 @@
+{{- include "pgherd.restoreDefaults" . -}}
 {{- if .Values.rbac.create }}
 {{- $name := include "pgherd.fullname" . }}
 {{- $subjects := dict "kind" "ServiceAccount" "name" (include "pgherd.serviceAccountName" .) "namespace" (include "pgherd.namespace" .) | list }}
