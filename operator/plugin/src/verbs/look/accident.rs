@@ -98,10 +98,10 @@ impl Accident {
         ids
     }
 
-    /// Runs, and tables that one transaction truncates and fills again, are usually routine. They count only if there is nothing else.
+    /// Entries that are usually routine count only if there is nothing else.
     pub(super) fn find_last_id(list: &[Loss], min_rows: u64) -> Option<EntrySpan> {
         let shown = list_shown(list, min_rows);
-        let last = shown.iter().rfind(|loss| !loss.is_refilled && loss.run.is_none()).or(shown.last())?;
+        let last = shown.iter().rfind(|loss| !loss.is_routine()).or(shown.last())?;
         Some(last.burst_id.map_or(last.id, EntrySpan::from))
     }
 
@@ -155,7 +155,7 @@ impl Accident {
                 && loss.position() < self.id.first.position
                 && first.time.duration_since(loss.time) <= SHORTLY
         };
-        let shown = list_shown(list, min_rows).into_iter().filter(|loss| loss.run.is_none() && !loss.is_refilled);
+        let shown = list_shown(list, min_rows).into_iter().filter(|loss| !loss.is_routine());
         let destructive = shown.chain(list.iter().filter(|loss| loss.kind == Kind::ObjectDropped));
         let earlier =
             destructive.filter(is_near).filter(|loss| !loss.has_had_undo()).min_by_key(|loss| loss.position())?;

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::{count, count_rows};
+use super::{count, count_rows, undo::SAVED_PREFIX};
 use crate::entry_id::{EntryId, EntrySpan, Position};
 
 /// An instance before 0.7.0 lacks `after_id`, and some of the fields that have defaults. An undo refuses its entries.
@@ -96,6 +96,12 @@ impl Loss {
     /// It only says what else a transaction did, and has no line in the list.
     pub(super) fn is_detail(&self) -> bool {
         matches!(self.kind, Kind::Inserted | Kind::ObjectDropped | Kind::ObjectCreated)
+    }
+
+    /// Applications refill tables all the time, and an undo tells the user to drop its schema.
+    pub(super) fn is_routine(&self) -> bool {
+        let is_saved = self.schema.as_ref().is_some_and(|schema| schema.starts_with(SAVED_PREFIX));
+        self.is_refilled || self.run.is_some() || is_saved
     }
 
     pub(super) fn has_changed_old_rows(&self) -> bool {

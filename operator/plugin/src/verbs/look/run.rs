@@ -18,6 +18,7 @@ const SMALLEST_BATCH: i64 = 50;
 /// A pause is too long for the loop if it is so many times as long as the usual one, and longer than `ALWAYS_SHORT`.
 const SLOWDOWN: i32 = 20;
 const ALWAYS_SHORT: SignedDuration = SignedDuration::from_millis(10);
+const LONGEST_STALL: SignedDuration = SignedDuration::from_millis(500);
 /// The loop begins and ends with so many short pauses in a row.
 const STEADY_PAUSES: usize = 3;
 
@@ -47,11 +48,24 @@ pub(super) fn select_loop(run: &[Commit<'_>]) -> Vec<Position> {
 }
 
 fn trim<'a, 'b>(commits: &'a [&'b Commit<'b>]) -> &'a [&'b Commit<'b>] {
-    let pauses = list_pauses(commits.iter().copied());
+    if commits.len() < SHORTEST_LOOP {
+        return commits;
+    }
+    let mut pauses = list_pauses(commits.iter().copied());
     let longest = (find_median(pauses.clone()) * SLOWDOWN).max(ALWAYS_SHORT);
-    let is_steady = |pauses: &[SignedDuration]| pauses.iter().all(|pause| *pause <= longest);
-    match (pauses.windows(STEADY_PAUSES).position(is_steady), pauses.windows(STEADY_PAUSES).rposition(is_steady)) {
-        (Some(first), Some(last)) if commits.len() >= SHORTEST_LOOP => &commits[first..=last + STEADY_PAUSES],
-        _ => commits,
+    let before = count_slow(&pauses, longest);
+    pauses.reverse();
+    &commits[before..commits.len() - count_slow(&pauses, longest)]
+}
+
+/// How many transactions come before the loop has found its pace.
+fn count_slow(pauses: &[SignedDuration], longest: SignedDuration) -> usize {
+    let count = |longest| {
+        pauses.windows(STEADY_PAUSES).position(|some| some.iter().all(|pause| *pause <= longest)).unwrap_or_default()
+    };
+    // A busy machine can hold up the loop for a moment, so a few transactions must be further away than many.
+    match count(longest) {
+        slow if slow > STEADY_PAUSES => slow,
+        _ => count(longest.max(LONGEST_STALL)),
     }
 }

@@ -39,6 +39,8 @@ use crate::{
 
 /// The names of an undo's sessions begin with this, and so does the name of a database while an undo fills it.
 pub(super) const PREFIX: &str = "pgherd_undo_";
+/// The name of the schema in which an undo saves rows begins with this.
+pub(super) const SAVED_PREFIX: &str = "pgherd_saved_";
 /// Each table has several steps, and hundreds of quick ones would push the plan off the screen.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 

@@ -21,6 +21,8 @@ fn the_last_accident_is_a_whole_burst_and_nothing_routine() {
     ];
     let last = |list: &[Loss]| Accident::find_last_id(list, 10).unwrap().to_string();
     assert_eq!([last(&list), last(&list[3..])], ["1:0/10", "1:0/50..1:0/60"]);
+    let saved = loss("1:0/70", "Dropped", json!({"schema": "pgherd_saved_0_10"}));
+    assert_eq!(last(&[list[0].clone(), saved]), "1:0/10");
     assert_eq!(list_ids(&list, "1:0/10", 10).unwrap(), "1:0/20 1:0/30");
 
     let warn = |id: &str| Accident::find(&list, id.parse().unwrap(), 10).unwrap().warnings.concat();

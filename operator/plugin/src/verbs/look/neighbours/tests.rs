@@ -83,6 +83,8 @@ fn a_run_has_only_transactions_of_its_own_shape_and_pace() {
     let accident = find(&[member(99_000), run.clone(), member(101_001), member(105_800)], (99_000, 105_800), true);
     assert_eq!((count_all(&accident), accident.start.to_string()), ([1200, 0, 3], name(100_000)));
 
+    let stalled = repeat(104_900, 0, 1, ("Deleted", 7, 1));
+    assert_eq!(count_all(&find(&[run.clone(), stalled], (100_000, 104_900), true)), [1201, 0, 0]);
     let straggler = repeat(105_800, 0, 1, ("Deleted", 7, 1));
     assert_eq!(count_all(&find(&[run.clone(), straggler], (100_000, 105_800), true)), [1200, 1, 0]);
 

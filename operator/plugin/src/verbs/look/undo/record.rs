@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::SAVED_PREFIX;
 use crate::{
     entry_id::{EntrySpan, Position},
     error::{Error, Result},
@@ -54,7 +55,7 @@ pub(super) struct Record {
 
 impl Record {
     pub(super) async fn observe(server: &impl Server, database: &str, id: EntrySpan) -> Result<Self> {
-        let schema = format!("pgherd_saved_{}", id.first.position).replace('/', "_").to_lowercase();
+        let schema = format!("{SAVED_PREFIX}{}", id.first.position).replace('/', "_").to_lowercase();
         let undos = ask(server, database, include_str!("sql/record.sql"), &[("schema", &schema)]).await?;
         Ok(Self { schema, undos })
     }
@@ -74,6 +75,10 @@ impl Record {
 
     /// An undo with fewer transactions would replace the list of the rows that are left with a shorter one.
     pub(super) fn require_covered_by(&self, accident: &Accident) -> Result<()> {
+        if accident.losses.iter().all(|loss| loss.is_undone) {
+            // That list is empty.
+            return Ok(());
+        }
         let positions: BTreeSet<Position> = accident.losses.iter().map(Loss::position).collect();
         match self.list_in_force().rfind(|undo| !undo.positions.is_subset(&positions)) {
             Some(undo) => Err(Error::Refused(format!(

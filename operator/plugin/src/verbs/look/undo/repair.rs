@@ -245,15 +245,16 @@ impl Repair {
         format!("{}, which {}", self.name(), parts.join(" and "))
     }
 
-    /// An estimate of the size of the rows that come back.
+    /// An estimate of the size of the rows that come back, and of those that are saved.
     pub(super) fn count_bytes(&self) -> i64 {
         let (Table { bytes, estimate, .. }, touched) = (&self.table, self.damage.deleted + self.damage.updated);
-        match touched {
+        let old = match touched {
             _ if self.damage.is_emptied => *bytes,
             0 => 0,
             _ if touched >= *estimate => *bytes,
             _ => bytes / estimate * touched,
-        }
+        };
+        old + old / touched.max(1) * self.damage.updated
     }
 
     fn add(&mut self, loss: &Loss) -> Result<()> {

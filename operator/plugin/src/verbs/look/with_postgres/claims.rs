@@ -4,7 +4,7 @@ use super::{
     leftovers::expect_left,
     site::{Scene, Site},
 };
-use crate::{entry_id::EntrySpan, verbs::look::loss::list_shown};
+use crate::{cli::Inclusion, entry_id::EntrySpan, verbs::look::loss::list_shown};
 
 pub(super) const NEWSLETTER: &str = "SET ROLE app;
     CREATE TABLE members (id serial PRIMARY KEY, email text, is_active bool);
@@ -40,6 +40,7 @@ async fn the_last_batch_is_named_and_can_be_included() {
         stage_range(&site, &build_loop("0..3", &["UPDATE members SET email = NULL WHERE (id - 1) / 100 = n"])).await;
     expect_left(&scene.undo().await.unwrap().1, &["left out: public.members had 40 rows updated in the transaction"]);
     expect_left(&scene.undo_with_similar().await, &[]);
+    expect_left(&scene.run_as_predicted(true, Some(Inclusion::Similar)).await.unwrap(), &[]);
     site.live.dump().assert_same(&before, "the batches");
 }
 
