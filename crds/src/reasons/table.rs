@@ -204,7 +204,7 @@ reasons! {
     AltNamesIgnored => Notice, "pgherd can't add `tls.altNames` to the certificate of `tls.secretRef`",
         "put the names into your certificate, and remove `tls.altNames`: `kubectl edit pgc CLUSTER`", "tls.md#use-your-own-certificate";
     CopyOverdue => NeedsYou, "the time of `keepFor` is over, but pgherd does not delete the copy",
-        "if nobody needs its data, delete it yourself: `kubectl delete pgc CLUSTER`", "look.md#a-copy-that-deletes-itself";
+        "if nobody needs its data, delete it yourself: `kubectl delete pgc CLUSTER`", "look-reference.md#a-copy-that-deletes-itself";
     LoadBalancerKept => NeedsYou, "the class of an existing load balancer can't be changed",
         "remove that entry of `spec.services` and add it again, which changes its address";
     UpdateStopped => NeedsYou, "the update stopped because an instance did not start with the new spec",

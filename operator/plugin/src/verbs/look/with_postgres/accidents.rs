@@ -2,7 +2,7 @@
 
 use super::{postgres::run, site::Site, takes::take};
 
-const MANUAL: &str = include_str!("../../../../../../docs/look.md");
+const MANUAL: &str = include_str!("../../../../../../docs/look-reference.md");
 
 #[derive(Clone, Copy, PartialEq)]
 enum Repair {
