@@ -159,8 +159,8 @@ impl Repairs {
         for repair in self.list_written() {
             (transfer.progress)(&format!("repairing {}", repair.name()))?;
             transfer.into.perform("save", repair).await?;
-            transfer.into.perform("write_journal", repair).await?;
             put_back(&mut transfer.into, repair.name(), repair).await?;
+            transfer.into.perform("write_journal", repair).await?;
         }
         for repair in self.list_written() {
             require_foreign_keys(&mut transfer.into, repair).await?;

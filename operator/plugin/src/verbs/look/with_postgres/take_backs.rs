@@ -48,14 +48,15 @@ async fn to_take_an_undo_back_reverses_no_later_write_and_publishes_no_saved_row
     let scene = stage_range(&site, "DELETE FROM members WHERE id <= 101").await;
     assert_eq!(scene.undo().await.unwrap().1.publication.unwrap(), "everything");
     assert_eq!(site.live.run("SELECT count(*) FROM pg_publication_tables").await, "3");
-    let since = "UPDATE members SET email = 'new' WHERE id = 1; INSERT INTO subscriptions VALUES (2, 9); DELETE FROM members WHERE id = 3";
+    let since = "ALTER TABLE members ADD note text; UPDATE members SET note = 'new' WHERE id = 1;
+        INSERT INTO subscriptions VALUES (2, 9); DELETE FROM members WHERE id = 3";
     site.live.run(since).await;
     assert_eq!(take_back(&site, &scene).await, 4);
     let facts = "SELECT string_agg(id::text, ' ' ORDER BY id) FROM members WHERE id <= 101; SELECT member, list FROM subscriptions WHERE member <= 101";
     assert_eq!(site.live.run(facts).await, "1 2\n2|9");
 
     expect_left(&scene.undo().await.unwrap().1, &[]);
-    let facts = "SELECT count(*), bool_or(id = 3), count(*) FILTER (WHERE email = 'new'), (SELECT count(*) FROM subscriptions) FROM members";
+    let facts = "SELECT count(*), bool_or(id = 3), count(*) FILTER (WHERE note = 'new'), (SELECT count(*) FROM subscriptions) FROM members";
     assert_eq!(site.live.run(facts).await, "339|f|1|340");
 }
 

@@ -3,6 +3,7 @@
 --
 --   inserted, reverted, merged   The undo has written the row with this key, and its values then had this digest.
 --   left                         The undo has not repaired the row with this key.
+--   written                      The transaction with the number `key` has written the undo's rows.
 --   taken back                   The transaction with the number `key` has given rows the accident's values again.
 
 CREATE FUNCTION pgherd_rescue.open_journal(source jsonb) RETURNS text
@@ -19,6 +20,7 @@ BEGIN
   RETURN format('(SELECT ctid AS place, * FROM %s WHERE relation = %L) entry', journal, source ->> 'oid');
 END $$;
 
+-- The plan must have been carried out.
 CREATE FUNCTION pgherd_rescue.write_journal(source jsonb) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   EXECUTE format(
@@ -31,6 +33,20 @@ BEGIN
     pgherd_rescue.open_journal(source), pgherd_rescue.build_key_text(source), pgherd_rescue.build_digest(source, '%s'),
     pgherd_rescue.name_plan(source), pgherd_rescue.build_rows_to_save(source)
   ) USING (source -> 'undo')::int, (source ->> 'oid')::oid;
+  CALL pgherd_rescue.record_writers(source, 'written');
+END $$;
+
+-- Records which transactions have just written the rows of the table. They are subtransactions, so only the rows show their numbers.
+CREATE PROCEDURE pgherd_rescue.record_writers(source jsonb, action text) LANGUAGE plpgsql AS $$
+DECLARE
+  target regclass := source ->> 'name';
+  writers jsonb := pgherd_rescue.run_on(target, 'pg_temp.written', has_value => true, sql => format(
+    $q$SELECT coalesce(jsonb_agg(DISTINCT present.xmin::text), '[]') FROM ONLY %s present
+    WHERE present.ctid IN (SELECT written.place FROM pg_temp.written WHERE written.relation = %L)$q$, target, target::oid
+  ));
+BEGIN
+  EXECUTE format('INSERT INTO %s SELECT $1, $2, $3, jsonb_array_elements_text($4)', pgherd_rescue.open_journal(source))
+  USING (source -> 'undo')::int, (source ->> 'oid')::oid, action, writers;
 END $$;
 
 -- What a take-back needs to know about a table. It finds the table by its present OID, because the name may change.

@@ -21,6 +21,7 @@ DECLARE
   columns text := pgherd_rescue.append_columns(source, ', %s text');
   saved_values text := pgherd_rescue.append_columns(source, ', ' || pgherd_rescue.pattern_of_present());
   undo int := source -> 'undo';
+  writers bigint[];
 BEGIN
   CALL pgherd_rescue.create_scratch(stage, 'pgherd_state text, pgherd_entry tid, pgherd_digest text' || columns);
   CALL pgherd_rescue.create_scratch(plan, 'pgherd_state text, pgherd_obstacle text, pgherd_place tid, pgherd_entry tid' || columns);
@@ -39,15 +40,17 @@ BEGIN
     ) USING undo;
   END IF;
   EXECUTE format('ANALYZE %s', stage);
+  -- The digest lacks the columns that were added since the accident, so the row's version must be that of the undo too.
+  EXECUTE format($q$SELECT ARRAY(SELECT key::bigint FROM %s WHERE undo = $1 AND action = 'written')$q$, pgherd_rescue.build_entries(source))
+  INTO writers USING undo;
   -- A table without a key can have equal rows, so these are numbered.
   PERFORM pgherd_rescue.run_on(target, stage || ', ' || plan, format(
     'INSERT INTO %1$s SELECT pgherd_state, NULL, pgherd_place, pgherd_entry %2$s
     FROM (SELECT *, row_number() OVER (PARTITION BY pgherd_digest) AS pgherd_number FROM %3$s) past JOIN (
-      SELECT *, row_number() OVER (PARTITION BY pgherd_digest) AS pgherd_number
-      FROM (SELECT present.ctid AS pgherd_place, %4$s AS pgherd_digest FROM ONLY %5$s present) digested
-      WHERE pgherd_digest IN (SELECT written.pgherd_digest FROM %3$s written)
+      SELECT present.ctid AS pgherd_place, %4$s AS pgherd_digest, row_number() OVER (PARTITION BY %4$s) AS pgherd_number
+      FROM ONLY %5$s present WHERE present.xmin::text::bigint = ANY (%6$L)
     ) unchanged USING (pgherd_digest, pgherd_number)',
-    plan, pgherd_rescue.append_columns(source, ', past.%s'), stage, pgherd_rescue.build_digest(source, 'present.%s'), target
+    plan, pgherd_rescue.append_columns(source, ', past.%s'), stage, pgherd_rescue.build_digest(source, 'present.%s'), target, writers
   ));
   EXECUTE format('ANALYZE %s', plan);
   PERFORM pgherd_rescue.run_on(target, 'pg_temp.failed, ' || plan, format(
@@ -74,7 +77,6 @@ END $$;
 -- Takes the rows that have gone back out of the journal, so that another undo repairs them again.
 CREATE FUNCTION pgherd_rescue.record_taken_rows(source jsonb) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-  target regclass := source ->> 'name';
   journal text := pgherd_rescue.open_journal(source);
   saved regclass := pgherd_rescue.find_saved(source);
   entries text := format('SELECT pgherd_entry FROM %s WHERE pgherd_obstacle IS NULL AND pgherd_state', pgherd_rescue.name_plan(source));
@@ -88,11 +90,7 @@ BEGIN
   ) INTO has_merged;
   -- A merged row has later writes again, which another undo must not take for the accident's.
   IF has_merged IS NOT TRUE THEN
-    EXECUTE format($q$INSERT INTO %s SELECT $1, $2, 'taken back', jsonb_array_elements_text($3)$q$, journal)
-    USING (source -> 'undo')::int, (source ->> 'oid')::oid, pgherd_rescue.run_on(target, 'pg_temp.written', has_value => true, sql => format(
-      $q$SELECT coalesce(jsonb_agg(DISTINCT present.xmin::text), '[]') FROM ONLY %s present
-      WHERE present.ctid IN (SELECT written.place FROM pg_temp.written WHERE written.relation = %L)$q$, target, target::oid
-    ));
+    CALL pgherd_rescue.record_writers(source, 'taken back');
   END IF;
 END $$;
 

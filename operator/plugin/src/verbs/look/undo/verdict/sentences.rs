@@ -12,8 +12,8 @@ pub(super) fn list_doubts(table: &str, damage: Damage, survey: &Survey, inserted
     }
     if inserted > 0 && damage.had_short_lived_rows && survey.has_natural_key {
         doubts.push(format!(
-            "Since the accident, rows were inserted into {table} and deleted again. If one of them had the key of a row that comes \
-             back, that row was deleted on purpose."
+            "Since the accident, rows may have been inserted into {table} and deleted again. If one of them had the key of \
+             a row that comes back, that row was deleted on purpose."
         ));
     }
     if merged > 0 && damage.history == History::Unrecorded {
