@@ -36,6 +36,11 @@ impl Archive {
         self.newest.lock().unwrap().as_ref().map(DataDir::ids).unwrap_or_default()
     }
 
+    /// Takes the commits of a divergent tail.
+    pub(crate) fn take_divergent(&self, commits: BTreeSet<u64>) {
+        self.others.lock().unwrap().extend(commits);
+    }
+
     /// The commits of all histories.
     pub(crate) fn all_ids(&self) -> BTreeSet<u64> {
         &self.ids() | &*self.others.lock().unwrap()

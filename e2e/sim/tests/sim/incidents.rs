@@ -1,6 +1,6 @@
 //! Incidents that last: a store that stays broken, and volumes that fill one after the other and get their room in any order.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::time::Duration;
 
 use crate::{
     faults::{Fault, Planned, Whom},
@@ -40,16 +40,11 @@ pub(crate) fn draw_incident(random: &Random, instances: u32) -> Vec<Planned> {
 
 /// The volume has no room any more. A server on it dies with its next write of WAL.
 pub(crate) fn fill_volume(world: &World, ordinal: u32) {
-    world.volume(ordinal).fillings.fetch_add(1, Ordering::SeqCst);
+    world.volume(ordinal).fill();
     for instance in world.running().iter().filter(|instance| ordinal_of(&instance.pod) == ordinal) {
         if let Some(server) = instance.server() {
             server.kill();
             instance.agent.wake.notify_one();
         }
     }
-}
-
-/// Ends what one call of [`fill_volume`] has begun.
-pub(crate) fn grow_volume(world: &World, ordinal: u32) {
-    world.volume(ordinal).fillings.fetch_sub(1, Ordering::SeqCst);
 }

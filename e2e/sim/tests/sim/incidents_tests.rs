@@ -57,11 +57,21 @@ fn no_commit_is_lost_when_the_newer_volume_grows_first() {
     assert_second_term_is_kept(&play(Mode::Off, fill_in_turn(55, 40)));
 }
 
+/// A user forces the stale instance while the newer one is still full. The commits of the newer one can then be saved nowhere.
+fn force_stale_instance() -> Vec<Planned> {
+    [fill_in_turn(40, 90), vec![plan(Fault::ForceBlocked, 65, 1)]].concat()
+}
+
 #[test]
-fn a_user_can_force_the_stale_instance() {
-    let mut faults = fill_in_turn(40, 90);
-    faults.push(plan(Fault::ForceBlocked, 65, 1));
-    let report = play(Mode::Off, faults);
+fn the_deletion_of_commits_that_were_saved_nowhere_is_noticed() {
+    let scenario = Scenario::new(1, Mutant::TakesFailedCopyForSaved, force_stale_instance());
+    let report = run(Scenario { mode: Mode::Off, instances: 2, ..scenario });
+    assert!(report.violations.iter().any(|violation| violation.starts_with("I7: the last copy")), "{report}");
+}
+
+#[test]
+fn a_user_can_force_the_stale_instance_and_the_newer_commits_stay() {
+    let report = play(Mode::Off, force_stale_instance());
     assert!(find_line(&report, "a promotion is forced").is_some() && report.longest_gap.as_secs() < 55, "{report}");
 }
 

@@ -12,7 +12,7 @@ use std::{
 };
 
 use pgherd_agent::{
-    archive::left_over::keep_counting,
+    archive::{diverged::keep_saving, left_over::keep_counting},
     base::{clock::Boottime, identity::Identity, layout::Layout, status_board::Board},
     lease::{
         fencer::{Fencer, Heartbeat, parse_heartbeat},
@@ -23,7 +23,10 @@ use pgherd_agent::{
     },
     observe::{sampling::keep_sampling, slowness::keep_watching},
     process::control_loop,
-    state::{agent::Agent, server::Server as KnownServer},
+    state::{
+        agent::{Agent, Readers},
+        server::Server as KnownServer,
+    },
     steps::stop,
     tenure::{
         admission::watch::keep_admission,
@@ -47,6 +50,7 @@ use crate::{
     scope::{Scope, node_of},
     server::Server,
     slowness::{fence_when_slow, keep_proving_the_disk, note_end},
+    tails::Tails,
     trace::note,
     volume::{Volume, has_room},
     world::World,
@@ -120,8 +124,9 @@ impl Instance {
         let lease = Lease::new(&identity, &config, store, PromiseBook::open(&volume.folder), peers, fencer);
         let server = Arc::new(Server::new(world, pod, &scope, &layout, config.clone()));
         let (board, known) = (Board::new(&identity), KnownServer::new(Arc::clone(&server) as _));
-        let reader = Box::new(Reader { server: Arc::clone(&server) });
-        let mut agent = Agent::new(identity, layout, config, board, lease, known, reader);
+        let tails = Box::new(Tails { world: Arc::clone(world), volume: Arc::clone(&volume) });
+        let readers = Readers { archive: Box::new(Reader { server: Arc::clone(&server) }), tails };
+        let mut agent = Agent::new(identity, layout, config, board, lease, known, readers);
         (agent.name_member, agent.has_room) = (name_member, has_room);
         // All images sort text alike.
         agent.board.update(|status| status.stale_collations = Some(Vec::new()));
@@ -146,6 +151,7 @@ impl Instance {
         if world.mutant == Mutant::FencesWhenSlow {
             scope.spawn(fence_when_slow(Arc::clone(&instance)));
         }
+        scope.spawn(keep_saving(Arc::clone(&agent)));
         let counting = Arc::clone(&agent);
         scope.spawn(async move { keep_counting(&counting).await });
         if agent.config().store.is_some() {

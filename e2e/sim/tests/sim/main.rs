@@ -38,6 +38,7 @@ mod slowness;
 mod slowness_tests;
 mod stateful_set;
 mod store;
+mod tails;
 mod trace;
 mod truth;
 mod volume;

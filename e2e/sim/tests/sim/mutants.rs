@@ -86,6 +86,8 @@ pub(crate) enum Mutant {
     NoGate,
     /// An election counts a full volume as lost, and the Lease has no mark that tells what the other instances have missed.
     PassesOverFullPrimary,
+    /// A copy of divergent WAL that has found no room counts as complete.
+    TakesFailedCopyForSaved,
 }
 
 impl Mutant {

@@ -410,7 +410,8 @@ impl Postgres {
         let occasion = self.world.next_number();
         let history = self.with(|data| {
             data.wal.truncate(data.flushed);
-            data.switch_above(data.history.timeline.max(self.world.archive.find_highest()), occasion);
+            let known = self.volume.find_known_timeline(data.history.timeline);
+            data.switch_above(known.max(self.world.archive.find_highest()), occasion);
             data.history.clone()
         });
         self.volume.write_history(&history);

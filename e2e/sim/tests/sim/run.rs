@@ -16,7 +16,7 @@ use crate::{
     changes::{draw_change, draw_shortage, draw_volumes_at_risk},
     checks,
     claims::follow_advice,
-    commits::watch_commits,
+    commits::{give_up_unsaved_commits, watch_commits},
     control::create_nodes,
     departures::{check_promise, draw_departures, draw_missed_restore},
     earlier_manifests::{Way, draw_history, draw_return, go_back},
@@ -234,6 +234,7 @@ async fn play(world: &Arc<World>, scenario: &Scenario) {
     take_backup(world);
     tokio::spawn(watch_copies(Arc::clone(world)));
     tokio::spawn(watch_commits(Arc::clone(world)));
+    tokio::spawn(give_up_unsaved_commits(Arc::clone(world)));
     tokio::spawn(watch_orders(Arc::clone(world)));
     tokio::spawn(watch_wellness(Arc::clone(world)));
     tokio::spawn(watch_conditions(Arc::clone(world)));

@@ -16,7 +16,9 @@ pub(crate) fn note(text: impl AsRef<str>) {
     let at = elapsed();
     let place = here().map(node_name).unwrap_or_default();
     // Where the agent moves a data directory to is named after the machine's clock.
-    let is_aside = |word: &str| word.contains("pgdata.aside-") || word.contains("pgdata.former-");
+    let is_aside = |word: &str| {
+        word.contains("pgdata.aside-") || word.contains("pgdata.former-") || word.contains("divergent-wal")
+    };
     let words = text.as_ref().trim_end().split(' ').map(|word| if is_aside(word) { "(aside)" } else { word });
     let line = format!("{:>8.3} {place:<7} {}", at.as_secs_f64(), words.collect::<Vec<_>>().join(" "));
     if std::env::var_os("PGHERD_SIM_LIVE").is_some() {

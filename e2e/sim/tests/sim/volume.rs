@@ -2,7 +2,7 @@
 //! memory, and goes wherever the agent moves the directory.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fs,
     path::{Path, PathBuf},
     sync::{
@@ -16,12 +16,18 @@ use pgherd_agent::{
     base::layout::Layout,
     volume::{aside::observe_aside, local_state::LocalState},
 };
-use pgherd_core::{postgres::timeline::TimelineHistory, quantity::parse_bytes};
+use pgherd_core::{
+    postgres::timeline::{TimelineHistory, TimelineId},
+    quantity::parse_bytes,
+};
 
 use crate::{data::DataDir, scope::elapsed};
 
 /// In PGDATA: the number of its content.
 const CONTENT: &str = "content";
+
+/// In a copy of divergent WAL: the commits that it has.
+pub(crate) const SAVED_COMMITS: &str = "commits";
 
 /// Bytes of a data directory.
 const DATA_BYTES: u64 = 6 << 30;
@@ -34,6 +40,11 @@ pub(crate) fn has_room(layout: &Layout) -> bool {
 
 fn read_number(directory: &Path) -> Option<u64> {
     fs::read_to_string(directory.join(CONTENT)).ok()?.parse().ok()
+}
+
+/// None unless the folder is a copy of divergent WAL.
+pub(crate) fn read_saved_commits(folder: &Path) -> Option<BTreeSet<u64>> {
+    Some(serde_json::from_slice(&fs::read(folder.join(SAVED_COMMITS)).ok()?).unwrap())
 }
 
 /// What a server works on.
@@ -66,7 +77,8 @@ pub(crate) struct Volume {
     /// A server on it answers only once it follows a primary.
     pub(crate) needs_wal: AtomicBool,
     /// So many faults keep it full.
-    pub(crate) fillings: AtomicU64,
+    fillings: AtomicU64,
+    was_full: AtomicBool,
 }
 
 impl Volume {
@@ -78,7 +90,22 @@ impl Volume {
             slow_ms: AtomicU64::new(0),
             needs_wal: AtomicBool::new(false),
             fillings: AtomicU64::new(0),
+            was_full: AtomicBool::new(false),
         }
+    }
+
+    pub(crate) fn fill(&self) {
+        self.fillings.fetch_add(1, Ordering::SeqCst);
+        self.was_full.store(true, Ordering::SeqCst);
+    }
+
+    /// Ends what one call of [`Self::fill`] has begun.
+    pub(crate) fn grow(&self) {
+        self.fillings.fetch_sub(1, Ordering::SeqCst);
+    }
+
+    pub(crate) fn was_full(&self) -> bool {
+        self.was_full.load(Ordering::SeqCst)
     }
 
     pub(crate) fn is_full(&self) -> bool {
@@ -91,8 +118,24 @@ impl Volume {
 
     /// What PostgreSQL has in PGDATA.
     pub(crate) fn content(&self) -> Option<Content> {
-        let number = read_number(&self.pgdata())?;
-        self.contents.lock().unwrap().get(&number).cloned()
+        self.content_of(&self.pgdata())
+    }
+
+    /// The same for any data directory.
+    pub(crate) fn content_of(&self, directory: &Path) -> Option<Content> {
+        self.contents.lock().unwrap().get(&read_number(directory)?).cloned()
+    }
+
+    /// The folders with a copy of divergent WAL.
+    pub(crate) fn list_saved_tails(&self) -> Vec<PathBuf> {
+        let folders = fs::read_dir(&self.folder).into_iter().flatten().map(|entry| entry.unwrap().path());
+        folders.filter(|folder| folder.join(SAVED_COMMITS).exists()).collect()
+    }
+
+    /// The last one in the row of timelines after `own` that have a history file. PostgreSQL takes the next number.
+    pub(crate) fn find_known_timeline(&self, own: TimelineId) -> TimelineId {
+        let has_file = |timeline: &TimelineId| self.pgdata().join(format!("pg_wal/{timeline}.history")).exists();
+        (own.0 + 1..u32::MAX).map(TimelineId).take_while(has_file).last().unwrap_or(own)
     }
 
     /// What is there now; None where there is nothing whole.
