@@ -213,10 +213,35 @@ fn claimed_register(register: &Register, winner: &Winner, address: Option<IpAddr
 
 #[cfg(test)]
 mod tests {
-    use pgherd_core::{cluster::register::Term, postgres::timeline::TimelineId};
+    use pgherd_core::{
+        backup::lost::{Fate, decide_fate},
+        cluster::{register::Term, transitions::register_sealed},
+        postgres::{content::WalPoint, lsn::Lsn, timeline::TimelineId},
+    };
 
     use super::*;
     use crate::controllers::postgres_cluster::observe::testing::{at, held_by_0, voters};
+
+    #[test]
+    fn the_wal_that_a_proven_failover_has_left_stays_harmless_after_a_switchover() {
+        let elect = |register: Register, timeline: u32, lsn: Lsn| {
+            let timeline = TimelineId(timeline);
+            let sealed = register_sealed(&Register { timeline: Some(timeline), ..register });
+            let winner = Winner {
+                pod: format!("shop-{}", timeline.0),
+                pod_uid: format!("u{}", timeline.0),
+                member: MemberId(format!("m{}", timeline.0)),
+                promotion: Promotion { term: sealed.seal_term, parent_term: sealed.term, parent_timeline: timeline },
+                candidates: Vec::new(),
+                possible_loss_bytes: Some(0),
+                mark: Mark { term: sealed.seal_term, flushed: Some(WalPoint { timeline, lsn }), ..Mark::default() },
+                forced: None,
+            };
+            claimed_register(&sealed, &winner, None, at(1))
+        };
+        let register = elect(elect(held_by_0(voters(&[1, 2], 1)), 1, Lsn(0x500)), 2, Lsn(0x900));
+        assert_eq!(decide_fate(&register, TimelineId(1), Lsn(0x500)), Fate::Harmless);
+    }
 
     #[test]
     fn a_holder_that_was_chosen_in_vain_and_is_chosen_again_is_noted() {
