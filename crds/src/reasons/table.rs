@@ -159,6 +159,10 @@ reasons! {
         "end what the message names, and then vacuum the databases: `kubectl exec POD -c postgres -- vacuumdb --all`";
     CleanupBlocked => NeedsYou, "a replication slot or a transaction has held WAL or transaction IDs for long",
         "if nobody needs it any more, run the statement in the message: `kubectl pgherd psql CLUSTER`";
+    SlotsAtRisk => Notice, "a failover could lose a logical replication slot, because a replica has no usable copy of it",
+        "follow the advice for each slot: `kubectl get pgc CLUSTER -o jsonpath='{.status.logicalSlots}'`", "postgresql.md#keep-the-slot-after-a-failover";
+    LogicalSlotsLost => Notice, "a logical replication slot was lost, so its consumer misses changes",
+        "create the slot again, and let its consumer copy the tables again: `kubectl pgherd psql CLUSTER`", "postgresql.md#if-a-slot-is-lost";
     NoResourceRequests => Notice, "the instances request no CPU or no memory",
         "set `cpu` and `memory` in `spec.resources.requests`: `kubectl edit pgc CLUSTER`";
     InstanceFailed | CrashLoopBackOff => NeedsYou, "an instance can't start",

@@ -50,6 +50,8 @@ pub const BACKUP_HEALTHY: &str = "BackupHealthy";
 pub const BACKUPS_KEPT: &str = "BackupsKept";
 /// PostgreSQL can reuse old transaction IDs and remove old WAL. Only there while it is False.
 pub const CLEANUP_PROCEEDS: &str = "CleanupProceeds";
+/// The logical replication slots would survive a failover, and none was lost. Only there while it is False.
+pub const SLOTS_SURVIVE: &str = "SlotsSurvive";
 /// `spec.suspend` is set.
 pub const SUSPENDED: &str = "Suspended";
 /// A failover cannot be decided; the message names who is missing.

@@ -48,9 +48,9 @@ pub use self::{
     standby::{Promote, Standby, StandbyStatus},
     status::{
         ArchiveFailure, CertificateStatus, ChangesStatus, DivergentStatus, EarlierFailover, EffectiveValues,
-        ElectionStatus, FailoverCandidate, LastBackup, LastFailover, MemberIncident, MemberProgress, MemberSource,
-        MemberStatus, OperatorStatus, PostgresClusterStatus, RecoveryStatus, RequestStatus, RestorableStatus,
-        RestoreStatus, SwitchoverStatus, SynchronousStatus, VolumeUsage,
+        ElectionStatus, FailoverCandidate, LastBackup, LastFailover, LogicalSlotStatus, MemberIncident, MemberProgress,
+        MemberSource, MemberStatus, OperatorStatus, PostgresClusterStatus, RecoveryStatus, RequestStatus,
+        RestorableStatus, RestoreStatus, SwitchoverStatus, SynchronousStatus, VolumeUsage,
     },
     updates::{MajorVersion, RolloutStatus, UpdateStrategy, UpdateWindow, Updates, UpgradeStatus},
 };

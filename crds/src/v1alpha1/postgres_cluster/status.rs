@@ -2,6 +2,7 @@
 
 mod failovers;
 mod members;
+mod slots;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -9,6 +10,7 @@ use serde::{Deserialize, Serialize};
 pub use self::{
     failovers::{EarlierFailover, ElectionStatus, FailoverCandidate, LastFailover},
     members::{DivergentStatus, MemberIncident, MemberProgress, MemberSource, MemberStatus, VolumeUsage},
+    slots::LogicalSlotStatus,
 };
 use super::{
     ClusterDeletionPolicy, MigrationStatus, ReplicaSource, RequestPhase, RestorePhase, RolloutStatus, ScriptStatus,
@@ -124,6 +126,9 @@ pub struct PostgresClusterStatus {
     /// The state of each instance.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<MemberStatus>,
+    /// The logical replication slots of the primary, and whether they would survive a failover. A lost slot stays listed for a day.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub logical_slots: Vec<LogicalSlotStatus>,
     /// The last failover, and how it was decided.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_failover: Option<LastFailover>,

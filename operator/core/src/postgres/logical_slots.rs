@@ -42,12 +42,6 @@ pub fn select_standby_slots(voters: &[String], slots: &[(String, bool)]) -> Vec<
     selected
 }
 
-/// Names of the logical slots that the former primary had and its successor has not.
-#[must_use]
-pub fn find_lost_slots(before: &[String], after: &[String]) -> Vec<String> {
-    before.iter().filter(|name| !after.contains(name)).cloned().collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -91,11 +85,5 @@ mod tests {
         let slots =
             [("pgherd_c_2".to_owned(), true), ("pgherd_c_1".to_owned(), false), ("pgherd_c_3".to_owned(), true)];
         assert_eq!(select_standby_slots(&strings(&["pgherd_c_2", "pgherd_c_1", "pgherd_c_0"]), &slots), ["pgherd_c_2"]);
-    }
-
-    #[test]
-    fn what_the_successor_lacks_is_lost() {
-        assert_eq!(find_lost_slots(&strings(&["cdc", "dwh"]), &strings(&["dwh", "new"])), ["cdc"]);
-        assert_eq!(find_lost_slots(&[], &strings(&["new"])), [""; 0]);
     }
 }

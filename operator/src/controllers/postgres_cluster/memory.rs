@@ -12,7 +12,6 @@ use super::{
     apply::ApplyMemory,
     decide::Memory,
     deletion::DeletionMemory,
-    lost_slots::SlotsMemory,
     missing::MissingMemory,
     refused_clients::RefusedMemory,
     replace::ReplaceMemory,
@@ -37,8 +36,6 @@ pub struct ClusterMemory {
     pub pod_refused_ms: Option<u64>,
     /// Since when the API server refuses the token of a pod.
     pub token_refused_ms: Option<u64>,
-    /// Of logical replication slots.
-    pub slots: SlotsMemory,
     /// Of clients that were refused.
     pub refused: RefusedMemory,
     /// Remembers which of the objects that the spec refers to are missing.

@@ -13,7 +13,6 @@ mod expiry;
 pub mod given_certificate;
 pub mod guard;
 pub mod hibernation;
-pub mod lost_slots;
 mod lowered_limit;
 pub mod memory;
 mod missing;

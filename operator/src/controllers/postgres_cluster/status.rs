@@ -24,6 +24,7 @@ pub mod restore;
 pub mod sample;
 mod schedules;
 mod scripts;
+mod slots;
 mod standby;
 pub mod switchover;
 pub mod window;
@@ -108,6 +109,7 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
         election: failovers::build_election(&input, is_blocked),
         earlier_failovers: failovers::earlier_failovers(&input, last_failover.as_ref()),
         last_failover,
+        logical_slots: slots::build_slots(&input),
         last_backup: backups::last_backup(&input),
         backup: mirror::add_mirror(window::restorable_window(&input), input.mirror),
         unhealthy_schedule: schedules::find_unhealthy(&input).map(|(name, ..)| name),

@@ -34,5 +34,12 @@ pub(super) fn decide(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -
             events.push(("PoolerResetSlow", format!("{pod}: {}. {advice}", reset.message)));
         }
     }
+    for slot in new.logical_slots.iter().filter(|slot| slot.lost) {
+        if !old.logical_slots.iter().any(|before| before.name == slot.name && before.lost) {
+            let why = slot.message.as_deref().unwrap_or_default();
+            let note = format!("the logical replication slot {} is lost. {why}", slot.name);
+            events.push((Reason::LogicalSlotsLost.as_str(), note));
+        }
+    }
     events
 }

@@ -26,7 +26,6 @@ use crate::{
         expiry::warn_if_overdue,
         guard::Guard,
         hibernation::end_pods,
-        lost_slots::tell_lost_slots,
         memory::ClusterMemory,
         observe::{Observed, network::observe_neighbours, observe},
         problem::ApplyProblem,
@@ -115,7 +114,6 @@ impl Round<'_> {
         applied.note_routing(&executed);
         apply_note(context, self.object, cluster, &observed, &mut applied).await;
         applied.warnings.extend(warn_if_overdue(context, self.object, now));
-        tell_lost_slots(context, cluster, &observed, &mut memory.slots).await;
         tell_refused_clients(context, cluster, &observed, &mut memory.refused, now).await;
         if let Ok(Some(executed)) = &executed {
             executed.renew(&mut observed);

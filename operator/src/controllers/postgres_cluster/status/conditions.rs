@@ -67,6 +67,7 @@ use super::{
     mirror::mirror_current,
     recovery::recovery_skipped,
     schedules::schedules_healthy,
+    slots::slots_survive,
 };
 use crate::controllers::postgres_cluster::problem::ApplyProblem;
 
@@ -170,6 +171,7 @@ fn list_warnings(input: &StatusInput<'_>, members: &[MemberStatus]) -> impl Iter
         volumes::volumes_stay(input),
         volumes_have_room(input),
         cleanup::cleanup_proceeds(input),
+        slots_survive(input),
         kept_backups::backups_kept(input),
         collations_current(input),
         recovery_skipped(input),

@@ -12,6 +12,7 @@ mod results;
 mod resume;
 mod roles;
 mod scripts;
+mod slots;
 mod slowness;
 mod standby;
 mod volumes;
