@@ -200,9 +200,20 @@ spec:
                     maxItems: 50
                     nullable: true
                     type: array
+                  storageClassName:
+                    description: |-
+                      The storage class of the temporary volume, and of the temporary copies that `kubectl pgherd look` makes. Set it if
+                      the cluster's class has `reclaimPolicy: Retain`. Default: the class of `spec.storage`.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
                 required:
                 - every
                 type: object
+                x-kubernetes-validations:
+                - message: 'storageClassName needs scratch: Volume, because an emptyDir has no storage class'
+                  rule: '!has(self.storageClassName) || !has(self.scratch) || self.scratch == ''Volume'''
             required:
             - clusterRef
             - schedule

@@ -1343,6 +1343,18 @@ spec:
                 - Forbid
                 nullable: true
                 type: string
+              disruptionBudget:
+                description: |-
+                  Which evictions are held back. `Primary`: the primary is evicted only after a switchover, and the replicas one at a
+                  time. `Replicas`: one instance at a time is evicted, and evicting the primary causes a failover. `None`: the
+                  instances have no budget. While a volume claim with the only copy of the data is being deleted, no instance is
+                  evicted in any mode. Default: `Primary`.
+                enum:
+                - Primary
+                - Replicas
+                - None
+                nullable: true
+                type: string
               env:
                 description: Environment variables of PostgreSQL's container.
                 items:
@@ -1547,6 +1559,53 @@ spec:
                 maximum: 100.0
                 minimum: 0.0
                 type: integer
+              jobs:
+                description: Settings for the Jobs alone, which make, test, mirror and delete backups. A change restarts no instance.
+                nullable: true
+                properties:
+                  annotations:
+                    additionalProperties:
+                      type: string
+                    description: |-
+                      Annotations for the Jobs and their pods. They override those of `inheritedMetadata`, and pgherd's two hints for
+                      autoscalers, `cluster-autoscaler.kubernetes.io/safe-to-evict` and `karpenter.sh/do-not-disrupt`.
+                    maxProperties: 50
+                    nullable: true
+                    type: object
+                  labels:
+                    additionalProperties:
+                      type: string
+                    description: Labels for the Jobs and their pods. They override those of `inheritedMetadata`.
+                    maxProperties: 50
+                    nullable: true
+                    type: object
+                  nodeSelector:
+                    additionalProperties:
+                      type: string
+                    description: 'Node labels that the Jobs need, or `{}` for any node. Default: the cluster''s `nodeSelector` and `nodeAffinity`.'
+                    maxProperties: 50
+                    nullable: true
+                    type: object
+                  tolerations:
+                    description: 'Taints that the Jobs tolerate. Default: the cluster''s `tolerations`.'
+                    items:
+                      properties:
+                        effect:
+                          type: string
+                        key:
+                          type: string
+                        operator:
+                          type: string
+                        tolerationSeconds:
+                          format: int64
+                          type: integer
+                        value:
+                          type: string
+                      type: object
+                    maxItems: 50
+                    nullable: true
+                    type: array
+                type: object
               migration:
                 description: |-
                   Copies databases from another server while that server stays in use. Use it to move to pgherd, or to a new major
@@ -2185,16 +2244,6 @@ spec:
                         - 'true'
                         - true
                         x-kubernetes-preserve-unknown-fields: true
-                      wal_receiver_timeout:
-                        description: 'pgherd keeps it at `5s`: leave it out.'
-                        enum:
-                        - 5s
-                        x-kubernetes-preserve-unknown-fields: true
-                      wal_sender_timeout:
-                        description: 'pgherd keeps it at `5s`: leave it out.'
-                        enum:
-                        - 5s
-                        x-kubernetes-preserve-unknown-fields: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   pgHba:
@@ -2729,6 +2778,28 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              runAs:
+                description: |-
+                  The user and the group of all pods. They can't be changed once the cluster has its database. Default: 10001, and
+                  65532 for Jobs. On OpenShift, the platform assigns them.
+                nullable: true
+                properties:
+                  group:
+                    description: 'The group''s ID, which also owns the volumes. Default: the same number as `user`.'
+                    format: int64
+                    maximum: 2147483647.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  user:
+                    description: The user's ID. PostgreSQL does not run as root.
+                    format: int64
+                    maximum: 2147483647.0
+                    minimum: 1.0
+                    type: integer
+                required:
+                - user
+                type: object
               scripts:
                 description: SQL scripts. They run in this order, after the roles, databases and extensions have been created.
                 items:
@@ -3033,6 +3104,13 @@ spec:
                   The volume of each instance. Changing the storage class rebuilds the instances one by one on new volumes, and
                   deletes the old volumes.
                 properties:
+                  annotations:
+                    additionalProperties:
+                      type: string
+                    description: Annotations for the volume claims. Existing claims follow a change.
+                    maxProperties: 50
+                    nullable: true
+                    type: object
                   autoGrow:
                     description: |-
                       Enlarges the volumes by a quarter when one is 80% full, and doubles them if that happens again within a day.
@@ -3050,6 +3128,13 @@ spec:
                     required:
                     - maxSize
                     type: object
+                  labels:
+                    additionalProperties:
+                      type: string
+                    description: Labels for the volume claims. Existing claims follow a change.
+                    maxProperties: 50
+                    nullable: true
+                    type: object
                   size:
                     description: |-
                       The size of the volume, such as 10Gi. Volumes grow if their storage class allows it, and never shrink. If they
@@ -3064,6 +3149,14 @@ spec:
                     description: |-
                       The storage class. Default: new volumes get the default class of Kubernetes, and existing volumes keep their
                       class.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  volumeAttributesClassName:
+                    description: |-
+                      The VolumeAttributesClass, which sets properties such as IOPS. Existing volumes get it too, without a restart. If
+                      you remove the field, they keep their class. Default: none.
                     maxLength: 253
                     minLength: 1
                     nullable: true
@@ -3301,6 +3394,13 @@ spec:
                   added later, but not removed. Default: WAL is on the data volume.
                 nullable: true
                 properties:
+                  annotations:
+                    additionalProperties:
+                      type: string
+                    description: Annotations for the volume claims. Existing claims follow a change.
+                    maxProperties: 50
+                    nullable: true
+                    type: object
                   autoGrow:
                     description: |-
                       Enlarges the volumes by a quarter when one is 80% full, and doubles them if that happens again within a day.
@@ -3318,6 +3418,13 @@ spec:
                     required:
                     - maxSize
                     type: object
+                  labels:
+                    additionalProperties:
+                      type: string
+                    description: Labels for the volume claims. Existing claims follow a change.
+                    maxProperties: 50
+                    nullable: true
+                    type: object
                   size:
                     description: |-
                       The size of the volume, such as 10Gi. Volumes grow if their storage class allows it, and never shrink. If they
@@ -3332,6 +3439,14 @@ spec:
                     description: |-
                       The storage class. Default: new volumes get the default class of Kubernetes, and existing volumes keep their
                       class.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  volumeAttributesClassName:
+                    description: |-
+                      The VolumeAttributesClass, which sets properties such as IOPS. Existing volumes get it too, without a restart. If
+                      you remove the field, they keep their class. Default: none.
                     maxLength: 253
                     minLength: 1
                     nullable: true
@@ -3958,6 +4073,46 @@ spec:
                 - term
                 - to
                 type: object
+              logicalSlots:
+                description: The logical replication slots of the primary, and whether they would survive a failover. A lost slot stays listed for a day.
+                items:
+                  description: A logical replication slot. A replica is in neither of the two lists while it is not known whether it has a copy.
+                  properties:
+                    copiedTo:
+                      description: The replicas that have a usable copy. The slot survives if one of them becomes the primary.
+                      items:
+                        type: string
+                      type: array
+                    lost:
+                      description: True if the primary no longer has the slot, or PostgreSQL has invalidated it.
+                      type: boolean
+                    lostAt:
+                      description: When a slot of this name was last lost, RFC 3339. It stays for a day, also if the consumer has created the slot again.
+                      format: date-time
+                      nullable: true
+                      type: string
+                    message:
+                      description: Why the slot is lost or at risk, and what helps.
+                      nullable: true
+                      type: string
+                    missingOn:
+                      description: The replicas that have no usable copy. The slot is lost if one of them becomes the primary.
+                      items:
+                        type: string
+                      type: array
+                    name:
+                      description: The slot's name.
+                      type: string
+                    term:
+                      description: The last term in which the primary had the slot.
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                  required:
+                  - name
+                  - term
+                  type: object
+                type: array
               members:
                 description: The state of each instance.
                 items:
@@ -4730,6 +4885,8 @@ spec:
           rule: '!(has(oldSelf.spec.bootstrap) && has(oldSelf.spec.bootstrap.recovery) && has(oldSelf.spec.bootstrap.recovery.target) && has(oldSelf.spec.bootstrap.recovery.target.standby)) || (has(oldSelf.status) && has(oldSelf.status.systemId)) || !has(self.spec.restore) || (has(oldSelf.spec.restore) && self.spec.restore.id == oldSelf.spec.restore.id)'
         - message: 'retired cannot be removed once status.handover shows a token, because the standby may take writes by now: delete this cluster, and apply it as a standby'
           rule: '!has(oldSelf.status) || !has(oldSelf.status.handover) || (has(self.spec.retired) && self.spec.retired)'
+        - message: 'runAs cannot be changed once the cluster has its database, because PostgreSQL opens only its own user''s files: restore a backup into a new cluster'
+          rule: '!has(oldSelf.status) || !has(oldSelf.status.systemId) || (has(self.spec.runAs) ? has(oldSelf.spec.runAs) && self.spec.runAs == oldSelf.spec.runAs : !has(oldSelf.spec.runAs))'
         - message: 'migration.from cannot be changed once databases have begun to come over: remove migration first'
           rule: '!has(self.spec.migration) || !has(oldSelf.spec.migration) || self.spec.migration.from == oldSelf.spec.migration.from || !has(oldSelf.status) || !has(oldSelf.status.migration) || !(oldSelf.status.migration.phase in [''Copying'', ''Following'', ''Leading''])'
     served: true
