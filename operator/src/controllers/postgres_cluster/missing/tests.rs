@@ -20,8 +20,9 @@ use crate::{
     pod::files::ObjectName,
 };
 
-/// Fields that hold a name, but not that of a Kubernetes object.
-const OTHER_NAMES: [&str; 9] = [
+/// Fields that hold a name, but not that of a Kubernetes object which a pod needs. A running instance gets its VolumeAttributesClass
+/// without a restart.
+const OTHER_NAMES: [&str; 11] = [
     "/bootstrap/recovery/target/name",
     "/env/0/name",
     "/files/0/name",
@@ -31,6 +32,8 @@ const OTHER_NAMES: [&str; 9] = [
     "/roles/0/databases/0/name",
     "/roles/0/name",
     "/scripts/0/name",
+    "/storage/volumeAttributesClassName",
+    "/walStorage/volumeAttributesClassName",
 ];
 /// Types of Kubernetes that name no object.
 const FOREIGN_TYPES: [&str; 3] = ["affinity", "resources", "topologySpreadConstraints"];
