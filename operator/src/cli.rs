@@ -25,6 +25,9 @@ pub struct Cli {
 pub enum Command {
     /// Runs the operator.
     Operator(OperatorArgs),
+    /// Prints the objects that an operator with these flags would create for the cluster on standard input. `kubectl pgherd check` runs it.
+    #[command(hide = true)]
+    Preview(OperatorArgs),
     /// Streams one base backup to the object store: by flags, or in a Job by its --config.
     Backup(BackupArgs),
     /// Restores a backup into a directory, verified while it is written.
@@ -108,6 +111,7 @@ pub enum Command {
 pub fn run(cli: Cli) -> Result<ExitCode, Box<dyn Error>> {
     match cli.command {
         Command::Operator(args) => crate::operator::run(args),
+        Command::Preview(args) => crate::preview::run(args),
         Command::Backup(args) => match &args.config {
             Some(config) => crate::commands::run_backup(config),
             None => standalone::backup(&args),

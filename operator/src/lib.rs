@@ -12,6 +12,7 @@ pub mod kubernetes;
 pub mod leader;
 pub mod operator;
 pub mod pod;
+pub mod preview;
 pub mod server;
 pub mod settings;
 pub mod telemetry;

@@ -1,5 +1,7 @@
 //! Talks to the API server in free JSON, and turns its errors into sentences.
 
+mod dry_run;
+
 use std::{fmt::Display, pin::pin, time::Duration};
 
 use futures::AsyncReadExt;
@@ -13,6 +15,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
+pub(crate) use self::dry_run::{Answer, Write};
 use crate::{
     cli::Connection,
     error::{Error, Result},
@@ -30,8 +33,10 @@ pub(crate) struct Kind(pub &'static str, pub &'static str);
 pub(crate) const PGHERD: &str = "pgherd.dev/v1alpha1";
 pub(crate) const CLUSTERS: Kind = Kind(PGHERD, "postgresclusters");
 pub(crate) const BACKUPS: Kind = Kind(PGHERD, "backups");
+pub(crate) const SCHEDULES: Kind = Kind(PGHERD, "backupschedules");
 pub(crate) const PODS: Kind = Kind("v1", "pods");
 pub(crate) const CLAIMS: Kind = Kind("v1", "persistentvolumeclaims");
+pub(crate) const CLASSES: Kind = Kind("storage.k8s.io/v1", "storageclasses");
 pub(crate) const EVENTS: Kind = Kind("v1", "events");
 pub(crate) const LEASES: Kind = Kind("coordination.k8s.io/v1", "leases");
 
@@ -164,6 +169,8 @@ impl Api {
             Err(_) => return Err(unreachable(format!("--request-timeout of {:?} is over", self.timeout))),
         };
         Err(match status.code {
+            // A webhook chooses its own code, and one that is down gives 500.
+            _ if is_of_admission(&status.message) => Error::Failed(status.message),
             401 => Error::Failed(format!("{} does not accept your credentials. Log in again.", self.server)),
             // Quotas and admission policies also answer 403, and their own words say more.
             403 if status.message.contains(&format!("cannot {verb} resource")) => self.forbidden(verb, kind),
@@ -181,6 +188,13 @@ impl Api {
         let place = if self.namespace.is_empty() { "all namespaces" } else { &self.namespace };
         Error::Forbidden(format!("{verb} {} in {place}", kind.1))
     }
+}
+
+/// Whether the API server passes on the verdict of an admission policy, or the verdict or the failure of a webhook.
+pub(crate) fn is_of_admission(message: &str) -> bool {
+    ["admission webhook ", "failed calling webhook ", "ValidatingAdmissionPolicy "]
+        .iter()
+        .any(|it| message.contains(it))
 }
 
 fn find_cause(error: &dyn std::error::Error) -> String {

@@ -1,5 +1,6 @@
 //! The command line. A verb or flag that was released stays.
 
+mod check;
 mod look;
 
 use std::{path::PathBuf, time::Duration};
@@ -7,10 +8,12 @@ use std::{path::PathBuf, time::Duration};
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use jiff::SignedDuration;
 
+pub(crate) use self::check::Check;
 pub(crate) use self::look::{Before, Inclusion, Look};
 
 const EXIT_CODES: &str = "Exit codes: 0 all is well, or done; 1 error; 2 wrong call; 3 needs you;
-4 no writes, or commits wait; 5 refused; 6 --timeout is over; 7 partly undone; 130 Ctrl-C";
+4 no writes, or commits wait; 5 refused; 6 --timeout is over; 7 partly undone;
+8 partly checked; 130 Ctrl-C";
 
 /// Inspect and operate PostgreSQL clusters. Without a verb: which cluster needs you?
 #[derive(Debug, Parser)]
@@ -83,6 +86,8 @@ pub(crate) enum Verb {
     },
     /// Why, and what to type
     Explain(Named),
+    /// Would this Kubernetes accept the cluster, and let it fail over?
+    Check(Check),
     /// Pack objects, Events and logs into a file, without secrets
     Report {
         #[command(flatten)]
@@ -311,6 +316,8 @@ mod tests {
             "status",
             "status ../secrets",
             "move shop --force",
+            "check",
+            "check shop -f shop.yaml",
             "restore shop",
             "take-over shop --reached 10:21 --from-context south",
             "take-over shop --handover pgherd1-A --from-namespace south",

@@ -25,7 +25,7 @@ use self::{
     cli::{Cli, Verb},
     error::{Error, Result},
     session::Session,
-    verbs::{backup, completion, look, move_primary, psql, rebuild, report, restore, show, take_over},
+    verbs::{backup, check, completion, look, move_primary, psql, rebuild, report, restore, show, take_over},
 };
 
 /// Runs the command line of this process, and returns its exit code.
@@ -77,6 +77,7 @@ async fn dispatch(cli: &Cli, slot: &mut Option<Session>) -> Result<i32> {
         Some(Verb::Status { cluster, watch: true }) => show::watch(session.await?, &cluster.name).await,
         Some(Verb::Status { cluster, .. }) => show::one(session.await?, &cluster.name, screens::status).await,
         Some(Verb::Explain(cluster)) => show::one(session.await?, &cluster.name, screens::explain).await,
+        Some(Verb::Check(call)) => check::run(session.await?, call).await,
         Some(Verb::Report { cluster, file }) => report::run(session.await?, &cluster.name, file.as_deref()).await,
         Some(Verb::Psql { cluster, pod, arguments }) => {
             psql::run(session.await?, &cluster.name, pod.as_deref(), arguments).await

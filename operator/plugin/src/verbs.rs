@@ -2,6 +2,7 @@
 
 mod annotation;
 pub(crate) mod backup;
+pub(crate) mod check;
 pub(crate) mod completion;
 mod gitops;
 pub(crate) mod look;

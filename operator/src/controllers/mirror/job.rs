@@ -21,6 +21,7 @@ use crate::{
         postgres_cluster::status::window::is_condemned,
     },
     pod::files::{MIRROR_STORE, OWN_STORE, StoreSecrets},
+    telemetry::error_chain,
 };
 
 pub(super) fn build_config(cluster: &PostgresCluster, settings: &Settings, backups: &[Arc<Backup>]) -> MirrorJobConfig {
@@ -36,6 +37,14 @@ pub(super) fn build_config(cluster: &PostgresCluster, settings: &Settings, backu
         known_time: find_known_time(cluster),
         ran_for: settings.hash(),
     }
+}
+
+/// The Job of a first run, for `kubectl pgherd check`. None without a mirror. An error is a message for the user.
+pub fn preview_job(cluster: &PostgresCluster, owner: OwnerReference, image: &str) -> Result<Option<Job>, String> {
+    let Some(settings) = Settings::of(cluster)? else { return Ok(None) };
+    let config = build_config(cluster, &settings, &[]);
+    let job = build_mirror_job(cluster, owner, &settings, &MirrorStatus::default(), &config, image);
+    job.map(Some).map_err(|error| error_chain(&error))
 }
 
 /// The end of the first store's window, as the primary has read it.

@@ -12,6 +12,7 @@ use jiff::Timestamp;
 use kube::{Resource, ResourceExt};
 use pgherd_crds::{PostgresCluster, names::keys, v1alpha1::postgres_cluster::MirrorStatus};
 
+pub use self::job::preview_job;
 use self::{
     decide::{Settings, begin_status, conclude, is_due, note_running, refuse},
     job::{build_config, build_mirror_job},

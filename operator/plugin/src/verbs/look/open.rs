@@ -66,7 +66,8 @@ async fn begin(session: &Session, call: &Look, source: &Value, moment: Moment, g
     let name = moment.name_copy(source.name());
     let mut unmasked = source.clone();
     unmasked["spec"]["scripts"] = Value::Null;
-    let wanted = build_look(beside::prepare(session, &unmasked, &name, goal).await?);
+    let mut wanted = build_look(beside::prepare(session, &unmasked, &name, goal).await?);
+    beside::use_scratch_class(session, source, &mut wanted).await?;
     if source.items("spec.scripts").iter().any(|script| script["run"] == "EachCopy") {
         terminal::warn(&format!("{name} is not masked: the scripts with run: EachCopy don't run in a temporary copy."));
     }

@@ -1,6 +1,7 @@
 //! A restore into a new cluster: one instance, which writes nothing to the store and draws none of the source's clients.
 
 mod inherit;
+mod scratch;
 
 use std::time::{Duration, Instant};
 
@@ -12,6 +13,7 @@ use pgherd_crds::{
 };
 use serde_json::{Value, json};
 
+pub(crate) use self::scratch::use_scratch_class;
 use super::describe_result;
 use crate::{
     api::{CLAIMS, CLUSTERS, PGHERD},

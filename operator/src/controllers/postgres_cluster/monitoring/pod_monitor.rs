@@ -21,6 +21,7 @@ use crate::{
         problem::ApplyProblem,
         validate::ValidatedCluster,
     },
+    pod::extras::inherit_labels,
     telemetry::error_chain,
 };
 
@@ -59,6 +60,7 @@ pub fn build_pod_monitor(cluster: &ValidatedCluster) -> DynamicObject {
         }],
     }}));
     object.metadata.labels = Some(labels(&cluster.name));
+    inherit_labels(&mut object.metadata, &cluster.pods);
     object.metadata.owner_references = Some(vec![cluster.owner.clone()]);
     object
 }

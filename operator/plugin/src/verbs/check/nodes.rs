@@ -1,0 +1,199 @@
+//! Judges whether the instances can be spread over the nodes and zones that exist now. Pure.
+
+use std::collections::BTreeSet;
+
+use pgherd_crds::names::{MANAGER, keys};
+use serde_json::Value;
+
+use super::report::{Level, Report, Topic};
+use crate::json::Fields;
+
+const ZONE: &str = "topology.kubernetes.io/zone";
+const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
+const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
+
+/// Returns the number of zones in which the instances can run.
+pub(super) fn judge(cluster: &Value, nodes: &[Value], report: &mut Report) -> usize {
+    let spec = &cluster["spec"];
+    let instances = usize::try_from(spec.number("instances").unwrap_or_default()).unwrap_or_default();
+    let usable: Vec<&Value> = nodes.iter().filter(|node| accepts(node, spec)).collect();
+    let count = |key: &str| {
+        usable.iter().filter_map(|node| node.at("metadata.labels")[key].as_str()).collect::<BTreeSet<_>>().len()
+    };
+    let mut add = |level, message: String, fix: &str| report.add(level, Topic::Nodes, &message, fix);
+    if usable.is_empty() {
+        let fix = "Correct spec.nodeSelector, spec.affinity and spec.tolerations, or add nodes. An autoscaler may add them by itself.";
+        add(Level::Obstacle, format!("None of the {} nodes is ready and accepts the instances.", nodes.len()), fix);
+        return 0;
+    }
+    let (apart, spread) = (spec.at("affinity.podAntiAffinity"), spec.items("topologySpreadConstraints"));
+    for key in apart
+        .items(REQUIRED)
+        .iter()
+        .filter(|term| selects_instances(term, cluster))
+        .map(|term| term.text("topologyKey"))
+    {
+        // A node without the label is in no domain, so it takes any number of instances.
+        if count(key) < instances && usable.iter().all(|node| node.at("metadata.labels")[key].is_string()) {
+            let message = format!(
+                "The {instances} instances must differ in {key}, but the usable nodes have only {} value(s) of it.",
+                count(key)
+            );
+            add(
+                Level::Obstacle,
+                message,
+                "Add nodes, lower spec.instances, or make the podAntiAffinity only preferred.",
+            );
+        }
+    }
+    for constraint in spread.iter().filter(|constraint| constraint["whenUnsatisfiable"] == "DoNotSchedule") {
+        let (key, number) = (constraint.text("topologyKey"), |field| {
+            usize::try_from(constraint.number(field).unwrap_or(1)).unwrap_or(1)
+        });
+        // With too few domains, each may have only maxSkew instances.
+        if count(key) < number("minDomains") && count(key) * number("maxSkew") < instances {
+            let message = format!(
+                "The instances must be spread by {key}, but the usable nodes have only {} value(s) of it.",
+                count(key)
+            );
+            add(
+                Level::Obstacle,
+                message,
+                "Label or add nodes, or set whenUnsatisfiable: ScheduleAnyway in spec.topologySpreadConstraints.",
+            );
+        }
+    }
+    let preferred = apart.items(PREFERRED).iter().map(|term| &term["podAffinityTerm"]);
+    let keys: Vec<&str> =
+        apart.items(REQUIRED).iter().chain(preferred).chain(spread).map(|rule| rule.text("topologyKey")).collect();
+    if usable.len() < instances {
+        let message = format!(
+            "{instances} instances would share {} node(s), so one lost node can take several of them.",
+            usable.len()
+        );
+        add(Level::Warning, message, "Add nodes, or lower spec.instances.");
+    } else if instances > 1 && !spec["affinity"].is_null() && keys.is_empty() {
+        let message =
+            "spec.affinity replaces the preference for different nodes, so the instances may share one.".to_owned();
+        add(Level::Warning, message, "Add a podAntiAffinity to spec.affinity.");
+    }
+    if instances > 1 && count(ZONE) > 1 && !keys.contains(&ZONE) {
+        let message = format!("The nodes are in {} zones, but nothing spreads the instances over them.", count(ZONE));
+        add(
+            Level::Warning,
+            message,
+            &format!("Add an entry with topologyKey: {ZONE} to spec.topologySpreadConstraints."),
+        );
+    }
+    let zones = match count(ZONE) {
+        0 => "which name no zone".to_owned(),
+        1 => "all in one zone".to_owned(),
+        zones => format!("in {zones} zones"),
+    };
+    add(Level::Fine, format!("The instances can run on {} node(s), {zones}.", usable.len()), "");
+    count(ZONE)
+}
+
+/// Whether an anti-affinity term is about the cluster's own instances.
+fn selects_instances(term: &Value, cluster: &Value) -> bool {
+    let mut labels = cluster.at("spec.inheritedMetadata.labels").as_object().cloned().unwrap_or_default();
+    let own = [(keys::CLUSTER, cluster.name()), (keys::NAME, "postgresql"), (keys::MANAGED_BY, MANAGER)];
+    labels.extend(own.map(|(key, value)| (key.to_owned(), value.into())));
+    let (labels, selector) = (Value::Object(labels), &term["labelSelector"]);
+    selector.is_object()
+        && has_all(&labels, &selector["matchLabels"])
+        && selector.items("matchExpressions").iter().all(|rule| holds(rule, &labels[rule.text("key")]))
+}
+
+fn accepts(node: &Value, spec: &Value) -> bool {
+    let labels = node.at("metadata.labels");
+    let terms = spec.at("affinity.nodeAffinity")[REQUIRED].items("nodeSelectorTerms");
+    let matches = |term: &Value| {
+        term.items("matchExpressions").iter().all(|rule| holds(rule, &labels[rule.text("key")]))
+            && term.items("matchFields").iter().all(|rule| holds(rule, node.at(rule.text("key"))))
+    };
+    let is_tolerated = |taint: &Value| spec.items("tolerations").iter().any(|toleration| tolerates(toleration, taint));
+    node.condition("Ready", "True").is_some()
+        && node.at("spec.unschedulable") != true
+        && has_all(labels, &spec["nodeSelector"])
+        && (terms.is_empty() || terms.iter().any(matches))
+        && node.items("spec.taints").iter().all(|taint| taint["effect"] == "PreferNoSchedule" || is_tolerated(taint))
+}
+
+fn has_all(labels: &Value, wanted: &Value) -> bool {
+    wanted.as_object().into_iter().flatten().all(|(key, value)| labels[key] == *value)
+}
+
+/// `value` is null if the label is missing.
+fn holds(rule: &Value, value: &Value) -> bool {
+    let number = |value: &Value| value.as_str()?.parse::<i64>().ok();
+    let numbers = number(value).zip(number(&rule["values"][0]));
+    match rule.text("operator") {
+        "In" => rule.items("values").contains(value),
+        "NotIn" => !rule.items("values").contains(value),
+        "Exists" => !value.is_null(),
+        "DoesNotExist" => value.is_null(),
+        "Gt" => numbers.is_some_and(|(value, bound)| value > bound),
+        "Lt" => numbers.is_some_and(|(value, bound)| value < bound),
+        _ => false,
+    }
+}
+
+fn tolerates(toleration: &Value, taint: &Value) -> bool {
+    let fits = |field| toleration.given(field).is_none_or(|wanted| wanted == taint.text(field));
+    fits("key")
+        && fits("effect")
+        && (toleration["operator"] == "Exists" || toleration.text("value") == taint.text("value"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// The worst finding for three instances on four nodes in two zones. One of the nodes is tainted.
+    fn find_worst(mut spec: Value) -> (Level, String) {
+        let node = |name: &str, zone: &str, taints: Value| {
+            json!({"metadata": {"name": name, "labels": {ZONE: zone}}, "spec": {"taints": taints},
+                "status": {"conditions": [{"type": "Ready", "status": "True"}]}})
+        };
+        let taints = json!([{"key": "gpu", "effect": "NoSchedule"}]);
+        let nodes = [
+            node("a", "east", json!([])),
+            node("b", "east", json!([])),
+            node("c", "west", json!([])),
+            node("d", "north", taints),
+        ];
+        spec["instances"] = json!(3);
+        let cluster = json!({"metadata": {"name": "shop"}, "spec": spec});
+        let mut report = Report::new(&cluster);
+        judge(&cluster, &nodes, &mut report);
+        let worst = report.findings.remove(0);
+        (worst.level, worst.message)
+    }
+
+    #[test]
+    fn the_instances_are_judged_by_the_nodes_that_accept_them() {
+        let spread = |key: &str| json!([{"topologyKey": key, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}]);
+        let apart = |cluster: &str| json!({"podAntiAffinity": {REQUIRED: [{"topologyKey": ZONE, "labelSelector": {"matchLabels": {"pgherd.dev/cluster": cluster}}}]}});
+        let only_west = json!({"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [{"matchExpressions": [{"key": ZONE, "operator": "In", "values": ["west"]}]}]}}});
+        for (spec, level, words) in [
+            (json!({}), Level::Warning, "nothing spreads"),
+            (json!({"topologySpreadConstraints": spread(ZONE)}), Level::Fine, "3 node(s), in 2 zones"),
+            (json!({"topologySpreadConstraints": spread("rack")}), Level::Obstacle, "spread by rack"),
+            (json!({"nodeSelector": {"disk": "ssd"}}), Level::Obstacle, "None of the 4"),
+            (json!({"affinity": only_west}), Level::Warning, "share 1 node"),
+            (json!({"affinity": apart("shop")}), Level::Obstacle, "only 2 value"),
+            (json!({"affinity": apart("blog")}), Level::Fine, "3 node(s)"),
+            (
+                json!({"affinity": apart("shop"), "tolerations": [{"key": "gpu", "operator": "Exists"}]}),
+                Level::Fine,
+                "in 3 zones",
+            ),
+        ] {
+            let (found, message) = find_worst(spec.clone());
+            assert!(found == level && message.contains(words), "{spec}: {message}");
+        }
+    }
+}
