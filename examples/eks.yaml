@@ -1,6 +1,13 @@
 # Amazon EKS: volumes on EBS, one instance in each zone, and backups to S3 through an IAM role instead of keys.
-# You need the EBS CSI driver and a bucket. The role must trust the ServiceAccounts `shop-instance` and `shop-backup` of your namespace,
-# and have the policy in docs/object-stores.md#permissions. This file has not been run on EKS.
+# You need the EBS CSI driver and a bucket. The role must trust the ServiceAccount `database` of your namespace, which restored copies
+# use too, and have the policy in docs/object-stores.md#permissions. This file has not been run on EKS.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: database
+  annotations:
+    eks.amazonaws.com/role-arn: arn:aws:iam::123456789012:role/shop-backups
+---
 apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata:
@@ -35,8 +42,7 @@ spec:
     topologyKey: topology.kubernetes.io/zone
     whenUnsatisfiable: DoNotSchedule
   serviceAccount:
-    annotations:
-      eks.amazonaws.com/role-arn: arn:aws:iam::123456789012:role/shop-backups
+    name: database
   backup:
     objectStore:
       endpoint: https://s3.eu-central-1.amazonaws.com
