@@ -54,6 +54,17 @@ pub(crate) struct Trouble {
     pub(crate) gone: u64,
     /// Lists that start a watch are up to so many versions old.
     pub(crate) stale_lists: u64,
+    /// What keeps pods from being patched.
+    pub(crate) admission: Option<Admission>,
+}
+
+/// Why a pod can't be patched.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Admission {
+    /// A policy refuses it at once, with the same code as a patch for a replaced pod gets.
+    Refuses,
+    /// A webhook does not answer, and the API server gives up after ten seconds.
+    Hangs,
 }
 
 /// One write, for I9.
@@ -212,6 +223,14 @@ async fn exchange(
     }
     if path.query.get("watch").is_some_and(|watch| watch == "true") {
         return Ok(start_watch(world, caller, path));
+    }
+    match trouble.admission.filter(|_| parts.method == Method::PATCH && path.plural == "pods") {
+        Some(Admission::Refuses) => return Ok(Outcome::Plain(refusal(422, "Invalid"))),
+        Some(Admission::Hangs) => {
+            sleep(Duration::from_secs(10)).await;
+            return Ok(Outcome::Plain(refusal(500, "InternalError")));
+        }
+        None => {}
     }
     if let Some(name) = path.name.as_ref().filter(|_| path.query.contains_key("dryRun")) {
         let live = api.get(&path.plural, &path.namespace, name);

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::{
+    api::Admission,
     changes::Change,
     claims::delete_claim,
     control::{cordon, delete_pod, evict, force_delete_pod, wipe},
@@ -78,6 +79,8 @@ pub(crate) enum Fault {
     ApiErrors,
     Conflicts,
     StaleWatches,
+    /// Pods can't be patched.
+    PodsUnchangeable(Admission),
     OperatorDies {
         n: u64,
         before: bool,
@@ -324,6 +327,7 @@ impl Targets {
                 let mut trouble = world.api.trouble.lock().unwrap();
                 (trouble.fail_before, trouble.fail_after) = (20, 20);
             }
+            Fault::PodsUnchangeable(why) => world.api.trouble.lock().unwrap().admission = Some(*why),
             Fault::Conflicts => world.api.trouble.lock().unwrap().conflicts = 60,
             Fault::StaleWatches => {
                 let mut trouble = world.api.trouble.lock().unwrap();
@@ -431,6 +435,7 @@ impl Targets {
             | Fault::ApiLate
             | Fault::ApiErrors
             | Fault::Conflicts
+            | Fault::PodsUnchangeable(_)
             | Fault::StaleWatches => {
                 *world.api.trouble.lock().unwrap() = crate::api::Trouble::default();
                 world.api.changed.raise();

@@ -162,7 +162,9 @@ pub async fn execute(
     };
     let (unchanged, selected) = (route::Unchanged::default(), BTreeMap::new());
     let mut round = Round { context, cluster, observed, agents, done, unchanged, selected, events: Vec::new() };
+    round.keep_pause(plan, memory.label_pause.as_ref());
     let outcome = round.act(plan, memory).await;
+    round.note_pause(&outcome, &mut memory.label_pause);
     round.publish_events().await;
     outcome.map(|()| round.done)
 }

@@ -14,6 +14,8 @@ use crate::{clock::Now, controllers::postgres_cluster::observe::Observed};
 /// Of one cluster.
 #[derive(Debug, Default)]
 pub struct Memory {
+    /// Set while changes of role labels get no answer in time.
+    pub label_pause: Option<LabelPause>,
     /// Since when the Lease has not changed, and who has not answered for how long.
     pub observation: Option<Observation>,
     /// The register's term, and when it was first seen (milliseconds of the monotonic clock).
@@ -43,6 +45,16 @@ pub struct AwaitedWinner {
     pub term: Term,
     /// When it was first seen to take writes, in milliseconds since the Unix epoch.
     pub promoted_at_ms: Option<i64>,
+}
+
+/// A round that waits for a label can't watch the primary, and what it has read of the register gets too old to be replaced. So after a
+/// timeout, the rounds go straight to the Services for a while.
+#[derive(Clone, Debug)]
+pub struct LabelPause {
+    /// On the monotonic clock.
+    pub until_ms: u64,
+    /// For the status.
+    pub why: String,
 }
 
 impl Memory {

@@ -11,11 +11,11 @@ use kube::{
 };
 use pgherd_crds::names::{ROLE_PRIMARY, keys};
 use serde_json::{Value, json};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::{ExecuteError, Round};
 use crate::{
-    controllers::postgres_cluster::decide::{Action, Plan, RoleChange, pins::Labelled},
+    controllers::postgres_cluster::decide::{Action, Plan, RoleChange, memory::LabelPause, pins::Labelled},
     telemetry::error_chain,
 };
 
@@ -23,6 +23,8 @@ use crate::{
 const BRIEF: Duration = Duration::from_secs(2);
 /// The same while nothing waits. A webhook has ten seconds by default, and the API server then names it.
 const PATIENT: Duration = Duration::from_secs(12);
+/// For how many milliseconds no label is tried after a first timeout, and after a repeated one.
+const PAUSES_MS: (u64, u64) = (5_000, 30_000);
 
 /// Why a label was not changed.
 #[derive(Debug, thiserror::Error)]
@@ -40,6 +42,8 @@ pub(super) struct Unchanged {
     needs: BTreeMap<String, Option<&'static str>>,
     /// A request has timed out, so the round waits for no further one.
     hangs: bool,
+    /// A request of an earlier round has timed out, and this round tries none.
+    is_paused: bool,
 }
 
 impl Unchanged {
@@ -55,12 +59,36 @@ pub fn build_role_patch(uid: &str, role: Option<&str>) -> Value {
 }
 
 impl Round<'_> {
-    /// Changes the labels of the plan. A slow webhook gets its time only while clients reach the primary and nothing else is to be done.
+    /// Clients reach the primary, and nothing else is to be done. Only then does a slow webhook get its time.
+    fn is_calm(&self, plan: &Plan) -> bool {
+        let is_served = |pod| self.observed.is_routed_to(pod) && self.observed.admitting_primary().is_some();
+        plan.action == Action::Nothing && self.observed.holder_pod().map_or(self.cluster.standby.is_some(), is_served)
+    }
+
+    /// Begins the round. After its pause, a label that has timed out is tried again only in a calm round.
+    pub(super) fn keep_pause(&mut self, plan: &Plan, pause: Option<&LabelPause>) {
+        let now_ms = self.context.clock.now().monotonic_ms;
+        if let Some(pause) = pause.filter(|pause| now_ms < pause.until_ms || !self.is_calm(plan)) {
+            (self.unchanged.hangs, self.unchanged.is_paused) = (true, true);
+            self.done.label_failure = Some(pause.why.clone());
+        }
+    }
+
+    /// Ends the round. If the Services have failed too, the labels may be the only way, and get no pause.
+    pub(super) fn note_pause(&mut self, outcome: &Result<(), ExecuteError>, pause: &mut Option<LabelPause>) {
+        if !self.unchanged.hangs || matches!(outcome, Err(ExecuteError::Route { .. })) {
+            *pause = None;
+        } else if !self.unchanged.is_paused {
+            let until_ms =
+                self.context.clock.now().monotonic_ms + if pause.is_some() { PAUSES_MS.1 } else { PAUSES_MS.0 };
+            *pause = self.done.label_failure.clone().map(|why| LabelPause { until_ms, why });
+        }
+        self.done.label_failure.take_if(|_| self.unchanged.is_empty());
+    }
+
+    /// Changes the labels of the plan, or else the Services.
     pub(super) async fn follow_roles(&mut self, plan: &Plan) -> Result<(), ExecuteError> {
-        let observed = self.observed;
-        let is_served = |pod| observed.is_routed_to(pod) && observed.admitting_primary().is_some();
-        let is_calm = observed.holder_pod().map_or(self.cluster.standby.is_some(), is_served);
-        let limit = if is_calm && plan.action == Action::Nothing { PATIENT } else { BRIEF };
+        let limit = if self.is_calm(plan) { PATIENT } else { BRIEF };
         for change in &plan.roles {
             self.label_within(change, limit).await;
         }
@@ -105,19 +133,23 @@ impl Round<'_> {
             return;
         }
         if !is_futile {
+            let began = Instant::now();
             match self.patch_role(change, limit).await {
                 Ok(is_changed) => {
                     self.done.roles.extend(is_changed.then(|| (change.pod.clone(), change.role.map(str::to_owned))));
                     return;
                 }
-                Err(error) => self.note_failure(&change.pod, &error),
+                Err(error) => {
+                    // The API server may give up on a webhook before this round does.
+                    self.unchanged.hangs |= began.elapsed() >= BRIEF;
+                    self.note_failure(&change.pod, &error);
+                }
             }
         }
         self.unchanged.needs.insert(change.pod.clone(), change.role);
     }
 
     fn note_failure(&mut self, pod: &str, error: &LabelError) {
-        self.unchanged.hangs |= matches!(error, LabelError::TimedOut);
         if self.done.label_failure.is_none() {
             let note = format!("the role label of {pod} can't be changed: {}", error_chain(error));
             tracing::warn!(cluster = self.cluster.name, "{note}");
@@ -143,6 +175,9 @@ impl Round<'_> {
 
     /// Asks whether the label could be changed, and changes nothing.
     pub(super) async fn rehearse_role(&self, change: &RoleChange) -> Result<bool, LabelError> {
+        if self.unchanged.hangs {
+            return Err(LabelError::TimedOut);
+        }
         self.send_role(change, &PatchParams::default().dry_run(), BRIEF).await
     }
 
