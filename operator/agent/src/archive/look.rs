@@ -129,7 +129,11 @@ impl Writer {
         rival: Option<Rival>,
     ) -> Result<Vec<LostBranch>, ReviewError> {
         let (register, branches) = (agent.lease.known().unwrap_or_default(), survey.list_branches(self.archiver()));
-        let review = Review { store, location: &self.location, register: &register, archiver: self.archiver() };
+        // PostgreSQL writes this file at each start.
+        let options = tokio::fs::metadata(agent.layout.pgdata.join("postmaster.opts")).await;
+        let started_at = options.and_then(|file| file.modified()).ok().and_then(|time| time.try_into().ok());
+        let review =
+            Review { store, location: &self.location, register: &register, archiver: self.archiver(), started_at };
         Box::pin(review.run(&branches, rival, agent.config().dismissal.as_deref())).await
     }
 

@@ -1,7 +1,7 @@
 //! The net under the gate (I21). With each look at the store, the primary notes the WAL that its history lacks, and reports the notes
 //! that are about lost commits. Retention keeps those restorable.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use pgherd_backup::{
     lost::{dismiss, list_notes, note, search_branch},
     notes::NoteError,
@@ -38,6 +38,8 @@ pub(super) struct Review<'a> {
     pub(super) location: &'a ClusterLocation,
     pub(super) register: &'a Register,
     pub(super) archiver: Archiver<'a>,
+    /// When this PostgreSQL was started.
+    pub(super) started_at: Option<Timestamp>,
 }
 
 /// The note about a branch that was found just now.
@@ -67,6 +69,12 @@ pub(super) async fn try_note(store: &ObjectStore, location: &ClusterLocation, br
     })
 }
 
+/// The time after which backups of a shared timeline are of this data. The rival's last backup can begin just before its last upload, and
+/// the store has its own clock, which tells only whole seconds. So the start of this server counts if that is later.
+fn decide_shared_after(archived_at: Option<Timestamp>, started_at: Option<Timestamp>) -> Option<Timestamp> {
+    archived_at.and_then(|at| at.checked_add(SignedDuration::from_secs(1)).ok()).max(started_at)
+}
+
 impl Review<'_> {
     /// Notes the branches that are new, carries out a user's `dismissal`, and returns the lost commits that are kept.
     pub(super) async fn run(
@@ -84,7 +92,8 @@ impl Review<'_> {
                 .any(|note| note.shared_after.is_some() && note.covers(branch.timeline, branch.from, branch.from))
         {
             // No election has known of this WAL, so only its content counts.
-            let found = LostBranch { shared_after: archived_at.or(Some(wall_time())), ..self.search(branch).await? };
+            let shared_after = Some(decide_shared_after(archived_at, self.started_at).unwrap_or_else(wall_time));
+            let found = LostBranch { shared_after, ..self.search(branch).await? };
             notes.push(try_note(store, location, found).await);
         }
         for branch in branches {
@@ -131,5 +140,18 @@ impl Review<'_> {
             let branch = Branch { timeline: end.history.timeline, from: Lsn::ZERO, to: end.lsn };
             LostBranch { system_id: Some(upgraded.system_id), ..describe(branch, Fate::Lost, None) }
         }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backup_from_the_second_of_the_last_upload_or_from_before_the_start_belongs_to_the_archived_history() {
+        let at = |second| Timestamp::from_second(second).ok();
+        assert_eq!(decide_shared_after(at(100), at(160)), at(160));
+        assert_eq!(decide_shared_after(at(100), at(20)), at(101));
+        assert_eq!(decide_shared_after(at(100), None), at(101));
     }
 }
