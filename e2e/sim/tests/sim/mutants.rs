@@ -76,7 +76,7 @@ pub(crate) enum Mutant {
     HidesOrderlyEnd,
     /// The agent can neither observe nor promote a server that admits no session.
     NeedsSession,
-    /// The register forgets a restore in place once it is complete.
+    /// The register forgets a restore in place once it is complete, and the Lease has no mark that shows the missed term.
     ForgetsRestore,
     /// Neither the register nor the volumes tell the operator the ids of earlier restores.
     ForgetsRestoreIds,
@@ -137,7 +137,7 @@ impl Mutant {
                 (register["usedRestores"], register["earlierRestore"]) = (json!({}), Value::Null)
             });
         }
-        if matches!(self, Self::NoGate | Self::PassesOverFullPrimary) {
+        if matches!(self, Self::NoGate | Self::PassesOverFullPrimary | Self::ForgetsRestore) {
             drop_marks(&mut sent);
         }
         if self == Self::HidesOrderlyEnd {
