@@ -24,7 +24,7 @@ mod tests {
     use crate::controllers::postgres_cluster::{
         build::{
             BuildInput, Resources, build_resources, labels,
-            secrets::{AppRole, build_app_secret},
+            secrets::{AppRole, build_app_secret, build_ca_secret, build_tls_secret},
         },
         test_support::validated,
     };
@@ -84,6 +84,15 @@ mod tests {
             [account.metadata, role.metadata, role_binding.metadata, config_map.metadata, stateful_set.metadata];
         for metadata in others.into_iter().chain(of_budgets).chain(network_policy.map(|policy| policy.metadata)) {
             assert_eq!(metadata.labels.unwrap()["team"], "shop");
+        }
+    }
+
+    #[test]
+    fn the_secrets_with_private_keys_inherit_no_annotation() {
+        let (cluster, data) = (validated(CARRYING), Default::default());
+        for secret in [build_ca_secret(&cluster, &data), build_tls_secret(&cluster, &data)] {
+            assert_eq!(secret.metadata.labels.unwrap()["team"], "shop");
+            assert!(!secret.metadata.annotations.unwrap().contains_key("note"));
         }
     }
 

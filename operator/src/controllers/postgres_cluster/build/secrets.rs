@@ -10,7 +10,7 @@ use pgherd_crds::names;
 use super::{metadata, services::POSTGRES_PORT};
 use crate::{
     controllers::postgres_cluster::{tls::SecretData, validate::ValidatedCluster},
-    pod::tracking::inherit_untracked,
+    pod::{extras::PodExtras, tracking::inherit_untracked},
 };
 
 /// The application's role and database of a new cluster.
@@ -79,6 +79,9 @@ fn build_secret(cluster: &ValidatedCluster, name: String, type_: &str, data: &Se
         data.iter().map(|(key, value)| (key.clone(), ByteString(value.clone()))).collect();
     // Whether it goes with the cluster is decided apart from its content: `controllers/roles/owners.rs`.
     let mut metadata = ObjectMeta { owner_references: None, ..metadata(cluster, name) };
-    inherit_untracked(&mut metadata, &cluster.pods);
+    // An annotation can make a tool copy a Secret to other namespaces, which must never happen to private keys.
+    let labels_only = PodExtras { labels: cluster.pods.labels.clone(), ..PodExtras::default() };
+    let is_for_clients = metadata.name == Some(names::app_secret(&cluster.name));
+    inherit_untracked(&mut metadata, if is_for_clients { &cluster.pods } else { &labels_only });
     Secret { metadata, type_: Some(type_.to_owned()), data: Some(data), ..Secret::default() }
 }
