@@ -73,11 +73,22 @@ impl Mode {
         matches!(self, Self::Off | Self::SmallDisks)
     }
 
+    /// Whether a logical consumer follows the ledger. A slot would hold WAL on the disks whose free room the faults plan, an upgrade from 15
+    /// refuses it, a migration has its own, and an earlier operator does not report its loss.
+    pub(crate) fn has_consumer(self) -> bool {
+        matches!(self, Self::Required | Self::Off | Self::Single | Self::Backed)
+            && std::env::var_os("PGHERD_E2E_EARLIER").is_none()
+    }
+
     pub(crate) fn manifest(self) -> String {
         let waits = !matches!(self, Self::Off | Self::Single | Self::SmallDisks);
         let mode = if waits { "{mode: Required, replicas: 1}" } else { "{mode: \"Off\"}" };
         let class = if self.has_own_disks() { ", storageClassName: faults-disk" } else { "" };
-        let parameter = if self == Self::Logical { "wal_level: logical" } else { "max_prepared_transactions: \"2\"" };
+        let parameter = match self {
+            Self::Logical => "wal_level: logical",
+            _ if self.has_consumer() => "wal_level: logical, max_prepared_transactions: \"2\"",
+            _ => "max_prepared_transactions: \"2\"",
+        };
         let store = format!("  backup:\n{}", StoreProxy::object_store_yaml(NAMESPACE, 4));
         let more = if self.has_store() { store.as_str() } else { "" };
         format!(

@@ -15,7 +15,10 @@ use pgherd_e2e::{
     probes::{ProbeFiles, Probes},
     rough::RoughWorkload,
     wait::{Look, until},
-    writer::{self, WriterPod},
+    writer::{
+        self, WriterPod,
+        feed::{Feed, FeedEnd},
+    },
 };
 
 use crate::{
@@ -94,7 +97,7 @@ async fn run_once(
 ) {
     result.runs += 1;
     let outcome = match begin(client, mode, workload).await {
-        Ok((scene, rough)) => {
+        Ok((scene, rough, feed)) => {
             let injected = inject(&scene).await;
             heal_everything().await;
             if let Some(backed) = &scene.backed {
@@ -111,7 +114,7 @@ async fn run_once(
                 result.add_note(reason);
                 return;
             }
-            let checked = check(&scene, mode, fault, result).await;
+            let checked = check(&scene, mode, fault, feed, result).await;
             for note in scene.notes() {
                 result.add_note(&note);
             }
@@ -133,7 +136,11 @@ async fn run_once(
 }
 
 /// A cluster of the mode that is Ready, with clients.
-async fn begin(client: &Client, mode: Mode, workload: Workload) -> Result<(Scene, Option<RoughWorkload>)> {
+async fn begin(
+    client: &Client,
+    mode: Mode,
+    workload: Workload,
+) -> Result<(Scene, Option<RoughWorkload>, Option<Feed>)> {
     let cluster = Cluster::new(client, NAMESPACE, mode.cluster());
     for other in Mode::ALL.iter().filter(|other| other.cluster() != mode.cluster()) {
         let other = Cluster::new(client, NAMESPACE, other.cluster());
@@ -172,6 +179,8 @@ async fn begin(client: &Client, mode: Mode, workload: Workload) -> Result<(Scene
         Ok(if asked { Look::Done(()) } else { Look::NotYet("it acknowledged nothing".to_string()) })
     })
     .await?;
+    // The slot can't be created once the rough transactions are open.
+    let feed = if mode.has_consumer() { Some(Feed::start(&cluster, &writer).await?) } else { None };
     let scene = Scene::new(cluster, writer, probes, files.program, before, backed).await?;
     // A migration waits for the open transactions of its source, so it could not begin. A small disk has no room for their WAL.
     let is_rough = workload == Workload::Rough && !matches!(mode, Mode::Logical | Mode::SmallDisks);
@@ -183,7 +192,7 @@ async fn begin(client: &Client, mode: Mode, workload: Workload) -> Result<(Scene
         None
     };
     scene.writer.reset_gap().await?;
-    Ok((scene, rough))
+    Ok((scene, rough, feed))
 }
 
 fn program() -> Result<String> {
@@ -211,7 +220,7 @@ async fn provide_secrets(cluster: &Cluster) -> Result<PathBuf> {
 }
 
 /// The invariants, once the fault is over.
-async fn check(scene: &Scene, mode: Mode, fault: &Fault, result: &mut FaultResult) -> Result<()> {
+async fn check(scene: &Scene, mode: Mode, fault: &Fault, feed: Option<Feed>, result: &mut FaultResult) -> Result<()> {
     if fault.leaves_nothing() {
         return Ok(());
     }
@@ -242,7 +251,14 @@ async fn check(scene: &Scene, mode: Mode, fault: &Fault, result: &mut FaultResul
     );
     settled?;
     claim(overlap == 0 || fault.may_overlap(), || format!("two instances took writes at once for {overlap} ms"))?;
-    check_promises(scene, mode.may_lose_commits() && !fault.must_lose_nothing(), &verified, &promised).await
+    check_promises(scene, mode.may_lose_commits() && !fault.must_lose_nothing(), &verified, &promised).await?;
+    let Some(feed) = feed else { return Ok(()) };
+    match feed.finish(&scene.cluster, &scene.writer).await? {
+        FeedEnd::SawAll(rows) => println!("   the consumer has seen all {rows} rows since its start"),
+        FeedEnd::SlotLost => scene.note("the consumer's slot was reported as lost".to_owned()),
+        FeedEnd::ClusterReplaced => scene.note("the consumer's slot went with the cluster".to_owned()),
+    }
+    Ok(())
 }
 
 /// Writes go on, the cluster is Ready and every replica streams.
@@ -251,7 +267,8 @@ async fn settle(scene: &Scene, instances: u32) -> Result<()> {
     let status = scene.cluster.wait_ready(instances).await?;
     let primary = status.primary.ok_or("Ready without a primary")?;
     until("all replicas to stream", PATIENCE, async || {
-        let count = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'";
+        let count =
+            "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND usename = 'pgherd_replication'";
         let streaming = psql(NAMESPACE, &primary, "postgres", count).await?;
         let all = streaming == (instances - 1).to_string();
         Ok(if all { Look::Done(()) } else { Look::NotYet(format!("{streaming} stream")) })

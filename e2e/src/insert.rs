@@ -14,6 +14,7 @@ use pgherd_e2e::{
 use tokio_postgres::Statement;
 
 use crate::{
+    consumer::Consumed,
     lists::Lists,
     session::{Connector, Session},
 };
@@ -32,6 +33,7 @@ pub(crate) struct Writer {
     connector: Connector,
     state: Mutex<State>,
     pub(crate) lists: Lists,
+    pub(crate) consumed: Consumed,
 }
 
 struct State {
@@ -55,7 +57,7 @@ impl Writer {
             last_error: String::new(),
             paused: false,
         };
-        Self { connector, state: Mutex::new(state), lists: Lists::default() }
+        Self { connector, state: Mutex::new(state), lists: Lists::default(), consumed: Consumed::default() }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -77,6 +79,10 @@ impl Writer {
             cancelled: state.cancelled + self.lists.cancelled(),
             appends,
         }
+    }
+
+    pub(crate) fn next_id(&self) -> i64 {
+        self.state().next
     }
 
     pub(crate) fn is_paused(&self) -> bool {
@@ -105,7 +111,8 @@ impl Writer {
         let present = rows.iter().map(|row| row.get(0)).collect();
         let sent = sent.max(self.state().next);
         let lists = self.lists.check(&session).await?;
-        Ok(Verification { lists, ..ledger.check(&present, sent) })
+        let consumer = self.consumed.check(&ledger.acknowledged, &present);
+        Ok(Verification { lists, consumer, ..ledger.check(&present, sent) })
     }
 
     pub(crate) async fn connect(&self) -> Result<Session> {

@@ -55,6 +55,23 @@ pub struct Verification {
     /// The lists of the appending clients, if there are any.
     #[serde(default)]
     pub lists: ListReport,
+    /// What the logical consumer has seen, if one was started.
+    #[serde(default)]
+    pub consumer: Option<ConsumerReport>,
+}
+
+/// It is about the rows that were acknowledged since the consumer's start, and that are in the table.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ConsumerReport {
+    /// How many of them the consumer has seen.
+    pub seen: u64,
+    /// How many it has not seen.
+    pub missed: u64,
+    /// The first of those.
+    pub first_missed: Option<i64>,
+    /// Why its last connection ended, for people.
+    pub last_error: String,
 }
 
 /// What the writer remembers of its rows.

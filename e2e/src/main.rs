@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 mod api_proxy;
+mod consumer;
 mod insert;
 mod lists;
 mod probe;
@@ -138,12 +139,14 @@ async fn write(target: &Target, interval_ms: u64, appenders: u32) -> Result<()> 
     if appenders > 0 {
         tokio::spawn(insert::run_reader(Arc::clone(&writer)));
     }
+    let options = consumer::build_options(&target.host, &target.credentials, &target.ca)?;
     let routes = Router::new()
         .route("/ledger", get(async |State(writer): State<Arc<Writer>>| Json::<LedgerReport>(writer.report())))
         .route("/verify", get(verify))
         .route("/pause", post(async |State(writer): State<Arc<Writer>>| writer.set_paused(true)))
         .route("/resume", post(async |State(writer): State<Arc<Writer>>| writer.set_paused(false)))
         .route("/reset-gap", post(async |State(writer): State<Arc<Writer>>| writer.reset_gap()))
+        .route("/consume", post(async move |State(writer): State<Arc<Writer>>| consumer::start(writer, options)))
         .with_state(writer);
     let listener = tokio::net::TcpListener::bind(("0.0.0.0", 8080)).await?;
     axum::serve(listener, routes).await?;

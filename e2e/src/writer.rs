@@ -1,5 +1,7 @@
 //! The writer as tests use it: a pod in the cluster, reached through the API server's pod proxy.
 
+pub mod feed;
+
 use kube::Client;
 use serde::de::DeserializeOwned;
 
@@ -128,6 +130,11 @@ impl WriterPod {
     /// The pod or the database did not answer.
     pub async fn verify(&self) -> Result<Verification> {
         until("the ledger to be compared", PATIENCE, async || Ok(Look::Done(self.call("GET", "verify").await?))).await
+    }
+
+    /// Starts the logical consumer. [`feed::Feed`] prepares its slot.
+    async fn start_consumer(&self) -> Result<()> {
+        self.text("POST", "consume").await.map(drop)
     }
 
     /// Forgets the longest gap.

@@ -77,7 +77,7 @@ struct Summary<'a> {
 }
 
 /// The smallest value that a share of all values, in percent, does not exceed.
-fn percentile(values: &[u64], percent: usize) -> Option<u64> {
+pub(crate) fn percentile(values: &[u64], percent: usize) -> Option<u64> {
     let mut sorted = values.to_vec();
     sorted.sort_unstable();
     let rank = (sorted.len() * percent).div_ceil(100).max(1);

@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 
 mod busy;
+mod consumer;
 mod figures;
 mod migration;
 mod planned_move;
@@ -93,6 +94,7 @@ async fn main() -> Result<()> {
     namespace::remove(NAMESPACE).await?;
     let mut wrong = figures::missed(&all);
     let parts = [
+        (consumer::NAME, consumer::measure(&client, cli.runs).boxed_local()),
         (upgrade::NAME, upgrade::measure(&client).boxed_local()),
         (migration::NAME, migration::measure(&client).boxed_local()),
         (planned_move::NAME, planned_move::measure(&client).boxed_local()),
