@@ -34,8 +34,19 @@ pub struct Help {
     /// What to type, with commands in backticks; empty for [`Urgency::Fine`]. `CLUSTER` stands for the cluster, `POD` and `NAME` for what
     /// the message names.
     pub action: &'static str,
+    /// What is left if the action is impossible.
+    pub last_resort: Option<LastResort>,
     /// The page of the manual that says more, such as `backup.md#back-up-now`.
     pub page: Option<&'static str>,
+}
+
+/// Advice that can lose data. It is shown only after the advice that can't.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LastResort {
+    /// What to type, written like [`Help::action`].
+    pub action: &'static str,
+    /// What would be lost. It continues the words "which loses".
+    pub loses: &'static str,
 }
 
 impl Reason {
@@ -67,6 +78,15 @@ mod tests {
         for reason in Reason::ALL {
             let Help { urgency, action, .. } = reason.help();
             assert_eq!(action.contains('`'), urgency != Urgency::Fine, "{reason}");
+        }
+    }
+
+    #[test]
+    fn only_a_last_resort_has_a_command_that_can_lose_data() {
+        let losing = ["--force", "--in-place", "--delete-volumes", "delete pvc", "dismiss-lost-commits", "Preferred"];
+        for reason in Reason::ALL {
+            let action = reason.help().action;
+            assert!(!losing.iter().any(|words| action.contains(words)), "{reason}: {action}");
         }
     }
 

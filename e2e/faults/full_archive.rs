@@ -82,6 +82,8 @@ async fn fill_in_turn(scene: &Scene) -> Result<Outage> {
     psql(NAMESPACE, &newest, "app", &format!("INSERT INTO second_term SELECT generate_series(1, {ROWS})")).await?;
     let status = scene.cluster.status().await?;
     fill_with_wal(scene, &newest, None).await?;
+    let (reason, message) = scene.cluster.wait_condition("Stalled", "True").await?;
+    claim(reason == "VolumeFull", || format!("the status says {reason}: {message}"))?;
     Ok(Outage { stale, newest, term: status.term, timeline: status.timeline.ok_or("there is no timeline")? })
 }
 
@@ -131,8 +133,10 @@ pub(crate) async fn store_repaired(scene: &Scene) -> Result<()> {
 pub(crate) async fn stale_is_forced(scene: &Scene) -> Result<()> {
     let outage = fill_in_turn(scene).await?;
     give_stale_a_head_start(scene, &outage).await?;
-    scene.cluster.patch(json!({"metadata": {"annotations": {keys::FORCE_PROMOTE: outage.stale}}})).await?;
-    scene.wait_term_after(outage.term.unwrap_or_default()).await?;
+    let term = outage.term.ok_or("there is no term")?;
+    let request = format!("{}@{term}", outage.stale);
+    scene.cluster.patch(json!({"metadata": {"annotations": {keys::FORCE_PROMOTE: request}}})).await?;
+    scene.wait_term_after(term).await?;
     leave_room(scene, &outage.newest, BALLAST_MIB - SOME_ROOM_MIB).await?;
     scene.note(wait_message(scene, &outage.newest, "saved nowhere else").await?);
     let (reason, message) = scene.cluster.wait_condition("HistoryComplete", "False").await?;

@@ -3,6 +3,7 @@
 
 use std::time::{Duration, Instant};
 
+use pgherd_crds::names::keys;
 use pgherd_e2e::{Result, kubectl::kubectl};
 
 use crate::scene::Scene;
@@ -69,6 +70,17 @@ pub(crate) async fn deleted(scene: &Scene) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// The Lease returns to its state from before a switchover, as after a restore of etcd. Nobody helps.
+pub(crate) async fn gone_back(scene: &Scene) -> Result<()> {
+    let lease = read(scene).await?;
+    scene.cluster.patch(serde_json::json!({"metadata": {"annotations": {keys::SWITCHOVER: "any"}}})).await?;
+    let term = scene.wait_failover().await?.term;
+    scene.writer.wait_progress(50).await?;
+    restore(scene, &lease).await?;
+    scene.wait_term_after(term).await?;
+    scene.writer.wait_progress(50).await.map(drop)
 }
 
 pub(crate) async fn malformed(scene: &Scene) -> Result<()> {

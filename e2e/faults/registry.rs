@@ -148,6 +148,7 @@ fn faults_of_decisions() -> Vec<Fault> {
         "17" "watch-stuck" "watches say nothing and end with 410 Gone while the primary hangs" required (control_plane::stuck_watches);
         "18" "stale-read-off" "the operators read the Lease and all else of the cluster as it was 40 s ago" off (control_plane::stale_reads);
         "19" "lease-deleted" "the Lease is deleted by hand" required (register::deleted);
+        "19" "lease-gone-back" "the Lease returns to its state from before a switchover" required (register::gone_back);
         "19" "lease-malformed" "the register becomes malformed JSON by hand" required (register::malformed);
         "19" "lease-other-holder" "another pod is written into the register by hand" required (register::other_holder);
         "19" "lease-contended" "a foreign writer changes the Lease without pause" required (register::contended);

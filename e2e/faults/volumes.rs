@@ -251,19 +251,20 @@ async fn wait_wide(scene: &Scene, replica: &str, rows: u64, former: Option<Strin
     .await
 }
 
-/// The primary's file system breaks. Later it is repaired, and the pod made anew on it.
+/// The primary's file system breaks. The disk is repaired at once, but only a new pod gets the new mount. Nobody deletes the pod.
 async fn broken(scene: &Scene, how: impl AsyncFnOnce(&str) -> Result<()>) -> Result<()> {
-    let (pod, container) = (scene.primary()?, scene.primary_container()?);
-    let node = scene.cluster.node_of(&pod).await?;
+    let (container, node) = (scene.primary_container()?, scene.cluster.node_of(&scene.primary()?).await?);
     let since = unix_ms();
     how(&node).await?;
     claim(!takes_writes(&node), || format!("the disk of {node} still takes writes"))?;
+    mount_anew(&node).await?;
+    claim(takes_writes(&node), || format!("the disk of {node} takes no writes although it was mounted anew"))?;
     scene.wait_failover().await?;
     scene.writer.wait_progress(50).await?;
     scene.note_last_ack_of(&container, since);
-    mount_anew(&node).await?;
-    claim(takes_writes(&node), || format!("the disk of {node} takes no writes although it was mounted anew"))?;
-    run("kubectl", &["-n", scene.namespace(), "delete", "pod", &pod, "--wait=false"], None).await.map(drop)
+    let (reason, message) = scene.cluster.wait_condition("Stalled", "True").await?;
+    scene.note(format!("{reason}: {message}"));
+    claim(reason == "VolumeUnwritable", || format!("the status says {reason}: {message}"))
 }
 
 /// An error makes it read-only.

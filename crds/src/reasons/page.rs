@@ -1,6 +1,6 @@
 //! The pages docs/status-words.md and docs/alerts.md. No file is read or written here: `crdgen` does that.
 
-use super::{Help, Reason, Urgency, alerts::ALERTS};
+use super::{Help, LastResort, Reason, Urgency, alerts::ALERTS};
 
 const GENERATED: &str = "<!-- Generated from crds/src/reasons by `make crds`. Do not edit. -->";
 
@@ -53,12 +53,16 @@ pub fn render_alerts() -> String {
 
 /// One row for words that share their help. The slice is not empty.
 fn render_words(reasons: &[Reason]) -> String {
-    let Help { urgency, means, action, page, .. } = reasons[0].help();
+    let Help { urgency, means, action, last_resort, page } = reasons[0].help();
     let words = reasons.iter().map(|reason| render_name(reason.as_str())).collect::<Vec<_>>().join(", ");
     let means = page.map_or_else(|| means.to_owned(), |page| format!("{means} ([more]({page}))"));
+    let action = match last_resort {
+        Some(LastResort { action: last, loses }) => format!("{action}. **Last resort, which loses {loses}:** {last}"),
+        None => action.to_owned(),
+    };
     match urgency {
         Urgency::Fine => render_row(&[&words, &means]),
-        _ => render_row(&[&words, &means, action]),
+        _ => render_row(&[&words, &means, &action]),
     }
 }
 

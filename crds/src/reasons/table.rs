@@ -1,11 +1,15 @@
 //! The words, in the order of the manual. A row is: words => urgency, meaning, what to type, and perhaps a page of the manual.
+//! Advice that can lose data follows what to type, as: `or` that advice, `losing` what would be lost.
 
-use super::{Help, Urgency};
+use super::{Help, LastResort, Urgency};
 
 macro_rules! reasons {
     (@page) => { None };
     (@page $page:literal) => { Some($page) };
-    ($($($word:ident)|+ => $urgency:ident, $means:literal, $action:literal $(, $page:literal)?;)+) => {
+    (@resort) => { None };
+    (@resort $action:literal $loses:literal) => { Some(LastResort { action: $action, loses: $loses }) };
+    ($($($word:ident)|+ => $urgency:ident, $means:literal, $action:literal $(or $resort:literal losing $loses:literal)?
+        $(, $page:literal)?;)+) => {
         /// The reason of a condition, or a phase.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Reason {
@@ -32,6 +36,7 @@ macro_rules! reasons {
                         urgency: Urgency::$urgency,
                         means: $means,
                         action: $action,
+                        last_resort: reasons!(@resort $($resort $loses)?),
                         page: reasons!(@page $($page)?),
                     },)+
                 }
@@ -50,28 +55,38 @@ reasons! {
     SlowDisk | SlowPostgres => Passing, "an instance's disk or its PostgreSQL responds slowly, or not at all",
         "check its storage, its node and `spec.resources`: `kubectl describe pod POD`", "failures.md#a-slow-primary";
     FailoverBlocked | QuorumMissing => NeedsYou, "too few instances answer for a safe failover",
-        "bring back the missing instances. If they are lost for good, force a failover: `kubectl pgherd move CLUSTER POD --force`",
+        "bring back the missing instances, starting with why their pods are down: `kubectl describe pod POD`"
+        or "if they are lost for good, force a failover: `kubectl pgherd move CLUSTER POD --force`"
+        losing "the commits that only the missing instances have",
         "troubleshoot.md#no-primary";
     FormerPrimaryAwaited => Passing, "the failover waits for the former primary, which has the newest commits",
-        "wait, or find out why its pod is down: `kubectl describe pod POD`. To give those commits up, force a failover: `kubectl pgherd move CLUSTER POD --force`",
+        "wait, or find out why its pod is down: `kubectl describe pod POD`"
+        or "force a failover: `kubectl pgherd move CLUSTER POD --force`" losing "the commits that only the former primary has",
         "failures.md#what-you-can-lose";
     RestoreWouldBeUndone => NeedsYou, "only instances with the data from before a restore in place answer",
-        "bring back the restored primary, starting with why its pod is down: `kubectl describe pod POD`. A forced failover undoes the restore",
+        "bring back the restored primary, starting with why its pod is down: `kubectl describe pod POD`"
+        or "force a failover: `kubectl pgherd move CLUSTER POD --force`" losing "the restore, and all commits since",
         "troubleshoot.md#no-primary";
     OldData => NeedsYou, "the best instance has older data than the Lease, the archive or another volume knows, so it takes no writes",
-        "bring back the newer volume. To accept the loss instead: `kubectl pgherd move CLUSTER POD --force`",
+        "let the instance with the newer data start, or bring back its volume. If that data is gone, restore the archive into a new cluster: `kubectl pgherd restore CLUSTER --to latest`"
+        or "let the old data serve: `kubectl pgherd move CLUSTER POD --force`" losing "the newer commits",
         "old-data.md#an-instance-stays-closed";
     CommitsLost => NeedsYou, "the archive or an instance has commits that the present database lacks",
-        "open them in a copy with the command in the message, and then dismiss the report: `kubectl annotate --overwrite pgc CLUSTER pgherd.dev/dismiss-lost-commits=TIME`",
+        "open them in a copy with the command in the message, and take the rows that you need: `kubectl pgherd psql NAME`"
+        or "dismiss the report: `kubectl annotate --overwrite pgc CLUSTER pgherd.dev/dismiss-lost-commits=TIME`"
+        losing "the commits that you have not taken",
         "old-data.md#lost-commits-are-reported";
     NobodyAnswers => NeedsYou, "no instance is able to become the primary",
         "bring an instance back, starting with why its pod is down: `kubectl describe pod POD`";
     ChosenInVain => NeedsYou, "the elected instance has not become the primary",
         "make sure that it can reach the API server, and read its log: `kubectl logs POD -c postgres`";
     CommitsWait | TooFewVoters => Passing, "commits are waiting because too few replicas are streaming",
-        r#"bring a replica back, or accept the risk: `kubectl patch pgc CLUSTER --type=merge -p '{"spec":{"synchronous":{"mode":"Preferred"}}}'`"#,
+        "bring a replica back, starting with why it does not stream: `kubectl logs POD -c postgres`"
+        or r#"commit without replicas: `kubectl patch pgc CLUSTER --type=merge -p '{"spec":{"synchronous":{"mode":"Preferred"}}}'`"#
+        losing "the newest commits if the primary fails next",
         "failures.md";
-    DataLost => NeedsYou, "no instance has the data", "put the volumes back, or restore a backup: `kubectl pgherd restore CLUSTER --to TIME`",
+    DataLost => NeedsYou, "no instance has the data", "put the volumes back, if they still exist: `kubectl get pv`"
+        or "restore the archive into a new cluster: `kubectl pgherd restore CLUSTER --to latest`" losing "the commits that were not archived",
         "recover.md";
     WalVolumeMissing => NeedsYou, "the data has its WAL on separate volumes, but the manifest has no `walStorage`",
         "add `spec.walStorage` again: `kubectl edit pgc CLUSTER`", "volumes.md#create-a-cluster-again-on-its-volumes";
@@ -102,7 +117,8 @@ reasons! {
     // A standby and its source.
     Standby => Fine, "the cluster is a standby: it serves reads, and takes no writes", "", "standby.md";
     SourceUnreadable => NeedsYou, "the standby can't read the archive of its source, so its data gets older",
-        "repair the source's object store, or correct `spec.bootstrap.recovery.from`. If the source is lost: `kubectl pgherd take-over CLUSTER`",
+        "repair the source's object store, or correct `spec.bootstrap.recovery.from`: `kubectl edit pgc CLUSTER`"
+        or "if the source is lost, promote the standby: `kubectl pgherd take-over CLUSTER`" losing "the commits that the standby has not replayed",
         "standby.md#when-the-standby-stands-still";
     SourceWalMissing => NeedsYou, "the source's archive has a gap, and no backup from after it",
         "make a backup of the source: `kubectl pgherd backup NAME`", "standby.md#when-the-standby-stands-still";
@@ -121,7 +137,8 @@ reasons! {
     LeaseLeftOver => NeedsYou, "the Lease of a standby names a primary of an earlier cluster",
         "make sure that the earlier cluster is gone, and delete its Lease: `kubectl delete lease CLUSTER`";
     StandbyData => NeedsYou, "the volumes hold the data of a standby, but the cluster is not one",
-        "add `target.standby` to the manifest, or delete the volumes too: `kubectl get pvc`", "standby.md";
+        "add `target.standby` to the manifest, and create the cluster again"
+        or "delete the cluster and the volumes that this lists: `kubectl get pvc -l pgherd.dev/cluster=CLUSTER`" losing "the standby's data", "standby.md";
     PromotedData => NeedsYou, "the manifest is that of a standby, but the volumes hold a database that was promoted",
         "to serve that database, check that `deletionPolicy` keeps the volumes, delete the PostgresCluster, and apply it without `spec.bootstrap`",
         "standby.md#an-old-manifest-over-the-volumes";
@@ -173,6 +190,8 @@ reasons! {
         "`kubectl describe pod POD`";
     Unschedulable | Unreachable | Terminating => Passing, "a pod has no node, does not answer, or is being deleted",
         "read the pod's Events: `kubectl describe pod POD`";
+    FailedMount => Passing, "a pod's volume can't be attached or mounted",
+        "remove the cause that the pod's Events name, and keep the volume claim: `kubectl describe pod POD`", "troubleshoot.md#a-volume-cannot-be-used";
     PodRefused | ApplyFailed | PodMonitorFailed => NeedsYou, "Kubernetes refuses an object that pgherd needs",
         "find the rule and its fix: `kubectl pgherd check CLUSTER`", "platforms.md#admission-policies";
     LabelsRefused => NeedsYou, "the pods' role labels can't be changed, so the Services select instances by name",
@@ -187,6 +206,12 @@ reasons! {
         "choose a class from `kubectl get storageclass`, and correct the field: `kubectl edit pgc CLUSTER`";
     VolumeNearlyFull => NeedsYou, "a volume is nearly full, and writes will fail soon",
         "raise `spec.storage.size` or `spec.walStorage.size`: `kubectl edit pgc CLUSTER`", "troubleshoot.md#a-disk-is-full";
+    VolumeFull => NeedsYou, "an instance can't start, because its volume is full",
+        "if archiving fails, repair the object store, and the instance makes room by itself. Otherwise raise `spec.storage.size` or `spec.walStorage.size`: `kubectl edit pgc CLUSTER`",
+        "troubleshoot.md#a-disk-is-full";
+    VolumeUnwritable => NeedsYou, "an instance's volume has become read-only, or fails every write",
+        "pgherd replaces the pod once, which mounts the volume again. If that does not help, repair the storage, and then delete the pod: `kubectl delete pod POD`",
+        "troubleshoot.md#a-volume-cannot-be-used";
     VolumeExpansionRefused | VolumesLarger => NeedsYou, "the volumes can't be changed to the requested size",
         "set the size back, or choose another storage class: `kubectl edit pgc CLUSTER`", "volumes.md#grow-a-volume";
     ClaimDeleted => NeedsYou, "the primary's volume claim is being deleted, and its data goes when the pod ends",
@@ -198,7 +223,8 @@ reasons! {
     ForeignObject => NeedsYou, "another object has a name that pgherd needs",
         "choose another cluster name, or delete that object: `kubectl delete KIND NAME`";
     RecoverySkipped | VolumesKept => NeedsYou, "the cluster used existing volumes instead of the backup",
-        "remove `spec.bootstrap`, or delete the cluster and its volumes and apply it again", "operate.md#delete-a-cluster";
+        "to keep the data of these volumes, remove `spec.bootstrap`"
+        or "delete the cluster and its volumes, and apply it again" losing "the data on these volumes", "operate.md#delete-a-cluster";
 
     // Changes.
     InvalidSpec | Unreadable | ParametersRefused | ClusterInvalid => NeedsYou, "a value in the spec was refused",
@@ -238,6 +264,8 @@ reasons! {
     // Databases, roles and clients.
     ReindexNeeded => NeedsYou, "text sorts differently than when the indexes were built, so queries may miss rows",
         "run `REINDEX DATABASE NAME`, and then the second statement in the message";
+    DatabaseDropped => NeedsYou, "the application's database was dropped",
+        "find the drop in this list, and undo it before the primary restarts: `kubectl pgherd look CLUSTER`", "troubleshoot.md#the-applications-database-is-gone";
     LocaleMissing => NeedsYou, "a database can't be opened because the image lacks its locale",
         "build an image with that locale, for example with `localedef -i de_DE -f UTF-8 de_DE.UTF-8`";
     Md5Passwords => NeedsYou, "a role can't log in because its password is stored as MD5",

@@ -1,6 +1,7 @@
 //! Judges a cluster by its status: whether it takes writes, what troubles it, and whether a person is needed. Pure.
 
 mod advice;
+mod causes;
 mod hints;
 mod progress;
 
@@ -16,9 +17,10 @@ use pgherd_crds::{
 };
 use serde_json::Value;
 
-pub(crate) use self::hints::describe_missing_backups;
+pub(crate) use self::{advice::Loss, hints::describe_missing_backups};
 use self::{
-    advice::{NO_OPERATOR, advise},
+    advice::{NO_OPERATOR, advise, find_last_resort},
+    causes::{find_in_members, is_cause},
     hints::find_hints,
     progress::escalate,
 };
@@ -64,13 +66,15 @@ pub(crate) struct Trouble {
     pub urgency: Urgency,
     /// What to type, with commands in backticks. None while waiting is enough.
     pub advice: Option<String>,
+    /// What is left if that advice is impossible.
+    pub last_resort: Option<Loss>,
 }
 
 impl Trouble {
     /// An unknown reason needs a person.
     fn new(reason: &str, message: &str, since: Option<Timestamp>) -> Self {
         let urgency = Reason::parse(reason).map_or(Urgency::NeedsYou, |reason| reason.help().urgency);
-        Self { reason: reason.to_owned(), message: message.to_owned(), since, urgency, advice: None }
+        Self { reason: reason.to_owned(), message: message.to_owned(), since, urgency, advice: None, last_resort: None }
     }
 
     fn of(condition: &Value) -> Self {
@@ -120,10 +124,17 @@ impl<'a> Diagnosis<'a> {
         let mut others: Vec<_> =
             find_others(cluster, state).map(|trouble| escalate(trouble, cluster, PATIENCE, now)).collect();
         others.sort_by_key(|trouble| !trouble.needs_you());
+        let is_down = outage.is_some();
+        let of_members = find_in_members(cluster).filter(|_| is_down);
+        let (causes, rest): (Vec<_>, Vec<_>) =
+            outage.into_iter().chain(others).chain(of_members).partition(|trouble| is_down && is_cause(trouble));
+        let knows_cause = !causes.is_empty();
         let mut troubles: Vec<Trouble> = Vec::new();
-        for mut trouble in find_neglect(cluster, operator_is_away, now).into_iter().chain(outage).chain(others) {
-            if trouble.needs_you() || trouble.urgency == Urgency::Notice || trouble.reason == Reason::CommitsWait {
+        for mut trouble in find_neglect(cluster, operator_is_away, now).into_iter().chain(causes).chain(rest) {
+            let holds_up_writes = trouble.reason == Reason::CommitsWait || is_down && is_cause(&trouble);
+            if trouble.needs_you() || trouble.urgency == Urgency::Notice || holds_up_writes {
                 trouble.advice = Some(advise(cluster, &trouble.reason, &trouble.message));
+                trouble.last_resort = find_last_resort(cluster, &trouble.reason, &trouble.message, knows_cause);
             }
             match troubles.iter_mut().find(|known| known.reason == trouble.reason) {
                 Some(known) if trouble.needs_you() && !known.needs_you() => *known = trouble,

@@ -61,14 +61,23 @@ pub(crate) fn summary(diagnosis: &Diagnosis<'_>, style: &Style) -> Value {
         State::Standby => "standby",
         State::Stopped => "stopped",
     };
+    let render = |advice: &String| style.split_advice(advice).concat();
     let trouble = |trouble: &Trouble| {
-        json!({
+        let advice = trouble.advice.as_ref().map(render);
+        let mut entry = json!({
             "reason": trouble.reason,
             "message": trouble.message,
             "since": trouble.since.map(|since| since.to_string()),
             "needsYou": trouble.needs_you(),
-            "do": trouble.advice.as_ref().map(|advice| style.split_advice(advice).concat()),
-        })
+            "do": advice,
+        });
+        if let Some((advice, loss)) = advice.zip(trouble.last_resort.as_ref()) {
+            let action = render(&loss.action);
+            // `do` has all advice, because a script may show nothing else.
+            entry["do"] = format!("{advice}. {} {action}", explain::introduce(loss)).into();
+            entry["lastResort"] = json!({"do": action, "loses": loss.loses});
+        }
+        entry
     };
     json!({
         "cluster": diagnosis.cluster.name(),

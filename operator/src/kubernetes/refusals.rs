@@ -1,5 +1,6 @@
 //! Why Kubernetes makes no pod of a Job or a StatefulSet: a quota, a limit range, pod security, a policy. Only the Events of the one
-//! that was to have the pod tell. They are read while a pod is missing, and seldom. The same holds for a claim that gets no volume.
+//! that was to have the pod tell. They are read while a pod is missing, and seldom. The same holds for a claim that gets no volume,
+//! and for a pod whose volume is not mounted.
 
 use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 
@@ -60,24 +61,34 @@ impl Refusals {
 
     /// Why this object, a pod of which is missing now, gets none.
     pub async fn explain(&self, client: &Client, now: Now, object: &ObjectMeta) -> Option<String> {
-        self.read_newest(client, now, object, "FailedCreate").await
+        self.read_newest(client, now, object, &["FailedCreate"]).await
     }
 
     /// Why this claim, which has no volume now, gets none.
     pub async fn explain_claim(&self, client: &Client, now: Now, claim: &ObjectMeta) -> Option<String> {
-        self.read_newest(client, now, claim, "ProvisioningFailed").await
+        self.read_newest(client, now, claim, &["ProvisioningFailed"]).await
     }
 
-    async fn read_newest(&self, client: &Client, now: Now, object: &ObjectMeta, reason: &str) -> Option<String> {
+    /// Why a volume of this pod, which has not started, is not mounted.
+    pub async fn explain_mount(&self, client: &Client, now: Now, pod: &ObjectMeta) -> Option<String> {
+        self.read_newest(client, now, pod, &["FailedMount", "FailedAttachVolume"]).await
+    }
+
+    async fn read_newest(&self, client: &Client, now: Now, object: &ObjectMeta, reasons: &[&str]) -> Option<String> {
         let (namespace, name, uid) = (object.namespace.as_ref()?, object.name.as_ref()?, object.uid.as_ref()?);
         let (known, due) = self.ask(uid, now);
         if !due {
             return known;
         }
         let api: Api<Event> = Api::namespaced(client.clone(), namespace);
-        let params = ListParams::default().fields(&format!("involvedObject.uid={uid},reason={reason}"));
+        // A field selector can't ask for one of several values.
+        let filter = if let [reason] = reasons { format!("reason={reason}") } else { "type=Warning".to_owned() };
+        let params = ListParams::default().fields(&format!("involvedObject.uid={uid},{filter}"));
         let said = match timeout(PATIENCE, api.list(&params)).await {
-            Ok(Ok(events)) => find_newest(&events.items).map(|message| render_refusal(message, name)),
+            Ok(Ok(mut events)) => {
+                events.items.retain(|event| event.reason.as_deref().is_some_and(|reason| reasons.contains(&reason)));
+                find_newest(&events.items).map(|message| render_refusal(message, name))
+            }
             Ok(Err(error)) => {
                 tracing::warn!(namespace, name, error = error_chain(&error), "cannot read why a pod is missing");
                 known

@@ -277,6 +277,7 @@ impl interface::Postgres for Server {
             shut_down: is_shut_down,
             shut_down_as_primary: is_shut_down,
             checkpoint,
+            redo: checkpoint,
             timeline: data.history.timeline,
             lsn: checkpoint,
             segment_bytes: SEGMENT_BYTES,

@@ -15,8 +15,8 @@ use crate::{
 
 const COUNT: &str = "SELECT count(*) FROM t";
 const NINETY_NINE_ROWS: &str = "INSERT INTO t SELECT generate_series(2, 100)";
-const TAKE_SNAPSHOT: &str = "cp -a /volume/pgdata /volume/snapshot";
-const PUT_SNAPSHOT_BACK: &str = "rm -r /volume/pgdata && mv /volume/snapshot /volume/pgdata";
+pub(super) const TAKE_SNAPSHOT: &str = "cp -a /volume/pgdata /volume/snapshot";
+pub(super) const PUT_SNAPSHOT_BACK: &str = "rm -r /volume/pgdata && mv /volume/snapshot /volume/pgdata";
 
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
@@ -95,7 +95,7 @@ async fn a_snapshot_keeps_its_state_in_a_new_cluster_with_a_new_prefix() -> Resu
 }
 
 /// Starts the cluster, and gives all its instances a table with one row.
-async fn begin(cluster: &Cluster, instances: u32, more: &str) -> Result<()> {
+pub(super) async fn begin(cluster: &Cluster, instances: u32, more: &str) -> Result<()> {
     apply(&cluster.namespace, &manifests::cluster("c", instances, more)).await?;
     cluster.wait_ready(instances).await?;
     psql(&cluster.namespace, &cluster.primary().await?, "app", "CREATE TABLE t AS SELECT 1 AS n").await.map(drop)
@@ -111,7 +111,7 @@ async fn go_back_to_one_row(cluster: &Cluster, instances: u32) -> Result<()> {
 }
 
 /// Runs a script on each volume while no instance runs.
-async fn hibernate_and_run(cluster: &Cluster, instances: u32, script: &str) -> Result<()> {
+pub(super) async fn hibernate_and_run(cluster: &Cluster, instances: u32, script: &str) -> Result<()> {
     let pods = cluster.pods().await?;
     let image = pods.first().and_then(|pod| pod.spec.as_ref()?.containers.first()?.image.clone());
     cluster.scale(0).await?;

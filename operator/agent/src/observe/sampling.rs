@@ -10,6 +10,8 @@ use std::{
     time::{Duration, SystemTime},
 };
 
+use nix::errno::Errno;
+use pgherd_core::agent_api::VolumeFault;
 use tokio::{
     sync::watch,
     time::{sleep, timeout},
@@ -130,20 +132,35 @@ pub async fn keep_proving_the_disk(agent: Arc<Agent>) {
 fn check_volumes(agent: &Agent, wal_written_before: Option<SystemTime>) -> Option<SystemTime> {
     let (layout, vitals) = (&agent.layout, &agent.server.vitals);
     let mut volumes = [Some(&layout.volume), layout.wal_volume.as_ref()].into_iter().flatten();
-    match volumes.try_for_each(|volume| prove_disk(&volume.join("pgherd.probe"))) {
+    let written = volumes.try_for_each(|volume| prove_disk(&volume.join("pgherd.probe")));
+    match &written {
         Ok(()) => vitals.disk.note(),
         Err(error) => tracing::warn!(error = %error, "the volume did not take a write"),
     }
     // Also while PostgreSQL is down because there is none.
     let room = volume::observe_room(&layout.volume);
     let wal_room = layout.wal_volume.as_deref().and_then(volume::observe_room);
-    agent.board.update(|status| (status.volume, status.wal_volume) = (room, wal_room));
+    let is_full = agent.server.sample().is_none() && volume::validate_room(layout).is_err();
+    let fault = written.err().as_ref().and_then(name_fault).or(is_full.then_some(VolumeFault::Full));
+    agent.board.update(|status| {
+        (status.volume, status.wal_volume, status.health.volume_fault) = (room, wal_room, fault);
+        // Only a sample of the running server ends this.
+        status.volume_nearly_full |= is_full;
+    });
     let is_silent = agent.server.role().is_some() && agent.server.sample().is_none();
     let wal_written_at = is_silent.then(|| observe_last_wal_write(layout)).flatten();
     if wal_written_before.is_some() && wal_written_at > wal_written_before {
         vitals.wal.note();
     }
     wal_written_at
+}
+
+fn name_fault(error: &io::Error) -> Option<VolumeFault> {
+    match error.raw_os_error().map(Errno::from_raw)? {
+        Errno::EROFS => Some(VolumeFault::ReadOnly),
+        Errno::EIO => Some(VolumeFault::Failing),
+        _ => None,
+    }
 }
 
 fn observe_last_wal_write(layout: &Layout) -> Option<SystemTime> {

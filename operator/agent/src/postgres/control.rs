@@ -19,6 +19,8 @@ pub struct ControlData {
     pub shut_down_as_primary: bool,
     /// The last checkpoint's record.
     pub checkpoint: Lsn,
+    /// Where the recovery from that checkpoint begins.
+    pub redo: Lsn,
     /// The newest timeline that is known from the last checkpoint and the minimum recovery point.
     pub timeline: TimelineId,
     /// WAL is known to reach at least here.
@@ -65,6 +67,7 @@ pub fn parse_control(output: &str) -> Result<ControlData, ControlError> {
         shut_down: field("Database cluster state")?.starts_with("shut down"),
         shut_down_as_primary: field("Database cluster state")? == "shut down",
         checkpoint: checkpoint.1,
+        redo: lsn("Latest checkpoint's REDO location")?,
         timeline: TimelineId(checkpoint.0.max(minimum.0)),
         lsn: checkpoint.1.max(minimum.1),
         segment_bytes: number("Bytes per WAL segment")?,

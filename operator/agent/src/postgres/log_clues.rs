@@ -21,6 +21,8 @@ pub struct Clues {
     pub damaged_page: Notify,
     /// An error may concern one of pgherd's own roles, or its own database.
     pub own_role_error: Notify,
+    /// A client has asked for a database that does not exist.
+    pub missing_database: Notify,
     /// The poolers' reset has closed a connection.
     pub closing_reset: Notify,
     /// Transaction IDs may be running out.
@@ -44,6 +46,9 @@ impl Clues {
         let clues = [POOLER_ROLE, REPLICATION_ROLE, METRICS_ROLE, "database \"postgres\" does not exist"];
         if is_error && clues.iter().any(|clue| line.contains(clue)) {
             self.own_role_error.notify_one();
+        }
+        if is_error && line.contains("database \"") && line.contains("does not exist") {
+            self.missing_database.notify_one();
         }
         if line.contains("to avoid wraparound data loss") || line.contains("must be vacuumed within") {
             self.wraparound.notify_one();

@@ -38,7 +38,7 @@ const BATCH_BYTES: u64 = 256 << 20;
 const MAX_FAILURES: u32 = 3;
 
 #[derive(Debug, thiserror::Error)]
-enum CatchUpError {
+pub(super) enum CatchUpError {
     #[error(transparent)]
     Archive(#[from] NewerWalError),
     #[error(transparent)]
@@ -149,10 +149,11 @@ pub fn enter_history(agent: &Agent, goal: Goal) -> Result<(), StepError> {
     Ok(())
 }
 
-async fn place(agent: &Agent, Segment { timeline, begin, content }: Segment) -> Result<(), CatchUpError> {
+/// Puts a segment of the archive into pg_wal.
+pub(super) async fn place(agent: &Agent, Segment { timeline, begin, content }: Segment) -> Result<(), CatchUpError> {
     let (pg_wal, name) = (agent.layout.pgdata.join("pg_wal"), segment_name(timeline, begin, content.len() as u64));
     wal::place(content, &pg_wal.join(&name)).await.map_err(NewerWalError::from)?;
-    tracing::info!(segment = name, "took WAL from the archive before the election");
+    tracing::info!(segment = name, "took WAL from the archive");
     // Without this mark, PostgreSQL would archive the segment again after its promotion.
     let path = pg_wal.join(format!("archive_status/{name}.done"));
     Ok(write_durably(&path, b"").map_err(|source| StepError::Files { action: "write", path, source })?)

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::{
     data_dir::read_local,
-    failing,
+    failing, recycled_wal,
     replace::{move_aside, remove_aside},
     replay_end::await_replay_end,
     upstream::{locate, may_follow, meet, meet_successor},
@@ -88,6 +88,7 @@ pub async fn start(agent: &Agent, register: &Register, upstream: Option<&str>) -
 
 /// Starts the server as a standby that follows nobody.
 pub async fn start_detached(agent: &Agent) -> Result<(), StepError> {
+    Box::pin(recycled_wal::fetch(agent)).await?;
     start_as(agent, None).await
 }
 

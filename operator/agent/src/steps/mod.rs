@@ -19,6 +19,7 @@ pub mod lower;
 pub mod origin;
 pub mod promote;
 pub mod rebuild;
+mod recycled_wal;
 pub mod rejoin;
 mod relink;
 pub mod replace;

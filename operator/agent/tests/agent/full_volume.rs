@@ -5,7 +5,7 @@ use std::{path::Path, process::Command};
 use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister};
 use pgherd_backup::wal::missing_segments;
 use pgherd_core::{
-    agent_api::InstanceStatus,
+    agent_api::{InstanceStatus, VolumeFault},
     postgres::{
         lsn::Lsn,
         timeline::{TimelineHistory, TimelineId},
@@ -83,6 +83,8 @@ async fn a_full_instance_archives_its_wal_and_starts_once_the_store_works_again(
     cluster.register.edit(|register| register.released = false);
     let only = cluster.start("c-0", "uid-0");
     wait_for(&only, "still full", is_full).await;
+    let is_named = |it: &InstanceStatus| it.volume_nearly_full && it.health.volume_fault == Some(VolumeFault::Full);
+    wait_for(&only, "named as full without a server", is_named).await;
     minio.start_again().await;
     wait_for(&only, "primary again", |status| status.is_primary && status.admits_clients).await;
     let found: i64 = session(&only, "app").await.query("SELECT count(*) FROM public.t", &[]).await.unwrap()[0].get(0);

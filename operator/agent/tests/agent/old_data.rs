@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use pgherd_agent::{
     archive::{shared::own_location, window::check_backups},
     lease::store::{MemoryRegister, RegisterStore},
+    volume::wal_dir,
 };
 use pgherd_backup::prune::{PruneOptions, plan_prune};
 use pgherd_core::{
@@ -100,6 +101,36 @@ async fn a_volume_that_went_back_gets_its_commits_from_the_archive() {
     let primary = cluster.start("c-0", "next");
     wait_primary(&cluster, &[&primary]).await.unwrap();
     assert_eq!(primary.count_rows().await, 100);
+    primary.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_data_volume_that_went_back_without_its_wal_volume_replays_the_archive() {
+    if minio::ran_as_postgres("old_data::a_data_volume_that_went_back_without_its_wal_volume_replays_the_archive") {
+        return;
+    }
+    let (mut cluster, _minio) = prepare_with_store().await;
+    cluster.config.parameters.insert("wal_keep_size".into(), "0".into());
+    fs::create_dir(cluster.layout("c-0").volume.with_file_name("wal")).unwrap();
+    let primary = start_with_snapshot(&cluster).await;
+    let layout = cluster.layout("c-0");
+    let list_wal = || wal_dir::list(&layout.pgdata.join("pg_wal"));
+    let needed = session(&primary, "postgres").await.query("SELECT pg_walfile_name(pg_current_wal_lsn())", &[]).await;
+    let needed: String = needed.unwrap()[0].get(0);
+    for round in 0.. {
+        assert!(round < 20, "PostgreSQL does not recycle {needed}");
+        write_and_archive(&primary).await;
+        wait_write(&primary, "CHECKPOINT").await;
+        if !list_wal().contains(&needed) {
+            break;
+        }
+    }
+    wait_write(&primary, "INSERT INTO public.rows VALUES (101)").await;
+    primary.terminate().await;
+    put_snapshot_back(&cluster);
+    let primary = cluster.start("c-0", "next");
+    wait_primary(&cluster, &[&primary]).await.unwrap();
+    assert_eq!(primary.count_rows().await, 101);
     primary.terminate().await;
 }
 

@@ -58,6 +58,41 @@ pub struct Health {
     /// The logical replication slots by name. None while PostgreSQL does not say, and from agents up to 0.7.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slots: Option<BTreeMap<String, super::SlotState>>,
+    /// Why one of its volumes is of no use at present.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub volume_fault: Option<VolumeFault>,
+    /// On a primary: the name of the application's database, if that database does not exist.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dropped_database: Option<String>,
+}
+
+/// A fault of a volume that the agent can name. A volume that is merely slow has none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum VolumeFault {
+    /// PostgreSQL is down, and has no room to start.
+    Full,
+    /// The kernel has made the file system read-only, as ext4 does after an error of the disk.
+    ReadOnly,
+    /// Writes fail with an I/O error, as on an XFS that has shut down.
+    Failing,
+}
+
+impl VolumeFault {
+    /// The file system stays like this until it is mounted again, even if the disk has come back.
+    #[must_use]
+    pub fn needs_new_mount(self) -> bool {
+        matches!(self, Self::ReadOnly | Self::Failing)
+    }
+}
+
+impl fmt::Display for VolumeFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Full => "its volume is full",
+            Self::ReadOnly => "its volume has become read-only (Read-only file system)",
+            Self::Failing => "its volume fails every write (Input/output error)",
+        })
+    }
 }
 
 /// Why a standby admits no session. Each cause is a transaction of the primary. If the primary has crashed, only a promotion ends it.

@@ -81,6 +81,22 @@ impl<'a> ClusterView<'a> {
         replica.phase == Phase::Replica && is_open && receives(replica) && on_timeline && is_sent
     }
 
+    /// An instance that proves that the register has gone back in time, as after a restore of etcd: the register names its data
+    /// directory, and that directory was part of a later term. A directory that the register does not name proves nothing, because it may
+    /// be left from an earlier cluster. The register must not have changed since the instance answered.
+    #[must_use]
+    pub fn find_later_member(&self) -> Option<&'a InstanceStatus> {
+        let register = self.register;
+        let is_named = |member: &MemberId| {
+            register.is_holder(member) || register.sets().flat_map(|set| &set.voters).any(|it| it.member == *member)
+        };
+        self.pods.values().filter_map(|pod| pod.status).find(|status| {
+            status.term > register.term
+                && status.system_id == register.system_id
+                && status.member.as_ref().is_some_and(is_named)
+        })
+    }
+
     /// The answers of all pods but the one of the holder's name.
     pub fn others(&self) -> impl Iterator<Item = &'a InstanceStatus> {
         let holder = self.register.holder.as_ref().map(|holder| holder.pod.as_str());

@@ -99,7 +99,7 @@ pub(super) fn find_replica_absence(register: &Register, mark: Mark, member: &Sea
 pub(super) fn explain_old_data(pod: &str, shortfall: &Shortfall) -> String {
     let force = explain_force(pod);
     format!(
-        "{pod} takes no writes, because it has old data: {shortfall}. Bring back the newer data if you can. {force}"
+        "{pod} takes no writes, because it has old data: {shortfall}. Bring back the newer data, or restore a backup into a new cluster. {force}"
     )
 }
 

@@ -2,24 +2,38 @@
 
 use pgherd_crds::{
     Reason, names,
-    reasons::{Help, Urgency},
+    reasons::{Help, LastResort, Urgency},
     v1alpha1::conditions::{FAILOVER_BLOCKED, STORE_USABLE},
 };
 use serde_json::Value;
 
+use super::{State, find_state};
 use crate::{error::FIND_OPERATOR, json::Fields};
 
 /// The one trouble that no operator can report.
 pub(super) const NO_OPERATOR: &str = "NoOperator";
 
-/// The primary can't be rebuilt, since there is no other instance to copy from.
-const PRIMARY_FAILED: &str = "read its log: `kubectl logs POD -c postgres`; if its data is lost, restore a backup: \
-    `kubectl pgherd restore CLUSTER --to TIME`";
+/// The reasons of a blocked failover that a user can force.
+const BLOCKED: [Reason; 5] = [
+    Reason::FailoverBlocked,
+    Reason::QuorumMissing,
+    Reason::FormerPrimaryAwaited,
+    Reason::RestoreWouldBeUndone,
+    Reason::OldData,
+];
+/// The commands that fail or are refused while no instance is the primary.
+const NEED_PRIMARY: [&str; 3] = ["pgherd rebuild", "pgherd move", "pgherd backup"];
+
+/// Such a command is not advised during an outage.
+const PRIMARY_FIRST: &str = "bring the primary back first, and then ask again: `kubectl pgherd explain CLUSTER`";
+/// Without an archive, there is nothing to restore.
+const NEWER_DATA: &str = "let the instance with the newer data start, or bring back its volume: `kubectl get pods,pvc -l \
+    pgherd.dev/cluster=CLUSTER`";
 /// Before there is a database, nothing can be rebuilt or restored.
 const FIRST_START_FAILED: &str =
     "correct what the message names: `kubectl edit pgc CLUSTER`; the log has more: `kubectl logs POD -c postgres`";
-/// An error that repeats on the primary is rarely a loss of data.
-const PRIMARY_REPEATS: &str = "remove the cause that its log shows: `kubectl logs POD -c postgres`";
+/// An instance can be rebuilt only from another one that is the primary.
+const READ_LOG: &str = "remove the cause that its log shows: `kubectl logs POD -c postgres`";
 /// A replay stands still although no client is in its way.
 const NO_BLOCKER: &str = "remove the cause that the message names, or restart the replica: `kubectl delete pod POD`";
 /// The store refuses pods that have no Secret to correct.
@@ -28,22 +42,72 @@ const IDENTITY_REFUSED: &str =
 /// Work has lasted too long for the advice to wait.
 const HELD_UP: &str = "see what holds it up: `kubectl describe pod POD`";
 
-/// A placeholder stays where the status does not tell the name.
+/// Advice that can lose data.
+#[derive(Debug)]
+pub(crate) struct Loss {
+    /// What to type, with commands in backticks.
+    pub action: String,
+    /// It continues the words "which loses".
+    pub loses: &'static str,
+}
+
+/// The advice that loses nothing.
 pub(super) fn advise(cluster: &Value, word: &str, message: &str) -> String {
-    let word = match cluster.condition(FAILOVER_BLOCKED, "True") {
-        _ if word == NO_OPERATOR => return format!("bring it back: `{FIND_OPERATOR}`"),
-        Some(blocked) if word == FAILOVER_BLOCKED => blocked.text("reason"),
-        _ => word,
-    };
-    let reason = Reason::parse(word).unwrap_or(Reason::Stalled);
+    if word == NO_OPERATOR {
+        return format!("bring it back: `{FIND_OPERATOR}`");
+    }
+    let reason = find_reason(cluster, word);
     if let Some(cause) = find_store_cause(cluster, reason) {
         return advise_on_store(cluster, cause).replace("CLUSTER", cluster.name());
     }
-    let pod = match reason {
-        // The message names the missing pods. Promoting any but the one furthest ahead loses more.
-        Reason::FailoverBlocked | Reason::QuorumMissing | Reason::FormerPrimaryAwaited => {
-            cluster.at("status.election.answered")[0].given("pod")
+    fill_in(&choose_action(cluster, reason, find_named_pod(cluster, message)), cluster, reason, message)
+}
+
+/// None if the trouble has no such advice, or if pgherd would refuse it. With a known cause of an outage, no data counts as lost.
+pub(super) fn find_last_resort(cluster: &Value, word: &str, message: &str, knows_cause: bool) -> Option<Loss> {
+    let reason = find_reason(cluster, word);
+    let is_primary = find_named_pod(cluster, message).is_some_and(|pod| pod == cluster.text("status.primary"));
+    let LastResort { action, loses } = match reason {
+        Reason::InstanceFailed | Reason::CrashLoopBackOff if is_primary && !knows_cause && has_archive(cluster) => {
+            Reason::DataLost.help().last_resort
         }
+        Reason::DataLost if !has_archive(cluster) => None,
+        _ if BLOCKED.contains(&reason) && !can_be_forced(cluster) => None,
+        _ => reason.help().last_resort,
+    }?;
+    Some(Loss { action: fill_in(action, cluster, reason, message), loses })
+}
+
+/// A blocked failover is shown as one trouble, and its condition has the reason.
+fn find_reason(cluster: &Value, word: &str) -> Reason {
+    let blocked = cluster.condition(FAILOVER_BLOCKED, "True").filter(|_| word == FAILOVER_BLOCKED);
+    Reason::parse(blocked.map_or(word, |blocked| blocked.text("reason"))).unwrap_or(Reason::Stalled)
+}
+
+fn has_archive(cluster: &Value) -> bool {
+    cluster.given("status.systemId").is_some() && !cluster.at("spec.backup.objectStore").is_null()
+}
+
+fn has_member_in(cluster: &Value, phases: &[Reason]) -> bool {
+    let mut members = cluster.items("status.members").iter();
+    members.any(|member| Reason::parse(member.text("phase")).is_some_and(|phase| phases.contains(&phase)))
+}
+
+/// Only an instance whose PostgreSQL runs can be promoted.
+fn can_be_forced(cluster: &Value) -> bool {
+    match cluster.at("status.election") {
+        Value::Null => has_member_in(cluster, &[Reason::Replica, Reason::Sealed]),
+        election => !election.items("answered").is_empty(),
+    }
+}
+
+/// A placeholder stays where the status does not tell the name.
+fn fill_in(action: &str, cluster: &Value, reason: Reason, message: &str) -> String {
+    // The message names the missing pods. Promoting any but the one furthest ahead loses more.
+    let furthest = cluster.at("status.election.answered")[0].given("pod");
+    let pod = match reason {
+        Reason::OldData => furthest.or_else(|| find_named_pod(cluster, message)),
+        _ if BLOCKED.contains(&reason) => furthest,
         _ => find_named_pod(cluster, message),
     };
     let blocker = pod.and_then(|pod| cluster.member(pod).number("blockingPid"));
@@ -51,9 +115,9 @@ pub(super) fn advise(cluster: &Value, word: &str, message: &str) -> String {
     let secret = split_names(message).find(|word| secrets.iter().any(|known| known == word));
     let account = cluster.given("spec.serviceAccount.name").unwrap_or("NAME");
     // A guess will do for a command that only reads.
-    let awaited = find_awaited_pod(cluster, message).filter(|_| reason == Reason::FormerPrimaryAwaited);
+    let awaited = find_awaited_pod(cluster, message).filter(|_| BLOCKED.contains(&reason));
     let suspect = awaited.or(pod).or_else(|| find_unready_pod(cluster)).unwrap_or("POD");
-    choose_action(cluster, reason, pod, blocker.is_some())
+    action
         .replace("secret NAME", &format!("secret {}", secret.unwrap_or("NAME")))
         .replace("serviceaccount NAME", &format!("serviceaccount {account}"))
         .replace("pgbs NAME", &format!("pgbs {}", cluster.given("status.unhealthySchedule").unwrap_or("NAME")))
@@ -65,10 +129,12 @@ pub(super) fn advise(cluster: &Value, word: &str, message: &str) -> String {
 }
 
 /// The action of the reason's help, unless the cluster's state rules it out.
-fn choose_action(cluster: &Value, reason: Reason, pod: Option<&str>, has_blocker: bool) -> String {
+fn choose_action(cluster: &Value, reason: Reason, pod: Option<&str>) -> String {
     let Help { action, urgency, .. } = reason.help();
     let is_primary = pod.is_some() && pod == cluster.given("status.primary");
     let has_data = cluster.given("status.systemId").is_some();
+    let has_blocker = pod.is_some_and(|pod| cluster.member(pod).number("blockingPid").is_some());
+    let lacks_primary = find_state(cluster) == State::NoWrites && !has_member_in(cluster, &[Reason::Primary]);
     let action = match reason {
         Reason::InstanceFailed | Reason::CrashLoopBackOff | Reason::ErrorRepeats if !has_data => {
             return match cluster.given("spec.bootstrap.recovery.from.backupRef.name") {
@@ -76,10 +142,13 @@ fn choose_action(cluster: &Value, reason: Reason, pod: Option<&str>, has_blocker
                 None => FIRST_START_FAILED.to_owned(),
             };
         }
-        Reason::InstanceFailed | Reason::CrashLoopBackOff if is_primary => PRIMARY_FAILED,
-        Reason::ErrorRepeats if is_primary => PRIMARY_REPEATS,
+        Reason::InstanceFailed | Reason::CrashLoopBackOff | Reason::ErrorRepeats if is_primary || lacks_primary => {
+            READ_LOG
+        }
+        _ if lacks_primary && NEED_PRIMARY.iter().any(|command| action.contains(command)) => PRIMARY_FIRST,
+        Reason::OldData if !has_archive(cluster) => NEWER_DATA,
         Reason::ReplayStalled if !has_blocker => NO_BLOCKER,
-        // This wait has a deadline, and its help says how to end it sooner.
+        // This wait has a deadline.
         Reason::FormerPrimaryAwaited => action,
         _ if action.starts_with("wait") && matches!(urgency, Urgency::Passing | Urgency::Lengthy) => HELD_UP,
         _ => action,

@@ -9,7 +9,7 @@ use super::{
     style::{Style, mark},
 };
 use crate::{
-    diagnosis::{Diagnosis, State},
+    diagnosis::{Diagnosis, Loss, State},
     json::Fields,
     time,
 };
@@ -29,6 +29,10 @@ pub(crate) fn explain(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
         }
         lines.extend(trouble.advice.iter().flat_map(|advice| draw_advice(advice, style)));
     }
+    for loss in diagnosis.troubles.iter().filter_map(|trouble| trouble.last_resort.as_ref()) {
+        lines.extend(wrap(&introduce(loss), "", "  ", style.width));
+        lines.extend(draw_advice(&loss.action, style));
+    }
     lines.extend(failovers::draw(cluster, style));
     if lines.is_empty() {
         lines = draw_verdict(diagnosis, style);
@@ -39,6 +43,10 @@ pub(crate) fn explain(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
         lines.extend(hint.advice.iter().flat_map(|advice| draw_advice(advice, style)));
     }
     lines
+}
+
+pub(super) fn introduce(loss: &Loss) -> String {
+    format!("Last resort, which LOSES {}:", loss.loses)
 }
 
 /// A command is never wrapped: its first half, pasted, would run without `--context`.

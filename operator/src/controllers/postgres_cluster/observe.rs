@@ -1,6 +1,7 @@
 //! All reads of one round: the register by a quorum GET, the pods, claims and backups from the watches, and what every
 //! agent says. An agent that does not answer is data, not an error. Nothing is decided here.
 
+mod mounts;
 pub mod network;
 pub mod outdated;
 pub mod pod;
@@ -40,6 +41,7 @@ use tokio::time::{Instant, timeout};
 
 pub use self::pod::{ObservedPod, PodProblem, observe_pod};
 use self::{
+    mounts::{find_failed_mounts, note_failed_mounts},
     pooler::{ObservedPooler, observe_poolers},
     storage_class::{MissingClass, find_missing_class},
     volumes::{find_volume_change, list_growing, list_volumes},
@@ -215,10 +217,11 @@ pub async fn observe(
     let claims = context.stores.claims.of_cluster(&cluster.namespace, &cluster.name);
     let mut pods = observe_pods(context, cluster, &claims);
     let began_ms = context.clock.now().monotonic_ms;
-    let (register, refusal, missing_class, mut statuses) = tokio::join!(
+    let (register, refusal, missing_class, failed_mounts, mut statuses) = tokio::join!(
         read_register(context, cluster, watched),
         find_refusal(context, cluster, pods.len()),
         find_missing_class(context, &pods, &claims),
+        find_failed_mounts(context, cluster),
         ask_all(&client, cluster, &pods),
     );
     let (register, register_problem, read_at_ms) = register?;
@@ -228,6 +231,7 @@ pub async fn observe(
         pods = observe_pods(context, cluster, &claims);
         statuses = ask_all(&client, cluster, &pods).await;
     }
+    note_failed_mounts(&mut pods, failed_mounts);
     for (pod, outcome) in pods.iter_mut().zip(statuses) {
         match outcome {
             Ok(status) => pod.answer = Some(status),

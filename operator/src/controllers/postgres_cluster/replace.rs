@@ -1,5 +1,6 @@
 //! Pods that can't run and that only a new pod helps. One kind never ran, because of a template that has been corrected since: a changed
-//! template leaves all pods alone. The other kind lacks the memory to start: files in /dev/shm count as memory and last as long as the pod.
+//! template leaves all pods alone. Another kind lacks the memory to start: files in /dev/shm count as memory and last as long as the pod.
+//! A third kind has a file system that takes no writes until it is mounted again.
 
 pub(super) mod accounts;
 
@@ -10,6 +11,7 @@ use kube::{
     Api, ResourceExt,
     api::{DeleteParams, Preconditions},
 };
+use pgherd_core::agent_api::{SlowPart, VolumeFault};
 use pgherd_crds::v1alpha1::postgres_cluster::UpdateStrategy;
 
 use super::{
@@ -27,12 +29,15 @@ const RETRY_MS: u64 = 60_000;
 /// within the shortest wait for a former primary.
 const RESTART_MS: u64 = 30_000;
 
+/// A volume must have refused every write for so many milliseconds before its pod is replaced. A failover comes first.
+const UNWRITABLE_MS: u64 = 30_000;
+
 /// Of pods that were asked to go.
 #[derive(Debug, Default)]
 pub struct ReplaceMemory {
     /// When, by UID.
     asked: BTreeMap<String, u64>,
-    /// The instances that got a new pod for their memory, and whose PostgreSQL has not run since. Another new pod would not help.
+    /// The instances that got a new pod for their memory or their volume, and that have not worked since. Another new pod would not help.
     emptied: BTreeSet<String>,
 }
 
@@ -48,8 +53,7 @@ pub(super) async fn replace_pods(
     let Some(revision) = observed.template.revision.as_deref() else { return 0 };
     let holder = observed.register().and_then(|register| register.holder.as_ref());
     memory.asked.retain(|_, at_ms| now.monotonic_ms.saturating_sub(*at_ms) < RETRY_MS);
-    let runs = |name: &String| observed.pod(name).and_then(ObservedPod::status).is_some_and(|it| it.postgres_up);
-    memory.emptied.retain(|name| !runs(name));
+    memory.emptied.retain(|name| !observed.pod(name).is_some_and(works));
     let mut writes = 0;
     for pod in context.stores.pods.of_cluster(&cluster.namespace, &cluster.name) {
         let (name, uid) = (pod.name_any(), pod.uid().unwrap_or_default());
@@ -57,6 +61,7 @@ pub(super) async fn replace_pods(
         let seen = observed.pod(&name).filter(|seen| seen.uid == uid && !memory.emptied.contains(&name));
         let is_full =
             seen.is_some_and(|seen| needs_empty_memory(cluster, observed, seen, silences.unreachable_ms(&name)));
+        let unwritable = seen.and_then(|seen| find_unwritable(cluster, observed, seen));
         let note = match find_stillborn(&cluster.name, &pod, revision).filter(|_| !holds) {
             Some(why) => {
                 format!("{name} never ran and is created again from the present template; it could not run: {why}")
@@ -64,7 +69,10 @@ pub(super) async fn replace_pods(
             None if is_full => {
                 format!("{name} runs out of memory at each start and is created again, with an empty /dev/shm")
             }
-            None => continue,
+            None => match unwritable {
+                Some(fault) => format!("{name} is created again to get a new mount, because {fault}"),
+                None => continue,
+            },
         };
         if memory.asked.contains_key(&uid) {
             continue;
@@ -80,7 +88,7 @@ pub(super) async fn replace_pods(
         writes += 1;
         match api.delete(&name, &DeleteParams { preconditions, ..DeleteParams::default() }).await {
             Ok(_) => {
-                memory.emptied.extend(is_full.then_some(name));
+                memory.emptied.extend((is_full || unwritable.is_some()).then_some(name));
                 context.recorder.publish(&cluster.reference, EventType::Normal, "PodReplaced", "Apply", &note).await;
             }
             Err(error) => {
@@ -105,6 +113,17 @@ fn needs_empty_memory(
         && pod.answer.is_none()
         && !pod.terminating
         && !is_held_back(cluster, observed, pod)
+}
+
+fn works(pod: &ObservedPod) -> bool {
+    pod.status().is_some_and(|status| status.postgres_up && status.health.volume_fault.is_none())
+}
+
+/// The fault of a volume that has lasted, and that a new pod may end.
+fn find_unwritable(cluster: &ValidatedCluster, observed: &Observed, pod: &ObservedPod) -> Option<VolumeFault> {
+    let status = pod.status().filter(|_| !pod.terminating && !is_held_back(cluster, observed, pod))?;
+    let lasts = status.slowness.is_some_and(|slow| slow.part == SlowPart::Disk && slow.silent_ms >= UNWRITABLE_MS);
+    status.health.volume_fault.filter(|fault| lasts && fault.needs_new_mount())
 }
 
 /// A new pod would bring a change that the user holds back.
@@ -135,6 +154,7 @@ fn has_never_run(container: &ContainerStatus) -> bool {
 #[cfg(test)]
 mod tests {
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
+    use pgherd_core::agent_api::Slowness;
     use serde_json::{Value, json};
 
     use super::*;
@@ -157,6 +177,24 @@ mod tests {
             let last_crash = Some(Crash { at: at(5_000).wall, why: String::new() });
             seen.pods[0] = ObservedPod { last_crash, restarted_for_memory: true, answer: None, ..seen.pods[0].clone() };
             assert_eq!(needs_empty_memory(&validated(MINIMAL), &seen, &seen.pods[0], Some(silent_ms)), expected);
+        }
+    }
+
+    #[test]
+    fn a_pod_is_replaced_for_a_volume_that_has_refused_writes_for_long_and_not_for_a_slow_or_full_one() {
+        for (fault, silent_ms, expected) in [
+            (Some(VolumeFault::ReadOnly), UNWRITABLE_MS, true),
+            (Some(VolumeFault::Failing), UNWRITABLE_MS, true),
+            (Some(VolumeFault::ReadOnly), 9_000, false),
+            (Some(VolumeFault::Full), UNWRITABLE_MS, false),
+            (None, UNWRITABLE_MS, false),
+        ] {
+            let mut seen = settled(at(60_000), "1", 0);
+            let status = seen.pods[0].answer.as_mut().unwrap();
+            status.health.volume_fault = fault;
+            status.slowness = Some(Slowness { silent_ms, ..Slowness::recovered(SlowPart::Disk) });
+            assert_eq!(find_unwritable(&validated(MINIMAL), &seen, &seen.pods[0]).is_some(), expected, "{fault:?}");
+            assert_eq!(works(&seen.pods[0]), fault.is_none(), "a second pod would not help");
         }
     }
 

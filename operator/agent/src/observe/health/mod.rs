@@ -2,6 +2,7 @@
 //!
 //! Each check runs rarely, and at once when a line of PostgreSQL's log gives a reason. No check stops or restarts PostgreSQL.
 
+mod app_database;
 pub mod checksums;
 mod cleanup;
 mod extension_uses;
@@ -34,6 +35,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 pub async fn keep_checking(agent: Arc<Agent>) {
     report_fence(&agent);
     tokio::join!(
+        app_database::keep_reporting(&agent),
         cleanup::keep_reporting(&agent),
         replay::keep_explaining(&agent),
         checksums::keep_counting(&agent),

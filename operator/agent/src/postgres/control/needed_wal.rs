@@ -4,13 +4,12 @@ use std::{fs, io, path::Path};
 
 use pgherd_core::{agent_api::InstanceConfig, postgres::lsn::Lsn};
 
-use super::{ControlError, find_field};
+use super::observe_control;
 use crate::{
     postgres::{binaries::Binaries, error::PostgresError},
     volume::wal_dir::list,
 };
 
-const REDO: &str = "Latest checkpoint's REDO location";
 /// Where `ReplicationSlotPersistentData` has `database` and `restart_lsn` in a slot's file `state`.
 const SLOT_DATABASE_AT: usize = 80;
 const SLOT_RESTART_AT: usize = 96;
@@ -25,8 +24,7 @@ pub async fn observe_oldest_needed(pgdata: &Path, config: &InstanceConfig) -> Re
     if pgdata.join("backup_label").exists() {
         return Ok(Lsn::ZERO);
     }
-    let control = Binaries::observe()?.run("pg_controldata", &[pgdata.as_os_str()], &[]).await?;
-    let redo: Lsn = find_field(&control, REDO)?.parse().map_err(|_| ControlError::Field(REDO))?;
+    let redo = observe_control(&Binaries::observe()?, pgdata).await?.redo;
     let slots = pgdata.join("pg_replslot");
     let of_slots = read_logical_restarts(&slots);
     let of_slots =

@@ -1,4 +1,4 @@
-//! Somebody drops the database `postgres`, in which pgherd does its own work.
+//! Somebody drops the database `postgres`, in which pgherd does its own work, or the application's database.
 
 use std::time::Duration;
 
@@ -33,6 +33,22 @@ async fn a_primary_answers_without_the_database_and_creates_it_again() {
     let status = wait_for(&primary, "repaired", |status| status.health.last_repair.is_some()).await;
     assert!(status.health.last_repair.unwrap().what.contains("the database postgres"));
     assert!(can_be_rewound_from(&primary).await);
+    primary.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_drop_of_the_applications_database_is_reported_until_it_is_back() {
+    if ran_as_postgres("health::own_database::the_drop_of_the_applications_database_is_reported_until_it_is_back") {
+        return;
+    }
+    let cluster = build_cluster(1);
+    let primary = bring_up(&cluster, 1).await.remove(0);
+    let admin = session(&primary, "postgres").await;
+    admin.execute("DROP DATABASE app WITH (FORCE)").await.unwrap();
+    assert!(Session::connect_own(&primary.agent.layout, "app", PATIENCE).await.is_err());
+    wait_for(&primary, "reported", |status| status.health.dropped_database.as_deref() == Some("app")).await;
+    admin.execute("CREATE DATABASE app").await.unwrap();
+    wait_for(&primary, "no longer reported", |status| status.health.dropped_database.is_none()).await;
     primary.terminate().await;
 }
 

@@ -67,3 +67,41 @@ fn the_wait_for_a_former_primary_leads_to_the_missing_pod_and_offers_to_promote_
     let said = advise(&waiting);
     assert!(said.contains("describe pod old-0") && said.contains("move old old-1 --force"), "{said}");
 }
+
+/// A cluster with an object store whose failover is blocked, and whose instances are in these phases.
+fn blocked(reason: &str, phases: [&str; 2], answered: &Value) -> Value {
+    let members = [0, 1].map(|at| json!({"pod": format!("old-{at}"), "phase": phases[at], "message": "why"}));
+    let mut cluster = set(outage("FailingOver", 90), &format!("FailoverBlocked=True {reason}"), 90, "old-0 is away");
+    cluster["spec"]["backup"] = json!({"objectStore": {"bucket": "b"}});
+    with(cluster, json!({"members": members, "election": {"answered": answered, "missing": ["old-0"]}}))
+}
+
+#[test]
+fn full_volumes_come_first_and_lead_to_no_force_rebuild_or_restore() {
+    let full = blocked("QuorumMissing", ["Failed", "Failed"], &json!([]));
+    let full = set(full, "Stalled=True VolumeFull", 80, "old-0: the volume is full");
+    let lines = explain(&diagnose(&set(full, "BackupHealthy=False NoBackup", 5, "")), &style(None));
+    assert!(lines[0].starts_with("! VolumeFull") && lines[2].contains("repair the object store"), "{lines:#?}");
+    let said = lines.concat();
+    assert!(!["--force", "rebuild", "restore", "pgherd backup"].iter().any(|word| said.contains(word)), "{lines:#?}");
+}
+
+#[test]
+fn a_volume_that_is_not_mounted_comes_before_the_outage_and_a_forced_failover_comes_last() {
+    let unmounted = blocked("QuorumMissing", ["FailedMount", "Sealed"], &json!([{"pod": "old-1"}]));
+    let lines = explain(&diagnose(&with(unmounted, json!({"lastFailover": null}))), &style(None));
+    assert!(lines[0] == "~ FailedMount" && lines[2].ends_with("kubectl describe pod old-0 -n prod"), "{lines:#?}");
+    let [.., loss, force] = &lines[..] else { panic!("{lines:#?}") };
+    assert_eq!(loss, "Last resort, which LOSES the commits that only the missing instances have:");
+    assert!(force.ends_with("kubectl pgherd move old old-1 --force -n prod"), "{force}");
+}
+
+#[test]
+fn old_data_leads_to_a_restore_before_the_loss_if_there_is_an_archive() {
+    let mut old = blocked("OldData", ["Sealed", "Sealed"], &json!([{"pod": "old-1"}]));
+    let said = advise(&old);
+    let [restore, force] = ["restore old --to latest", "move old old-1 --force"].map(|words| said.find(words));
+    assert!(restore.is_some() && restore < force, "{said}");
+    old["spec"]["backup"] = json!({});
+    assert!(!advise(&old).contains("restore"));
+}

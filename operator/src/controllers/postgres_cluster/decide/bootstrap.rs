@@ -124,9 +124,10 @@ pub(super) fn replace_unbound_claims(observed: &Observed) -> Option<PlannedActio
 }
 
 /// Ordinals whose claim is older than the register: they may hold data, also beyond the number of instances, of which there may have been more. A
-/// claim of unknown age counts as old.
+/// claim of unknown age counts as old, and so does every claim beside a register that was emptied.
 pub(super) fn old_claims(observed: &Observed) -> Vec<u32> {
-    let made = observed.register.as_ref().and_then(|stored| stored.created_at);
+    let new = observed.register.as_ref().filter(|stored| stored.view.register.system_id.is_none());
+    let made = new.and_then(|stored| stored.created_at);
     let old = |created: Option<jiff::Timestamp>| created.is_none_or(|created| made.is_none_or(|made| created < made));
     observed.claims.iter().filter(|(_, claim)| old(claim.created_at)).map(|(ordinal, _)| *ordinal).collect()
 }
@@ -149,13 +150,22 @@ fn silent_pods(cluster: &ValidatedCluster, observed: &Observed, old_claims: &[u3
 }
 
 fn explain_wait(observed: &Observed, silent: &[String]) -> String {
-    let describe = |name: &String| match observed.pod(name).and_then(ObservedPod::status) {
-        Some(status) if !status.message.is_empty() => format!("{name} ({})", status.message),
-        _ => name.clone(),
+    let describe = |name: &String| {
+        let pod = observed.pod(name);
+        let said = pod.and_then(ObservedPod::status).map(|status| &status.message).filter(|said| !said.is_empty());
+        let why = said.or_else(|| Some(&pod?.obstacle()?.message));
+        why.map_or_else(|| name.clone(), |why| format!("{name} ({why})"))
+    };
+    let is_explained = silent.iter().filter_map(|name| observed.pod(name)).any(|pod| pod.failed_mount.is_some());
+    let advice = match is_explained {
+        true => "Repair the mount, and keep the claim",
+        false => {
+            "kubectl describe pod shows what keeps a pod. Delete a PersistentVolumeClaim only if its volume is lost for good, because \
+             that deletes its data"
+        }
     };
     format!(
-        "the register names no primary; waiting until every instance has said what its volume holds. Missing: {}. If the volume of one \
-         is lost for good, delete its PersistentVolumeClaim",
+        "the register names no primary; waiting until every instance has said what its volume holds. Missing: {}. {advice}",
         silent.iter().map(describe).collect::<Vec<_>>().join(", ")
     )
 }

@@ -76,6 +76,8 @@ pub struct ObservedPod {
     pub terminating: bool,
     /// What Kubernetes cannot do for it.
     pub problem: Option<PodProblem>,
+    /// Why a volume is not mounted. That often passes, as when another node has yet to release the volume, so no decision rests on it.
+    pub failed_mount: Option<PodProblem>,
     /// The last time that its container with PostgreSQL ended with an error.
     pub last_crash: Option<Crash>,
     /// That container was killed for its memory, and has been started again.
@@ -135,6 +137,12 @@ impl ObservedPod {
             && self
                 .status()
                 .is_some_and(|status| status.phase == Phase::Replica && status.postgres_up && !status.refuses_clients)
+    }
+
+    /// What to tell people about a pod that does not run.
+    #[must_use]
+    pub fn obstacle(&self) -> Option<&PodProblem> {
+        self.problem.as_ref().or(self.failed_mount.as_ref())
     }
 
     /// The agent's answer.
@@ -218,6 +226,7 @@ pub fn observe_pod(cluster: &str, pod: &Pod) -> Option<ObservedPod> {
         is_started: status.is_some_and(|status| status.start_time.is_some()),
         terminating: pod.metadata.deletion_timestamp.is_some(),
         problem: pod_problem(pod),
+        failed_mount: None,
         last_crash: postgres.and_then(find_crash),
         restarted_for_memory: runs && postgres.is_some_and(was_killed_for_memory),
         starts_out_of_memory: postgres.is_some_and(starts_out_of_memory),

@@ -194,6 +194,7 @@ pub(crate) fn pod(ordinal: u32, role: Option<&str>, status: Option<InstanceStatu
         is_started: true,
         terminating: false,
         problem: None,
+        failed_mount: None,
         last_crash: None,
         restarted_for_memory: false,
         starts_out_of_memory: false,

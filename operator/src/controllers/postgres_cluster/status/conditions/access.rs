@@ -10,6 +10,13 @@ use super::{Draft, StatusInput, name_some};
 /// None where nothing is known to be closed: it is worth no line then.
 pub(super) fn accessible(input: &StatusInput<'_>) -> Option<Draft> {
     let primary = input.holder_status().filter(|status| status.is_primary);
+    if let Some(name) = primary.and_then(|primary| primary.health.dropped_database.as_ref()) {
+        let message = format!(
+            "the application's database {name:?} was dropped. kubectl pgherd look finds the drop, and can undo it. The next restart or \
+             failover creates an empty database of this name"
+        );
+        return Some(Draft::new(ACCESSIBLE, "False", Reason::DatabaseDropped, message));
+    }
     let found = primary.and_then(|primary| Some((primary.closed_databases.as_ref()?, primary.closed_roles.as_ref()?)));
     let Some((databases, roles)) = found else {
         // A new primary has yet to look.

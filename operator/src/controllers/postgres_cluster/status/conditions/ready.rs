@@ -74,9 +74,12 @@ pub(super) fn find_unready(input: &StatusInput<'_>, parts: &Parts<'_>) -> Option
 
 /// Why the first pod whose agent is silent does not run.
 pub(super) fn find_pod_problem(input: &StatusInput<'_>) -> Option<Why> {
-    input.observed.pods.iter().filter(|pod| pod.status().is_none()).find_map(|pod| {
-        pod.problem.as_ref().map(|problem| why(problem.reason, format!("{}: {}", pod.name, problem.message)))
-    })
+    input
+        .observed
+        .pods
+        .iter()
+        .filter(|pod| pod.status().is_none())
+        .find_map(|pod| pod.obstacle().map(|problem| why(problem.reason, format!("{}: {}", pod.name, problem.message))))
 }
 
 /// The data is lost or can't start, which explains everything else.

@@ -1,6 +1,6 @@
 //! The condition `Stalled`: what a person has to change.
 
-use pgherd_core::agent_api::{Phase, VolumeContent};
+use pgherd_core::agent_api::{Phase, SlowPart, VolumeContent, VolumeFault};
 use pgherd_crds::{
     Reason,
     v1alpha1::{conditions::STALLED, postgres_cluster::RolloutPhase},
@@ -44,6 +44,9 @@ pub(super) fn find_stall(input: &StatusInput<'_>) -> Option<Why> {
         );
         return Some(why(Reason::StorageClassMissing, message));
     }
+    if let Some(fault) = find_volume_fault(input) {
+        return Some(fault);
+    }
     input.observed.pods.iter().find_map(|pod| {
         let failed = pod.status().filter(|status| status.phase == Phase::Failed);
         let of_pod = pod.problem.as_ref().filter(|problem| PERMANENT.contains(&problem.reason));
@@ -51,6 +54,19 @@ pub(super) fn find_stall(input: &StatusInput<'_>) -> Option<Why> {
             (Some(status), _) => Some(why(Reason::InstanceFailed, format!("{}: {}", pod.name, said(&status.message)))),
             (None, Some(problem)) => Some(why(problem.reason, format!("{}: {}", pod.name, problem.message))),
             (None, None) => find_repeated_error(input, pod).or_else(|| keep_between_back_offs(input, pod)),
+        }
+    })
+}
+
+/// It comes before the errors that it causes. The holder's comes first, because that instance has the newest commits.
+fn find_volume_fault(input: &StatusInput<'_>) -> Option<Why> {
+    let holder = input.observed.register().and_then(|register| input.observed.pod(&register.holder.as_ref()?.pod));
+    holder.into_iter().chain(&input.observed.pods).filter_map(ObservedPod::status).find_map(|status| {
+        let lasts = status.slowness.is_some_and(|slowness| slowness.part == SlowPart::Disk);
+        match status.health.volume_fault? {
+            VolumeFault::Full => (status.phase == Phase::Failed)
+                .then(|| why(Reason::VolumeFull, format!("{}: {}", status.pod, said(&status.message)))),
+            fault => lasts.then(|| why(Reason::VolumeUnwritable, format!("{}: {fault}", status.pod))),
         }
     })
 }

@@ -2,7 +2,7 @@
 
 use pgherd_core::{
     agent_api::ArchiveLook,
-    backup::lost::{Fate, LostBranch},
+    backup::lost::{Fate, KEPT_FOR, LostBranch},
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
 
@@ -34,5 +34,24 @@ fn lost_commits_are_shown_with_the_command_that_opens_them_until_they_are_dismis
     round.cluster.requests.dismissal = Some("yes".to_owned());
     assert_eq!(round.next().attention.as_deref(), Some("CommitsLost"));
     round.cluster.requests.dismissal = Some(dismissal.to_owned());
+    assert_eq!(round.next().attention, None);
+}
+
+#[test]
+fn a_data_directory_with_unsaved_commits_is_reported_until_its_agent_has_let_it_go() {
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    // It was found more than 14 days ago, and a later tail has followed it.
+    let found_at = at(0).wall - KEPT_FOR * 2;
+    let mut tail = serde_json::json!({"timeline": 1, "fromLsn": "0/100", "toLsn": "0/200"});
+    tail["lost"] = tail.clone();
+    (tail["lost"]["fate"], tail["lost"]["foundAt"]) = ("lost".into(), found_at.to_string().into());
+    tail["custody"] = "dataDirectory".into();
+    round.observed.pods[1].answer.as_mut().unwrap().earlier_divergent = vec![serde_json::from_value(tail).unwrap()];
+    round.cluster.requests.dismissal = Some(found_at.to_string());
+    let message = condition(&round.next(), "HistoryComplete").message.clone();
+    assert!(message.contains("shop-1 keeps its old data directory"), "{message}");
+    assert!(message.ends_with(&format!("dismiss-lost-commits={found_at}")), "{message}");
+    let held = &mut round.observed.pods[1].answer.as_mut().unwrap().earlier_divergent[0];
+    held.lost.as_mut().unwrap().fate = Fate::Dismissed;
     assert_eq!(round.next().attention, None);
 }

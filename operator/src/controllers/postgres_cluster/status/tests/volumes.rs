@@ -1,5 +1,7 @@
 //! What is said of volumes while the cluster serves.
 
+use pgherd_core::agent_api::{Phase, SlowPart, Slowness, VolumeFault};
+
 use super::*;
 use crate::controllers::postgres_cluster::observe::testing::delete_claim;
 
@@ -26,6 +28,17 @@ fn a_volume_that_is_nearly_full_is_named_while_the_cluster_is_ready() {
     fill(&mut round, false);
     let status = round.next();
     assert!(status.attention.is_none() && status.conditions.iter().all(|found| found.type_ != "VolumesHaveRoom"));
+}
+
+#[test]
+fn the_fault_of_a_volume_is_named_instead_of_its_consequences() {
+    for (fault, expected) in [(VolumeFault::Full, "VolumeFull"), (VolumeFault::ReadOnly, "VolumeUnwritable")] {
+        let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+        let status = round.observed.pods[1].answer.as_mut().unwrap();
+        (status.phase, status.health.volume_fault) = (Phase::Failed, Some(fault));
+        status.slowness = Some(Slowness::recovered(SlowPart::Disk));
+        assert_eq!(value(&round.next(), "Stalled"), ("True", expected));
+    }
 }
 
 #[test]
