@@ -41,12 +41,14 @@ accepts "{cluster: {backup: {$STORE}}, schedules: {nightly: {schedule: '@daily',
 render_operator() { helm template pgherd charts/pgherd --values - <<<"$1" 2>&1; }
 
 DEFAULT=$(render_operator '{}')
-# Each key of the first two levels, as "key:" or "key: {inner: }". An empty entry of two of the maps removes that entry.
+# Each key of the first two levels, as "key:" or "key: {inner: }". An empty key removes resources, and turns a switch off.
 while read -r values; do
   [ "$(render_operator "$values")" = "$DEFAULT" ] || fail "the values \"$values\" must render as the defaults do"
-done < <(awk -F: '/^[a-zA-Z]+:/ {key = $1; print key ":"}
-  /^  [a-zA-Z]+:/ && key != "resources" {print key ": {" $1 ": }"}' charts/pgherd/values.yaml)
+done < <(awk -F: '/^[a-zA-Z]+:/ {key = $1; if (key != "resources") print key ":"}
+  /^  [a-zA-Z]+:/ && key != "resources" && $2 != " true" {print key ": {" $1 ": }"}' charts/pgherd/values.yaml)
 [[ $(render_operator 'resources: {limits: }') != *'memory: 512Mi'* ]] || fail "an empty resources.limits must remove the limit"
+[[ $(render_operator 'resources:') != *'memory: 64Mi'* ]] || fail "an empty resources must remove the requests too"
+[ "$(render_operator 'rbac: {create: }')" = "$(render_operator 'rbac: {create: false}')" ] || fail "an empty switch must be off"
 [ "$(grep -cE '^ +(liveness|readiness)Probe:$' <<<"$DEFAULT")" = "$(grep -cE '^ +timeoutSeconds: ([5-9]|[0-9]{2})$' <<<"$DEFAULT")" ] ||
   fail "each probe of the operator needs a timeout of five seconds or more"
 

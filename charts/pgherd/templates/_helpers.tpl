@@ -1,15 +1,15 @@
 {{- /*
-Helm removes a value whose key is empty, together with its default. This puts the default back, and every template begins with it. An empty
-entry of `resources` or `postgresImages` stays removed, because that is how one takes away a limit or a version.
+Helm removes a value whose key is empty, together with its default. This puts the default back, and every template begins with it. Three
+kinds of empty keys have a meaning, and stay removed: `resources` and its entries, an entry of `postgresImages`, and a switch, which is then off.
 */ -}}
 {{- define "pgherd.restoreDefaults" -}}
-{{- range $key, $default := .Files.Get "files/defaults.yaml" | fromYaml }}
+{{- range $key, $default := omit (.Files.Get "files/defaults.yaml" | fromYaml) "resources" }}
 {{- $given := index $.Values $key }}
 {{- if kindIs "invalid" $given }}
 {{- $_ := set $.Values $key $default }}
-{{- else if and (kindIs "map" $default) (not (has $key (list "resources" "postgresImages"))) }}
+{{- else if and (kindIs "map" $default) (ne $key "postgresImages") }}
 {{- range $inner, $value := $default }}
-{{- if kindIs "invalid" (index $given $inner) }}
+{{- if and (kindIs "invalid" (index $given $inner)) (not (kindIs "bool" $value)) }}
 {{- $_ := set $given $inner $value }}
 {{- end }}
 {{- end }}
