@@ -82,7 +82,8 @@ impl Record {
         let positions: BTreeSet<Position> = accident.losses.iter().map(Loss::position).collect();
         match self.list_in_force().rfind(|undo| !undo.positions.is_subset(&positions)) {
             Some(undo) => Err(Error::Refused(format!(
-                "the earlier undo of {} had more transactions. Repeat it with that id, and with the same --min-rows and --neighbours.",
+                "the earlier undo of {} had more transactions. Repeat it with that id and the same --min-rows and --neighbours, \
+                 or take it back first with --take-back.",
                 undo.id
             ))),
             None => Ok(()),

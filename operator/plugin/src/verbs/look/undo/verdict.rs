@@ -200,7 +200,11 @@ pub(super) fn decide(table: &str, damage: Damage, survey: &Survey, tallies: &[Ta
         )),
     }
     if damage.is_contested && damage.has_lost_rows() && !survey.is_separated {
-        left.push(format!("Others wrote to {table} during the accident. The rows that came back lack those writes."));
+        let effect = match damage.updated {
+            0 => "The rows that came back lack those writes.",
+            _ => "To revert its updated rows, take this undo back, and undo the transactions one by one.",
+        };
+        left.push(format!("Others wrote to {table} during the accident. {effect}"));
     }
     if survey.stale > 0 {
         left.push(format!(
