@@ -5,6 +5,9 @@ use pgherd_core::cluster::register::{LeaseView, Register};
 use super::{AT_ONCE_MS, ExecuteError, Round};
 use crate::kubernetes::register::{RegisterClient, StoredRegister, WriteOutcome, build_lease};
 
+/// Tries of a write that a renewal can get in the way of. With a slow API server, more than half of the tries meet one.
+const ATTEMPTS: usize = 4;
+
 impl Round<'_> {
     pub(super) fn registers(&self) -> RegisterClient {
         RegisterClient::new(self.context.client.clone(), &self.cluster.namespace)
@@ -48,10 +51,13 @@ impl Round<'_> {
         decided_on: &Register,
         next: &Register,
     ) -> Result<Option<LeaseView>, ExecuteError> {
-        let Some(now) = self.registers().read(&self.cluster.name).await? else { return Ok(None) };
-        if now.view.register != *decided_on {
-            return Ok(None);
+        for _ in 0..ATTEMPTS {
+            let now = self.registers().read(&self.cluster.name).await?;
+            let Some(now) = now.filter(|now| now.view.register == *decided_on) else { break };
+            if let Some(written) = self.replace_exactly(&now, next).await? {
+                return Ok(Some(written));
+            }
         }
-        self.replace_exactly(&now, next).await
+        Ok(None)
     }
 }
