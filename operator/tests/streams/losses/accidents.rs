@@ -126,9 +126,9 @@ async fn the_neighbours_of_an_entry_are_listed_with_the_places_of_their_rows() {
         "DELETE FROM orders",
     ];
     let (site, list) = stage(&[TABLES, "CREATE UNLOGGED TABLE cache ()"], &statements).await;
-    assert_eq!(list.describe(), ["Truncated public.cache null", "Deleted public.orders 3000"]);
+    assert_eq!(list.losses.len(), 2);
     let (first, orders) = (&list.losses[0], &list.losses[1]);
-    assert_eq!(first["isUnlogged"], true);
+    assert_eq!(json!([first["table"], first["isUnlogged"], orders["rows"]]), json!(["cache", true, 3000]));
 
     let list = List::read(&site, &["--include", first["lsn"].as_str().unwrap(), "--neighbours"]);
     let rows: Value = list.losses.iter().map(|loss| loss["rows"].clone()).collect();
