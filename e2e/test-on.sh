@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # test-on.sh local|embedded COMMAND... : as with-cluster.sh, for tests. They replace CRDs and close nodes, so they refuse an
-# external cluster. With `embedded`, kind skips them. Unlike the demo, they run on nodes that enforce NetworkPolicies.
+# external cluster. With `embedded`, kind skips them. Unlike the demo, they run on nodes that enforce NetworkPolicies,
+# and under the admission rules of cluster/rules.yaml.
 # Without a command, this only checks the kind of cluster.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/cluster/lib.sh"
@@ -10,6 +11,7 @@ case ${PGHERD_ENGINE:-},$(engine),$1 in
   *)
     [ $# -gt 1 ] || exit 0
     if is_embedded_up; then "$HERE/enforce.sh"; fi
+    "$CHECKOUT/e2e/with-cluster.sh" kubectl apply -f "$HERE/rules.yaml" >/dev/null
     exec "$CHECKOUT/e2e/with-cluster.sh" "${@:2}"
     ;;
 esac

@@ -12,6 +12,7 @@ use pgherd_e2e::{
     namespace::with_namespace,
     operators,
     postgres::psql,
+    rules::Rules,
     store,
     wait::{Look, until},
     writer::WriterPod,
@@ -56,6 +57,9 @@ async fn uninstall() -> Result<()> {
 
 async fn upgrade(client: &Client, earlier: &Path) -> Result<()> {
     println!("the earlier operator makes a cluster and a backup");
+    for namespace in [NAMESPACE, stuck_archives::NAMESPACE] {
+        Rules::Off.enforce(namespace).await?;
+    }
     cluster::install_operator_of(Some(earlier)).await?;
     store::forget(&format!("{NAMESPACE}/")).await?;
     store::provide_credentials(client, NAMESPACE).await?;

@@ -20,6 +20,7 @@ pub mod postgres;
 pub mod probes;
 pub mod regions;
 pub mod rough;
+pub mod rules;
 pub mod store;
 pub mod store_faults;
 pub mod toolbox;

@@ -1,10 +1,11 @@
-//! A namespace of a test's own, with the strictest pod security, and what is kept of it when the test fails.
+//! A namespace of a test's own, with the strictest pod security and the common admission rules, and what is kept of it when the test fails.
 
 use std::path::PathBuf;
 
 use crate::{
     Result, engine,
     kubectl::{apply, kubectl, root, run},
+    rules::{self, Rules},
     wait::{Look, until},
 };
 
@@ -19,7 +20,9 @@ pub async fn recreate(name: &str) -> Result<()> {
     remove(name).await?;
     let manifest = format!(
         "apiVersion: v1\nkind: Namespace\nmetadata:\n  name: {name}\n  labels:\n    \
-         pod-security.kubernetes.io/enforce: restricted\n    {MADE_BY}: demo\n"
+         pod-security.kubernetes.io/enforce: restricted\n    {MADE_BY}: demo\n    {}: {}\n",
+        rules::LABEL,
+        Rules::Common.label(),
     );
     apply(name, &manifest).await?;
     Ok(())

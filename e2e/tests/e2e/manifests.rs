@@ -1,6 +1,6 @@
 //! The manifests that tests apply, as a user writes them.
 
-use pgherd_e2e::{postgres::major, store};
+use pgherd_e2e::{postgres::major, rules::SETTINGS, store};
 
 /// A PostgresCluster with volumes of 1 GiB. `more` is the rest of its spec: lines of YAML, indented by two spaces.
 pub(crate) fn cluster(name: &str, instances: u32, more: &str) -> String {
@@ -9,6 +9,11 @@ pub(crate) fn cluster(name: &str, instances: u32, more: &str) -> String {
          instances: {instances}\n  storage: {{size: 1Gi}}\n{more}",
         version()
     )
+}
+
+/// The same, with the settings that [`Rules::All`](pgherd_e2e::rules::Rules::All) needs.
+pub(crate) fn cluster_with_settings(name: &str, instances: u32, more: &str) -> String {
+    cluster(name, instances, &format!("{SETTINGS}{more}"))
 }
 
 /// The line of a spec that says which PostgreSQL it is.

@@ -6,6 +6,7 @@ use pgherd_e2e::{
     cluster::Cluster,
     kubectl::{apply, kubectl},
     nodes,
+    rules::Rules,
     writer::WriterPod,
 };
 
@@ -20,7 +21,8 @@ use crate::{
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn in_mode_required_nothing_is_lost_when_the_primary_is_cut_off_deleted_or_killed() -> Result<()> {
     alone_in_namespace("e2e-required", async |client, namespace| {
-        apply(namespace, &manifests::cluster("c", 3, manifests::REQUIRED)).await?;
+        Rules::All.enforce(namespace).await?;
+        apply(namespace, &manifests::cluster_with_settings("c", 3, manifests::REQUIRED)).await?;
         let cluster = Cluster::new(client, namespace, "c");
         let status = cluster.wait_ready(3).await?;
         let primary = status.primary.clone().ok_or("no primary")?;

@@ -6,6 +6,7 @@ use pgherd_e2e::{
     cluster::{Cluster, PATIENCE},
     kubectl::{apply, kubectl},
     postgres::psql,
+    rules::{Rules, SETTINGS},
     toolbox::Toolbox,
     wait::{Look, until},
 };
@@ -22,7 +23,8 @@ const BY_HAND: &str = include_str!("by_hand.sh");
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn a_backup_is_restored_by_hand_by_its_object_and_from_the_bucket_alone() -> Result<()> {
     in_namespace("e2e-restore", async |client, namespace| {
-        apply(namespace, &manifests::cluster("c", 2, &manifests::backup_to_store())).await?;
+        Rules::All.enforce(namespace).await?;
+        apply(namespace, &manifests::cluster_with_settings("c", 2, &manifests::backup_to_store())).await?;
         let cluster = Cluster::new(client, namespace, "c");
         cluster.wait_ready(2).await?;
         let primary = cluster.primary().await?;
@@ -39,14 +41,14 @@ async fn a_backup_is_restored_by_hand_by_its_object_and_from_the_bucket_alone() 
         check_window(&cluster, &backup).await?;
 
         restore_by_hand(namespace, &backup, &expected).await?;
-        let more = manifests::recovery_from_object("by-hand");
+        let more = format!("{SETTINGS}{}", manifests::recovery_from_object("by-hand"));
         check_recovered(&Cluster::new(client, namespace, "from-object"), &more, &expected).await?;
         check_newest_commit(&cluster).await?;
         take_backup(client, namespace, "later", "c").await?;
         // The bucket is all that is left.
         kubectl(namespace, &["delete", "pgc/c", "pgb/by-hand", "pgb/later", "--timeout=120s"]).await?;
         recover_to_a_time(&Cluster::new(client, namespace, "to-a-time"), &between, &expected).await?;
-        let more = manifests::recovery_from_bucket("c");
+        let more = format!("{SETTINGS}{}", manifests::recovery_from_bucket("c"));
         check_recovered(&Cluster::new(client, namespace, "from-bucket"), &more, &expected).await
     })
     .await
@@ -58,7 +60,7 @@ async fn check_newest_commit(source: &Cluster) -> Result<()> {
     psql(namespace, &primary, "app", "CREATE TABLE newest AS SELECT 3 AS id").await?;
     let now = psql(namespace, &primary, "app", NOW).await?;
     let more = format!("{}      target: {{time: \"{now}\"}}\n", manifests::recovery_from_bucket(&source.name));
-    apply(namespace, &manifests::cluster("to-now", 1, &more)).await?;
+    apply(namespace, &manifests::cluster_with_settings("to-now", 1, &more)).await?;
     Cluster::new(&source.client, namespace, "to-now").wait_ready(1).await?;
     let found = psql(namespace, "to-now-0", "app", "TABLE newest").await?;
     claim(found == "3", || format!("the copy has {found:?} instead of the source's newest row"))?;
@@ -70,7 +72,11 @@ async fn check_newest_commit(source: &Cluster) -> Result<()> {
 async fn recover_to_a_time(cluster: &Cluster, time: &str, expected: &str) -> Result<()> {
     let (namespace, name) = (&cluster.namespace, &cluster.name);
     let to = |target: &str| {
-        manifests::cluster(name, 1, &format!("{}      target: {{{target}}}\n", manifests::recovery_from_bucket("c")))
+        manifests::cluster_with_settings(
+            name,
+            1,
+            &format!("{}      target: {{{target}}}\n", manifests::recovery_from_bucket("c")),
+        )
     };
     for (target, said) in [
         ("time: \"2020-01-01T00:00:00Z\"", "no backup is as old as the target"),

@@ -19,8 +19,16 @@ use crate::{checks::claim, in_namespace};
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn the_examples_without_backups_become_ready() -> Result<()> {
-    for name in ["smallest", "pooler", "change-capture", "code-forge", "shared-platform", "scripts", "existing-account"]
-    {
+    for name in [
+        "smallest",
+        "pooler",
+        "change-capture",
+        "code-forge",
+        "shared-platform",
+        "scripts",
+        "existing-account",
+        "with-policies",
+    ] {
         in_namespace(&format!("e2e-example-{name}"), async |client, namespace| {
             start(client, namespace, &read(name)?).await
         })

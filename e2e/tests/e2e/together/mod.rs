@@ -1,5 +1,6 @@
 //! Tests that run beside each other, each in its namespace: they wait most of the time.
 
+mod advice;
 mod azure;
 mod backup_restore;
 mod bad_input;
@@ -28,6 +29,7 @@ mod old_data;
 mod one_history;
 mod other_volumes;
 mod outside;
+mod platforms;
 mod plugin;
 mod pooler;
 mod replica_from_backup;

@@ -8,6 +8,7 @@ use pgherd_e2e::{
     cluster::{Cluster, PATIENCE},
     kubectl::{apply, kubectl},
     postgres::psql,
+    rules::Rules,
     store,
     wait::{Look, until},
 };
@@ -22,7 +23,8 @@ use crate::{
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn a_new_replica_comes_from_the_backup_and_with_a_hole_in_the_archive_from_an_instance() -> Result<()> {
     in_namespace("e2e-replica", async |client, namespace| {
-        apply(namespace, &manifests::cluster("c", 2, &manifests::backup_to_store())).await?;
+        Rules::All.enforce(namespace).await?;
+        apply(namespace, &manifests::cluster_with_settings("c", 2, &manifests::backup_to_store())).await?;
         let cluster = Cluster::new(client, namespace, "c");
         cluster.wait_ready(2).await?;
         let primary = cluster.primary().await?;
