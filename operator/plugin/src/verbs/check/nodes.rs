@@ -14,84 +14,88 @@ const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
 
 /// Returns the number of zones in which the instances can run.
 pub(super) fn judge(cluster: &Value, nodes: &[Value], report: &mut Report) -> usize {
-    let spec = &cluster["spec"];
-    let instances = usize::try_from(spec.number("instances").unwrap_or_default()).unwrap_or_default();
-    let usable: Vec<&Value> = nodes.iter().filter(|node| accepts(node, spec)).collect();
-    let count = |key: &str| {
-        usable.iter().filter_map(|node| node.at("metadata.labels")[key].as_str()).collect::<BTreeSet<_>>().len()
-    };
-    let mut add = |level, message: String, fix: &str| report.add(level, Topic::Nodes, &message, fix);
+    let usable: Vec<&Value> = nodes.iter().filter(|node| accepts(node, &cluster["spec"])).collect();
     if usable.is_empty() {
+        let message = format!("None of the {} nodes is ready and accepts the instances.", nodes.len());
         let fix = "Correct spec.nodeSelector, spec.affinity and spec.tolerations, or add nodes. An autoscaler may add them by itself.";
-        add(Level::Obstacle, format!("None of the {} nodes is ready and accepts the instances.", nodes.len()), fix);
+        report.add(Level::Obstacle, Topic::Nodes, &message, fix);
         return 0;
     }
-    let (apart, spread) = (spec.at("affinity.podAntiAffinity"), spec.items("topologySpreadConstraints"));
-    for key in apart
-        .items(REQUIRED)
-        .iter()
-        .filter(|term| selects_instances(term, cluster))
-        .map(|term| term.text("topologyKey"))
-    {
+    find_obstacles(cluster, &usable, report);
+    find_risks(&cluster["spec"], &usable, report);
+    let zones = count_values(&usable, ZONE);
+    let place = match zones {
+        0 => "which name no zone".to_owned(),
+        1 => "all in one zone".to_owned(),
+        zones => format!("in {zones} zones"),
+    };
+    report.add(Level::Fine, Topic::Nodes, &format!("The instances can run on {} node(s), {place}.", usable.len()), "");
+    zones
+}
+
+/// How many values of this label the nodes have.
+fn count_values(nodes: &[&Value], key: &str) -> usize {
+    nodes.iter().filter_map(|node| node.at("metadata.labels")[key].as_str()).collect::<BTreeSet<_>>().len()
+}
+
+/// A missing field counts as 1, which is Kubernetes' default for `minDomains`.
+fn read_count(object: &Value, field: &str) -> usize {
+    object.number(field).and_then(|number| usize::try_from(number).ok()).unwrap_or(1)
+}
+
+/// Required rules under which an instance would get no node.
+fn find_obstacles(cluster: &Value, usable: &[&Value], report: &mut Report) {
+    let instances = read_count(cluster, "spec.instances");
+    let apart = cluster.at("spec.affinity.podAntiAffinity").items(REQUIRED);
+    for term in apart.iter().filter(|term| selects_instances(term, cluster)) {
+        let key = term.text("topologyKey");
+        let values = count_values(usable, key);
         // A node without the label is in no domain, so it takes any number of instances.
-        if count(key) < instances && usable.iter().all(|node| node.at("metadata.labels")[key].is_string()) {
+        if values < instances && usable.iter().all(|node| node.at("metadata.labels")[key].is_string()) {
             let message = format!(
-                "The {instances} instances must differ in {key}, but the usable nodes have only {} value(s) of it.",
-                count(key)
+                "The {instances} instances must differ in {key}, but the usable nodes have only {values} value(s) of it."
             );
-            add(
-                Level::Obstacle,
-                message,
-                "Add nodes, lower spec.instances, or make the podAntiAffinity only preferred.",
-            );
+            let fix = "Add nodes, lower spec.instances, or make the podAntiAffinity only preferred.";
+            report.add(Level::Obstacle, Topic::Nodes, &message, fix);
         }
     }
+    let spread = cluster.items("spec.topologySpreadConstraints");
     for constraint in spread.iter().filter(|constraint| constraint["whenUnsatisfiable"] == "DoNotSchedule") {
-        let (key, number) = (constraint.text("topologyKey"), |field| {
-            usize::try_from(constraint.number(field).unwrap_or(1)).unwrap_or(1)
-        });
+        let key = constraint.text("topologyKey");
+        let values = count_values(usable, key);
         // With too few domains, each may have only maxSkew instances.
-        if count(key) < number("minDomains") && count(key) * number("maxSkew") < instances {
+        if values < read_count(constraint, "minDomains") && values * read_count(constraint, "maxSkew") < instances {
             let message = format!(
-                "The instances must be spread by {key}, but the usable nodes have only {} value(s) of it.",
-                count(key)
+                "The instances must be spread by {key}, but the usable nodes have only {values} value(s) of it."
             );
-            add(
-                Level::Obstacle,
-                message,
-                "Label or add nodes, or set whenUnsatisfiable: ScheduleAnyway in spec.topologySpreadConstraints.",
-            );
+            let fix = "Label or add nodes, or set whenUnsatisfiable: ScheduleAnyway in spec.topologySpreadConstraints.";
+            report.add(Level::Obstacle, Topic::Nodes, &message, fix);
         }
     }
+}
+
+/// Ways in which one lost node or zone could take several instances.
+fn find_risks(spec: &Value, usable: &[&Value], report: &mut Report) {
+    let (instances, zones) = (read_count(spec, "instances"), count_values(usable, ZONE));
+    let apart = spec.at("affinity.podAntiAffinity");
     let preferred = apart.items(PREFERRED).iter().map(|term| &term["podAffinityTerm"]);
-    let keys: Vec<&str> =
-        apart.items(REQUIRED).iter().chain(preferred).chain(spread).map(|rule| rule.text("topologyKey")).collect();
+    let rules = apart.items(REQUIRED).iter().chain(preferred).chain(spec.items("topologySpreadConstraints"));
+    let keys: Vec<&str> = rules.map(|rule| rule.text("topologyKey")).collect();
+    let mut warn = |message: &str, fix: &str| report.add(Level::Warning, Topic::Nodes, message, fix);
     if usable.len() < instances {
         let message = format!(
             "{instances} instances would share {} node(s), so one lost node can take several of them.",
             usable.len()
         );
-        add(Level::Warning, message, "Add nodes, or lower spec.instances.");
+        warn(&message, "Add nodes, or lower spec.instances.");
     } else if instances > 1 && !spec["affinity"].is_null() && keys.is_empty() {
-        let message =
-            "spec.affinity replaces the preference for different nodes, so the instances may share one.".to_owned();
-        add(Level::Warning, message, "Add a podAntiAffinity to spec.affinity.");
+        let message = "spec.affinity replaces the preference for different nodes, so the instances may share one.";
+        warn(message, "Add a podAntiAffinity to spec.affinity.");
     }
-    if instances > 1 && count(ZONE) > 1 && !keys.contains(&ZONE) {
-        let message = format!("The nodes are in {} zones, but nothing spreads the instances over them.", count(ZONE));
-        add(
-            Level::Warning,
-            message,
-            &format!("Add an entry with topologyKey: {ZONE} to spec.topologySpreadConstraints."),
-        );
+    if instances > 1 && zones > 1 && !keys.contains(&ZONE) {
+        let message = format!("The nodes are in {zones} zones, but nothing spreads the instances over them.");
+        warn(&message, &format!("Add an entry with topologyKey: {ZONE} to spec.topologySpreadConstraints."));
     }
-    let zones = match count(ZONE) {
-        0 => "which name no zone".to_owned(),
-        1 => "all in one zone".to_owned(),
-        zones => format!("in {zones} zones"),
-    };
-    add(Level::Fine, format!("The instances can run on {} node(s), {zones}.", usable.len()), "");
-    count(ZONE)
 }
 
 /// Whether an anti-affinity term is about the cluster's own instances.
