@@ -1,6 +1,5 @@
 //! `kubectl pgherd` as a script uses it: every verb on one cluster, with Kubernetes' roles `view` and `edit`.
 
-mod advice;
 mod away;
 pub(super) mod call;
 mod look;

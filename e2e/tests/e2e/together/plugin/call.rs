@@ -37,7 +37,7 @@ impl Plugin {
     }
 
     /// Waits until `explain` begins with this word, and returns the first command of its advice as a line for [`Self::expect`].
-    pub(super) async fn read_advice(&self, cluster: &str, word: &str) -> Result<String> {
+    pub(crate) async fn read_advice(&self, cluster: &str, word: &str) -> Result<String> {
         let text = until(&format!("explain to begin with {word}"), PATIENCE, async || {
             let output = self.start(&format!("explain {cluster}"))?.child.wait_with_output().await?;
             let text = String::from_utf8(output.stdout)?;

@@ -8,7 +8,7 @@ use pgherd_e2e::{
 };
 use serde_json::json;
 
-use super::call::Plugin;
+use super::plugin::call::Plugin;
 use crate::{
     checks::{claim, wait_answer},
     in_namespace, manifests,
@@ -40,7 +40,7 @@ async fn old_data_behind_a_gap_in_the_archive_is_restored_with_every_row() -> Re
 
         let line = edit.read_advice("c", "FailoverBlocked").await?;
         claim(line == "restore c --to latest", || line.clone())?;
-        edit.expect(&format!("{line} --into copy"), 0, "copy").await?;
+        edit.expect(&format!("{line} --into copy --yes"), 0, "copy").await?;
         wait_answer(&Cluster::new(client, namespace, "copy"), COUNT, "100").await
     })
     .await
