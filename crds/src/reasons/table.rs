@@ -343,7 +343,7 @@ reasons! {
     MirrorPending => Notice, "the second object store has no backup yet", "wait for the next run of its Job: `kubectl get jobs -w`", "mirror.md";
     NoSuchBucket | StoreConfig | StoreTls | BackupMissing => NeedsYou, "the object store's settings are wrong",
         "correct `spec.backup.objectStore`: `kubectl edit pgc CLUSTER`";
-    ArchiveRefused | ForeignArchive => NeedsYou, "another cluster archives its WAL under the same prefix",
+    ArchiveRefused | ForeignArchive => NeedsYou, "another cluster archives its WAL under the same prefix, or the archive has another history",
         "set another `spec.backup.objectStore.prefix`", "recover.md#give-the-new-cluster-its-own-prefix";
     WaitingForBackup | NoPrimary | NoSource | SourceBehind | Retrying | Evicted | LocalBackupNotBegun | LocalBackupLost | RunLeftOut | BackupRunning
         | DeletingData => Lengthy, "a backup is waiting, running or being deleted", "wait, and watch it: `kubectl get pgb -w`";

@@ -27,8 +27,8 @@ pub struct LostBranch {
     /// Set if it belongs to a major upgrade that was rolled back. That database has an archive of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system_id: Option<String>,
-    /// Set if a primary with other data has gone on with the same timeline. The store got the branch's last file at this time, so later
-    /// backups of that timeline hold the other data.
+    /// Set if a primary with other data has gone on with the same timeline. Backups of that timeline that began after this time hold
+    /// the other data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shared_after: Option<Timestamp>,
     /// When it was found, in whole seconds.
