@@ -81,7 +81,7 @@ async fn rebuild_silent(cluster: &Cluster, pod: &str) -> Result<()> {
     let (namespace, volume) = (&cluster.namespace, format!("pvc/data-{pod}"));
     let read_uid = async || kubectl(namespace, &["get", &volume, "-o", "jsonpath={.metadata.uid}"]).await;
     let before = read_uid().await?;
-    kubectl(namespace, &["set", "image", &format!("pod/{pod}"), "postgres=INVALID"]).await?;
+    kubectl(namespace, &["set", "image", &format!("pod/{pod}"), "postgres=localhost/INVALID:1"]).await?;
     cluster.wait_condition("Stalled", "True").await?;
     for (value, phase, words) in [
         (pod.to_owned(), "Refused", "does not answer"),
