@@ -52,7 +52,7 @@ async fn the_settings_for_claims_and_budgets_reach_a_running_cluster_without_a_r
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn a_test_restore_leaves_no_data_on_a_volume_that_is_kept() -> Result<()> {
-    in_namespace("e2e-kept-volumes", async |client, namespace| {
+    in_namespace("e2e-kept-scratch", async |client, namespace| {
         let class = json!({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": namespace},
             "provisioner": "rancher.io/local-path", "volumeBindingMode": "WaitForFirstConsumer", "reclaimPolicy": "Retain"});
         apply(namespace, &class.to_string()).await?;
