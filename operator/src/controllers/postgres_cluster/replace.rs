@@ -38,7 +38,7 @@ pub struct ReplaceMemory {
     /// When, by UID.
     asked: BTreeMap<String, u64>,
     /// The instances that got a new pod for their memory or their volume, and that have not worked since. Another new pod would not help.
-    emptied: BTreeSet<String>,
+    replaced: BTreeSet<String>,
 }
 
 /// Deletes such pods, as they were seen: one of which the kubelet says anything more in the meantime stays. Returns how many.
@@ -53,26 +53,24 @@ pub(super) async fn replace_pods(
     let Some(revision) = observed.template.revision.as_deref() else { return 0 };
     let holder = observed.register().and_then(|register| register.holder.as_ref());
     memory.asked.retain(|_, at_ms| now.monotonic_ms.saturating_sub(*at_ms) < RETRY_MS);
-    memory.emptied.retain(|name| !observed.pod(name).is_some_and(works));
+    memory.replaced.retain(|name| !observed.pod(name).is_some_and(works));
     let mut writes = 0;
     for pod in context.stores.pods.of_cluster(&cluster.namespace, &cluster.name) {
         let (name, uid) = (pod.name_any(), pod.uid().unwrap_or_default());
         let holds = holder.is_some_and(|holder| holder.pod_uid == uid);
-        let seen = observed.pod(&name).filter(|seen| seen.uid == uid && !memory.emptied.contains(&name));
+        let seen = observed.pod(&name).filter(|seen| seen.uid == uid && !memory.replaced.contains(&name));
         let is_full =
             seen.is_some_and(|seen| needs_empty_memory(cluster, observed, seen, silences.unreachable_ms(&name)));
         let unwritable = seen.and_then(|seen| find_unwritable(cluster, observed, seen));
-        let note = match find_stillborn(&cluster.name, &pod, revision).filter(|_| !holds) {
-            Some(why) => {
+        let note = match (find_stillborn(&cluster.name, &pod, revision).filter(|_| !holds), unwritable) {
+            (Some(why), _) => {
                 format!("{name} never ran and is created again from the present template; it could not run: {why}")
             }
-            None if is_full => {
+            _ if is_full => {
                 format!("{name} runs out of memory at each start and is created again, with an empty /dev/shm")
             }
-            None => match unwritable {
-                Some(fault) => format!("{name} is created again to get a new mount, because {fault}"),
-                None => continue,
-            },
+            (None, Some(fault)) => format!("{name} is created again to get a new mount, because {fault}"),
+            (None, None) => continue,
         };
         if memory.asked.contains_key(&uid) {
             continue;
@@ -88,7 +86,7 @@ pub(super) async fn replace_pods(
         writes += 1;
         match api.delete(&name, &DeleteParams { preconditions, ..DeleteParams::default() }).await {
             Ok(_) => {
-                memory.emptied.extend((is_full || unwritable.is_some()).then_some(name));
+                memory.replaced.extend((is_full || unwritable.is_some()).then_some(name));
                 context.recorder.publish(&cluster.reference, EventType::Normal, "PodReplaced", "Apply", &note).await;
             }
             Err(error) => {
