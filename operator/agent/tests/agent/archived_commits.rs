@@ -11,7 +11,6 @@ use crate::{
     origins::write_and_archive,
     support::{
         Cluster, Instance,
-        archive::CLIENT,
         minio::{self, Minio},
         rough::{SAVEPOINTS, begin_batch},
         takeover::{bring_up, claim, first_register, wait_for, wait_report, wait_seal, wait_write, wake, written},
@@ -24,9 +23,7 @@ const INSERT: &str = "INSERT INTO public.rows SELECT generate_series(1, 20000)";
 /// A primary and its replica, for which commits do not wait.
 async fn start_pair() -> (Cluster, Minio, Instance, Instance) {
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
-    let minio = Minio::start(cluster.root.path()).await;
-    cluster.stand_in(CLIENT);
-    cluster.config.store = Some(minio.config.clone());
+    let minio = cluster.archive_to_minio().await;
     cluster.config.initdb.wal_segment_size = Some(1);
     let mut all = bring_up(&cluster, 2).await;
     let (replica, primary) = (all.pop().unwrap(), all.pop().unwrap());

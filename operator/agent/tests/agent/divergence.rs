@@ -4,9 +4,7 @@
 use std::time::Duration;
 
 use crate::support::{
-    Cluster, Instance,
-    archive::CLIENT,
-    minio::{self, Minio},
+    Cluster, Instance, minio,
     programs::ran_with_rewind,
     ran_as_postgres,
     takeover::{
@@ -41,10 +39,8 @@ async fn the_divergent_tail_is_kept_in_the_store_and_still_shown_after_a_restart
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
-    let minio = Minio::start(cluster.root.path()).await;
     // pg_rewind gets from it what the archive has yet to get.
-    cluster.stand_in(CLIENT);
-    cluster.config.store = Some(minio.config.clone());
+    let minio = cluster.archive_to_minio().await;
     let mut all = bring_up(&cluster, 2).await;
     let (second, first) = (all.pop().unwrap(), all.pop().unwrap());
     let former = first.agent.board.status().member.unwrap();

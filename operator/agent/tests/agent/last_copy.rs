@@ -20,10 +20,7 @@ use pgherd_core::{
 };
 
 use crate::support::{
-    Cluster, Instance,
-    archive::CLIENT,
-    minio::{self, Minio},
-    ran_as_postgres,
+    Cluster, Instance, minio, ran_as_postgres,
     takeover::{
         bring_up, claim, first_register, has_aside, session, streams, wait_for, wait_report, wait_seal, wait_write,
         wake, written,
@@ -117,9 +114,7 @@ async fn a_data_directory_goes_once_a_repaired_store_has_its_commits() {
         return;
     }
     let mut cluster = build_cluster();
-    let mut minio = Minio::start(cluster.root.path()).await;
-    cluster.stand_in(CLIENT);
-    cluster.config.store = Some(minio.config.clone());
+    let mut minio = cluster.archive_to_minio().await;
     let [first, second] = bring_up_pair(&cluster).await;
     outrun(&first, &second).await;
     let end = written(&first).await;
@@ -206,9 +201,7 @@ async fn a_promotion_skips_a_timeline_that_only_the_register_knows_so_that_its_c
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
-    let mut minio = Minio::start(cluster.root.path()).await;
-    cluster.stand_in(CLIENT);
-    cluster.config.store = Some(minio.config.clone());
+    let mut minio = cluster.archive_to_minio().await;
     let [first, second] = bring_up_pair(&cluster).await;
     minio.stop();
     first.terminate().await;

@@ -25,7 +25,6 @@ use crate::{
     restores::back_up,
     support::{
         Cluster, Instance,
-        archive::CLIENT,
         electing::wait_primary,
         minio::{self, Minio},
         takeover::{PATIENCE, bring_up, first_register, holder, session, wait_for, wait_write, written},
@@ -43,9 +42,7 @@ fn prepare() -> Cluster {
 
 async fn prepare_with_store() -> (Cluster, Minio) {
     let mut cluster = prepare();
-    let minio = Minio::start(cluster.root.path()).await;
-    cluster.stand_in(CLIENT);
-    cluster.config.store = Some(minio.config.clone());
+    let minio = cluster.archive_to_minio().await;
     (cluster, minio)
 }
 

@@ -8,8 +8,6 @@ use pgherd_core::cluster::register::Term;
 
 use crate::support::{
     Cluster,
-    archive::CLIENT,
-    minio::Minio,
     programs::ran_with_rewind,
     takeover::{bring_up, claim, first_register, session, streams, wait_for, wait_write, wake, written},
 };
@@ -32,9 +30,7 @@ async fn a_rewind_takes_from_the_archive_what_its_target_has_removed() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
-    let minio = Minio::start(cluster.root.path()).await;
-    cluster.stand_in(CLIENT);
-    cluster.config.store = Some(minio.config.clone());
+    let _minio = cluster.archive_to_minio().await;
     let mut all = bring_up(&cluster, 2).await;
     let (second, first) = (all.pop().unwrap(), all.pop().unwrap());
     wait_write(&first, "CREATE TABLE public.t (id int)").await;

@@ -14,7 +14,6 @@ use pgherd_core::{
 
 use crate::support::{
     Cluster, Instance,
-    archive::CLIENT,
     minio::{self, Minio},
     programs::ran_with_rewind,
     takeover::{
@@ -38,9 +37,7 @@ async fn lose_the_store() -> Scene {
     for (name, value) in [("min_wal_size", "32MB"), ("max_wal_size", "32MB"), ("wal_keep_size", "0")] {
         cluster.config.parameters.insert(name.into(), value.into());
     }
-    let mut minio = Minio::start(cluster.root.path()).await;
-    cluster.stand_in(CLIENT);
-    cluster.config.store = Some(minio.config.clone());
+    let mut minio = cluster.archive_to_minio().await;
     let mut all = bring_up(&cluster, 2).await;
     let (second, first) = (all.pop().unwrap(), all.pop().unwrap());
     wait_write(&first, "CREATE TABLE public.t (id int)").await;

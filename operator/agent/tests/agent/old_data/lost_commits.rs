@@ -32,7 +32,7 @@ use crate::{
         Cluster, Instance,
         archive::CLIENT,
         electing::wait_primary,
-        minio::{self, Minio},
+        minio,
         takeover::{bring_up, claim, first_register, session, streams, wait_for, wait_write},
     },
 };
@@ -170,9 +170,7 @@ async fn a_tail_that_a_restore_has_discarded_is_not_reported_when_only_the_store
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
-    let minio = Minio::start(cluster.root.path()).await;
-    cluster.stand_in(CLIENT);
-    cluster.config.store = Some(minio.config.clone());
+    let minio = cluster.archive_to_minio().await;
     let mut all = bring_up(&cluster, 2).await;
     let (second, first) = (all.pop().unwrap(), all.pop().unwrap());
     seal(&second.agent, Term(2)).await.unwrap();

@@ -246,6 +246,14 @@ impl Cluster {
         self.config.store = Some(unserved_store());
     }
 
+    /// Starts a MinIO, to which the instances archive for as long as the returned value lives.
+    pub async fn archive_to_minio(&mut self) -> minio::Minio {
+        let minio = minio::Minio::start(self.root.path()).await;
+        self.stand_in(archive::CLIENT);
+        self.config.store = Some(minio.config.clone());
+        minio
+    }
+
     /// Starts an agent for a pod; `uid` tells a new pod of an old name apart.
     pub fn start(&self, pod: &str, uid: &str) -> Instance {
         self.start_with(pod, uid, Fencer::none())
