@@ -75,6 +75,13 @@ fn decide_shared_after(archived_at: Option<Timestamp>, started_at: Option<Timest
     archived_at.and_then(|at| at.checked_add(SignedDuration::from_secs(1)).ok()).max(started_at)
 }
 
+/// A rival is noted only once, although its range changes. It grows while the rival still archives, and its beginning is estimated from
+/// the segments that wait on this volume, which can be others after a crash.
+fn is_about_rival(note: &LostBranch, rival: Branch) -> bool {
+    let overlaps = note.from_lsn <= rival.to && rival.from <= note.to_lsn;
+    note.shared_after.is_some() && note.system_id.is_none() && note.timeline == rival.timeline && overlaps
+}
+
 impl Review<'_> {
     /// Notes the branches that are new, carries out a user's `dismissal`, and returns the lost commits that are kept.
     pub(super) async fn run(
@@ -85,11 +92,8 @@ impl Review<'_> {
     ) -> Result<Vec<LostBranch>, ReviewError> {
         let (store, location) = (self.store, self.location);
         let mut notes = list_notes(store, location).await?;
-        // A rival that still archives grows all the time, and is noted only once.
         if let Some(Rival { branch, archived_at }) = rival
-            && !notes
-                .iter()
-                .any(|note| note.shared_after.is_some() && note.covers(branch.timeline, branch.from, branch.from))
+            && !notes.iter().any(|note| is_about_rival(note, branch))
         {
             // No election has known of this WAL, so only its content counts.
             let shared_after = Some(decide_shared_after(archived_at, self.started_at).unwrap_or_else(wall_time));

@@ -137,7 +137,8 @@ async fn old_data_that_goes_on_with_its_timeline_never_reaches_the_archive() {
     for uid in ["second", "third", ""] {
         let archive = look(&primary, uid).await;
         assert_eq!(list_wal().await, archived, "before the pod {uid:?}");
-        assert_eq!((list_lost(&archive), archive.refused, archive.window), (vec![1], true, None));
+        let said = format!("before the pod {uid:?}: {:?}", archive.look);
+        assert_eq!((list_lost(&archive), archive.refused, archive.window), (vec![1], true, None), "{said}");
         match uid {
             "second" => {
                 back_up(&primary).await;
