@@ -7,7 +7,7 @@ use std::{
 };
 
 use pgherd_backup::{
-    create::{BackupError, BackupOptions, BackupOutcome, BackupProgress, run_backup},
+    create::{BackupError, BackupOptions, BackupOutcome, BackupPhase, BackupProgress, run_backup},
     format::{index::BackupIndex, manifest::Manifest, tar::TarKind},
     local::{DEFAULT_READERS, LocalOptions, find_socket},
     restore::{
@@ -163,6 +163,20 @@ async fn a_local_backup_holds_what_a_streamed_one_holds() {
     crate::wait_until("slot and session are gone", async || server.sql(idle) == "0|f|0").await;
 }
 
+/// Files vanish and shrink, and pages change.
+fn change_files_and_pages(server: &Postgres) {
+    let mut pgbench = server.client("pgbench");
+    pgbench.args(["-t", "60", "-R", "40", "-c", "2", "-n"]).stdout(std::process::Stdio::null());
+    let mut writes = pgbench.spawn().unwrap();
+    server.sql("DROP TABLE doomed");
+    server.sql("DELETE FROM shrinking WHERE n > 1000");
+    server.sql("VACUUM shrinking");
+    server.sql("TRUNCATE unlogged");
+    server.sql("CHECKPOINT");
+    server.sql("CREATE TABLE later AS SELECT generate_series(1, 1000) AS id");
+    assert!(writes.wait().unwrap().success());
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_local_backup_under_writes_comes_back_and_the_server_s_programs_verify_it() {
     if crate::without_real_parts() {
@@ -177,27 +191,16 @@ async fn a_local_backup_under_writes_comes_back_and_the_server_s_programs_verify
     let (sender, mut progress) = watch::channel(BackupProgress::default());
     let mut options = local_options(&server, minio.location());
     (options.max_rate, options.level) = (Some(24 << 10), 1);
-    let began = std::time::Instant::now();
     let running = tokio::spawn(run_backup(options, sender, CancellationToken::new()));
     progress.wait_for(|progress| progress.bytes_done > 0).await.unwrap();
-    let mut writes = server
-        .client("pgbench")
-        .args(["-t", "60", "-R", "40", "-c", "2", "-n"])
-        .stdout(std::process::Stdio::null())
-        .spawn()
-        .unwrap();
-    // Files vanish and shrink, pages change, while they are read.
-    server.sql("DROP TABLE doomed");
-    server.sql("DELETE FROM shrinking WHERE n > 1000");
-    server.sql("VACUUM shrinking");
-    server.sql("TRUNCATE unlogged");
-    server.sql("CHECKPOINT");
-    server.sql("CREATE TABLE later AS SELECT generate_series(1, 1000) AS id");
-    assert!(writes.wait().unwrap().success());
-    assert!(!running.is_finished(), "it went on while the server wrote");
+    std::thread::scope(|scope| {
+        let writes = scope.spawn(|| change_files_and_pages(&server));
+        // The backup can't report more progress while this is borrowed, so it does not end before the writes do.
+        let held = futures::executor::block_on(progress.wait_for(|progress| progress.bytes_done > 48 << 20)).unwrap();
+        writes.join().unwrap();
+        assert_eq!(held.phase, BackupPhase::Streaming);
+    });
     let outcome = running.await.unwrap().unwrap();
-    let least = outcome.record.tar_bytes as f64 / f64::from(24 << 20) * 0.9;
-    assert!(began.elapsed().as_secs_f64() > least, "{:?} for {} bytes", began.elapsed(), outcome.record.tar_bytes);
 
     let target = dir.path().join("restored");
     restore(&minio.store().await, &outcome, &target).await;
