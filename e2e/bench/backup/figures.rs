@@ -70,6 +70,8 @@ impl Machine {
 pub(crate) struct SetFigures {
     pub(crate) set: &'static str,
     pub(crate) link: &'static str,
+    /// None where the link has no fixed rate.
+    pub(crate) link_bytes_per_second: Option<f64>,
     /// Of the data directory without WAL; MB/s are of these.
     pub(crate) bytes: u64,
     pub(crate) files: u64,
@@ -206,7 +208,15 @@ mod tests {
     #[test]
     fn only_pairs_that_were_both_measured_get_a_ratio() {
         let rows = vec![row("pgherd", &[10.0]), row("barman", &[40.0]), row("pgbackrest", &[9.0, 11.0, 20.0])];
-        let mut set = SetFigures { set: "tables", link: "", bytes: 0, files: 0, rows, ratios: Vec::new() };
+        let mut set = SetFigures {
+            set: "tables",
+            link: "",
+            link_bytes_per_second: None,
+            bytes: 0,
+            files: 0,
+            rows,
+            ratios: Vec::new(),
+        };
         set.compute_ratios();
         let ratios: Vec<_> = set.ratios.iter().map(|ratio| (ratio.what, ratio.against, ratio.ratio)).collect();
         assert_eq!(ratios, [("backup", "pgbackrest", 10.0 / 11.0)]);

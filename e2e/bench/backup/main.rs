@@ -173,7 +173,8 @@ async fn measure_set(place: &Place, args: &RunArgs, set: Set, here: &[&Peer], fi
     let is_tried = |link: &&Link| **link != Link::Gigabit || matches!(set, Set::Tables | Set::Shop);
     for link in args.links.iter().filter(is_tried).filter(|_| args.parts.contains(&Part::Backup)) {
         let (set, rows, ratios) = (set.name(), Vec::new(), Vec::new());
-        figures.sets.push(SetFigures { set, link: link.name(), bytes, files, rows, ratios });
+        let link_bytes_per_second = (*link == Link::Gigabit).then_some(1e9 / 8.0);
+        figures.sets.push(SetFigures { set, link: link.name(), link_bytes_per_second, bytes, files, rows, ratios });
         link.apply(place).await?;
         let served: Vec<&Peer> = here.iter().copied().filter(|peer| link.serves(peer)).collect();
         take_turns(place, args, &server, &served, figures).await?;

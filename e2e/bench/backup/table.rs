@@ -1,5 +1,7 @@
 //! The figures as tables for people, in Markdown.
 
+use std::num::NonZero;
+
 use crate::{
     archiving::Rate,
     figures::{Figures, Row, SetFigures},
@@ -76,10 +78,30 @@ fn render_set(set: &SetFigures) -> Vec<String> {
     ];
     lines.extend(set.rows.iter().map(|row| render_row(row, set.bytes)));
     lines.push(String::new());
+    lines.extend(set.rows.iter().flat_map(|row| render_limits(row, set)));
     lines.extend(set.ratios.iter().map(|ratio| {
         format!("The {} of {} takes {:.2} of the time of {}.", ratio.what, ratio.name, ratio.ratio, ratio.against)
     }));
     lines
+}
+
+/// No run can be faster than its processor time on all cores, or than its bytes on the link.
+fn render_limits(row: &Row, set: &SetFigures) -> Vec<String> {
+    let summary = row.summarise();
+    let cores = std::thread::available_parallelism().map_or(1, NonZero::get) as f64;
+    let render = |what: &str, cost: Option<Cost>, more_seconds: f64| {
+        let cost = cost?;
+        let computing = (cost.client_cpu_seconds + cost.postgres_cpu_seconds + cost.store_cpu_seconds) / cores;
+        let sending =
+            set.link_bytes_per_second.map_or(0.0, |rate| cost.wire_bytes.max(summary.stored_bytes) as f64 / rate);
+        let (limit, name) = (computing.max(sending), row.name);
+        Some(format!(
+            "The {what} of {name} takes {:.2} times its limit ({computing:.1} s on the processors, {sending:.1} s on the link).",
+            (cost.seconds + more_seconds) / limit
+        ))
+    };
+    let restore = render("restore", summary.restore, summary.sync_seconds.unwrap_or(0.0));
+    render("backup", summary.backup, 0.0).into_iter().chain(restore).collect()
 }
 
 fn render_row(row: &Row, bytes: u64) -> String {
@@ -132,9 +154,17 @@ mod tests {
         let restored =
             Run { restore: Some(cost), sync_seconds: Some(1.0), verified: Some("all".into()), ..Run::default() };
         let row = Row { name: "x", runs: vec![run, restored] };
-        let set =
-            SetFigures { set: "tables", link: "", bytes: 60_000_000, files: 3, rows: vec![row], ratios: Vec::new() };
+        let set = SetFigures {
+            set: "tables",
+            link: "",
+            link_bytes_per_second: Some(1e6),
+            bytes: 60_000_000,
+            files: 3,
+            rows: vec![row],
+            ratios: Vec::new(),
+        };
         let lines = render_set(&set);
+        assert!(lines[5].starts_with("The backup of x takes 0.40 times its limit"), "{}", lines[5]);
         let cells = |line: &String| line.matches('|').count();
         assert_eq!([cells(&lines[1]), cells(&lines[2]), cells(&lines[3])], [15, 15, 15]);
         assert_eq!(

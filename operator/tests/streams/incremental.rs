@@ -14,7 +14,10 @@ use jiff::{SignedDuration, Timestamp};
 use pgherd_backup::{
     create::{BackupKind, BackupOptions, BackupOutcome, BackupProgress, IncrementalOptions, run_backup},
     prune::{PruneOptions, PruneOutcome, PrunePlan, apply_prune, plan_prune},
-    restore::{RestoreError, RestoreOutcome, RestoreProgress, RestoreSettings, restore_backup_with, verify_backup},
+    restore::{
+        LastStep, RestoreError, RestoreOutcome, RestoreProgress, RestoreSettings, restore_backup_until,
+        restore_backup_with, verify_backup,
+    },
     store::ObjectStore,
 };
 use pgherd_core::backup::{
@@ -28,7 +31,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     fake_server::{Content, FakeServer, Incrementals, SYSTEM_ID},
-    interrupted::{NEVER, count_data, restore_until},
+    interrupted::{Interruption, NEVER, count_data, restore_until},
     postgres::workspace,
     process::connect,
     proxy::Proxy,
@@ -179,6 +182,28 @@ async fn an_interrupted_chain_keeps_its_whole_members_but_none_that_has_lost_a_f
         assert!(!restore_until(&location, &target, Some(fixture.program(COMBINES)), NEVER).await);
         assert_eq!(asked.load(Ordering::SeqCst) >= full.record.archives[0].segments[0], loses_a_file);
         assert!(target.join("global/pg_control").exists() && !scratch.exists());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interrupted_restore_is_named_to_the_restore_of_a_backup_of_the_other_kind() {
+    if crate::without_real_parts() {
+        return;
+    }
+    let fixture = Fixture::start(Incrementals::Made).await;
+    let ids = fixture.chain(2).await;
+    let settings = RestoreSettings { combine: Some(fixture.program(COMBINES)), continues: true, ..Default::default() };
+    for (begun, other) in [(&ids[0], &ids[1]), (&ids[1], &ids[0])] {
+        let target = fixture.dir.path().join(begun);
+        let restore = async |id: &str, last_step: Option<&dyn LastStep>| {
+            let (progress, cancel) = (watch::Sender::new(RestoreProgress::default()), CancellationToken::new());
+            restore_backup_until(&fixture.store, &fixture.at(id), &target, (&settings, last_step), progress, cancel)
+                .await
+        };
+        restore(begun, Some(&Interruption)).await.unwrap_err();
+        let refusal = restore(other, None).await.unwrap_err().to_string();
+        assert!(refusal.contains(&format!("give --backup-id {begun}")), "{refusal}");
+        restore(begun, None).await.unwrap();
     }
 }
 

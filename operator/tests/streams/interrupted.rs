@@ -15,7 +15,10 @@ use std::{
 
 use pgherd_backup::{
     create::{BackupOptions, BackupProgress, run_backup},
-    restore::{INCOMPLETE_MARKER, JOURNAL_NAME, RestoreError, RestoreProgress, RestoreSettings, restore_backup_with},
+    restore::{
+        INCOMPLETE_MARKER, JOURNAL_NAME, LastStep, RestoreError, RestoreProgress, RestoreSettings, is_restored,
+        restore_backup_until, restore_backup_with,
+    },
     store::ObjectStore,
 };
 use pgherd_core::backup::{
@@ -209,6 +212,44 @@ async fn the_command_continues_after_sigkill_and_refuses_the_folder_for_another_
     assert_eq!(Ended::from(command(direct).output().unwrap()).result()["id"], stage.record.id);
     let again = stage.take_asked();
     assert!(again <= 25, "{again}% were fetched again");
+    stage.assert_same(&target);
+}
+
+/// It ends a restore just before that is complete.
+pub(crate) struct Interruption;
+
+#[async_trait::async_trait]
+impl LastStep for Interruption {
+    async fn take(&self, _data: &Path) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
+        Err("interrupted".into())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_that_ends_in_its_last_step_is_continued_and_no_change_hides_behind_a_touched_journal() {
+    if crate::without_real_parts() {
+        return;
+    }
+    let stage = Stage::with_noise(22, false).await;
+    let (target, store) = (stage.dir.path().join("pgdata"), ObjectStore::connect(&stage.location.cluster.store).await);
+    let settings = RestoreSettings { continues: true, ..RestoreSettings::default() };
+    let interrupt = async || {
+        let (progress, cancel) = (watch::Sender::new(RestoreProgress::default()), CancellationToken::new());
+        let how = (&settings, Some(&Interruption as &dyn LastStep));
+        let outcome =
+            restore_backup_until(store.as_ref().unwrap(), &stage.location, &target, how, progress, cancel).await;
+        assert!(matches!(outcome, Err(RestoreError::LastStep(_))) && !is_restored(&target), "{outcome:?}");
+    };
+    interrupt().await;
+    // This attempt flushes all frames, so the next one could trust them.
+    interrupt().await;
+    let largest = list_tree(&target).into_iter().max_by_key(|path| fs::metadata(path).unwrap().len()).unwrap();
+    File::options().write(true).open(largest).unwrap().write_all_at(b"somebody's change", 0).unwrap();
+    let later = SystemTime::now() + std::time::Duration::from_secs(60);
+    File::options().write(true).open(target.join(JOURNAL_NAME)).unwrap().set_modified(later).unwrap();
+    stage.take_asked();
+    assert!(!restore_until(&stage.location, &target, None, NEVER).await);
+    assert!(stage.take_asked() <= 25);
     stage.assert_same(&target);
 }
 

@@ -86,6 +86,7 @@ mod released;
 mod retention;
 mod second_recoveries;
 mod server;
+mod slots;
 mod stores;
 mod tablespaces;
 mod virtual_hosted;

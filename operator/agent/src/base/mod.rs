@@ -1,5 +1,6 @@
 //! What all other folders build on: who this instance is, where its files are, its clock, and the status that it shows.
 
+pub(crate) mod allocator;
 pub mod causes;
 pub mod clock;
 pub mod end_signals;

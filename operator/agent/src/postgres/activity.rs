@@ -93,7 +93,7 @@ fn find_field<'a>(text: &'a str, name: &str) -> Option<&'a str> {
 }
 
 /// Measures the [`Activity`] of one start of the server.
-pub(super) struct ActivityMeter {
+pub(crate) struct ActivityMeter {
     pgdata: PathBuf,
     segment_bytes: Option<u64>,
     looked_at: Option<Instant>,
@@ -102,12 +102,12 @@ pub(super) struct ActivityMeter {
 }
 
 impl ActivityMeter {
-    pub(super) fn new(pgdata: &Path) -> Self {
+    pub(crate) fn new(pgdata: &Path) -> Self {
         let (segment_bytes, pgdata) = (observe_segment_bytes(pgdata), pgdata.to_owned());
         Self { pgdata, segment_bytes, looked_at: None, counters: BTreeMap::new(), activity: Activity::default() }
     }
 
-    pub(super) fn observe(&mut self) -> Activity {
+    pub(crate) fn observe(&mut self) -> Activity {
         if self.looked_at.is_none_or(|at| at.elapsed() >= LOOK_EVERY) {
             self.looked_at = Some(Instant::now());
             let before = std::mem::take(&mut self.counters);

@@ -30,7 +30,7 @@ use super::{
     log::{self, LogWatch},
     priority, senders, stray,
 };
-use crate::base::{file_work::remove_stale, layout::Layout};
+use crate::base::{allocator, file_work::remove_stale, layout::Layout};
 
 /// Variables of the environment (of the official image, or of libpq) which the server must not be led by.
 const UNWANTED: [&str; 12] = [
@@ -177,7 +177,7 @@ impl Process {
         let mut command = Command::new(binaries.program("postgres"));
         command.arg("-D").arg(&self.layout.pgdata).args(["-p", &self.layout.postgres_port.to_string()]);
         command.args(options.iter().flat_map(|option| ["-c", option.as_str()]));
-        for name in UNWANTED {
+        for name in UNWANTED.into_iter().chain(allocator::list_added()) {
             command.env_remove(name);
         }
         command.stdin(Stdio::null()).stderr(Stdio::piped());

@@ -28,7 +28,7 @@ use nix::{
 };
 
 use crate::{
-    base::{clock::Boottime, file_work::remove_stale, layout::Layout},
+    base::{allocator, clock::Boottime, file_work::remove_stale, layout::Layout},
     lease::fencer::{Heartbeat, note_fence, parse_heartbeat},
     postgres::stray,
 };
@@ -106,7 +106,8 @@ fn spawn(layout: &Layout, agent_args: &[&str]) -> io::Result<Pid> {
         File::options().create(true).truncate(false).write(true).read(true).open(layout.volume.join("agent.lock"));
     let shared = lock.and_then(|file| HELD.get_or_init(|| file).try_clone());
     let stdin = shared.map_or_else(|_| Stdio::null(), Stdio::from);
-    let agent = Command::new("/proc/self/exe").arg0("pgherd").args(agent_args).stdin(stdin).spawn()?;
+    let mut command = Command::new("/proc/self/exe");
+    let agent = command.arg0("pgherd").args(agent_args).envs(allocator::list_for_agent()).stdin(stdin).spawn()?;
     Ok(Pid::from_raw(i32::try_from(agent.id()).map_err(io::Error::other)?))
 }
 

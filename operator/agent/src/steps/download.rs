@@ -79,7 +79,12 @@ pub(super) async fn download(
         Box::pin(restore_backup_with(store, location, &layout.pgdata, &settings, progress, cancel.clone()))
     };
     let mut outcome = restore().await;
-    if let Err(error @ (RestoreError::TargetNotEmpty { .. } | RestoreError::OtherRestore { .. })) = &outcome {
+    if let Err(
+        error @ (RestoreError::TargetNotEmpty { .. }
+        | RestoreError::OtherRestore { .. }
+        | RestoreError::OtherChain { .. }),
+    ) = &outcome
+    {
         tracing::warn!(%error, "the earlier download can't be continued, so it begins anew");
         pgdata::clear(layout)?;
         outcome = restore().await;

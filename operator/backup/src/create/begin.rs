@@ -95,7 +95,7 @@ impl Begun {
             made_by: options.made_by.clone(),
         };
         // The slot is there before the backup begins and goes with its connection: no WAL can vanish meanwhile.
-        let slot = WalSlot::reserve(client, "pgherd_backup").await?;
+        let mut slot = WalSlot::reserve(client, "pgherd_backup").await?;
 
         progress.send_modify(|progress| progress.phase = BackupPhase::Checkpoint);
         let full = BackupKind::Full(None);
@@ -105,6 +105,7 @@ impl Begun {
             (None, None) => (begin_full(options, &identity).await?, full, None),
             (None, Some(files)) => (local::begin(files, options, &identity, slot.name()).await?, full, None),
         };
+        slot.renew_if_lost(&options.connect).await?;
         let Started { source, method, frames, lsn, timeline, tablespaces } = started;
         let now = Timestamp::now();
         identity.id = render_id(now, timeline, lsn);

@@ -70,7 +70,10 @@ pub enum BackupError {
     #[error("the WAL segment {0} is missing in the backup")]
     MissingWal(String),
     /// The instance was promoted, or follows another primary, since the checkpoint at which the backup began.
-    #[error("the backup began on timeline {start}, but the instance has gone on to timeline {stop}")]
+    #[error(
+        "the backup began on timeline {start}, but the instance has gone on to timeline {stop}. Try again. A replica's backup begins at \
+         the last checkpoint, so for a replica run CHECKPOINT on the primary first"
+    )]
     TimelineChanged {
         start: TimelineId,
         /// When it was noticed.
@@ -85,7 +88,7 @@ pub enum BackupError {
         found: String,
     },
     /// The connection that holds the replication slot ended while the data came.
-    #[error("the replication slot that keeps the WAL of the backup is lost")]
+    #[error("the replication slot that keeps the WAL of the backup is lost, perhaps because of max_slot_wal_keep_size")]
     SlotLost(#[source] ReplicationError),
     /// Something with this id is in the store already.
     #[error("the object store holds something under the id {0} already")]

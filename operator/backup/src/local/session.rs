@@ -6,12 +6,12 @@ use std::time::Duration;
 use pgherd_core::postgres::{lsn::Lsn, timeline::TimelineId};
 
 use super::LocalError;
-use crate::replication::{ConnectOptions, ReplicationError, SqlClient, column, parse_column, render_literal};
+use crate::replication::{
+    CHECKPOINT_TIMEOUT, ConnectOptions, ReplicationError, SqlClient, column, parse_column, render_literal,
+};
 
 /// No question takes longer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
-/// A spread checkpoint, or the restart point of a standby, takes as long as `checkpoint_timeout` says.
-const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(45 * 60);
 /// The end waits for a switch of WAL, and on a standby for nothing.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 

@@ -83,6 +83,9 @@ pub struct ReplicationClient {
 
 /// A server that owes an answer, data or WAL to a running backup is given up after so long without any.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+/// A checkpoint may take any time, and a backup's session can't see whether it advances. TCP's keepalives notice a server that is lost, and
+/// the operator gives up a Job that reports no progress.
+pub(crate) const CHECKPOINT_TIMEOUT: Duration = Duration::MAX;
 const DUPLICATE_OBJECT: &str = "42710";
 const UNDEFINED_OBJECT: &str = "42704";
 

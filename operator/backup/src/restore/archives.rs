@@ -100,8 +100,10 @@ impl Download<'_> {
                 let opened = fetched.open()?;
                 let crc32c = extraction.write_frame(&opened.key, frame, opened.bytes())?;
                 if let Some(journal) = journal {
-                    journal
-                        .append(WrittenFrame { archive: number, at: frame.tar_offset, crc32c }, frame.decoded.into())?;
+                    journal.append(
+                        WrittenFrame { archive: number, at: frame.tar_offset, crc32c, time: None },
+                        frame.decoded.into(),
+                    )?;
                 }
                 Ok::<_, RestoreError>(opened.into_memory())
             };

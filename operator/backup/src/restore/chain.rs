@@ -21,6 +21,7 @@ use super::{
     plan::RestorePlan,
     render_tablespace,
     scratch::{Scratch, locate_member},
+    take_last_step,
     target::read_subject,
 };
 use crate::{
@@ -73,7 +74,7 @@ pub(super) fn locate(location: &BackupLocation, id: &str) -> BackupLocation {
 
 /// Restores the last of `members`, which all of them are needed for. Returns the number of files and their bytes.
 pub(super) async fn restore_chain(restore: &Restore<'_>, members: &[BackupRecord]) -> Result<(u64, u64), RestoreError> {
-    let Restore { store, location, target, settings, progress, writers } = *restore;
+    let Restore { store, location, target, settings, progress, writers, last_step } = *restore;
     let Some(record) = members.last().cloned() else { return Err(RestoreError::Inconsistent("an empty chain".into())) };
     let Some(program) = &settings.combine else { return Err(RestoreError::NoCombine(record.id)) };
     if let Some(archive) = members.iter().flat_map(list_tablespaces).next() {
@@ -93,6 +94,7 @@ pub(super) async fn restore_chain(restore: &Restore<'_>, members: &[BackupRecord
     let (root, writer) = (target.to_owned(), writers.enter());
     let scratch = spawn_blocking(move || Scratch::prepare(&root, needed, kept.as_deref(), writer)).await??;
     let fill = async {
+        scratch.note_backup(&record.id)?;
         for (member, folder) in members.iter().zip(&folders) {
             let observed = observe_recorded(store, location, member.clone()).await?;
             let checked = folder.clone();
@@ -101,12 +103,13 @@ pub(super) async fn restore_chain(restore: &Restore<'_>, members: &[BackupRecord
             if is_whole? {
                 progress.send_modify(|progress| progress.bytes_done += member.tar_bytes);
             } else {
-                restore.extract(observed, folder, &TablespacePlaces::Refuse).await?;
+                restore.extract(observed, folder, &TablespacePlaces::Refuse, None).await?;
             }
         }
         combine::run(program, &folders, &scratch.combined(), writers.enter()).await?;
         let (combined, newest) = (scratch.combined(), locate_member(target, &record)?);
-        spawn_blocking(move || combine::verify(&combined, &newest, &record)).await?
+        let counts = spawn_blocking(move || combine::verify(&combined, &newest, &record)).await??;
+        take_last_step(last_step, &scratch.combined()).await.map(|()| counts)
     };
     let filled = fill.await;
     spawn_blocking(move || scratch.finish(filled)).await?

@@ -110,11 +110,25 @@ pub async fn clone_from_instance(
     progress: watch::Sender<RestoreProgress>,
     cancel: CancellationToken,
 ) -> Result<CloneOutcome, CloneError> {
+    clone_for_slot(connect, None, target, progress, cancel).await
+}
+
+/// The same for a replica that has a permanent slot on the instance. That slot lets go of the WAL that the copy has taken.
+///
+/// # Errors
+/// The same.
+pub async fn clone_for_slot(
+    connect: ConnectOptions,
+    replica_slot: Option<&str>,
+    target: &Path,
+    progress: watch::Sender<RestoreProgress>,
+    cancel: CancellationToken,
+) -> Result<CloneOutcome, CloneError> {
     let writers = Writers::default();
     let outcome = tokio::select! {
         biased;
         () = cancel.cancelled() => Err(CloneError::Cancelled),
-        outcome = copy(&connect, target, &progress, &writers) => outcome,
+        outcome = copy(&connect, replica_slot, target, &progress, &writers) => outcome,
     };
     writers.end().await;
     outcome
@@ -122,6 +136,7 @@ pub async fn clone_from_instance(
 
 async fn copy(
     connect: &ConnectOptions,
+    replica_slot: Option<&str>,
     target: &Path,
     progress: &watch::Sender<RestoreProgress>,
     writers: &Writers,
@@ -129,7 +144,7 @@ async fn copy(
     let began = Instant::now();
     let mut client = ReplicationClient::connect(connect).await?;
     let (system_id, segment_bytes) = (client.identify_system().await?.system_id, client.wal_segment_bytes().await?);
-    let slot = WalSlot::reserve(client, "pgherd_clone").await?;
+    let mut slot = WalSlot::reserve(client, "pgherd_clone").await?;
     let client = ReplicationClient::connect(connect).await?;
     // Refused before the source is asked for a checkpoint.
     let (root, writer) = (target.to_owned(), writers.enter());
@@ -145,6 +160,10 @@ async fn copy(
     let BaseBackupEvent::Start { lsn, timeline, tablespaces } = backup.next().await? else {
         return Err(CloneError::Order);
     };
+    slot.renew_if_lost(connect).await?;
+    if let Some(name) = replica_slot {
+        slot.lead(name).await?;
+    }
     let places: Vec<String> =
         tablespaces.iter().filter(|t| t.oid.is_some()).map(|tablespace| tablespace.location.clone()).collect();
     if !places.is_empty() {

@@ -45,6 +45,15 @@ pub enum RestoreError {
          tablespaces as before. Otherwise empty the folder", path.display()
     )]
     OtherRestore { path: PathBuf, backup_id: String },
+    /// The scratch directory beside the target holds a part of a chain. Releases up to 0.7.0 did not note of which backup.
+    #[error(
+        "{} holds an unfinished restore of an incremental backup. To continue it, give --backup-id {}. Otherwise delete that folder",
+        folder.display(), backup_id.as_deref().unwrap_or("with that backup's id")
+    )]
+    OtherChain { folder: PathBuf, backup_id: Option<String> },
+    /// The caller's last step failed.
+    #[error("preparing the restored directory for PostgreSQL")]
+    LastStep(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// Another process writes into the directory, or an attempt of this process that was broken off still does.
     #[error("another restore is writing into {}", .0.display())]
     TargetInUse(PathBuf),
@@ -159,7 +168,7 @@ impl RestoreError {
             Self::File { source, .. } => {
                 !matches!(source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
             }
-            Self::TargetNotEmpty { .. } | Self::OtherRestore { .. } | Self::Task(_) => true,
+            Self::TargetNotEmpty { .. } | Self::OtherRestore { .. } | Self::OtherChain { .. } | Self::Task(_) => true,
             _ => self.lies_in_backup(),
         }
     }

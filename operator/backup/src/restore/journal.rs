@@ -9,7 +9,7 @@ use std::{
     io::{self, BufRead, BufReader, Write},
     path::{Path, PathBuf},
     sync::{Mutex, MutexGuard, PoisonError},
-    time::{Duration, Instant},
+    time::{Duration, Instant, UNIX_EPOCH},
 };
 
 use serde::{Deserialize, Serialize};
@@ -59,6 +59,9 @@ pub(super) struct WrittenFrame {
     pub(super) at: u64,
     /// The checksum of each of its pieces.
     pub(super) crc32c: Vec<u32>,
+    /// When the line was written, in seconds since 1970. Releases up to 0.7.0 leave it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) time: Option<u64>,
 }
 
 impl Line {
@@ -128,7 +131,8 @@ impl Journal {
     /// Notes a frame, for which `bytes` were just written.
     pub(super) fn append(&self, frame: WrittenFrame, bytes: u64) -> Result<(), RestoreError> {
         let mut state = self.lock();
-        self.write(&mut state, &Line::Frame(frame))?;
+        let time = UNIX_EPOCH.elapsed().ok().map(|since| since.as_secs());
+        self.write(&mut state, &Line::Frame(WrittenFrame { time, ..frame }))?;
         state.frames += 1;
         state.unsynced_bytes += bytes;
         if state.unsynced_bytes >= self.sync_bytes || state.synced_at.elapsed() >= SYNC_EVERY {
@@ -169,7 +173,7 @@ mod tests {
 
     #[test]
     fn a_line_keeps_its_form_and_counts_only_whole_and_for_its_own_backup() {
-        let line = Line::Frame(WrittenFrame { archive: 0, at: 512, crc32c: vec![1, 2] });
+        let line = Line::Frame(WrittenFrame { archive: 0, at: 512, crc32c: vec![1, 2], time: None });
         let text = line.render(7).unwrap();
         assert_eq!(&text[8..], " {\"frame\":{\"archive\":0,\"at\":512,\"crc32c\":[1,2]}}\n");
         assert_eq!(&Line::Synced(3).render(7).unwrap()[8..], " {\"synced\":3}\n");

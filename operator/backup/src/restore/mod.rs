@@ -35,6 +35,7 @@ use std::{
     time::Instant,
 };
 
+use async_trait::async_trait;
 use futures::future::join_all;
 use pgherd_core::backup::{
     record::{BackupLocation, BackupRecord},
@@ -53,9 +54,9 @@ pub(crate) use lock::{RestoreLock, observe_deletion, observe_locks};
 pub use observe::list_files;
 pub(crate) use observe::read_manifest;
 use observe::{ObservedBackup, observe_backup};
-use plan::RestorePlan;
+use plan::{ArchivePlan, RestorePlan};
 use recall::{Recalled, recall};
-use scratch::measure_folder;
+use scratch::{measure_folder, refuse_unfinished_chain};
 pub use scratch::{measure_unfinished, remove_scratch};
 use sealed::ArchiveSource;
 use tablespaces::decide_places;
@@ -63,7 +64,7 @@ pub use tablespaces::{TablespacePlaces, list_tablespaces, render_tablespace};
 pub(crate) use tar_writer::TarWriter;
 pub(crate) use target::Target;
 pub use target::{INCOMPLETE_MARKER, is_restored};
-pub use verify::{VerifyOutcome, verify_backup};
+pub use verify::{VerifyOutcome, verify_backup, verify_backup_with};
 use writers::Writer;
 pub(crate) use writers::Writers;
 
@@ -109,6 +110,18 @@ pub struct RestoreSettings {
     pub allowance: Allowance,
 }
 
+/// What a caller has to change in the restored files before PostgreSQL may start on them.
+#[async_trait]
+pub trait LastStep: Sync {
+    /// `data` has all files of the backup, and does not count as complete yet. After an interruption this is called again.
+    async fn take(&self, data: &Path) -> Result<(), Box<dyn std::error::Error + Send + Sync>>;
+}
+
+async fn take_last_step(step: Option<&dyn LastStep>, data: &Path) -> Result<(), RestoreError> {
+    let Some(step) = step else { return Ok(()) };
+    step.take(data).await.map_err(RestoreError::LastStep)
+}
+
 /// Restores a resolved full backup without tablespaces (see [`crate::catalog::resolve`]) into an empty or absent directory.
 ///
 /// # Errors
@@ -135,11 +148,26 @@ pub async fn restore_backup_with(
     progress: watch::Sender<RestoreProgress>,
     cancel: CancellationToken,
 ) -> Result<RestoreOutcome, RestoreError> {
+    restore_backup_until(store, location, target, (settings, None), progress, cancel).await
+}
+
+/// As [`restore_backup_with`], and the target is complete only after the caller's last step.
+///
+/// # Errors
+/// The same.
+pub async fn restore_backup_until(
+    store: &ObjectStore,
+    location: &BackupLocation,
+    target: &Path,
+    (settings, last_step): (&RestoreSettings, Option<&dyn LastStep>),
+    progress: watch::Sender<RestoreProgress>,
+    cancel: CancellationToken,
+) -> Result<RestoreOutcome, RestoreError> {
     let (writers, began) = (Writers::default(), Instant::now());
     // The index and the manifest are read while the lock is taken, which saves round trips. No data is read before it holds.
     let (asked, about) = (store.clone(), location.clone());
     let observing = AbortOnDropHandle::new(tokio::spawn(async move { observe_backup(&asked, &about).await }));
-    let restore = Restore { store, location, target, settings, progress: &progress, writers: &writers };
+    let restore = Restore { store, location, target, settings, progress: &progress, writers: &writers, last_step };
     let outcome = read_locked(store, location, &cancel, |members| restore.run(members, observing, began)).await;
     // Whoever is told that it failed may put something else there at once.
     writers.end().await;
@@ -197,6 +225,11 @@ async fn explain_absence<T>(
     }
 }
 
+/// How many ranges fit into the memory that the lists of files leave.
+fn count_ranges(allowance: Allowance, archives: &[ArchivePlan]) -> usize {
+    allowance.less(archives.iter().map(|archive| archive.files.len() as u64 * MEMORY_PER_FILE).sum()).download_ranges()
+}
+
 fn sum_tar_bytes(members: &[BackupRecord]) -> u64 {
     members.iter().fold(0, |sum, member| sum.saturating_add(member.tar_bytes))
 }
@@ -213,6 +246,7 @@ struct Restore<'a> {
     settings: &'a RestoreSettings,
     progress: &'a watch::Sender<RestoreProgress>,
     writers: &'a Writers,
+    last_step: Option<&'a dyn LastStep>,
 }
 
 impl Restore<'_> {
@@ -227,7 +261,10 @@ impl Restore<'_> {
             drop(observing);
             restore_chain(self, &members).await?
         } else {
-            self.extract(observing.await??, self.target, &self.settings.places).await?
+            if self.settings.continues {
+                refuse_unfinished_chain(self.target)?;
+            }
+            self.extract(observing.await??, self.target, &self.settings.places, self.last_step).await?
         };
         let record = members.pop().ok_or_else(|| RestoreError::Inconsistent("an empty chain".to_owned()))?;
         Ok(RestoreOutcome { record, files, bytes, seconds: began.elapsed().as_secs_f64() })
@@ -239,6 +276,7 @@ impl Restore<'_> {
         observed: ObservedBackup,
         root: &Path,
         places: &TablespacePlaces,
+        last_step: Option<&dyn LastStep>,
     ) -> Result<(u64, u64), RestoreError> {
         let ObservedBackup { record, mut plan, manifest, prefix, keys } = observed;
         let subject = describe_subject(&record, decide_places(&record, places)?);
@@ -253,16 +291,17 @@ impl Restore<'_> {
             tracing::info!(backup = record.id, kept_bytes = kept, "continuing an interrupted restore");
             self.progress.send_modify(|progress| progress.bytes_done += kept);
         }
-        let listed: u64 = archives.iter().map(|archive| archive.files.len() as u64 * MEMORY_PER_FILE).sum();
         let download = Download {
             source: ArchiveSource::new(self.store, &prefix, keys.as_ref()),
             target: Some(Arc::clone(&target)),
             journal,
-            requests: self.settings.allowance.less(listed).download_ranges(),
+            requests: count_ranges(self.settings.allowance, &archives),
             progress: self.progress,
         };
         let files = download.read_archives(archives).await?;
-        spawn_blocking(move || finish_target(target, &subject, &manifest)).await??;
+        let target = spawn_blocking(move || adapt_target(target, &subject, &manifest)).await??;
+        take_last_step(last_step, target.root()).await?;
+        spawn_blocking(move || target.finish()).await??;
         Ok((files, bytes))
     }
 }
@@ -290,7 +329,8 @@ fn prepare_target(
     Ok((target, recalled))
 }
 
-fn finish_target(target: Arc<Target>, subject: &Subject, manifest: &[u8]) -> Result<(), RestoreError> {
+/// Adapts the files to the places of the tablespaces, and adds the manifest.
+fn adapt_target(target: Arc<Target>, subject: &Subject, manifest: &[u8]) -> Result<Target, RestoreError> {
     let target =
         Arc::into_inner(target).ok_or_else(|| RestoreError::Inconsistent("a writer is still running".to_owned()))?;
     if !subject.tablespaces.is_empty() {
@@ -303,5 +343,5 @@ fn finish_target(target: Arc<Target>, subject: &Subject, manifest: &[u8]) -> Res
     }
     target.remove_file(MANIFEST_NAME)?;
     target.write_file(MANIFEST_NAME, manifest)?;
-    target.finish()
+    Ok(target)
 }

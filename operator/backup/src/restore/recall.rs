@@ -1,6 +1,6 @@
 //! Finds out which frames an earlier attempt has written, and takes them out of the plan.
 //!
-//! The journal's word is enough for a frame that was flushed, if its files are long enough and were not changed after the journal was.
+//! The journal's word is enough for a frame that was flushed, if its files are long enough and were last changed before its last line.
 //! Every other frame is read back, and must have the checksums of its line. A frame that fails is fetched again.
 
 use std::{
@@ -8,7 +8,7 @@ use std::{
     fs::{self, File},
     io,
     os::unix::fs::FileExt,
-    time::SystemTime,
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
 use super::{
@@ -32,8 +32,9 @@ pub(super) struct Recalled {
 pub(super) fn recall(target: &Target, subject: &Subject, plan: &mut RestorePlan) -> Result<Recalled, RestoreError> {
     let mut journal = Journal::begin(target.root(), subject, plan.bytes)?;
     // Without a journal that can be read, every frame is fetched again.
-    let earlier = File::open(target.root().join(JOURNAL_NAME)).ok();
-    let changed_at = earlier.as_ref().and_then(|file| file.metadata().and_then(|it| it.modified()).ok());
+    let read =
+        || File::open(target.root().join(JOURNAL_NAME)).into_iter().flat_map(|it| read_lines(it, subject.seed()));
+    let changed_at = find_last_time(read());
     let mut archives = Vec::new();
     for archive in &mut plan.archives {
         archives.push(Remains::observe(target, archive, changed_at)?);
@@ -48,7 +49,7 @@ pub(super) fn recall(target: &Target, subject: &Subject, plan: &mut RestorePlan)
         journal.append(frame, 0)
     };
     let (mut unsynced, mut judged) = (VecDeque::new(), 0);
-    for line in earlier.into_iter().flat_map(|file| read_lines(file, subject.seed())) {
+    for line in read() {
         match line {
             Line::Frame(frame) => unsynced.push_back(frame),
             Line::Synced(count) => {
@@ -65,6 +66,13 @@ pub(super) fn recall(target: &Target, subject: &Subject, plan: &mut RestorePlan)
     archives.into_iter().for_each(Remains::shorten_plan);
     journal.replace_earlier(target)?;
     Ok(Recalled { journal, bytes })
+}
+
+/// A moment just before the journal's last frame. The time of the journal's file would not do, because any tool can change that.
+fn find_last_time(lines: impl Iterator<Item = Line>) -> Option<SystemTime> {
+    let seconds = lines.filter_map(|line| if let Line::Frame(frame) = line { frame.time } else { None }).last()?;
+    // File systems take their times from a clock that is slightly behind.
+    UNIX_EPOCH.checked_add(Duration::from_secs(seconds.saturating_sub(1)))
 }
 
 /// What the target has of one archive.

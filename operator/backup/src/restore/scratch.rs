@@ -12,9 +12,12 @@ use pgherd_core::backup::record::BackupRecord;
 
 use super::{
     RestoreError,
-    target::validate_space,
+    target::{read_subject, validate_space},
     writers::{Claim, Writer},
 };
+
+/// The file in the scratch directory that names the backup which is being restored.
+const BACKUP_ID: &str = "backup-id";
 
 /// See the module.
 #[derive(Debug)]
@@ -55,6 +58,12 @@ pub(super) fn measure_folder(folder: &Path) -> u64 {
     fs::read_dir(folder).into_iter().flatten().flatten().map(measure).sum()
 }
 
+/// Fails if the restore of a chain into `target` was interrupted. The restore of a full backup would leave all of that behind.
+pub(super) fn refuse_unfinished_chain(target: &Path) -> Result<(), RestoreError> {
+    let Some(folder) = name_folder(target).filter(|folder| folder.exists()) else { return Ok(()) };
+    Err(RestoreError::OtherChain { backup_id: fs::read_to_string(folder.join(BACKUP_ID)).ok(), folder })
+}
+
 /// Removes the scratch directory of a restore into `target` that was broken off.
 ///
 /// # Errors
@@ -87,6 +96,12 @@ impl Scratch {
         match fs::read_dir(target) {
             Ok(mut entries) => {
                 if entries.next().is_some() {
+                    if let Some(subject) = read_subject(target) {
+                        return Err(RestoreError::OtherRestore {
+                            path: target.to_owned(),
+                            backup_id: subject.backup_id,
+                        });
+                    }
                     let incomplete = target.join(super::INCOMPLETE_MARKER).exists();
                     return Err(RestoreError::TargetNotEmpty { path: target.to_owned(), incomplete });
                 }
@@ -107,6 +122,12 @@ impl Scratch {
             Ok(()) => Ok(scratch),
             Err(error) => scratch.finish(Err(error)),
         }
+    }
+
+    /// Notes which backup is being restored, so that a later attempt can name it.
+    pub(super) fn note_backup(&self, id: &str) -> Result<(), RestoreError> {
+        let path = self.folder.join(BACKUP_ID);
+        fs::write(&path, id).map_err(|source| RestoreError::File { what: "writing", path, source })
     }
 
     /// Where the result goes at first.

@@ -14,6 +14,7 @@ use super::{
     RestoreError, RestoreProgress,
     archives::Download,
     chain::locate,
+    count_ranges,
     observe::{ObservedBackup, observe_backup},
     read_locked,
     sealed::ArchiveSource,
@@ -44,7 +45,21 @@ pub async fn verify_backup(
     progress: watch::Sender<RestoreProgress>,
     cancel: CancellationToken,
 ) -> Result<VerifyOutcome, RestoreError> {
-    let work = |members| verify(store, location, members, &progress);
+    verify_backup_with(store, location, Allowance::default(), progress, cancel).await
+}
+
+/// As [`verify_backup`], with as many requests at a time as a restore with this allowance has.
+///
+/// # Errors
+/// The same.
+pub async fn verify_backup_with(
+    store: &ObjectStore,
+    location: &BackupLocation,
+    allowance: Allowance,
+    progress: watch::Sender<RestoreProgress>,
+    cancel: CancellationToken,
+) -> Result<VerifyOutcome, RestoreError> {
+    let work = |members| verify(store, location, members, allowance, &progress);
     read_locked(store, location, &cancel, work).await
 }
 
@@ -52,6 +67,7 @@ async fn verify(
     store: &ObjectStore,
     location: &BackupLocation,
     members: Vec<BackupRecord>,
+    allowance: Allowance,
     progress: &watch::Sender<RestoreProgress>,
 ) -> Result<VerifyOutcome, RestoreError> {
     let began = Instant::now();
@@ -61,7 +77,7 @@ async fn verify(
         let ObservedBackup { plan, prefix, keys, .. } = observe_backup(store, &locate(location, &member.id)).await?;
         let source = ArchiveSource::new(store, &prefix, keys.as_ref());
         bytes += plan.bytes;
-        let requests = Allowance::default().download_ranges();
+        let requests = count_ranges(allowance, &plan.archives);
         files +=
             Download { source, target: None, journal: None, requests, progress }.read_archives(plan.archives).await?;
     }

@@ -21,7 +21,7 @@ use pgherd_backup::{
     create::{BackupKind, BackupOptions, BackupProgress, observe_peak_rss, run_backup},
     memory::observe_allowance,
     recovery_plan::{end_history_at, plan_recovery, read_history},
-    restore::{RestoreProgress, RestoreSettings, restore_backup_with, verify_backup},
+    restore::{RestoreProgress, RestoreSettings, restore_backup_until, verify_backup_with},
     store::{LONG_PATIENCE, ObjectStore},
     wal::{FetchOutcome, fetch, fetch_along},
 };
@@ -127,14 +127,12 @@ pub fn restore(args: &RestoreArgs) -> Outcome {
             }
         };
         let store = store.with_long_patience(LONG_PATIENCE, &cancel);
-        let restoring = restore_backup_with(&store, &location, &args.target, &settings, sender, cancel);
+        let last_step = recovery::Preparation { store: &store, plan: plan.as_ref() };
+        let restoring =
+            restore_backup_until(&store, &location, &args.target, (&settings, Some(&last_step)), sender, cancel);
         let outcome = tokio::join!(restoring, warning).0?;
-        if let Some(plan) = &plan {
-            plan.prepare(&store, &args.target).await?;
-        }
         Ok::<_, Box<dyn Error>>((outcome, plan))
     })?;
-    recovery::write_recovery(&args.target, plan.as_ref())?;
     print(&json!({
         "id": outcome.record.id,
         "timeline": plan.as_ref().map_or(outcome.record.timeline, |plan| plan.timeline),
@@ -164,7 +162,7 @@ pub fn verify(args: &VerifyArgs) -> Outcome {
         let (location, _) = resolve(&store, &location).await?;
         let store = store.with_long_patience(LONG_PATIENCE, &cancel);
         let (sender, _receiver) = watch::channel(RestoreProgress::default());
-        Ok::<_, Box<dyn Error>>(verify_backup(&store, &location, sender, cancel).await?)
+        Ok::<_, Box<dyn Error>>(verify_backup_with(&store, &location, observe_allowance(None), sender, cancel).await?)
     })?;
     print(&json!({
         "id": outcome.record.id,

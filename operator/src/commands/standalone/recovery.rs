@@ -8,9 +8,11 @@ use std::{
     path::Path,
 };
 
+use async_trait::async_trait;
 use pgherd_backup::{
     catalog::read_record,
     recovery_plan::{ProvenRecovery, RecoveryQuestion},
+    restore::LastStep,
     store::ObjectStore,
 };
 use pgherd_core::{
@@ -32,14 +34,29 @@ pub(super) fn ask(target: RecoveryTarget, timeline: Option<u32>) -> RecoveryQues
     RecoveryQuestion { timeline: timeline.map(TimelineId), tablespaces: true, ..question }
 }
 
+/// Makes the restored directory ready for its recovery, before it counts as complete.
+pub(super) struct Preparation<'a> {
+    pub(super) store: &'a ObjectStore,
+    pub(super) plan: Option<&'a ProvenRecovery>,
+}
+
+#[async_trait]
+impl LastStep for Preparation<'_> {
+    async fn take(&self, data: &Path) -> Result<(), Box<dyn Error + Send + Sync>> {
+        if let Some(plan) = self.plan {
+            plan.prepare(self.store, data).await?;
+        }
+        write_recovery(data, self.plan)
+    }
+}
+
 /// Takes the source's own role away from the directory; with a target, has PostgreSQL recover to it and then promote.
-///
-/// # Errors
-/// When a file cannot be written.
-pub(super) fn write_recovery(data: &Path, plan: Option<&ProvenRecovery>) -> Result<(), Box<dyn Error>> {
-    let standby = data.join("standby.signal");
-    if standby.exists() {
-        fs::remove_file(standby)?;
+fn write_recovery(data: &Path, plan: Option<&ProvenRecovery>) -> Result<(), Box<dyn Error + Send + Sync>> {
+    // An interrupted attempt with a target may have left the second file.
+    for signal in ["standby.signal", "recovery.signal"].map(|name| data.join(name)) {
+        if signal.exists() {
+            fs::remove_file(signal)?;
+        }
     }
     let Some(plan) = plan else { return Ok(()) };
     let program = std::env::current_exe()?;

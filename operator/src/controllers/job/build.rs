@@ -87,7 +87,6 @@ pub fn build_job<Config: Serialize>(input: &NewJob<'_, Config>, pod: PodSpec) ->
     inherit(&mut of_job, &extras);
     inherit(&mut of_pod, &extras);
     let spec = JobSpec {
-        active_deadline_seconds: input.kind.deadline_seconds,
         backoff_limit: Some(0),
         pod_failure_policy: Some(fail_when_disrupted()),
         template: PodTemplateSpec { metadata: Some(of_pod), spec: Some(pod) },

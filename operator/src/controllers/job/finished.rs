@@ -1,5 +1,5 @@
 //! Ends the pods of Jobs whose work is done. A container that somebody put beside it (a mesh, an agent for logs) may run for ever, and
-//! the pod with it, up to the Job's deadline. It gets a minute to end by itself, then the kubelet ends it; the log stays.
+//! the pod with it. It gets a minute to end by itself, then the kubelet ends it; the log stays.
 
 use std::{sync::Arc, time::Duration};
 

@@ -16,15 +16,14 @@ use serde::de::DeserializeOwned;
 use self::build::Needs;
 use crate::commands::backup::config::{CONFIG_DIR, CONFIG_FILE};
 
-/// What Jobs of one kind have in common.
+/// What Jobs of one kind have in common. None has a deadline, because its work grows with the database. Each request to the store, and
+/// each longer step, is given up when it stops advancing.
 #[derive(Clone, Copy, Debug)]
 pub struct JobKind {
     /// Value of the label `app.kubernetes.io/name` on the Job and its pod.
     pub app: &'static str,
     /// The subcommand that does the work, and the name of its container.
     pub command: &'static str,
-    /// A run that takes longer is given up. None where the work grows with the database: such a run is given up only when it has stopped advancing.
-    pub deadline_seconds: Option<i64>,
     pub needs: Needs,
     /// Annotation of the pod with the configuration as JSON, which the pod sees as a file: so it can't differ from the Job, needs no object of
     /// its own, and names no secret.
@@ -33,14 +32,11 @@ pub struct JobKind {
     pub config_file: &'static str,
 }
 
-const HOUR: i64 = 3600;
-
 /// Makes a backup. Its limit of memory permits the widest window, and also the parent's manifest of an incremental backup, which has 140
 /// bytes for each of perhaps millions of files. What is not used costs nothing.
 pub const BACKUP: JobKind = JobKind {
     app: pgherd_crds::names::BACKUP_APP,
     command: "backup",
-    deadline_seconds: None,
     needs: Needs { cpu: "100m", max_cpu: "2", memory: "128Mi", max_memory: "1Gi" },
     config: "pgherd.dev/backup-config",
     config_dir: CONFIG_DIR,
@@ -50,22 +46,19 @@ pub const BACKUP: JobKind = JobKind {
 pub const RETENTION: JobKind = JobKind {
     app: "pgherd-retention",
     command: "prune",
-    deadline_seconds: Some(6 * HOUR),
     needs: Needs { cpu: "50m", max_cpu: "1", memory: "64Mi", max_memory: "256Mi" },
     config: "pgherd.dev/job-config",
     config_dir: "/etc/pgherd/job",
     config_file: "job.json",
 };
 /// Deletes the data of one backup.
-pub const DELETION: JobKind = JobKind { app: "pgherd-deletion", deadline_seconds: Some(2 * HOUR), ..RETENTION };
+pub const DELETION: JobKind = JobKind { app: "pgherd-deletion", ..RETENTION };
 /// Restores a backup and looks whether it is good.
-pub const VERIFICATION: JobKind =
-    JobKind { app: "pgherd-verification", command: "verify", deadline_seconds: None, ..RETENTION };
+pub const VERIFICATION: JobKind = JobKind { app: "pgherd-verification", command: "verify", ..RETENTION };
 /// Copies backups and WAL into the second store. It holds a WAL file in memory whole, and that can have 1 GiB.
 pub const MIRROR: JobKind = JobKind {
     app: "pgherd-mirror",
     command: "mirror",
-    deadline_seconds: None,
     needs: Needs { max_memory: "1536Mi", ..BACKUP.needs },
     ..RETENTION
 };

@@ -1,5 +1,5 @@
 //! Deletes Jobs that have never run and whose settings have changed, so that their controllers create them again. A Job's template can't
-//! be changed, so a Job whose pod is refused would otherwise wait until its deadline although the user has corrected the spec.
+//! be changed, so a Job whose pod is refused would otherwise wait for ever although the user has corrected the spec.
 
 use std::sync::Arc;
 

@@ -4,15 +4,20 @@ use std::{
     ffi::OsStr,
     fs,
     path::{Path, PathBuf},
+    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
-use pgherd_core::postgres::{conf_file::merge_conf, inherited::INHERITED, quote::quote_conf_value};
+use pgherd_core::{
+    agent_api::WorkKind,
+    postgres::{conf_file::merge_conf, inherited::INHERITED, quote::quote_conf_value},
+};
 
 use super::{UpgradeError, refusal::read_errors};
 use crate::{
     base::file_work::remove_stale,
     postgres::{
+        activity::{ActivityMeter, await_stall},
         binaries::Binaries,
         process::reset_mode,
         sql::{Session, SqlError},
@@ -22,6 +27,8 @@ use crate::{
 
 /// Part of a socket's name; nothing listens on the network.
 const PORT: u16 = 5433;
+/// A start or a stop is given up after so long without progress.
+const STALL_TIMEOUT: Duration = Duration::from_secs(3600);
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Settings of the instance that its slots, tables, extensions and WAL need. With the locales, the check finds an image that lacks one.
 const CARRIED: [&str; 14] = [
@@ -53,6 +60,8 @@ impl PrivateServer<'_> {
     pub(super) fn render_settings(&self) -> String {
         let folder = quote_conf_value(&self.folder.display().to_string());
         let mut text = format!("port = {PORT}\nlisten_addresses = ''\nunix_socket_directories = {folder}\n");
+        // Its processes are told apart by their titles, which must have the same form as an instance's.
+        text.push_str("cluster_name = 'upgrade'\n");
         // Its container may have no limit for huge pages.
         text.push_str("huge_pages = off\n");
         for (name, value) in merge_conf(&[&read_text(&self.data.join("postgresql.conf"))]) {
@@ -95,11 +104,18 @@ impl PrivateServer<'_> {
     }
 
     async fn control(&self, action: &'static str, more: &[&OsStr]) -> Result<(), UpgradeError> {
-        // A crash recovery or a last checkpoint can take longer than pg_ctl's one minute.
-        let mut arguments = [action, "--wait", "--silent", "--timeout=3600", "-D"].map(OsStr::new).to_vec();
+        // A crash recovery or a last checkpoint may take as long as it advances.
+        let mut arguments = [action, "--wait", "--silent", "--timeout=31536000", "-D"].map(OsStr::new).to_vec();
         arguments.push(self.data.as_os_str());
         arguments.extend(more);
-        let output = self.binaries.output_in(self.folder, "pg_ctl", &arguments, &[]).await?;
+        let meter = Mutex::new(ActivityMeter::new(self.data));
+        let advances = || meter.lock().unwrap_or_else(PoisonError::into_inner).observe().advances(WorkKind::Stop);
+        let output = tokio::select! {
+            output = self.binaries.output_in(self.folder, "pg_ctl", &arguments, &[]) => output?,
+            () = await_stall(STALL_TIMEOUT, advances) => {
+                return Err(UpgradeError::Server { action, why: "it has not advanced for an hour".to_owned() });
+            }
+        };
         if output.status.success() {
             return Ok(());
         }
@@ -123,7 +139,7 @@ mod tests {
             "max_locks_per_transaction = '512'\noutput_plugin_libraries = 'wal2json'\nwal_level = 'logical'\n";
         fs::write(data.path().join("postgresql.conf"), format!("archive_command = 'x'\n{carried}")).unwrap();
         let server = PrivateServer { data: data.path(), folder: Path::new("/f"), binaries: &Binaries::at("/") };
-        let own = "port = 5433\nlisten_addresses = ''\nunix_socket_directories = '/f'\nhuge_pages = off\n";
+        let own = "port = 5433\nlisten_addresses = ''\nunix_socket_directories = '/f'\ncluster_name = 'upgrade'\nhuge_pages = off\n";
         assert_eq!(server.render_settings(), format!("{own}{carried}"));
     }
 }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use pgherd_core::postgres::{lsn::Lsn, timeline::TimelineId};
 use postgres_protocol::message::{backend::Message, frontend};
 
-use super::{ReplicationClient, ReplicationError, SILENCE_TIMEOUT, ServerError, render_literal};
+use super::{CHECKPOINT_TIMEOUT, ReplicationClient, ReplicationError, SILENCE_TIMEOUT, ServerError, render_literal};
 use decoder::{Decoder, State};
 pub(crate) use lz4::PIECE_BYTES;
 use lz4::Unpacker;
@@ -198,8 +198,6 @@ fn render_command(options: &BaseBackupOptions, compression: WireCompression) -> 
 
 /// A server that was built without LZ4 answers with `syntax_error` or `feature_not_supported`, before it begins the checkpoint.
 const NO_LZ4: [&str; 2] = ["42601", "0A000"];
-/// A spread checkpoint, or the restart point of a standby, takes as long as `checkpoint_timeout` says.
-const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(45 * 60);
 
 /// Bytes of all tablespaces by the server's count; `None` where it does not say.
 pub(crate) fn estimate_bytes(tablespaces: &[Tablespace]) -> Option<u64> {

@@ -133,7 +133,8 @@ impl WalTaker {
             lost = slot.keep(&reading.start, &reading.positions) => return Err(lost),
             read = reading.run() => read?,
         }
-        slot.close().await;
+        let Positions { taken, stop, .. } = *reading.positions.borrow();
+        slot.close(stop.map_or(taken, |stop| reading.start.floor(stop))).await?;
         reading.queue.push(Piece::End);
         Ok(())
     }

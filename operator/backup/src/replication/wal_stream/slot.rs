@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::{Positions, WalStart, WalStreamError};
 use crate::replication::{
-    ReplicationClient, ReplicationError, SILENCE_TIMEOUT,
+    ConnectOptions, ReplicationClient, ReplicationError, SILENCE_TIMEOUT,
     query::{converse, render_identifier},
 };
 
@@ -23,6 +23,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 pub(crate) struct WalSlot {
     client: ReplicationClient,
     name: String,
+    /// The permanent slot of the replica that this copy becomes. It advances with this one.
+    follower: Option<String>,
 }
 
 impl WalSlot {
@@ -30,7 +32,28 @@ impl WalSlot {
     pub(crate) async fn reserve(mut client: ReplicationClient, prefix: &str) -> Result<Self, ReplicationError> {
         let name = format!("{prefix}_{}", Uuid::new_v4().simple());
         client.create_physical_slot(&name, true, true).await?;
-        Ok(Self { client, name })
+        Ok(Self { client, name, follower: None })
+    }
+
+    /// Call this right after the backup's checkpoint. The slot has held the WAL since the checkpoint before, which the backup does not
+    /// need. If that was more than `max_slot_wal_keep_size`, the server has ended the slot's session, and a new slot begins at the backup.
+    pub(crate) async fn renew_if_lost(&mut self, connect: &ConnectOptions) -> Result<(), ReplicationError> {
+        if let Err(error) = self.client.identify_system_within(SILENCE_TIMEOUT).await {
+            tracing::info!(%error, "the slot was lost during the checkpoint, so a new one is made");
+            self.client = ReplicationClient::connect(connect).await?;
+            self.client.create_physical_slot(&self.name, true, true).await?;
+        }
+        Ok(())
+    }
+
+    /// Has a permanent slot advance with this one. It is made again if the checkpoint has cost it its WAL.
+    pub(crate) async fn lead(&mut self, follower: &str) -> Result<(), ReplicationError> {
+        if self.client.read_slot(follower).await?.is_some_and(|slot| slot.restart_lsn.is_none()) {
+            self.client.drop_slot(follower).await?;
+            self.client.create_physical_slot(follower, false, true).await?;
+        }
+        self.follower = Some(follower.to_owned());
+        Ok(())
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -69,22 +92,43 @@ impl WalSlot {
         }
     }
 
-    /// Only a stream can move a slot without SQL. This one ends before it sends anything, because the server finds the report and the
-    /// end together with the command.
     async fn advance(&mut self, to: Lsn) -> Result<(), ReplicationError> {
-        let command = format!("START_REPLICATION SLOT {} PHYSICAL {to}", render_identifier(&self.name));
-        let ask = |buffer: &mut BytesMut| {
-            frontend::query(&command, buffer)?;
-            frontend::CopyData::new(render_report(to))?.write(buffer);
-            frontend::copy_done(buffer);
-            Ok(())
-        };
-        converse(self.client.wire(), ask, |_| Ok(()), SILENCE_TIMEOUT).await
+        move_slot(&mut self.client, &self.name, to).await?;
+        self.move_follower(to).await
     }
 
-    pub(super) async fn close(self) {
-        self.client.close().await;
+    /// The copy does not depend on that slot, so it goes on if the server refuses.
+    async fn move_follower(&mut self, to: Lsn) -> Result<(), ReplicationError> {
+        let Some(follower) = &self.follower else { return Ok(()) };
+        match move_slot(&mut self.client, follower, to).await {
+            Err(ReplicationError::Server(refusal)) if refusal.severity == "ERROR" => {
+                tracing::warn!(error = %refusal, "the new replica's slot can't be advanced, so it keeps all WAL of the copy");
+                self.follower = None;
+                Ok(())
+            }
+            moved => moved,
+        }
     }
+
+    /// Drops the slot. The follower's slot stays at `needed_from`, which can lie before WAL that was taken and is not kept.
+    pub(super) async fn close(mut self, needed_from: Lsn) -> Result<(), ReplicationError> {
+        self.move_follower(needed_from).await?;
+        self.client.close().await;
+        Ok(())
+    }
+}
+
+/// Only a stream can move a slot without SQL. This one ends before it sends anything, because the server finds the report and the
+/// end together with the command.
+async fn move_slot(client: &mut ReplicationClient, slot: &str, to: Lsn) -> Result<(), ReplicationError> {
+    let command = format!("START_REPLICATION SLOT {} PHYSICAL {to}", render_identifier(slot));
+    let ask = |buffer: &mut BytesMut| {
+        frontend::query(&command, buffer)?;
+        frontend::CopyData::new(render_report(to))?.write(buffer);
+        frontend::copy_done(buffer);
+        Ok(())
+    };
+    converse(client.wire(), ask, |_| Ok(()), SILENCE_TIMEOUT).await
 }
 
 /// A standby status update: written and flushed up to `lsn`, nothing applied, no time, and no wish for an answer.
