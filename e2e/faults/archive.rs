@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use pgherd_e2e::{
     Result,
+    containers::Kind,
     partition::{self, Direction},
+    postgres::psql,
     store::{self, BUCKET},
     store_faults::{ErrorCode, Rule, StoreFault},
     wait::{Look, until},
@@ -24,6 +26,10 @@ const TRIES: usize = 3;
 const SEGMENTS: u64 = 4;
 /// How long the cluster is watched after the status has said that archiving fails.
 const WATCHED: Duration = Duration::from_secs(20);
+
+/// Writes 200 MiB of WAL. Each message repeats one random block that is too long for the compression to notice.
+const NOISE: &str = "SELECT count(pg_logical_emit_message(false, 'noise', block)) FROM generate_series(1, 50), \
+    (SELECT string_agg(sha512(n::text::bytea), '') AS block FROM generate_series(1, 65536) n) noise";
 
 pub(crate) async fn down(scene: &Scene) -> Result<()> {
     fails(scene, StoreFault::Down, "cannot be reached", stays).await
@@ -47,6 +53,31 @@ pub(crate) async fn down_in_failover(scene: &Scene) -> Result<()> {
 
 pub(crate) async fn expired_in_failover(scene: &Scene) -> Result<()> {
     fails(scene, StoreFault::Refuse(403, ErrorCode::ExpiredToken), "ExpiredToken", fails_over).await
+}
+
+/// WAL that does not compress piles up, and is then uploaded. The agent must give back the memory that this took.
+pub(crate) async fn backlog(scene: &Scene) -> Result<()> {
+    let (proxy, primary) = (&scene.backed()?.proxy, scene.primary()?);
+    let agent = *scene.primary_container()?.pids(&[Kind::Agent]).first().ok_or("the primary has no agent")?;
+    let before = observe_own_mebibytes(agent)?;
+    proxy.befall(&[Rule::always(StoreFault::Refuse(403, ErrorCode::AccessDenied))]).await?;
+    psql(NAMESPACE, &primary, "app", NOISE).await?;
+    proxy.heal().await?;
+    wait_archived(&scene.cluster).await?;
+    let after = until("the agent to give its memory back", Duration::from_secs(60), async || {
+        let now = observe_own_mebibytes(agent)?;
+        Ok(if now <= before + 16 { Look::Done(now) } else { Look::NotYet(format!("{now} MiB, and {before} before")) })
+    })
+    .await?;
+    scene.note(format!("the agent had {before} MiB before the backlog, and {after} MiB after it"));
+    Ok(())
+}
+
+/// The memory of a process without the pages of its program.
+fn observe_own_mebibytes(pid: u32) -> Result<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
+    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).ok_or("the kernel shows no RssAnon")?;
+    Ok(line.trim_end_matches("kB").trim().parse::<u64>()? >> 10)
 }
 
 /// The store fails every request: the status says so and why, WAL waits on the volume, clients notice nothing, and once the

@@ -39,16 +39,20 @@ impl NodeClient {
         Ok(answer.trim().to_owned())
     }
 
-    /// Asks again and again, each time in a new session, and keeps the answers. A refusal is a right answer, and is not kept.
+    /// Asks again and again, each time in a new session, and keeps the answers. An error that libraries retry is a right answer, and is not kept.
     async fn keep_asking(&self, answers: &mut Vec<String>) {
         loop {
-            answers.extend(self.ask(QUESTION).await.ok());
+            match self.ask(QUESTION).await.map_err(|error| error.to_string()) {
+                Err(error) if !error.contains("pg_hba.conf rejects") => {}
+                Ok(answer) | Err(answer) => answers.push(answer),
+            }
             sleep(ASK_EVERY).await;
         }
     }
 }
 
-/// Through `-rw` the client never reaches a standby, and never sees the row that only the former primary had.
+/// Through `-rw` the client never reaches a standby, never sees the row that only the former primary had, and is never told that
+/// its login is wrong.
 pub(crate) async fn read_on_healed_node(scene: &Scene) -> Result<()> {
     let primary = scene.primary()?;
     let node = scene.cluster.node_of(&primary).await?;

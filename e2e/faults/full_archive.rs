@@ -5,6 +5,7 @@ use std::time::Duration;
 use pgherd_crds::names::keys;
 use pgherd_e2e::{
     Result,
+    advice::Advice,
     cluster::{PATIENCE, describe},
     kubectl::apply,
     postgres::psql,
@@ -124,6 +125,7 @@ pub(crate) async fn newest_grows_first(scene: &Scene) -> Result<()> {
 /// No volume grows. The repair of the store alone brings both instances back.
 pub(crate) async fn store_repaired(scene: &Scene) -> Result<()> {
     let outage = fill_in_turn(scene).await?;
+    Advice::read(&scene.cluster, "VolumeFull", "repair the object store").await?;
     scene.backed()?.proxy.heal().await?;
     expect_all_rows(scene, &outage).await?;
     scene.cluster.wait_ready(2).await.map(drop)

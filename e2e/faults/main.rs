@@ -1,7 +1,7 @@
 //! `make faults`: does to a cluster under load what happens to clusters, one fault at a time, and checks afterwards that
 //! nothing that was promised is gone and that no two instances took writes at once.
 //!
-//! The list has the numbers 1 to 53 and 56 to 67. Each is here by name, and what can't be injected is listed with the reason, as is what
+//! The list has the numbers 1 to 53 and 56 to 68. Each is here by name, and what can't be injected is listed with the reason, as is what
 //! another test does. Results: `target/faults.json`. It needs the embedded Kubernetes, whose nodes
 //! and containers are processes of this machine.
 #![forbid(unsafe_code)]
@@ -13,6 +13,7 @@ mod control_plane;
 mod departures;
 mod former_primary;
 mod full_archive;
+mod hangs;
 mod healing;
 mod hibernations;
 mod membership;

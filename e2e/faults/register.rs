@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use pgherd_crds::names::keys;
-use pgherd_e2e::{Result, kubectl::kubectl};
+use pgherd_e2e::{Result, advice::Advice, kubectl::kubectl};
 
 use crate::scene::Scene;
 
@@ -89,6 +89,7 @@ pub(crate) async fn malformed(scene: &Scene) -> Result<()> {
     // The time that the fault is defined by.
     tokio::time::sleep(WATCHED).await;
     note_outcome(scene).await?;
+    Advice::read(&scene.cluster, "RegisterUnreadable", "undo the edit").await?;
     restore(scene, &lease).await
 }
 

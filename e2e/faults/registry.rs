@@ -5,8 +5,8 @@ use futures::future::BoxFuture;
 use pgherd_e2e::Result;
 
 use crate::{
-    archive, backups, clients, control_plane, departures, former_primary, full_archive, hibernations, membership,
-    migrations, mode::Mode, network, node_faults, operator, pods, power, processes, recoveries, register,
+    archive, backups, clients, control_plane, departures, former_primary, full_archive, hangs, hibernations,
+    membership, migrations, mode::Mode, network, node_faults, operator, pods, power, processes, recoveries, register,
     restartpoints, rollouts, scene::Scene, shortages, slowness, standbys, succession, upgrades, volumes,
 };
 
@@ -56,6 +56,11 @@ impl Fault {
             ("47", _) => Some(2_000),
             _ => None,
         }
+    }
+
+    /// The primary changes on purpose and nothing else goes wrong, so clients may get only errors that their libraries retry.
+    pub(crate) fn is_planned_change(&self) -> bool {
+        ["switchover", "rollout", "node-drained", "pod-deleted", "upgrade"].contains(&self.name)
     }
 
     /// The fault itself promotes a second instance.
@@ -169,7 +174,7 @@ fn faults_of_decisions() -> Vec<Fault> {
     }
 }
 
-/// Numbers 31 to 46, and 56 to 66: disks, processors, clocks, networks, clients, changes.
+/// Numbers 31 to 46, 56 to 66, and 68: disks, processors, clocks, networks, clients, changes.
 #[rustfmt::skip]
 fn faults_of_surroundings() -> Vec<Fault> {
     faults! {
@@ -178,6 +183,8 @@ fn faults_of_surroundings() -> Vec<Fault> {
         "31" "disk-full-until-grown" "all disks are full, and the volumes grow" disk (volumes::full_until_grown);
         "32" "disk-errors" "every read, write and fsync on the primary's disk fails with EIO" disk (volumes::errors);
         "32" "disk-read-only" "the primary's file system becomes read-only" disk (volumes::read_only);
+        "32" "disks-read-only" "the file systems of all instances become read-only" disk (volumes::all_read_only);
+        "32" "disks-unmountable" "no volume can be mounted when the cluster wakes" disk (volumes::unmountable);
         "33" "disk-slow-500ms" "every write to the primary's disk waits up to 0.5 s" disk (volumes::slow_500ms);
         "33" "disk-slow-5s" "every write to the primary's disk waits up to 5 s" disk (volumes::slow_5s);
         "33" "disk-slow-30s" "every write to the primary's disk waits up to 30 s" disk (volumes::slow_30s);
@@ -241,6 +248,9 @@ fn faults_of_surroundings() -> Vec<Fault> {
         "66" "power-cut-single" "the only instance loses its power" short_single (power::cut);
         "66" "power-cut-required" "all three instances lose their power in mode Required" required (power::cut);
         "65" "move-operators-and-holder-killed" "all operators and the future primary are killed during a planned move to a standby" required (standbys::operators_and_holder_killed);
+        "68" "hang-replicas" "both replicas hang, and the advice is read" required (hangs::replicas);
+        "68" "hang-all-but-one" "the primary and a replica hang, and the advice is read" required (hangs::all_but_one);
+        "68" "hang-all" "all instances hang, and the advice is read" required (hangs::all);
         "56" "cluster-deleted" "the cluster is deleted during a failover" required (membership::deleted_in_failover);
     }
 }
@@ -254,6 +264,7 @@ fn faults_of_stores() -> Vec<Fault> {
         "47" "store-busy" "the store answers everything with 503 SlowDown" backed (archive::busy);
         "47" "store-denies" "the store answers everything with 403 AccessDenied" backed (archive::denies);
         "47" "store-credentials-expired" "the store answers everything with 403 ExpiredToken" backed (archive::expired);
+        "47" "store-backlog" "200 MiB of WAL wait for the store, and the agent's memory is watched" backed (archive::backlog);
         "47" "store-down-in-failover" "the store is down, and the primary hangs" backed (archive::down_in_failover);
         "47" "store-expired-in-failover" "the credentials have expired, and the primary hangs" backed (archive::expired_in_failover);
         "47" "store-silent-in-failover" "the store goes with the primary, without a word" not ("covered by the end-to-end test store_outage, which cuts the node of both off");
@@ -291,7 +302,7 @@ mod tests {
     fn every_number_of_the_list_is_there_and_every_name_is_used_once() {
         let all = all();
         let numbers: BTreeSet<u32> = all.iter().filter_map(|fault| fault.number.parse().ok()).collect();
-        assert_eq!(numbers, (1..=53).chain(56..=67).collect());
+        assert_eq!(numbers, (1..=53).chain(56..=68).collect());
         let names: BTreeSet<&str> = all.iter().map(|fault| fault.name).collect();
         assert_eq!(names.len(), all.len());
     }

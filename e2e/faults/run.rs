@@ -250,6 +250,11 @@ async fn check(scene: &Scene, mode: Mode, fault: &Fault, feed: Option<Feed>, res
         verified.lost + verified.lists.lost
     );
     settled?;
+    if ledger.refused_logins > 0 {
+        let refusals = format!("{} connections failed with an error of class 28", ledger.refused_logins);
+        claim(!fault.is_planned_change(), || refusals.clone())?;
+        scene.note(refusals);
+    }
     claim(overlap == 0 || fault.may_overlap(), || format!("two instances took writes at once for {overlap} ms"))?;
     check_promises(scene, mode.may_lose_commits() && !fault.must_lose_nothing(), &verified, &promised).await?;
     let Some(feed) = feed else { return Ok(()) };

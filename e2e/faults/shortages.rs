@@ -6,6 +6,7 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::{Api, ResourceExt, api::ListParams};
 use pgherd_e2e::{
     Result,
+    advice::Advice,
     cluster::{Cluster, PATIENCE},
     kubectl::{apply, kubectl},
     postgres::psql,
@@ -126,5 +127,6 @@ pub(crate) async fn no_replica_left(scene: &Scene) -> Result<()> {
     scene.note(format!("{silent_ms} ms after the last commit: {message}"));
     claim(reason == "CommitsWait", || format!("PrimaryAvailable has the reason {reason}"))?;
     let attention = scene.cluster.status().await?.attention.unwrap_or_default();
-    claim(attention.contains("CommitsWait"), || format!("ATTENTION is {attention:?}"))
+    claim(attention.contains("CommitsWait"), || format!("ATTENTION is {attention:?}"))?;
+    Advice::read(&scene.cluster, "PodRefused", "kubectl pgherd check").await?.expect_cause("no-pods").await
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use pgherd_crds::v1alpha1::conditions::{PRIMARY_AVAILABLE, RESPONSIVE};
-use pgherd_e2e::{Result, kubectl::kubectl, postgres::psql};
+use pgherd_e2e::{Result, advice::Advice, kubectl::kubectl, postgres::psql};
 
 use crate::{
     scene::{Scene, claim},
@@ -48,7 +48,7 @@ pub(crate) async fn all_disks_stall(scene: &Scene) -> Result<()> {
             scene.note(format!("{condition}: {message}"));
             claim(reason == wanted, || format!("{condition} gives the reason {reason}, and not {wanted}"))?;
         }
-        Ok(())
+        Advice::read(&scene.cluster, "PrimaryStalled", "check its storage").await?.expect_cause(&primary).await
     };
     scene.nothing_moves(async || volumes::while_all_frozen(watch).await).await?;
     let rows = psql(namespace, &primary, "app", "SELECT count(*) FROM cache").await?;

@@ -8,6 +8,7 @@ use std::{path::PathBuf, time::Duration};
 use pgherd_crds::PostgresClusterStatus;
 use pgherd_e2e::{
     Result,
+    advice::Advice,
     cluster::{PATIENCE, describe},
     kubectl::{kubectl, run},
     postgres::psql,
@@ -175,6 +176,7 @@ pub(crate) async fn full_until_grown(scene: &Scene) -> Result<()> {
         })
     })
     .await?;
+    Advice::read(&scene.cluster, "VolumeFull", "raise spec.storage.size").await?;
     scene.cluster.patch(json!({"spec": {"storage": {"size": GROWN}}})).await?;
     for pod in scene.cluster.pods().await? {
         let (pod, node) = (pod.metadata.name.unwrap_or_default(), pod.spec.and_then(|spec| spec.node_name));
@@ -269,14 +271,47 @@ async fn broken(scene: &Scene, how: impl AsyncFnOnce(&str) -> Result<()>) -> Res
 
 /// An error makes it read-only.
 pub(crate) async fn read_only(scene: &Scene) -> Result<()> {
-    broken(scene, async |node| {
-        let device = run("findmnt", &["-n", "-o", "SOURCE", &text(&folder(node))], None).await?;
-        let name = device.trim().rsplit('/').next().unwrap_or_default().to_owned();
-        // The kernel's own switch for this. The write itself fails: by then the file system is read-only.
-        drop(std::fs::write(format!("/sys/fs/ext4/{name}/trigger_fs_error"), "pgherd"));
-        Ok(())
-    })
-    .await
+    broken(scene, make_read_only).await
+}
+
+async fn make_read_only(node: &str) -> Result<()> {
+    let device = run("findmnt", &["-n", "-o", "SOURCE", &text(&folder(node))], None).await?;
+    let name = device.trim().rsplit('/').next().unwrap_or_default().to_owned();
+    // The kernel's own switch for this. The write itself fails: by then the file system is read-only.
+    drop(std::fs::write(format!("/sys/fs/ext4/{name}/trigger_fs_error"), "pgherd"));
+    Ok(())
+}
+
+/// Every file system becomes read-only, so no replica can take over. After the repair, the user deletes each pod that `explain` names.
+pub(crate) async fn all_read_only(scene: &Scene) -> Result<()> {
+    for node in NODES {
+        make_read_only(node).await?;
+    }
+    let advice =
+        Advice::read(&scene.cluster, "VolumeUnwritable", "repair the storage, and then delete the pod").await?;
+    for node in NODES {
+        mount_anew(node).await?;
+    }
+    advice.follow(&[]).await?;
+    scene.writer.wait_progress(50).await.map(drop)
+}
+
+/// No volume can be mounted when the cluster wakes. The advice leads to the cause, and the data is still there after the repair.
+pub(crate) async fn unmountable(scene: &Scene) -> Result<()> {
+    scene.cluster.scale(0).await?;
+    scene.cluster.wait_hibernated().await?;
+    for node in NODES {
+        run("umount", &[&text(&folder(node))], None).await?;
+        std::fs::remove_dir(folder(node))?;
+    }
+    scene.cluster.scale(3).await?;
+    let advice = Advice::read(&scene.cluster, "FailedMount", "keep the volume claim").await;
+    let outcome = async { advice?.expect_cause("does not exist").await }.await;
+    for node in NODES {
+        std::fs::create_dir(folder(node))?;
+        mount(node).await?;
+    }
+    outcome
 }
 
 /// `EXT4_IOC_SHUTDOWN` without a flush of the journal: from then on every read, write and fsync fails with EIO.

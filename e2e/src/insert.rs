@@ -78,6 +78,7 @@ impl Writer {
             last_error: state.last_error.clone(),
             cancelled: state.cancelled + self.lists.cancelled(),
             appends,
+            refused_logins: self.connector.refused_logins(),
         }
     }
 

@@ -28,6 +28,9 @@ pub struct LedgerReport {
     /// Appends that were acknowledged.
     #[serde(default)]
     pub appends: u64,
+    /// Connections that have failed with an error of class 28, which libraries take for a wrong login.
+    #[serde(default)]
+    pub refused_logins: u64,
 }
 
 /// What the writer answers at `GET /verify`: the ledger held against the table on the primary.

@@ -3,6 +3,7 @@
 //! Nothing here is mocked. A wait is a poll with a deadline, and its error says what was seen last.
 #![forbid(unsafe_code)]
 
+pub mod advice;
 pub mod appends;
 pub mod certificates;
 pub mod cluster;

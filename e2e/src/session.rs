@@ -6,7 +6,7 @@ use std::{
     path::Path,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -25,6 +25,7 @@ pub(crate) struct Connector {
     config: Config,
     tls: MakeRustlsConnect,
     commit_patience: Duration,
+    refused_logins: Arc<AtomicU64>,
 }
 
 impl Connector {
@@ -58,7 +59,7 @@ impl Connector {
         if let Some(address) = address {
             config.hostaddr(address);
         }
-        Ok(Self { config, tls: MakeRustlsConnect::new(tls), commit_patience })
+        Ok(Self { config, tls: MakeRustlsConnect::new(tls), commit_patience, refused_logins: Arc::default() })
     }
 
     /// Connections to an instance that takes writes, or none.
@@ -67,10 +68,18 @@ impl Connector {
         self
     }
 
+    /// How many connections have failed with an error of class 28, which libraries do not retry.
+    pub(crate) fn refused_logins(&self) -> u64 {
+        self.refused_logins.load(Ordering::Relaxed)
+    }
+
     /// A session; `patience` bounds the whole way to it.
     pub(crate) async fn connect(&self, patience: Duration) -> Result<Session> {
         let connect = self.config.connect(self.tls.clone());
-        let (client, connection) = tokio::time::timeout(patience, connect).await??;
+        let (client, connection) = tokio::time::timeout(patience, connect).await?.inspect_err(|error| {
+            let is_refused_login = error.code().is_some_and(|code| code.code().starts_with("28"));
+            self.refused_logins.fetch_add(u64::from(is_refused_login), Ordering::Relaxed);
+        })?;
         let cancelled = Arc::new(AtomicBool::new(false));
         tokio::spawn(drive(connection, Arc::clone(&cancelled)));
         Ok(Session { client, cancelled, commit_patience: self.commit_patience })

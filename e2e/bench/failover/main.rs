@@ -144,6 +144,8 @@ async fn run_once(cluster: &Cluster, way: Way) -> Result<Run> {
     if way.is_pooled() && errors > 0 {
         return Err(format!("{errors} commits failed: {}", ledger.last_error).into());
     }
+    let reported_ms = cluster.status().await?.last_failover.and_then(|failover| failover.without_writes_ms);
+    println!("the status reports {reported_ms:?} ms without writes, and {} logins were refused", ledger.refused_logins);
     writer.set_paused(true).await?;
     // Longer than a commit may take: what is under way then has ended.
     tokio::time::sleep(std::time::Duration::from_secs(4)).await;

@@ -63,7 +63,7 @@ impl Configuration {
                 let names = synchronous_standby_names.clone();
                 Self { is_standby: false, upstream: None, names, admits: *admits_clients }
             }
-            Role::Standby { upstream, receiver_name, promotion, admits_clients } => {
+            Role::Standby { upstream, receiver_name, promotion, admits_clients, .. } => {
                 let follow = |pod: &String| Follow { pod: pod.clone(), name: receiver_name.clone() };
                 let upstream = upstream.as_ref().map(|upstream| follow(&upstream.pod));
                 let names = promotion.clone().unwrap_or_default();

@@ -2,6 +2,7 @@
 
 use pgherd_e2e::{
     Result,
+    advice::Advice,
     cluster::{Cluster, PATIENCE},
     kubectl::{apply, kubectl},
     postgres::psql,
@@ -26,6 +27,7 @@ async fn a_cluster_without_its_wal_volumes_stalls_and_returns_with_its_rows() ->
         kubectl(namespace, &["delete", "pgc/c"]).await?;
         apply(namespace, &manifests::cluster("c", 2, "")).await?;
         println!("{}", wait_stalled(&cluster).await?);
+        Advice::read(&cluster, "WalVolumeMissing", "add spec.walStorage again").await?;
         for pod in ["c-0", "c-1"] {
             let names = kubectl(namespace, &["exec", pod, "-c", "postgres", "--", "ls", VOLUME]).await?;
             let is_untouched = names.lines().filter(|name| name.starts_with("pgdata")).eq(["pgdata"]);

@@ -2,6 +2,7 @@
 
 use pgherd_e2e::{
     Result,
+    advice::Advice,
     cluster::Cluster,
     kubectl::{apply, kubectl},
     postgres::psql,
@@ -86,8 +87,10 @@ async fn pods_whose_account_was_created_again_are_replaced_without_a_loss() -> R
             if is_missed {
                 let (reason, message) = cluster.wait_condition("Stalled", "True").await?;
                 claim(reason == "AccountMissing" && message.contains("ServiceAccount database"), || message.clone())?;
+                Advice::read(&cluster, "AccountMissing", "create serviceaccount database").await?.follow(&[]).await?;
+            } else {
+                kubectl(namespace, &["create", "serviceaccount", "database"]).await?;
             }
-            kubectl(namespace, &["create", "serviceaccount", "database"]).await?;
             wait_new_term(&cluster, before.term).await?;
             cluster.wait_ready(2).await?;
             wait_answer(&cluster, "SELECT count(*) FROM orders", "1000").await?;

@@ -2,6 +2,7 @@
 
 use pgherd_e2e::{
     Result,
+    advice::Advice,
     cluster::{Cluster, PATIENCE},
     kubectl::{apply, kubectl},
     namespace::{recreate, with_namespace},
@@ -68,6 +69,7 @@ async fn a_second_cluster_displaces_only_a_hibernated_one_and_only_if_the_user_s
             store::provide_credentials(client, other).await?;
             apply(other, &manifest).await?;
             expect(&second, ("Stalled", "True"), "ArchiveInUse").await?;
+            Advice::read(&second, "ArchiveInUse", "delete this one and create it again").await?;
             kubectl(other, &["delete", "pgc/c", "--cascade=foreground"]).await?;
 
             first.scale(0).await?;
@@ -75,6 +77,7 @@ async fn a_second_cluster_displaces_only_a_hibernated_one_and_only_if_the_user_s
             expect(&first, ("RestoredOnCreate", "True"), "RestNoted").await?;
             apply(other, &manifest).await?;
             let message = expect(&second, ("Stalled", "True"), "RestoreInDoubt").await?;
+            Advice::read(&second, "RestoreInDoubt", "set the annotation pgherd.dev/restore-anyway").await?;
             let (_, command) = message.split_once("kubectl ").ok_or("the message has no command")?;
             kubectl(other, &command.split(' ').collect::<Vec<_>>()).await?;
             wait_restored(&second, 1).await?;

@@ -2,6 +2,7 @@
 
 use pgherd_e2e::{
     Result,
+    advice::Advice,
     cluster::{Cluster, PATIENCE},
     kubectl::{apply, kubectl, run},
     postgres::psql,
@@ -40,11 +41,12 @@ async fn a_retired_source_starts_again_only_while_its_token_is_unused() -> Resul
         print!("{}", take_over(namespace, &["--confirm=north"]).await?);
         wait_note(namespace, |note| note.contains("usedBy")).await?;
 
-        for (cluster, manifest, expected) in [(&south, &of_south, "TakenOver"), (&north, &of_north, "PromotedData")] {
+        for (cluster, manifest, word, advice) in [
+            (&south, &of_south, "TakenOver", "as a standby of the other side"),
+            (&north, &of_north, "PromotedData", "apply it without spec.bootstrap"),
+        ] {
             create_again(cluster, manifest).await?;
-            let name = format!("pgc/{}", cluster.name);
-            let stalled = format!("--for=jsonpath={{.status.conditions[?(@.type==\"Stalled\")].reason}}={expected}");
-            kubectl(namespace, &["wait", &stalled, &name, "--timeout=3m"]).await?;
+            Advice::read(cluster, word, advice).await?;
         }
         create_again(&north, &manifests::cluster("north", 1, "")).await?;
         wait_answer(&north, "TABLE t", "last").await?;

@@ -1,6 +1,6 @@
 //! A mistyped name restarts nothing, and the plugin's advice leads to the field.
 
-use pgherd_e2e::{Result, cluster::Cluster, kubectl::apply, postgres::psql};
+use pgherd_e2e::{Result, advice::Advice, cluster::Cluster, kubectl::apply, postgres::psql};
 use serde_json::json;
 
 use super::plugin::call::Plugin;
@@ -84,6 +84,7 @@ async fn the_advice_for_a_new_cluster_with_a_typo_leads_to_its_cause() -> Result
         let cluster = Cluster::new(client, namespace, "class");
         cluster.wait_condition("Stalled", "True").await?;
         plugin.expect("explain class", 3, "the StorageClass gp3 does not exist").await?;
+        Advice::read(&cluster, "StorageClassMissing", "choose a class").await?;
         cluster.patch(json!({"spec": {"storage": {"storageClassName": "local-path"}}})).await?;
         for (name, _, said, advice) in cases {
             let cluster = Cluster::new(client, namespace, name);

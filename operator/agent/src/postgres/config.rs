@@ -59,6 +59,8 @@ pub enum Role {
         promotion: Option<String>,
         /// Clients are let in. They are not on a standby that is being promoted, or that was the primary a moment ago.
         admits_clients: bool,
+        /// It has opened its TCP port. Only a start of the server can change that.
+        listens: bool,
     },
     /// It recovers a restored backup to a target and promotes itself.
     Recovery {
@@ -93,7 +95,13 @@ impl Role {
     /// A standby that refuses clients because it was the primary a moment ago.
     #[must_use]
     pub fn is_closed_standby(&self) -> bool {
-        matches!(self, Self::Standby { admits_clients: false, promotion: None, .. })
+        matches!(self, Self::Standby { admits_clients: false, promotion: None, .. }) || !self.listens()
+    }
+
+    /// False for a former primary that has kept its TCP port closed.
+    #[must_use]
+    pub fn listens(&self) -> bool {
+        !matches!(self, Self::Standby { listens: false, .. })
     }
 }
 

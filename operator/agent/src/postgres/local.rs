@@ -12,7 +12,7 @@ use std::{
 use async_trait::async_trait;
 use pgherd_backup::{
     replication::ConnectOptions,
-    restore::{RestoreProgress, clone::clone_from_instance},
+    restore::{RestoreProgress, clone::clone_for_slot},
 };
 use pgherd_core::{
     agent_api::{InitdbOptions, InstanceConfig},
@@ -45,7 +45,11 @@ use super::{
     upstream_session::TlsUpstream,
 };
 use crate::{
-    base::{causes::describe_chain, file_work, layout::Layout},
+    base::{
+        causes::describe_chain,
+        file_work,
+        layout::{Layout, slot_name},
+    },
     volume::{wal::place_wal, wal_dir},
 };
 
@@ -137,6 +141,9 @@ impl LocalPostgres {
         if matches!(role, Role::Following { .. }) {
             // After a promotion the source's subscriptions must not run, and an archiver that fails would delay the stop by seconds.
             more = vec![format!("{SUBSCRIPTION_WORKERS}=0"), "archive_mode=off".to_owned()];
+        }
+        if !role.listens() {
+            more.push("listen_addresses=".to_owned());
         }
         let mut options: Vec<String> = settings.iter().map(|(name, value)| format!("{name}={value}")).collect();
         options.append(&mut more);
@@ -301,7 +308,7 @@ impl Postgres for LocalPostgres {
         };
         let cancel = CancellationToken::new();
         let _cancelled_when_dropped = cancel.clone().drop_guard();
-        let copied = clone_from_instance(connect, &self.layout.pgdata, progress, cancel).await;
+        let copied = clone_for_slot(connect, Some(&slot_name(&self.pod)), &self.layout.pgdata, progress, cancel).await;
         copied.map(|outcome| outcome.bytes).map_err(|error| PostgresError::Copy(describe_chain(&error)))
     }
 
@@ -312,6 +319,7 @@ impl Postgres for LocalPostgres {
             receiver_name: String::new(),
             promotion: None,
             admits_clients: false,
+            listens: true,
         };
         apply_config(layout, &config, &role, &self.pod)?;
         // pg_rewind starts the server in single-user mode when it was not shut down cleanly; that refuses a signal file.

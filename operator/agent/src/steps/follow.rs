@@ -41,11 +41,29 @@ const CHECKS: u32 = 6;
 /// What was received must be replayed within this time before somebody else is followed.
 const SETTLE: Duration = Duration::from_secs(3);
 
+/// The role of a standby that runs already.
 fn standby_role(agent: &Agent, upstream: Option<Upstream>, local: &LocalState) -> Role {
+    build_role(agent, upstream, local, agent.server.role().is_none_or(|role| role.listens()))
+}
+
+fn build_role(agent: &Agent, upstream: Option<Upstream>, local: &LocalState, listens: bool) -> Role {
     // Until a former primary has compared its WAL with its successor's, it may show rows that were never committed.
     let may_have_diverged = local.was_primary && upstream.is_none();
     let admits_clients = !may_have_diverged && !former::may_be_routed_to(agent);
-    Role::Standby { upstream, receiver_name: receiver_name(&local.member, local.term), promotion: None, admits_clients }
+    let receiver_name = receiver_name(&local.member, local.term);
+    Role::Standby { upstream, receiver_name, promotion: None, admits_clients, listens }
+}
+
+/// Stops a standby whose TCP port is closed, so that the next step starts it with an open one. True if it did.
+pub async fn stop_to_listen(agent: &Agent) -> bool {
+    if agent.server.role().is_none_or(|role| role.listens()) {
+        return false;
+    }
+    tracing::info!("restarting this former primary, so that it opens its port");
+    agent.server.postgres.stop(StopMode::Fast, agent.patience.stop).await;
+    agent.server.set_role(None);
+    agent.wake.notify_one();
+    true
 }
 
 /// Starts the server as a standby. While the primary can't be reached it starts all the same, following nobody: it must be
@@ -97,7 +115,7 @@ async fn start_as(agent: &Agent, upstream: Option<Upstream>) -> Result<(), StepE
     let local = read_local(&agent.layout)?;
     kept::keep_of(agent, &local)?;
     release_numbers(&agent.layout.pgdata);
-    let role = standby_role(agent, upstream, &local);
+    let role = build_role(agent, upstream, &local, !former::keeps_port_closed(agent));
     agent.server.postgres.start(&role).await?;
     agent.server.set_role(Some(role));
     agent.board.set_phase(Phase::Starting, "PostgreSQL starts as a standby");
@@ -219,6 +237,9 @@ fn read_as_follower(agent: &Agent, register: &Register) -> Result<LocalState, St
 
 /// Looks after a standby that follows the primary.
 pub async fn keep(agent: &Agent, register: &Register, pod: &str) -> Result<(), StepError> {
+    if !former::may_be_routed_to(agent) && stop_to_listen(agent).await {
+        return Ok(());
+    }
     let (server, local) = (&agent.server, read_as_follower(agent, register)?);
     let role = standby_role(agent, Some(locate(agent, pod)), &local);
     server.postgres.configure(&role).await?;

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     data_dir::read_local,
-    gate,
+    follow, gate,
     lead::{note_quorum, primary_role, show_closed},
     lower,
 };
@@ -35,6 +35,9 @@ const PROMOTE_PATIENCE: Duration = Duration::from_secs(60);
 
 /// Promotes the running standby in the register's term. After an error a second try goes on where this one stopped.
 pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError> {
+    if follow::stop_to_listen(agent).await {
+        return Ok(());
+    }
     let pass = gate::pass_running(agent, register).await?;
     renew(agent, register.term).await?;
     agent.lease.lead(&pass, Boottime(0));
@@ -57,7 +60,6 @@ pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError
         Ok(())
     };
     tokio::try_join!(end_clients, await_strict(agent, &*session, &names))?;
-    // From here on it refuses clients: the Service may lead to it.
     agent.board.set_phase(Phase::Promoting, format!("promotion in term {}", register.term));
     if let Some(history) = agent.board.status().history {
         hold_known_numbers(&agent.layout.pgdata, register, history.timeline)?;
@@ -110,6 +112,7 @@ async fn close_standby(agent: &Agent, names: &str) -> Result<Box<dyn LocalSessio
         receiver_name: String::new(),
         promotion: Some(names.to_owned()),
         admits_clients: false,
+        listens: true,
     };
     agent.server.postgres.change_role(&role).await?;
     agent.server.set_role(Some(role));

@@ -25,6 +25,7 @@ use crate::{
         process::StopMode,
     },
     state::{agent::Agent, error::StepError, server::QuorumProgress, status},
+    tenure::admission::former,
     volume,
 };
 
@@ -39,7 +40,7 @@ const LAST_CHECK_AHEAD: Duration = Duration::from_millis(30);
 const LAST_CHECK: Duration = Duration::from_secs(4);
 /// Nodes know of a change of a Service after so long.
 const NODES_LEARN: Duration = Duration::from_secs(1);
-/// For how long a former primary may stay down for its successor.
+/// For how long a former primary stays down while its successor does not serve.
 const STAYS_DOWN: Duration = Duration::from_millis(2500);
 /// The bound of the preparing checkpoint when the pod ends: then its Service does not lead to it any more.
 const LAST_CHECKPOINT: Duration = Duration::from_secs(2);
@@ -182,12 +183,13 @@ async fn stay_down(agent: &Agent, term: Term, why: &str) {
         let serves = |seen: &Option<Seen>| {
             seen.as_ref().is_some_and(|seen| seen.lease.register.term > term && seen.lease.register.timeline.is_some())
         };
-        let _ended = register.wait_for(serves).await.map(drop);
-        agent.board.set_phase(Phase::Stopped, format!("{why}; nodes learn of the successor"));
-        sleep(NODES_LEARN).await;
+        if timeout(STAYS_DOWN, async { register.wait_for(serves).await.map(drop) }).await.is_ok() {
+            agent.board.set_phase(Phase::Stopped, format!("{why}; nodes learn of the successor"));
+            sleep(former::find_refusal_end(agent).map_or(NODES_LEARN, |end| end.since(Boottime::now()))).await;
+        }
     };
     tokio::select! {
-        _ = timeout(STAYS_DOWN, succeeded) => {}
+        () = succeeded => {}
         () = agent.needed.notified() => {}
         () = agent.shutdown.cancelled() => {}
     }
@@ -218,6 +220,10 @@ pub async fn shut_down(agent: &Agent) {
     let began = Instant::now();
     if tenure.is_some() && timeout(LAST_CHECKPOINT, prepare_stop(agent)).await.is_err() {
         tracing::info!("the checkpoint before the stop goes on during the stop");
+    }
+    if tenure.is_some() && is_open && is_spared(agent) {
+        // The pod's deletion has just changed the endpoints, so no node would lead to a successor any earlier.
+        sleep_until(began + ROUTES_CHANGE).await;
     }
     let limit = agent.patience.pod_end.saturating_sub(began.elapsed());
     let control = stop_cleanly(agent, "shutting down", StopMode::Fast, limit).await;

@@ -121,10 +121,9 @@ async fn a_postmaster_that_accepts_no_connection_is_a_stall_and_too_many_clients
     primary.terminate().await;
 }
 
-async fn refuses_clients(instance: &Instance) -> bool {
-    let refusal = watched::connect_as_app(instance).await.err();
-    assert!(refusal.as_ref().is_none_or(|why| why.contains("pg_hba.conf rejects")), "{refusal:?}");
-    refusal.is_some()
+/// Why a client is refused, if it is.
+async fn find_refusal(instance: &Instance) -> Option<String> {
+    watched::connect_as_app(instance).await.err()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -136,18 +135,19 @@ async fn a_former_primary_refuses_clients_until_nodes_have_had_time_to_learn_of_
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let all = bring_up(&cluster, 2).await;
     let (first, second) = (&all[0], &all[1]);
-    assert!(!refuses_clients(second).await, "a replica that was never the primary admits clients");
+    assert_eq!(find_refusal(second).await, None, "a replica that was never the primary admits clients");
 
     seal_all(&cluster, &[first, second], 2).await;
-    assert!(refuses_clients(first).await, "its WAL has not been compared with a successor's yet");
+    let refusal = find_refusal(first).await.unwrap();
+    assert!(refusal.contains("pg_hba.conf rejects"), "its WAL has not been compared with a successor's yet");
     claim(&cluster, second, &[], 2, 0).await;
     wait_write(second, "CREATE TABLE public.t ()").await;
     wait_for(first, "following", |status| streams(status) && status.term == Term(2) && status.refuses_clients).await;
-    assert!(refuses_clients(first).await, "the operator has not routed clients to the successor yet");
+    assert!(find_refusal(first).await.is_some(), "the operator has not routed clients to the successor yet");
 
     cluster.register.edit(|register| register.timeline = Some(TimelineId(2)));
     wait_for(first, "open", |status| streams(status) && !status.refuses_clients).await;
-    assert!(!refuses_clients(first).await);
+    assert_eq!(find_refusal(first).await, None);
     for instance in all {
         instance.terminate().await;
     }

@@ -41,6 +41,15 @@ pub fn decide_refusal_ms(out_of_touch_ms: u64) -> u64 {
     out_of_touch_ms.clamp(2_000, 60_000)
 }
 
+/// Another pod is the primary, and its commits do not need this pod.
+#[must_use]
+pub fn serves_without(register: &Register, pod: &str) -> bool {
+    let is_led_by_another = register.holder.as_ref().is_some_and(|holder| holder.pod != pod);
+    let set = register.quorum_to_apply();
+    let others = set.voters.iter().filter(|voter| voter.pod != pod).count();
+    is_led_by_another && !register.state().is_term_over() && others >= set.acks as usize
+}
+
 /// True where nothing has to be waited for: a commit waits for nobody (W = 0), nobody has ever seen this cluster, or no
 /// voter was ever registered, so that nobody else can be elected.
 #[must_use]
@@ -79,7 +88,7 @@ pub fn decide_admission(register: &Register, standbys: &[Standby], at: Lsn) -> R
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::register::{Term, Voter, VoterSet};
+    use crate::cluster::register::{Holder, Term, Voter, VoterSet};
 
     fn set(ordinals: &[u32], acks: u32) -> VoterSet {
         let voter = |n: &u32| Voter { member: MemberId(format!("m{n}")), pod: format!("c-{n}") };
@@ -138,6 +147,23 @@ mod tests {
         register.pending = Some(set(&[], 1));
         let closed = decide_admission(&register, &[], Lsn(100)).unwrap_err();
         assert!(closed.to_string().contains("there are no such voters"), "{closed}");
+    }
+
+    #[test]
+    fn a_pod_is_dispensable_only_beside_another_primary_with_enough_other_voters() {
+        let holder = Holder {
+            pod: "c-0".to_owned(),
+            pod_uid: "u0".to_owned(),
+            boot_nonce: String::new(),
+            address: None,
+            member: Some(MemberId("m0".to_owned())),
+        };
+        let led = |quorum| Register { holder: Some(holder.clone()), ..register(quorum) };
+        assert!(serves_without(&led(set(&[1, 2], 1)), "c-1"));
+        assert!(serves_without(&led(set(&[1], 0)), "c-1"));
+        assert!(!serves_without(&led(set(&[1], 1)), "c-1"), "commits wait for it");
+        assert!(!serves_without(&led(set(&[1, 2], 1)), "c-0"), "it is the primary");
+        assert!(!serves_without(&Register { released: true, ..led(set(&[1, 2], 1)) }, "c-1"), "it may be elected");
     }
 
     #[test]

@@ -6,7 +6,17 @@ use serde_json::Value;
 use super::Trouble;
 use crate::json::Fields;
 
-const CAUSES: [Reason; 17] = [
+const CAUSES: &[Reason] = &[
+    Reason::DataLost,
+    Reason::DataUnusable,
+    Reason::RegisterLost,
+    Reason::ArchiveInUse,
+    Reason::RestoreInDoubt,
+    Reason::RestoreOnCreateBlocked,
+    Reason::LeaseLeftOver,
+    Reason::StandbyData,
+    Reason::PromotedData,
+    Reason::TakenOver,
     Reason::Suspended,
     Reason::RegisterUnreadable,
     Reason::VolumeFull,

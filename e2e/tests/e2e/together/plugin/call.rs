@@ -36,22 +36,6 @@ impl Plugin {
         Ok(Call { line: line.to_owned(), child: command.spawn()? })
     }
 
-    /// Waits until `explain` begins with this word, and returns the first command of its advice as a line for [`Self::expect`].
-    pub(crate) async fn read_advice(&self, cluster: &str, word: &str) -> Result<String> {
-        let text = until(&format!("explain to begin with {word}"), PATIENCE, async || {
-            let output = self.start(&format!("explain {cluster}"))?.child.wait_with_output().await?;
-            let text = String::from_utf8(output.stdout)?;
-            Ok(if text.split_whitespace().nth(1) == Some(word) { Look::Done(text) } else { Look::NotYet(text) })
-        })
-        .await?;
-        print!("$ kubectl pgherd explain {cluster}\n{text}");
-        let command = text.split_once("  do: ").and_then(|(_, advice)| advice.split_once("kubectl ")?.1.lines().next());
-        let command = command.ok_or("explain advises no command")?;
-        // `start` adds the user's flags again.
-        let own = [" -n ", " --namespace", " --as"].iter().filter_map(|flag| command.find(flag)).min();
-        Ok(command[..own.unwrap_or(command.len())].trim_start_matches("pgherd ").to_owned())
-    }
-
     pub(crate) async fn expect(&self, line: &str, exit_code: i32, words: &str) -> Result<()> {
         self.start(line)?.expect(exit_code, words).await
     }

@@ -1,12 +1,14 @@
 //! A pod that was the primary refuses clients until no node leads `-rw` to it any more. A session that reached it as a standby would stay
 //! there, and could never write.
 //!
+//! Where it can, it refuses them by a closed port. Libraries retry that error, but not the one that pg_hba.conf gives.
+//!
 //! The mark that it was the primary is a file in the pod's own folder. It outlives an agent that is fenced, and is deleted with the pod and
 //! its address.
 
 use std::{fs, path::PathBuf};
 
-use pgherd_core::cluster::admission::decide_refusal_ms;
+use pgherd_core::cluster::admission::{decide_refusal_ms, serves_without};
 
 use crate::{
     base::{clock::Boottime, file_work::remove_stale, layout::Layout},
@@ -36,8 +38,19 @@ pub fn forget_leading(layout: &Layout) -> Result<(), StepError> {
 /// Some node may still lead `-rw` to this pod.
 #[must_use]
 pub fn may_be_routed_to(agent: &Agent) -> bool {
+    find_refusal_end(agent).is_none_or(|end| Boottime::now() < end) && mark(&agent.layout).exists()
+}
+
+/// From when on all nodes know of the successor. None until that successor serves.
+#[must_use]
+pub fn find_refusal_end(agent: &Agent) -> Option<Boottime> {
     let Succession { renewed_at, successor_seen_at } = agent.lease.succession();
-    let open_at =
-        successor_seen_at.map(|seen_at| seen_at.plus_millis(decide_refusal_ms(seen_at.millis_since(renewed_at))));
-    open_at.is_none_or(|open_at| Boottime::now() < open_at) && mark(&agent.layout).exists()
+    successor_seen_at.map(|seen_at| seen_at.plus_millis(decide_refusal_ms(seen_at.millis_since(renewed_at))))
+}
+
+/// Whether a standby that starts now keeps its TCP port closed. Opening the port takes a restart, which nobody must have to wait for.
+#[must_use]
+pub fn keeps_port_closed(agent: &Agent) -> bool {
+    may_be_routed_to(agent)
+        && agent.lease.known().is_some_and(|register| serves_without(&register, &agent.identity.pod))
 }

@@ -1,8 +1,7 @@
-//! The winner gets the role, is routed to as soon as it lets nobody in that it could not serve, and is waited for.
+//! The winner gets the role, is waited for, and is routed to as soon as it admits clients.
 
 use std::{net::IpAddr, time::Duration};
 
-use pgherd_agent::base::clock::poll_pause;
 use pgherd_core::{
     agent_api::Phase,
     cluster::{
@@ -26,6 +25,8 @@ use crate::{
 
 /// The winner is asked at least this often whether it takes writes.
 const POLL: Duration = Duration::from_millis(50);
+/// A usual promotion ends within this time, and meanwhile the winner is asked this often.
+const AT_FIRST: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(5));
 /// A winner that was promoted and lets no client in for this long is looked at by the next rounds.
 const GATE: Duration = Duration::from_secs(3);
 /// For so long an old primary may keep its label: later it may have come back as a standby.
@@ -50,13 +51,12 @@ pub(super) struct Winner {
     pub(super) forced: Option<Request>,
 }
 
-/// What is known of the old primary. That decides how the route moves.
+/// What is known of the old primary. That decides the order of the labels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FormerPrimary {
     /// It loses its label second: a Service that leads to both pods costs a client a retry, and one that leads to nobody costs a second.
     IsDown,
-    /// It may not answer clients at all, so `-rw` moves in one step. It then loses its label first, so that two running servers are
-    /// never both called primary (I10).
+    /// It loses its label first, so that two running servers are never both called primary (I10).
     MayRun,
 }
 
@@ -88,7 +88,7 @@ impl Round<'_> {
         }
         let change = RoleChange { pod: winner.pod.clone(), uid: winner.pod_uid, role: Some(ROLE_PRIMARY) };
         let former = if seen.register.released { FormerPrimary::IsDown } else { FormerPrimary::MayRun };
-        if self.await_promotion(&change, &next, former).await? {
+        if self.await_promotion(&change, &next).await? {
             self.record_failover(&next, true, memory);
             self.route(&change, former).await?;
             self.record_failover(&next, true, memory);
@@ -102,14 +102,11 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Leads clients to the winner, and away from the old primary.
+    /// Leads clients to the winner, and away from the old primary. `-rw` moves first and in one step, by the winner's name.
     async fn route(&mut self, change: &RoleChange, former: FormerPrimary) -> Result<(), ExecuteError> {
         let before = self.find_routed(change);
-        let must_leave = former == FormerPrimary::MayRun && !before.is_empty();
-        if must_leave || self.done.pins.primary.is_some() {
-            self.pin_route(&change.pod).await;
-        }
-        if must_leave {
+        self.pin_route(&change.pod).await;
+        if former == FormerPrimary::MayRun {
             self.label(&before).await;
         }
         self.label(std::slice::from_ref(change)).await;
@@ -125,13 +122,8 @@ impl Round<'_> {
 
     /// True once the winner takes writes in this term. False when it failed, fell silent, or took too long.
     ///
-    /// It is routed to while it is being promoted: it refuses clients then, and the nodes learn meanwhile where the Service leads.
-    async fn await_promotion(
-        &mut self,
-        winner: &RoleChange,
-        next: &Register,
-        former: FormerPrimary,
-    ) -> Result<bool, ExecuteError> {
+    /// No client is led to it before then, because libraries do not retry the error with which it would refuse them.
+    async fn await_promotion(&mut self, winner: &RoleChange, next: &Register) -> Result<bool, ExecuteError> {
         let term = next.term;
         let (pod, uid) = (winner.pod.as_str(), winner.uid.as_str());
         let Some(address) = self.observed.pod(pod).and_then(|pod| pod.address(self.cluster)) else { return Ok(false) };
@@ -143,16 +135,12 @@ impl Round<'_> {
                     answered = Instant::now();
                     let promoted = status.is_primary && status.term == term;
                     let (serves, failed) = (promoted && status.phase == Phase::Primary, status.phase == Phase::Failed);
-                    let closed = status.term == term && status.phase == Phase::Promoting;
                     self.done.statuses.insert(pod.to_owned(), status);
                     if serves || failed {
                         return Ok(serves);
                     }
                     if started.elapsed() >= STAYS_DOWN {
                         self.change_roles(&self.find_routed(winner)).await?;
-                    }
-                    if closed {
-                        self.route(winner, former).await?;
                     }
                     // It lets nobody in before its voters have what it had. They may need the next rounds for that: a
                     // replica that is to become a voter, for example.
@@ -170,7 +158,7 @@ impl Round<'_> {
                 }
                 _ => {}
             }
-            sleep(poll_pause(started.elapsed(), POLL)).await;
+            sleep(if started.elapsed() < AT_FIRST.0 { AT_FIRST.1 } else { POLL }).await;
         }
         Ok(false)
     }

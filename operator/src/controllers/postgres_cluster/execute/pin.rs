@@ -2,7 +2,7 @@
 //!
 //! - The role labels can't be changed.
 //! - A node's kube-proxy changes its rules at most once a second. The labels of two pods are two changes, so the second one would wait for
-//!   that second. So `<cluster>-rw` moves from a silent primary to its successor by name, until the labels say the same.
+//!   that second. So `<cluster>-rw` moves from a primary to its successor by name, until the labels say the same.
 
 use std::time::Duration;
 

@@ -49,6 +49,7 @@ impl Round<'_> {
                     return Ok(());
                 }
                 memory.changes.switchover_since_ms = Some(self.context.clock.now().monotonic_ms);
+                memory.changes.switchover_served_at_ms = None;
                 self.tell_begun(status);
                 self.done.switchover = Some(status.clone());
                 self.wake_all();
@@ -101,7 +102,7 @@ impl Round<'_> {
         let registers = self.registers();
         let mut shown =
             self.context.stores.changes.subscribe(self.cluster.namespace.clone(), self.cluster.name.clone());
-        let mut is_prepared = false;
+        let (mut is_prepared, mut known) = (false, None);
         while Instant::now() < deadline {
             let read = timeout(self.context.api_timeout(READ_WITHIN), registers.read(&self.cluster.name));
             if let Ok(Ok(Some(stored))) = read.await {
@@ -112,10 +113,20 @@ impl Round<'_> {
                 if register.handover.is_none() {
                     return Ok(());
                 }
-                if !is_prepared && self.is_about_to_stop().await {
-                    self.prepare_routes(register).await?;
-                    is_prepared = true;
-                }
+                known = Some(stored.view.register);
+            }
+            // The release must not wait for the holder's answer.
+            let phase = tokio::select! {
+                biased;
+                Ok(()) = shown.changed() => continue,
+                phase = self.observe_serving_phase() => phase,
+            };
+            if phase.is_some() {
+                memory.changes.switchover_served_at_ms = Some(self.context.clock.now().monotonic_ms);
+            }
+            if let Some(register) = known.as_ref().filter(|_| !is_prepared && phase == Some(Phase::HandingOver)) {
+                self.prepare_routes(register).await?;
+                is_prepared = true;
             }
             tokio::select! {
                 biased;
@@ -126,11 +137,11 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// The holder says so. No answer is none.
-    async fn is_about_to_stop(&self) -> bool {
-        let Some(address) = self.observed.holder_pod().and_then(|pod| pod.address(self.cluster)) else { return false };
-        let asked = timeout(READ_WITHIN, self.agents.status(&address)).await;
-        matches!(asked, Ok(Ok(status)) if status.phase == Phase::HandingOver)
+    /// The holder's phase while it still serves clients. None if it does not answer.
+    async fn observe_serving_phase(&self) -> Option<Phase> {
+        let address = self.observed.holder_pod()?.address(self.cluster)?;
+        let status = timeout(READ_WITHIN, self.agents.status(&address)).await.ok()?.ok()?;
+        (matches!(status.phase, Phase::Primary | Phase::HandingOver) && status.postgres_up).then_some(status.phase)
     }
 
     /// The successor leaves the replicas' Service now, and with that the second begins in which nodes change nothing more: at

@@ -16,6 +16,8 @@ pub(super) const VALID_MS: u64 = 60_000;
 pub struct ChangesMemory {
     /// Since when the register asks the holder to stop (milliseconds of the monotonic clock).
     pub switchover_since_ms: Option<u64>,
+    /// When the holder was last seen to serve in that switchover, on the same clock.
+    pub switchover_served_at_ms: Option<u64>,
     /// The planned change of the primary that waits, and since when.
     pub waiting: Option<(String, u64)>,
     /// Since when the primary's node is being drained without another primary.
