@@ -243,7 +243,13 @@ fn find_outage(cluster: &Value, state: State, since: Option<Timestamp>) -> Optio
     let is_restoring = matches!(cluster.text("status.restore.phase"), "Stopping" | "Restoring");
     Some(match (own, Reason::parse(reason)) {
         (Some(own), _) if own.reason == Reason::Failed => {
-            Trouble::new(Reason::InstanceFailed.as_str(), &own.message, since)
+            // The operator may have a more exact word for the same error.
+            let stall = cluster.condition(STALLED, "True").filter(|stall| stall.text("message") == own.message);
+            Trouble::new(
+                stall.map_or(Reason::InstanceFailed.as_str(), |stall| stall.text("reason")),
+                &own.message,
+                since,
+            )
         }
         (own, _) if is_restoring => Trouble::new(Reason::Restoring.as_str(), &own.unwrap_or(general).message, since),
         (Some(own), Some(Reason::PrimaryUnavailable | Reason::Bootstrapping)) => match own.urgency {

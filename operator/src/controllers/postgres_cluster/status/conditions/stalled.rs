@@ -51,10 +51,23 @@ pub(super) fn find_stall(input: &StatusInput<'_>) -> Option<Why> {
         let failed = pod.status().filter(|status| status.phase == Phase::Failed);
         let of_pod = pod.problem.as_ref().filter(|problem| PERMANENT.contains(&problem.reason));
         match (failed, of_pod) {
-            (Some(status), _) => Some(why(Reason::InstanceFailed, format!("{}: {}", pod.name, said(&status.message)))),
+            (Some(status), _) => {
+                let reason = if has_foreign_data(input, pod) { Reason::ForeignData } else { Reason::InstanceFailed };
+                Some(why(reason, format!("{}: {}", pod.name, said(&status.message))))
+            }
             (None, Some(problem)) => Some(why(problem.reason, format!("{}: {}", pod.name, problem.message))),
             (None, None) => find_repeated_error(input, pod).or_else(|| keep_between_back_offs(input, pod)),
         }
+    })
+}
+
+/// Around an upgrade, the data of both major versions is this cluster's own.
+fn has_foreign_data(input: &StatusInput<'_>, pod: &ObservedPod) -> bool {
+    let theirs = pod.status().and_then(|status| status.system_id.as_ref());
+    input.observed.register().zip(theirs).is_some_and(|(register, theirs)| {
+        register.system_id.as_ref().is_some_and(|ours| ours != theirs)
+            && register.upgrade.is_none()
+            && !register.is_former(theirs)
     })
 }
 
