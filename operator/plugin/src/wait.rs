@@ -14,6 +14,8 @@ use crate::{
 
 /// Between two looks at an object. Unlike a watch, this needs no care when a laptop's connection drops.
 pub(crate) const PAUSE: Duration = Duration::from_secs(1);
+/// For this long, the pause is shorter. In a regional switchover, nobody can write until the plugin has passed the token on.
+const AT_FIRST: (Duration, Duration) = (Duration::from_secs(10), Duration::from_millis(150));
 /// How long an operator may take to answer.
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -69,7 +71,7 @@ pub(crate) async fn follow_in(
                 }
             }
             let _counter = Counter::show(begun);
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(if begun.elapsed() < AT_FIRST.0 { AT_FIRST.1 } else { PAUSE }).await;
         }
     };
     limit(session, watching).await

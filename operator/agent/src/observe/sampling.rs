@@ -49,7 +49,7 @@ pub async fn keep_sampling(agent: Arc<Agent>) {
     let mut bound = FIRST_TIMEOUT;
     loop {
         let generation = server.postgres.generation();
-        let mut pause = SAMPLE_EVERY;
+        let mut pause = agent.pace(SAMPLE_EVERY);
         status::show_config(&agent);
         if session.as_ref().is_some_and(|open| open.generation() != generation) {
             session = None;

@@ -70,7 +70,7 @@ async fn step(agent: &Agent, retries: &mut Retries) -> Duration {
             agent.board.update(|status| status.health.repeated_error = None);
         }
         retries.note_success();
-        return TURN;
+        return agent.pace(TURN);
     };
     let repeats = retries.note_failure(&error, Instant::now());
     let failures = retries.failures;

@@ -38,6 +38,9 @@ use crate::{
     volume::has_room_for_another,
 };
 
+const HURRY_MS: u64 = 15_000;
+const HURRIED_PAUSE: Duration = Duration::from_millis(100);
+
 /// The WAL archive as a witness of what a member lacks. The real one is in the step `catch_up`, and the simulation has its own.
 #[async_trait]
 pub trait ArchiveReader: Send + Sync {
@@ -92,6 +95,7 @@ pub struct Agent {
     pub patience: Patience,
     config: watch::Receiver<Arc<InstanceConfig>>,
     beat: AtomicU64,
+    hurries_until: AtomicU64,
 }
 
 impl Agent {
@@ -130,6 +134,7 @@ impl Agent {
             patience: Patience::default(),
             config,
             beat: AtomicU64::new(Boottime::now().0),
+            hurries_until: AtomicU64::new(0),
         }
     }
 
@@ -149,6 +154,18 @@ impl Agent {
     #[must_use]
     pub fn position(&self) -> Option<Position> {
         self.server.position(self.config.borrow().timings.fence_ms)
+    }
+
+    /// Clients are about to wait for a series of steps, each of which ends only with the agent's next look.
+    pub fn hurry(&self) {
+        self.hurries_until.store(Boottime::now().plus_millis(HURRY_MS).0, Ordering::SeqCst);
+    }
+
+    /// The pause before the next look, which is shorter for a while after [`Self::hurry`].
+    #[must_use]
+    pub fn pace(&self, usual: Duration) -> Duration {
+        let hurries = Boottime::now().0 < self.hurries_until.load(Ordering::SeqCst);
+        if hurries { usual.min(HURRIED_PAUSE) } else { usual }
     }
 
     /// The control loop is alive.

@@ -17,6 +17,8 @@ use crate::{
 
 /// The configuration file is looked at this often. The kubelet needs up to a minute to bring a change anyway.
 const RELOAD_EVERY: Duration = Duration::from_secs(2);
+/// A standby's configuration brings the order to promote it, for which clients wait.
+const RELOAD_STANDBY_EVERY: Duration = Duration::from_millis(200);
 
 /// Why the configuration is not known.
 #[derive(Debug, thiserror::Error)]
@@ -51,7 +53,7 @@ pub async fn watch_config(
     sender: watch::Sender<Arc<InstanceConfig>>,
 ) {
     loop {
-        tokio::time::sleep(RELOAD_EVERY).await;
+        tokio::time::sleep(if read.standby.is_some() { RELOAD_STANDBY_EVERY } else { RELOAD_EVERY }).await;
         match read_config(&layout.config) {
             Ok(config) if config == read => {}
             Ok(config) => {

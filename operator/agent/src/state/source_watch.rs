@@ -111,12 +111,14 @@ impl SourceWatch {
         true
     }
 
-    /// A token is judged only by a look that began after the token was known.
-    pub(crate) fn note_demand(&mut self, demand: Option<&Demand>) {
-        if self.demand.as_ref() != demand {
+    /// A token is judged only by a look that began after the token was known. True if there is a new demand.
+    pub(crate) fn note_demand(&mut self, demand: Option<&Demand>) -> bool {
+        let has_changed = self.demand.as_ref() != demand;
+        if has_changed {
             self.demand = demand.cloned();
             self.urge();
         }
+        has_changed && demand.is_some()
     }
 
     /// Begins a look if the last one is older than `interval`. A suspicion from the last one is checked again when the replay stands longer.

@@ -9,6 +9,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
+
 use super::{
     RestoreError,
     journal::{JOURNAL_NAME, Subject},
@@ -201,7 +203,9 @@ impl Target {
     /// Writes a piece of an open file.
     pub(crate) fn write_at(&self, file: &File, path: &str, bytes: &[u8], offset: u64) -> Result<(), RestoreError> {
         self.writer.validate()?;
-        file.write_all_at(bytes, offset).map_err(|source| self.failed("writing", &self.root.join(path), source))
+        file.write_all_at(bytes, offset).map_err(|source| self.failed("writing", &self.root.join(path), source))?;
+        start_writeback(file, offset, offset + bytes.len() as u64);
+        Ok(())
     }
 
     /// Writes a whole small file.
@@ -269,6 +273,17 @@ impl Target {
 
     fn failed(&self, what: &'static str, path: &Path, source: io::Error) -> RestoreError {
         RestoreError::File { what, path: path.to_owned(), source }
+    }
+}
+
+/// Has the kernel begin to write each stretch of a large file that a write has completed, without waiting for it. Left alone, the kernel
+/// keeps gigabytes in memory, and the disk is idle until the final flush.
+fn start_writeback(file: &File, from: u64, to: u64) {
+    const STRETCH: u64 = 4 << 20;
+    let (start, end) = (from - from % STRETCH, to - to % STRETCH);
+    if let (Ok(start), Ok(length @ 1..)) = (i64::try_from(start), i64::try_from(end - start)) {
+        // It is only a hint. The final flush reports a disk that fails.
+        let _ = posix_fadvise(file, start, length, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
     }
 }
 

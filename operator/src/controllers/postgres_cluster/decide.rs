@@ -120,6 +120,9 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
     stall::plan_stall(&input, lease, observation, &mut plan);
     changes::plan_behind_failover(&input, &mut memory.changes, &mut plan);
     retirement::plan_beginning(&input, memory, &mut plan);
+    if settle::is_about_to_serve(&input) {
+        plan.requeue_after_ms = plan.requeue_after_ms.min(POLL_MS / 5);
+    }
     plan
 }
 

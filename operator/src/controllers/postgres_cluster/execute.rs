@@ -241,6 +241,8 @@ impl Round<'_> {
         // Those that have to act on it need not wait for their next poll.
         self.wake_all();
         self.done.requeue_after_ms = match kind {
+            // Clients wait for the promotion of a standby.
+            ChangeKind::Bootstrap | ChangeKind::Record if self.cluster.standby.is_some() => POLL_MS / 10,
             ChangeKind::Bootstrap | ChangeKind::Record => POLL_MS / 2,
             // The holder releases its Lease within moments.
             ChangeKind::Stall => POLL_MS / 10,

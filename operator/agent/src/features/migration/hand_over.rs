@@ -9,11 +9,15 @@ use super::{
     side::{Side, has_subscription, make_slot, one, subscribe, unsubscribe},
     statements::{ALL_SEQUENCES, END_CLIENTS, LAST_LIMIT, WRITERS},
 };
-use crate::postgres::sql::SqlError;
+use crate::postgres::sql::{Session, SqlError};
 
 const POLL: Duration = Duration::from_millis(2);
 /// A transaction that stays open for this long would keep clients waiting.
 const LONG: Duration = Duration::from_secs(2);
+/// A rehearsal that takes no longer shows that the follower has no backlog.
+const QUICK: Duration = Duration::from_millis(200);
+/// On servers that are always slower than that, the move goes on after so many rehearsals.
+const REHEARSALS: usize = 10;
 
 /// Moves the writes from one server to the other.
 pub(super) async fn hand_over(from: &Side, to: &Side) -> Result<(), MigrationError> {
@@ -24,7 +28,7 @@ pub(super) async fn hand_over(from: &Side, to: &Side) -> Result<(), MigrationErr
         // A new slot waits for every transaction of its server. Prepared ones of the leader outlive their sessions.
         outwait_writers(to, false, "that is to take them").await?;
         outwait_writers(from, true, "that takes them").await?;
-        mark(from, "(SELECT datconnlimit FROM pg_database WHERE datname = current_database())").await?;
+        rehearse(from, to).await?;
     }
     from.close().await?;
     if let Err(error) = pass_on(from, to).await {
@@ -33,6 +37,43 @@ pub(super) async fn hand_over(from: &Side, to: &Side) -> Result<(), MigrationErr
     }
     // From here on the other one may be open already, also where no answer comes: the next call looks.
     Ok(to.open().await?)
+}
+
+/// Waits for the same things as [`pass_on`], but while clients still work. Right after the first copy, the follower and its replicas
+/// need seconds for that. The marks also record how many connections each database takes.
+async fn rehearse(from: &Side, to: &Side) -> Result<(), MigrationError> {
+    for _ in 0..REHEARSALS {
+        let began = Instant::now();
+        let marks = mark(from, "(SELECT datconnlimit FROM pg_database WHERE datname = current_database())").await?;
+        for ((_, session), mark) in to.databases.iter().zip(marks) {
+            if !await_mark(session, mark, began + PATIENCE).await? {
+                return Err(MigrationError::Waits(
+                    "writes can't move yet: the other server is still catching up".to_owned(),
+                ));
+            }
+        }
+        await_durable(to).await?;
+        if began.elapsed() < QUICK {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Changes arrive in the order in which they were committed: with this row all are there. False if it has not come by `end`.
+async fn await_mark(session: &Session, mark: i64, end: Instant) -> Result<bool, SqlError> {
+    while session.query("SELECT FROM pgherd_migration.mark WHERE id = $1", &[&mark]).await?.is_empty() {
+        if Instant::now() > end {
+            return Ok(false);
+        }
+        sleep(POLL).await;
+    }
+    Ok(true)
+}
+
+/// What was applied is on disk, and on the replicas, once a commit of this session is.
+async fn await_durable(side: &Side) -> Result<(), SqlError> {
+    side.admin.execute("SELECT pg_logical_emit_message(true, 'pgherd', '')").await
 }
 
 /// Waits a moment for the transactions that are open now, while clients still work, and names one that goes on.
@@ -76,12 +117,8 @@ async fn pass_on(from: &Side, to: &Side) -> Result<(), MigrationError> {
     for ((session, mark), (_, source)) in
         to.databases.iter().map(|(_, session)| session).zip(&marks).zip(&from.databases)
     {
-        // Changes arrive in the order in which they were committed: with this row all are there.
-        while session.query("SELECT FROM pgherd_migration.mark WHERE id = $1", &[mark]).await?.is_empty() {
-            if Instant::now() > end {
-                return Err(MigrationError::Waits("the other server did not catch up while clients waited".to_owned()));
-            }
-            sleep(POLL).await;
+        if !await_mark(session, *mark, end).await? {
+            return Err(MigrationError::Waits("the other server did not catch up while clients waited".to_owned()));
         }
         let question: Option<String> = one(source, ALL_SEQUENCES, &[]).await?.get(0);
         if let Some(question) = question {
@@ -90,8 +127,7 @@ async fn pass_on(from: &Side, to: &Side) -> Result<(), MigrationError> {
         }
         make_slot(session).await?;
     }
-    // What was applied is on disk, and on the replicas, once a commit of this session is.
-    Ok(to.admin.execute("SELECT pg_logical_emit_message(true, 'pgherd', '')").await?)
+    Ok(await_durable(to).await?)
 }
 
 /// Writes a row into each database that tells how many connections it takes; their numbers.

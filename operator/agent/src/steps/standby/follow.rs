@@ -57,7 +57,9 @@ pub(super) struct Finding {
 pub async fn follow(agent: &Agent) -> Result<(), StepError> {
     let (mut followed, mut watch) = (Followed::of(agent)?, agent.source_watch.lock().await);
     let demand = find_demand(agent);
-    watch.note_demand(demand.as_ref());
+    if watch.note_demand(demand.as_ref()) {
+        agent.hurry();
+    }
     let found = advance(agent, &mut followed, &mut watch).await;
     let verdict = match (&demand, &found) {
         (None, _) => None,

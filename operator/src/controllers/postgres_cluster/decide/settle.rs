@@ -1,7 +1,7 @@
 //! What is written down while the holder serves: what it is, and who may vote. One change a round.
 
 use pgherd_core::{
-    agent_api::InstanceStatus,
+    agent_api::{InstanceStatus, Phase},
     cluster::{
         preferred::decide_acks,
         quorum::{Membership, Quorums, commit_pending, plan_voters},
@@ -32,6 +32,18 @@ pub fn decide_settle(input: &PlanInput<'_>, plan: &mut Plan) {
         let register = Box::new(register_with_voters(register, quorums));
         plan.action = Action::Change { register, kind: ChangeKind::Voters };
     }
+}
+
+/// Writes wait only for the register to name a promoted standby's data, or for replicas that have their data to become voters. Each of
+/// those steps needs a round.
+pub fn is_about_to_serve(input: &PlanInput<'_>) -> bool {
+    let register = input.view.register;
+    let is_joining = |status: &InstanceStatus| matches!(status.phase, Phase::Replica | Phase::Starting);
+    let set = register.quorum_to_apply();
+    let awaits_voters = set.voters.len() < set.acks as usize
+        && input.view.primary().is_some()
+        && list_answers(input.view).any(is_joining);
+    awaits_voters || (input.cluster.standby.is_some() && register.system_id.is_none())
 }
 
 /// The register with the ids of restores that only a volume or the status knows, so that every volume gets them.

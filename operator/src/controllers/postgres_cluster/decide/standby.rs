@@ -32,7 +32,7 @@ use crate::{
 };
 
 /// Clients may be waiting for a promotion, so the followers are asked this often, in milliseconds.
-const PROMOTION_POLL_MS: u64 = 250;
+const PROMOTION_POLL_MS: u64 = 100;
 
 /// `Following` or `Promoting`; None if the cluster is no standby, or no longer one.
 #[must_use]
