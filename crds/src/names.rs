@@ -8,6 +8,8 @@ pub mod keys {
     pub const ROLE: &str = "pgherd.dev/role";
     /// Label on Services: the cluster that their clients are led to, since its databases have moved there.
     pub const LEADS_TO: &str = "pgherd.dev/leads-to";
+    /// Annotation on the Secrets of a PostgresRole whose cluster is in another namespace: that cluster, as `NAMESPACE/NAME`.
+    pub const ROLE_OF: &str = "pgherd.dev/role-of";
     /// Label on backups and Jobs: the schedule that made them.
     pub const SCHEDULE: &str = "pgherd.dev/schedule";
     /// Label on Jobs and their pods: the backup that they run.

@@ -6,7 +6,8 @@ use clap::{Parser, Subcommand};
 
 use crate::{
     commands::standalone::{
-        self, BackupArgs, FetchWalArgs, LocationArgs, LossesArgs, PruneArgs, RestoreArgs, VerifyArgs,
+        self, BackupArgs, FetchDumpArgs, FetchWalArgs, LocationArgs, LossesArgs, PruneArgs, RestoreArgs, StoreArgs,
+        VerifyArgs,
     },
     settings::OperatorArgs,
 };
@@ -38,6 +39,16 @@ pub enum Command {
     ListBackups(LocationArgs),
     /// Lists what was dropped, truncated, or deleted and updated in bulk, one JSON object a line. It reads the WAL archive.
     ListLosses(LossesArgs),
+    /// Lists the scheduled dumps in the store, one JSON object a line, the oldest first.
+    ListDumps(StoreArgs),
+    /// Writes one file of a scheduled dump to standard output.
+    FetchDump(FetchDumpArgs),
+    /// Restores a backup and dumps it into the store, in a Job by its --config.
+    #[command(hide = true)]
+    Dump {
+        #[arg(long, value_name = "FILE")]
+        config: PathBuf,
+    },
     /// Says which backups and WAL are beyond the retention; with --apply, or in a Job by its --config, it deletes them.
     Prune(PruneArgs),
     /// Tries everything that pgherd needs of an object store, below the prefix, removes what it wrote, and says what works.
@@ -123,6 +134,9 @@ pub fn run(cli: Cli) -> Result<ExitCode, Box<dyn Error>> {
         },
         Command::ListBackups(args) => standalone::list(&args),
         Command::ListLosses(args) => standalone::list_losses(&args),
+        Command::ListDumps(args) => standalone::list_dumps(&args),
+        Command::FetchDump(args) => standalone::fetch_dump(&args),
+        Command::Dump { config } => crate::commands::verification::job::run_dump(&config),
         Command::Prune(args) => match &args.config {
             Some(config) => crate::commands::prune::run(config),
             None => standalone::prune(&args),

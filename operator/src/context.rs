@@ -10,7 +10,7 @@ pub mod scripts;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak},
     time::Duration,
 };
 
@@ -57,6 +57,8 @@ pub struct Context {
     pub migrations: MigrationBook,
     /// How `spec.backup.mirror` stands.
     pub mirrors: MirrorBook,
+    /// The contexts of all watched namespaces, including this one.
+    pub all: OnceLock<Vec<Weak<Context>>>,
 }
 
 impl Context {
@@ -67,6 +69,17 @@ impl Context {
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
     {
         self.scope.api(&self.client)
+    }
+
+    /// The context that watches this namespace, if there is one.
+    #[must_use]
+    pub fn watching(&self, namespace: &str) -> Option<Arc<Self>> {
+        self.list_all().find(|context| context.scope.namespace().is_none_or(|watched| watched == namespace))
+    }
+
+    /// The contexts of all watched namespaces.
+    pub fn list_all(&self) -> impl Iterator<Item = Arc<Self>> {
+        self.all.get().into_iter().flatten().filter_map(Weak::upgrade)
     }
 
     /// A time limit for the API server, which grows while that is slow.

@@ -143,7 +143,7 @@ fn start_contexts(
 ) -> (Vec<Arc<Context>>, Vec<Watches>) {
     let clock = Clock::start();
     let recorder = Recorder::new(client.clone(), &settings.pod_name, clock, metrics.clone());
-    Scope::of(&settings.namespaces)
+    let (contexts, watches): (Vec<_>, Vec<_>) = Scope::of(&settings.namespaces)
         .into_iter()
         .map(|scope| {
             let (stores, watches) = Stores::start(client, &scope);
@@ -166,10 +166,15 @@ fn start_contexts(
                 scripts: ScriptsBook::default(),
                 migrations: MigrationBook::default(),
                 mirrors: Default::default(),
+                all: Default::default(),
             };
             (Arc::new(context), watches)
         })
-        .unzip()
+        .unzip();
+    for context in &contexts {
+        context.all.get_or_init(|| contexts.iter().map(Arc::downgrade).collect());
+    }
+    (contexts, watches)
 }
 
 async fn run_controllers(context: Arc<Context>, stop: watch::Receiver<bool>) {

@@ -272,6 +272,8 @@ reasons! {
         r"set the password again with `\password NAME` in psql, or allow `md5` in `spec.postgresql.pgHba`";
     RoleRefused | RoleSecretMissing | RoleConflict | DropBlocked => NeedsYou, "a role differs from its declaration",
         "remove the obstacle or the duplicate that the message names: `kubectl describe pgc,pgr`";
+    NamespaceRefused => NeedsYou, "a PostgresRole names a cluster that does not admit its namespace",
+        "have the cluster's owner add the namespace to `spec.roleNamespaces`: `kubectl edit pgc CLUSTER`", "tenants.md";
     ScriptFailed => NeedsYou, "a script of `spec.scripts` has failed, and the scripts after it wait",
         "correct the line that the message names, for example with `kubectl edit configmap NAME`; the script then runs again", "scripts.md#when-a-script-fails";
     CopyNotMasked => NeedsYou, "a script with `run: EachCopy` has never run on the data of this recovered cluster",
@@ -361,7 +363,8 @@ reasons! {
         "a test restore could not run, and will be tried again", "read the cause: `kubectl describe pgbs NAME`";
     StatementFailed | NoDatabase => NeedsYou, "your SQL check failed on a test restore",
         "check the data, then correct the statement if it is wrong: `kubectl edit pgbs NAME`";
-    InvalidSchedule | InvalidRetention | InvalidVerify => NeedsYou, "a BackupSchedule has an invalid value",
+    DumpFailed => NeedsYou, "a scheduled dump has failed", "remove the cause that the message names: `kubectl describe pgbs NAME`", "dumps.md";
+    InvalidSchedule | InvalidRetention | InvalidVerify | InvalidDump => NeedsYou, "a BackupSchedule has an invalid value",
         "correct the field that the message names: `kubectl edit pgbs NAME`";
     DataKept => Notice, "the data of a deleted Backup is still needed, or its cluster is suspended",
         r#"wait, or keep its data: `kubectl patch pgb NAME --type=merge -p '{"spec":{"deletionPolicy":"Retain"}}'`"#;
@@ -377,5 +380,5 @@ reasons! {
     Following | Leading => Fine, "the two sides of a migration are in sync, or a standby follows its source", "", "move.md";
     Pruned | Deleted => Fine, "old backups were deleted", "";
     Ready | Serving | Streaming | Current | Settled | NotStalled | NotBlocked | NotSuspended | Archiving | NothingArchivedYet | Restorable
-        | Scheduled | Verified | Passed | Accepted | Completed | Promoted | Primary | Replica => Fine, "all is well", "";
+        | Scheduled | Verified | Dumped | Passed | Accepted | Completed | Promoted | Primary | Replica => Fine, "all is well", "";
 }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     backup::{BackupMethod, Incremental},
+    dump::{Dump, DumpStatus},
     shared::{Condition, LocalReference},
     verification::{VerificationStatus, Verify},
 };
@@ -70,6 +71,9 @@ pub struct BackupScheduleSpec {
     /// Regularly restores the newest backup as a test. Default: no test restores.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verify: Option<Verify>,
+    /// Regularly makes pg_dump files from the newest backup. Its scratch space is as `verify` says. Default: no dumps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dump: Option<Dump>,
     /// How many completed Backup objects of this schedule are kept. Removing an object leaves its data in the store.
     /// Default: 10, or with `retention` all that still have data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -202,4 +206,7 @@ pub struct BackupScheduleStatus {
     /// The result of the last test restore. Absent without `spec.verify`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verification: Option<VerificationStatus>,
+    /// The result of the last dump. Absent without `spec.dump`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dump: Option<DumpStatus>,
 }

@@ -62,6 +62,8 @@ pub const COMPLETED: &str = "Completed";
 pub const RETENTION_HEALTHY: &str = "RetentionHealthy";
 /// The last backup that was restored for a trial is good.
 pub const VERIFIED: &str = "Verified";
+/// The last scheduled dump is complete.
+pub const DUMPED: &str = "Dumped";
 /// No instance has a page that has failed its checksum. Only there while it is False.
 pub const DATA_INTACT: &str = "DataIntact";
 /// The cluster's BackupSchedules run, and their retention and test restores succeed. Only there while it is False, or Unknown because there is none.

@@ -3,6 +3,7 @@
 pub mod backup;
 pub mod backup_schedule;
 pub mod conditions;
+pub mod dump;
 pub mod postgres_cluster;
 pub mod postgres_role;
 pub mod role;

@@ -42,7 +42,7 @@ pub use self::{
     platform::{DisruptionBudget, JobSettings, RunAs},
     pods::{EnvVariable, InheritedMetadata, MountedFiles, ServiceAccounts},
     pooler::{PoolMode, Pooler},
-    postgresql::{ExtensionImage, HbaMethod, HbaRule, Postgresql, Tls, TlsMode},
+    postgresql::{ExtensionImage, HbaMethod, HbaRule, MemoryGuard, Postgresql, Tls, TlsMode},
     scripts::{Script, ScriptRun, ScriptStatus},
     services::{ServiceTemplate, ServiceType, Services, TrafficPolicy},
     standby::{Promote, Standby, StandbyStatus},
@@ -159,6 +159,12 @@ pub struct PostgresClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 200), extend("x-kubernetes-list-type" = "map"), extend("x-kubernetes-list-map-keys" = ["name"]))]
     pub roles: Option<Vec<ClusterRole>>,
+    /// Other namespaces whose PostgresRoles may name this cluster. Each of them reaches only its own roles and databases. Removing a
+    /// namespace drops nothing. Default: none.
+    #[x_kube(validation = Rule::new("self.all(name, name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$'))").message("roleNamespaces must be names of namespaces, without wildcards: list each of them"))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 500), inner(length(min = 1, max = 63)), extend("x-kubernetes-list-type" = "set"))]
+    pub role_namespaces: Option<Vec<String>>,
     /// SQL scripts. They run in this order, after the roles, databases and extensions have been created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 50), extend("x-kubernetes-list-type" = "map"), extend("x-kubernetes-list-map-keys" = ["name"]))]

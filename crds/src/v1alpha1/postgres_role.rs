@@ -9,8 +9,8 @@ use super::{
     shared::{Condition, LocalReference},
 };
 
-/// A role of a PostgresCluster in this namespace, with its password and its databases. Anybody who may create one can
-/// reach the data of ordinary roles, but can't become a superuser.
+/// A role of a PostgresCluster, with its password and its databases. Anybody who may create one can reach the data of the
+/// ordinary roles of the same namespace, but can't become a superuser.
 #[allow(clippy::duplicated_attributes, reason = "each column has a type of its own")]
 #[derive(CustomResource, Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[kube(
@@ -33,8 +33,8 @@ use super::{
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("self.clusterRef == oldSelf.clusterRef && has(self.name) == has(oldSelf.name) && (!has(self.name) || self.name == oldSelf.name)").message("clusterRef and name cannot be changed: make another PostgresRole"))]
 pub struct PostgresRoleSpec {
-    /// The cluster, in this namespace.
-    pub cluster_ref: LocalReference,
+    /// The cluster.
+    pub cluster_ref: ClusterReference,
     /// The role's name in PostgreSQL. Default: the name of this object.
     #[x_kube(validation = Rule::new("!self.startsWith('pg_') && !(self in ['postgres','pgherd_replication','public','none']) && !self.contains('\\n') && !self.contains('\\r') && !self.contains('\\t')").message("name must be an ordinary role, without line breaks or tabs: not postgres, pgherd_replication, public, none, or one that begins with pg_"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -46,6 +46,34 @@ pub struct PostgresRoleSpec {
     /// What becomes of the role and its databases when this object is deleted. Default: `Retain`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion_policy: Option<RoleDeletionPolicy>,
+}
+
+/// A PostgresCluster in this or in another namespace.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ClusterReference {
+    /// The cluster's name.
+    #[schemars(length(min = 1, max = 253))]
+    pub name: String,
+    /// The cluster's namespace. The cluster must list this object's namespace in `spec.roleNamespaces`. Default: this object's namespace.
+    #[x_kube(validation = Rule::new("self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')").message("namespace must be the name of a namespace, with small letters, digits and '-'"))]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63))]
+    pub namespace: Option<String>,
+}
+
+impl PostgresRole {
+    /// The namespace of its cluster.
+    #[must_use]
+    pub fn cluster_namespace(&self) -> &str {
+        self.spec.cluster_ref.namespace.as_deref().or(self.metadata.namespace.as_deref()).unwrap_or_default()
+    }
+
+    /// Its own namespace, if that is not the cluster's.
+    #[must_use]
+    pub fn tenant(&self) -> Option<&str> {
+        self.metadata.namespace.as_deref().filter(|own| *own != self.cluster_namespace())
+    }
 }
 
 /// What happens to the role when this object is deleted. `Retain`: the role, its databases and its Secret stay.

@@ -22,6 +22,9 @@ pub enum ObjectKind {
     BackupManifest,
     /// The tar archives, and anything else in a backup's folder.
     BackupData,
+    DumpRecord,
+    /// The files of a dump, and the note of the one that is being uploaded.
+    DumpData,
     History,
     Wal,
     DivergentWal,
@@ -43,6 +46,8 @@ pub enum Deleter {
     Sweeper,
     /// Retention in either store, `pgherd prune`, and the deletion of a Backup.
     Retention,
+    /// `spec.dump.keepLast` of the schedule that made the dump.
+    DumpRetention,
 }
 
 /// The folder at which a path begins.
@@ -69,7 +74,7 @@ const GIB: u64 = 1 << 30;
 
 impl ObjectKind {
     /// A key is of the first kind whose path fits. An object of no kind is neither copied nor deleted.
-    const ALL: [Self; 21] = [
+    const ALL: [Self; 23] = [
         Self::CurrentDatabase,
         Self::KnockRefusal,
         Self::Knock,
@@ -81,6 +86,8 @@ impl ObjectKind {
         Self::BackupIndex,
         Self::BackupManifest,
         Self::BackupData,
+        Self::DumpRecord,
+        Self::DumpData,
         Self::History,
         Self::Wal,
         Self::DivergentWal,
@@ -95,7 +102,7 @@ impl ObjectKind {
 
     #[rustfmt::skip]
     const fn row(self) -> Row {
-        use {Base::{Cluster, Database}, Deleter::{Retention, Sweeper, Writer}};
+        use {Base::{Cluster, Database}, Deleter::{DumpRetention, Retention, Sweeper, Writer}};
         const COPIED: bool = true;
         const LOCAL: bool = false;
         let (base, path, max_bytes, is_mirrored, deleters): (_, _, _, _, &[Deleter]) = match self {
@@ -112,6 +119,8 @@ impl ObjectKind {
             Self::BackupIndex     => (Database, "base/*/index.json.zst",    600 * MIB,       COPIED, &[Writer, Sweeper, Retention]),
             Self::BackupManifest  => (Database, "base/*/backup_manifest",   600 * MIB,       COPIED, &[Writer, Sweeper, Retention]),
             Self::BackupData      => (Database, "base/*",                   8 * GIB,         COPIED, &[Writer, Sweeper, Retention]),
+            Self::DumpRecord      => (Database, "dumps/*/dump.json",        16 * MIB,        LOCAL,  &[DumpRetention]),
+            Self::DumpData        => (Database, "dumps/*",                  8 * GIB,         LOCAL,  &[Writer, DumpRetention]),
             Self::History         => (Database, "wal/*.history",            MIB,             COPIED, &[]),
             Self::Wal             => (Database, "wal/*.zst",                MAX_WHOLE_BYTES, COPIED, &[Retention]),
             Self::DivergentWal    => (Database, "divergent/*",              MAX_WHOLE_BYTES, COPIED, &[]),

@@ -11,6 +11,7 @@
 //! | which tables were dropped, and where must a recovery stop to have them? | [`losses`] |
 //! | what do a source and its standbys tell each other? | [`notes`] |
 //! | which commits does the present history lack? | [`lost`] |
+//! | how are the files of pg_dump kept? | [`dumps`] |
 //! | what is deleted? | [`prune`] |
 //! | how does a second store get all of it? | [`mirror`] |
 //! | how is PostgreSQL spoken to, and the store? | [`replication`], [`store`] |
@@ -22,6 +23,7 @@
 
 pub mod catalog;
 pub mod create;
+pub mod dumps;
 pub mod format;
 pub mod judge;
 pub mod layout;

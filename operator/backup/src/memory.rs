@@ -1,6 +1,9 @@
 //! How much memory this process has. [`pgherd_core::backup::windows`] decides what to do with it.
 
-use std::{fs, path::Path};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
 
 use pgherd_core::backup::windows::Allowance;
 
@@ -17,23 +20,74 @@ pub fn observe_memory_limit() -> Option<u64> {
     read_limit(Path::new("/"))
 }
 
-fn read_limit(root: &Path) -> Option<u64> {
-    let groups = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
-    let of_groups = groups.lines().filter_map(|line| read_group_limit(root, line));
-    of_groups.chain(read_machine_memory(root)).min()
+/// The control group whose memory limit this process would reach first.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LimitedGroup {
+    /// In bytes.
+    pub limit: u64,
+    folder: PathBuf,
+    files: &'static Files,
 }
 
-/// `line` is one of `/proc/self/cgroup`. A container may see its own group as the top folder, whatever path the line has.
-fn read_group_limit(root: &Path, line: &str) -> Option<u64> {
-    let (controllers, group) = line.split_once(':')?.1.split_once(':')?;
-    let (mount, file) = match controllers {
-        "" => ("sys/fs/cgroup", "memory.max"),
-        _ if controllers.split(',').any(|name| name == "memory") => ("sys/fs/cgroup/memory", "memory.limit_in_bytes"),
-        _ => return None,
-    };
-    // A group without a limit says "max", or a number far above the machine's memory.
-    let read = |group: &Path| fs::read_to_string(root.join(mount).join(group).join(file)).ok()?.trim().parse().ok();
-    Path::new(group.trim_start_matches('/')).ancestors().filter_map(read).min()
+/// The names that one version of control groups uses.
+#[derive(Debug, PartialEq, Eq)]
+struct Files {
+    mount: &'static str,
+    limit: &'static str,
+    /// The lines of `memory.stat` that count private and shared memory.
+    used: [&'static str; 2],
+}
+
+const VERSION_1: Files =
+    Files { mount: "sys/fs/cgroup/memory", limit: "memory.limit_in_bytes", used: ["total_rss", "total_shmem"] };
+const VERSION_2: Files = Files { mount: "sys/fs/cgroup", limit: "memory.max", used: ["anon", "shmem"] };
+
+impl LimitedGroup {
+    /// None if no group has a limit below the machine's memory.
+    #[must_use]
+    pub fn observe() -> Option<Self> {
+        Self::read(Path::new("/"))
+    }
+
+    fn read(root: &Path) -> Option<Self> {
+        let lines = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
+        let lowest = lines.lines().filter_map(|line| Self::read_line(root, line)).min_by_key(|group| group.limit)?;
+        // A group without a limit says "max", or a number far above the machine's memory.
+        read_machine_memory(root).is_none_or(|machine| lowest.limit < machine).then_some(lowest)
+    }
+
+    /// `line` is one of `/proc/self/cgroup`. A container may see its own group as the top folder, whatever path the line has.
+    fn read_line(root: &Path, line: &str) -> Option<Self> {
+        let (controllers, group) = line.split_once(':')?.1.split_once(':')?;
+        let files = match controllers {
+            "" => &VERSION_2,
+            _ if controllers.split(',').any(|name| name == "memory") => &VERSION_1,
+            _ => return None,
+        };
+        let read = |group: &Path| {
+            let folder = root.join(files.mount).join(group);
+            let limit = fs::read_to_string(folder.join(files.limit)).ok()?.trim().parse().ok()?;
+            Some(Self { limit, folder, files })
+        };
+        Path::new(group.trim_start_matches('/')).ancestors().filter_map(read).min_by_key(|group| group.limit)
+    }
+
+    /// The bytes of private and shared memory of all its processes. Unlike the cache of files, the kernel can't take them back.
+    ///
+    /// # Errors
+    /// `memory.stat` can't be read, or lacks a line.
+    pub fn observe_used(&self) -> io::Result<u64> {
+        let text = fs::read_to_string(self.folder.join("memory.stat"))?;
+        let read = |name: &&str| {
+            let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse::<u64>().ok());
+            value.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, format!("memory.stat has no line {name}")))
+        };
+        self.files.used.iter().map(read).sum()
+    }
+}
+
+fn read_limit(root: &Path) -> Option<u64> {
+    LimitedGroup::read(root).map(|group| group.limit).or_else(|| read_machine_memory(root))
 }
 
 fn read_machine_memory(root: &Path) -> Option<u64> {
@@ -46,14 +100,34 @@ fn read_machine_memory(root: &Path) -> Option<u64> {
 mod tests {
     use super::*;
 
-    fn limit_of(files: &[(&str, &str)]) -> Option<u64> {
+    fn write_root(files: &[(&str, &str)]) -> tempfile::TempDir {
         let root = tempfile::tempdir().unwrap();
         for (path, text) in files {
             let path = root.path().join(path);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, text).unwrap();
         }
-        read_limit(root.path())
+        root
+    }
+
+    fn limit_of(files: &[(&str, &str)]) -> Option<u64> {
+        read_limit(write_root(files).path())
+    }
+
+    #[test]
+    fn the_cache_of_files_is_not_used_memory_in_either_version_of_control_groups() {
+        let used = |files: &[(&str, &str)]| {
+            let root = write_root(files);
+            LimitedGroup::read(root.path()).unwrap().observe_used().ok()
+        };
+        let (line, limit) = (("proc/self/cgroup", "0::/\n"), ("sys/fs/cgroup/memory.max", "4096\n"));
+        let stat = "anon_thp 7\nanon 100\nfile 900\nshmem_thp 7\nshmem 20\n";
+        assert_eq!(used(&[line, limit, ("sys/fs/cgroup/memory.stat", stat)]), Some(120));
+        assert_eq!(used(&[line, limit, ("sys/fs/cgroup/memory.stat", "anon 100\n")]), None);
+        let (line, limit) =
+            (("proc/self/cgroup", "4:memory:/app\n"), ("sys/fs/cgroup/memory/memory.limit_in_bytes", "4096\n"));
+        let stat = "rss 1\ntotal_cache 900\ntotal_rss 100\ntotal_rss_huge 7\ntotal_shmem 20\n";
+        assert_eq!(used(&[line, limit, ("sys/fs/cgroup/memory/memory.stat", stat)]), Some(120));
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The command line. A verb or flag that was released stays.
 
 mod check;
+mod dumps;
 mod look;
 
 use std::{path::PathBuf, time::Duration};
@@ -9,6 +10,7 @@ use clap::{Args, Parser, Subcommand, ValueEnum};
 use jiff::SignedDuration;
 
 pub(crate) use self::check::Check;
+pub(crate) use self::dumps::Dumps;
 pub(crate) use self::look::{Before, Inclusion, Look};
 
 const EXIT_CODES: &str = "Exit codes: 0 all is well, or done; 1 error; 2 wrong call; 3 needs you;
@@ -109,6 +111,8 @@ pub(crate) enum Verb {
     },
     /// Make a backup, and wait until it is restorable
     Backup(Change),
+    /// List the scheduled dumps, or download one
+    Dumps(Dumps),
     /// Make another instance the primary
     #[command(aliases = ["switchover", "promote"])]
     Move {

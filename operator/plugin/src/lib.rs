@@ -91,6 +91,7 @@ async fn dispatch(cli: &Cli, slot: &mut Option<Session>) -> Result<i32> {
             rebuild::run(session.await?, change, pod, *delete_volumes).await
         }
         Some(Verb::Restore(call)) => restore::run(session.await?, call).await,
+        Some(Verb::Dumps(call)) => verbs::dumps::run(session.await?, call).await,
         Some(Verb::Look(call)) => look::run(session.await?, call).await,
         Some(Verb::TakeOver(call)) => take_over::run(session.await?, call).await,
         Some(Verb::List { all_namespaces }) => show::list(session.await?, cli.all_namespaces || *all_namespaces).await,

@@ -4,6 +4,7 @@ mod annotation;
 pub(crate) mod backup;
 pub(crate) mod check;
 pub(crate) mod completion;
+pub(crate) mod dumps;
 mod gitops;
 pub(crate) mod look;
 pub(crate) mod move_primary;

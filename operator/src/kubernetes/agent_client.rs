@@ -314,7 +314,8 @@ impl AgentClient {
         agent: &AgentAddress,
         request: &RolesRequest,
     ) -> Result<RolesReport, AgentCallError> {
-        self.call(agent, Method::POST, "/v1/roles", render_body(agent, request)?, ROLES_TIMEOUT).await
+        let path = if request.tenant.is_some() { pgherd_core::postgres::roles::tenants::PATH } else { "/v1/roles" };
+        self.call(agent, Method::POST, path, render_body(agent, request)?, ROLES_TIMEOUT).await
     }
 
     /// `POST /v1/migration`, within ten minutes: schemas are copied. What was begun is brought to its end in any case.

@@ -42,6 +42,7 @@ pub struct Stores {
     pub clusters: Kept<PostgresCluster>,
     pub schedules: Kept<BackupSchedule>,
     pub backups: Kept<Backup>,
+    /// `of_cluster` has only those whose cluster is in their own namespace.
     pub postgres_roles: Kept<PostgresRole>,
     pub pods: Kept<Pod>,
     pub claims: Kept<PersistentVolumeClaim>,
@@ -76,7 +77,9 @@ impl Stores {
             schedules: starter
                 .start(None, Form::Whole, |schedule: &BackupSchedule| Some(&schedule.spec.cluster_ref.name)),
             backups: starter.start(None, Form::Whole, |backup: &Backup| Some(&backup.spec.cluster_ref.name)),
-            postgres_roles: starter.start(None, Form::Whole, |role: &PostgresRole| Some(&role.spec.cluster_ref.name)),
+            postgres_roles: starter.start(None, Form::Whole, |role: &PostgresRole| {
+                role.tenant().is_none().then_some(&role.spec.cluster_ref.name)
+            }),
             pods: starter.start_owned(),
             claims: starter.start_owned(),
             jobs: starter.start_owned(),

@@ -18,7 +18,7 @@ use crate::{
     controllers::{
         backup::build::{Account, AttemptJob, build_account, build_attempt_job},
         job::{
-            DELETION, JobKind, RETENTION, VERIFICATION,
+            DELETION, DUMP, JobKind, RETENTION, VERIFICATION,
             build::NewJob,
             create::JobError,
             store_job::{build_store_job, render_job_name},
@@ -81,9 +81,10 @@ impl Jobs<'_> {
                 let job = self.describe(RETENTION, render_job_name(&name, 'r', ""), &());
                 jobs.push(build_store_job(&NewJob { labels: labels(), ..job }, self.store)?);
             }
-            if let Some(verify) = &schedule.spec.verify {
-                let config = self.configure_test_restore();
-                let job = self.describe(VERIFICATION, render_job_name(&name, 'v', ""), &config);
+            let (verify, config) = (schedule.spec.verify.as_ref(), self.configure_test_restore());
+            let restores = [verify.map(|_| (VERIFICATION, 'v')), schedule.spec.dump.as_ref().map(|_| (DUMP, 'd'))];
+            for (kind, letter) in restores.into_iter().flatten() {
+                let job = self.describe(kind, render_job_name(&name, letter, ""), &config);
                 let job = NewJob { labels: labels(), image: &self.cluster.image, ..job };
                 jobs.push(build_verification_job(&job, self.store, self.image, verify, 0)?);
             }

@@ -59,6 +59,38 @@ spec:
                 x-kubernetes-validations:
                 - message: 'clusterRef cannot be changed: make another schedule'
                   rule: self == oldSelf
+              dump:
+                description: 'Regularly makes pg_dump files from the newest backup. Its scratch space is as `verify` says. Default: no dumps.'
+                nullable: true
+                properties:
+                  databases:
+                    description: 'The databases to dump. Default: all that accept connections, except the templates.'
+                    items:
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                    maxItems: 200
+                    minItems: 1
+                    nullable: true
+                    type: array
+                    x-kubernetes-list-type: set
+                  every:
+                    description: How often, such as 12h, 7d or 2w. A backup is dumped only once, so dumps are never more frequent than backups.
+                    maxLength: 6
+                    type: string
+                    x-kubernetes-validations:
+                    - message: every must be a whole number with h, d or w, such as 12h, 7d or 2w
+                      rule: self.matches('^[1-9][0-9]{0,4}[hdw]$')
+                  keepLast:
+                    description: 'How many dumps of this schedule are kept. Older ones are deleted after each new dump. Default: all are kept.'
+                    format: int64
+                    maximum: 1000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                required:
+                - every
+                type: object
               failedBackupsHistoryLimit:
                 description: 'How many failed Backup objects of this schedule are kept. Default: 3.'
                 format: int64
@@ -258,6 +290,50 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              dump:
+                description: The result of the last dump. Absent without `spec.dump`.
+                nullable: true
+                properties:
+                  backup:
+                    description: The Backup that the last run restored.
+                    nullable: true
+                    type: string
+                  databases:
+                    description: '`spec.dump.databases` of the last run.'
+                    items:
+                      type: string
+                    nullable: true
+                    type: array
+                  failures:
+                    description: How many runs in a row have failed for a reason that may pass.
+                    format: int64
+                    maximum: 4294967295.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
+                  id:
+                    description: The id of the newest complete dump.
+                    nullable: true
+                    type: string
+                  job:
+                    description: The Job of the last run that ended.
+                    nullable: true
+                    type: string
+                  lastRunTime:
+                    description: When the last run ended, RFC 3339.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  lastSuccessTime:
+                    description: When a dump was last completed, RFC 3339.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  message:
+                    description: The result, for people.
+                    nullable: true
+                    type: string
+                type: object
               lastScheduleTime:
                 description: The time of the last run that was started, RFC 3339.
                 format: date-time

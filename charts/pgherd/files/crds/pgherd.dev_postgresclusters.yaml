@@ -2043,6 +2043,15 @@ spec:
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
+                  memoryGuard:
+                    description: |-
+                      What happens when queries would exceed `resources.limits.memory`. `Enabled`: the largest ones get an error, and the other
+                      sessions go on. `Disabled`: the kernel kills PostgreSQL, which ends all sessions. Default: `Enabled`.
+                    enum:
+                    - Enabled
+                    - Disabled
+                    nullable: true
+                    type: string
                   parameters:
                     description: |-
                       Parameters of postgresql.conf. Any may be set, except those for archiving, TLS, replication and durability. The condition
@@ -2565,6 +2574,21 @@ spec:
                   until its archive has caught up. Once `status.handover` shows the token, this field can't be removed.
                 nullable: true
                 type: boolean
+              roleNamespaces:
+                description: |-
+                  Other namespaces whose PostgresRoles may name this cluster. Each of them reaches only its own roles and databases. Removing a
+                  namespace drops nothing. Default: none.
+                items:
+                  maxLength: 63
+                  minLength: 1
+                  type: string
+                maxItems: 500
+                nullable: true
+                type: array
+                x-kubernetes-list-type: set
+                x-kubernetes-validations:
+                - message: 'roleNamespaces must be names of namespaces, without wildcards: list each of them'
+                  rule: self.all(name, name.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$'))
               roles:
                 description: |-
                   Roles and their databases. Each role gets a Secret with its connection details. If no role owns a database, a

@@ -38,22 +38,31 @@ spec:
     schema:
       openAPIV3Schema:
         description: |-
-          A role of a PostgresCluster in this namespace, with its password and its databases. Anybody who may create one can
-          reach the data of ordinary roles, but can't become a superuser.
+          A role of a PostgresCluster, with its password and its databases. Anybody who may create one can reach the data of the
+          ordinary roles of the same namespace, but can't become a superuser.
         properties:
           spec:
             description: |-
-              A role of a PostgresCluster in this namespace, with its password and its databases. Anybody who may create one can
-              reach the data of ordinary roles, but can't become a superuser.
+              A role of a PostgresCluster, with its password and its databases. Anybody who may create one can reach the data of the
+              ordinary roles of the same namespace, but can't become a superuser.
             properties:
               clusterRef:
-                description: The cluster, in this namespace.
+                description: The cluster.
                 properties:
                   name:
-                    description: The object's name.
+                    description: The cluster's name.
                     maxLength: 253
                     minLength: 1
                     type: string
+                  namespace:
+                    description: 'The cluster''s namespace. The cluster must list this object''s namespace in `spec.roleNamespaces`. Default: this object''s namespace.'
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: namespace must be the name of a namespace, with small letters, digits and '-'
+                      rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                 required:
                 - name
                 type: object

@@ -27,6 +27,20 @@ pub struct Postgresql {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 20), extend("x-kubernetes-list-type" = "map"), extend("x-kubernetes-list-map-keys" = ["name"]))]
     pub extension_images: Option<Vec<ExtensionImage>>,
+    /// Whether a query that would exceed the memory limit fails alone. A change needs no restart. Default: `Enabled`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub memory_guard: Option<MemoryGuard>,
+}
+
+/// What happens when queries would exceed `resources.limits.memory`. `Enabled`: the largest ones get an error, and the other
+/// sessions go on. `Disabled`: the kernel kills PostgreSQL, which ends all sessions. Default: `Enabled`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum MemoryGuard {
+    /// The largest queries fail.
+    #[default]
+    Enabled,
+    /// The kernel decides.
+    Disabled,
 }
 
 /// An image with an extension's modules in `/lib`, and its control files and scripts in `/share/extension`.

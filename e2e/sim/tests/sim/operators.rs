@@ -147,6 +147,7 @@ impl Operator {
                 roles: pgherd::context::roles::RolesBook::default(),
                 scripts: pgherd::context::scripts::ScriptsBook::default(),
                 migrations: pgherd::context::migrations::MigrationBook::default(),
+                all: Default::default(),
                 mirrors: Default::default(),
             });
             context.stores.wait_until_ready().await;

@@ -5,6 +5,7 @@ mod access;
 mod database;
 mod locale;
 mod own;
+mod tenants;
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use pgherd_core::postgres::{
     quote::quote_identifier,
     roles::{
         Access, Lack, MIGRATION_ROLE, RoleProblem, RolesReport, RolesRequest, WantedRole, is_superuser,
-        render_drop_owned, render_memberships, why_not_ordinary, why_reserved,
+        render_drop_owned, render_membership, tenants::Belonging, why_not_ordinary, why_reserved,
     },
 };
 
@@ -63,7 +64,7 @@ pub async fn apply_roles(agent: &Agent, request: &RolesRequest) -> Result<RolesR
     if agent.lease.led_term().is_none() || !agent.server.admission.is_open(agent.server.postgres.generation()) {
         return Err(RolesUnavailable::NotPrimary);
     }
-    let sessions = Sessions { agent, holds_extensions: request.holds_extensions };
+    let sessions = Sessions { agent, request };
     let session = sessions.open("postgres").await?;
     if request.ends_migration {
         let refusal = own::drop_migration_role(&session, &sessions).await.err();
@@ -75,10 +76,11 @@ pub async fn apply_roles(agent: &Agent, request: &RolesRequest) -> Result<RolesR
     if request.is_whole_spec {
         replaced.extend(own::check_app_password(agent, &session, &request.roles).await?);
     }
+    tenants::close_databases(&session, request).await?;
     // Roles first: one may be a member of another, or read its database.
     let mut made = Vec::new();
     for role in &request.roles {
-        match make_role(&session, role).await {
+        match make_role(&session, request, role).await {
             Ok(is_replaced) => {
                 replaced.extend(is_replaced.then(|| role.name.clone()));
                 problems.extend(warn_of_hash(role));
@@ -88,9 +90,9 @@ pub async fn apply_roles(agent: &Agent, request: &RolesRequest) -> Result<RolesR
         }
     }
     for role in &made {
-        for statement in render_memberships(&role.name, &role.in_roles) {
-            let refusal = session.execute(&statement).await.err();
-            problems.extend(refusal.map(|error| describe(&role.name, Lack::Part, &error.into())));
+        for group in &role.in_roles {
+            let refusal = join(&session, request, role, group).await.err();
+            problems.extend(refusal.map(|refusal| describe(&role.name, Lack::Part, &refusal)));
         }
     }
     for access in [true, false] {
@@ -104,8 +106,15 @@ pub async fn apply_roles(agent: &Agent, request: &RolesRequest) -> Result<RolesR
     if request.is_whole_spec {
         problems.extend(own::find_app_problems(&session, &sessions, &request.roles).await?);
     }
+    tenants::close_databases(&session, request).await?;
     for role in &request.dropped {
-        if let Err(refusal) = drop_role(&session, &sessions, role).await {
+        if tenants::observe_belonging(&session, request, role).await? == Belonging::Foreign {
+            problems.push(RoleProblem::new(
+                role,
+                Lack::Nothing,
+                "it is not dropped, because it belongs to another namespace",
+            ));
+        } else if let Err(refusal) = drop_role(&session, &sessions, role).await {
             problems.push(describe(role, Lack::Login, &refusal));
         }
     }
@@ -127,7 +136,7 @@ fn warn_of_hash(role: &WantedRole) -> Option<RoleProblem> {
 
 struct Sessions<'a> {
     agent: &'a Agent,
-    holds_extensions: bool,
+    request: &'a RolesRequest,
 }
 
 impl Sessions<'_> {
@@ -145,14 +154,25 @@ impl Sessions<'_> {
 }
 
 /// True where its password was replaced.
-async fn make_role(session: &Session, role: &WantedRole) -> Result<bool, Refusal> {
+async fn make_role(session: &Session, request: &RolesRequest, role: &WantedRole) -> Result<bool, Refusal> {
     if let Some(why) = why_reserved(&role.name) {
         return Err(Refusal::Rule(format!("the role \"{}\" can't be made: {why}", role.name)));
     }
     if role.ordinary {
         refuse_power(session, role, has_role(session, &role.name).await?).await?;
     }
+    tenants::claim_role(session, request, role).await?;
     Ok(put_role(session, role).await?)
+}
+
+/// The group is checked again, because another namespace may have created it since the role was made.
+async fn join(session: &Session, request: &RolesRequest, role: &WantedRole, group: &str) -> Result<(), Refusal> {
+    if tenants::refuse_foreign_group(session, request, role, group).await? == Belonging::Absent {
+        return Err(Refusal::Rule(format!(
+            "the role \"{group}\" does not exist: declare it, or remove it from inRoles"
+        )));
+    }
+    Ok(session.execute(&render_membership(&role.name, group)).await?)
 }
 
 /// Who may declare an ordinary role must not get hold of a powerful one by its name, or by being its member.

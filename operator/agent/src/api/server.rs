@@ -25,7 +25,7 @@ use pgherd_core::{
     },
     backup::local::{LOCAL_BACKUP_PATH, LocalBackupRequest},
     cluster::failsafe::PeerPromise,
-    postgres::roles::{RolesReport, RolesRequest},
+    postgres::roles::{RolesReport, RolesRequest, tenants},
 };
 use tokio::{
     net::{TcpListener, TcpStream},
@@ -143,6 +143,7 @@ pub fn build_router(agent: Arc<Agent>, client: String) -> Router {
         .route("/v1/migration", post(post_migration))
         .route("/v1/wake", post(post_wake))
         .route("/v1/roles", post(post_roles))
+        .route(tenants::PATH, post(post_roles))
         // JSON needs up to six bytes for a character.
         .route("/v1/scripts", post(post_scripts).layer(DefaultBodyLimit::max(6 * MAX_SCRIPT_BYTES)))
         .route("/v1/script-records", post(post_script_records))

@@ -1,5 +1,6 @@
-//! The optional features. Each is used only if the spec asks for it.
+//! The optional features. The spec turns each of them on or off.
 
+pub mod memory_guard;
 pub mod migration;
 pub mod pooler;
 pub mod scripts;

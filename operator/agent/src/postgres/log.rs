@@ -42,6 +42,7 @@ const CANCELLED: [&str; 2] = [
 #[derive(Debug, Default)]
 pub struct LogWatch {
     cancelled_waits: AtomicU64,
+    failed_allocations: AtomicU64,
     disk_full: AtomicBool,
     recovery_failed: AtomicBool,
     recovery: Mutex<RecoveryLog>,
@@ -66,6 +67,12 @@ impl LogWatch {
     #[must_use]
     pub fn cancelled_waits(&self) -> u64 {
         self.cancelled_waits.load(Ordering::SeqCst)
+    }
+
+    /// How many queries have failed with "out of memory". A start of the server does not reset this number.
+    #[must_use]
+    pub fn failed_allocations(&self) -> u64 {
+        self.failed_allocations.load(Ordering::SeqCst)
     }
 
     /// The server said that no space is left.
@@ -110,6 +117,9 @@ impl LogWatch {
         if is_cancelled_wait(&line) {
             self.cancelled_waits.fetch_add(1, Ordering::SeqCst);
         }
+        if find_message(&line, "ERROR:  ") == Some("out of memory") {
+            self.failed_allocations.fetch_add(1, Ordering::SeqCst);
+        }
         if line.contains("No space left on device") && !line.contains("STATEMENT:") {
             self.disk_full.store(true, Ordering::SeqCst);
         }
@@ -132,13 +142,14 @@ impl LogWatch {
 
 /// The severity is PostgreSQL's own word: `lc_messages` is fixed, and a statement that quotes the text has another one.
 fn is_cancelled_wait(line: &str) -> bool {
-    let Some((_, message)) = line.split_once("WARNING:  ") else { return false };
+    find_message(line, "WARNING:  ").is_some_and(|text| CANCELLED.contains(&text))
+}
+
+fn find_message<'a>(line: &'a str, severity: &str) -> Option<&'a str> {
+    let (_, message) = line.split_once(severity)?;
     // log_error_verbosity = verbose puts the SQLSTATE before the text.
-    let text = match message.get(5..7) {
-        Some(": ") => message.get(7..).unwrap_or_default(),
-        _ => message,
-    };
-    CANCELLED.contains(&text.trim_end())
+    let text = if message.get(5..7) == Some(": ") { message.get(7..)? } else { message };
+    Some(text.trim_end())
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -22,6 +22,8 @@ pub mod log;
 pub mod log_clues;
 pub mod log_recovery;
 mod log_repeats;
+pub(crate) mod memory;
+pub mod own_backends;
 pub mod own_database;
 pub mod parameters;
 mod plain_clients;

@@ -8,6 +8,7 @@ use pgherd_backup::replication::settings::{render_options, settings_of_superuser
 use tokio::{sync::OnceCell, task::JoinHandle, time::timeout};
 use tokio_postgres::{Client, NoTls, Row, Socket, Statement, tls::MakeTlsConnect, types::ToSql};
 
+use super::own_backends::OwnBackend;
 use crate::base::layout::Layout;
 
 /// Classes of SQLSTATE that pass: insufficient resources, and operator intervention, to which "the database system is starting up"
@@ -65,6 +66,7 @@ pub struct Session {
     client: Client,
     connection: JoinHandle<()>,
     patience: Duration,
+    own: Option<OwnBackend>,
 }
 
 impl Drop for Session {
@@ -96,7 +98,9 @@ impl Session {
         config.host_path(socket_dir).port(port).user(SUPERUSER).dbname(database).application_name("pgherd");
         let settings = [settings_of_superuser(socket_dir, port).as_slice(), more].concat();
         config.options(render_options(&settings)).connect_timeout(patience);
-        Self::open(&config, NoTls, patience).await
+        let mut session = Self::open(&config, NoTls, patience).await?;
+        session.own = OwnBackend::register(&session.client).await;
+        Ok(session)
     }
 
     /// A session with any server.
@@ -106,7 +110,7 @@ impl Session {
     {
         let connect = timeout(patience, config.connect(tls)).await.map_err(|_| SqlError::Timeout)?;
         let (client, connection) = connect.map_err(SqlError::Connect)?;
-        Ok(Self { client, connection: tokio::spawn(async move { drop(connection.await) }), patience })
+        Ok(Self { client, connection: tokio::spawn(async move { drop(connection.await) }), patience, own: None })
     }
 
     /// Runs a query and returns its rows.

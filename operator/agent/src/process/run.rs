@@ -23,6 +23,7 @@ use crate::{
         runtime::{build_runtime, start_log},
         status_board::Board,
     },
+    features::memory_guard,
     lease::{
         fencer::Fencer,
         holding::Lease,
@@ -93,6 +94,7 @@ async fn serve(isolated: &Handle) -> ExitCode {
                     tracing::info!("SIGTERM");
                     on_term.shutdown.cancel();
                 }));
+                memory_guard::start(Arc::clone(&agent));
                 Box::pin(run_tasks(agent, certificates, isolated.clone())).await;
                 ExitCode::SUCCESS
             }

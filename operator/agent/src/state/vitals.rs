@@ -1,4 +1,4 @@
-//! When the disk and PostgreSQL last showed that they work. It only keeps the times; [`crate::observe::slowness`] judges them.
+//! When the disk and PostgreSQL last showed that they work. It only keeps the figures; [`crate::observe::slowness`] judges them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -33,6 +33,8 @@ pub struct Vitals {
     pub connection_begun: LastTime,
     /// That connection got an answer or an error.
     pub connection_ended: LastTime,
+    /// How many sessions the memory guard has terminated.
+    pub sessions_ended_for_memory: AtomicU64,
 }
 
 impl Vitals {

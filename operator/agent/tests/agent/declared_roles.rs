@@ -2,6 +2,7 @@
 
 mod client_ca;
 mod problems;
+mod tenants;
 
 use std::{ffi::OsStr, time::Duration};
 

@@ -9,6 +9,7 @@ mod resolve;
 use futures::{StreamExt, stream};
 use pgherd_core::backup::record::{BackupRecord, ClusterLocation};
 
+pub(crate) use self::resolve::list_systems;
 pub use current::ClusterFolder;
 pub use earlier::find_earlier;
 pub use error::CatalogError;

@@ -130,7 +130,7 @@ async fn explain_unknown(store: &ObjectStore, location: &ClusterLocation) -> Cat
 }
 
 /// Names of digits only: the database systems of a cluster.
-pub(super) async fn list_systems(store: &ObjectStore, prefix: &str) -> Result<Vec<String>, StoreError> {
+pub(crate) async fn list_systems(store: &ObjectStore, prefix: &str) -> Result<Vec<String>, StoreError> {
     let names = store.list_dirs(prefix).await?;
     Ok(names.into_iter().filter(|name| !name.is_empty() && name.bytes().all(|b| b.is_ascii_digit())).collect())
 }

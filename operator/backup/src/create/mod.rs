@@ -19,7 +19,7 @@ mod claim;
 mod error;
 mod marker;
 mod memory;
-mod object;
+pub(crate) mod object;
 mod parent;
 mod prove;
 mod record;

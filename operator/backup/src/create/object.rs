@@ -16,21 +16,21 @@ use crate::{
 const MAX_OBJECT_BYTES: u64 = ObjectKind::BackupData.max_bytes();
 
 /// Writes objects. Whoever has it ends it by [`Self::finish`] or [`Self::abort`]: a multipart upload must not stay open.
-pub(super) struct ObjectWriter {
-    pub(super) store: ObjectStore,
+pub(crate) struct ObjectWriter {
+    pub(crate) store: ObjectStore,
     /// For whom the objects are encrypted; nobody for plain ones.
-    pub(super) recipients: Vec<Recipient>,
+    pub(crate) recipients: Vec<Recipient>,
     /// Parts on their way at the same time.
-    pub(super) concurrency: usize,
-    pub(super) buffers: PartBuffers,
+    pub(crate) concurrency: usize,
+    pub(crate) buffers: PartBuffers,
     /// Parts of an object at most.
-    pub(super) max_parts: u64,
-    pub(super) progress: Arc<watch::Sender<BackupProgress>>,
-    pub(super) open: Option<OpenObject>,
+    pub(crate) max_parts: u64,
+    pub(crate) progress: Arc<watch::Sender<BackupProgress>>,
+    pub(crate) open: Option<OpenObject>,
 }
 
 /// One object on its way. It becomes a multipart upload only when the first part is full.
-pub(super) struct OpenObject {
+pub(crate) struct OpenObject {
     key: String,
     upload: Option<MultipartUpload>,
     buffer: Option<PartBuffer>,
@@ -52,18 +52,18 @@ impl OpenObject {
 
 impl ObjectWriter {
     /// Names are others then.
-    pub(super) fn is_sealing(&self) -> bool {
+    pub(crate) fn is_sealing(&self) -> bool {
         !self.recipients.is_empty()
     }
 
     /// The open object would be too long with `more` bytes.
-    pub(super) fn is_full(&self, more: u64) -> bool {
+    pub(crate) fn is_full(&self, more: u64) -> bool {
         let limit = MAX_OBJECT_BYTES.min((self.buffers.part_bytes() as u64).saturating_mul(self.max_parts));
         self.open.as_ref().is_some_and(|object| object.foretell_bytes(more) > limit)
     }
 
     /// Opens an object, with the header of an age file if it is to be one.
-    pub(super) async fn begin(&mut self, key: String) -> Result<(), BackupError> {
+    pub(crate) async fn begin(&mut self, key: String) -> Result<(), BackupError> {
         let mut object = OpenObject { key, upload: None, buffer: None, sealer: None, plain: 0, bytes: 0 };
         let mut header = Vec::new();
         if self.is_sealing() {
@@ -75,7 +75,7 @@ impl ObjectWriter {
     }
 
     /// Writes to the open object.
-    pub(super) async fn write(&mut self, mut input: &[u8]) -> Result<(), BackupError> {
+    pub(crate) async fn write(&mut self, mut input: &[u8]) -> Result<(), BackupError> {
         let Some(object) = &mut self.open else { return Err(BackupError::Interrupted) };
         object.plain += input.len() as u64;
         let Some(mut sealer) = object.sealer.take() else { return self.fill(input).await };
@@ -111,7 +111,7 @@ impl ObjectWriter {
     }
 
     /// Sends the rest of the open object and makes it appear; returns its bytes as they are stored. On failure it stays, to be aborted.
-    pub(super) async fn finish(&mut self) -> Result<u64, BackupError> {
+    pub(crate) async fn finish(&mut self) -> Result<u64, BackupError> {
         let sealer = self.open.as_mut().and_then(|object| object.sealer.take());
         if let Some(mut sealer) = sealer {
             self.fill(sealer.finish()?).await?;
@@ -136,7 +136,7 @@ impl ObjectWriter {
     }
 
     /// Gives up what is unfinished, if anything is.
-    pub(super) async fn abort(&mut self) {
+    pub(crate) async fn abort(&mut self) {
         if let Some(upload) = self.open.take().and_then(|object| object.upload)
             && let Err(error) = upload.abort().await
         {

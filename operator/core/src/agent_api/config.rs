@@ -156,6 +156,9 @@ pub struct InstanceConfig {
     /// The superuser is let in over the network, by TLS and its password.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub superuser_clients: bool,
+    /// `spec.postgresql.memoryGuard` is `Disabled`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_memory_unguarded: bool,
     /// Poolers ask this cluster for clients' password verifiers.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_pooler: bool,
@@ -249,6 +252,7 @@ impl InstanceConfig {
             hba: Vec::new(),
             plain_clients: false,
             superuser_clients: false,
+            is_memory_unguarded: false,
             has_pooler: false,
             has_client_ca: false,
             external_passwords: Vec::new(),

@@ -13,6 +13,7 @@ pub mod hba;
 pub mod inherited;
 pub mod logical_slots;
 pub mod lsn;
+pub mod memory_guard;
 pub mod outdated;
 pub mod page;
 pub mod parameters;

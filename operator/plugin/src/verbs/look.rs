@@ -5,7 +5,7 @@
 mod accident;
 mod commit;
 mod evidence;
-mod list;
+pub(super) mod list;
 mod loss;
 mod neighbours;
 mod open;

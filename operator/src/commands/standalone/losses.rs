@@ -18,9 +18,6 @@ use serde_json::json;
 use super::{LossesArgs, Outcome, Unused};
 use crate::{commands::process::build_runtime, telemetry::error_chain};
 
-/// The lowest priority, so that the search gives way to PostgreSQL.
-const NICENESS: i32 = 19;
-
 /// The line of one loss.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -40,12 +37,9 @@ struct Entry<'a> {
 /// # Errors
 /// What failed, for standard error.
 pub fn list_losses(args: &LossesArgs) -> Outcome {
-    args.location.warn_of("list-losses", &[Unused::BackupId, Unused::Recipients]);
-    let location = args.read_location()?;
-    if args.instance {
-        // Only threads that start later inherit the priority.
-        rustix::process::setpriority_process(None, NICENESS)?;
-    }
+    args.store.location.warn_of("list-losses", &[Unused::BackupId, Unused::Recipients]);
+    let location = args.store.read_location()?;
+    args.store.give_way()?;
     let question = LossQuestion {
         since: args.since,
         min_rows: args.min_rows,

@@ -3,6 +3,7 @@
 
 mod args;
 mod check;
+mod dumps;
 mod list;
 mod losses;
 mod prune;
@@ -31,8 +32,11 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use args::Unused;
-pub use args::{BackupArgs, FetchWalArgs, LocationArgs, LossesArgs, PruneArgs, RestoreArgs, VerifyArgs};
+pub use args::{
+    BackupArgs, FetchDumpArgs, FetchWalArgs, LocationArgs, LossesArgs, PruneArgs, RestoreArgs, StoreArgs, VerifyArgs,
+};
 pub use check::check_store;
+pub use dumps::{fetch_dump, list_dumps};
 pub use list::{Listed, list, list_into};
 pub use losses::list_losses;
 pub use prune::prune;

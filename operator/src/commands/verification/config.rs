@@ -32,3 +32,27 @@ pub struct VerifyJobConfig {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub statements: Vec<String>,
 }
+
+/// What one run of a scheduled dump does.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DumpJobConfig {
+    /// The backup, and how it is restored. It has no statements.
+    pub restore: VerifyJobConfig,
+    /// What is done with it.
+    pub order: DumpOrder,
+}
+
+/// `spec.dump` of a schedule.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DumpOrder {
+    /// The schedule's name.
+    pub schedule: String,
+    /// None for all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub databases: Option<Vec<String>>,
+    /// None to keep all dumps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_last: Option<u32>,
+}

@@ -1,7 +1,7 @@
 //! Why a backup was not found good, in a word and a sentence, and whether it is the backup's own fault. Pure.
 
 use pgherd_agent::postgres::sql::SqlError;
-use pgherd_backup::{catalog::CatalogError, restore::RestoreError, store::StoreError, wal::WalError};
+use pgherd_backup::{catalog::CatalogError, dumps::DumpError, restore::RestoreError, store::StoreError, wal::WalError};
 use pgherd_crds::Reason;
 
 use super::{VerifyError, outcome::VerifyFailure};
@@ -80,6 +80,10 @@ pub fn describe_failure(error: &VerifyError) -> VerifyFailure {
         }
         VerifyError::Sql(_) => (Reason::ServerFailed.to_string(), Blame::Content),
         VerifyError::Version { .. } => (Reason::WrongVersion.to_string(), Blame::Circumstances),
+        VerifyError::Dump(DumpError::Store(error)) => judge_store(error),
+        VerifyError::Dump(_) | VerifyError::DumpProgram { .. } => {
+            (Reason::DumpFailed.to_string(), Blame::Circumstances)
+        }
         VerifyError::Cancelled => (Reason::Cancelled.to_string(), Blame::Circumstances),
         VerifyError::Program(_) | VerifyError::File { .. } => {
             (Reason::VerificationFailed.to_string(), Blame::Circumstances)

@@ -1,7 +1,7 @@
-//! `pgherd verify --config FILE`: one verification in a Job's pod. It ends with its outcome in the termination message, and
+//! `pgherd verify --config FILE` and `pgherd dump --config FILE`: one test restore or dump in a Job's pod. It ends with its outcome in the termination message, and
 //! talks to the store alone: it needs no right in Kubernetes.
 
-use std::{error::Error, path::Path, process::ExitCode};
+use std::{error::Error, fmt::Debug, path::Path, process::ExitCode};
 
 use pgherd_agent::postgres::binaries::Binaries;
 use pgherd_backup::{
@@ -9,11 +9,13 @@ use pgherd_backup::{
     store::{LONG_PATIENCE, ObjectStore},
 };
 use pgherd_crds::Reason;
+use serde::{Serialize, de::DeserializeOwned};
 use tokio_util::sync::CancellationToken;
 
 use super::{
     Amcheck, Trial, Verified, VerifyError,
-    config::VerifyJobConfig,
+    config::{DumpJobConfig, VerifyJobConfig},
+    dump::dump_by_restore,
     failure::describe_failure,
     outcome::{VerifyFailure, VerifyJobOutcome, VerifySummary, render_outcome},
     stall::{await_stall, observe_moved_bytes},
@@ -34,11 +36,39 @@ use crate::{
 /// # Errors
 /// If the configuration can't be read or no runtime can be made.
 pub fn run(config_file: &Path) -> Result<ExitCode, Box<dyn Error>> {
+    run_job(
+        config_file,
+        |config: &VerifyJobConfig| config,
+        async |_, store, trial, cancel| {
+            let verified =
+                look_twice(&trial.data, async || verify_by_restore(store, trial, cancel.clone()).await).await?;
+            Ok(summarize(&verified, trial.statements.len()))
+        },
+    )
+}
+
+/// Runs to the end; the exit code says whether the dump is complete.
+///
+/// # Errors
+/// If the configuration can't be read or no runtime can be made.
+pub fn run_dump(config_file: &Path) -> Result<ExitCode, Box<dyn Error>> {
+    run_job(
+        config_file,
+        |config: &DumpJobConfig| &config.restore,
+        async |config, store, trial, cancel| dump_by_restore(store, trial, &config.order, cancel).await,
+    )
+}
+
+fn run_job<Config: DeserializeOwned, Summary: Clone + Debug + Serialize>(
+    config_file: &Path,
+    find_restore: fn(&Config) -> &VerifyJobConfig,
+    work: impl AsyncFnOnce(&Config, &ObjectStore, &Trial, CancellationToken) -> Result<Summary, VerifyError>,
+) -> Result<ExitCode, Box<dyn Error>> {
     logs::start();
-    let config: VerifyJobConfig = match read_config(config_file) {
+    let config: Config = match read_config(config_file) {
         Ok(config) => config,
         Err(error) => {
-            write_message(&render_outcome(&VerifyJobOutcome::Failed(VerifyFailure {
+            write_message(&render_outcome::<Summary>(&VerifyJobOutcome::Failed(VerifyFailure {
                 reason: Reason::BadConfig.to_string(),
                 error: error_chain(&error),
                 blames_backup: false,
@@ -47,24 +77,24 @@ pub fn run(config_file: &Path) -> Result<ExitCode, Box<dyn Error>> {
             return Err(error.into());
         }
     };
-    let runtime = build_runtime()?;
-    let data = config.data.clone();
-    let outcome = runtime.block_on(perform(config));
+    let (runtime, restore) = (build_runtime()?, find_restore(&config));
+    let outcome = runtime
+        .block_on(perform(restore.clone(), async |store, trial, cancel| work(&config, store, trial, cancel).await));
     // A file that is still being written must not delay the end.
     runtime.shutdown_timeout(std::time::Duration::from_secs(2));
     let (outcome, code) = match outcome {
         Ok(summary) => {
-            tracing::info!(id = summary.id, replayed_lsn = summary.replayed_lsn, amcheck = summary.amcheck, "verified");
+            tracing::info!(?summary, "completed");
             (VerifyJobOutcome::Completed(summary), ExitCode::SUCCESS)
         }
         Err(error) => {
             let failure = describe_failure(&error);
-            tracing::error!(reason = failure.reason, error = failure.error, "the verification failed");
+            tracing::error!(reason = failure.reason, error = failure.error, "the Job failed");
             (VerifyJobOutcome::Failed(failure), ExitCode::FAILURE)
         }
     };
     write_message(&render_outcome(&outcome));
-    erase(&data);
+    erase(&restore.data);
     Ok(code)
 }
 
@@ -81,7 +111,10 @@ fn erase(data: &Path) {
     }
 }
 
-async fn perform(config: VerifyJobConfig) -> Result<VerifySummary, VerifyError> {
+async fn perform<Summary>(
+    config: VerifyJobConfig,
+    work: impl AsyncFnOnce(&ObjectStore, &Trial, CancellationToken) -> Result<Summary, VerifyError>,
+) -> Result<Summary, VerifyError> {
     let cancel = CancellationToken::new();
     cancel_on_signal(&cancel);
     let store = ObjectStore::connect(&config.location.cluster.store).await.map_err(RestoreError::Store)?;
@@ -98,11 +131,10 @@ async fn perform(config: VerifyJobConfig) -> Result<VerifySummary, VerifyError> 
         statements: config.statements,
         parallelism: config.parallelism,
     };
-    let verified = tokio::select! {
-        verified = look_twice(&trial.data, async || verify_by_restore(&store, &trial, cancel.clone()).await) => verified?,
-        () = await_stall(observe_moved_bytes) => return Err(VerifyError::Stalled),
-    };
-    Ok(summarize(&verified, trial.statements.len()))
+    tokio::select! {
+        outcome = work(&store, &trial, cancel) => outcome,
+        () = await_stall(observe_moved_bytes) => Err(VerifyError::Stalled),
+    }
 }
 
 /// Looks, and once more where the backup did not come back into `data`: a verdict on it is not to hang on one read, which a disk, a memory

@@ -1,10 +1,11 @@
 //! Verification by restore: a backup comes back into scratch space, every file is checked, by pgherd and by pg_verifybackup, PostgreSQL
 //! starts on it without a network, replays the archive's WAL until it is consistent, and then pg_amcheck and the user's statements look at it.
 //!
-//! It reads the store and never writes to it but for the lock that every reader takes; the server that it starts archives
+//! A test restore reads the store and never writes to it but for the lock that every reader takes; the server that it starts archives
 //! nothing and listens on a unix socket alone.
 
 pub mod config;
+pub mod dump;
 pub mod failure;
 mod files;
 pub mod job;
@@ -25,8 +26,9 @@ use pgherd_agent::postgres::{
     sql::SqlError,
 };
 use pgherd_backup::{
+    dumps::DumpError,
     memory::observe_allowance,
-    restore::{RestoreError, RestoreProgress, RestoreSettings, TablespacePlaces, restore_backup_with},
+    restore::{RestoreError, RestoreOutcome, RestoreProgress, RestoreSettings, TablespacePlaces, restore_backup_with},
     store::ObjectStore,
     wal::WalError,
 };
@@ -159,6 +161,17 @@ pub enum VerifyError {
         /// What it returned instead of a single true.
         problem: String,
     },
+    /// pg_dump or pg_dumpall has failed.
+    #[error("{program} failed: {words}")]
+    DumpProgram {
+        /// With the database, if it dumps one.
+        program: String,
+        /// The beginning of what it printed.
+        words: String,
+    },
+    /// A dump could not be stored, or old ones could not be deleted.
+    #[error(transparent)]
+    Dump(#[from] DumpError),
     /// A local file.
     #[error("{what} {}", path.display())]
     File {
@@ -193,6 +206,23 @@ pub async fn verify_by_restore(
     cancel: CancellationToken,
 ) -> Result<Verified, VerifyError> {
     let began = Instant::now();
+    let (restored, (replayed, amcheck)) = restore_and_start(store, trial, cancel, async |server, _, replayed| {
+        let amcheck = server.check_relations().await?;
+        check_statements(trial, server).await?;
+        Ok((replayed, amcheck))
+    })
+    .await?;
+    let seconds = began.elapsed().as_secs_f64();
+    Ok(Verified { record: restored.record, files: restored.files, bytes: restored.bytes, replayed, amcheck, seconds })
+}
+
+/// Restores, checks the files, starts PostgreSQL, does `work` with it, and stops it. `work` is told up to where WAL was replayed.
+async fn restore_and_start<T>(
+    store: &ObjectStore,
+    trial: &Trial,
+    cancel: CancellationToken,
+    work: impl AsyncFnOnce(&ScratchServer, &BackupRecord, Lsn) -> Result<T, VerifyError>,
+) -> Result<(RestoreOutcome, T), VerifyError> {
     let (progress, _receiver) = watch::channel(RestoreProgress::default());
     let combine = Some(trial.binaries.program("pg_combinebackup"));
     let settings = RestoreSettings {
@@ -203,33 +233,30 @@ pub async fn verify_by_restore(
     };
     let restored =
         restore_backup_with(store, &trial.location, &trial.data, &settings, progress, cancel.clone()).await?;
-    let record = restored.record;
+    let record = &restored.record;
     let window = settings.allowance.wal(Beside::Nobody);
     let checks = async {
-        fetch_wal(store, &trial.location.cluster, &record, &trial.data, window).await?;
-        validate_version(&trial.binaries, &record).await?;
+        fetch_wal(store, &trial.location.cluster, record, &trial.data, window).await?;
+        validate_version(&trial.binaries, record).await?;
         check_files(trial).await?;
-        let server = start_server(trial, &record).await?;
-        let outcome = look_at(trial, &server, &record).await;
+        let server = start_server(trial, record).await?;
+        let outcome = async { work(&server, record, prepare(&server, record).await?).await }.await;
         server.stop().await;
         outcome
     };
-    let (replayed, amcheck) = tokio::select! {
+    let outcome = tokio::select! {
         () = cancel.cancelled() => return Err(VerifyError::Cancelled),
-        checked = checks => checked?,
+        outcome = checks => outcome?,
     };
-    let seconds = began.elapsed().as_secs_f64();
-    Ok(Verified { record, files: restored.files, bytes: restored.bytes, replayed, amcheck, seconds })
+    Ok((restored, outcome))
 }
 
-/// What is looked at once the server is up.
-async fn look_at(trial: &Trial, server: &ScratchServer, record: &BackupRecord) -> Result<(Lsn, Amcheck), VerifyError> {
+/// Returns up to where WAL was replayed.
+async fn prepare(server: &ScratchServer, record: &BackupRecord) -> Result<Lsn, VerifyError> {
     let replayed = server.observe_replayed().await?;
     if replayed < record.stop_lsn {
         return Err(VerifyError::Short { replayed, stop: record.stop_lsn });
     }
     server.roll_back_prepared().await?;
-    let amcheck = server.check_relations().await?;
-    check_statements(trial, server).await?;
-    Ok((replayed, amcheck))
+    Ok(replayed)
 }

@@ -5,14 +5,14 @@ use serde::{Deserialize, Serialize};
 use crate::commands::termination::render_message;
 
 /// An error text is cut after this many characters, which leaves room for JSON's escapes.
-const ERROR_CHARS: usize = 600;
+pub(super) const ERROR_CHARS: usize = 600;
 
 /// How a verification ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "outcome", rename_all = "camelCase")]
-pub enum VerifyJobOutcome {
+pub enum VerifyJobOutcome<Summary = VerifySummary> {
     /// The backup is good.
-    Completed(VerifySummary),
+    Completed(Summary),
     /// It is not, or could not be verified.
     Failed(VerifyFailure),
 }
@@ -36,6 +36,22 @@ pub struct VerifySummary {
     pub took_ms: u64,
 }
 
+/// A dump that is complete.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DumpSummary {
+    pub id: String,
+    /// How many databases it has.
+    pub databases: u64,
+    /// Bytes of all its files.
+    pub bytes: u64,
+    /// How many older dumps were deleted.
+    pub deleted: u64,
+    /// Why older dumps could not be deleted. The next run tries again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention_error: Option<String>,
+}
+
 /// Why a backup was not found good.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -52,7 +68,7 @@ pub struct VerifyFailure {
 
 /// The termination message; always shorter than Kubernetes' limit.
 #[must_use]
-pub fn render_outcome(outcome: &VerifyJobOutcome) -> String {
+pub fn render_outcome<Summary: Clone + Serialize>(outcome: &VerifyJobOutcome<Summary>) -> String {
     let mut outcome = outcome.clone();
     if let VerifyJobOutcome::Failed(failure) = &mut outcome {
         failure.error = failure.error.chars().take(ERROR_CHARS).collect();
@@ -74,8 +90,10 @@ mod tests {
             blames_backup: true,
             unusable: false,
         };
-        let text = render_outcome(&VerifyJobOutcome::Failed(failure));
+        let text = render_outcome::<VerifySummary>(&VerifyJobOutcome::Failed(failure));
         assert!(!text.is_empty() && text.len() <= MESSAGE_LIMIT, "{}", text.len());
-        assert!(matches!(parse_message(&text), Some(VerifyJobOutcome::Failed(failure)) if failure.blames_backup));
+        assert!(
+            matches!(parse_message::<VerifyJobOutcome>(&text), Some(VerifyJobOutcome::Failed(failure)) if failure.blames_backup)
+        );
     }
 }

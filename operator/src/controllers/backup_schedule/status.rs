@@ -55,6 +55,7 @@ pub fn build_status(
         last_successful_time: find_success_time(old, facts, now).map(render_seconds),
         retention: maintenance.retention.clone(),
         verification: maintenance.verification.clone(),
+        dump: maintenance.dump.clone(),
     }
 }
 

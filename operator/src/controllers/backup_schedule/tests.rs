@@ -193,6 +193,7 @@ fn schedule() -> BackupSchedule {
         failed_backups_history_limit: None,
         retention: None,
         verify: None,
+        dump: None,
     };
     BackupSchedule::new("shop-nightly", spec)
 }

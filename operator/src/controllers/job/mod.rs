@@ -55,6 +55,8 @@ pub const RETENTION: JobKind = JobKind {
 pub const DELETION: JobKind = JobKind { app: "pgherd-deletion", ..RETENTION };
 /// Restores a backup and looks whether it is good.
 pub const VERIFICATION: JobKind = JobKind { app: "pgherd-verification", command: "verify", ..RETENTION };
+/// Restores a backup and dumps it.
+pub const DUMP: JobKind = JobKind { app: "pgherd-dump", command: "dump", ..RETENTION };
 /// Copies backups and WAL into the second store. It holds a WAL file in memory whole, and that can have 1 GiB.
 pub const MIRROR: JobKind = JobKind {
     app: "pgherd-mirror",
@@ -63,7 +65,7 @@ pub const MIRROR: JobKind = JobKind {
     ..RETENTION
 };
 
-const KINDS: [JobKind; 5] = [BACKUP, RETENTION, DELETION, VERIFICATION, MIRROR];
+const KINDS: [JobKind; 6] = [BACKUP, RETENTION, DELETION, VERIFICATION, DUMP, MIRROR];
 
 /// What a Job of this kind was told.
 pub fn parse_config<Config: DeserializeOwned>(kind: JobKind, job: &Job) -> Option<Config> {

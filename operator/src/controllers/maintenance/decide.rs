@@ -21,7 +21,7 @@ use crate::controllers::{
 const FIRST_PAUSE: SignedDuration = SignedDuration::from_mins(2);
 const LONGEST_PAUSE: SignedDuration = SignedDuration::from_hours(1);
 
-/// What retention and verification differ in.
+/// What retention, verification and dumps differ in.
 pub trait Task {
     /// What a Job is told.
     type Config: DeserializeOwned;

@@ -6,6 +6,7 @@ mod backups;
 #[cfg(test)]
 mod custody_tests;
 pub mod decide;
+mod dump;
 mod kept_volume;
 pub mod retention;
 #[cfg(test)]
@@ -25,13 +26,16 @@ use k8s_openapi::{api::batch::v1::Job, apimachinery::pkg::apis::meta::v1::OwnerR
 use pgherd_crds::{
     BackupSchedule, BackupScheduleStatus, Reason,
     names::keys,
-    v1alpha1::{backup_schedule::RetentionStatus, shared::Condition, verification::VerificationStatus},
+    v1alpha1::{
+        backup_schedule::RetentionStatus, dump::DumpStatus, shared::Condition, verification::VerificationStatus,
+    },
 };
 
 pub use self::{backups::delete_backup, store_target::StoreTarget};
 use self::{
     backups::update_backups,
     decide::{Step, Task, decide, later},
+    dump::DumpTask,
     kept_volume::warn_of_kept_volume,
     retention::RetentionTask,
     verification::VerificationTask,
@@ -107,6 +111,7 @@ pub struct ScheduleRound<'a> {
 pub struct Maintenance {
     pub retention: Option<RetentionStatus>,
     pub verification: Option<VerificationStatus>,
+    pub dump: Option<DumpStatus>,
     pub progress: Vec<Progress>,
 }
 
@@ -126,9 +131,11 @@ impl Maintenance {
         Self {
             retention: old.retention.clone(),
             verification: old.verification.clone(),
+            dump: old.dump.clone(),
             progress: vec![
                 Progress::published::<VerificationTask>(&old.conditions),
                 Progress::published::<RetentionTask>(&old.conditions),
+                Progress::published::<DumpTask>(&old.conditions),
             ],
         }
     }
@@ -144,7 +151,7 @@ impl Progress {
     }
 }
 
-/// One round of both tasks.
+/// One round of all tasks.
 pub async fn maintain(round: &ScheduleRound<'_>) -> Result<Maintenance, MaintenanceError> {
     let old = round.schedule.status.clone().unwrap_or_default();
     let target = round.target.as_ref();
@@ -152,7 +159,8 @@ pub async fn maintain(round: &ScheduleRound<'_>) -> Result<Maintenance, Maintena
     let (verification, of_verification) = run_task(round, verification, old.verification, &old.conditions).await?;
     let retention = RetentionTask::of(round.schedule, target);
     let (retention, of_retention) = run_task(round, retention, old.retention, &old.conditions).await?;
-    Ok(Maintenance { retention, verification, progress: vec![of_verification, of_retention] })
+    let (dump, of_dump) = run_task(round, DumpTask::of(round.schedule, target), old.dump, &old.conditions).await?;
+    Ok(Maintenance { retention, verification, dump, progress: vec![of_verification, of_retention, of_dump] })
 }
 
 /// One round of a task that the user wants: starts its Job, or takes in how that ended.

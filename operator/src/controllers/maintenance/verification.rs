@@ -10,11 +10,9 @@ use pgherd_core::{
 use pgherd_crds::{
     Backup, BackupSchedule, Reason,
     names::keys,
-    v1alpha1::{
-        conditions::VERIFIED,
-        verification::{VerificationStatus, Verify},
-    },
+    v1alpha1::{conditions::VERIFIED, verification::VerificationStatus},
 };
+use serde::Serialize;
 
 use super::{
     ScheduleRound, StoreTarget,
@@ -51,7 +49,8 @@ pub struct VerificationTask {
 impl VerificationTask {
     /// None where nothing is to be verified; else what is wrong with the setting.
     pub fn of(schedule: &BackupSchedule, target: Option<&StoreTarget>) -> Result<Option<Self>, String> {
-        let Some(every) = parse_every(schedule.spec.verify.as_ref())? else { return Ok(None) };
+        let Some(verify) = &schedule.spec.verify else { return Ok(None) };
+        let every = parse_every("spec.verify.every", &verify.every)?;
         let published = schedule.status.as_ref().and_then(|status| status.verification.clone()).unwrap_or_default();
         let newest = target.and_then(StoreTarget::newest_to_verify);
         Ok(Some(Self {
@@ -105,36 +104,13 @@ impl Task for VerificationTask {
         name: String,
         subject: &str,
     ) -> Result<Option<Job>, JobError> {
-        let cluster = &target.cluster;
-        let image = cluster.status.as_ref().and_then(|status| Some(status.effective.as_ref()?.image.clone()));
-        let (Some(backup), Some(verify), Some(image)) = (target.find(subject), &round.schedule.spec.verify, image)
-        else {
-            return Ok(None);
-        };
-        let (Some(id), Some(backup_uid)) = (target.id_of(backup), backup.uid()) else { return Ok(None) };
-        let parameters = cluster.spec.postgresql.as_ref().and_then(|settings| settings.parameters.as_ref());
-        let config = VerifyJobConfig {
-            location: BackupLocation { cluster: target.location.clone(), backup_id: id.to_owned() },
-            backup: subject.to_owned(),
-            backup_uid,
-            data: DATA.into(),
-            sockets: SOCKETS.into(),
-            preload: parameters.and_then(|parameters| parameters.get(PRELOAD).cloned()),
-            parallelism: cluster.spec.backup.as_ref().and_then(|backup| backup.parallelism),
-            database: verify.database.clone(),
-            statements: verify.sql.clone().unwrap_or_default(),
-        };
-        let job = NewJob {
-            kind: Self::KIND,
-            name,
-            owner: round.owner.clone(),
-            labels: vec![(keys::SCHEDULE, round.owner.name.as_str())],
-            cluster,
-            config: &config,
-            image: &image,
-        };
-        let bytes = target.estimate_restore(backup, find_largest_claim(round));
-        build_verification_job(&job, &target.store, &round.context.settings.image, verify, bytes).map(Some)
+        let Some(verify) = &round.schedule.spec.verify else { return Ok(None) };
+        let (database, statements) = (verify.database.clone(), verify.sql.clone().unwrap_or_default());
+        build_restore_job(round, target, (Self::KIND, name), subject, |restore| VerifyJobConfig {
+            database,
+            statements,
+            ..restore
+        })
     }
 
     fn conclude(
@@ -179,6 +155,37 @@ impl Task for VerificationTask {
     }
 }
 
+/// The Job that restores the Backup called `subject`, and starts PostgreSQL on it. None if that Backup is gone.
+pub(super) fn build_restore_job<Config: Serialize>(
+    round: &ScheduleRound<'_>,
+    target: &StoreTarget,
+    (kind, name): (JobKind, String),
+    subject: &str,
+    configure: impl FnOnce(VerifyJobConfig) -> Config,
+) -> Result<Option<Job>, JobError> {
+    let cluster = &target.cluster;
+    let image = cluster.status.as_ref().and_then(|status| Some(status.effective.as_ref()?.image.clone()));
+    let (Some(backup), Some(image)) = (target.find(subject), image) else { return Ok(None) };
+    let (Some(id), Some(backup_uid)) = (target.id_of(backup), backup.uid()) else { return Ok(None) };
+    let parameters = cluster.spec.postgresql.as_ref().and_then(|settings| settings.parameters.as_ref());
+    let config = configure(VerifyJobConfig {
+        location: BackupLocation { cluster: target.location.clone(), backup_id: id.to_owned() },
+        backup: subject.to_owned(),
+        backup_uid,
+        data: DATA.into(),
+        sockets: SOCKETS.into(),
+        preload: parameters.and_then(|parameters| parameters.get(PRELOAD).cloned()),
+        parallelism: cluster.spec.backup.as_ref().and_then(|backup| backup.parallelism),
+        database: None,
+        statements: Vec::new(),
+    });
+    let labels = vec![(keys::SCHEDULE, round.owner.name.as_str())];
+    let job = NewJob { kind, name, owner: round.owner.clone(), labels, cluster, config: &config, image: &image };
+    let (verify, bytes) =
+        (round.schedule.spec.verify.as_ref(), target.estimate_restore(backup, find_largest_claim(round)));
+    build_verification_job(&job, &target.store, &round.context.settings.image, verify, bytes).map(Some)
+}
+
 /// Bytes of the cluster's largest volume, which may have grown beyond the spec.
 fn find_largest_claim(round: &ScheduleRound<'_>) -> u64 {
     let claims = round.context.stores.claims.of_cluster(round.namespace, &round.schedule.spec.cluster_ref.name);
@@ -187,12 +194,11 @@ fn find_largest_claim(round: &ScheduleRound<'_>) -> u64 {
 }
 
 /// How often the user wants it; an error names the field.
-fn parse_every(verify: Option<&Verify>) -> Result<Option<SignedDuration>, String> {
-    let Some(verify) = verify else { return Ok(None) };
-    match parse_duration(&verify.every) {
-        Ok(every) if every.is_positive() => Ok(Some(every)),
-        Ok(_) => Err("spec.verify.every must be positive".to_owned()),
-        Err(error) => Err(format!("spec.verify.every: {error}")),
+pub(super) fn parse_every(field: &str, every: &str) -> Result<SignedDuration, String> {
+    match parse_duration(every) {
+        Ok(every) if every.is_positive() => Ok(every),
+        Ok(_) => Err(format!("{field} must be positive")),
+        Err(error) => Err(format!("{field}: {error}")),
     }
 }
 

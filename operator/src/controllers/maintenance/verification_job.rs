@@ -1,4 +1,4 @@
-//! The Job of a verification: PostgreSQL's own image with the `pgherd` binary brought in by an init container, as instances
+//! The Job of a verification or a dump: PostgreSQL's own image with the `pgherd` binary brought in by an init container, as instances
 //! have it, and scratch space that goes with the pod. Pure.
 
 use k8s_openapi::{
@@ -17,9 +17,9 @@ use pgherd_crds::{
     PostgresClusterSpec,
     v1alpha1::verification::{Scratch, Verify},
 };
+use serde::Serialize;
 
 use crate::{
-    commands::verification::config::VerifyJobConfig,
     controllers::{
         job::{
             build::{NewJob, begin_files},
@@ -44,11 +44,11 @@ pub const DATA: &str = paths::PGDATA;
 pub const SOCKETS: &str = "/var/run/postgresql/verify";
 
 /// `input.image` is PostgreSQL's, `pgherd_image` has the binary. The restore writes `bytes`.
-pub fn build_verification_job(
-    input: &NewJob<'_, VerifyJobConfig>,
+pub fn build_verification_job<Config: Serialize>(
+    input: &NewJob<'_, Config>,
     store: &ValidatedStore,
     pgherd_image: &str,
-    verify: &Verify,
+    verify: Option<&Verify>,
     bytes: u64,
 ) -> Result<Job, JobError> {
     let cluster = &input.cluster.spec;
@@ -98,8 +98,8 @@ fn build_resources(cluster: &PostgresClusterSpec) -> ResourceRequirements {
     })
 }
 
-fn build_scratch(cluster: &PostgresClusterSpec, verify: &Verify, bytes: u64) -> Volume {
-    if verify.scratch == Some(Scratch::EmptyDir) {
+fn build_scratch(cluster: &PostgresClusterSpec, verify: Option<&Verify>, bytes: u64) -> Volume {
+    if verify.and_then(|verify| verify.scratch) == Some(Scratch::EmptyDir) {
         return empty("scratch", None);
     }
     let storage = &cluster.storage;
@@ -113,7 +113,9 @@ fn build_scratch(cluster: &PostgresClusterSpec, verify: &Verify, bytes: u64) -> 
         metadata: metadata.labels.is_some().then_some(metadata),
         spec: PersistentVolumeClaimSpec {
             access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
-            storage_class_name: verify.storage_class_name.clone().or_else(|| storage.storage_class_name.clone()),
+            storage_class_name: verify
+                .and_then(|verify| verify.storage_class_name.clone())
+                .or_else(|| storage.storage_class_name.clone()),
             resources: Some(VolumeResourceRequirements {
                 requests: Some([("storage".to_owned(), Quantity(size))].into()),
                 limits: None,
@@ -134,6 +136,7 @@ mod tests {
     use pgherd_core::backup::record::{BackupLocation, ClusterLocation};
 
     use super::*;
+    use crate::commands::verification::config::VerifyJobConfig;
     use crate::controllers::{
         job::VERIFICATION,
         postgres_cluster::test_support::{FULL, cluster, validated},
@@ -162,8 +165,14 @@ mod tests {
             config: &config,
             image: "registry/pg:16",
         };
-        build_verification_job(&input, &store, "registry/pgherd:dev", &yaml_serde::from_str(verify).unwrap(), 1 << 30)
-            .unwrap()
+        build_verification_job(
+            &input,
+            &store,
+            "registry/pgherd:dev",
+            Some(&yaml_serde::from_str(verify).unwrap()),
+            1 << 30,
+        )
+        .unwrap()
     }
 
     #[test]

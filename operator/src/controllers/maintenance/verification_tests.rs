@@ -221,7 +221,7 @@ fn the_job_runs_the_cluster_s_image_without_a_token_and_on_scratch_space_of_its_
             image: "postgres:17",
         };
         let verify = serde_json::from_value(serde_json::json!({"every": "7d", "scratch": scratch})).unwrap();
-        let job = build_verification_job(&job, &store, "pgherd:1", &verify, bytes);
+        let job = build_verification_job(&job, &store, "pgherd:1", Some(&verify), bytes);
         serde_json::to_value(job.unwrap()).unwrap()
     };
     assert!(build(Scratch::Volume, 30 << 30).to_string().contains(r#""storage":"38Gi""#), "the volumes have grown");

@@ -14,7 +14,7 @@ use crate::{
     controllers::{
         declared_roles::{ConnectionSecret, Declared},
         lifecycle::{Duty, permit},
-        roles::keep::keep_roles,
+        roles::keep::{Asker, keep_roles},
     },
     kubernetes::events::EventType,
 };
@@ -44,7 +44,9 @@ pub(super) async fn make_login(
 ) -> Result<Result<(), String>, MigrationRoundError> {
     let mut declared = Declared { password_secret, secrets, ..declare(true) };
     declared.wanted.attributes.valid_until = Some(choose_expiry(context.clock.now().wall));
-    let why = match keep_roles(context, cluster, &key(cluster), vec![declared], RolesRequest::default()).await? {
+    let why = match keep_roles(context, cluster, Asker::Cluster(&key(cluster)), vec![declared], RolesRequest::default())
+        .await?
+    {
         Verdict::Pending(why) | Verdict::OnStandby { message: why, .. } => Some(why),
         Verdict::Done(problems) => problems.into_iter().next().map(|problem| problem.message),
     };
@@ -62,7 +64,7 @@ pub(super) async fn take_back(context: &Context, cluster: &PostgresCluster) -> R
     // Older agents can only disable the role, and would create it for that where it never was.
     let declared = if part == Part::Ended { vec![declare(false)] } else { Vec::new() };
     let request = RolesRequest { ends_migration: true, ..RolesRequest::default() };
-    let verdict = match keep_roles(context, cluster, &key(cluster), declared, request).await {
+    let verdict = match keep_roles(context, cluster, Asker::Cluster(&key(cluster)), declared, request).await {
         Err(error) if error.is_too_early() => return again,
         verdict => verdict?,
     };

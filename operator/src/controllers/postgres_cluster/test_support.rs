@@ -123,6 +123,7 @@ pub(crate) fn context(client: &Client) -> Context {
         archive_looks: ArchiveLooks::default(),
         refusals: Default::default(),
         roles: Default::default(),
+        all: Default::default(),
         scripts: Default::default(),
         migrations: Default::default(),
         mirrors: Default::default(),

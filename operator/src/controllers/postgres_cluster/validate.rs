@@ -129,6 +129,7 @@ pub fn validate_cluster(
         parameters,
         hba,
         plain_clients: spec.tls.as_ref().is_some_and(|tls| tls.mode == Some(TlsMode::Optional)),
+        memory_guard: spec.postgresql.as_ref().and_then(|postgresql| postgresql.memory_guard).unwrap_or_default(),
         services: pods::validate_services(spec, &mut problems),
         network_policy: network_policy::validate_network_policy(spec, &mut problems),
         alt_names: spec.tls.as_ref().and_then(|tls| tls.alt_names.clone()).unwrap_or_default(),

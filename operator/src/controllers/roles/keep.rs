@@ -3,7 +3,7 @@
 
 use kube::{Resource, ResourceExt};
 use pgherd_core::postgres::roles::{Lack, RoleProblem, RolesReport, RolesRequest};
-use pgherd_crds::{PostgresCluster, v1alpha1::conditions::PRIMARY_AVAILABLE};
+use pgherd_crds::{PostgresCluster, PostgresRole, v1alpha1::conditions::PRIMARY_AVAILABLE};
 use sha2::{Digest, Sha256};
 
 use super::passwords::{Password, PasswordError, Secrets};
@@ -33,6 +33,8 @@ pub enum RolesError {
         #[source]
         source: kube::Error,
     },
+    #[error("failed to find out whether the namespace is being deleted, so the role is not dropped yet")]
+    Namespace(#[source] kube::Error),
     #[error("failed to render the request")]
     Render(#[from] serde_json::Error),
 }
@@ -49,32 +51,48 @@ impl RoundError for RolesError {
     fn stage(&self) -> &'static str {
         match self {
             Self::Password(_) => "secrets",
-            Self::Agent(_) | Self::Render(_) => "execute",
+            Self::Agent(_) | Self::Namespace(_) | Self::Render(_) => "execute",
             Self::Patch { .. } => "status",
         }
     }
 }
 
-/// Makes the roles that the object with this UID declares, and does what `request` says besides.
+/// Who wants roles.
+#[derive(Clone, Copy)]
+pub enum Asker<'a> {
+    /// The cluster itself. The agent's answer is remembered under this key.
+    Cluster(&'a str),
+    Role(&'a PostgresRole),
+}
+
+/// Makes the declared roles, and does what `request` says besides.
 pub async fn keep_roles(
     context: &Context,
     cluster: &PostgresCluster,
-    uid: &str,
+    asker: Asker<'_>,
     declared: Vec<Declared>,
     mut request: RolesRequest,
 ) -> Result<Verdict, RolesError> {
     let waits = |why: &str| Ok(Verdict::Pending(why.to_owned()));
+    let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
     let cluster_uid = cluster.uid().unwrap_or_default();
-    let Some((identity, client)) = context.agents.known(&cluster_uid) else {
+    let (uid, of_tenant) = match asker {
+        Asker::Cluster(key) => (key, None),
+        Asker::Role(role) => (role.metadata.uid.as_deref().unwrap_or_default(), role.tenant().map(|_| role)),
+    };
+    let of_cluster = context.watching(&namespace);
+    let of_cluster = of_cluster.as_deref().unwrap_or(context);
+    let Some((identity, client)) = of_cluster.agents.known(&cluster_uid) else {
         return waits("the cluster is still starting");
     };
-    let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
     let (ca_pem, extras) = (identity.ca_pem.as_str(), PodExtras::of(&cluster.spec));
-    let secrets = Secrets { context, cluster: &name, namespace: &namespace, uid: &cluster_uid, ca_pem, extras };
+    request.tenant = of_tenant.and_then(ResourceExt::namespace);
+    let secrets =
+        Secrets { context, cluster: &name, namespace: &namespace, uid: &cluster_uid, ca_pem, extras, of_tenant };
     if Lifecycle::of(cluster).permit(Duty::Roles) == Err(Pause::Standby) {
         return write_secrets_ahead(&secrets, &declared).await;
     }
-    let Some((primary, address)) = find_primary(&context.stores, cluster) else {
+    let Some((primary, address)) = find_primary(&of_cluster.stores, cluster) else {
         return waits("the cluster has no primary at the moment");
     };
     let primary = (primary, find_served_term(cluster));
@@ -94,7 +112,14 @@ pub async fn keep_roles(
     let answered = match context.roles.answered(uid, &primary, &digest, now) {
         Some(answered) => answered,
         None => {
-            let report = client.apply_roles(&address, &request).await?;
+            let report = match client.apply_roles(&address, &request).await {
+                Err(AgentCallError::Refused { status: 404, .. }) if request.tenant.is_some() => {
+                    return waits(
+                        "the instances run a pgherd before 0.8.0, which can't keep namespaces apart: restart them",
+                    );
+                }
+                report => report?,
+            };
             publish_changes(context, cluster, &report, context.roles.is_repeated(uid, &digest)).await;
             let answered = list_problems(&request, report);
             let before = context.roles.note_answer(uid, primary, digest, now, answered.clone());

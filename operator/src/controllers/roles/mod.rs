@@ -7,6 +7,7 @@ mod owners;
 mod passwords;
 mod postgres_role;
 mod state;
+mod tenants;
 
 use std::{sync::Arc, time::Duration};
 

@@ -8,7 +8,7 @@ use pgherd_core::postgres::roles::RolesRequest;
 use pgherd_crds::PostgresCluster;
 
 use super::{
-    keep::{RolesError, expects_primary, find_served_term, keep_roles},
+    keep::{Asker, RolesError, expects_primary, find_served_term, keep_roles},
     owners::keep_owners,
     passwords::find_missing_secrets,
 };
@@ -60,7 +60,7 @@ pub(super) async fn reconcile(
     };
     // Also without roles: the application's role is checked.
     let request = RolesRequest { is_whole_spec: true, ..RolesRequest::default() };
-    let verdict = match keep_roles(&context, cluster, &uid, declared.clone(), request).await {
+    let verdict = match keep_roles(&context, cluster, Asker::Cluster(&uid), declared.clone(), request).await {
         Err(error) if roles.is_empty() && error.is_too_early() => return Ok(Action::requeue(LOOK_AGAIN)),
         verdict => verdict.inspect_err(|error| note(Verdict::Pending(error_chain(error)), Vec::new()))?,
     };

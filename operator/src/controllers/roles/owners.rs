@@ -54,13 +54,15 @@ fn plan_all<'a>(cluster: &PostgresCluster, roles: impl IntoIterator<Item = &'a P
 
 /// The Secrets of a PostgresRole: they go with the cluster where everything does, else with the role where that is dropped.
 fn plan_role(cluster: &PostgresCluster, role: &PostgresRole) -> Owners {
-    let is_dropped = role.spec.deletion_policy == Some(RoleDeletionPolicy::Delete);
-    let of_role = controller_reference(role).filter(|_| is_dropped);
-    // The cluster alone controls a Secret.
-    let of_role = of_role.map(|owner| OwnerReference { controller: None, ..owner });
-    let owner = find_cluster(cluster).or(of_role);
+    let owner = find_cluster(cluster).or_else(|| find_role_owner(role));
     let secrets = declare_role(&role.name_any(), &role.spec).secrets;
     secrets.into_iter().map(|secret| (secret.name, owner.clone())).collect()
+}
+
+/// The role owns its Secrets if it is dropped with its object. The cluster alone controls a Secret.
+pub(super) fn find_role_owner(role: &PostgresRole) -> Option<OwnerReference> {
+    let is_dropped = role.spec.deletion_policy == Some(RoleDeletionPolicy::Delete);
+    controller_reference(role).filter(|_| is_dropped).map(|owner| OwnerReference { controller: None, ..owner })
 }
 
 fn find_cluster(cluster: &PostgresCluster) -> Option<OwnerReference> {

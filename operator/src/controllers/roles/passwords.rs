@@ -3,20 +3,27 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::{ByteString, api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::ObjectMeta};
-use kube::{Api, ResourceExt, api::PostParams};
+use kube::{
+    Api, ResourceExt,
+    api::{Patch, PatchParams, PostParams},
+};
 use pgherd_core::postgres::{
     connection::{Connection, render_connection},
     roles::{Access, Lack},
 };
-use pgherd_crds::{PostgresCluster, names};
+use pgherd_crds::{
+    PostgresCluster, PostgresRole,
+    names::{self, keys},
+};
 
+use super::owners::find_role_owner;
 use crate::{
     context::Context,
     controllers::{
         declared_roles::{APP, Declared},
         postgres_cluster::{
             build::{labels, services::POSTGRES_PORT},
-            deletion::is_of_cluster,
+            deletion::{is_of_cluster, plan_owner},
             secrets::random_password,
         },
     },
@@ -59,15 +66,21 @@ pub(super) struct Secrets<'a> {
     pub(super) ca_pem: &'a str,
     /// What they carry.
     pub(super) extras: PodExtras,
+    /// They lie beside this PostgresRole, which is in another namespace than the cluster.
+    pub(super) of_tenant: Option<&'a PostgresRole>,
 }
 
 impl Secrets<'_> {
+    fn own_namespace(&self) -> &str {
+        self.of_tenant.and_then(PostgresRole::tenant).unwrap_or(self.namespace)
+    }
+
     fn api(&self) -> Api<Secret> {
-        Api::namespaced(self.context.client.clone(), self.namespace)
+        Api::namespaced(self.context.client.clone(), self.own_namespace())
     }
 
     async fn read(&self, name: &str) -> Result<Option<Secret>, PasswordError> {
-        read_secret(self.context, self.namespace, name).await
+        read_secret(self.context, self.own_namespace(), name).await
     }
 
     /// The password that the role is to have: the user's, or the one in the role's own Secret, or a random one.
@@ -130,8 +143,33 @@ impl Secrets<'_> {
     /// Ours, be it from an earlier cluster of the name, and not that of another role whose name looks the same in Kubernetes.
     fn is_own(&self, secret: &Secret, declared: &Declared) -> bool {
         let username = read_key(secret, "username");
-        is_of_cluster(&secret.metadata, self.cluster, self.uid)
-            && username.is_none_or(|username| username == declared.wanted.name)
+        let is_for_cluster = match self.of_tenant {
+            Some(_) => secret.annotations().get(keys::ROLE_OF) == Some(&self.render_cluster()),
+            None => is_of_cluster(&secret.metadata, self.cluster, self.uid),
+        };
+        is_for_cluster && username.is_none_or(|username| username == declared.wanted.name)
+    }
+
+    fn render_cluster(&self) -> String {
+        format!("{}/{}", self.namespace, self.cluster)
+    }
+
+    /// A tenant's namespace may have a cluster of the same name, which must not take the Secret for its own. The cluster's annotations
+    /// are left out, because one of them may have a tool copy the Secret to other namespaces.
+    fn build_metadata(&self, name: &str) -> ObjectMeta {
+        let mut metadata = ObjectMeta {
+            name: Some(name.to_owned()),
+            namespace: Some(self.own_namespace().to_owned()),
+            labels: Some(labels(self.cluster)),
+            ..ObjectMeta::default()
+        };
+        inherit_untracked(&mut metadata, &self.extras);
+        if let Some(role) = self.of_tenant {
+            metadata.labels.get_or_insert_default().remove(keys::CLUSTER);
+            metadata.annotations = Some([(keys::ROLE_OF.to_owned(), self.render_cluster())].into());
+            metadata.owner_references = find_role_owner(role).map(|owner| vec![owner]);
+        }
+        metadata
     }
 
     fn build(&self, name: &str, role: &str, database: &str, password: &str) -> Secret {
@@ -145,15 +183,8 @@ impl Secrets<'_> {
             port: POSTGRES_PORT,
             ca: self.ca_pem,
         });
-        let mut metadata = ObjectMeta {
-            name: Some(name.to_owned()),
-            namespace: Some(self.namespace.to_owned()),
-            labels: Some(labels(self.cluster)),
-            ..ObjectMeta::default()
-        };
-        inherit_untracked(&mut metadata, &self.extras);
         Secret {
-            metadata,
+            metadata: self.build_metadata(name),
             type_: Some("kubernetes.io/basic-auth".to_owned()),
             data: Some(keys.into_iter().map(|(key, value)| (key, ByteString(value.into_bytes()))).collect()),
             ..Secret::default()
@@ -170,6 +201,12 @@ impl Secrets<'_> {
             self.context.metrics.api_writes.inc();
             return self.api().create(&params, &desired).await.map(|_| ()).map_err(failed);
         };
+        // The cluster's controller keeps the owners only in its own namespace.
+        if let Some(patch) = self.of_tenant.and_then(|role| plan_owner(&live.metadata, find_role_owner(role).as_ref()))
+        {
+            self.context.metrics.api_writes.inc();
+            live = self.api().patch(&name, &PatchParams::default(), &Patch::Merge(&patch)).await.map_err(failed)?;
+        }
         let known = live.data.clone().unwrap_or_default();
         let mut data = known.clone();
         data.extend(desired.data.unwrap_or_default());

@@ -7,7 +7,7 @@ use kube::{
     api::{Patch, PatchParams},
     runtime::controller::Action,
 };
-use pgherd_core::postgres::roles::{OWN_ROLES, RolesRequest, why_not_ordinary};
+use pgherd_core::postgres::roles::{Lack, OWN_ROLES, RoleProblem, RolesRequest, why_not_ordinary};
 use pgherd_crds::{
     PostgresCluster, PostgresRole, PostgresRoleStatus, Reason,
     v1alpha1::{postgres_role::RoleDeletionPolicy, shared::LocalReference},
@@ -15,10 +15,11 @@ use pgherd_crds::{
 use serde_json::json;
 
 use super::{
-    keep::{RolesError, expects_primary, keep_roles},
+    keep::{Asker, RolesError, expects_primary, keep_roles},
     owners::keep_owners,
     passwords::is_app_role,
     state::RoleState,
+    tenants,
 };
 use crate::{
     context::{Context, roles::Verdict},
@@ -46,8 +47,9 @@ pub(super) async fn reconcile(role: Arc<Watched<PostgresRole>>, context: Arc<Con
     if !context.leadership.holds() {
         return Ok(Action::requeue(SELDOM));
     }
-    let namespace = role.namespace().unwrap_or_default();
-    let cluster = context.stores.clusters.get(&namespace, &role.spec.cluster_ref.name);
+    let namespace = role.cluster_namespace();
+    let cluster =
+        context.watching(namespace).and_then(|other| other.stores.clusters.get(namespace, &role.spec.cluster_ref.name));
     let declared = declare_role(&role.name_any(), &role.spec);
     if role.metadata.deletion_timestamp.is_some() {
         return finalize(&context, &role, cluster, &declared).await;
@@ -76,8 +78,20 @@ async fn keep_role(
     let refuse = |reason, message: String| Ok(RoleState::Refused(reason, message));
     let name = &declared.wanted.name;
     let Some(cluster) = cluster else {
-        return refuse(Reason::ClusterMissing, format!("there is no PostgresCluster {}", role.spec.cluster_ref.name));
+        return refuse(Reason::ClusterMissing, explain_missing(context, role));
     };
+    if !tenants::is_admitted(cluster, role) {
+        let (cluster, namespace) = (cluster.name_any(), role.namespace().unwrap_or_default());
+        let why =
+            format!("spec.roleNamespaces of the PostgresCluster {cluster} does not list the namespace {namespace}");
+        return refuse(Reason::NamespaceRefused, why);
+    }
+    if role.tenant().is_some() && is_app_role(context, cluster, name).await? {
+        return refuse(
+            Reason::RoleRefused,
+            format!("the role \"{name}\" belongs to another namespace: choose another name"),
+        );
+    }
     if let Some(rival) = find_rival(context, cluster, role, name) {
         return refuse(Reason::RoleConflict, format!("{rival} declares the role {name} already"));
     }
@@ -91,24 +105,46 @@ async fn keep_role(
         );
         return refuse(Reason::RoleConflict, why);
     }
-    if role.status.as_ref().and_then(|status| status.observed_generation) != role.metadata.generation {
+    let is_changed = role.status.as_ref().and_then(|status| status.observed_generation) != role.metadata.generation;
+    if is_changed && role.tenant().is_none() {
         keep_owners(context, cluster).await;
     }
-    let uid = role.uid().unwrap_or_default();
-    let verdict = keep_roles(context, cluster, &uid, vec![declared.clone()], RolesRequest::default()).await?;
+    let request = RolesRequest { claimed: tenants::find_claims(context, cluster, role), ..RolesRequest::default() };
+    let mut verdict = keep_roles(context, cluster, Asker::Role(role), vec![declared.clone()], request).await?;
+    if let (Verdict::Done(problems), Some(tenant)) = (&mut verdict, role.tenant()) {
+        problems.extend(
+            tenants::find_network_hint(cluster, tenant).map(|hint| RoleProblem::new(name, Lack::Nothing, hint)),
+        );
+    }
     Ok(RoleState::of(verdict, cluster))
 }
 
-/// Who has declared the role before: the cluster itself, or the older PostgresRole.
+fn explain_missing(context: &Context, role: &PostgresRole) -> String {
+    let (name, namespace) = (&role.spec.cluster_ref.name, role.cluster_namespace());
+    match role.tenant() {
+        None => format!("there is no PostgresCluster {name}"),
+        Some(_) if context.watching(namespace).is_some() => {
+            format!("there is no PostgresCluster {name} in the namespace {namespace}")
+        }
+        Some(_) => format!(
+            "this operator does not watch the namespace {namespace}: add it to the chart's value watch.namespaces"
+        ),
+    }
+}
+
+/// Who has declared the role before: the cluster itself, or an older PostgresRole of the same namespace.
 fn find_rival(context: &Context, cluster: &PostgresCluster, role: &PostgresRole, name: &str) -> Option<String> {
     if cluster.spec.roles.iter().flatten().any(|known| known.name == name) {
         return Some("spec.roles of the PostgresCluster".to_owned());
     }
     let age = |role: &PostgresRole| (role.metadata.creation_timestamp.as_ref().map(|time| time.0), role.name_any());
     let is_rival = |other: &PostgresRole| {
-        other.spec.name.clone().unwrap_or_else(|| other.name_any()) == name && age(other) < age(role)
+        (other.cluster_namespace(), &other.spec.cluster_ref.name)
+            == (role.cluster_namespace(), &role.spec.cluster_ref.name)
+            && other.spec.name.clone().unwrap_or_else(|| other.name_any()) == name
+            && age(other) < age(role)
     };
-    let others = context.stores.postgres_roles.of_cluster(&role.namespace()?, &role.spec.cluster_ref.name);
+    let others = context.stores.postgres_roles.of_namespace(&role.namespace()?);
     let rival = others.into_iter().find(|other| is_rival(other))?;
     Some(format!("the PostgresRole {}", rival.name_any()))
 }
@@ -128,10 +164,11 @@ async fn finalize(
         && may_drop(context, &cluster, role, name).await?
     {
         let request = RolesRequest { dropped: vec![name.clone()], ..RolesRequest::default() };
-        let obstacle = match keep_roles(context, &cluster, &uid, Vec::new(), request).await? {
-            Verdict::Done(problems) => {
-                problems.into_iter().next().map(|problem| RoleState::Refused(Reason::DropBlocked, problem.message))
-            }
+        let obstacle = match keep_roles(context, &cluster, Asker::Role(role), Vec::new(), request).await? {
+            Verdict::Done(problems) => problems
+                .into_iter()
+                .find(|problem| !problem.is_warning())
+                .map(|problem| RoleState::Refused(Reason::DropBlocked, problem.message)),
             Verdict::Pending(why) | Verdict::OnStandby { message: why, .. } => {
                 Some(RoleState::Waiting(Reason::Pending, why))
             }
@@ -157,6 +194,11 @@ async fn may_drop(
 ) -> Result<bool, RolesError> {
     if OWN_ROLES.contains(&name) || find_rival(context, cluster, role, name).is_some() {
         return Ok(false);
+    }
+    if let Some(tenant) = role.tenant() {
+        // The data is in another namespace, so deleting this one, or taking it off the list, must not reach it.
+        let is_admitted = tenants::is_admitted(cluster, role);
+        return Ok(is_admitted && !tenants::is_being_deleted(context, tenant).await.map_err(RolesError::Namespace)?);
     }
     if has_owner(&cluster.spec) || !is_app_role(context, cluster, name).await? {
         return Ok(true);

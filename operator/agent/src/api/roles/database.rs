@@ -8,7 +8,13 @@ use pgherd_core::postgres::{
     },
 };
 
-use super::{Refusal, Sessions, access::let_in, describe, locale::find_other_locale};
+use super::{
+    Refusal, Sessions,
+    access::let_in,
+    describe,
+    locale::find_other_locale,
+    tenants::{close_databases, refuse_foreign_database},
+};
 use crate::postgres::{
     extensions::list_images,
     sql::{Session, SqlError},
@@ -62,12 +68,16 @@ async fn make_database(
         return Err(Refusal::Rule(format!("the database \"{name}\" is PostgreSQL's own: name another one")));
     }
     let owner = observe_owner(session, name).await?;
+    refuse_foreign_database(session, sessions.request, role, (name, owner.as_deref())).await?;
     if database.access != Access::Owner {
         let owner = owner.ok_or_else(|| Refusal::Rule(format!("the database \"{name}\" does not exist yet")))?;
         return let_in(&sessions.open(name).await?, role, database, &owner, revoked).await;
     }
     match owner {
-        None => session.execute(&render_database(&role.name, database)).await?,
+        None => {
+            session.execute(&render_database(&role.name, database)).await?;
+            close_databases(session, sessions.request).await?;
+        }
         Some(owner) if owner == role.name => {}
         Some(owner) => return Err(Refusal::Rule(explain_other_owner(name, &owner, &role.name))),
     }
@@ -145,7 +155,7 @@ async fn make_extension(
     let control = image.map(|image| image.read_control(&extension.name));
     let fixed = control.as_ref().map_or(fixed, |control| control.get("schema").map(String::as_str));
     let Some(statement) = render_extension(extension, present, fixed) else { return Ok(()) };
-    if sessions.holds_extensions {
+    if sessions.request.holds_extensions {
         return Err(Refusal::ExtensionHeld(extension.name.clone()));
     }
     if !is_available && image.is_none() {

@@ -3,11 +3,14 @@
 
 use std::{sync::Arc, time::Duration};
 
-use pgherd_core::agent_api::METRICS_ROLE;
+use pgherd_core::{agent_api::METRICS_ROLE, postgres::roles::tenants::LOCAL_GROUP};
 use tokio::time::sleep;
 
 use crate::{
-    postgres::sql::{Session, SqlError},
+    postgres::{
+        roles::has_role,
+        sql::{Session, SqlError},
+    },
     state::agent::Agent,
 };
 
@@ -48,5 +51,10 @@ pub(crate) async fn ensure_role(session: &Session) -> Result<(), SqlError> {
          {verb} ROLE {METRICS_ROLE} LOGIN NOSUPERUSER NOCREATEDB NOCREATEROLE NOREPLICATION NOBYPASSRLS INHERIT PASSWORD NULL; \
          GRANT pg_monitor TO {METRICS_ROLE}; ALTER ROLE {METRICS_ROLE} SET temp_file_limit = '256MB'"
     );
-    session.execute(&statements).await
+    session.execute(&statements).await?;
+    // With tenants, only the members of this group can connect to the cluster's own databases.
+    if has_role(session, LOCAL_GROUP).await? {
+        session.execute(&format!("GRANT {LOCAL_GROUP} TO {METRICS_ROLE}")).await?;
+    }
+    Ok(())
 }

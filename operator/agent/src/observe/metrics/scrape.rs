@@ -1,6 +1,9 @@
 //! One scrape at a time: who comes while one is under way gets its answer.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use tokio::{
     sync::Mutex,
@@ -24,6 +27,10 @@ const WHOLE: Duration = Duration::from_secs(9);
 const TOOK: Figure<'static> = Figure::gauge("pg_exporter_last_scrape_duration_seconds", "Time that this scrape took");
 const CUT: Figure<'static> =
     Figure::gauge("pg_exporter_last_scrape_error", "1 when metrics are missing for want of time");
+const INTERVENTIONS: Figure<'static> = Figure::counter(
+    "pgherd_memory_guard_interventions_total",
+    "Queries that were refused memory, and sessions that were terminated because of their memory",
+);
 
 /// Makes the answers.
 pub(super) struct Scraper {
@@ -56,11 +63,24 @@ impl Scraper {
         let mut metrics = Exposition::default();
         let first = timeout_at(started + FIRST, server::ask(&self.agent.layout, &mut metrics)).await;
         let rest = self.run_queries(&mut state.memory, started + WHOLE, &mut metrics).await;
+        self.add_interventions(&mut metrics);
         let _ = metrics.add(CUT, &[], f64::from(u8::from(first.is_err() || !rest)));
         let _ = metrics.add(TOOK, &[], started.elapsed().as_secs_f64());
         let text: Arc<str> = metrics.render().into();
         state.last = Some((Instant::now(), Arc::clone(&text)));
         text
+    }
+
+    fn add_interventions(&self, metrics: &mut Exposition) {
+        let server = &self.agent.server;
+        let (refused, terminated) = (
+            server.postgres.log().failed_allocations(),
+            server.vitals.sessions_ended_for_memory.load(Ordering::SeqCst),
+        );
+        for (action, count) in [("refused", refused), ("terminated", terminated)] {
+            let _ =
+                metrics.add(INTERVENTIONS, &[("action", action)], f64::from(u32::try_from(count).unwrap_or(u32::MAX)));
+        }
     }
 
     /// Adds what the user's queries give; false if they were broken off. A standby that is about to be promoted has to replay what it has,

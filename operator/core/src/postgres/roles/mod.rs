@@ -1,11 +1,12 @@
 //! Roles and databases as the operator wants them, and the statements that bring them about. Pure: the agent of the primary runs them.
 
 mod statements;
+pub mod tenants;
 
 use serde::{Deserialize, Serialize};
 
 pub use statements::{
-    render_access, render_database, render_database_settings, render_drop_owned, render_extension, render_memberships,
+    render_access, render_database, render_database_settings, render_drop_owned, render_extension, render_membership,
     render_no_access, render_role, render_schema,
 };
 
@@ -35,6 +36,12 @@ pub struct RolesRequest {
     pub ends_migration: bool,
     /// No extension is created or updated, because an instance that could become the primary may lack its files.
     pub holds_extensions: bool,
+    /// The namespace that asks, unless it is the cluster's. Such a request goes to [`tenants::PATH`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
+    /// Roles and databases that are not created, because another namespace has declared them earlier.
+    #[serde(skip_serializing_if = "tenants::Claims::is_empty")]
+    pub claimed: tenants::Claims,
 }
 
 /// The answer to [`RolesRequest`]: what could not be done, by the role's name. A role that is not named is as it should be.

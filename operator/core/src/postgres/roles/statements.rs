@@ -31,10 +31,10 @@ pub fn render_role(name: &str, exists: bool, attributes: &RoleAttributes, verifi
     Some(format!("{verb} ROLE {} WITH {}", quote_identifier(name), options.join(" ")))
 }
 
-/// Makes it a member of each of these roles.
+/// Makes it a member of a role.
 #[must_use]
-pub fn render_memberships(name: &str, in_roles: &[String]) -> Vec<String> {
-    in_roles.iter().map(|role| format!("GRANT {} TO {}", quote_identifier(role), quote_identifier(name))).collect()
+pub fn render_membership(name: &str, group: &str) -> String {
+    format!("GRANT {} TO {}", quote_identifier(group), quote_identifier(name))
 }
 
 /// Creates a database. What is given of encoding and locale needs template0: template1 has the cluster's.

@@ -28,7 +28,7 @@ use crate::{
 };
 
 /// With this exit code the program refuses its command line.
-const UNKNOWN_COMMAND: i32 = 2;
+pub(crate) const UNKNOWN_COMMAND: i32 = 2;
 const DEFAULT_MIN_ROWS: u64 = 1000;
 
 struct List {
@@ -117,7 +117,7 @@ fn find_min_rows(call: &Look) -> u64 {
     call.min_rows.unwrap_or(DEFAULT_MIN_ROWS)
 }
 
-pub(super) fn refuse_old_instances(session: &Session, cluster: &Value, needed: &str) -> Error {
+pub(crate) fn refuse_old_instances(session: &Session, cluster: &Value, needed: &str) -> Error {
     let name = cluster.name();
     let restart = session.style().command(&format!("kubectl annotate pgc {name} pgherd.dev/restart=now"));
     Error::Refused(format!(
@@ -128,7 +128,7 @@ pub(super) fn refuse_old_instances(session: &Session, cluster: &Value, needed: &
 async fn observe_list(session: &Session, cluster: &Value, question: Question) -> Result<List> {
     require_store(cluster)?;
     let (now, Question { since, min_rows, include }) = (session.now(), question);
-    let reader = Instance { session, pod: choose_reader(cluster)? };
+    let reader = Instance { session, pod: choose_reader(cluster, "list-losses")? };
     session.api.require("create", EXEC, reader.pod).await?;
     let primary = cluster.given("status.primary").map(|pod| Instance { session, pod });
     let written = match primary {
@@ -172,13 +172,13 @@ fn parse_since(text: &str, now: &Zoned) -> Result<Timestamp> {
 }
 
 /// A replica that streams, so that the search does not slow the primary, or else the primary.
-fn choose_reader(cluster: &Value) -> Result<&str> {
+pub(crate) fn choose_reader<'a>(cluster: &'a Value, command: &str) -> Result<&'a str> {
     let streams = |member: &&Value| member["role"] == "replica" && member["phase"] == Reason::Streaming.as_str();
     let replica = cluster.items("status.members").iter().find(streams).map(|member| member.text("pod"));
     match replica.or(cluster.given("status.primary")) {
         Some(pod) if cluster.at("spec.instances") != 0 => Ok(pod),
         _ => Err(Error::Refused(format!(
-            "{} has no running instance that could read its archive. Start one, or run pgherd list-losses with the store's keys.",
+            "{} has no running instance that could read its archive. Start one, or run pgherd {command} with the store's keys.",
             cluster.name()
         ))),
     }
@@ -244,11 +244,11 @@ mod tests {
     fn a_replica_reads_the_archive_if_one_streams() {
         let members = json!([{"pod": "c-1", "role": "replica", "phase": "Restoring"}, {"pod": "c-2", "role": "replica", "phase": "Streaming"}]);
         let mut cluster = json!({"spec": {"instances": 3}, "status": {"primary": "c-0", "members": members}});
-        assert_eq!(choose_reader(&cluster).unwrap(), "c-2");
+        assert_eq!(choose_reader(&cluster, "list-losses").unwrap(), "c-2");
         cluster["status"]["members"] = json!([]);
-        assert_eq!(choose_reader(&cluster).unwrap(), "c-0");
+        assert_eq!(choose_reader(&cluster, "list-losses").unwrap(), "c-0");
         cluster["spec"]["instances"] = json!(0);
-        assert!(choose_reader(&cluster).unwrap_err().to_string().contains("pgherd list-losses"));
+        assert!(choose_reader(&cluster, "list-losses").unwrap_err().to_string().contains("pgherd list-losses"));
     }
 
     #[test]

@@ -1,31 +1,17 @@
 //! The flags of `pgherd list-losses`.
 
-use std::{error::Error, path::Path};
-
 use clap::Args;
 use jiff::{Span, Timestamp, tz::TimeZone};
-use pgherd_core::{
-    agent_api::{InstanceConfig, paths},
-    backup::record::{BackupLocation, ClusterLocation},
-    postgres::{lsn::Lsn, time::parse_time},
-};
+use pgherd_core::postgres::{lsn::Lsn, time::parse_time};
 
-use super::{LocationArgs, location::read_text};
+use super::StoreArgs;
 
 /// Flags of `pgherd list-losses`.
 #[derive(Clone, Debug, Args)]
-#[command(
-    mut_arg("endpoint", |flag| flag.required_unless_present("instance")),
-    mut_arg("bucket", |flag| flag.required_unless_present("instance")),
-    mut_arg("credentials_dir", |flag| flag.required_unless_present("instance"))
-)]
 pub struct LossesArgs {
     /// Where the archive is.
     #[command(flatten)]
-    pub location: LocationArgs,
-    /// In an instance's pod: use that instance's store and keys, and run at the lowest priority.
-    #[arg(long, conflicts_with = "location")]
-    pub instance: bool,
+    pub store: StoreArgs,
     /// How far back to look: a duration such as 90m or 7d, or a time such as 2026-11-22T02:00:00Z.
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = |text: &str| parse_since(text, Timestamp::now()))]
     pub since: Timestamp,
@@ -47,21 +33,6 @@ pub struct LossesArgs {
     /// The number of the timeline whose history is searched; the newest one when absent.
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..))]
     pub timeline: Option<u32>,
-}
-
-impl LossesArgs {
-    /// The archive. Its system id may be left open.
-    pub(crate) fn read_location(&self) -> Result<ClusterLocation, Box<dyn Error>> {
-        if !self.instance {
-            return Ok(self.location.read()?.cluster);
-        }
-        let text = read_text(Path::new(paths::CONFIG))?;
-        let config: InstanceConfig =
-            serde_json::from_str(&text).map_err(|error| format!("reading {}: {error}", paths::CONFIG))?;
-        let store = config.store.ok_or("this instance has no object store: set spec.backup.objectStore")?;
-        let cluster = ClusterLocation { store, cluster: config.cluster, system_id: String::new() };
-        Ok(self.location.lay_over(BackupLocation { cluster, backup_id: String::new() })?.cluster)
-    }
 }
 
 fn parse_since(text: &str, now: Timestamp) -> Result<Timestamp, &'static str> {

@@ -5,6 +5,7 @@ mod cloud;
 mod location;
 mod losses;
 mod restore;
+mod store;
 mod unused;
 
 use std::path::PathBuf;
@@ -16,7 +17,25 @@ pub use backup::BackupArgs;
 pub use location::LocationArgs;
 pub use losses::LossesArgs;
 pub use restore::RestoreArgs;
+pub use store::StoreArgs;
 pub(super) use unused::Unused;
+
+/// Flags of `pgherd fetch-dump`.
+#[derive(Clone, Debug, Args)]
+pub struct FetchDumpArgs {
+    /// Where the dump is.
+    #[command(flatten)]
+    pub store: StoreArgs,
+    /// The dump, as `pgherd list-dumps` names it.
+    #[arg(long)]
+    pub id: String,
+    /// The database, which comes in pg_dump's custom format.
+    #[arg(long, value_name = "NAME", required_unless_present = "roles")]
+    pub database: Option<String>,
+    /// The roles instead, as SQL.
+    #[arg(long, conflicts_with = "database")]
+    pub roles: bool,
+}
 
 /// Flags of `pgherd verify`.
 #[derive(Clone, Debug, Args)]

@@ -3,7 +3,10 @@
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use pgherd_core::agent_api::{Bootstrap, InstanceConfig, MonitoringConfig, ReplicaSourcePolicy};
-use pgherd_crds::{names, v1alpha1::postgres_cluster::ReplicaSource};
+use pgherd_crds::{
+    names,
+    v1alpha1::postgres_cluster::{MemoryGuard, ReplicaSource},
+};
 use sha2::{Digest, Sha256};
 
 use super::{BuildError, metadata};
@@ -29,6 +32,7 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
         has_client_ca: cluster.client_ca_secret.is_some(),
         plain_clients: cluster.plain_clients,
         superuser_clients: cluster.superuser_clients,
+        is_memory_unguarded: cluster.memory_guard == MemoryGuard::Disabled,
         has_pooler: !cluster.poolers.is_empty(),
         external_passwords: cluster.external_passwords.clone(),
         leaving_extension_images: cluster.extensions.leaving.clone(),

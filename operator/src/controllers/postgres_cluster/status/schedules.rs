@@ -5,7 +5,7 @@ use kube::ResourceExt;
 use pgherd_crds::{
     BackupSchedule, Reason,
     reasons::Urgency,
-    v1alpha1::conditions::{READY, RETENTION_HEALTHY, SCHEDULES_HEALTHY, VERIFIED},
+    v1alpha1::conditions::{DUMPED, READY, RETENTION_HEALTHY, SCHEDULES_HEALTHY, VERIFIED},
 };
 
 use super::{draft::Draft, input::StatusInput, late_backups::find_overdue};
@@ -54,7 +54,7 @@ fn find_fault(schedule: &BackupSchedule) -> Option<(Reason, String)> {
     let is_scheduled = status.conditions.iter().any(|is| is.type_ == READY && is.reason == Reason::Scheduled);
     let never_due = (is_scheduled && status.next_schedule_time.is_none())
         .then(|| (Reason::InvalidSchedule, "spec.schedule matches no future date, so it never runs".to_owned()));
-    [READY, VERIFIED, RETENTION_HEALTHY].into_iter().find_map(of_type).or(never_due)
+    [READY, VERIFIED, RETENTION_HEALTHY, DUMPED].into_iter().find_map(of_type).or(never_due)
 }
 
 /// The time of the next scheduled backup, and the name of its schedule.

@@ -16,7 +16,7 @@ use pgherd_crds::{
     PostgresCluster, PostgresClusterStatus,
     names::keys,
     v1alpha1::{
-        postgres_cluster::{DisruptionBudget, ReplicaSource, Services, SynchronousMode, WritesGo},
+        postgres_cluster::{DisruptionBudget, MemoryGuard, ReplicaSource, Services, SynchronousMode, WritesGo},
         role::ClusterRole,
     },
 };
@@ -92,6 +92,7 @@ pub struct ValidatedCluster {
     pub hba: Vec<HbaEntry>,
     /// `spec.tls.mode` is `Optional`.
     pub plain_clients: bool,
+    pub memory_guard: MemoryGuard,
     /// What the Services for clients have besides.
     pub services: Services,
     /// None if the user has turned the NetworkPolicy off.

@@ -45,6 +45,7 @@ const RULES: &[(&str, Rule)] = &[
     ("resources", Rule::Copied),
     ("restore", Rule::LeftOut),
     ("retired", Rule::LeftOut),
+    ("roleNamespaces", Rule::LeftOut),
     ("roles", Rule::Copied),
     ("runAs", Rule::Copied),
     ("scripts", Rule::Adapted(adapt_scripts)),

@@ -1,0 +1,19 @@
+# One instance for reports that people write by hand. Because it has a memory limit, a query that would exceed that limit gets an
+# error, and the other sessions go on. The metric pgherd_memory_guard_interventions_total counts such queries.
+apiVersion: pgherd.dev/v1alpha1
+kind: PostgresCluster
+metadata:
+  name: shop
+spec:
+  instances: 1
+  storage:
+    size: 1Gi
+  resources:
+    requests: {cpu: 100m, memory: 512Mi}
+    limits: {memory: 512Mi}
+  monitoring: {}
+  postgresql:
+    # This is the default. With Disabled, the kernel kills PostgreSQL at the limit.
+    memoryGuard: Enabled
+    parameters:
+      work_mem: 32MB

@@ -1,0 +1,125 @@
+//! Lets a query that would exceed the container's memory fail alone. [`pgherd_core::postgres::memory_guard`] decides which.
+//!
+//! It has a thread of its own, because it must act within milliseconds, whatever the agent's other tasks wait for.
+
+use std::{
+    io,
+    sync::{Arc, atomic::Ordering},
+    thread,
+    time::{Duration, Instant},
+};
+
+use nix::{
+    errno::Errno,
+    sys::signal::{Signal, kill},
+    unistd::Pid,
+};
+use pgherd_backup::memory::LimitedGroup;
+use pgherd_core::postgres::memory_guard::{Client, Memory, Victims};
+
+use crate::{
+    postgres::memory::{ProcessMemory, Purpose, observe_own_code, observe_processes},
+    state::agent::Agent,
+};
+
+/// The allowances are given again this often, also if the memory in use stays the same. The limit and the spec are read as often.
+const RENEW_EVERY: Duration = Duration::from_secs(1);
+/// After a failure, the guard tries again after this time.
+const RETRY_AFTER: Duration = Duration::from_secs(60);
+
+/// Starts the thread, which ends with the agent's process.
+pub fn start(agent: Arc<Agent>) {
+    let keep_guarding = move || {
+        loop {
+            let pause = guard(&agent).map_or_else(
+                |error| {
+                    tracing::warn!(error = %error, "the memory guard has failed, so a large query can get PostgreSQL killed");
+                    RETRY_AFTER
+                },
+                |()| RENEW_EVERY,
+            );
+            thread::sleep(pause);
+        }
+    };
+    if let Err(error) = thread::Builder::new().name("memory-guard".into()).spawn(keep_guarding) {
+        tracing::error!(error = %error, "failed to start the memory guard");
+    }
+}
+
+/// Returns when there is nothing to guard, or after a failure. No process keeps an allowance then.
+fn guard(agent: &Agent) -> io::Result<()> {
+    let Some(group) = find_group(agent) else { return Ok(()) };
+    let watched = watch(agent, group);
+    let lifted = observe_processes(&agent.layout.pgdata).iter().try_for_each(|process| allow(process, None));
+    watched.and(lifted)
+}
+
+fn find_group(agent: &Agent) -> Option<LimitedGroup> {
+    if agent.config().is_memory_unguarded { None } else { LimitedGroup::observe() }
+}
+
+fn watch(agent: &Agent, mut group: LimitedGroup) -> io::Result<()> {
+    let (mut victims, mut page_tables, mut own_code) = (Victims::default(), 0, 0);
+    loop {
+        own_code = observe_own_code().max(own_code);
+        let measure = |page_tables: u64| {
+            group
+                .observe_used()
+                .map(|used| Memory { limit: group.limit, used: used.saturating_add(page_tables + own_code) })
+        };
+        let (began, mut acted_at) = (Instant::now(), None);
+        while began.elapsed() < RENEW_EVERY {
+            let mut memory = measure(page_tables)?;
+            if acted_at.is_none_or(|earlier| memory.differs_from(earlier)) {
+                let processes = observe_processes(&agent.layout.pgdata);
+                page_tables = processes.iter().map(|process| process.page_tables).sum();
+                memory = measure(page_tables)?;
+                act(agent, memory, &processes, &mut victims)?;
+                acted_at = Some(memory);
+            }
+            thread::sleep(memory.pause());
+        }
+        let Some(current) = find_group(agent) else { return Ok(()) };
+        group = current;
+    }
+}
+
+fn act(agent: &Agent, memory: Memory, processes: &[ProcessMemory], victims: &mut Victims) -> io::Result<()> {
+    let as_client = |process: &ProcessMemory| Client { pid: process.pid, private: process.private };
+    let clients: Vec<Client> =
+        processes.iter().filter(|process| process.purpose == Purpose::Client).map(as_client).collect();
+    for process in processes {
+        let allowance = match process.purpose {
+            Purpose::Client => Some(memory.allowance(as_client(process), &clients)),
+            Purpose::Postmaster => Some(memory.first_allowance(&clients)),
+            Purpose::Other => None,
+        };
+        allow(process, allowance)?;
+    }
+    victims.choose(memory, &clients).map_or(Ok(()), |victim| terminate(agent, victim, memory))
+}
+
+fn allow(process: &ProcessMemory, more: Option<u64>) -> io::Result<()> {
+    match process.allow(more) {
+        Ok(()) | Err(rustix::io::Errno::SRCH) => Ok(()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Cancelling only the query would be unsafe. A cancel that arrives during the commit ends the wait for the replicas, and the client is
+/// then told of a commit that a failover could lose.
+fn terminate(agent: &Agent, victim: Client, memory: Memory) -> io::Result<()> {
+    match kill(Pid::from_raw(victim.pid), Signal::SIGTERM) {
+        Err(Errno::ESRCH) => return Ok(()),
+        sent => sent?,
+    }
+    agent.server.vitals.sessions_ended_for_memory.fetch_add(1, Ordering::SeqCst);
+    let (pid, session_mib, limit_mib) = (victim.pid, victim.private >> 20, memory.limit >> 20);
+    tracing::warn!(
+        pid,
+        session_mib,
+        limit_mib,
+        "terminated the largest session, because the memory limit was nearly reached"
+    );
+    Ok(())
+}
