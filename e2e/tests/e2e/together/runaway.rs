@@ -71,6 +71,14 @@ async fn queries_that_exceed_the_memory_limit_fail_alone() -> Result<()> {
             expect_bystander(query).await?;
         }
         psql(namespace, "shop-0", "app", &hold(340, 0)).await?;
+        // The buffer doubles to 256 MiB shortly before its 150 MB are copied, and half of it is never used.
+        psql(
+            namespace,
+            "shop-0",
+            "app",
+            "SELECT length(string_agg(repeat('x', 1000), '')) FROM generate_series(1, 150000)",
+        )
+        .await?;
 
         let medium = hold(75, 10);
         let outcomes = join_all((0..20).map(|_| psql(namespace, "shop-0", "app", &medium))).await;

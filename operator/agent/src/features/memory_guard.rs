@@ -15,7 +15,7 @@ use nix::{
     unistd::Pid,
 };
 use pgherd_backup::memory::LimitedGroup;
-use pgherd_core::postgres::memory_guard::{Client, Memory, Victims};
+use pgherd_core::postgres::memory_guard::{Client, Memory, SHORTEST_PAUSE, Victims};
 
 use crate::{
     postgres::memory::{ProcessMemory, Purpose, observe_own_code, observe_processes},
@@ -59,28 +59,53 @@ fn find_group(agent: &Agent) -> Option<LimitedGroup> {
 }
 
 fn watch(agent: &Agent, mut group: LimitedGroup) -> io::Result<()> {
-    let (mut victims, mut page_tables, mut own_code) = (Victims::default(), 0, 0);
+    let mut watch = Watch::default();
     loop {
-        own_code = observe_own_code().max(own_code);
-        let measure = |page_tables: u64| {
-            group
-                .observe_used()
-                .map(|used| Memory { limit: group.limit, used: used.saturating_add(page_tables + own_code) })
-        };
+        watch.own_code = observe_own_code().max(watch.own_code);
         let (began, mut acted_at) = (Instant::now(), None);
         while began.elapsed() < RENEW_EVERY {
-            let mut memory = measure(page_tables)?;
-            if acted_at.is_none_or(|earlier| memory.differs_from(earlier)) {
-                let processes = observe_processes(&agent.layout.pgdata);
-                page_tables = processes.iter().map(|process| process.page_tables).sum();
-                memory = measure(page_tables)?;
-                act(agent, memory, &processes, &mut victims)?;
+            let mut memory = watch.measure(&group)?;
+            if acted_at.is_none_or(|earlier| memory.differs_from(earlier)) || watch.has_allocated(memory) {
+                memory = watch.renew(agent, &group)?;
                 acted_at = Some(memory);
             }
-            thread::sleep(memory.pause());
+            thread::sleep(if watch.growing.is_some() { SHORTEST_PAUSE } else { memory.pause() });
         }
         let Some(current) = find_group(agent) else { return Ok(()) };
         group = current;
+    }
+}
+
+/// What the last look at the processes has found.
+#[derive(Default)]
+struct Watch {
+    victims: Victims,
+    page_tables: u64,
+    own_code: u64,
+    largest: Option<ProcessMemory>,
+    /// The largest client, if it is large and has grown. A buffer that doubles uses up its allowance, although it takes no memory yet.
+    growing: Option<ProcessMemory>,
+}
+
+impl Watch {
+    fn measure(&self, group: &LimitedGroup) -> io::Result<Memory> {
+        Ok(Memory { limit: group.limit, used: group.observe_used()?.saturating_add(self.page_tables + self.own_code) })
+    }
+
+    fn has_allocated(&self, memory: Memory) -> bool {
+        self.growing.is_some_and(|process| process.observe_allocated_since() > memory.tolerance())
+    }
+
+    fn renew(&mut self, agent: &Agent, group: &LimitedGroup) -> io::Result<Memory> {
+        let processes = observe_processes(&agent.layout.pgdata);
+        self.page_tables = processes.iter().map(|process| process.page_tables).sum();
+        let memory = self.measure(group)?;
+        act(agent, memory, &processes, &mut self.victims)?;
+        let clients = processes.into_iter().filter(|process| process.purpose == Purpose::Client);
+        let largest = clients.max_by_key(|process| process.private);
+        self.growing = largest.filter(|process| memory.is_large(process.private) && Some(*process) != self.largest);
+        self.largest = largest;
+        Ok(memory)
     }
 }
 

@@ -55,6 +55,12 @@ fn find_bytes(status: &str, name: &str) -> Option<u64> {
 }
 
 impl ProcessMemory {
+    /// The bytes that the process has allocated since it was observed.
+    pub(crate) fn observe_allocated_since(&self) -> u64 {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.pid)).unwrap_or_default();
+        find_bytes(&status, "VmData:").map_or(0, |allocated| allocated.saturating_sub(self.allocated))
+    }
+
     /// Lets the process allocate `more` bytes, or with None as many as the agent may. Shared memory and the stack don't count.
     pub(crate) fn allow(&self, more: Option<u64>) -> rustix::io::Result<()> {
         let own = getrlimit(Resource::Data);

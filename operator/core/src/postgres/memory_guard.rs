@@ -13,6 +13,8 @@ const SMALL_SESSION: u64 = 8 * MIB;
 const MUCH_LARGER: u64 = 2;
 /// The sessions together are assumed to take at most this many bytes in a millisecond.
 const FASTEST_GROWTH: u64 = 4 * MIB;
+/// The guard measures at most this often.
+pub const SHORTEST_PAUSE: Duration = Duration::from_millis(2);
 
 /// The memory of the container, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,13 +50,25 @@ impl Memory {
     /// The time until the next measurement. The sessions can't use up the free memory within it.
     #[must_use]
     pub fn pause(self) -> Duration {
-        Duration::from_millis((self.free() / FASTEST_GROWTH).clamp(2, 1000))
+        Duration::from_millis(self.free() / FASTEST_GROWTH).clamp(SHORTEST_PAUSE, Duration::from_secs(1))
     }
 
     /// Whether allowances that were given at `earlier` have to be given again.
     #[must_use]
     pub fn differs_from(self, earlier: Self) -> bool {
-        self.limit != earlier.limit || self.used.abs_diff(earlier.used) > (self.free() / 8).max(MIB)
+        self.limit != earlier.limit || self.used.abs_diff(earlier.used) > self.tolerance()
+    }
+
+    /// A change by fewer bytes needs no new allowances.
+    #[must_use]
+    pub fn tolerance(self) -> u64 {
+        (self.free() / 8).max(MIB)
+    }
+
+    /// Whether a session of this size could use up its allowance by a few allocations of its own size.
+    #[must_use]
+    pub fn is_large(self, private: u64) -> bool {
+        private >= SMALL_SESSION && private > self.free() / 4
     }
 
     /// How many more bytes `client` may allocate: the free memory, and that of the sessions that have to give way to it.

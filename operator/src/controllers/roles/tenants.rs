@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use http::StatusCode;
 use k8s_openapi::{
     api::core::v1::Secret,
     apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta},
@@ -88,12 +89,14 @@ fn may_select(selector: &LabelSelector, namespace: &str) -> bool {
 }
 
 /// Whether the namespace is being deleted. The operator may not read namespaces, but the API server refuses to create anything in such a one.
+/// It checks that before the object itself. The Secret of this dry run has an invalid name, so no policy or quota gets to refuse it.
 pub(super) async fn is_being_deleted(context: &Context, namespace: &str) -> kube::Result<bool> {
-    let metadata = ObjectMeta { generate_name: Some("pgherd-".to_owned()), ..ObjectMeta::default() };
+    let metadata = ObjectMeta { name: Some("pgherd-".to_owned()), ..ObjectMeta::default() };
     let (api, dry_run) =
         (Api::namespaced(context.client.clone(), namespace), PostParams { dry_run: true, ..PostParams::default() });
     match api.create(&dry_run, &Secret { metadata, ..Secret::default() }).await {
         Ok(_) => Ok(false),
+        Err(kube::Error::Api(status)) if status.code == StatusCode::UNPROCESSABLE_ENTITY => Ok(false),
         Err(kube::Error::Api(status)) => {
             let mut causes = status.details.iter().flat_map(|details| &details.causes);
             let is_terminating = causes.any(|cause| cause.reason == "NamespaceTerminating");

@@ -1,6 +1,7 @@
 -- The roles of the cluster's own namespace keep their right to connect to that namespace's databases, through a group.
 -- The database postgres stays open, because it belongs to nobody, and the Secret of a role without a database names it.
 BEGIN;
+SET LOCAL lock_timeout = '2s';
 DO $$
 DECLARE
   tenants oid[] := ARRAY(SELECT oid FROM pg_roles WHERE starts_with(shobj_description(oid, 'pg_authid'), :prefix));
@@ -22,9 +23,11 @@ BEGIN
     END IF;
   END LOOP;
 
+  -- A tenant can lock its own database's row, so only its own request touches that row.
   FOR item IN
     SELECT datname, datdba = ANY (tenants) AS is_tenant FROM pg_database
     WHERE datname <> 'postgres' AND datallowconn AND datconnlimit <> -2 AND has_database_privilege('public', oid, 'CONNECT')
+      AND (datdba <> ALL (tenants) OR shobj_description(datdba, 'pg_authid') = :prefix || :tenant)
   LOOP
     EXECUTE format('REVOKE CONNECT ON DATABASE %I FROM PUBLIC', item.datname);
     IF NOT item.is_tenant THEN

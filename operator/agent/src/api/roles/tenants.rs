@@ -91,7 +91,8 @@ pub(super) async fn close_databases(session: &Session, request: &RolesRequest) -
     let script = include_str!("close_databases.sql")
         .replace(":prefix", &quote_literal(COMMENT_PREFIX))
         .replace(":group_name", &quote_literal(LOCAL_GROUP))
-        .replace(":group", &quote_identifier(LOCAL_GROUP));
+        .replace(":group", &quote_identifier(LOCAL_GROUP))
+        .replace(":tenant", &quote_literal(request.tenant.as_deref().unwrap_or_default()));
     let _alone = CLOSING.lock().await;
     session.execute(&script).await
 }

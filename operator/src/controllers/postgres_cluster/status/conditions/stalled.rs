@@ -77,7 +77,8 @@ fn find_volume_fault(input: &StatusInput<'_>) -> Option<Why> {
     holder.into_iter().chain(&input.observed.pods).filter_map(ObservedPod::status).find_map(|status| {
         let lasts = status.slowness.is_some_and(|slowness| slowness.part == SlowPart::Disk);
         match status.health.volume_fault? {
-            VolumeFault::Full => (status.phase == Phase::Failed)
+            // An instance that can't even store its seal has not failed to start, but it blocks the election.
+            VolumeFault::Full => (status.phase == Phase::Failed || input.plan.blocked.is_some())
                 .then(|| why(Reason::VolumeFull, format!("{}: {}", status.pod, said(&status.message)))),
             fault => lasts.then(|| why(Reason::VolumeUnwritable, format!("{}: {fault}", status.pod))),
         }
