@@ -38,6 +38,7 @@ pub(crate) async fn backend_killed(scene: &Scene) -> Result<()> {
 /// Without the memory guard, a session asks for more memory than the container may have, and the kernel kills it; PostgreSQL starts anew.
 pub(crate) async fn out_of_memory(scene: &Scene) -> Result<()> {
     scene.cluster.patch(serde_json::json!({"spec": {"postgresql": {"memoryGuard": "Disabled"}}})).await?;
+    scene.cluster.wait_ready(3).await?;
     scene.cluster.wait_condition("InstancesCurrent", "True").await?;
     let (primary, container) = (scene.primary()?, scene.primary_container()?);
     let limit = container.limit_memory(OOM_ROOM)?;

@@ -143,6 +143,28 @@ mod tests {
 
     use super::*;
 
+    /// One row for each metric that the registry describes.
+    fn render_table(text: &str) -> String {
+        let row = |line: &str| {
+            let (name, help) = line.strip_prefix("# HELP ")?.split_once(' ')?;
+            let kind = text.lines().find_map(|line| line.strip_prefix(&format!("# TYPE {name} ")))?;
+            let suffix = if kind == "counter" { "_total" } else { "" };
+            Some(format!("| `{name}{suffix}` | {kind} | {} |\n", help.trim_end_matches('.')))
+        };
+        let mut rows: Vec<String> = text.lines().filter_map(row).collect();
+        rows.sort();
+        format!("| metric | type | meaning |\n|---|---|---|\n{}\n", rows.concat())
+    }
+
+    #[test]
+    fn the_manual_has_the_table_of_all_metrics() {
+        let (mut registry, mut text) = (Registry::default(), String::new());
+        Metrics::registered(&mut registry).reconciled("backup", Duration::ZERO, None);
+        encode(&mut text, &registry).unwrap();
+        let (table, page) = (render_table(&text), std::fs::read_to_string("../docs/monitoring.md").unwrap());
+        assert!(page.contains(&table), "put this table into docs/monitoring.md:\n\n{table}");
+    }
+
     #[test]
     fn counters_are_there_as_0_before_they_count() {
         let mut registry = Registry::default();

@@ -46,7 +46,7 @@ pub(crate) async fn run(session: &Session, call: &Check) -> Result<i32> {
 
 async fn check(session: &Session, call: &Check, manifest: &Manifest, cluster: &Value) -> Result<Report> {
     let api = &session.api.within(cluster.text("metadata.namespace"));
-    let mut trials = Trials::new(api, Report::new(cluster));
+    let mut trials = Trials::new(api, cluster);
     let mut objects = Vec::new();
     match try_manifest(&mut trials, api, manifest, cluster).await? {
         Some(question) => {

@@ -1,6 +1,6 @@
 //! Sends objects and changes through dry runs, and turns the answers into findings.
 
-use pgherd_crds::names::keys;
+use pgherd_crds::{Reason, names::keys, v1alpha1::conditions::STALLED};
 use serde_json::{Value, json};
 
 use super::{
@@ -23,6 +23,8 @@ const OF_RIGHTS: [&str; 4] =
 pub(super) struct Trials<'a> {
     api: &'a Api,
     pub report: Report,
+    /// The cluster says that one of its pods is refused. That need not be the pod that is tried.
+    lacks_pod: bool,
 }
 
 /// Such as `Pod/shop-0`.
@@ -31,8 +33,10 @@ pub(super) fn name(object: &Value) -> String {
 }
 
 impl<'a> Trials<'a> {
-    pub(super) fn new(api: &'a Api, report: Report) -> Self {
-        Self { api, report }
+    pub(super) fn new(api: &'a Api, cluster: &Value) -> Self {
+        let lacks_pod =
+            cluster.condition(STALLED, "True").is_some_and(|stall| stall.text("reason") == Reason::PodRefused.as_str());
+        Self { api, report: Report::new(cluster), lacks_pod }
     }
 
     pub(super) async fn try_objects(&mut self, objects: &[Value], manifest: &Manifest) -> Result<()> {
@@ -77,6 +81,7 @@ impl<'a> Trials<'a> {
         }
         // A quota counts the dry run of an existing object a second time. Quotas come last, so all other rules have passed.
         let is_counted_twice = object["kind"] != "Secret"
+            && !(self.lacks_pod && object["kind"] == "Pod")
             && answer.body.text("message").contains("exceeded quota")
             && self.api.look_up(object).await?.code == 200;
         if is_counted_twice || answer.body["reason"] == "AlreadyExists" {
