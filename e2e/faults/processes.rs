@@ -2,7 +2,13 @@
 
 use std::time::Duration;
 
-use pgherd_e2e::{Result, containers::Kind, postgres::psql};
+use pgherd_e2e::{
+    Result,
+    cluster::PATIENCE,
+    containers::Kind,
+    postgres::psql,
+    wait::{Look, until},
+};
 
 use crate::scene::{Scene, claim, unix_ms};
 
@@ -38,17 +44,18 @@ pub(crate) async fn backend_killed(scene: &Scene) -> Result<()> {
 /// Without the memory guard, a session asks for more memory than the container may have, and the kernel kills it; PostgreSQL starts anew.
 pub(crate) async fn out_of_memory(scene: &Scene) -> Result<()> {
     scene.cluster.patch(serde_json::json!({"spec": {"postgresql": {"memoryGuard": "Disabled"}}})).await?;
-    scene.cluster.wait_ready(3).await?;
-    scene.cluster.wait_condition("InstancesCurrent", "True").await?;
     let (primary, container) = (scene.primary()?, scene.primary_container()?);
     let limit = container.limit_memory(OOM_ROOM)?;
     let greedy = "SELECT length(string_agg(repeat(g::text, 100000), '')) FROM generate_series(1, 1500) g";
-    let outcome = psql(scene.namespace(), &primary, "postgres", greedy).await;
+    // The guard refuses the query until the instance has read the new spec.
+    let killed = until("the kernel to kill a process", PATIENCE, async || {
+        let outcome = psql(scene.namespace(), &primary, "postgres", greedy).await;
+        let said = outcome.map_or_else(|error| error.to_string(), |out| format!("got {out}"));
+        Ok(if limit.kills()? > 0 { Look::Done(said) } else { Look::NotYet(said) })
+    })
+    .await;
     limit.lift()?;
-    scene.note(format!("the session: {}", outcome.map_or_else(|error| error.to_string(), |out| format!("got {out}"))));
-    let kills = limit.kills()?;
-    claim(kills > 0, || "the kernel killed nobody".to_string())?;
-    scene.note(format!("{kills} processes were killed"));
+    scene.note(format!("the session: {}; {} processes were killed", killed?, limit.kills()?));
     scene.writer.wait_progress(50).await.map(drop)
 }
 

@@ -12,7 +12,7 @@ use pgherd_core::{
     headway::Headway,
     postgres::{content::WalPoint, lsn::Lsn},
 };
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use crate::{
     archive::unarchived,
@@ -34,6 +34,9 @@ const STALL_MARGIN: Duration = Duration::from_secs(5);
 /// How long who is connected is still served once the operator has begun to change what Services lead to (docs/developers/decisions.md, no. 6). A node's
 /// kube-proxy changes its rules once a second by default (`minSyncPeriod`): the successor takes over as that second ends.
 const ROUTES_CHANGE: Duration = Duration::from_millis(700);
+/// The same in a pod that ends. Its deletion changes several Services, which kube-proxy takes in with two of its changes. The wait and the
+/// stop together stay within the two seconds that the kubelet grants even to a pod that is deleted by force.
+const ROUTES_CHANGE_AFTER_DELETION: Duration = Duration::from_millis(1_600);
 /// The last check begins this long before the stop, so that it does not delay the stop.
 const LAST_CHECK_AHEAD: Duration = Duration::from_millis(30);
 /// The API server must answer the last check within this time.
@@ -222,8 +225,7 @@ pub async fn shut_down(agent: &Agent) {
         tracing::info!("the checkpoint before the stop goes on during the stop");
     }
     if tenure.is_some() && is_open && is_spared(agent) {
-        // The pod's deletion has just changed the endpoints, so no node would lead to a successor any earlier.
-        sleep_until(began + ROUTES_CHANGE).await;
+        serve_until(agent, began + ROUTES_CHANGE_AFTER_DELETION).await;
     }
     let limit = agent.patience.pod_end.saturating_sub(began.elapsed());
     let control = stop_cleanly(agent, "shutting down", StopMode::Fast, limit).await;
@@ -247,6 +249,13 @@ pub async fn shut_down(agent: &Agent) {
     if tenure.is_some() && is_spared(agent) {
         sleep_until(gone_at).await;
     }
+}
+
+/// Clients are served for as long as no node would lead to a successor anyway, unless a failover has begun.
+async fn serve_until(agent: &Agent, end: Instant) {
+    let mut register = agent.lease.register.subscribe();
+    let is_over = |seen: &Option<Seen>| seen.as_ref().is_none_or(|seen| seen.lease.register.state().is_term_over());
+    let _ended = timeout_at(end, async { register.wait_for(is_over).await.map(drop) }).await;
 }
 
 /// The term begins with a data directory that exists, and not with a restore or an upgrade.

@@ -72,11 +72,14 @@ impl Memory {
     }
 
     /// How many more bytes `client` may allocate: the free memory, and that of the sessions that have to give way to it.
+    ///
+    /// A small session gets half as much again. It may double a buffer before it is seen again, and never use that buffer's second half.
     #[must_use]
     pub fn allowance(self, client: Client, clients: &[Client]) -> u64 {
         let larger = clients.iter().filter(|other| other.private > client.private.saturating_mul(MUCH_LARGER));
         let allowance = self.free().saturating_add(larger.map(|other| other.private).sum());
-        allowance.max(SMALL_SESSION.saturating_sub(client.private))
+        let unused = if client.private > self.free() / 4 { 0 } else { self.free() / 2 };
+        allowance.saturating_add(unused).max(SMALL_SESSION.saturating_sub(client.private))
     }
 
     /// The allowance that a new process inherits. It is generous, because the process may turn out to be no client.
@@ -131,9 +134,10 @@ mod tests {
     }
 
     #[test]
-    fn a_session_may_take_all_but_the_reserve() {
-        assert_eq!(allowances(100, &[2]), [892]);
-        assert_eq!(memory(100).first_allowance(&clients(&[2])), 894 * MIB);
+    fn a_large_session_may_take_all_but_the_reserve_and_a_small_one_may_allocate_more() {
+        assert_eq!(allowances(400, &[300]), [592]);
+        assert_eq!(allowances(100, &[2]), [892 + 446]);
+        assert_eq!(memory(100).first_allowance(&clients(&[2])), (894 + 446) * MIB);
     }
 
     #[test]

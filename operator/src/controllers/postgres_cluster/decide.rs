@@ -120,7 +120,9 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
     stall::plan_stall(&input, lease, observation, &mut plan);
     changes::plan_behind_failover(&input, &mut memory.changes, &mut plan);
     retirement::plan_beginning(&input, memory, &mut plan);
-    if settle::is_about_to_serve(&input) {
+    // The status measures the time without writes from the last round that saw the primary serve.
+    let is_about_to_stop = view.primary().is_some() && observed.holder_pod().is_some_and(|pod| pod.terminating);
+    if is_about_to_stop || settle::is_about_to_serve(&input) {
         plan.requeue_after_ms = plan.requeue_after_ms.min(POLL_MS / 5);
     }
     plan
