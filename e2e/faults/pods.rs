@@ -8,7 +8,8 @@ use pgherd_e2e::{Result, kubectl::kubectl, nodes};
 use crate::scene::{Scene, unix_ms};
 
 pub(crate) async fn deleted(scene: &Scene) -> Result<()> {
-    kubectl(scene.namespace(), &["delete", "pod", &scene.primary()?, "--wait=false"]).await?;
+    // The primary goes on serving for a moment, so writes prove nothing until its pod is gone.
+    kubectl(scene.namespace(), &["delete", "pod", &scene.primary()?]).await?;
     scene.wait_failover_or_restart(&scene.primary()?).await?;
     scene.writer.wait_progress(50).await.map(drop)
 }
