@@ -135,7 +135,3 @@ fn parse_record(body: &[u8], location: &ClusterLocation, id: &str) -> Result<Dum
 fn render_key(location: &ClusterLocation, id: &str, name: &str) -> String {
     ObjectKind::DumpData.key_of(location, &format!("{id}/{name}"))
 }
-
-fn render_hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}

@@ -4,11 +4,12 @@ use pgherd_core::backup::record::ClusterLocation;
 use sha2::{Digest, Sha256};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
-use super::{DumpError, DumpFile, DumpObject, DumpRecord, render_hex, render_key};
+use super::{DumpError, DumpFile, DumpObject, DumpRecord, render_key};
 use crate::{
     format::{
         age::{MAX_HEADER_BYTES, Opener, SEALED_CHUNK_BYTES, sealed_bytes},
         encryption::{Identities, Keys},
+        manifest::render_hex,
     },
     store::{ObjectStore, RangeReader},
 };

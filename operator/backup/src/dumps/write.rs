@@ -11,10 +11,10 @@ use tokio::{
     sync::watch,
 };
 
-use super::{DumpError, DumpFile, DumpObject, DumpRecord, FORMAT, render_hex, render_key};
+use super::{DumpError, DumpFile, DumpObject, DumpRecord, FORMAT, render_key};
 use crate::{
     create::object::ObjectWriter,
-    format::encryption::Keys,
+    format::{encryption::Keys, manifest::render_hex},
     layout::{Deleter, ObjectKind},
     store::{ObjectStore, PartBuffers},
 };
