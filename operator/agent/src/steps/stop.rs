@@ -34,7 +34,7 @@ const STALL_MARGIN: Duration = Duration::from_secs(5);
 /// How long who is connected is still served once the operator has begun to change what Services lead to (docs/developers/decisions.md, no. 6). A node's
 /// kube-proxy changes its rules once a second by default (`minSyncPeriod`): the successor takes over as that second ends.
 const ROUTES_CHANGE: Duration = Duration::from_millis(700);
-/// The same in a pod that ends. Its deletion changes several Services, which kube-proxy takes in with two of its changes. The wait and the
+/// The same wait in a deleted pod. The deletion changes several Services, for which kube-proxy updates its rules twice. The wait and the
 /// stop together stay within the two seconds that the kubelet grants even to a pod that is deleted by force.
 const ROUTES_CHANGE_AFTER_DELETION: Duration = Duration::from_millis(1_600);
 /// The last check begins this long before the stop, so that it does not delay the stop.

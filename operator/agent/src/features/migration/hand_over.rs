@@ -14,7 +14,7 @@ use crate::postgres::sql::{Session, SqlError};
 const POLL: Duration = Duration::from_millis(2);
 /// A transaction that stays open for this long would keep clients waiting.
 const LONG: Duration = Duration::from_secs(2);
-/// A rehearsal that takes no longer shows that the follower has no backlog.
+/// A rehearsal that ends within this time shows that the follower has no backlog.
 const QUICK: Duration = Duration::from_millis(200);
 /// On servers that are always slower than that, the move goes on after so many rehearsals.
 const REHEARSALS: usize = 10;
