@@ -269,6 +269,17 @@ impl Server {
             .count()
     }
 
+    /// Whether an open upload has got a whole part. Its folder alone proves less: it appears before the store has begun the upload.
+    /// Stores that don't show their parts are asked whether an upload is open.
+    pub(crate) fn has_uploaded_part(&self) -> bool {
+        if !matches!(self.program, Program::S3(_)) {
+            return self.open_uploads() > 0;
+        }
+        let entries = self.list_upload_folders().flat_map(list_folder);
+        let mut files = entries.flat_map(|entry| list_folder(entry.clone()).chain([entry]));
+        files.any(|file| file.metadata().is_ok_and(|found| found.len() >= 5 << 20))
+    }
+
     /// MinIO and versitygw keep a folder for each upload, in a folder for the key. MinIO keeps the parts one folder deeper.
     fn list_upload_folders(&self) -> impl Iterator<Item = PathBuf> {
         let all = match self.brand {

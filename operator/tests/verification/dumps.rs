@@ -147,7 +147,7 @@ async fn an_encrypted_file_of_several_objects_comes_back_and_a_killed_upload_is_
     let (mut killed, (_open_end, silence)) = (begin("nightly", 4), duplex(1));
     tokio::select! {
         ended = killed.add(Some("app"), content[..9 << 20].chain(silence)) => panic!("{ended:?}"),
-        () = wait_until("an open upload", async || minio.open_uploads() > 0) => {}
+        () = wait_until("an uploaded part", async || minio.has_uploaded_part()) => {}
     }
     assert_eq!(list_ids(&store, &location).await.len(), 3);
     assert_eq!(prune_dumps(&store, &location, "nightly", Some((newest, 1))).await.unwrap(), [records[0].id.clone()]);
