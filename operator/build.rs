@@ -12,7 +12,19 @@ const GIVEN: &str = "PGHERD_COMMIT";
 fn main() {
     let (root, sources): (_, &[&str]) = match env!("CARGO_PKG_NAME") {
         "pgherd-plugin" => ("../..", &["crds/src", "operator/plugin/src"]),
-        _ => ("..", &["crds/src", "operator/core/src", "operator/backup/src", "operator/agent/src", "operator/src"]),
+        _ => (
+            "..",
+            &[
+                "crds/src",
+                "operator/agent/src",
+                "operator/backup/src",
+                "operator/controllers/src",
+                "operator/core/src",
+                "operator/encryption/src",
+                "operator/protocol/src",
+                "operator/src",
+            ],
+        ),
     };
     println!("cargo::rerun-if-env-changed={GIVEN}");
     for source in sources.iter().chain(&["Cargo.lock"]) {

@@ -3,13 +3,11 @@
 use std::{error::Error, path::PathBuf, process::ExitCode};
 
 use clap::{Parser, Subcommand};
+use pgherd_controllers::settings::OperatorArgs;
 
-use crate::{
-    commands::standalone::{
-        self, BackupArgs, FetchDumpArgs, FetchWalArgs, LocationArgs, LossesArgs, PruneArgs, RestoreArgs, StoreArgs,
-        VerifyArgs,
-    },
-    settings::OperatorArgs,
+use crate::commands::standalone::{
+    self, BackupArgs, FetchDumpArgs, FetchWalArgs, LocationArgs, LossesArgs, PruneArgs, RestoreArgs, StoreArgs,
+    VerifyArgs,
 };
 
 /// PostgreSQL on Kubernetes.
@@ -122,7 +120,7 @@ pub enum Command {
 pub fn run(cli: Cli) -> Result<ExitCode, Box<dyn Error>> {
     match cli.command {
         Command::Operator(args) => crate::operator::run(args),
-        Command::Preview(args) => crate::preview::run(args),
+        Command::Preview(args) => pgherd_controllers::preview::run(args),
         Command::Backup(args) => match &args.config {
             Some(config) => crate::commands::run_backup(config),
             None => standalone::backup(&args),

@@ -15,7 +15,7 @@ fn main() -> ExitCode {
     match pgherd::cli::run(cli) {
         Ok(code) => code,
         Err(error) => {
-            eprintln!("pgherd: {}", pgherd::telemetry::error_chain(&*error));
+            eprintln!("pgherd: {}", pgherd_controllers::telemetry::error_chain(&*error));
             ExitCode::FAILURE
         }
     }

@@ -10,43 +10,25 @@ use std::{
     os::unix::process::CommandExt,
     process::{Command, ExitCode},
     sync::Arc,
-    time::Duration,
 };
 
 use futures::{FutureExt, future::join_all};
-use kube::Client;
 use pgherd_agent::network::plain::bind_any;
+use pgherd_controllers::{
+    kubernetes::client::connect,
+    leader::{Elector, Leadership},
+    settings::{OperatorArgs, Settings},
+    start::{run_controllers, start_contexts, stopped},
+    telemetry::{logs, metrics::Metrics},
+};
 use prometheus_client::registry::Registry;
 use tokio::{
     net::TcpListener,
     signal::unix::{SignalKind, signal},
     sync::watch,
-    time::sleep,
 };
 
-use crate::{
-    clock::Clock,
-    context::{ArchiveLooks, Context, migrations::MigrationBook, roles::RolesBook, scripts::ScriptsBook},
-    controllers::{
-        backup, backup_schedule, job::finished, migration, mirror, missing_backup, postgres_cluster, roles, scripts,
-    },
-    kubernetes::{
-        agent_client::AgentClients,
-        cache::{Stores, Watches},
-        client::connect,
-        events::Recorder,
-        refusals::Refusals,
-        scope::Scope,
-    },
-    leader::{Elector, Leadership},
-    server::{self, Readiness},
-    settings::{OperatorArgs, Settings},
-    telemetry::{logs, metrics::Metrics},
-};
-
-/// How long a reconcile that has begun may go on after the signal. After a forced deletion the kubelet kills within two seconds, and the
-/// Lease must be released by then. The next leader goes on from the register.
-const LAST_ROUNDS: Duration = Duration::from_millis(500);
+use crate::server::{self, Readiness};
 
 /// Why it does not run any more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,7 +72,7 @@ async fn run_async(settings: Settings) -> Result<End, Box<dyn Error>> {
     let mut stop = stop_signal()?;
     let client = connect().await?;
     let mut registry = Registry::default();
-    let metrics = Metrics::registered(&mut registry);
+    let metrics = Metrics::registered(&mut registry, crate::COMMIT);
     let readiness = Readiness::default();
     let listener = match settings.listen {
         Some(address) => TcpListener::bind(address).await?,
@@ -135,72 +117,6 @@ async fn run_async(settings: Settings) -> Result<End, Box<dyn Error>> {
     }
 }
 
-fn start_contexts(
-    client: &Client,
-    settings: &Settings,
-    leadership: &Leadership,
-    metrics: &Metrics,
-) -> (Vec<Arc<Context>>, Vec<Watches>) {
-    let clock = Clock::start();
-    let recorder = Recorder::new(client.clone(), &settings.pod_name, clock, metrics.clone());
-    let (contexts, watches): (Vec<_>, Vec<_>) = Scope::of(&settings.namespaces)
-        .into_iter()
-        .map(|scope| {
-            let (stores, watches) = Stores::start(client, &scope);
-            let mut settings = settings.clone();
-            // Its controllers watch what its stores hold, and nothing else.
-            settings.namespaces = scope.namespace().map(str::to_owned).into_iter().collect();
-            let context = Context {
-                client: client.clone(),
-                scope,
-                settings,
-                recorder: recorder.clone(),
-                stores,
-                agents: AgentClients::default().led_by(leadership),
-                leadership: leadership.clone(),
-                metrics: metrics.clone(),
-                clock,
-                archive_looks: ArchiveLooks::default(),
-                refusals: Refusals::default(),
-                roles: RolesBook::default(),
-                scripts: ScriptsBook::default(),
-                migrations: MigrationBook::default(),
-                mirrors: Default::default(),
-                all: Default::default(),
-            };
-            (Arc::new(context), watches)
-        })
-        .unzip();
-    for context in &contexts {
-        context.all.get_or_init(|| contexts.iter().map(Arc::downgrade).collect());
-    }
-    (contexts, watches)
-}
-
-async fn run_controllers(context: Arc<Context>, stop: watch::Receiver<bool>) {
-    let shutdown = || {
-        let mut stop = stop.clone();
-        async move { stopped(&mut stop).await }.boxed()
-    };
-    let controllers = async {
-        tokio::join!(
-            postgres_cluster::run(Arc::clone(&context), shutdown()),
-            backup::run(Arc::clone(&context), shutdown()),
-            backup_schedule::run(Arc::clone(&context), shutdown()),
-            missing_backup::run(Arc::clone(&context), shutdown()),
-            mirror::run(Arc::clone(&context), shutdown()),
-            finished::run(Arc::clone(&context), shutdown()),
-            roles::run(Arc::clone(&context), shutdown()),
-            scripts::run(Arc::clone(&context), shutdown()),
-            migration::run(Arc::clone(&context), shutdown()),
-        )
-    };
-    tokio::select! {
-        _ = controllers => {}
-        () = shutdown().then(|()| sleep(LAST_ROUNDS)) => tracing::warn!("stopping in the middle of a reconcile"),
-    }
-}
-
 /// Becomes true on SIGTERM or SIGINT.
 fn stop_signal() -> io::Result<watch::Receiver<bool>> {
     let (sender, receiver) = watch::channel(false);
@@ -215,9 +131,4 @@ fn stop_signal() -> io::Result<watch::Receiver<bool>> {
         let _ = sender.send(true);
     });
     Ok(receiver)
-}
-
-async fn stopped(stop: &mut watch::Receiver<bool>) {
-    // The sender is gone only after it has sent.
-    let _ = stop.wait_for(|stop| *stop).await;
 }

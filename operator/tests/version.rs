@@ -3,7 +3,8 @@
 
 use std::process::Command;
 
-use pgherd::{COMMIT, VERSION, telemetry::metrics::Metrics};
+use pgherd::{COMMIT, VERSION};
+use pgherd_controllers::telemetry::metrics::Metrics;
 use prometheus_client::{encoding::text::encode, registry::Registry};
 use serde_json::Value;
 
@@ -28,7 +29,7 @@ fn the_first_log_line_has_both_even_if_the_operator_cannot_start() {
 #[test]
 fn a_metric_has_both_as_labels() {
     let (mut registry, mut text) = (Registry::default(), String::new());
-    drop(Metrics::registered(&mut registry));
+    drop(Metrics::registered(&mut registry, COMMIT));
     encode(&mut text, &registry).unwrap();
     assert!(text.contains(&format!("pgherd_build_info{{version=\"{VERSION}\",commit=\"{COMMIT}\"}} 1\n")), "{text}");
 }

@@ -1,8 +1,10 @@
-//! Object stores that the tests run on this machine, among them the stand-ins for Azure and Google. Nothing here reaches a real cloud or a metadata address.
+//! Object stores that the tests run on this machine, among them the stand-ins for Azure and Google, and an imitation of an agent.
+//! Nothing here reaches a real cloud or a metadata address.
 #![forbid(unsafe_code)]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "only tests use this crate")]
 #![allow(missing_docs, reason = "only tests use this crate")]
 
+pub mod agent;
 pub mod azurite;
 pub mod garage;
 pub mod google;

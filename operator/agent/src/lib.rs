@@ -9,7 +9,7 @@
 //! |---|---|
 //! | [`base`] | Who this instance is, where its files are, its clock, and the status that it shows. |
 //! | [`volume`] | The folders and records on both volumes. Only this module deletes a folder there. |
-//! | [`network`] | Certificates, the HTTPS client and plain listeners. |
+//! | [`network`] | Certificates and plain listeners. |
 //! | [`postgres`] | PostgreSQL's programs, process, configuration and sessions. |
 //! | [`lease`] | The register in its Lease, the promises to peers, and the line to the fence. |
 //! | [`state`] | The `Agent`: what its tasks share and remember, and why a step fails. |

@@ -7,12 +7,11 @@ use pgherd_backup::{
     replication::{ConnectOptions, ReplicationError},
     store::{ObjectStore, StoreError},
 };
+use pgherd_controllers::telemetry::error_chain;
 use tokio::{
     net::TcpStream,
     time::{Instant, sleep, timeout},
 };
-
-use crate::telemetry::error_chain;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(500);

@@ -1,82 +1,31 @@
 //! `pgherd mirror --config FILE`: copies backups and WAL into the second store, in a Job's pod. It ends with its outcome in the
 //! termination message, and talks only to the two stores.
 
-use std::{collections::BTreeSet, error::Error, path::Path, process::ExitCode, time::Duration};
+use std::{error::Error, path::Path, process::ExitCode, time::Duration};
 
 use jiff::Timestamp;
 use pgherd_backup::{
-    mirror::{KnownTime, MirrorError, MirrorOptions, Side, StepError, run_mirror},
+    mirror::{MirrorError, MirrorOptions, Side, StepError, run_mirror},
     store::{LONG_PATIENCE, ObjectStore},
     wal::Actor,
 };
-use pgherd_core::backup::record::{ClusterLocation, StoreConfig};
-use serde::{Deserialize, Serialize};
+use pgherd_controllers::{
+    job_api::{
+        backup::config::read_config,
+        mirror::{MirrorJobConfig, MirrorJobOutcome, MirrorSummary},
+        termination::{ERROR_CHARS, render_message, write_message},
+    },
+    telemetry::{error_chain, logs},
+};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    backup::config::read_config,
     first_connection::await_store,
     process::{build_runtime, cancel_on_signal},
-    prune::config::PolicyConfig,
-    termination::{ERROR_CHARS, render_message, write_message},
 };
-use crate::telemetry::{error_chain, logs};
 
 /// While a backup is copied, new WAL is copied this often.
 const WAL_EVERY: Duration = Duration::from_secs(5 * 60);
-
-/// What one run is told. It names no secret, only the folders in which secrets are mounted.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct MirrorJobConfig {
-    /// The cluster's folder in the first store.
-    pub location: ClusterLocation,
-    /// The cluster's `status.origin`. The run stops if another cluster has taken over the archive.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub origin: Option<String>,
-    pub mirror: StoreConfig,
-    /// Without a retention, the mirror keeps everything.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub policy: Option<PolicyConfig>,
-    /// The ids of the backups that were found unusable.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub damaged: BTreeSet<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub known_time: Option<KnownTime>,
-    /// The controller's hash of the settings, which it reads back when the Job has ended.
-    #[serde(default)]
-    pub ran_for: String,
-}
-
-impl MirrorJobConfig {
-    /// The cluster's folder in the mirror.
-    #[must_use]
-    pub fn target(&self) -> ClusterLocation {
-        ClusterLocation { store: self.mirror.clone(), ..self.location.clone() }
-    }
-}
-
-/// How a run ended.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "outcome", rename_all = "camelCase")]
-pub enum MirrorJobOutcome {
-    Completed(MirrorSummary),
-    /// The next run goes on with what was copied.
-    Failed {
-        error: String,
-    },
-}
-
-/// What the mirror holds after a run. Times are in RFC 3339.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub struct MirrorSummary {
-    pub earliest_time: Option<String>,
-    pub latest_time: Option<String>,
-    pub backups: u32,
-    pub gaps: u32,
-    pub credentials_expire_at: Option<Timestamp>,
-}
 
 /// Runs to the end. The exit code says whether everything was done.
 ///

@@ -1,5 +1,5 @@
 //! What runs inside Job pods, and the same by hand: `backup`, `mirror`, `prune` and `verification` take a Job's configuration, `standalone` takes
-//! flags. None of it knows the controllers.
+//! flags. Of the controllers, they know only `job_api` and `telemetry`.
 
 pub mod backup;
 mod first_connection;
@@ -7,7 +7,6 @@ pub mod mirror;
 pub mod process;
 pub mod prune;
 pub mod standalone;
-pub mod termination;
 pub mod verification;
 
 use std::process::ExitCode;

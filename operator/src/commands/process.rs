@@ -3,13 +3,12 @@
 
 use std::{io, time::Duration};
 
+use pgherd_controllers::telemetry::error_chain;
 use tokio::{
     runtime::{Builder, Runtime},
     signal::unix::{SignalKind, signal},
 };
 use tokio_util::sync::CancellationToken;
-
-use crate::telemetry::error_chain;
 
 /// Threads that wait for the network and copy; compression runs on threads of its own.
 const WORKER_THREADS: usize = 2;

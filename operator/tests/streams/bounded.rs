@@ -4,15 +4,15 @@ use std::process::Command;
 
 use bytes::Bytes;
 use jiff::Timestamp;
-use pgherd::commands::prune::{
-    config::{PolicyConfig, PruneJobConfig, ScheduleConfig},
-    outcome::PruneSummary,
-    prune,
-};
+use pgherd::commands::prune::prune;
 use pgherd_backup::{
     catalog::read_record,
     survey::{Archiver, Survey},
     wal::segment_name,
+};
+use pgherd_controllers::job_api::prune::{
+    config::{PolicyConfig, PruneJobConfig, ScheduleConfig},
+    outcome::PruneSummary,
 };
 use pgherd_core::{
     backup::maker::Maker,

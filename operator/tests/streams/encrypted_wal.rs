@@ -9,7 +9,6 @@ use std::{
 
 use bytes::Bytes;
 use pgherd_backup::{
-    format::encryption::KeyError,
     prune::{PruneOptions, apply_prune, plan_prune},
     replication::ReplicationClient,
     restore::{RestoreProgress, restore_backup},
@@ -26,6 +25,7 @@ use pgherd_core::{
         timeline::{TimelineHistory, TimelineId},
     },
 };
+use pgherd_encryption::keys::KeyError;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

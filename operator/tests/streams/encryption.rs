@@ -11,11 +11,11 @@ use std::{
 use pgherd_backup::{
     catalog::list_backups,
     create::{BackupError, BackupOptions, BackupProgress, run_backup},
-    format::encryption::KeyError,
     restore::{RestoreError, RestoreProgress, RestoreSettings, TablespacePlaces, restore_backup_with, verify_backup},
     store::ObjectStore,
 };
 use pgherd_core::backup::record::{BackupLocation, ClusterLocation, EncryptionConfig};
+use pgherd_encryption::keys::KeyError;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

@@ -6,11 +6,11 @@ use std::{
     time::Duration,
 };
 
-use pgherd::telemetry::error_chain;
 use pgherd_backup::{
     create::{BackupError, BackupOptions, BackupOutcome, BackupProgress, run_backup},
     local::LocalError,
 };
+use pgherd_controllers::telemetry::error_chain;
 use tokio::{sync::watch, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
 

@@ -10,18 +10,22 @@ use std::{
     time::Duration,
 };
 
-use pgherd::commands::{
-    mirror::{MirrorJobConfig, MirrorSummary, mirror},
-    prune::config::PolicyConfig,
-};
+use pgherd::commands::mirror::mirror;
 use pgherd_backup::{
     layout::ObjectKind,
-    mirror::{KnownTime, MirrorOptions, Side, run_mirror},
+    mirror::{MirrorOptions, Side, run_mirror},
     prune::{apply_prune, plan_prune},
     store::ObjectStore,
     wal::{OWNER_NAME, read_owner, replace_owner},
 };
-use pgherd_core::{backup::record::StoreConfig, postgres::timeline::TimelineId};
+use pgherd_controllers::job_api::{
+    mirror::{MirrorJobConfig, MirrorSummary},
+    prune::config::PolicyConfig,
+};
+use pgherd_core::{
+    backup::{mirror::KnownTime, record::StoreConfig},
+    postgres::timeline::TimelineId,
+};
 use tokio_util::sync::CancellationToken;
 
 use crate::{

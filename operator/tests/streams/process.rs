@@ -9,7 +9,7 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
-use pgherd::commands::mirror::{MirrorJobConfig, mirror};
+use pgherd::commands::mirror::mirror;
 use pgherd_backup::{
     create::{BackupOptions, BackupOwner, BackupProgress, observe_peak_rss, run_backup},
     local::LocalOptions,
@@ -17,6 +17,7 @@ use pgherd_backup::{
     restore::{RestoreProgress, restore_backup, verify_backup},
     store::ObjectStore,
 };
+use pgherd_controllers::job_api::mirror::MirrorJobConfig;
 use pgherd_core::backup::record::{BackupLocation, ClusterLocation};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;

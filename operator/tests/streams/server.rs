@@ -271,6 +271,7 @@ impl Server {
 
     /// Whether an open upload has got a whole part. Its folder alone proves less: it appears before the store has begun the upload.
     /// Stores that don't show their parts are asked whether an upload is open.
+    #[allow(dead_code, reason = "only the program `verification` uses it")]
     pub(crate) fn has_uploaded_part(&self) -> bool {
         if !matches!(self.program, Program::S3(_)) {
             return self.open_uploads() > 0;

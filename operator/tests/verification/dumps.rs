@@ -3,15 +3,14 @@
 use std::{fs, time::Duration};
 
 use jiff::Timestamp;
-use pgherd::commands::verification::{
-    Trial, VerifyError, config::DumpOrder, dump::dump_by_restore, outcome::DumpSummary,
-};
+use pgherd::commands::verification::{Trial, VerifyError, dump::dump_by_restore};
 use pgherd_agent::postgres::binaries::Binaries;
 use pgherd_backup::{
     catalog::resolve,
     dumps::{DumpError, DumpRecord, DumpWriter, list_dumps, prune_dumps, read_file},
     store::ObjectStore,
 };
+use pgherd_controllers::job_api::verification::{config::DumpOrder, outcome::DumpSummary};
 use pgherd_core::backup::record::{BackupLocation, ClusterLocation, EncryptionConfig};
 use tokio::io::{AsyncReadExt, duplex};
 use tokio_util::sync::CancellationToken;

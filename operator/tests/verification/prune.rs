@@ -1,15 +1,14 @@
 //! The Job of retention: what it deletes, what it refuses, and what it says.
 
 use jiff::Timestamp;
-use pgherd::commands::prune::{
-    PruneJobError,
-    config::{PolicyConfig, PruneJobConfig, ScheduleConfig},
-    outcome::PruneSummary,
-    prune,
-};
+use pgherd::commands::prune::{PruneJobError, prune};
 use pgherd_backup::{
     catalog::list_backups,
     create::{BackupOptions, run_backup},
+};
+use pgherd_controllers::job_api::prune::{
+    config::{PolicyConfig, PruneJobConfig, ScheduleConfig},
+    outcome::PruneSummary,
 };
 use pgherd_core::backup::{
     maker::Maker,

@@ -10,14 +10,11 @@ use std::{
 };
 
 use futures::{FutureExt, future::BoxFuture};
-use pgherd::controllers::postgres_cluster::observe::observe_pod;
 use pgherd_agent::{
-    lease::{
-        kubernetes::KubernetesRegister,
-        store::{RegisterError, RegisterStore},
-    },
+    lease::{kubernetes::KubernetesRegister, store::RegisterStore},
     state::agent::Agent,
 };
+use pgherd_controllers::postgres_cluster::observe::observe_pod;
 use pgherd_core::{
     agent_api::{ArchiveFinding, InstanceStatus, SealReport, VolumeContent},
     cluster::{
@@ -30,6 +27,7 @@ use pgherd_core::{
         },
     },
 };
+use pgherd_protocol::lease::RegisterError;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 

@@ -9,10 +9,9 @@ use std::{
 use bytes::Bytes;
 use futures::{FutureExt, future::BoxFuture};
 use http::{Method, StatusCode};
-use pgherd::{
+use pgherd_controllers::{
     clock::Clock,
     context::{ArchiveLooks, Context},
-    controllers::postgres_cluster,
     kubernetes::{
         agent_client::{AgentAddress, AgentClients, AgentTransport},
         cache::Stores,
@@ -21,6 +20,7 @@ use pgherd::{
         scope::Scope as Namespaces,
     },
     leader::{Elector, Leadership},
+    postgres_cluster,
     settings::Settings,
     telemetry::metrics::Metrics,
 };
@@ -131,7 +131,7 @@ impl Operator {
             let (stores, watches) = Stores::start(&client, &namespaces);
             let transport = Arc::new(Wire { world: Arc::clone(&world), node: caller.node, caller });
             let (clock, metrics) =
-                (Clock::with_wall(crate::scope::wall), Metrics::registered(&mut Registry::default()));
+                (Clock::with_wall(crate::scope::wall), Metrics::registered(&mut Registry::default(), "simulated"));
             let context = Arc::new(Context {
                 client: client.clone(),
                 scope: namespaces,
@@ -144,9 +144,9 @@ impl Operator {
                 clock,
                 archive_looks: ArchiveLooks::default(),
                 refusals: Refusals::default(),
-                roles: pgherd::context::roles::RolesBook::default(),
-                scripts: pgherd::context::scripts::ScriptsBook::default(),
-                migrations: pgherd::context::migrations::MigrationBook::default(),
+                roles: pgherd_controllers::context::roles::RolesBook::default(),
+                scripts: pgherd_controllers::context::scripts::ScriptsBook::default(),
+                migrations: pgherd_controllers::context::migrations::MigrationBook::default(),
                 all: Default::default(),
                 mirrors: Default::default(),
             });

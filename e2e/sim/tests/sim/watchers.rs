@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use pgherd::controllers::postgres_cluster::status::conditions::BOUNDS;
+use pgherd_controllers::postgres_cluster::status::conditions::BOUNDS;
 use pgherd_crds::v1alpha1::conditions::{
     FAILOVER_BLOCKED, INSTANCES_CURRENT, PRIMARY_AVAILABLE, READY, RECONCILING, REPLICAS_READY, STALLED,
 };

@@ -11,8 +11,8 @@ use std::{
     time::Duration,
 };
 
-use pgherd_agent::lease::kubernetes::parse_lease;
 use pgherd_core::cluster::register::{MemberId, Register, Term};
+use pgherd_protocol::lease::parse_lease;
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::time::Instant;

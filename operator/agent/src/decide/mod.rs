@@ -166,6 +166,25 @@ pub enum LocalStep {
     Seal,
 }
 
+/// Steps during which this agent may lead its term.
+#[must_use]
+pub fn is_for_primaries(next: &LocalStep) -> bool {
+    matches!(
+        next,
+        LocalStep::Bootstrap
+            | LocalStep::TakeOver
+            | LocalStep::Restore(_)
+            | LocalStep::Upgrade(_)
+            | LocalStep::StartPrimary
+            | LocalStep::ContinueTimeline
+            | LocalStep::KeepPrimary
+            | LocalStep::Promote
+            | LocalStep::StopNow(_)
+            | LocalStep::Release(_)
+            | LocalStep::HandOver(_)
+    )
+}
+
 /// Decides the next step.
 #[must_use]
 pub fn decide_local(input: &LocalInput<'_>) -> LocalStep {

@@ -103,7 +103,7 @@ mod tests {
             let decide = |postgres| decide(Some(StandbyOrder::Follow), register, data, postgres);
             assert!(matches!(decide(&PostgresView::Primary), LocalStep::StopNow(_)), "{data:?} {register:?}");
             for step in [&PostgresView::Stopped, &PostgresView::Died, &standing_by].map(decide) {
-                assert!(!crate::process::control_loop::is_for_primaries(&step), "{step:?} for {data:?} {register:?}");
+                assert!(!crate::decide::is_for_primaries(&step), "{step:?} for {data:?} {register:?}");
             }
         }
     }

@@ -14,9 +14,10 @@ use pgherd_core::{
         register::{LeaseView, Position, PrimaryStall, Register, Term},
     },
 };
+use pgherd_protocol::lease::RegisterError;
 use tokio::sync::watch;
 
-use super::store::{RegisterError, RegisterStore};
+use super::store::RegisterStore;
 use crate::{
     base::{clock::Boottime, identity::Identity},
     lease::{

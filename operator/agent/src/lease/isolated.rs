@@ -10,13 +10,11 @@ use pgherd_core::{
     cluster::register::{LeaseView, Position, Register},
     postgres::lsn::Lsn,
 };
+use pgherd_protocol::lease::RegisterError;
 use tokio::runtime::{Handle, Runtime};
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{
-    kubernetes::KubernetesRegister,
-    store::{RegisterError, RegisterStore},
-};
+use super::{kubernetes::KubernetesRegister, store::RegisterStore};
 use crate::base::clock::Boottime;
 
 /// The runtime, with one thread.

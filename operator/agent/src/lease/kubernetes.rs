@@ -1,10 +1,7 @@
-//! The register in its Lease: how it is read and written, for agents and for the operator. It is in this crate because the
-//! Lease is all that an agent knows of Kubernetes, and the operator depends on the agent. What the operator alone does with
-//! a Lease is in its `kubernetes/register.rs`.
+//! How an agent reads and writes the register in its Lease.
 //!
 //! Reads are quorum reads (a GET without resourceVersion). Writes are a PUT of the whole Lease with the resourceVersion that
-//! was read, so that of two writers one gets [`RegisterError::Conflict`]. A register that is damaged in any part is an error
-//! for everybody, and is never overwritten: the operator decides nothing on it, and the primary can't renew and stops.
+//! was read, so that of two writers one gets [`RegisterError::Conflict`].
 
 use std::{
     sync::{Mutex, MutexGuard, PoisonError},
@@ -18,79 +15,21 @@ use kube::{Api, Client, api::PostParams};
 use pgherd_core::{
     cluster::{
         mark::MARK_ANNOTATION,
-        register::{
-            LSN_ANNOTATION, LSN_LIMIT_ANNOTATION, LeaseView, Position, REGISTER_ANNOTATION, Register, holder_identity,
-        },
+        register::{LSN_ANNOTATION, LSN_LIMIT_ANNOTATION, LeaseView, Position, Register, holder_identity},
     },
-    postgres::lsn::{Lsn, ParseLsnError},
+    postgres::lsn::Lsn,
 };
+use pgherd_protocol::lease::{RegisterError, StoredRegister, insert_register, parse_lease};
 use tokio::time::timeout;
 
 use crate::{
     base::clock::Boottime,
-    lease::{
-        store::{RegisterError, RegisterStore},
-        watch::LeaseWatch,
-    },
+    lease::{store::RegisterStore, watch::LeaseWatch},
 };
 
 /// One request must not take longer: a renewal that hangs is a renewal that failed, and two that come late still fit into
 /// the fencing time (8 s, counted from before each was sent).
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(3_500);
-
-/// A register as it was read, with the Lease around it that a write has to replace.
-#[derive(Clone, Debug)]
-pub struct StoredRegister {
-    /// The register, the Lease's version and the primary's last LSN.
-    pub view: LeaseView,
-    /// When the Lease was made, on the API server's clock.
-    pub created_at: Option<Timestamp>,
-    /// The Lease itself.
-    pub lease: Lease,
-}
-
-impl StoredRegister {
-    /// When the holder last renewed the Lease, on the holder's clock.
-    #[must_use]
-    pub fn renewed_at(&self) -> Option<Timestamp> {
-        self.lease.spec.as_ref()?.renew_time.as_ref().map(|time| time.0)
-    }
-}
-
-/// Reads the register out of a Lease.
-///
-/// # Errors
-/// [`RegisterError::Malformed`] says what is missing or wrong.
-pub fn parse_lease(lease: Lease) -> Result<StoredRegister, RegisterError> {
-    let malformed =
-        |detail: String| RegisterError::Malformed { lease: lease.metadata.name.clone().unwrap_or_default(), detail };
-    let annotation = |key: &str| lease.metadata.annotations.as_ref().and_then(|map| map.get(key));
-    let text = annotation(REGISTER_ANNOTATION)
-        .ok_or_else(|| malformed(format!("it has no annotation {REGISTER_ANNOTATION}")))?;
-    let register: Register = serde_json::from_str(text).map_err(|error| malformed(error.to_string()))?;
-    if register.seal_term < register.term {
-        return Err(malformed(format!("sealTerm {} is below term {}", register.seal_term, register.term)));
-    }
-    let lsn = |key: &str| {
-        let parsed = annotation(key).map_or(Ok(Lsn::ZERO), |text| text.parse());
-        parsed.map_err(|error: ParseLsnError| malformed(format!("{key}: {error}")))
-    };
-    let flushed = lsn(LSN_ANNOTATION)?;
-    let mark = annotation(MARK_ANNOTATION).map(|text| serde_json::from_str(text)).transpose();
-    let mark = mark.map_err(|error| malformed(format!("{MARK_ANNOTATION}: {error}")))?;
-    let position = Position { flushed, limit: lsn(LSN_LIMIT_ANNOTATION)?.max(flushed), mark };
-    let version = lease.metadata.resource_version.clone().filter(|version| !version.is_empty());
-    let version = version.ok_or_else(|| malformed("it has no resourceVersion".to_owned()))?;
-    let created_at = lease.metadata.creation_timestamp.as_ref().map(|time| time.0);
-    Ok(StoredRegister { view: LeaseView { register, version, position }, created_at, lease })
-}
-
-/// Puts the register into the Lease's annotation; nothing else changes.
-pub fn insert_register(lease: &mut Lease, register: &Register) -> Result<(), RegisterError> {
-    let text = serde_json::to_string(register).map_err(RegisterError::Serialize)?;
-    lease.metadata.annotations.get_or_insert_default().insert(REGISTER_ANNOTATION.to_owned(), text);
-    Ok(())
-}
 
 /// The Lease of one cluster, as its agents use it.
 pub struct KubernetesRegister {
@@ -201,7 +140,7 @@ mod tests {
     use axum::{BoxError, body::to_bytes};
     use http::{Request, Response};
     use kube::client::Body;
-    use pgherd_core::cluster::register::Term;
+    use pgherd_core::cluster::register::{REGISTER_ANNOTATION, Term};
     use serde_json::{Value, json};
 
     use super::*;

@@ -14,14 +14,12 @@ use pgherd_core::{
     agent_api::{AgentError, PromiseRequest},
     cluster::failsafe::PeerPromise,
 };
+use pgherd_protocol::client::{Connection, read_answer};
 use tokio::{net::lookup_host, time::timeout};
 
 use crate::{
     base::{causes::describe_chain, layout::Layout},
-    network::{
-        client::{Connection, read_answer},
-        tls::{TlsError, build_client_config},
-    },
+    network::tls::{TlsError, build_client_config},
 };
 
 /// No answer is longer.

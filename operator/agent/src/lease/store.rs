@@ -2,7 +2,6 @@
 //! tests. The one in a Lease is in [`crate::lease::kubernetes`]. Decides nothing.
 
 use std::{
-    error::Error,
     sync::{
         Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, Ordering},
@@ -15,6 +14,7 @@ use pgherd_core::{
     cluster::register::{LeaseView, Position, Register},
     postgres::lsn::Lsn,
 };
+use pgherd_protocol::lease::RegisterError;
 use tokio::{
     sync::{Notify, watch},
     time::timeout,
@@ -24,58 +24,6 @@ use crate::base::clock::Boottime;
 
 /// The register is read this often while no watch shows renewals.
 pub const POLL_EVERY: Duration = Duration::from_secs(2);
-
-/// Why the register could not be read or written.
-#[derive(Debug, thiserror::Error)]
-pub enum RegisterError {
-    /// Somebody else wrote first: read again.
-    #[error("the register was changed by somebody else")]
-    Conflict,
-    /// There is no Lease.
-    #[error("the Lease does not exist")]
-    NotFound,
-    /// The API server answered and refused; not an outage.
-    #[error("the API server refused: {0}")]
-    Refused(String),
-    /// The pod's token is not valid.
-    #[error("the API server does not accept this pod's token; its ServiceAccount may have been deleted")]
-    Unauthorized,
-    /// No answer in time, or none that means anything; whether a write took effect is unknown.
-    #[error("the API server can't be reached: {0}")]
-    Unreachable(#[source] Box<dyn Error + Send + Sync>),
-    /// A Lease of this name exists, but it holds no register that can be understood. Somebody has to look at it.
-    #[error(
-        "the register in the Lease {lease} can't be read ({detail}): repair its annotation, or delete the Lease so that the register \
-         is rebuilt from the instances"
-    )]
-    Malformed {
-        /// Its name.
-        lease: String,
-        detail: String,
-    },
-    /// A register cannot be written as JSON.
-    #[error("the register cannot be written as JSON")]
-    Serialize(#[source] serde_json::Error),
-}
-
-impl From<kube::Error> for RegisterError {
-    fn from(error: kube::Error) -> Self {
-        match error {
-            kube::Error::Api(status) => match status.code {
-                // A webhook chooses its own code, which says nothing about the Lease or the pod's token.
-                401 | 404 | 409 if status.message.contains("admission webhook ") => {
-                    Self::Refused(status.message.clone())
-                }
-                409 => Self::Conflict,
-                404 => Self::NotFound,
-                401 => Self::Unauthorized,
-                400..500 if status.code != 429 => Self::Refused(status.message.clone()),
-                _ => Self::Unreachable(status.message.clone().into()),
-            },
-            other => Self::Unreachable(other.into()),
-        }
-    }
-}
 
 /// The register, changed by compare-and-swap.
 pub trait RegisterStore: Send + Sync + 'static {

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     base::{causes::describe_chain, clock::wall_time},
-    decide::{DataView, LocalInput, LocalStep, PostgresView, decide_local, retries::Retries},
+    decide::{DataView, LocalInput, LocalStep, PostgresView, decide_local, is_for_primaries, retries::Retries},
     lease::holding::LeaseError,
     postgres::{config::Role, process::ProcessState},
     state::{agent::Agent, error::StepError},
@@ -183,25 +183,6 @@ pub fn needs_fresh_register(next: &LocalStep) -> bool {
             | LocalStep::StopNow(_)
             | LocalStep::Seal
             | LocalStep::SetUpstream { upstream: None }
-    )
-}
-
-/// Steps during which this agent may lead its term.
-#[must_use]
-pub fn is_for_primaries(next: &LocalStep) -> bool {
-    matches!(
-        next,
-        LocalStep::Bootstrap
-            | LocalStep::TakeOver
-            | LocalStep::Restore(_)
-            | LocalStep::Upgrade(_)
-            | LocalStep::StartPrimary
-            | LocalStep::ContinueTimeline
-            | LocalStep::KeepPrimary
-            | LocalStep::Promote
-            | LocalStep::StopNow(_)
-            | LocalStep::Release(_)
-            | LocalStep::HandOver(_)
     )
 }
 

@@ -10,15 +10,13 @@ use pgherd_core::{
         rollback::{Milestone, Setbacks, register_committed, register_set_back},
     },
 };
+use pgherd_protocol::lease::RegisterError;
 use tokio::time::sleep;
 
 use super::{bootstrap, stop::stop_within};
 use crate::{
     base::{causes::describe_chain, clock::Boottime},
-    lease::{
-        holding::LeaseError,
-        store::{RegisterError, RegisterStore},
-    },
+    lease::{holding::LeaseError, store::RegisterStore},
     state::{agent::Agent, error::StepError},
     steps::used_restores,
     tenure::keep::renew,

@@ -6,6 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use pgherd_core::cluster::{register::Term, slowness::LASTING_MS};
+use pgherd_protocol::lease::RegisterError;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -13,7 +14,7 @@ use crate::{
     base::clock::Boottime,
     lease::{
         holding::{Duty, LeaseError, Tenure},
-        store::{POLL_EVERY, RegisterError},
+        store::POLL_EVERY,
     },
     observe::slowness::observe_stall,
     state::agent::Agent,

@@ -3,14 +3,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use pgherd_agent::{
-    lease::store::MemoryRegister,
-    observe::metrics::{
-        self,
-        queries::{Entry, QuerySet, UserQuery},
-    },
-};
+use pgherd_agent::{lease::store::MemoryRegister, observe::metrics};
 use pgherd_core::agent_api::{InstanceConfig, MonitoringConfig, QueriesText};
+use pgherd_protocol::queries::{Entry, QuerySet, UserQuery};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,

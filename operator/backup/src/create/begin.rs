@@ -9,6 +9,7 @@ use pgherd_core::{
     },
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
+use pgherd_encryption::keys::Keys;
 use tokio::sync::watch;
 
 use super::{
@@ -17,7 +18,7 @@ use super::{
     source::{Source, Started},
 };
 use crate::{
-    format::{encryption::Keys, frames::FramePool},
+    format::frames::FramePool,
     local,
     replication::{
         ReplicationClient, ReplicationError,

@@ -1,12 +1,10 @@
 //! Errors of a backup.
 
 use pgherd_core::postgres::timeline::TimelineId;
+use pgherd_encryption::{age::AgeError, keys::KeyError};
 
 use crate::{
-    format::{
-        age::AgeError, encryption::KeyError, frames::FrameError, index::IndexError, manifest::ManifestError,
-        tar::TarError,
-    },
+    format::{frames::FrameError, index::IndexError, manifest::ManifestError, tar::TarError},
     local::LocalError,
     replication::{ReplicationError, base_backup::BaseBackupError, wal_stream::WalStreamError},
     store::StoreError,

@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
+use pgherd_encryption::age::{MAX_HEADER_BYTES, Recipient, Sealer, sealed_bytes};
 use tokio::sync::watch;
 
 use super::{BackupError, BackupProgress};
 use crate::{
-    format::age::{MAX_HEADER_BYTES, Recipient, Sealer, sealed_bytes},
     layout::ObjectKind,
     store::{MultipartUpload, ObjectStore, PartBuffer, PartBuffers},
 };

@@ -8,11 +8,11 @@ use pgherd_core::backup::{
     chain::{KindDecision, KindQuestion, ParentChoice, decide_backup_kind},
     record::{BackupLocation, BackupRecord, ClusterLocation, ParentRecord},
 };
+use pgherd_encryption::keys::Keys;
 
 use super::{BackupError, begin::BackupIdentity};
 use crate::{
     catalog::{CatalogError, read_record},
-    format::encryption::Keys,
     recovery_plan::Inventory,
     restore::{RestoreError, RestoreLock, read_manifest},
     store::ObjectStore,

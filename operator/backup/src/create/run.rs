@@ -7,6 +7,7 @@ use std::{
 
 use jiff::Timestamp;
 use pgherd_core::backup::record::{BackupLocation, BackupRecord, ClusterLocation};
+use pgherd_encryption::keys::Keys;
 use tokio::sync::watch;
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 use uuid::Uuid;
@@ -31,7 +32,6 @@ use super::{
 use crate::{
     catalog::render_checksum,
     format::{
-        encryption::Keys,
         frames::{FramePool, pipeline},
         names::MARKER_NAME,
     },

@@ -9,10 +9,11 @@ use pgherd_core::backup::record::{ClusterLocation, EncryptionRecord};
 use serde::{Deserialize, Serialize};
 
 pub use self::{prune::prune_dumps, read::read_file, write::DumpWriter};
+use pgherd_encryption::keys::KeyError;
+
 use crate::{
     catalog::list_systems,
     create::BackupError,
-    format::encryption::KeyError,
     layout::ObjectKind,
     store::{ObjectStore, StoreError},
 };

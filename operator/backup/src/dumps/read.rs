@@ -1,16 +1,16 @@
 //! Streams one file of a dump out of the store, decrypts it, and checks it against the record.
 
 use pgherd_core::backup::record::ClusterLocation;
+use pgherd_encryption::{
+    age::{MAX_HEADER_BYTES, Opener, SEALED_CHUNK_BYTES, sealed_bytes},
+    keys::{Identities, Keys},
+};
 use sha2::{Digest, Sha256};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 use super::{DumpError, DumpFile, DumpObject, DumpRecord, render_key};
 use crate::{
-    format::{
-        age::{MAX_HEADER_BYTES, Opener, SEALED_CHUNK_BYTES, sealed_bytes},
-        encryption::{Identities, Keys},
-        manifest::render_hex,
-    },
+    format::manifest::render_hex,
     store::{ObjectStore, RangeReader},
 };
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use jiff::Timestamp;
 use pgherd_core::backup::record::{AGE_SUFFIX, BackupRecord, ClusterLocation};
+use pgherd_encryption::keys::Keys;
 use sha2::{Digest, Sha256};
 use tokio::{
     io::{AsyncRead, AsyncReadExt},
@@ -14,7 +15,7 @@ use tokio::{
 use super::{DumpError, DumpFile, DumpObject, DumpRecord, FORMAT, render_key};
 use crate::{
     create::object::ObjectWriter,
-    format::{encryption::Keys, manifest::render_hex},
+    format::manifest::render_hex,
     layout::{Deleter, ObjectKind},
     store::{ObjectStore, PartBuffers},
 };

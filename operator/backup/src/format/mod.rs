@@ -1,8 +1,6 @@
-//! What lies in a bucket: tar archives in zstd frames, encrypted with age, with an index and a manifest.
+//! What lies in a bucket: tar archives in zstd frames, with an index and a manifest.
 
-pub mod age;
 pub(crate) mod crc;
-pub mod encryption;
 pub mod frames;
 pub mod index;
 pub(crate) mod linked;

@@ -15,7 +15,7 @@ use std::{collections::BTreeSet, convert::Infallible, time::Duration};
 
 use jiff::Timestamp;
 use pgherd_core::{
-    backup::{maker::Makers, record::ClusterLocation, retention::RetentionPolicy},
+    backup::{maker::Makers, mirror::KnownTime, record::ClusterLocation, retention::RetentionPolicy},
     postgres::timeline::{TimelineHistory, TimelineId},
 };
 
@@ -30,7 +30,7 @@ use self::{
 };
 pub use self::{
     error::{MirrorError, StepError},
-    window::{KnownTime, MirrorWindow},
+    window::MirrorWindow,
 };
 use crate::{
     layout::ObjectKind,

@@ -3,13 +3,12 @@
 use jiff::Timestamp;
 use pgherd_core::{
     agent_api::BackupVerdict,
-    backup::record::BackupRecord,
+    backup::{mirror::KnownTime, record::BackupRecord},
     postgres::{
         lsn::Lsn,
         timeline::{TimelineHistory, TimelineId},
     },
 };
-use serde::{Deserialize, Serialize};
 
 use super::{MirrorOptions, Side};
 use crate::{
@@ -17,14 +16,6 @@ use crate::{
     survey::{Archiver, Survey},
     wal::WalError,
 };
-
-/// A time that the primary has read in its archived WAL, with the position of the last record there.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KnownTime {
-    pub time: Timestamp,
-    pub timeline: TimelineId,
-    pub lsn: Lsn,
-}
 
 /// Every time from `earliest` to `latest` can be restored.
 #[derive(Clone, Debug, PartialEq, Eq)]

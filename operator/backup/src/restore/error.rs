@@ -3,10 +3,11 @@
 use std::{io, path::PathBuf};
 
 use pgherd_core::backup::chain::ChainError;
+use pgherd_encryption::keys::KeyError;
 
 use crate::{
     catalog::CatalogError,
-    format::{encryption::KeyError, frames::FrameError, index::IndexError, manifest::ManifestError, tar::TarError},
+    format::{frames::FrameError, index::IndexError, manifest::ManifestError, tar::TarError},
     store::StoreError,
 };
 

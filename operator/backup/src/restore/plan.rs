@@ -3,10 +3,10 @@
 use std::collections::{HashMap, HashSet};
 
 use pgherd_core::backup::record::{ArchiveRecord, BackupRecord};
+use pgherd_encryption::age::{MAX_HEADER_BYTES, sealed_bytes};
 
 use super::{RestoreError, pieces::Written};
 use crate::format::{
-    age::{MAX_HEADER_BYTES, sealed_bytes},
     frames::MAX_FRAME_BYTES,
     index::{ArchiveIndex, BackupIndex, IndexEntry},
     manifest::{Manifest, SeenFile},

@@ -5,17 +5,17 @@ use std::{ops::Range, sync::Arc};
 
 use futures::{StreamExt, TryStreamExt, stream};
 use pgherd_core::backup::record::{BackupRecord, StoreConfig};
+use pgherd_encryption::{
+    age::{self, AgeError, CHUNK_BYTES, Opener, SEALED_CHUNK_BYTES, sealed_bytes},
+    keys::{Identities, KeyError, Keys},
+};
 
 use super::{
     RestoreError,
     plan::{Frame, ObjectPlan},
 };
 use crate::{
-    format::{
-        age::{self, AgeError, CHUNK_BYTES, Opener, SEALED_CHUNK_BYTES, sealed_bytes},
-        encryption::{Identities, KeyError, Keys},
-        names::render_object_name,
-    },
+    format::names::render_object_name,
     store::{ObjectStore, RangeReader, StoreError},
 };
 

@@ -1,9 +1,10 @@
 //! Tries on a store what pgherd asks of one, in a folder of its own, and removes what it wrote.
 
 use bytes::Bytes;
+use pgherd_core::backup::fault::OLD_VERSIONS;
 use uuid::Uuid;
 
-use super::{MultipartUpload, OLD_VERSIONS, ObjectStore, PutOutcome, StoreError};
+use super::{MultipartUpload, ObjectStore, PutOutcome, StoreError};
 
 /// The smallest part that S3 takes, but for the last one.
 const PART_BYTES: usize = 5 << 20;

@@ -20,9 +20,6 @@ static KNOWN: LazyLock<Mutex<Known>> = LazyLock::new(Mutex::default);
 /// A bucket can stop enforcing create-only writes, as Ceph's do once they keep versions. So a passed trial is trusted only for this time.
 pub(super) const TRIAL_LIFETIME: Duration = Duration::from_secs(3_600);
 
-/// What a user is told of [`ObjectStore::keeps_versions`].
-pub const OLD_VERSIONS: &str = "the bucket keeps deleted objects as old versions: no space is freed until a lifecycle rule for noncurrent versions removes them";
-
 /// What a store makes of a write with `If-None-Match: *` where there is an object of the name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CreateOnly {

@@ -36,7 +36,7 @@ use tokio_util::sync::CancellationToken;
 use backend::{Backend, Bucket};
 pub use check::{Finding, Tried, check_store};
 pub use error::{StoreError, StoreSource};
-pub use habits::{CreateOnly, OLD_VERSIONS};
+pub use habits::CreateOnly;
 pub use list::Listing;
 pub use multipart::MultipartUpload;
 pub use part_buffers::{PartBuffer, PartBuffers};

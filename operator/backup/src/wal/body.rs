@@ -4,17 +4,17 @@
 use std::io;
 
 use bytes::Bytes;
+use pgherd_encryption::{
+    age::{self, Recipient},
+    keys::KeyError,
+};
 use ring::{
     hmac,
     rand::{SecureRandom, SystemRandom},
 };
 
 use super::WalError;
-use crate::format::{
-    age::{self, Recipient},
-    encryption::KeyError,
-    manifest::render_hex,
-};
+use crate::format::manifest::{parse_hex, render_hex};
 
 /// No WAL file is larger when decoded: the largest segment.
 const MAX_FILE_BYTES: usize = 1 << 30;
@@ -82,13 +82,6 @@ pub(super) fn fits_digest(digest: &str, content: &[u8]) -> Option<bool> {
     let (salt, hex) = digest.split_once(':')?;
     let salt = parse_hex(salt).filter(|salt| salt.len() == SALT_BYTES)?;
     (hex.len() == 64).then(|| render_salted(&salt, content) == digest)
-}
-
-fn parse_hex(text: &str) -> Option<Vec<u8>> {
-    if !text.is_ascii() || !text.len().is_multiple_of(2) {
-        return None;
-    }
-    (0..text.len()).step_by(2).map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok()).collect()
 }
 
 #[cfg(test)]

@@ -3,8 +3,9 @@
 use std::{io, path::PathBuf};
 
 use pgherd_core::postgres::lsn::Lsn;
+use pgherd_encryption::keys::KeyError;
 
-use crate::{format::encryption::KeyError, store::StoreError};
+use crate::store::StoreError;
 
 /// Why the archive failed.
 #[derive(Debug, thiserror::Error)]

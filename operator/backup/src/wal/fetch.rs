@@ -8,6 +8,7 @@ use std::{
 
 use bytes::Bytes;
 use pgherd_core::{backup::record::ClusterLocation, postgres::timeline::TimelineHistory};
+use pgherd_encryption::keys::Keys;
 use tempfile::NamedTempFile;
 
 use super::{
@@ -16,7 +17,7 @@ use super::{
     object::{Names, open_object},
     segment,
 };
-use crate::{format::encryption::Keys, store::ObjectStore};
+use crate::store::ObjectStore;
 
 /// Begins the name of a file that is being fetched. One that is there at a start is from a fetch that was cut off.
 pub const PARTIAL_PREFIX: &str = ".pgherd-fetch-";

@@ -2,12 +2,10 @@
 
 use bytes::Bytes;
 use pgherd_core::backup::record::ClusterLocation;
+use pgherd_encryption::{age, keys::Keys};
 
 use super::{WalError, WalName, body::decode};
-use crate::{
-    format::{age, encryption::Keys},
-    store::{ObjectStore, StoreError},
-};
+use crate::store::{ObjectStore, StoreError};
 
 /// The two names that one file can have in the archive.
 pub(super) struct Names {

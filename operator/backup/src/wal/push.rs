@@ -15,6 +15,7 @@ use pgherd_core::{
     },
     postgres::lsn::Lsn,
 };
+use pgherd_encryption::keys::Keys;
 use tokio::task::spawn_blocking;
 
 use super::{
@@ -25,10 +26,7 @@ use super::{
     room::{Taken, UploadRoom},
     segment,
 };
-use crate::{
-    format::encryption::Keys,
-    store::{ObjectStore, PutOutcome},
-};
+use crate::store::{ObjectStore, PutOutcome};
 
 /// The beginning of a segment up to and with its position.
 const HEAD_BYTES: usize = 16;

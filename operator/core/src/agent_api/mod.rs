@@ -34,7 +34,7 @@ pub use health::{Health, Incident, Lockout, NOTICEABLE_LAG_MS, ReplayObstacle, R
 pub use initdb::InitdbOptions;
 pub use migration::{MigrationGoal, MigrationPhase, MigrationReport, MigrationRequest, ServerAccess};
 pub use monitoring::{METRICS_ROLE, MonitoringConfig, QueriesText};
-pub use pooler::{POOLER_ROLE, PoolerConfig, PoolerPeers, PoolerTarget, lets_clients_change_roles};
+pub use pooler::{POOLER_ROLE, PoolerConfig, PoolerPeers, PoolerTarget, RESET_ALWAYS, lets_clients_change_roles};
 pub use promise::{Promise, PromiseRequest, SealReport, SealRequest};
 pub use restore::{RestoreAnswer, RestoreQuestion};
 pub use resume::{KNOCK_INTERVAL_MS, Presence, ResumeConfig, ResumeStatus, Standing};

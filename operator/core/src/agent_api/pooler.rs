@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 
 /// Role and certificate common name by which a pooler looks up what clients' passwords are checked against.
 pub const POOLER_ROLE: &str = "pgherd_pooler";
+/// PgBouncer's setting that resets a session after each transaction.
+pub const RESET_ALWAYS: &str = "server_reset_query_always";
 
 /// Where a pooler leads its clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -2,6 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// What a user is told about a bucket with versioning.
+pub const OLD_VERSIONS: &str = "the bucket keeps deleted objects as old versions: no space is freed until a lifecycle rule for noncurrent versions removes them";
+
 /// Why a request to an object store failed. Each cause has another cure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

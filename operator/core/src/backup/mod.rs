@@ -8,6 +8,7 @@ pub mod fault;
 pub mod local;
 pub mod lost;
 pub mod maker;
+pub mod mirror;
 pub mod record;
 pub mod replica_source;
 pub mod resume;

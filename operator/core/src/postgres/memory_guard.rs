@@ -68,7 +68,12 @@ impl Memory {
     /// Whether a session of this size could use up its allowance by a few allocations of its own size.
     #[must_use]
     pub fn is_large(self, private: u64) -> bool {
-        private >= SMALL_SESSION && private > self.free() / 4
+        private >= SMALL_SESSION && self.is_tight_for(private)
+    }
+
+    /// Whether the free memory is less than four times this size.
+    fn is_tight_for(self, private: u64) -> bool {
+        private > self.free() / 4
     }
 
     /// How many more bytes `client` may allocate: the free memory, and that of the sessions that have to give way to it.
@@ -78,7 +83,7 @@ impl Memory {
     pub fn allowance(self, client: Client, clients: &[Client]) -> u64 {
         let larger = clients.iter().filter(|other| other.private > client.private.saturating_mul(MUCH_LARGER));
         let allowance = self.free().saturating_add(larger.map(|other| other.private).sum());
-        let unused = if client.private > self.free() / 4 { 0 } else { self.free() / 2 };
+        let unused = if self.is_tight_for(client.private) { 0 } else { self.free() / 2 };
         allowance.saturating_add(unused).max(SMALL_SESSION.saturating_sub(client.private))
     }
 

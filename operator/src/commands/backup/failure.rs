@@ -7,10 +7,8 @@ use pgherd_backup::{
     store::StoreError,
     wal::OwnerError,
 };
+use pgherd_controllers::{job_api::backup::outcome::BackupFailure, telemetry::error_chain};
 use pgherd_crds::Reason;
-
-use super::outcome::BackupFailure;
-use crate::telemetry::error_chain;
 
 /// What the controller is told. What only the user can change is not tried again.
 #[must_use]

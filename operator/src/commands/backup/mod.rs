@@ -4,11 +4,8 @@
 //! It repeats its first connections, but never the backup: the source may be gone, and only the controller knows another one.
 
 pub mod catch_up;
-pub mod config;
 pub mod failure;
 pub mod local;
-pub mod outcome;
-pub mod progress;
 pub mod report;
 
 use std::{
@@ -27,29 +24,33 @@ use pgherd_backup::{
     restore::{list_tablespaces, render_tablespace},
     store::ObjectStore,
 };
-use pgherd_core::agent_api::paths::SERVER_CA;
-use pgherd_core::backup::{
-    chain::ParentChoice,
-    record::{BackupRecord, LOCAL_METHOD},
-    windows::Beside,
+use pgherd_controllers::{
+    job_api::{
+        backup::{
+            config::{BackupJobConfig, SourceConfig, read_config},
+            outcome::{BackupFailure, BackupOutcome, BackupSummary, render_outcome},
+        },
+        termination::write_message,
+    },
+    telemetry::{error_chain, logs},
+};
+use pgherd_core::{
+    agent_api::paths::SERVER_CA,
+    backup::{
+        chain::ParentChoice,
+        record::{BackupRecord, LOCAL_METHOD},
+        windows::Beside,
+    },
 };
 use pgherd_crds::Reason;
 use tokio::{sync::watch, time::timeout};
 use tokio_util::sync::CancellationToken;
 
-use self::{
-    catch_up::await_replay,
-    config::{BackupJobConfig, SourceConfig, read_config},
-    failure::describe_failure,
-    outcome::{BackupFailure, BackupOutcome, BackupSummary, render_outcome},
-    report::Reporter,
-};
+use self::{catch_up::await_replay, failure::describe_failure, report::Reporter};
 use super::{
     first_connection::{await_postgres, await_store},
     process::{build_runtime, cancel_on_signal},
-    termination::write_message,
 };
-use crate::telemetry::{error_chain, logs};
 
 /// Bound of the connection to the instance.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);

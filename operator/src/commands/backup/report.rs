@@ -8,6 +8,14 @@ use kube::{
     api::{Patch, PatchParams},
 };
 use pgherd_backup::create::BackupProgress;
+use pgherd_controllers::{
+    job_api::backup::{
+        config::BackupJobConfig,
+        outcome::BackupSummary,
+        progress::{Progress, build_completed_status, build_progress_status},
+    },
+    telemetry::error_chain,
+};
 use pgherd_crds::{Backup, BackupStatus};
 use serde_json::json;
 use tokio::{
@@ -16,13 +24,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    config::BackupJobConfig,
-    outcome::BackupSummary,
-    progress::{Progress, build_completed_status, build_progress_status},
-    render_time,
-};
-use crate::telemetry::error_chain;
+use super::render_time;
 
 /// Status is patched this often at most.
 const REPORT_EVERY: Duration = Duration::from_secs(2);

@@ -5,12 +5,13 @@ use pgherd_backup::{
     prune::{PruneError, read_noted_makers, write_noted_makers},
     store::ObjectStore,
 };
+use pgherd_controllers::job_api::prune::config::ScheduleConfig;
 use pgherd_core::backup::{
     maker::{Custody, StoredBackup, decide_custody},
     record::{BackupRecord, ClusterLocation},
 };
 
-use super::{PruneJobError, config::ScheduleConfig};
+use super::PruneJobError;
 
 /// Sorts the backups, and brings the note up to date.
 pub(super) async fn settle_custody(

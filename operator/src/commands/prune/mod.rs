@@ -1,9 +1,7 @@
 //! `pgherd prune --config FILE`: deletes from a store what retention gives up, or the backups that are named, in a Job's pod.
 //! It ends with its outcome in the termination message, and talks to the store alone: it needs no right in Kubernetes.
 
-pub mod config;
 mod custody;
-pub mod outcome;
 
 use std::{collections::BTreeSet, error::Error, path::Path, process::ExitCode};
 
@@ -15,22 +13,27 @@ use pgherd_backup::{
     store::{ObjectStore, StoreError},
     wal::{Actor, OwnerError, WalError},
 };
+use pgherd_controllers::{
+    job_api::{
+        backup::config::read_config,
+        prune::{
+            config::PruneJobConfig,
+            outcome::{HeldWalSummary, PruneJobOutcome, PruneSummary, render_outcome},
+        },
+        termination::write_message,
+    },
+    telemetry::{error_chain, logs},
+};
 use pgherd_core::backup::{maker::Custody, record::ClusterLocation};
 use pgherd_crds::Reason;
 use tokio_util::sync::CancellationToken;
 
-use self::{
-    config::PruneJobConfig,
-    custody::settle_custody,
-    outcome::{HeldWalSummary, PruneJobOutcome, PruneSummary, render_outcome},
-};
+use self::custody::settle_custody;
 use super::{
-    backup::{config::read_config, failure::describe_store_failure, render_time},
+    backup::{failure::describe_store_failure, render_time},
     first_connection::await_store,
     process::{build_runtime, cancel_on_signal},
-    termination::write_message,
 };
-use crate::telemetry::{error_chain, logs};
 
 /// Why nothing more was deleted.
 #[derive(Debug, thiserror::Error)]

@@ -3,9 +3,10 @@
 use std::{os::fd::AsFd, process::ExitCode};
 
 use pgherd_backup::{dumps, store::ObjectStore};
+use pgherd_controllers::telemetry::error_chain;
 
 use super::{FetchDumpArgs, Outcome, StoreArgs, Unused, print};
-use crate::{commands::process::build_runtime, telemetry::error_chain};
+use crate::commands::process::build_runtime;
 
 /// Prints the record of each complete dump, and warns of those that can't be read.
 ///

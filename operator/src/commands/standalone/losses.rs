@@ -11,12 +11,13 @@ use pgherd_backup::{
     losses::{self, Loss, LossList, LossQuestion},
     store::ObjectStore,
 };
+use pgherd_controllers::telemetry::error_chain;
 use pgherd_core::postgres::timeline::TimelineId;
 use serde::Serialize;
 use serde_json::json;
 
 use super::{LossesArgs, Outcome, Unused};
-use crate::{commands::process::build_runtime, telemetry::error_chain};
+use crate::commands::process::build_runtime;
 
 /// The line of one loss.
 #[derive(Serialize)]

@@ -41,8 +41,9 @@ pub use list::{Listed, list, list_into};
 pub use losses::list_losses;
 pub use prune::prune;
 
+use pgherd_controllers::telemetry::error_chain;
+
 use super::process::{build_runtime, cancel_on_signal};
-use crate::telemetry::error_chain;
 
 /// What a command by hand ends with.
 type Outcome = Result<ExitCode, Box<dyn Error>>;
@@ -57,7 +58,7 @@ pub(crate) const UNKNOWN: u8 = 255;
 /// # Errors
 /// What failed, for standard error.
 pub fn backup(args: &BackupArgs) -> Outcome {
-    crate::telemetry::logs::start_on_stderr();
+    pgherd_controllers::telemetry::logs::start_on_stderr();
     args.location.warn_of("backup", &[Unused::BackupId]);
     let mut options = BackupOptions::new(args.connect_options()?, args.location.read()?.cluster);
     (options.level, options.workers) = (args.level()?, args.workers);
@@ -99,7 +100,7 @@ pub fn backup(args: &BackupArgs) -> Outcome {
 /// # Errors
 /// What failed, for standard error.
 pub fn restore(args: &RestoreArgs) -> Outcome {
-    crate::telemetry::logs::start_on_stderr();
+    pgherd_controllers::telemetry::logs::start_on_stderr();
     args.location.warn_of("restore", &[Unused::Recipients]);
     let location = args.location.read()?;
     let places = args.places()?;
@@ -153,7 +154,7 @@ pub fn restore(args: &RestoreArgs) -> Outcome {
 /// # Errors
 /// What failed, for standard error: the first object or file that is damaged or missing.
 pub fn verify(args: &VerifyArgs) -> Outcome {
-    crate::telemetry::logs::start_on_stderr();
+    pgherd_controllers::telemetry::logs::start_on_stderr();
     args.location.warn_of("verify", &[Unused::Recipients]);
     let location = args.location.read()?;
     if let Some(data) = &args.start {

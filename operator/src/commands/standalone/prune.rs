@@ -9,9 +9,10 @@ use pgherd_backup::{
     prune::{
         PruneOptions, PrunePlan, apply_prune, find_makers, measure_held_wal, measure_wal, plan_prune, read_noted_makers,
     },
-    store::{OLD_VERSIONS, ObjectStore},
+    store::ObjectStore,
 };
 use pgherd_core::backup::{
+    fault::OLD_VERSIONS,
     maker::{Maker, Makers},
     record::{BackupLocation, ClusterLocation},
     retention::RetentionPolicy,
@@ -26,7 +27,7 @@ use crate::commands::process::build_runtime;
 /// # Errors
 /// What failed, for standard error.
 pub fn prune(args: &PruneArgs) -> Outcome {
-    crate::telemetry::logs::start_on_stderr();
+    pgherd_controllers::telemetry::logs::start_on_stderr();
     let mut options = read_options(args)?;
     args.location.warn_of("prune", &[Unused::Recipients, Unused::Identity]);
     let newest = BackupLocation { backup_id: String::new(), ..args.location.read()? };

@@ -9,17 +9,20 @@ use pgherd_backup::{
     replication::settings::{render_options, settings_of_superuser},
     store::ObjectStore,
 };
+use pgherd_controllers::{
+    job_api::verification::{
+        config::DumpOrder,
+        outcome::{DumpSummary, ERROR_CHARS},
+    },
+    telemetry::error_chain,
+};
 use tokio::process::Command;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Trial, VerifyError,
-    config::DumpOrder,
-    outcome::{DumpSummary, ERROR_CHARS},
-    restore_and_start,
+    Trial, VerifyError, restore_and_start,
     server::{ScratchServer, first_words},
 };
-use crate::telemetry::error_chain;
 
 /// A connection limit of -2 marks a database whose drop was interrupted.
 const DATABASES: &str =

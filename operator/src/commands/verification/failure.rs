@@ -2,10 +2,11 @@
 
 use pgherd_agent::postgres::sql::SqlError;
 use pgherd_backup::{catalog::CatalogError, dumps::DumpError, restore::RestoreError, store::StoreError, wal::WalError};
+use pgherd_controllers::{job_api::verification::outcome::VerifyFailure, telemetry::error_chain};
 use pgherd_crds::Reason;
 
-use super::{VerifyError, outcome::VerifyFailure};
-use crate::{commands::backup::failure::describe_store_failure, telemetry::error_chain};
+use super::VerifyError;
+use crate::commands::backup::failure::describe_store_failure;
 
 enum Blame {
     /// The backup's objects: it does not come back.

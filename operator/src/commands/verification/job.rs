@@ -8,27 +8,32 @@ use pgherd_backup::{
     restore::RestoreError,
     store::{LONG_PATIENCE, ObjectStore},
 };
+use pgherd_controllers::{
+    job_api::{
+        backup::config::read_config,
+        termination::write_message,
+        verification::{
+            config::{DumpJobConfig, VerifyJobConfig},
+            outcome::{VerifyFailure, VerifyJobOutcome, VerifySummary, render_outcome},
+        },
+    },
+    telemetry::{error_chain, logs},
+};
 use pgherd_crds::Reason;
 use serde::{Serialize, de::DeserializeOwned};
 use tokio_util::sync::CancellationToken;
 
 use super::{
     Amcheck, Trial, Verified, VerifyError,
-    config::{DumpJobConfig, VerifyJobConfig},
     dump::dump_by_restore,
     failure::describe_failure,
-    outcome::{VerifyFailure, VerifyJobOutcome, VerifySummary, render_outcome},
     stall::{await_stall, observe_moved_bytes},
     verify_by_restore,
 };
-use crate::{
-    commands::{
-        backup::{config::read_config, millis},
-        first_connection::await_store,
-        process::{build_runtime, cancel_on_signal},
-        termination::write_message,
-    },
-    telemetry::{error_chain, logs},
+use crate::commands::{
+    backup::millis,
+    first_connection::await_store,
+    process::{build_runtime, cancel_on_signal},
 };
 
 /// Runs to the end; the exit code says whether the backup is good.

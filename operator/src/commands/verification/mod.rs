@@ -4,12 +4,10 @@
 //! A test restore reads the store and never writes to it but for the lock that every reader takes; the server that it starts archives
 //! nothing and listens on a unix socket alone.
 
-pub mod config;
 pub mod dump;
 pub mod failure;
 mod files;
 pub mod job;
-pub mod outcome;
 mod server;
 mod stall;
 mod statements;

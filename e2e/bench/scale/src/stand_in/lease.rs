@@ -5,14 +5,12 @@ use std::{
     time::Duration,
 };
 
-use pgherd_agent::lease::{
-    kubernetes::KubernetesRegister,
-    store::{RegisterError, RegisterStore},
-};
+use pgherd_agent::lease::{kubernetes::KubernetesRegister, store::RegisterStore};
 use pgherd_core::{
     agent_api::Timings,
     cluster::register::{LeaseView, Position},
 };
+use pgherd_protocol::lease::RegisterError;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Agent, RETRY, database::Instance};

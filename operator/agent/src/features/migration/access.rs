@@ -17,6 +17,7 @@ use pgherd_core::{
     agent_api::ServerAccess,
     postgres::{connection::escape_pgpass, quote::render_conninfo},
 };
+use pgherd_protocol::trust::trust_intermediates;
 use tokio_postgres::{
     Config, NoTls,
     config::{Host, SslMode, TargetSessionAttrs},
@@ -24,7 +25,7 @@ use tokio_postgres::{
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use crate::{
-    network::{tls::write_private, trust::trust_intermediates},
+    network::tls::write_private,
     postgres::sql::{Session, SqlError},
 };
 

@@ -5,7 +5,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use pgherd_core::agent_api::{POOLER_ROLE, POSTGRES_PORT, PoolerConfig, PoolerPeers, PoolerTarget, paths};
+use pgherd_core::agent_api::{
+    POOLER_ROLE, POSTGRES_PORT, PoolerConfig, PoolerPeers, PoolerTarget, RESET_ALWAYS, paths,
+};
 
 use super::peers::render_peers;
 use crate::{
@@ -18,8 +20,6 @@ pub const FILE: &str = "pgbouncer.ini";
 const USERS: &str = "users.txt";
 /// A user's value is ignored: it would give all pods the same ID.
 pub(super) const PEER_ID: &str = "peer_id";
-/// PgBouncer's setting that resets a session after each transaction.
-pub const RESET_ALWAYS: &str = "server_reset_query_always";
 
 /// # Errors
 /// If the file can't be read, or is no configuration.

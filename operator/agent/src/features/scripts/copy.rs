@@ -7,15 +7,11 @@ use pgherd_core::{
     agent_api::{Phase, Script, ScriptPlan},
     text_file::decode,
 };
+use pgherd_protocol::scripts::hash_text;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    attempt::Interruptions,
-    erase,
-    error::ScriptError,
-    run::{hash_text, run_script},
-};
+use super::{attempt::Interruptions, erase, error::ScriptError, run::run_script};
 use crate::{
     base::{file_work::remove_stale, layout::Layout},
     state::{agent::Agent, error::StepError},

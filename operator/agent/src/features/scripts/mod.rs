@@ -17,8 +17,8 @@ use pgherd_core::{
 use tokio::{sync::watch, time::timeout};
 use tokio_util::sync::CancellationToken;
 
+pub use self::error::ScriptError;
 use self::run::{Outcome, run_script};
-pub use self::{error::ScriptError, run::hash_text};
 use crate::{
     base::layout::Layout,
     state::{agent::Agent, script_runner::Run},

@@ -4,12 +4,11 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use pgherd_backup::format::manifest::render_hex;
 use pgherd_core::{
     agent_api::{Script, ScriptPlan, ScriptRepeat},
     postgres::statements::{Statement, split_statements},
 };
-use sha2::{Digest, Sha256};
+use pgherd_protocol::scripts::hash_text;
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -28,12 +27,6 @@ pub(super) enum Outcome {
     RanBefore,
     /// It runs only once, and its text has changed since then.
     RanWithOtherText,
-}
-
-/// The checksum by which a record knows a script's text.
-#[must_use]
-pub fn hash_text(text: &str) -> String {
-    render_hex(&Sha256::digest(text))
 }
 
 /// Runs the script if it is due. `stop` rolls it back, which does not count as one of its interruptions.

@@ -4,10 +4,10 @@
 use std::{collections::BTreeMap, fs, time::Duration};
 
 use pgherd_core::agent_api::MonitoringConfig;
+use pgherd_protocol::queries::{Entry, QuerySet, UserQuery};
 use tokio::time::{Instant, timeout};
 
 use super::{
-    queries::{Entry, QuerySet, UserQuery},
     statement::Connection,
     text::{Exposition, Figure},
 };

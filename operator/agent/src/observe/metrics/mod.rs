@@ -2,7 +2,6 @@
 //! it: it has sessions of its own, which are short, and only one scrape is under way at a time.
 
 mod custom;
-pub mod queries;
 mod questions;
 pub(crate) mod role;
 mod scrape;

@@ -5,13 +5,11 @@ use std::{collections::BTreeSet, time::Duration};
 
 use pgherd_backup::replication::settings::{EVERY_SESSION, Setting, render_options};
 use pgherd_core::agent_api::METRICS_ROLE;
+use pgherd_protocol::queries::{Usage, UserQuery, is_metric_name};
 use tokio::task::JoinHandle;
 use tokio_postgres::{Client, Column as Described, NoTls, Row, error::SqlState, types::Type};
 
-use super::{
-    queries::{Usage, UserQuery, is_metric_name},
-    text::{Exposition, Figure, Kind},
-};
+use super::text::{Exposition, Figure, Kind};
 use crate::base::layout::Layout;
 
 /// More rows are no metrics any more.

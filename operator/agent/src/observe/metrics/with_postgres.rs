@@ -10,11 +10,11 @@ use std::{
 };
 
 use pgherd_core::agent_api::{MonitoringConfig, QueriesText};
+use pgherd_protocol::queries::{Column, Entry, QuerySet, Usage, UserQuery};
 use tokio::time::Instant;
 
 use super::{
     custom::{Memory, Server, find_application_database},
-    queries::{Column, Entry, QuerySet, Usage, UserQuery},
     role::ensure_role,
     server,
     text::Exposition,

@@ -2,11 +2,12 @@
 
 use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command, sync::Arc};
 
-use pgherd_agent::network::{tls::build_client_config, trust::trust_for_clients};
+use pgherd_agent::network::tls::build_client_config;
 use pgherd_core::agent_api::{
     HbaEntry,
     paths::{CLIENT_CA, SERVER_CA},
 };
+use pgherd_protocol::trust::trust_for_clients;
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType, GeneralSubtree, IsCa, KeyPair,
     NameConstraints,

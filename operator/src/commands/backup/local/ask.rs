@@ -7,25 +7,24 @@ use bytes::{Bytes, BytesMut};
 use http::{Method, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
-use pgherd_agent::network::client::{Connection, describe_refusal, read_answer};
 use pgherd_backup::{create::BackupProgress, replication::tls::TlsError};
+use pgherd_controllers::{
+    job_api::backup::{
+        config::{BackupJobConfig, LocalConfig, SourceConfig},
+        outcome::{BackupFailure, BackupOutcome},
+    },
+    telemetry::error_chain,
+};
 use pgherd_core::backup::local::{LOCAL_BACKUP_PATH, LocalBackupRequest};
 use pgherd_crds::Reason;
+use pgherd_protocol::client::{Connection, describe_refusal, read_answer};
 use tokio::{sync::watch, time::timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::Line;
-use crate::{
-    commands::{
-        backup::{
-            CONNECT_TIMEOUT, build_tls,
-            config::{BackupJobConfig, LocalConfig, SourceConfig},
-            failure::describe_failure,
-            outcome::{BackupFailure, BackupOutcome},
-        },
-        first_connection::await_connection,
-    },
-    telemetry::error_chain,
+use crate::commands::{
+    backup::{CONNECT_TIMEOUT, build_tls, failure::describe_failure},
+    first_connection::await_connection,
 };
 
 /// The agent has only to start a process.
@@ -167,18 +166,23 @@ impl Lines {
 
 #[cfg(test)]
 mod tests {
+    use pgherd_test_stores::agent::Pki;
+    use serde_json::{from_value, json};
+
     use super::*;
     use crate::commands::backup::local::ProgressLine;
-    use crate::{
-        commands::backup::outcome::tests::summary,
-        controllers::backup::tests::location,
-        kubernetes::agent_client::{OperatorIdentity, tests::Pki},
-    };
+
+    fn complete() -> BackupOutcome {
+        let outcome = json!({"outcome": "completed", "id": "b", "destination": "s3://b/", "systemId": "7", "serverVersion": 170_006,
+            "timeline": 1, "startLsn": "0/3000060", "stopLsn": "0/3000120", "startedAt": "", "completedAt": "", "bytes": 9,
+            "storedBytes": 3, "tookMs": 2, "streamMs": 1});
+        from_value(outcome).unwrap()
+    }
 
     #[test]
     fn lines_come_in_pieces_and_what_never_ends_is_refused() {
         let progress = Line::Progress(ProgressLine { bytes_done: 7, ..ProgressLine::default() });
-        let outcome = Line::Outcome(BackupOutcome::Completed(Box::new(summary())));
+        let outcome = Line::Outcome(complete());
         let said: Vec<u8> = [&progress, &outcome]
             .iter()
             .flat_map(|line| [serde_json::to_vec(line).unwrap(), vec![b'\n']].concat())
@@ -195,10 +199,10 @@ mod tests {
 
     /// What a Job makes of an agent that answers so; and the bytes of the last progress.
     async fn ask_one_that_answers(status: u16, answer: Vec<&Line>, more: &str) -> (BackupOutcome, u64) {
-        let (pki, dir) = (Pki::new(), tempfile::tempdir().unwrap());
-        let OperatorIdentity { ca_pem, certificate_pem, key_pem } = pki.identity();
+        let (pki, dir) = (Pki::default(), tempfile::tempdir().unwrap());
+        let (certificate_pem, key_pem) = pki.issue("pgherd");
         for (name, pem) in
-            [("server-ca.crt", ca_pem), ("replication.crt", certificate_pem), ("replication.key", key_pem)]
+            [("server-ca.crt", pki.ca.clone()), ("replication.crt", certificate_pem), ("replication.key", key_pem)]
         {
             std::fs::write(dir.path().join(name), pem).unwrap();
         }
@@ -210,6 +214,7 @@ mod tests {
                 (status, answer.clone())
             })
             .await;
+        let store = json!({"endpoint": "https://minio", "bucket": "b", "pathStyle": true, "credentialsDir": "/c"});
         let config = BackupJobConfig {
             namespace: "prod".into(),
             backup: "b".into(),
@@ -223,7 +228,7 @@ mod tests {
                 tls_dir: dir.path().display().to_string(),
             },
             primary_host: None,
-            location: location(),
+            location: from_value(json!({"store": store, "cluster": "shop", "systemId": "7"})).unwrap(),
             compression: None,
             max_rate: None,
             parallelism: None,
@@ -242,7 +247,7 @@ mod tests {
     #[tokio::test]
     async fn an_outcome_comes_from_the_agent_and_all_else_is_a_failure_that_says_why() {
         let progress = Line::Progress(ProgressLine { bytes_done: 7, ..ProgressLine::default() });
-        let completed = BackupOutcome::Completed(Box::new(summary()));
+        let completed = complete();
         let outcome = Line::Outcome(completed.clone());
         assert_eq!(ask_one_that_answers(200, vec![&progress, &outcome], "").await, (completed, 7));
         for (status, more, reason, said) in [

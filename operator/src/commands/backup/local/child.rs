@@ -14,6 +14,7 @@ use pgherd_backup::{
     local::{DEFAULT_READERS, LocalOptions},
     replication::ConnectOptions,
 };
+use pgherd_controllers::{job_api::backup::outcome::BackupOutcome, telemetry::logs};
 use pgherd_core::backup::{compression::choose_level, local::LocalBackupOrder, windows::Beside};
 use tokio::{
     sync::watch,
@@ -22,12 +23,9 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use super::{Line, ProgressLine};
-use crate::{
-    commands::{
-        backup::{CONNECT_TIMEOUT, bad_config, conclude, outcome::BackupOutcome, render_time},
-        process::{build_runtime, cancel_on_signal},
-    },
-    telemetry::logs,
+use crate::commands::{
+    backup::{CONNECT_TIMEOUT, bad_config, conclude, render_time},
+    process::{build_runtime, cancel_on_signal},
 };
 
 /// An order is one short JSON text.

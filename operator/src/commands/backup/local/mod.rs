@@ -10,10 +10,9 @@ pub mod child;
 pub(super) use ask::back_up_by_agent;
 
 use pgherd_backup::create::BackupProgress;
+use pgherd_controllers::job_api::backup::outcome::BackupOutcome;
 use pgherd_core::postgres::lsn::Lsn;
 use serde::{Deserialize, Serialize};
-
-use super::outcome::BackupOutcome;
 
 /// What the process says.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

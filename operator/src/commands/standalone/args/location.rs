@@ -6,11 +6,11 @@ use std::{
 };
 
 use clap::Args;
-use pgherd_backup::format::encryption::parse_recipient;
 use pgherd_core::{
     backup::record::{BackupLocation, ClusterLocation, EncryptionConfig, StoreConfig},
     text_file,
 };
+use pgherd_encryption::keys::parse_recipient;
 use serde_json::Value;
 
 use super::cloud::CloudArgs;

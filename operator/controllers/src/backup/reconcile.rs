@@ -1,0 +1,102 @@
+//! One round of a Backup: observe -> decide -> build -> apply -> status.
+
+use std::sync::Arc;
+
+use kube::{
+    Api, ResourceExt,
+    runtime::{controller::Action, events::EventType},
+};
+use pgherd_core::quantity::render_bytes;
+use pgherd_crds::{Backup, BackupStatus, Reason, v1alpha1::backup::BackupPhase};
+
+use super::{
+    archive::is_announced,
+    decide::{Decision, decide},
+    deletion::FINALIZER,
+    error::BackupError,
+    finalize::wants_deletion,
+    observe::{is_unfinished, observe},
+    round::{Round, WATCH_JOB, WATCH_START},
+    status::{ASKING, Report, apply_status},
+};
+use crate::{
+    context::Context, finalizer::has_finalizer, job::outdated::delete_outdated_jobs, kubernetes::watched::Watched,
+};
+
+pub async fn reconcile(backup: Arc<Watched<Backup>>, context: Arc<Context>) -> Result<Action, BackupError> {
+    let Some(backup) = backup.or_report(&context.recorder).await else { return Ok(Action::await_change()) };
+    let deleting = backup.metadata.deletion_timestamp.is_some();
+    let (wanted, there) = (wants_deletion(&backup), has_finalizer(&*backup, FINALIZER));
+    if deleting && !there && !is_unfinished(&backup) {
+        return Ok(Action::await_change());
+    }
+    if !context.leadership.holds() {
+        return Ok(Action::requeue(WATCH_JOB));
+    }
+    let namespace = backup.namespace().ok_or(BackupError::Incomplete("namespace"))?;
+    let uid = backup.uid().ok_or(BackupError::Incomplete("UID"))?;
+    let api = Api::namespaced(context.client.clone(), &namespace);
+    let round = Round { context: &context, backup: &backup, api, namespace, uid, now: context.clock.now() };
+    if deleting {
+        return round.finalize().await;
+    }
+    if wanted != there {
+        return round.set_finalizer(wanted).await;
+    }
+    if let Some(action) = round.keep_result().await? {
+        return Ok(action);
+    }
+    if is_announced(&backup) {
+        return round.judge().await;
+    }
+    let observed = observe(&context, &backup, &round.namespace, &round.uid).await?;
+    match decide(&observed.facts, round.now.wall) {
+        Decision::Wait(wait) => round.wait(&wait).await,
+        Decision::Start { attempt, source_pod } => round.start(&observed, attempt, &source_pod).await,
+        Decision::Run { source_pod, trouble } => {
+            if let Some(action) =
+                round.end_stalled(observed.facts.attempts.last().map_or(1, |last| last.number)).await?
+            {
+                return Ok(action);
+            }
+            let report = Report::Running { source_pod: &source_pod, trouble: trouble.as_deref() };
+            round.publish(&report, false).await?;
+            if trouble.is_some() {
+                delete_outdated_jobs(&context, &round.namespace, &backup.spec.cluster_ref.name).await;
+            }
+            let is_new = trouble.is_none() && observed.facts.phase == BackupPhase::Pending;
+            Ok(Action::requeue(if is_new { WATCH_START } else { WATCH_JOB }))
+        }
+        Decision::Complete(summary) => round.announce(&Report::Completed(&summary)).await,
+        Decision::Fail(failure) => round.fail(&failure).await,
+        Decision::Announce => round.announce(&Report::Archive(None, ASKING)).await,
+        Decision::Rest => Ok(Action::await_change()),
+    }
+}
+
+impl Round<'_> {
+    /// Says that the backup is complete. The patch comes back as a change, and with it the next step.
+    async fn announce(&self, report: &Report<'_>) -> Result<Action, BackupError> {
+        let status = self.build(report);
+        if apply_status(&self.api, self.backup, &status, true).await? {
+            self.context.metrics.api_writes.inc();
+            self.event(EventType::Normal, "BackupCompleted", &render_note(&status)).await;
+            if let Some(why) = &status.by_hand_reason {
+                self.event(EventType::Warning, Reason::RestorableByHand.as_str(), why).await;
+            }
+        }
+        Ok(Action::requeue(WATCH_JOB))
+    }
+}
+
+fn render_note(status: &BackupStatus) -> String {
+    let stored = status.stored_bytes.and_then(|bytes| u64::try_from(bytes).ok()).map(render_bytes).unwrap_or_default();
+    let text = |field: &Option<String>| field.clone().unwrap_or_default();
+    format!(
+        "{} read, {stored} stored in {} at {} as {}",
+        text(&status.size),
+        text(&status.duration),
+        text(&status.rate),
+        text(&status.id)
+    )
+}

@@ -1,0 +1,4 @@
+//! The Job that deletes backups.
+
+pub mod config;
+pub mod outcome;

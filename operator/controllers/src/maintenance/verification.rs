@@ -1,0 +1,212 @@
+//! Restores the newest backup to see whether it is good. Pure: `now` is an argument. The restoring is the Job's.
+
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::batch::v1::Job;
+use kube::ResourceExt;
+use pgherd_core::{
+    backup::record::BackupLocation,
+    quantity::{parse_bytes, parse_duration},
+};
+use pgherd_crds::{
+    Backup, BackupSchedule, Reason,
+    names::keys,
+    v1alpha1::{conditions::VERIFIED, verification::VerificationStatus},
+};
+use serde::Serialize;
+
+use super::{
+    ScheduleRound, StoreTarget,
+    backups::Finding,
+    decide::{Conclusion, LastRun, Task, later, parse_reason, parse_time, pause_after},
+    verification_job::{DATA, SOCKETS, build_verification_job},
+};
+use crate::{
+    backup::conditions::NewCondition,
+    clock::render_seconds,
+    job::{JobKind, VERIFICATION, build::NewJob, create::JobError, last_run::Run},
+    job_api::verification::{config::VerifyJobConfig, outcome::VerifyJobOutcome},
+    lifecycle::Duty,
+};
+
+/// The parameter that replaying may depend on.
+const PRELOAD: &str = "shared_preload_libraries";
+
+/// The verification of one schedule.
+#[derive(Clone, Debug)]
+pub struct VerificationTask {
+    pub every: SignedDuration,
+    /// Name of the newest restorable Backup of the cluster of which it is known whether its WAL is archived.
+    pub newest: Option<String>,
+    /// Name of the newest one that was found not to come back.
+    pub condemned: Option<String>,
+    /// The newest restorable one is known to be newer than the one that was verified last.
+    pub is_newer: bool,
+    pub published: VerificationStatus,
+}
+
+impl VerificationTask {
+    /// None where nothing is to be verified; else what is wrong with the setting.
+    pub fn of(schedule: &BackupSchedule, target: Option<&StoreTarget>) -> Result<Option<Self>, String> {
+        let Some(verify) = &schedule.spec.verify else { return Ok(None) };
+        let every = parse_every("spec.verify.every", &verify.every)?;
+        let published = schedule.status.as_ref().and_then(|status| status.verification.clone()).unwrap_or_default();
+        let newest = target.and_then(StoreTarget::newest_to_verify);
+        Ok(Some(Self {
+            every,
+            newest: newest.map(ResourceExt::name_any),
+            condemned: target.and_then(StoreTarget::newest_condemned).map(ResourceExt::name_any),
+            is_newer: newest.zip(target).is_some_and(|(newest, target)| is_newer(newest, target, &published)),
+            published,
+        }))
+    }
+
+    fn was_good(&self) -> bool {
+        self.published.last_run_time.is_some() && self.published.last_success_time == self.published.last_run_time
+    }
+}
+
+impl Task for VerificationTask {
+    type Config = VerifyJobConfig;
+    type Outcome = VerifyJobOutcome;
+    type Status = VerificationStatus;
+
+    const KIND: JobKind = VERIFICATION;
+    const DUTY: Duty = Duty::TestRestore;
+    const LETTER: char = 'v';
+    const CONDITION: &'static str = VERIFIED;
+    const INVALID: Reason = Reason::InvalidVerify;
+
+    fn last_run(&self) -> LastRun<'_> {
+        let VerificationStatus { job, last_run_time, failures, .. } = &self.published;
+        LastRun { job: job.as_deref(), time: last_run_time.as_deref(), failures: failures.unwrap_or(0) }
+    }
+
+    /// The newest restorable Backup; once that is known to be good, a condemned one in its turn, as what condemned it may have been in the
+    /// machine that looked, or on the way.
+    fn find_subject(&self) -> Option<String> {
+        let is_good = self.newest == self.published.backup && self.was_good();
+        let condemned = self.condemned.as_ref().filter(|_| is_good || self.newest.is_none());
+        condemned.or(self.newest.as_ref()).cloned()
+    }
+
+    /// One that was found bad is followed by the next one that is made, not by another look at the same, nor by the older ones:
+    /// what is wrong with the verification itself would condemn them all, one after the other.
+    fn find_due(&self, _: &str, last: Timestamp, now: Timestamp) -> Option<Timestamp> {
+        Some(if self.is_newer && !self.was_good() { now } else { later(last, self.every) })
+    }
+
+    fn build_job(
+        &self,
+        round: &ScheduleRound<'_>,
+        target: &StoreTarget,
+        name: String,
+        subject: &str,
+    ) -> Result<Option<Job>, JobError> {
+        let Some(verify) = &round.schedule.spec.verify else { return Ok(None) };
+        let (database, statements) = (verify.database.clone(), verify.sql.clone().unwrap_or_default());
+        build_restore_job(round, target, (Self::KIND, name), subject, |restore| VerifyJobConfig {
+            database,
+            statements,
+            ..restore
+        })
+    }
+
+    fn conclude(
+        &self,
+        run: &Run<VerifyJobConfig, VerifyJobOutcome>,
+        at: Timestamp,
+        outcome: &Result<VerifyJobOutcome, String>,
+    ) -> Conclusion<VerificationStatus> {
+        let name = &run.config.backup;
+        let (reason, message, finding) = match outcome {
+            Ok(VerifyJobOutcome::Completed(summary)) => {
+                let message = format!(
+                    "{name} was restored and is good: {} files, WAL up to {}, pg_amcheck {}, {} statements",
+                    summary.files, summary.replayed_lsn, summary.amcheck, summary.statements
+                );
+                let finding = Finding::Good { config: run.config.clone(), summary: summary.clone(), at };
+                (Reason::Verified, message, Some(finding))
+            }
+            Ok(VerifyJobOutcome::Failed(failure)) if failure.blames_backup => {
+                let finding = Finding::Bad { config: run.config.clone(), failure: failure.clone() };
+                (parse_reason(&failure.reason), format!("{name} is not good: {}", failure.error), Some(finding))
+            }
+            Ok(VerifyJobOutcome::Failed(failure)) => {
+                (parse_reason(&failure.reason), format!("{name} could not be verified: {}", failure.error), None)
+            }
+            Err(why) => (Reason::JobFailed, format!("{name} could not be verified: {why}"), None),
+        };
+        let is_good = matches!(finding, Some(Finding::Good { .. }));
+        let failures = finding.is_none().then(|| self.last_run().failures.saturating_add(1));
+        let last_run_time = Some(render_seconds(at));
+        let status = VerificationStatus {
+            backup: Some(name.clone()),
+            last_success_time: if is_good { last_run_time.clone() } else { self.published.last_success_time.clone() },
+            last_run_time,
+            next_run_time: Some(render_seconds(later(at, failures.map_or(self.every, pause_after)))),
+            message: Some(message.clone()),
+            job: Some(run.job.clone()),
+            failures,
+        };
+        let condition = NewCondition::new(VERIFIED, is_good, reason, message);
+        Conclusion { status, condition, is_news: true, finding }
+    }
+}
+
+/// The Job that restores the Backup called `subject`, and starts PostgreSQL on it. None if that Backup is gone.
+pub(super) fn build_restore_job<Config: Serialize>(
+    round: &ScheduleRound<'_>,
+    target: &StoreTarget,
+    (kind, name): (JobKind, String),
+    subject: &str,
+    configure: impl FnOnce(VerifyJobConfig) -> Config,
+) -> Result<Option<Job>, JobError> {
+    let cluster = &target.cluster;
+    let image = cluster.status.as_ref().and_then(|status| Some(status.effective.as_ref()?.image.clone()));
+    let (Some(backup), Some(image)) = (target.find(subject), image) else { return Ok(None) };
+    let (Some(id), Some(backup_uid)) = (target.id_of(backup), backup.uid()) else { return Ok(None) };
+    let parameters = cluster.spec.postgresql.as_ref().and_then(|settings| settings.parameters.as_ref());
+    let config = configure(VerifyJobConfig {
+        location: BackupLocation { cluster: target.location.clone(), backup_id: id.to_owned() },
+        backup: subject.to_owned(),
+        backup_uid,
+        data: DATA.into(),
+        sockets: SOCKETS.into(),
+        preload: parameters.and_then(|parameters| parameters.get(PRELOAD).cloned()),
+        parallelism: cluster.spec.backup.as_ref().and_then(|backup| backup.parallelism),
+        database: None,
+        statements: Vec::new(),
+    });
+    let labels = vec![(keys::SCHEDULE, round.owner.name.as_str())];
+    let job = NewJob { kind, name, owner: round.owner.clone(), labels, cluster, config: &config, image: &image };
+    let (verify, bytes) =
+        (round.schedule.spec.verify.as_ref(), target.estimate_restore(backup, find_largest_claim(round)));
+    build_verification_job(&job, &target.store, &round.context.settings.image, verify, bytes).map(Some)
+}
+
+/// Bytes of the cluster's largest volume, which may have grown beyond the spec.
+fn find_largest_claim(round: &ScheduleRound<'_>) -> u64 {
+    let claims = round.context.stores.claims.of_cluster(round.namespace, &round.schedule.spec.cluster_ref.name);
+    let sizes = claims.iter().filter_map(|claim| claim.status.as_ref()?.capacity.as_ref()?.get("storage"));
+    sizes.filter_map(|size| parse_bytes(&size.0).ok()).max().unwrap_or_default()
+}
+
+/// How often the user wants it; an error names the field.
+pub(super) fn parse_every(field: &str, every: &str) -> Result<SignedDuration, String> {
+    match parse_duration(every) {
+        Ok(every) if every.is_positive() => Ok(every),
+        Ok(_) => Err(format!("{field} must be positive")),
+        Err(error) => Err(format!("{field}: {error}")),
+    }
+}
+
+/// Whether `newest` was made after the backup that was verified last or, where that one is gone, after it was verified.
+fn is_newer(newest: &Backup, target: &StoreTarget, published: &VerificationStatus) -> bool {
+    let verified = published.backup.as_deref().and_then(|name| target.find(name));
+    if let Some(verified) = verified.and_then(|backup| target.order_of(backup)) {
+        return target.order_of(newest).is_some_and(|newest| newest > verified);
+    }
+    let completed = newest.status.as_ref().and_then(|status| parse_time(status.completed_at.as_deref()?));
+    let looked = published.last_run_time.as_deref().and_then(parse_time);
+    completed.zip(looked).is_some_and(|(completed, looked)| completed > looked)
+}

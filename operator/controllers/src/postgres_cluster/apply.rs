@@ -1,0 +1,219 @@
+//! Applies what was built, in an order in which each object finds what it needs.
+
+pub(super) mod hibernation;
+
+use std::fmt::Debug;
+
+use k8s_openapi::{NamespaceResourceScope, api::core::v1::Service};
+use kube::{
+    Api, Resource, ResourceExt,
+    api::{DeleteParams, Preconditions},
+};
+use pgherd_core::agent_api::PoolerTarget;
+use pgherd_crds::{Reason, names};
+
+use super::{
+    build::{
+        Resources,
+        pooler::{PoolerResources, pooler_name},
+        pooler_peers::with_peers,
+        services::keep_balancer_class,
+    },
+    deletion::await_former,
+    execute::{ExecuteError, Executed},
+    monitoring::{MonitoringMemory, keep_monitoring},
+    observe::pooler::list_pooler_pods,
+    problem::ApplyProblem,
+    validate::ValidatedCluster,
+};
+use crate::{
+    clock::Now,
+    context::Context,
+    kubernetes::{
+        answers::is_gone,
+        apply::{AppliedObjects, Applier, ApplyError},
+        kept::{Keepable, Kept},
+        owner::is_controlled_by,
+    },
+    telemetry::error_chain,
+};
+
+/// What was applied last, so that a settled cluster causes no writes.
+#[derive(Debug, Default)]
+pub struct ApplyMemory {
+    objects: AppliedObjects,
+    monitoring: MonitoringMemory,
+}
+
+/// What applying came to; data for the status.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Applied {
+    /// What could not be applied, and why: each is shown in the status.
+    pub problems: Vec<ApplyProblem>,
+    /// Why the volumes don't have the size that is asked for. The instances serve all the same.
+    pub volumes: Option<ApplyProblem>,
+    /// What of `spec.monitoring` can't be had, and why. The instances serve all the same.
+    pub monitoring: Vec<ApplyProblem>,
+    /// Other parts of the spec that can't be followed, or look mistyped. The instances serve all the same.
+    pub warnings: Vec<ApplyProblem>,
+    /// Objects that were written in this round.
+    pub writes: u32,
+}
+
+impl Applied {
+    /// Adds what kept the round from changing role labels. It is only a warning while the Services select by name instead.
+    pub(super) fn note_routing(&mut self, executed: &Result<Option<Executed>, ExecuteError>) {
+        match executed {
+            Ok(Some(Executed { label_failure: Some(why), .. })) => {
+                let message = format!(
+                    "{why}; pgherd's Services select instances by name, but a Service of your own may lead to the wrong one"
+                );
+                self.warnings.insert(0, ApplyProblem::new(Reason::LabelsRefused, message));
+            }
+            Err(error @ ExecuteError::Route { .. }) => {
+                self.problems.insert(0, ApplyProblem::new(Reason::ApplyFailed, error_chain(error)));
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Applies everything. Objects of somebody else and objects that are refused become problems and don't keep the others
+/// from being applied, but for the StatefulSet, which comes last and only if all it needs is there.
+pub async fn apply_resources(
+    context: &Context,
+    cluster: &ValidatedCluster,
+    resources: &Resources,
+    memory: &mut ApplyMemory,
+    now: Now,
+) -> Applied {
+    // Without `..`: a kind that is built and that nobody applies must not compile.
+    let Resources { account, role, role_binding, config_map, services, budgets, network_policy, poolers, stateful_set } =
+        resources;
+    let stores = &context.stores;
+    let applier = Applier {
+        client: &context.client,
+        field_manager: names::CLUSTER_FIELD_MANAGER,
+        owner_uid: &cluster.uid,
+        now_ms: now.monotonic_ms,
+    };
+    let monitored = keep_monitoring(context, cluster, &mut memory.monitoring, now).await;
+    let config_map = &monitored.fill_in(config_map);
+    let mut round = Round { context, applied: Applied { monitoring: monitored.problems, ..Applied::default() } };
+    let objects = &mut memory.objects;
+    round.note(applier.apply(&stores.accounts, account, objects).await);
+    round.note(applier.apply(&stores.roles, role, objects).await);
+    round.note(applier.apply(&stores.role_bindings, role_binding, objects).await);
+    round.note(applier.apply(&stores.config_maps, config_map, objects).await);
+    let claims = stores.claims.of_cluster(&cluster.namespace, &cluster.name);
+    round.applied.problems.extend(await_former(claims.iter().map(|claim| &**claim), &cluster.name, &cluster.uid));
+    let pods_can_run = round.applied.problems.is_empty();
+    for service in services {
+        round.keep_service(&applier, service.clone(), objects).await;
+    }
+    for budget in budgets {
+        round.note(applier.apply(&stores.budgets, budget, objects).await);
+    }
+    for name in [names::pdb(&cluster.name), names::primary_pdb(&cluster.name)] {
+        if budgets.iter().all(|budget| budget.name_any() != name) {
+            round.delete_own(&stores.budgets, cluster, &name).await;
+        }
+    }
+    match network_policy {
+        Some(policy) => round.note(applier.apply(&stores.network_policies, policy, objects).await),
+        None => round.delete_own(&stores.network_policies, cluster, &names::network_policy(&cluster.name)).await,
+    }
+    for target in PoolerTarget::ALL {
+        let wanted = poolers.iter().find(|pooler| pooler.target == target);
+        round.keep_pooler(&applier, cluster, target, wanted, objects).await;
+    }
+    // A new cluster waits for everything: its names may be taken. Later a refused Service or pooler must not hold up a new image.
+    if round.applied.problems.is_empty() || (pods_can_run && cluster.status.system_id.is_some()) {
+        round.note(applier.apply(&stores.stateful_sets, stateful_set, objects).await);
+    }
+    round.applied
+}
+
+struct Round<'a> {
+    context: &'a Context,
+    applied: Applied,
+}
+
+impl Round<'_> {
+    async fn keep_service(&mut self, applier: &Applier<'_>, mut service: Service, objects: &mut AppliedObjects) {
+        let store = &self.context.stores.services;
+        let live = store.get(&service.namespace().unwrap_or_default(), &service.name_any());
+        let kept = keep_balancer_class(&mut service, live.as_deref());
+        self.applied.warnings.extend(kept.map(|why| ApplyProblem::new(Reason::LoadBalancerKept, why)));
+        self.note(applier.apply(store, &service, objects).await);
+    }
+
+    /// The Deployment first: what it needs belongs to it, and goes with it where no pooler is wanted any more.
+    async fn keep_pooler(
+        &mut self,
+        applier: &Applier<'_>,
+        cluster: &ValidatedCluster,
+        target: PoolerTarget,
+        wanted: Option<&PoolerResources>,
+        objects: &mut AppliedObjects,
+    ) {
+        let (stores, name) = (&self.context.stores, pooler_name(&cluster.name, target));
+        let Some(wanted) = wanted else { return self.delete_own(&stores.deployments, cluster, &name).await };
+        let live = stores.deployments.get(&cluster.namespace, &name);
+        let live = live.filter(|live| is_controlled_by(&live.metadata, &cluster.uid));
+        self.note(applier.apply(&stores.deployments, &wanted.deployment, objects).await);
+        let Some(owner) = live.and_then(|live| live.controller_owner_ref(&())) else { return };
+        let PoolerResources { target: _, deployment: _, account, role, role_binding, config_map, service, budget } =
+            &wanted.clone().owned_by(&owner);
+        let pods = list_pooler_pods(self.context, cluster, target);
+        let config_map = &with_peers(config_map, stores.config_maps.get(&cluster.namespace, &name).as_deref(), &pods);
+        let applier = Applier { owner_uid: &owner.uid, ..*applier };
+        self.note(applier.apply(&stores.accounts, account, objects).await);
+        self.note(applier.apply(&stores.roles, role, objects).await);
+        self.note(applier.apply(&stores.role_bindings, role_binding, objects).await);
+        self.note(applier.apply(&stores.config_maps, config_map, objects).await);
+        self.note(applier.apply(&stores.services, service, objects).await);
+        self.note(applier.apply(&stores.budgets, budget, objects).await);
+    }
+
+    /// Deletes an object that the spec no longer asks for. Somebody else's object of that name stays.
+    async fn delete_own<K>(&mut self, store: &Kept<K>, cluster: &ValidatedCluster, name: &str)
+    where
+        K: Keepable<Scope = NamespaceResourceScope> + Clone + Debug,
+    {
+        let Some(live) = store.get(&cluster.namespace, name) else { return };
+        if !is_controlled_by(live.meta(), &cluster.uid) || live.meta().deletion_timestamp.is_some() {
+            return;
+        }
+        let api: Api<K> = Api::namespaced(self.context.client.clone(), &cluster.namespace);
+        let same_object = Preconditions { uid: live.uid(), resource_version: None };
+        self.context.metrics.api_writes.inc();
+        match api.delete(name, &DeleteParams::background().preconditions(same_object)).await {
+            Ok(_) => {}
+            // The watch has not yet shown the deletion of the last round.
+            Err(kube::Error::Api(status)) if is_gone(&status) => {}
+            Err(error) => {
+                let message = format!("failed to delete the {} {name}: {}", K::kind(&()), error_chain(&error));
+                self.applied.problems.push(ApplyProblem::new(Reason::ApplyFailed, message));
+            }
+        }
+    }
+
+    fn note(&mut self, outcome: Result<bool, ApplyError>) {
+        match outcome {
+            Ok(false) => {}
+            Ok(true) => {
+                self.context.metrics.api_writes.inc();
+                self.applied.writes += 1;
+            }
+            Err(error @ ApplyError::Foreign { .. }) => self.problem(Reason::ForeignObject, &error),
+            Err(error) => self.problem(Reason::ApplyFailed, &error),
+        }
+    }
+
+    fn problem(&mut self, reason: Reason, error: &ApplyError) {
+        let message = error_chain(error);
+        tracing::warn!(%reason, error = message, "an object could not be applied");
+        self.applied.problems.push(ApplyProblem { reason, message });
+    }
+}

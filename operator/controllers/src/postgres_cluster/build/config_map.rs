@@ -1,0 +1,81 @@
+//! ConfigMap `<cluster>-config` with `instance.json`, the same for every instance. Agents see a change without a restart of
+//! the pod, therefore nothing of it is in the pod template.
+
+use k8s_openapi::api::core::v1::ConfigMap;
+use pgherd_core::agent_api::{Bootstrap, InstanceConfig, MonitoringConfig, ReplicaSourcePolicy};
+use pgherd_crds::{
+    names,
+    v1alpha1::postgres_cluster::{MemoryGuard, ReplicaSource},
+};
+use sha2::{Digest, Sha256};
+
+use super::{BuildError, metadata};
+use crate::postgres_cluster::validate::ValidatedCluster;
+
+/// The key of the ConfigMap.
+pub const INSTANCE_JSON: &str = "instance.json";
+
+/// The configuration of the instances. `instances` is how many there are to be, or still are: while the role has to move
+/// off an ordinal that is to go, the others count.
+#[must_use]
+pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> InstanceConfig {
+    let config = InstanceConfig {
+        revision: String::new(),
+        uid: String::new(),
+        awaits_masking: cluster.awaits_masking,
+        former_token: cluster.former_retirement.as_ref().map(|former| former.token.clone()),
+        cluster: cluster.name.clone(),
+        namespace: cluster.namespace.clone(),
+        instances,
+        parameters: cluster.parameters.clone(),
+        hba: cluster.hba.clone(),
+        has_client_ca: cluster.client_ca_secret.is_some(),
+        plain_clients: cluster.plain_clients,
+        superuser_clients: cluster.superuser_clients,
+        is_memory_unguarded: cluster.memory_guard == MemoryGuard::Disabled,
+        has_pooler: !cluster.poolers.is_empty(),
+        external_passwords: cluster.external_passwords.clone(),
+        leaving_extension_images: cluster.extensions.leaving.clone(),
+        copy_scripts: cluster
+            .scripts
+            .iter()
+            .filter(|script| script.is_for_copies())
+            .map(|script| script.plan.clone())
+            .collect(),
+        max_replica_lag_ms: cluster.max_replica_lag_ms(),
+        size: cluster.instance_size(),
+        initdb: cluster.initdb.clone(),
+        // The queries come later, as they have to be asked for.
+        monitoring: cluster.monitoring.as_ref().map(|_| MonitoringConfig::default()),
+        bootstrap: cluster.bootstrap.clone(),
+        resume: cluster.resume.clone(),
+        origin: None,
+        dismissal: cluster.requests.dismissal.clone(),
+        standby: cluster.standby.clone(),
+        store: cluster.store.as_ref().map(|store| store.config.clone()),
+        parallelism: cluster.parallelism,
+        replica_source: match cluster.replica_source {
+            ReplicaSource::Auto => ReplicaSourcePolicy::Auto,
+            ReplicaSource::Backup => ReplicaSourcePolicy::Backup,
+            ReplicaSource::Instance => ReplicaSourcePolicy::Instance,
+        },
+        timings: cluster.timings.clone(),
+    };
+    let text = serde_json::to_vec(&(&config, &cluster.rolled)).unwrap_or_default();
+    let revision = Sha256::digest(&text).iter().take(8).map(|byte| format!("{byte:02x}")).collect();
+    // The UID and the origin are no settings, so they are no part of the revision.
+    let begins_empty = cluster.bootstrap == Bootstrap::Initdb && cluster.resume.is_none();
+    let uid = if begins_empty { String::new() } else { cluster.uid.clone() };
+    InstanceConfig { revision, uid, origin: cluster.status.origin.clone(), ..config }
+}
+
+/// The ConfigMap.
+pub fn build_config_map(cluster: &ValidatedCluster, instances: u32) -> Result<ConfigMap, BuildError> {
+    let config = build_instance_config(cluster, instances);
+    let text = serde_json::to_string_pretty(&config).map_err(BuildError::RenderConfig)?;
+    Ok(ConfigMap {
+        metadata: metadata(cluster, names::config_map(&cluster.name)),
+        data: Some([(INSTANCE_JSON.to_owned(), text)].into()),
+        ..ConfigMap::default()
+    })
+}

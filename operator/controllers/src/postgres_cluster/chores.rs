@@ -1,0 +1,87 @@
+//! The small jobs that follow the main work of a round. Each one implements [`Chore`], and keeps what it must remember in its own type.
+//! To add one, give it a file in this folder, a field in [`Chores`], and a place in one of the two lists.
+//!
+//! A chore can't fail the round. It reports what went wrong, and the next round tries again.
+
+mod claim_settings;
+mod deliver_config;
+pub(super) mod expiry;
+mod lowered_limit;
+mod refused_clients;
+mod refused_pods;
+mod replace;
+pub(super) mod retired_claims;
+mod sizes;
+
+use async_trait::async_trait;
+use pgherd_crds::PostgresCluster;
+
+use self::{
+    claim_settings::ApplyClaimSettings,
+    deliver_config::DeliverConfig,
+    expiry::WarnOfOverdueCopy,
+    lowered_limit::WarnOfLoweredLimit,
+    refused_clients::TellRefusedClients,
+    refused_pods::RetryRefusedPods,
+    replace::{ReplacePods, accounts::ReplaceLockedOutPods},
+    retired_claims::NoteRetirement,
+    sizes::ApplySizes,
+};
+use super::{apply::Applied, decide::Memory, observe::Observed, validate::ValidatedCluster};
+use crate::{clock::Now, context::Context};
+
+/// What a round gives to its chores.
+#[derive(Clone, Copy)]
+pub(super) struct ChoreInput<'a> {
+    pub(super) context: &'a Context,
+    pub(super) object: &'a PostgresCluster,
+    /// The spec in force.
+    pub(super) cluster: &'a ValidatedCluster,
+    pub(super) observed: &'a Observed,
+    /// Knows for how long each instance has been silent.
+    pub(super) silences: &'a Memory,
+    pub(super) now: Now,
+}
+
+#[async_trait]
+trait Chore: Send {
+    /// Does what is due. It adds its writes to `applied`, and what the status has to show.
+    async fn run(&mut self, input: ChoreInput<'_>, applied: &mut Applied);
+}
+
+/// The chores of one cluster.
+#[derive(Debug, Default)]
+pub(super) struct Chores {
+    sizes: ApplySizes,
+    lowered_limit: WarnOfLoweredLimit,
+    claim_settings: ApplyClaimSettings,
+    config: DeliverConfig,
+    replace: ReplacePods,
+    locked_out: ReplaceLockedOutPods,
+    refused_pods: RetryRefusedPods,
+    retirement: NoteRetirement,
+    overdue: WarnOfOverdueCopy,
+    refused_clients: TellRefusedClients,
+}
+
+impl Chores {
+    /// Runs the chores in their order. `follows_spec` is true if this round has applied the spec's objects. It has not while the cluster
+    /// is suspended or hibernated, or while its spec is invalid.
+    pub(super) async fn run(&mut self, input: ChoreInput<'_>, follows_spec: bool, applied: &mut Applied) {
+        let of_spec: [&mut dyn Chore; _] = [
+            &mut self.sizes,
+            &mut self.lowered_limit,
+            &mut self.claim_settings,
+            &mut self.config,
+            &mut self.replace,
+            &mut self.locked_out,
+            &mut self.refused_pods,
+        ];
+        let always: [&mut dyn Chore; _] = [&mut self.retirement, &mut self.overdue, &mut self.refused_clients];
+        let mut due = if follows_spec { Vec::from(of_spec) } else { Vec::new() };
+        due.extend(always);
+        for chore in due {
+            chore.run(input, applied).await;
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! Has Kubernetes try again to make a pod that a quota or a policy refused. The StatefulSet controller doubles its pause with each refusal,
+//! up to a quarter of an hour, and does not notice that the quota was raised. Any change of the StatefulSet ends the pause.
+
+use async_trait::async_trait;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use kube::{
+    Api,
+    api::{Patch, PatchParams},
+};
+use serde_json::json;
+
+use super::{Chore, ChoreInput};
+use crate::{postgres_cluster::apply::Applied, telemetry::error_chain};
+
+/// The annotation that is changed; nothing reads it.
+const RETRIED_AT: &str = "pgherd.dev/retried-at";
+/// Between two tries, in milliseconds.
+const RETRY_MS: u64 = 20_000;
+
+#[derive(Debug, Default)]
+pub(super) struct RetryRefusedPods {
+    /// When the last try was seen or asked for.
+    since_ms: Option<u64>,
+}
+
+#[async_trait]
+impl Chore for RetryRefusedPods {
+    /// Annotates the StatefulSet while one of its pods is refused.
+    async fn run(&mut self, input: ChoreInput<'_>, _: &mut Applied) {
+        let ChoreInput { context, cluster, observed, now, .. } = input;
+        self.since_ms = observed.refusal.as_ref().map(|_| self.since_ms.unwrap_or(now.monotonic_ms));
+        if self.since_ms.take_if(|since| now.monotonic_ms.saturating_sub(*since) >= RETRY_MS).is_none() {
+            return;
+        }
+        let api: Api<StatefulSet> = Api::namespaced(context.client.clone(), &cluster.namespace);
+        let patch = Patch::Merge(json!({"metadata": {"annotations": {RETRIED_AT: now.wall.to_string()}}}));
+        context.metrics.api_writes.inc();
+        if let Err(error) = api.patch_metadata(&cluster.name, &PatchParams::default(), &patch).await {
+            tracing::warn!(cluster = cluster.name, error = error_chain(&error), "a refused pod is tried again later");
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! Keeps the annotation `pgherd.dev/handover` on the volume claims of a retired cluster (I19). Such a cluster has no pods, so nothing
+//! could write to the volumes themselves when the plugin reports who has used the token.
+
+use async_trait::async_trait;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use kube::{
+    Api, ResourceExt,
+    api::{Patch, PatchParams},
+};
+use pgherd_crds::{Reason, handover::HandoverNote, names::keys};
+use serde_json::json;
+
+use super::{Chore, ChoreInput};
+use crate::{
+    postgres_cluster::{
+        apply::Applied,
+        decide::{retirement::find_token, revival::Revival},
+        observe::{Observed, holds_data},
+        problem::ApplyProblem,
+        validate::{ValidatedCluster, former_retirement::has_returned},
+    },
+    telemetry::error_chain,
+};
+
+/// What becomes of the annotation.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum NoteChange {
+    Leave,
+    Write(HandoverNote),
+    Remove,
+}
+
+/// `known` are the notes on the PostgresCluster and on its claims.
+pub(crate) fn decide_note(cluster: &ValidatedCluster, observed: &Observed, known: &[HandoverNote]) -> NoteChange {
+    let write = |token, used_by| NoteChange::Write(HandoverNote { token, given_to: None, used_by });
+    if let Some(token) = find_token(cluster, observed) {
+        let used_by = known.iter().filter(|note| note.token == token).find_map(|note| note.used_by.clone());
+        return write(token, used_by);
+    }
+    match Revival::of(cluster, observed) {
+        Some(revival) if revival.has_begun && revival.is_accepted() => NoteChange::Remove,
+        Some(revival) => write(revival.former.token.to_string(), revival.used_by.cloned()),
+        None if has_returned(&cluster.status) => NoteChange::Remove,
+        None => NoteChange::Leave,
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct NoteRetirement;
+
+#[async_trait]
+impl Chore for NoteRetirement {
+    /// Runs before the status is written, so that the claims have a token before anybody can use it. A refusal is only a warning, because
+    /// clients wait for that token.
+    async fn run(&mut self, input: ChoreInput<'_>, applied: &mut Applied) {
+        let ChoreInput { context, object, cluster, observed, .. } = input;
+        let claims = context.stores.claims.of_cluster(&cluster.namespace, &cluster.name);
+        let annotations = claims.iter().map(|claim| claim.annotations()).chain([object.annotations()]);
+        let known: Vec<HandoverNote> = annotations.filter_map(|all| all.get(keys::HANDOVER)?.parse().ok()).collect();
+        let wanted = match decide_note(cluster, observed, &known) {
+            NoteChange::Leave => return,
+            NoteChange::Write(note) => Some(note.to_string()),
+            NoteChange::Remove => None,
+        };
+        let api: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &cluster.namespace);
+        let patch = Patch::Merge(json!({"metadata": {"annotations": {keys::HANDOVER: wanted}}}));
+        for claim in &claims {
+            if !holds_data(claim) || claim.annotations().get(keys::HANDOVER) == wanted.as_ref() {
+                continue;
+            }
+            let name = claim.name_any();
+            context.metrics.api_writes.inc();
+            applied.writes += 1;
+            if let Err(error) = api.patch(&name, &PatchParams::default(), &patch).await {
+                let message = format!(
+                    "the note of the retirement on the PersistentVolumeClaim {name} can't be changed: {}",
+                    error_chain(&error)
+                );
+                applied.warnings.push(ApplyProblem::new(Reason::ApplyFailed, message));
+            }
+        }
+    }
+}

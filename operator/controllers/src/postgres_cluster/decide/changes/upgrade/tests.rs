@@ -1,0 +1,110 @@
+//! What follows an upgrade that failed, or that was cancelled.
+
+use pgherd_core::cluster::register::{Register, UpgradeMark};
+use pgherd_crds::v1alpha1::postgres_cluster::RolloutStatus;
+
+use super::*;
+use crate::postgres_cluster::{
+    decide::{changes::Answered, decide},
+    effective::hold_back,
+    observe::testing::{at, settled},
+    test_support::validated,
+    validate::ValidatedCluster,
+};
+
+/// A cluster of version 15 whose upgrade to 17 is in `phase`. Its spec has changed since, and asks for `image` or for no upgrade.
+fn cluster(phase: &str, image: Option<&str>) -> ValidatedCluster {
+    let mut cluster = validated("{instances: 3, storage: {size: 10Gi}}");
+    cluster.generation = 3;
+    cluster.upgrade = image.map(|image| PendingUpgrade {
+        version: 17,
+        goes_back: false,
+        image: image.into(),
+        image_before: cluster.image.clone(),
+        rolled_before: Vec::new(),
+    });
+    let (status, worked) = (&mut cluster.status, cluster.rolled.clone());
+    (status.system_id, status.version) = (Some("7".into()), Some("15.8".into()));
+    status.rollout = Some(RolloutStatus { phase: RolloutPhase::Completed, worked, ..RolloutStatus::default() });
+    let (phase, image) = (phase.into(), Some("next".to_owned()));
+    status.upgrade = Some(UpgradeStatus { version: 17, generation: 2, phase, image, ..UpgradeStatus::default() });
+    cluster
+}
+
+fn next_phase(cluster: &ValidatedCluster) -> String {
+    let plan = decide(cluster, &settled(at(1), "1", 0), &mut Memory::default(), at(1));
+    plan.changes.upgrade.or_else(|| cluster.status.upgrade.clone()).unwrap().phase.to_string()
+}
+
+#[test]
+fn a_failed_upgrade_is_tried_again_only_on_request_or_with_another_image() {
+    let mut failed = cluster("Failed", Some("next"));
+    assert_eq!(next_phase(&failed), "Failed");
+    failed.requests.upgrade = Some("retry".into());
+    assert_eq!(next_phase(&failed), "Pending");
+    assert_eq!(next_phase(&cluster("Failed", Some("other"))), "Checking");
+}
+
+#[test]
+fn a_new_default_image_and_another_change_of_the_spec_do_not_add_up_to_a_retry() {
+    // An earlier release has noted no image.
+    for (noted, steps) in [
+        (Some("next"), [(3, "next"), (3, "other")]),
+        (Some("next"), [(2, "other"), (3, "other")]),
+        (None, [(3, "next"), (4, "next")]),
+    ] {
+        let mut known = cluster("Failed", None).status.upgrade.unwrap();
+        known.image = noted.map(str::to_owned);
+        for (generation, image) in steps {
+            let mut failed = cluster("Failed", Some(image));
+            (failed.generation, failed.status.upgrade) = (generation, Some(known));
+            known = decide(&failed, &settled(at(1), "1", 0), &mut Memory::default(), at(1)).changes.upgrade.unwrap();
+            assert_eq!(known.phase, UpgradePhase::Failed, "{steps:?}");
+        }
+    }
+}
+
+#[test]
+fn an_upgrade_that_the_spec_no_longer_asks_for_is_cancelled() {
+    for phase in ["Pending", "Refused", "Failed"] {
+        assert_eq!(next_phase(&cluster(phase, None)), "Cancelled");
+    }
+    assert_eq!(next_phase(&cluster("Cancelled", Some("next"))), "Checking");
+}
+
+#[test]
+fn an_upgrade_does_not_begin_while_the_spec_is_invalid() {
+    assert_eq!(next_phase(&ValidatedCluster { is_stand_in: true, ..cluster("Checking", Some("next")) }), "Pending");
+}
+
+#[test]
+fn the_primary_does_not_stop_for_a_container_that_has_ended() {
+    for (running, phase) in [(vec!["next".to_owned()], "Stopping"), (Vec::new(), "Checking")] {
+        let mut seen = settled(at(1), "1", 0);
+        seen.pods[0].helper_images = running;
+        let answered = Answered { question: (seen.pods[0].uid.clone(), 17), answer: UpgradeAnswer::Possible, at_ms: 1 };
+        let mut memory = Memory::default();
+        memory.changes.upgrade = Some(answered);
+        assert_eq!(
+            decide(&cluster("Checking", Some("next")), &seen, &mut memory, at(1))
+                .changes
+                .upgrade
+                .unwrap()
+                .phase
+                .to_string(),
+            phase
+        );
+    }
+}
+
+#[test]
+fn upgraded_data_gets_its_image_although_the_version_was_set_back() {
+    let mut cluster = cluster("Starting", None);
+    cluster.rolled.insert("/version".into(), 15.into());
+    let former_system_id = Some("7".to_owned());
+    let mark = UpgradeMark { version: 17, term: None, former_system_id, kept: None, goes_back: false };
+    let register = Register { upgrade: Some(mark), ..Register::default() };
+    assert_eq!(hold_back(&cluster, Some(&register)).image, "next");
+    cluster.rolled.insert("/version".into(), 17.into());
+    assert_eq!(hold_back(&cluster, Some(&register)).image, cluster.image);
+}

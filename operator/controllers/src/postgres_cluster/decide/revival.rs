@@ -1,0 +1,78 @@
+//! Whether the volumes of a retired cluster may serve again (I17). They may not if its token is known to be used. Nothing can prove that
+//! a token is unused, because a standby may be unable to say so. So in every other case the cluster starts, and its status warns.
+
+use pgherd_core::agent_api::TokenFate;
+use pgherd_crds::{Reason, names::keys};
+
+use super::{Plan, PlanInput, Stall};
+use crate::postgres_cluster::{
+    observe::Observed,
+    validate::{
+        ValidatedCluster,
+        former_retirement::{Consent, FormerRetirement},
+    },
+};
+
+/// A former retirement, together with what the agents have read in the archive.
+#[derive(Clone, Copy, Debug)]
+pub struct Revival<'a> {
+    pub former: &'a FormerRetirement,
+    /// The standby that is known to have been promoted.
+    pub used_by: Option<&'a String>,
+    /// The register names a primary that is not the retired one.
+    pub has_begun: bool,
+}
+
+impl<'a> Revival<'a> {
+    /// None unless the volumes were retired.
+    #[must_use]
+    pub fn of(cluster: &'a ValidatedCluster, observed: &'a Observed) -> Option<Self> {
+        let former = cluster.former_retirement.as_ref()?;
+        let in_archive = list_fates(observed).find_map(|fate| match fate {
+            TokenFate::UsedBy(standby) => Some(standby),
+            TokenFate::Withdrawn | TokenFate::Unknown(_) => None,
+        });
+        let has_begun = observed
+            .register()
+            .is_some_and(|register| register.holder.is_some() && register.handover_token().is_none());
+        Some(Self { former, used_by: former.used_by.as_ref().or(in_archive), has_begun })
+    }
+
+    /// The user's annotation covers all that is known.
+    #[must_use]
+    pub fn is_accepted(&self) -> bool {
+        self.former.consent.is_some_and(|consent| consent == Consent::Override || self.used_by.is_none())
+    }
+
+    /// The annotation that would make [`Self::is_accepted`] true.
+    #[must_use]
+    pub fn name_annotation(&self) -> String {
+        let consent = if self.used_by.is_some() { Consent::Override } else { Consent::Dismiss };
+        format!("{}={}", keys::RETIREMENT, consent.render(&self.former.token))
+    }
+}
+
+/// The answers of the agents that have asked the archive.
+pub fn list_fates(observed: &Observed) -> impl Iterator<Item = &TokenFate> {
+    observed.pods.iter().filter_map(|pod| pod.status()?.token_fate.as_ref())
+}
+
+/// True if no primary may be chosen. A primary that serves already is never stopped here, because clients may depend on it by now.
+pub(super) fn plan_staying_down(input: &PlanInput<'_>, plan: &mut Plan) -> bool {
+    let Some(revival) = Revival::of(input.cluster, input.observed).filter(|it| !it.has_begun) else { return false };
+    match revival.used_by {
+        Some(standby) if !revival.is_accepted() => {
+            let message = format!(
+                "the cluster on these volumes was retired, and the standby {standby} was promoted, so it does not start again. Delete \
+                 this PostgresCluster, and apply it as a standby. Only if {standby} is gone, and you give up all its commits, annotate {}",
+                revival.name_annotation()
+            );
+            plan.stalled = Some(Stall::new(Reason::TakenOver, message));
+        }
+        None if list_fates(input.observed).next().is_none() => {
+            plan.note = Some("the cluster on these volumes was retired; waiting until an instance has asked the archive whether a standby was promoted".to_owned());
+        }
+        Some(_) | None => return false,
+    }
+    true
+}

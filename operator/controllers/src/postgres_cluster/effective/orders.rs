@@ -1,0 +1,62 @@
+//! The user's orders: `suspend`, `restore`, `retired`, a major upgrade, and the requests in annotations. They are read from the present
+//! object in every round, even if the rest of its spec is invalid. An order that can't be read is not withdrawn.
+
+use pgherd_core::{
+    agent_api::{RecoveryTarget, RestoreQuestion},
+    cluster::restore::RestoreRequest,
+};
+use pgherd_crds::{
+    PostgresCluster, PostgresClusterSpec,
+    v1alpha1::{conditions::SUSPENDED, postgres_cluster::MajorVersion},
+};
+
+use super::held::before_upgrade;
+use crate::postgres_cluster::validate::{PendingUpgrade, Problem, Requests, ValidatedCluster, read_restore};
+
+/// Gives a stand-in the status and the orders that the object has now.
+pub(super) fn follow_orders(
+    stand_in: ValidatedCluster,
+    object: &PostgresCluster,
+    unread: &[Problem],
+) -> ValidatedCluster {
+    let (spec, status) = (&object.spec, object.status.clone().unwrap_or_default());
+    let is_unread = |field: &str| unread.iter().any(|problem| problem.field.starts_with(field));
+
+    let suspended = if is_unread("spec.suspend") { status.is_true(SUSPENDED) } else { spec.suspend == Some(true) };
+    let restore = if is_unread("spec.restore") {
+        stand_in.restore.clone().or_else(|| status.restore.as_ref().map(|known| name_restore(&known.id)))
+    } else {
+        read_restore(spec)
+    };
+    let stays_retired = stand_in.retired && (spec.retired == Some(true) || is_unread("spec.retired"));
+    let is_withdrawn = |upgrade: &&PendingUpgrade| {
+        !asks_for_upgrade(spec, upgrade) && !is_unread("spec.version") && !is_unread("spec.updates")
+    };
+    let stand_in = match stand_in.upgrade.as_ref().filter(is_withdrawn) {
+        Some(withdrawn) => ValidatedCluster { upgrade: None, ..before_upgrade(&stand_in, withdrawn) },
+        None => stand_in,
+    };
+    ValidatedCluster {
+        is_stand_in: true,
+        suspended,
+        restore,
+        // A token that was shown can't be taken back.
+        retired: stays_retired || status.handover.is_some(),
+        requests: Requests::of(object),
+        generation: object.metadata.generation.unwrap_or_default(),
+        status,
+        ..stand_in
+    }
+}
+
+fn asks_for_upgrade(spec: &PostgresClusterSpec, upgrade: &PendingUpgrade) -> bool {
+    let is_permitted = spec.updates.as_ref().is_some_and(|it| it.major_version == Some(MajorVersion::InPlace));
+    spec.version == Some(upgrade.version) && (is_permitted || upgrade.goes_back)
+}
+
+/// Only the id matters: a stand-in begins no restore, and the register has the target of one that has begun.
+fn name_restore(id: &str) -> RestoreRequest {
+    let question =
+        RestoreQuestion { backup_id: None, target: RecoveryTarget::Latest, timeline: None, wants_progress: true };
+    RestoreRequest { id: id.to_owned(), question }
+}

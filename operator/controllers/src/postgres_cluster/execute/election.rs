@@ -1,0 +1,63 @@
+//! One round of an election. The members replay the archive only where that can change the result, so that an ordinary failover does
+//! not wait for the object store.
+
+use pgherd_core::{
+    agent_api::{SealReport, SealRequest},
+    cluster::{
+        election::Obstacle,
+        failover::Step,
+        register::{LeaseView, Term},
+    },
+};
+
+use super::Round;
+use crate::postgres_cluster::{
+    decide::{Memory, decide_failover_step, is_forced},
+    observe::ObservedPod,
+};
+
+impl Round<'_> {
+    /// Collects the seals of these pods. Returns their reports, and the step that follows from them.
+    pub(super) async fn hold_election(
+        &self,
+        term: Term,
+        pods: &[String],
+        seen: &LeaseView,
+        memory: &Memory,
+    ) -> (Vec<SealReport>, Step) {
+        let has_begun = self.observed.pods.iter().filter_map(ObservedPod::status).any(|it| it.health.is_catching_up);
+        // While commits wait for no replica, the members replay the archive without being asked.
+        let replays_archive =
+            seen.register.every_commit_waits() && (has_begun || is_forced(self.cluster, &seen.register));
+        let (mut reports, mut step) =
+            self.collect_seals(SealRequest { term, replays_archive }, pods, seen, memory).await;
+        if !replays_archive && matches!(step, Step::Blocked { obstacle: Obstacle::OldData, .. }) {
+            (reports, step) = self.collect_seals(SealRequest { term, replays_archive: true }, pods, seen, memory).await;
+        }
+        let could_improve = matches!(step, Step::Blocked { .. }) || reports.iter().any(|it| it.archive.may_have_more());
+        if could_improve && let Some(wait) = self.find_replay(pods, &reports, seen, memory).await {
+            step = wait;
+        }
+        (reports, step)
+    }
+
+    /// A member that has not reported may have begun a long replay in this very round, which its status from before does not show.
+    async fn find_replay(
+        &self,
+        pods: &[String],
+        reports: &[SealReport],
+        seen: &LeaseView,
+        memory: &Memory,
+    ) -> Option<Step> {
+        let mut observed = self.observed.clone();
+        let is_missing = |name: &String| pods.contains(name) && reports.iter().all(|report| report.pod != *name);
+        for pod in observed.pods.iter_mut().filter(|pod| is_missing(&pod.name)) {
+            let Some(address) = pod.address(self.cluster) else { continue };
+            if let Some(status) = self.agents.status(&address).await.ok().filter(|status| status.pod_uid == pod.uid) {
+                pod.answer = Some(Box::new(status));
+            }
+        }
+        let step = decide_failover_step(self.cluster, seen, &observed, memory, Some(reports));
+        matches!(step, Step::Wait { .. }).then_some(step)
+    }
+}

@@ -1,0 +1,147 @@
+//! A restore in place or a major upgrade: asks an instance whether it can be done, and makes the Backup that follows it.
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::{
+    Api,
+    api::{Patch, PatchParams, PostParams},
+};
+use pgherd_core::agent_api::{RestoreAnswer, UpgradeAnswer, UpgradeQuestion};
+use pgherd_crds::{
+    Backup, BackupSpec,
+    names::{self, keys},
+    v1alpha1::shared::LocalReference,
+};
+use serde_json::json;
+
+use super::{AT_ONCE_MS, ExecuteError, Round};
+use crate::{
+    kubernetes::agent_client::AgentCallError,
+    postgres_cluster::{
+        build::stateful_set::containers::{build_etc_copier, build_upgrade_helper},
+        decide::changes::{Answered, ChangesMemory, Check, Question},
+        observe::ObservedPod,
+    },
+    telemetry::error_chain,
+};
+
+/// Kubernetes neither restarts nor removes the container of an upgrade, so a pod gets only so many of one image.
+const MAX_HELPERS: usize = 5;
+const RESTART: &str = "annotate the PostgresCluster with pgherd.dev/restart=now";
+
+impl Round<'_> {
+    /// Asks, and remembers the answer once there is one.
+    pub(super) async fn check(&mut self, check: &Check, memory: &mut ChangesMemory) {
+        let Some(pod) = self.observed.pod(&check.pod) else { return };
+        let Some(address) = pod.address(self.cluster) else { return };
+        match &check.question {
+            Question::Restore(request) => {
+                let reply = self.agents.check_restore(&address, &request.question).await;
+                let answer = read_reply(pod, reply, RestoreAnswer::Refused);
+                memory.restore = match answer.filter(|answer| *answer != RestoreAnswer::Checking) {
+                    // It is shown, and asked for again in the next regular round.
+                    Some(answer @ RestoreAnswer::Searching { .. }) => Some(Answered {
+                        question: request.clone(),
+                        answer,
+                        at_ms: self.context.clock.now().monotonic_ms,
+                    }),
+                    answer => self.remember(request.clone(), answer),
+                };
+            }
+            Question::Upgrade { version, image } => {
+                let answer = if pod.helper_images.contains(image) {
+                    let reply = self.agents.check_upgrade(&address, &UpgradeQuestion { version: *version }).await;
+                    read_reply(pod, reply, UpgradeAnswer::Refused).filter(|answer| *answer != UpgradeAnswer::Checking)
+                } else {
+                    self.provide_helper(pod, image).await.err().map(UpgradeAnswer::Refused)
+                };
+                // What another pod said is of no use: this one needs a container of its own.
+                memory.upgrade = self.remember((pod.uid.clone(), *version), answer);
+            }
+        }
+    }
+
+    fn remember<Q, A>(&mut self, question: Q, answer: Option<A>) -> Option<Answered<Q, A>> {
+        let answer = answer?;
+        self.done.requeue_after_ms = AT_ONCE_MS;
+        Some(Answered { question, answer, at_ms: self.context.clock.now().monotonic_ms })
+    }
+
+    /// Puts a container of the next version beside the primary, or says why that can't be done.
+    async fn provide_helper(&self, pod: &ObservedPod, image: &str) -> Result<(), String> {
+        let name = &pod.name;
+        match self.add_helper(name, &pod.uid, image).await {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(format!(
+                "the container of {image} in {name} has ended {MAX_HELPERS} times: kubectl describe pod says why. To try again, {RESTART}"
+            )),
+            Err(error) => Err(format!("{name} can't get a container of {image}: {}", error_chain(&error))),
+        }
+    }
+
+    /// Such a container needs no restart, and goes with the pod. False if too many have ended.
+    async fn add_helper(&self, pod: &str, uid: &str, image: &str) -> kube::Result<bool> {
+        let api: Api<Pod> = Api::namespaced(self.context.client.clone(), &self.cluster.namespace);
+        let mut helper = build_upgrade_helper(self.cluster, image);
+        let statuses = api.get(pod).await?.status.and_then(|status| status.ephemeral_container_statuses);
+        let own = statuses.iter().flatten().filter(|status| status.name.starts_with(&helper.name));
+        match own.filter_map(|status| status.state.as_ref()?.terminated.as_ref()).count() {
+            0 => {}
+            MAX_HELPERS.. => return Ok(false),
+            ended => helper.name = format!("{}-{ended}", helper.name),
+        }
+        let containers = [build_etc_copier(&helper), helper];
+        let patch = Patch::Strategic(json!({"metadata": {"uid": uid}, "spec": {"ephemeralContainers": containers}}));
+        self.context.metrics.api_writes.inc();
+        api.patch_subresource("ephemeralcontainers", pod, &PatchParams::default(), &patch).await.map(|_| true)
+    }
+
+    /// One that is there was made by an earlier round.
+    pub(super) async fn back_up(&mut self, name: &str) -> Result<(), ExecuteError> {
+        let api: Api<Backup> = Api::namespaced(self.context.client.clone(), &self.cluster.namespace);
+        let backup = build_backup(name, &self.cluster.name, &self.cluster.namespace);
+        self.context.metrics.api_writes.inc();
+        match api.create(&PostParams::default(), &backup).await {
+            Err(kube::Error::Api(status)) if status.is_already_exists() => {}
+            outcome => {
+                outcome.map_err(|source| ExecuteError::Backup { name: name.to_owned(), source: Box::new(source) })?;
+            }
+        }
+        self.done.restore_backup = Some(name.to_owned());
+        Ok(())
+    }
+}
+
+/// None where the question did not arrive: the next round asks again.
+fn read_reply<A>(pod: &ObservedPod, reply: Result<A, AgentCallError>, refused: fn(String) -> A) -> Option<A> {
+    match reply {
+        Ok(answer) => Some(answer),
+        // An instance whose pod was not restarted since pgherd was upgraded.
+        Err(AgentCallError::Refused { status: 404, .. }) => {
+            Some(refused(format!("{} runs an earlier version of pgherd: {RESTART}", pod.name)))
+        }
+        Err(error) => {
+            tracing::warn!(pod = pod.name, error = error_chain(&error), "failed to ask about a restore or an upgrade");
+            None
+        }
+    }
+}
+
+/// It has no owner: a backup outlives its cluster.
+fn build_backup(name: &str, cluster: &str, namespace: &str) -> Backup {
+    let spec = BackupSpec {
+        cluster_ref: LocalReference { name: cluster.to_owned() },
+        target: None,
+        incremental: None,
+        method: None,
+        deletion_policy: None,
+        wal_retention: None,
+    };
+    let mut backup = Backup::new(name, spec);
+    backup.metadata.namespace = Some(namespace.to_owned());
+    backup.metadata.labels = Some(
+        [(keys::MANAGED_BY, names::MANAGER), (keys::CLUSTER, cluster)]
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .into(),
+    );
+    backup
+}

@@ -1,0 +1,111 @@
+//! Restarts an instance for a rollout, or gives it other resources while it runs.
+
+use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::Pod};
+use kube::{
+    Api,
+    api::{DeleteParams, Patch, PatchParams, Preconditions},
+    runtime::events::EventType,
+};
+use serde_json::json;
+
+use super::{AT_ONCE_MS, Round};
+use crate::{
+    kubernetes::answers::is_gone_or_changed,
+    postgres_cluster::{
+        build::stateful_set::containers::CONTAINER,
+        decide::changes::{PodResize, PodRestart, rollout::RolloutMemory},
+        observe::pod::REVISION_LABEL,
+    },
+    telemetry::error_chain,
+};
+
+impl Round<'_> {
+    pub(super) async fn resize_pod(&mut self, resize: &PodResize, memory: &mut RolloutMemory) {
+        let (PodRestart { pod, uid, .. }, subresource, patch) = match resize {
+            PodResize::Await { .. } | PodResize::Refused { .. } => return,
+            PodResize::Ask { pod, resources } => {
+                let container = json!({"name": CONTAINER, "resources": resources});
+                (pod, Some("resize"), json!({"spec": {"containers": [container]}}))
+            }
+            PodResize::Confirm { pod, revision } => {
+                (pod, None, json!({"metadata": {"labels": {REVISION_LABEL: revision}}}))
+            }
+        };
+        let mut patch = patch;
+        patch["metadata"]["uid"] = json!(uid);
+        let (params, patch) = (PatchParams::default(), Patch::Strategic(patch));
+        let api: Api<Pod> = Api::namespaced(self.context.client.clone(), &self.cluster.namespace);
+        self.context.metrics.api_writes.inc();
+        let outcome = match subresource {
+            Some(name) => api.patch_subresource(name, pod, &params, &patch).await,
+            None => api.patch(pod, &params, &patch).await,
+        };
+        match outcome {
+            Ok(_) if subresource.is_some() => {
+                self.tell(
+                    EventType::Normal,
+                    "InstanceResized",
+                    format!("{pod} gets the processor time and memory of spec.resources while it runs"),
+                );
+            }
+            Ok(_) => {}
+            Err(error) => {
+                let error = error_chain(&error);
+                memory.resizes.note_refusal(uid, &error);
+                self.tell(
+                    EventType::Warning,
+                    "ResizeRefused",
+                    format!("{pod} can't get other resources while it runs: {error}"),
+                );
+            }
+        }
+    }
+
+    /// Deletes the StatefulSet and leaves its pods alone; the next round makes it anew, and it takes them over.
+    pub(super) async fn replace_stateful_set(&mut self, uid: &str) {
+        let api: Api<StatefulSet> = Api::namespaced(self.context.client.clone(), &self.cluster.namespace);
+        let preconditions = Some(Preconditions { uid: Some(uid.to_owned()), resource_version: None });
+        let params = DeleteParams { preconditions, ..DeleteParams::orphan() };
+        self.context.metrics.api_writes.inc();
+        match api.delete(&self.cluster.name, &params).await {
+            Ok(_) => tracing::info!(cluster = self.cluster.name, "the StatefulSet is made anew for other volumes"),
+            Err(kube::Error::Api(status)) if is_gone_or_changed(&status) => {}
+            Err(error) => {
+                let error = error_chain(&error);
+                self.tell(
+                    EventType::Warning,
+                    "VolumesNotChanged",
+                    format!("the StatefulSet can't be replaced: {error}"),
+                );
+            }
+        }
+    }
+
+    /// Deletes the pod as it was seen; its StatefulSet makes it anew from the present template. What fails is tried again.
+    pub(super) async fn restart_pod(&mut self, restart: &PodRestart) {
+        let PodRestart { pod, uid, .. } = restart;
+        if !self.may_restart(restart).await {
+            return;
+        }
+        let api: Api<Pod> = Api::namespaced(self.context.client.clone(), &self.cluster.namespace);
+        let preconditions = Some(Preconditions { uid: Some(uid.clone()), resource_version: None });
+        self.context.metrics.api_writes.inc();
+        match api.delete(pod, &DeleteParams { preconditions, ..DeleteParams::default() }).await {
+            Ok(_) => {
+                tracing::info!(cluster = self.cluster.name, pod, "an instance restarts");
+                self.replace_volumes(restart).await;
+                self.done.requeue_after_ms = AT_ONCE_MS;
+                self.tell(
+                    EventType::Normal,
+                    "InstanceRestarted",
+                    format!("{pod} restarts for a change of the spec: status.rollout says more"),
+                );
+            }
+            Err(error) => {
+                let error = error_chain(&error);
+                tracing::warn!(cluster = self.cluster.name, pod, error, "an instance can't be restarted");
+                self.tell(EventType::Warning, "RestartFailed", format!("{pod} can't be restarted: {error}"));
+            }
+        }
+    }
+}

@@ -1,0 +1,205 @@
+//! One round for one cluster, as a row of stages: validate -> secrets -> observe -> decide -> execute -> build -> apply ->
+//! chores -> status. Executing comes before applying: an object that can't be applied must not hold up a failover.
+//!
+//! Waiting is no error: a round ends, and the next one begins a second later and decides anew. A settled cluster [rests](super::idle) instead.
+
+mod round;
+
+use std::{sync::Arc, time::Duration};
+
+use kube::{ResourceExt, runtime::controller::Action};
+use pgherd_crds::{PostgresCluster, PostgresClusterStatus, Reason, v1alpha1::postgres_cluster::ClusterDeletionPolicy};
+use pgherd_protocol::lease::StoredRegister;
+
+use self::round::{Outcome, Round};
+use super::{
+    build::BuildError,
+    deletion::keep_claims,
+    effective::{Limits, SpecFacts, SpecInForce, decide_spec, put_back},
+    execute::ExecuteError,
+    idle::Rest,
+    memory::{ClusterMemory, Memories},
+    observe::ObserveError,
+    problem::ApplyProblem,
+    references::observe_references,
+    secrets::{SecretsError, Secured, apply_secrets},
+    status::{StatusError, build_stalled_status, build_waiting_status},
+    validate::Problem,
+};
+use crate::{clock::Now, context::Context};
+
+/// Failure detection asks the agents this often, unless the plan asks for less.
+const ROUND: Duration = Duration::from_secs(1);
+/// A cluster that waits for a change of its spec is looked at this often, for what it refers to may have come.
+const STALLED_ROUND: Duration = Duration::from_secs(15);
+
+/// A round that broke off, by its stage.
+#[derive(Debug, thiserror::Error)]
+pub enum ReconcileError {
+    /// Reading or writing the Secrets.
+    #[error("secrets")]
+    Secrets(#[source] SecretsError),
+    /// Reading what is there.
+    #[error("observe")]
+    Observe(#[source] ObserveError),
+    /// Carrying out the plan.
+    #[error("execute")]
+    Execute(#[source] ExecuteError),
+    /// Building the objects.
+    #[error("build")]
+    Build(#[source] BuildError),
+    /// Writing the status.
+    #[error("status")]
+    Status(#[source] StatusError),
+}
+
+impl ReconcileError {
+    /// The stage, for metrics.
+    #[must_use]
+    pub fn stage(&self) -> &'static str {
+        match self {
+            Self::Secrets(_) => "secrets",
+            Self::Observe(_) => "observe",
+            Self::Execute(_) => "execute",
+            Self::Build(_) => "build",
+            Self::Status(_) => "status",
+        }
+    }
+}
+
+/// One round. `unread` is what could not be read of the spec and is missing in it. `wake` asks for the round after a rest.
+///
+/// # Errors
+/// [`ReconcileError`], when the API server does not do as it should; tried again after a moment.
+pub async fn reconcile(
+    context: &Arc<Context>,
+    memories: &Memories,
+    cluster: &PostgresCluster,
+    unread: Vec<Problem>,
+    wake: impl FnOnce() + Send + 'static,
+) -> Result<Action, ReconcileError> {
+    if cluster.metadata.deletion_timestamp.is_some() || !context.leadership.holds() {
+        return Ok(Action::requeue(ROUND));
+    }
+    let memory = memories.of(&cluster.uid().unwrap_or_default());
+    let mut memory = memory.lock().await;
+    let outcome = run_round(context, cluster, unread, &mut memory).await;
+    memory.failures = if outcome.is_ok() { 0 } else { memory.failures.saturating_add(1) };
+    let (again_after, rest) = outcome?;
+    if memory.rest.note_round(rest.as_ref()) {
+        memory.secrets.doubt();
+    }
+    let until_ms = memory.secrets.due_at_ms();
+    let rests = memory.rest.rest(context, cluster, rest, until_ms, wake);
+    Ok(if rests { Action::await_change() } else { Action::requeue(again_after) })
+}
+
+async fn run_round(
+    context: &Context,
+    cluster: &PostgresCluster,
+    unread: Vec<Problem>,
+    memory: &mut ClusterMemory,
+) -> Result<(Duration, Option<Rest>), ReconcileError> {
+    let watched = memory.rest.wake(context, cluster, &mut memory.decide, &mut memory.availability);
+    let now = context.clock.now();
+    let cluster = &*memory.status.catch_up(cluster, now);
+    let deletion = keep_claims(context, cluster, &mut memory.deletion, now).await;
+    let Outcome { mut status, executed, again_after, rest } =
+        follow_spec(context, cluster, &unread, watched, memory, now).await?;
+    tell_deletion(&mut status, deletion);
+    memory.status.apply(context, cluster, status).await.map_err(ReconcileError::Status)?;
+    executed.map_err(ReconcileError::Execute)?;
+    Ok((again_after, rest))
+}
+
+async fn follow_spec(
+    context: &Context,
+    cluster: &PostgresCluster,
+    unread: &[Problem],
+    watched: Option<StoredRegister>,
+    memory: &mut ClusterMemory,
+    now: Now,
+) -> Result<Outcome, ReconcileError> {
+    let references = observe_references(context, cluster);
+    let presence =
+        memory.missing.observe(&context.client, context.leadership.slowdown(), &put_back(cluster), now).await;
+    let facts = SpecFacts {
+        object: cluster,
+        unread,
+        missing: &presence.problems,
+        references: &references,
+        images: &context.settings.postgres_images,
+        last_valid: memory.last_valid.as_ref(),
+    };
+    let SpecInForce { cluster: validated, problems: invalid } = match decide_spec(&facts) {
+        Ok(in_force) => in_force,
+        Err(invalid) if invalid.is_passing() => {
+            let status = build_waiting_status(cluster, Reason::WaitingForBackup, &invalid.to_string(), now);
+            // All that it looks at is in memory.
+            return Ok(Outcome { status, executed: Ok(()), again_after: ROUND, rest: None });
+        }
+        Err(invalid) => return Ok(stall(cluster, Reason::InvalidSpec, &invalid.to_string(), now)),
+    };
+    if invalid.is_none() {
+        memory.last_valid = Some(validated.clone());
+    }
+    let Secured { identity, problem } = match apply_secrets(context, &validated, &mut memory.secrets, now).await {
+        Ok(secured) => secured,
+        Err(SecretsError::Blocked(problem)) => {
+            return Ok(stall(cluster, problem.reason, &problem.message, now));
+        }
+        Err(error) => return Err(ReconcileError::Secrets(error)),
+    };
+    let limits = Limits { is_valid: invalid.is_none(), can_start_pods: presence.is_complete };
+    let problem = invalid.map(|message| ApplyProblem::new(Reason::InvalidSpec, message)).or(problem);
+    let round = Round {
+        context,
+        object: cluster,
+        cluster: &validated,
+        identity: &identity,
+        problem: problem.as_ref(),
+        limits,
+        now,
+    };
+    let mut outcome = round.run(watched, memory).await?;
+    outcome.status.migration = context.migrations.status(cluster);
+    Ok(outcome)
+}
+
+/// Ends a round in which there is nothing to work on.
+fn stall(cluster: &PostgresCluster, reason: Reason, message: &str, now: Now) -> Outcome {
+    let status = build_stalled_status(cluster, None, reason, message, now);
+    Outcome { status, executed: Ok(()), again_after: STALLED_ROUND, rest: None }
+}
+
+/// What becomes of the volumes, which does not depend on the rest of the spec.
+fn tell_deletion(status: &mut PostgresClusterStatus, policy: ClusterDeletionPolicy) {
+    if let Some(effective) = &mut status.effective {
+        effective.deletion_policy = policy;
+    }
+}
+
+/// The delay before a round is tried again after `failures` in a row: from one second to three, spread by a fifth so that
+/// clusters don't come all at once. Even at its longest it is shorter than the pause after which the observation of the primary
+/// begins anew (`MAX_GAP_MS`): what fails must not keep a dead primary from being noticed.
+#[must_use]
+pub fn retry_delay(failures: u32, random: f64) -> Duration {
+    let seconds = f64::from(failures.clamp(1, 3));
+    Duration::from_secs_f64(seconds * (0.8 + 0.4 * random.clamp(0.0, 1.0)))
+}
+
+#[cfg(test)]
+mod tests {
+    use pgherd_core::cluster::observation::MAX_GAP_MS;
+
+    use super::*;
+    use crate::postgres_cluster::observe::REGISTER_TIMEOUT;
+
+    #[test]
+    fn retries_slow_down_and_never_as_far_as_that_the_primary_is_lost_from_sight() {
+        assert_eq!(retry_delay(0, 0.5), Duration::from_secs(1));
+        assert_eq!(retry_delay(1, 0.5), Duration::from_secs(1));
+        assert_eq!(retry_delay(3, 0.5), Duration::from_secs(3));
+        assert!(retry_delay(50, 1.0) + REGISTER_TIMEOUT < Duration::from_millis(MAX_GAP_MS));
+    }
+}

@@ -1,0 +1,210 @@
+//! The conditions. Each says what is so, in words that help; the most pressing reason is Ready's.
+
+mod access;
+mod archiving;
+mod blocked;
+mod changes;
+mod cleanup;
+mod collations;
+mod current;
+mod damage;
+mod kept_backups;
+mod lost_commits;
+mod parameters;
+mod pooler;
+mod primary;
+mod ready;
+mod replicas;
+mod resources;
+mod resume;
+mod revival;
+mod roles;
+mod scripts;
+mod slowness;
+mod stalled;
+mod standby;
+mod volumes;
+
+use std::time::Duration;
+
+use pgherd_crds::{
+    Reason,
+    v1alpha1::{
+        conditions::{
+            FAILOVER_BLOCKED, INSTANCES_CURRENT, MONITORED, PRIMARY_AVAILABLE, READY, RECONCILING, REPLICAS_READY,
+            SPEC_FOLLOWED, STALLED, SUSPENDED,
+        },
+        postgres_cluster::MemberStatus,
+    },
+};
+
+pub(super) use self::archiving::is_archiving_pending;
+use self::{
+    access::accessible,
+    archiving::{archiving, store_usable},
+    blocked::failover_blocked,
+    changes::changes_proceed,
+    collations::collations_current,
+    current::instances_current,
+    damage::data_intact,
+    pooler::{find_awaited, pooler_available, pooler_secure},
+    primary::primary_available,
+    ready::{Parts, build_ready, find_unended, find_unready, find_unrouted},
+    replicas::{find_ignored_limit, replicas_ready},
+    resources::resources_requested,
+    roles::{find_pending, roles_current},
+    scripts::{find_unrun, scripts_current},
+    slowness::responsive,
+    stalled::find_stall,
+    volumes::volumes_have_room,
+};
+use super::{
+    backups::backup_healthy,
+    certificates::certificates_current,
+    credentials::credentials_current,
+    draft::{Draft, Why, why},
+    input::StatusInput,
+    mirror::mirror_current,
+    recovery::recovery_skipped,
+    schedules::schedules_healthy,
+    slots::slots_survive,
+};
+use crate::postgres_cluster::problem::ApplyProblem;
+
+/// For how long a condition may say True of what is not so, while an operator reaches the API server and the agents (I12). The simulation
+/// holds each to its bound.
+pub const BOUNDS: [(&str, Duration); 7] = [
+    (READY, Duration::from_secs(30)),
+    (PRIMARY_AVAILABLE, Duration::from_secs(30)),
+    (REPLICAS_READY, Duration::from_secs(30)),
+    (INSTANCES_CURRENT, Duration::from_secs(30)),
+    (FAILOVER_BLOCKED, Duration::from_secs(30)),
+    (STALLED, Duration::from_secs(30)),
+    (RECONCILING, Duration::from_secs(60)),
+];
+
+/// What a retired cluster says.
+const RETIRED: &str = "the cluster is retired, and its volumes stay";
+
+/// So many databases or roles are named.
+const NAMED: usize = 10;
+
+/// All of them, in the order in which people read.
+pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]) -> Vec<Draft> {
+    let primary = primary_available(input);
+    let replicas = replicas_ready(input, members);
+    let stalled = find_stall(input);
+    let blocked = failover_blocked(input);
+    let roles = roles_current(input);
+    let scripts = scripts_current(input);
+    let pooler = pooler_available(input);
+    let parts = Parts { stalled: stalled.as_ref(), blocked: &blocked, primary: &primary, replicas: &replicas };
+    let is_standby = input.standby_phase().is_some();
+    let is_following = is_standby && input.cluster.instances > 0;
+    let unready = match input.cluster.instances {
+        0 => stalled.clone().or_else(|| find_unended(input)),
+        _ if is_standby => stalled.clone().or_else(|| standby::find_unready(input, members)),
+        _ if input.cluster.retired => {
+            stalled.clone().or_else(|| Some(why(Reason::Retiring, input.note().unwrap_or_default())))
+        }
+        _ => find_unready(input, &parts)
+            .or_else(|| find_pending(input, roles.as_ref()))
+            .or_else(|| find_unrun(input, scripts.as_ref()))
+            .or_else(|| find_awaited(input, pooler.as_ref()))
+            .or_else(|| find_unrouted(input)),
+    };
+    let build_ready = if is_following { standby::build_ready } else { build_ready };
+    let ready = unready.clone().map_or_else(|| build_ready(input), |why| why.into_draft(READY, "False"));
+    let reconciling = match (unready, &stalled) {
+        (Some(why), None) => why.into_draft(RECONCILING, "True"),
+        (Some(_), Some(_)) => Draft::new(RECONCILING, "False", Reason::Stalled, ""),
+        (None, _) => Draft::new(RECONCILING, "False", Reason::Settled, ""),
+    };
+    let stalled = match stalled {
+        Some(why) => why.into_draft(STALLED, "True"),
+        None => Draft::new(STALLED, "False", Reason::NotStalled, ""),
+    };
+    let suspended = if input.cluster.suspended {
+        Draft::new(
+            SUSPENDED,
+            "True",
+            Reason::Suspended,
+            "spec.suspend is set: nothing is changed and no failover is decided",
+        )
+    } else {
+        Draft::new(SUSPENDED, "False", Reason::NotSuspended, "")
+    };
+    let backups = backup_healthy(input);
+    let current = instances_current(input);
+    let mut all =
+        vec![ready, reconciling, stalled, primary, replicas, current, archiving(input), backups, suspended, blocked];
+    if is_standby {
+        for replacement in standby::build_replacements(input, members) {
+            all.iter_mut()
+                .filter(|usual| usual.type_ == replacement.type_)
+                .for_each(|usual| usual.clone_from(&replacement));
+        }
+    }
+    all.extend(is_following.then(|| standby::standby(input)));
+    all.extend(list_warnings(input, members));
+    all.extend(pooler);
+    all.extend(pooler_secure(input));
+    all.extend(roles);
+    all.extend(scripts);
+    all.extend(schedules_healthy(input));
+    all.extend(input.mirror.filter(|_| !is_standby).map(|mirror| mirror_current(mirror, input.now.wall)));
+    all.extend(resume::restored_on_create(input));
+    all.extend(store_usable(input));
+    all.extend(credentials_current(input));
+    all.extend(resources_requested(input));
+    all
+}
+
+/// Conditions that have no part in `Ready`, and that a healthy cluster does not have.
+fn list_warnings(input: &StatusInput<'_>, members: &[MemberStatus]) -> impl Iterator<Item = Draft> {
+    let warnings = [
+        revival::sole_writer(input),
+        lost_commits::history_complete(input),
+        data_intact(input, members),
+        changes_proceed(input),
+        responsive(input),
+        volumes::volumes_stay(input),
+        volumes_have_room(input),
+        cleanup::cleanup_proceeds(input),
+        slots_survive(input),
+        kept_backups::backups_kept(input),
+        collations_current(input),
+        recovery_skipped(input),
+        accessible(input),
+        certificates_current(input),
+        of_problems(SPEC_FOLLOWED, &input.applied.warnings)
+            .or_else(|| find_ignored_limit(input))
+            .or_else(|| access::find_ignored_names(input)),
+        of_problems(MONITORED, &input.applied.monitoring),
+    ];
+    warnings.into_iter().flatten()
+}
+
+fn serving(instances: u32) -> String {
+    match instances {
+        0 => "no instance runs, and the data stays; to wake the cluster, set spec.instances to 1 or more".to_owned(),
+        1 => "1 instance serves".to_owned(),
+        _ => format!("{instances} instances serve"),
+    }
+}
+
+/// The first of these names, for a message.
+fn name_some(names: &[String]) -> String {
+    let more = if names.len() > NAMED { ", …" } else { "" };
+    format!("{}{more}", names.get(..NAMED).unwrap_or(names).join(", "))
+}
+
+fn said(message: &str) -> &str {
+    if message.is_empty() { "it does not say why" } else { message }
+}
+
+/// A condition that is only there, and False, while there are problems.
+fn of_problems(type_: &str, problems: &[ApplyProblem]) -> Option<Draft> {
+    let texts: Vec<&str> = problems.iter().map(|problem| problem.message.as_str()).collect();
+    Some(Draft::new(type_, "False", problems.first()?.reason, texts.join("; ")))
+}

@@ -1,0 +1,75 @@
+//! The conditions `PoolerAvailable` and `PoolerSecure`.
+
+use pgherd_core::agent_api::lets_clients_change_roles;
+use pgherd_crds::{
+    Reason,
+    v1alpha1::{
+        conditions::{POOLER_AVAILABLE, POOLER_SECURE, READY},
+        postgres_cluster::PoolMode,
+    },
+};
+
+use super::{Draft, StatusInput, Why};
+use crate::postgres_cluster::{build::pooler::pooler_name, validate::ValidatedPooler};
+
+/// None where no pooler is to run. Unknown until the first pod of each is ready, or Kubernetes has given up on that.
+pub(super) fn pooler_available(input: &StatusInput<'_>) -> Option<Draft> {
+    let poolers = &input.cluster.poolers;
+    (!poolers.is_empty() && input.cluster.instances > 0).then(|| {
+        poolers.iter().find_map(|pooler| find_unavailable(input, pooler)).unwrap_or_else(|| judge_logins(input))
+    })
+}
+
+fn find_unavailable(input: &StatusInput<'_>, pooler: &ValidatedPooler) -> Option<Draft> {
+    let seen = input.observed.poolers.get(&pooler.target).cloned().unwrap_or_default();
+    // The spec may just have asked for a second pooler.
+    let is_new = input.published(POOLER_AVAILABLE).is_none_or(|known| {
+        known.status == "Unknown"
+            || (known.status == "True" && known.observed_generation != Some(input.cluster.generation))
+    });
+    let (status, reason) = match (&seen.problem, seen.serves) {
+        (None, true) => return None,
+        (None, false) if is_new => ("Unknown", Reason::PoolerStarting),
+        _ => ("False", Reason::PoolerFailing),
+    };
+    let name = pooler_name(&input.cluster.name, pooler.target);
+    let message = format!("Deployment {name}: {}", seen.problem.as_deref().unwrap_or("no pod is ready"));
+    Some(Draft::new(POOLER_AVAILABLE, status, reason, message))
+}
+
+/// A hint, which has no part in `Ready` or in `attention`. It is there while a pod runs such a version.
+pub(super) fn pooler_secure(input: &StatusInput<'_>) -> Option<Draft> {
+    let pooled = input.cluster.poolers.iter().filter(|pooler| pooler.mode == PoolMode::Transaction);
+    let flawed = pooled.filter_map(|pooler| {
+        let versions = &input.observed.poolers.get(&pooler.target)?.versions;
+        let version = versions.iter().find(|version| lets_clients_change_roles(version))?;
+        Some(format!("{} runs PgBouncer {version} in mode Transaction", pooler.field()))
+    });
+    let flawed = flawed.collect::<Vec<_>>().join(", and ");
+    (!flawed.is_empty()).then(|| {
+        let message = format!(
+            "{flawed}. There a client can run SQL as another role (CVE-2026-145683). Set its image to one with PgBouncer 1.26.2 or \
+             later, or use the mode Session for clients that you don't trust"
+        );
+        Draft::new(POOLER_SECURE, "False", Reason::PoolerVulnerable, message)
+    })
+}
+
+/// PgBouncer's pods are ready also while every login fails. The primary's agent tries the lookup that each login needs.
+fn judge_logins(input: &StatusInput<'_>) -> Draft {
+    let serving = || Draft::new(POOLER_AVAILABLE, "True", Reason::Serving, "");
+    let Some(primary) = input.holder_status() else {
+        let known = input.published(POOLER_AVAILABLE).filter(|known| known.reason == Reason::PoolerLoginFails);
+        return known.map_or_else(serving, Draft::kept);
+    };
+    primary.health.pooler_login_error.as_ref().map_or_else(serving, |error| {
+        let message = format!("the poolers can't look up passwords on {}, so they refuse logins: {error}", primary.pod);
+        Draft::new(POOLER_AVAILABLE, "False", Reason::PoolerLoginFails, message)
+    })
+}
+
+/// A cluster does not become Ready without its pooler. One that is Ready stays so: the instances still serve.
+pub(super) fn find_awaited(input: &StatusInput<'_>, pooler: Option<&Draft>) -> Option<Why> {
+    let serves = |pooler: &ValidatedPooler| input.observed.poolers.get(&pooler.target).is_some_and(|seen| seen.serves);
+    pooler.filter(|_| !input.cluster.poolers.iter().all(serves) && !input.was_true(READY)).map(Draft::why)
+}

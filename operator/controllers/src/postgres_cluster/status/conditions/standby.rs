@@ -1,0 +1,144 @@
+//! The conditions of a standby. It has no primary on purpose, so most of the usual ones would raise a false alarm.
+
+use pgherd_core::agent_api::{Bootstrap, TroubleKind};
+use pgherd_crds::{
+    Reason,
+    v1alpha1::{
+        conditions::{ARCHIVING, BACKUP_HEALTHY, INSTANCES_CURRENT, PRIMARY_AVAILABLE, READY, REPLICAS_READY, STANDBY},
+        postgres_cluster::{MemberStatus, StandbyPhase, UpdateStrategy},
+    },
+};
+
+use super::{Draft, StatusInput, Why, parameters::name_refused, ready::find_pod_problem, why};
+use crate::postgres_cluster::observe::outdated::is_outdated_follower;
+
+/// The conditions that take the place of the usual ones of their types.
+pub(super) fn build_replacements(input: &StatusInput<'_>, members: &[MemberStatus]) -> Vec<Draft> {
+    let is_promoting = input.standby_phase() == Some(StandbyPhase::Promoting);
+    let waits = |type_, what: &str| match input.cluster.store {
+        Some(_) => Draft::new(type_, "Unknown", Reason::Standby, format!("a standby {what} only after its promotion")),
+        None => Draft::new(type_, "Unknown", Reason::NotConfigured, "no object store of its own is configured"),
+    };
+    let mut all = vec![waits(ARCHIVING, "archives WAL"), waits(BACKUP_HEALTHY, "has backups")];
+    // The usual conditions say that it hibernates.
+    if input.cluster.instances == 0 {
+        return all;
+    }
+    all.extend([
+        match is_promoting {
+            true => Draft::new(PRIMARY_AVAILABLE, "False", Reason::Promoting, "the standby is being promoted"),
+            false => Draft::new(PRIMARY_AVAILABLE, "False", Reason::Standby, "a standby takes no writes"),
+        },
+        match find_not_serving(input, members) {
+            Some(why) => why.into_draft(REPLICAS_READY, "False"),
+            None => Draft::new(REPLICAS_READY, "True", Reason::Standby, "all instances serve reads"),
+        },
+        instances_current(input),
+    ]);
+    all
+}
+
+/// `kubectl wait` must not take a standby with `promote` for promoted.
+pub(super) fn find_unready(input: &StatusInput<'_>, members: &[MemberStatus]) -> Option<Why> {
+    let has_demand = input.cluster.standby.as_ref().is_some_and(|standby| standby.promote.is_some());
+    let note = input.note().unwrap_or_default();
+    match input.standby_phase() {
+        Some(StandbyPhase::Promoting) => Some(why(Reason::Promoting, note)),
+        _ if has_demand => Some(why(Reason::PromotionPending, note)),
+        _ => find_not_serving(input, members),
+    }
+}
+
+pub(super) fn build_ready(input: &StatusInput<'_>) -> Draft {
+    let message = match input.cluster.instances {
+        1 => "1 instance serves reads".to_owned(),
+        instances => format!("{instances} instances serve reads"),
+    };
+    Draft::new(READY, "True", Reason::Standby, message)
+}
+
+fn find_not_serving(input: &StatusInput<'_>, members: &[MemberStatus]) -> Option<Why> {
+    let (serving, wanted) = (input.ready_instances(), input.cluster.instances as usize);
+    if serving >= wanted {
+        return None;
+    }
+    let others = input.replicas().filter(|pod| !input.replica_streams(pod));
+    let states = others.filter_map(|pod| members.iter().find(|member| member.pod == pod.name)).map(|member| {
+        let message = member.message.as_ref().map(|message| format!(": {message}")).unwrap_or_default();
+        format!("; {} is {}{message}", member.pod, member.phase)
+    });
+    let message = format!("{serving} of {wanted} instances serve reads{}", states.collect::<String>());
+    let has_begun = input.cluster.status.standby.as_ref().is_some_and(|standby| standby.reached_time.is_some());
+    Some(
+        find_pod_problem(input)
+            .unwrap_or_else(|| why(if has_begun { Reason::Starting } else { Reason::Restoring }, message)),
+    )
+}
+
+/// The most pressing trouble of any instance. Without one it is True, however old the last commit is.
+pub(super) fn standby(input: &StatusInput<'_>) -> Draft {
+    let followers = input.observed.pods.iter().filter_map(|pod| Some((pod, pod.status()?.follower.as_ref()?)));
+    let troubles = followers.filter_map(|(pod, follower)| Some((&pod.name, follower.trouble.as_ref()?)));
+    if let Some((pod, trouble)) = troubles.min_by_key(|(_, trouble)| trouble.kind) {
+        return Draft::new(STANDBY, "False", name_trouble(trouble.kind), format!("{pod}: {}", trouble.message));
+    }
+    if input.plan.stalled.as_ref().is_some_and(|stall| stall.reason == Reason::LeaseLeftOver)
+        || input.ready_instances() == 0
+    {
+        return Draft::new(STANDBY, "Unknown", Reason::Waiting, "no instance follows the source at present");
+    }
+    let mut message = match &input.cluster.bootstrap {
+        Bootstrap::Recovery { from, .. } => {
+            let store = &from.cluster.store;
+            format!("it follows the archive of {} in {}", from.cluster.cluster, store.url(&store.prefix))
+        }
+        Bootstrap::Initdb | Bootstrap::Import { .. } => "it follows the archive of its source".to_owned(),
+    };
+    if !input.cluster.awaits_promotion.is_empty() {
+        message.push_str(&format!(
+            "; these fields take effect after the promotion: {}",
+            input.cluster.awaits_promotion.join(", ")
+        ));
+    }
+    Draft::new(STANDBY, "True", Reason::Following, message)
+}
+
+fn name_trouble(kind: TroubleKind) -> Reason {
+    match kind {
+        TroubleKind::ArchiveUnreadable => Reason::SourceUnreadable,
+        TroubleKind::CopyFailing => Reason::CopyFailing,
+        TroubleKind::WalMissing => Reason::SourceWalMissing,
+        TroubleKind::SourceReplaced => Reason::SourceReplaced,
+        TroubleKind::SourceMoved => Reason::SourceMoved,
+        TroubleKind::PromotedData => Reason::PromotedData,
+        TroubleKind::ReplayStalled => Reason::ReplayStalled,
+        TroubleKind::CopyingAnew => Reason::CopyingAnew,
+    }
+}
+
+fn instances_current(input: &StatusInput<'_>) -> Draft {
+    let (cluster, observed) = (input.cluster, input.observed);
+    let not_current = |reason, message: String| Draft::new(INSTANCES_CURRENT, "False", reason, message);
+    let outdated = observed.pods.iter().filter(|pod| is_outdated_follower(observed, pod));
+    let (outdated, refused) =
+        (outdated.map(|pod| pod.name.as_str()).collect::<Vec<_>>().join(", "), name_refused(input));
+    if !refused.is_empty() {
+        not_current(Reason::ParametersRefused, Vec::from_iter(refused).join("; "))
+    } else if let Some(problem) = &input.applied.volumes {
+        not_current(problem.reason, problem.message.clone())
+    } else if !outdated.is_empty() && cluster.updates.strategy == UpdateStrategy::OnDelete {
+        not_current(
+            Reason::RestartNeeded,
+            format!("these pods run with earlier settings, so delete them one at a time: {outdated}"),
+        )
+    } else if !outdated.is_empty() {
+        let when = "one at a time, while all instances serve and spec.updates allows it";
+        not_current(Reason::Updating, format!("these pods run with earlier settings, and restart {when}: {outdated}"))
+    } else if cluster.upgrade.is_some() {
+        not_current(Reason::UpdatePending, "the major upgrade waits for the promotion".to_owned())
+    } else if observed.pods.iter().any(|pod| pod.volume_change.is_some()) {
+        not_current(Reason::UpdatePending, "the change of the volumes waits for the promotion".to_owned())
+    } else {
+        Draft::new(INSTANCES_CURRENT, "True", Reason::Current, "")
+    }
+}

@@ -1,0 +1,31 @@
+//! What the status and the metrics say of certificates that expire.
+
+use super::*;
+use crate::postgres_cluster::{
+    status::sample::build_sample,
+    tls::expiry::{UsedCertificate, Validity},
+};
+
+const DAY_MS: u64 = 86_400_000;
+
+#[test]
+fn a_certificate_is_listed_and_asks_for_attention_weeks_before_it_expires() {
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let validity = Validity { from: at(0).wall, until: at(90 * DAY_MS).wall };
+    round.secrets.certificates.used.push(UsedCertificate { secret: "shop-cert".into(), key: "tls.crt", validity });
+    let statuses = [74, 76, 91].map(|day| {
+        round.observed.read_at_ms = day * DAY_MS;
+        round.next()
+    });
+    let words = statuses.each_ref().map(|status| status.attention.as_deref());
+    assert_eq!(words, [None, Some("CertificateExpiring"), Some("CertificateExpired")]);
+    let [quiet, warned, expired] = &statuses;
+    assert_eq!(quiet.certificates[0].expires_at, "2024-02-12T22:13:20Z");
+    assert_eq!((value(expired, "Ready").0, value(expired, "Stalled").0), ("True", "False"));
+    assert_eq!(
+        (events(quiet, warned), events(warned, expired)),
+        (vec!["CertificateExpiring"], vec!["CertificateExpired"])
+    );
+    let sample = build_sample(round.input(&round.observed), expired);
+    assert_eq!(sample.certificate_ends, [(("shop-cert".to_owned(), "tls.crt"), validity.until.as_second())].into());
+}

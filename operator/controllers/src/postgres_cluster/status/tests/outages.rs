@@ -1,0 +1,99 @@
+//! That clients can't write, or that a change does not happen, is in the columns of `kubectl get`.
+
+use pgherd_core::cluster::changes::{Change, Turn};
+use pgherd_crds::v1alpha1::postgres_cluster::{RestoreStatus, RolloutStatus, UpgradeStatus};
+
+use super::*;
+use crate::postgres_cluster::validate::PendingUpgrade;
+
+#[test]
+fn commits_that_hang_are_told_before_their_cause() {
+    let mut round = Round::new(REQUIRED, settled(at(1), "1", 1));
+    round.next();
+    round.observed.pods.truncate(1);
+    round.observed.pods[0].answer.as_mut().unwrap().standbys.clear();
+    round.observed.refusal = Some("exceeded quota".to_owned());
+    assert_eq!(value(&round.next(), "PrimaryAvailable").0, "True", "a replica may connect again");
+    let status = (0..3).map(|_| round.next()).last().unwrap();
+    assert_eq!(value(&status, "PrimaryAvailable"), ("False", "CommitsWait"));
+    assert_eq!(
+        (value(&status, "Ready").1, status.attention.as_deref()),
+        ("CommitsWait", Some("PodRefused,CommitsWait"))
+    );
+    assert!(condition(&status, "Ready").message.ends_with("exceeded quota"));
+
+    round.observed.pods.clear();
+    assert_eq!(value(&round.next(), "Ready"), ("False", "PrimaryUnavailable"));
+}
+
+#[test]
+fn a_change_that_waits_or_was_refused_is_told() {
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    round.plan.changes.turn = Turn { running: Some(Change::Migration), waiting: vec![Change::Upgrade] };
+    let status = round.next();
+    assert_eq!(status.changes, Some(ChangesStatus { running: "Migration".into(), waiting: vec!["Upgrade".into()] }));
+    assert_eq!(status.attention.as_deref(), Some("UpgradeWaiting"));
+
+    round.plan.changes.turn = Turn::default();
+    round.plan.changes.restore = Some(RestoreStatus { phase: "Refused".into(), ..RestoreStatus::default() });
+    let status = round.next();
+    assert_eq!((status.changes, status.attention.as_deref()), (None, Some("RestoreRefused")));
+}
+
+#[test]
+fn an_upgrade_that_was_refused_or_has_failed_is_told_with_its_cause() {
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let (image, image_before) = ("next".to_owned(), round.cluster.image.clone());
+    round.cluster.upgrade =
+        Some(PendingUpgrade { version: 18, goes_back: false, image, image_before, rolled_before: Vec::new() });
+    for (phase, told) in [("Refused", "UpgradeRefused"), ("Failed", "UpgradeFailed")] {
+        let (phase, message) = (phase.into(), Some("an index".to_owned()));
+        round.plan.changes.upgrade = Some(UpgradeStatus { version: 18, phase, message, ..UpgradeStatus::default() });
+        let status = round.next();
+        assert_eq!(status.attention.as_deref(), Some(told));
+        assert_eq!(condition(&status, "ChangesProceed").message, "an index");
+    }
+}
+
+#[test]
+fn a_suspended_cluster_needs_attention() {
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    round.cluster.suspended = true;
+    assert_eq!(round.next().attention.as_deref(), Some("Suspended"));
+}
+
+#[test]
+fn a_hibernation_is_no_outage() {
+    for (instances, is_outage) in [(3, true), (0, false)] {
+        let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+        let before = round.next();
+        round.cluster.instances = instances;
+        round.observed.pods.clear();
+        assert_eq!(events(&before, &round.next()).contains(&"PrimaryUnavailable"), is_outage);
+    }
+}
+
+#[test]
+fn a_hibernated_cluster_whose_spec_was_corrected_needs_no_attention() {
+    for (is_put_back, attention) in [(true, Some("UpdateStopped")), (false, None)] {
+        let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+        round.plan.changes.rollout = Some(RolloutStatus { phase: "Stopped".into(), ..RolloutStatus::default() });
+        (round.cluster.instances, round.cluster.is_put_back) = (0, is_put_back);
+        round.observed.pods.clear();
+        assert_eq!(round.next().attention.as_deref(), attention);
+    }
+}
+
+#[test]
+fn a_silent_primary_loses_its_role_in_the_status_as_soon_as_it_has_a_successor() {
+    let mut round = Round::new(REQUIRED, settled(at(1), "1", 1));
+    let roles = |status: PostgresClusterStatus| Vec::from_iter(status.members.into_iter().map(|member| member.role));
+    round.next();
+    let mut successor = round.observed.pods[0].answer.take().unwrap();
+    assert_eq!(roles(round.next()), ["primary", "replica", "replica"], "one missed answer changes nothing");
+    (successor.pod, successor.pod_uid) = ("shop-1".into(), "u1".into());
+    round.observed.pods[1].answer = Some(successor);
+    let holder = round.register().holder.as_mut().unwrap();
+    (holder.pod, holder.pod_uid) = ("shop-1".into(), "u1".into());
+    assert_eq!(roles(round.next()), ["unknown", "primary", "replica"]);
+}

@@ -1,0 +1,90 @@
+//! The status of a standby.
+
+mod revival;
+
+use pgherd_core::agent_api::{ReplicaLag, Trouble, TroubleKind};
+use pgherd_crds::v1alpha1::{
+    conditions::{BACKUP_HEALTHY, READY, STANDBY},
+    postgres_cluster::StandbyPhase,
+};
+
+use super::*;
+use crate::postgres_cluster::{
+    observe::testing::{follower, held_by_0},
+    test_support::standby,
+};
+
+fn following(value: &str, register: &Register) -> Round {
+    let pods = vec![pod(0, Some("replica"), Some(follower(0, 5))), pod(1, Some("replica"), Some(follower(1, 9)))];
+    Round::new(&standby(value), observed(at(1), register, "v", pods))
+}
+
+fn word(status: &PostgresClusterStatus, type_: &str) -> (String, String) {
+    status.condition(type_).map(|it| (it.status.clone(), it.reason.clone())).unwrap()
+}
+
+#[test]
+fn a_standby_that_follows_is_ready_shows_its_time_and_raises_no_alarm() {
+    let round = following("{}", &Register::default());
+    let status = round.status();
+    assert_eq!((word(&status, READY), &status.attention), (("True".into(), "Standby".into()), &None));
+    assert_eq!((status.ready_instances.as_deref(), status.version.as_deref()), (Some("2/2"), Some("17.11")));
+    assert_eq!(status.standby.clone().unwrap().reached_time, Some(at(9).wall.to_string()));
+    let sample = sample::build_sample(round.input(&round.observed), &status);
+    assert_eq!(
+        (sample.primary_available, sample.without_backup_since, sample.standby_following),
+        (None, None, Some(true))
+    );
+}
+
+#[test]
+fn each_trouble_has_its_word_and_raises_the_alarm_while_reads_go_on() {
+    for (kind, reason) in [
+        (TroubleKind::ArchiveUnreadable, Reason::SourceUnreadable),
+        (TroubleKind::CopyFailing, Reason::CopyFailing),
+        (TroubleKind::WalMissing, Reason::SourceWalMissing),
+        (TroubleKind::SourceReplaced, Reason::SourceReplaced),
+        (TroubleKind::ReplayStalled, Reason::ReplayStalled),
+        (TroubleKind::CopyingAnew, Reason::CopyingAnew),
+    ] {
+        let mut round = following("{}", &Register::default());
+        let trouble = Some(Trouble { kind, message: "why".to_owned() });
+        round.observed.pods[1].answer.as_mut().unwrap().follower.as_mut().unwrap().trouble = trouble;
+        let status = round.status();
+        assert_eq!((status.attention.as_deref(), status.is_true(READY)), (Some(reason.as_str()), true));
+        assert_eq!(status.condition(STANDBY).unwrap().message, "shop-1: why");
+        assert_eq!(sample::build_sample(round.input(&round.observed), &status).standby_following, Some(false));
+    }
+}
+
+#[test]
+fn the_lease_of_an_earlier_cluster_does_not_make_a_standby_look_promoted() {
+    for value in ["{}", "{promote: {reached: '2026-12-26T14:03:10Z'}}"] {
+        let status = following(value, &held_by_0(VoterSet::default())).status();
+        assert_eq!((&status.system_id, &status.primary, status.term), (&None, &None, None));
+        assert_eq!(status.standby.unwrap().phase, StandbyPhase::Following);
+    }
+}
+
+#[test]
+fn a_standby_with_promote_is_not_ready_before_it_takes_writes() {
+    let status = following("{promote: {reached: '2026-12-26T14:03:10Z'}}", &Register::default()).status();
+    assert_eq!(word(&status, READY), ("False".into(), "PromotionPending".into()));
+}
+
+#[test]
+fn a_standby_that_hibernates_is_not_asked_for_a_backup() {
+    let spec = standby("{}").replace("instances: 2", "instances: 0");
+    let status = Round::new(&spec, observed(at(1), &Register::default(), "v", Vec::new())).status();
+    assert_eq!((word(&status, READY), &status.attention), (("True".into(), "Hibernated".into()), &None));
+    assert_eq!(word(&status, BACKUP_HEALTHY), ("Unknown".into(), "Standby".into()));
+}
+
+#[test]
+fn an_instance_that_has_replayed_all_that_it_has_fetched_claims_no_lag() {
+    for (ms, shown) in [(0, None), (60_000, Some(60))] {
+        let mut round = following("{}", &Register::default());
+        round.observed.pods[0].answer.as_mut().unwrap().health.lag = Some(ReplicaLag { ms, ..ReplicaLag::default() });
+        assert_eq!(round.status().members[0].lag_seconds, shown);
+    }
+}

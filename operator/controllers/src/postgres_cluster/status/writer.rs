@@ -1,0 +1,122 @@
+//! Writes the status, and remembers it: each status builds on the one before, and the watch may not have shown that yet.
+
+use std::borrow::Cow;
+
+use kube::{
+    Api, Resource, ResourceExt,
+    api::{Patch, PatchParams},
+};
+use pgherd_crds::{PostgresCluster, PostgresClusterStatus, names, v1alpha1::postgres_cluster::OperatorStatus};
+
+use super::draft::{Draft, stamp};
+use crate::{clock::Now, context::Context, kubernetes::watched::Watched, postgres_cluster::events::decide_events};
+
+/// After so many milliseconds the watch is believed whatever its version: versions go back when etcd is restored.
+const REMEMBERED_MS: u64 = 60_000;
+
+/// A status patch that failed.
+#[derive(Debug, thiserror::Error)]
+pub enum StatusError {
+    /// The patch failed.
+    #[error("failed to patch the status")]
+    Patch(#[source] kube::Error),
+}
+
+/// The writer of one cluster's status.
+#[derive(Debug, Default)]
+pub struct StatusWriter {
+    written: Option<Written>,
+}
+
+#[derive(Debug)]
+struct Written {
+    status: PostgresClusterStatus,
+    version: Option<u128>,
+    at_ms: u64,
+}
+
+impl StatusWriter {
+    /// The cluster with the status that was written last, if the watch is behind that. A round begins with this.
+    pub fn catch_up<'a>(&mut self, watched: &'a PostgresCluster, now: Now) -> Cow<'a, PostgresCluster> {
+        self.written.take_if(|written| {
+            parse_version(watched) >= written.version || now.monotonic_ms.saturating_sub(written.at_ms) >= REMEMBERED_MS
+        });
+        match &self.written {
+            Some(written) => Cow::Owned(PostgresCluster { status: Some(written.status.clone()), ..watched.clone() }),
+            None => Cow::Borrowed(watched),
+        }
+    }
+
+    /// One server-side apply, skipped if nothing has changed. Transitions are published as Events.
+    ///
+    /// # Errors
+    /// If the patch failed.
+    pub async fn apply(
+        &mut self,
+        context: &Context,
+        cluster: &PostgresCluster,
+        mut status: PostgresClusterStatus,
+    ) -> Result<(), StatusError> {
+        let (now, settings) = (context.clock.now(), &context.settings);
+        let written = self.written.as_ref().map(|written| &written.status);
+        let published = written.or(cluster.status.as_ref()).cloned().unwrap_or_default();
+        // The round may have written a status since the one that this was built on.
+        let drafts = status.conditions.iter().map(Draft::kept);
+        status.conditions = stamp(&published.conditions, drafts, status.observed_generation, now.wall);
+        status.operator = Some(OperatorStatus {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            lease: Some(format!("{}/{}", settings.pod_namespace, settings.leader_lease)),
+        });
+        if status == published {
+            return Ok(());
+        }
+        // What is written is right also where the rest of the object can't be read.
+        let api: Api<Watched<PostgresCluster>> =
+            Api::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default());
+        let patch = serde_json::json!({
+            "apiVersion": PostgresCluster::api_version(&()),
+            "kind": PostgresCluster::kind(&()),
+            "metadata": {"name": cluster.name_any(), "uid": cluster.uid()},
+            "status": status,
+        });
+        context.metrics.api_writes.inc();
+        let params = PatchParams::apply(names::CLUSTER_FIELD_MANAGER).force();
+        let stored = api.patch_status(&cluster.name_any(), &params, &Patch::Apply(&patch)).await;
+        let version = parse_version(&stored.map_err(StatusError::Patch)?);
+        let about = cluster.object_ref(&());
+        for event in decide_events(&published, &status) {
+            context.recorder.publish(&about, event.type_, event.reason, event.action, &event.note).await;
+        }
+        self.written = Some(Written { status, version, at_ms: now.monotonic_ms });
+        Ok(())
+    }
+}
+
+/// None where versions are no numbers; the watch is believed at once then.
+fn parse_version(object: &impl ResourceExt) -> Option<u128> {
+    object.resource_version()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::postgres_cluster::{
+        observe::testing::at,
+        test_support::{MINIMAL, cluster},
+    };
+
+    #[test]
+    fn a_watch_that_is_behind_does_not_bring_an_older_status_back() {
+        let of_term = |term| PostgresClusterStatus { term: Some(term), ..PostgresClusterStatus::default() };
+        for (version, now_ms, term) in [("99", 5, 2), ("100", 5, 1), ("101", 5, 1), ("99", REMEMBERED_MS, 1)] {
+            let written = Some(Written { status: of_term(2), version: Some(100), at_ms: 0 });
+            let mut watched = cluster(MINIMAL);
+            (watched.metadata.resource_version, watched.status) = (Some(version.to_owned()), Some(of_term(1)));
+            assert_eq!(
+                StatusWriter { written }.catch_up(&watched, at(now_ms)).status,
+                Some(of_term(term)),
+                "{version}"
+            );
+        }
+    }
+}

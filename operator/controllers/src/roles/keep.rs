@@ -1,0 +1,225 @@
+//! Has the primary make declared roles, and their Secrets follow: the password is set in PostgreSQL first. Asks the agent again when something
+//! changed, with each new primary or term, and now and then, since somebody may have changed a role by hand.
+
+use kube::{Resource, ResourceExt};
+use pgherd_core::postgres::roles::{Lack, RoleProblem, RolesReport, RolesRequest};
+use pgherd_crds::{PostgresCluster, PostgresRole, v1alpha1::conditions::PRIMARY_AVAILABLE};
+use sha2::{Digest, Sha256};
+
+use super::passwords::{Password, PasswordError, Secrets};
+use crate::{
+    context::{Context, roles::Verdict},
+    control_loop::RoundError,
+    declared_roles::Declared,
+    kubernetes::{agent_client::AgentCallError, events::EventType, primary::find_primary},
+    lifecycle::{Duty, Lifecycle, Pause},
+    pod::extras::PodExtras,
+    postgres_cluster::validate::ExtensionImages,
+};
+
+/// A step that failed; it is tried again.
+#[derive(Debug, thiserror::Error)]
+pub enum RolesError {
+    #[error(transparent)]
+    Password(#[from] PasswordError),
+    #[error("failed to make the roles")]
+    Agent(#[from] AgentCallError),
+    /// Of a PostgresRole's status or finalizer.
+    #[error("failed to patch the PostgresRole {name}")]
+    Patch {
+        name: String,
+        #[source]
+        source: kube::Error,
+    },
+    #[error("failed to find out whether the namespace is being deleted, so the role is not dropped yet")]
+    Namespace(#[source] kube::Error),
+    #[error("failed to render the request")]
+    Render(#[from] serde_json::Error),
+}
+
+impl RolesError {
+    /// The primary lets no clients in yet, or its agent is too old to know roles.
+    #[must_use]
+    pub fn is_too_early(&self) -> bool {
+        matches!(self, Self::Agent(AgentCallError::Refused { status: 404 | 409, .. }))
+    }
+}
+
+impl RoundError for RolesError {
+    fn stage(&self) -> &'static str {
+        match self {
+            Self::Password(_) => "secrets",
+            Self::Agent(_) | Self::Namespace(_) | Self::Render(_) => "execute",
+            Self::Patch { .. } => "status",
+        }
+    }
+}
+
+/// Who wants roles.
+#[derive(Clone, Copy)]
+pub enum Asker<'a> {
+    /// The cluster itself. The agent's answer is remembered under this key.
+    Cluster(&'a str),
+    Role(&'a PostgresRole),
+}
+
+/// Makes the declared roles, and does what `request` says besides.
+pub async fn keep_roles(
+    context: &Context,
+    cluster: &PostgresCluster,
+    asker: Asker<'_>,
+    declared: Vec<Declared>,
+    mut request: RolesRequest,
+) -> Result<Verdict, RolesError> {
+    let waits = |why: &str| Ok(Verdict::Pending(why.to_owned()));
+    let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
+    let cluster_uid = cluster.uid().unwrap_or_default();
+    let (uid, of_tenant) = match asker {
+        Asker::Cluster(key) => (key, None),
+        Asker::Role(role) => (role.metadata.uid.as_deref().unwrap_or_default(), role.tenant().map(|_| role)),
+    };
+    let of_cluster = context.watching(&namespace);
+    let of_cluster = of_cluster.as_deref().unwrap_or(context);
+    let Some((identity, client)) = of_cluster.agents.known(&cluster_uid) else {
+        return waits("the cluster is still starting");
+    };
+    let (ca_pem, extras) = (identity.ca_pem.as_str(), PodExtras::of(&cluster.spec));
+    request.tenant = of_tenant.and_then(ResourceExt::namespace);
+    let secrets =
+        Secrets { context, cluster: &name, namespace: &namespace, uid: &cluster_uid, ca_pem, extras, of_tenant };
+    if Lifecycle::of(cluster).permit(Duty::Roles) == Err(Pause::Standby) {
+        return write_secrets_ahead(&secrets, &declared).await;
+    }
+    let Some((primary, address)) = find_primary(&of_cluster.stores, cluster) else {
+        return waits("the cluster has no primary at the moment");
+    };
+    let primary = (primary, find_served_term(cluster));
+    let mut problems = Vec::new();
+    for role in &declared {
+        let mut wanted = role.wanted.clone();
+        match secrets.find_password(role).await? {
+            Password::Known(password) => wanted = wanted.with_password(password),
+            Password::NotNeeded => {}
+            Password::Missing(message) => problems.push(RoleProblem::new(&wanted.name, Lack::Login, message)),
+        }
+        request.roles.push(wanted);
+    }
+    request.holds_extensions = ExtensionImages::are_rolling_out(cluster);
+    let now = context.clock.now();
+    let digest = Sha256::digest(serde_json::to_vec(&request)?).to_vec();
+    let answered = match context.roles.answered(uid, &primary, &digest, now) {
+        Some(answered) => answered,
+        None => {
+            let report = match client.apply_roles(&address, &request).await {
+                Err(AgentCallError::Refused { status: 404, .. }) if request.tenant.is_some() => {
+                    return waits(
+                        "the instances run a pgherd before 0.8.0, which can't keep namespaces apart: restart them",
+                    );
+                }
+                report => report?,
+            };
+            publish_changes(context, cluster, &report, context.roles.is_repeated(uid, &digest)).await;
+            let answered = list_problems(&request, report);
+            let before = context.roles.note_answer(uid, primary, digest, now, answered.clone());
+            for problem in answered
+                .iter()
+                .filter(|problem| !before.contains(problem) && !request.ends_migration && !is_held(problem))
+            {
+                let (about, note) = (cluster.object_ref(&()), format!("{}: {}", problem.role, problem.message));
+                context.recorder.publish(&about, EventType::Warning, "RoleRefused", "KeepRoles", &note).await;
+            }
+            answered
+        }
+    };
+    for (role, wanted) in declared.iter().zip(&request.roles) {
+        let of_role = answered.iter().filter(|problem| problem.role == wanted.name);
+        let lacks: Vec<Lack> = of_role.map(|problem| problem.lacks.clone()).collect();
+        let password = wanted.password.as_deref().or(wanted.first_password.as_deref());
+        let Some(password) = password.filter(|_| !lacks.contains(&Lack::Login)) else { continue };
+        if let Some(message) = secrets.write(role, password, &lacks).await? {
+            problems.push(RoleProblem::new(&wanted.name, Lack::Login, message));
+        }
+    }
+    problems.extend(answered);
+    // A refusal needs a person now, and so comes before a wait.
+    match problems.iter().find(|problem| is_held(problem)) {
+        Some(held) if problems.iter().all(|problem| is_held(problem) || problem.is_warning()) => waits(&held.message),
+        _ => Ok(Verdict::Done(problems)),
+    }
+}
+
+/// A standby can't change its roles, but applications need their Secrets to read from it, and to start before a disaster.
+async fn write_secrets_ahead(secrets: &Secrets<'_>, declared: &[Declared]) -> Result<Verdict, RolesError> {
+    let mut texts = Vec::new();
+    for role in declared {
+        match secrets.find_password(role).await? {
+            Password::Known(password) => texts.extend(secrets.write(role, &password, &[]).await?),
+            Password::NotNeeded => {}
+            Password::Missing(message) => texts.push(message),
+        }
+    }
+    let has_secrets = texts.is_empty();
+    texts.insert(0, "a standby has the roles of its source until it is promoted".to_owned());
+    Ok(Verdict::OnStandby { message: texts.join("; "), has_secrets })
+}
+
+fn is_held(problem: &RoleProblem) -> bool {
+    problem.lacks == Lack::ExtensionFiles
+}
+
+/// Events for what may lock an application out.
+async fn publish_changes(context: &Context, cluster: &PostgresCluster, report: &RolesReport, is_repeated: bool) {
+    let about = cluster.object_ref(&());
+    for role in report.replaced.iter().flatten() {
+        let note = format!(
+            "the role \"{role}\" had another password than its Secret, and now has the Secret's. That is expected after a change of the Secret. \
+             If something else rotates it in PostgreSQL, declare the role with passwordPolicy: External"
+        );
+        // With a new request, a changed Secret is the likely cause. The application's Secret is in no request.
+        let type_ = if is_repeated { EventType::Warning } else { EventType::Normal };
+        context.recorder.publish(&about, type_, "PasswordReplaced", "KeepRoles", &note).await;
+    }
+    for note in &report.revoked {
+        context.recorder.publish(&about, EventType::Warning, "RightsRevoked", "KeepRoles", note).await;
+    }
+}
+
+/// The agent's problems, and what it is too old for.
+fn list_problems(request: &RolesRequest, report: RolesReport) -> Vec<RoleProblem> {
+    let unknown = request.roles.iter().filter(|role| role.has_external_password && report.replaced.is_none());
+    let message = "the instances run an older pgherd that does not know passwordPolicy: restart them";
+    let unknown = unknown.map(|role| RoleProblem::new(&role.name, Lack::Login, message));
+    unknown.chain(report.problems).collect()
+}
+
+/// A hibernated cluster has no primary, and neither has a standby. Both change before they get one.
+pub(super) fn expects_primary(cluster: &PostgresCluster) -> bool {
+    Lifecycle::of(cluster).permit(Duty::Roles).is_ok()
+}
+
+/// The term of the status, once its primary serves. Until then an answer may come from the data of the term before.
+#[must_use]
+pub fn find_served_term(cluster: &PostgresCluster) -> Option<u64> {
+    let status = cluster.status.as_ref()?;
+    let serves = status.conditions.iter().any(|known| known.type_ == PRIMARY_AVAILABLE && known.status == "True");
+    status.term.filter(|_| serves)
+}
+
+#[cfg(test)]
+mod tests {
+    use pgherd_core::postgres::roles::WantedRole;
+
+    use super::*;
+
+    #[test]
+    fn an_older_agent_gets_no_external_password_and_the_status_says_so() {
+        let role = WantedRole { name: "wiki".into(), has_external_password: true, ..WantedRole::default() };
+        let request = RolesRequest { roles: vec![role.with_password("first".into())], ..RolesRequest::default() };
+        assert!(serde_json::to_value(&request).unwrap()["roles"][0].get("password").is_none());
+        let problems = |answer: &str| list_problems(&request, serde_json::from_str(answer).unwrap());
+        assert!(problems(r#"{"problems": []}"#)[0].message.contains("restart"));
+        assert_eq!(problems(r#"{"problems": [], "replaced": []}"#), []);
+        let unspecific = problems(r#"{"problems": [{"role": "wiki", "message": "no"}], "replaced": []}"#);
+        assert_eq!(unspecific[0].lacks, Lack::Login);
+    }
+}

@@ -1,0 +1,74 @@
+//! The roles in a PostgresCluster's own spec, and what its Secrets go with. What came of the roles stands in that cluster's status, which its own
+//! controller writes.
+
+use std::{sync::Arc, time::Duration};
+
+use kube::{ResourceExt, runtime::controller::Action};
+use pgherd_core::postgres::roles::RolesRequest;
+use pgherd_crds::PostgresCluster;
+
+use super::{
+    keep::{Asker, RolesError, expects_primary, find_served_term, keep_roles},
+    owners::keep_owners,
+    passwords::find_missing_secrets,
+};
+use crate::{
+    context::{
+        Context,
+        roles::{SpecVerdict, Verdict},
+    },
+    declared_roles::{Declared, declare_cluster_role},
+    kubernetes::watched::Watched,
+    lifecycle::{Duty, Pause, permit},
+    telemetry::error_chain,
+};
+
+/// Secrets are not watched, and are looked at this often.
+const LOOK_AGAIN: Duration = Duration::from_secs(30);
+/// The primary may come at any moment.
+const SOON: Duration = Duration::from_secs(1);
+
+pub(super) async fn reconcile(
+    cluster: Arc<Watched<PostgresCluster>>,
+    context: Arc<Context>,
+) -> Result<Action, RolesError> {
+    // The clusters' own controller says what can't be read.
+    let Some(cluster) = cluster.whole() else { return Ok(Action::await_change()) };
+    let uid = cluster.uid().unwrap_or_default();
+    let roles = cluster.spec.roles.as_deref().unwrap_or_default();
+    if cluster.metadata.deletion_timestamp.is_some() {
+        context.roles.forget(&uid);
+        return Ok(Action::await_change());
+    }
+    if !context.leadership.holds() {
+        return Ok(Action::requeue(LOOK_AGAIN));
+    }
+    // Suspended or not: a deletion does not ask.
+    keep_owners(&context, cluster).await;
+    // For the other pauses, `keep_roles` says what the roles wait for.
+    if permit(Duty::Roles, cluster) == Err(Pause::Suspended) {
+        return Ok(Action::requeue(LOOK_AGAIN));
+    }
+    let declared: Vec<Declared> = roles.iter().map(|role| declare_cluster_role(&cluster.name_any(), role)).collect();
+    let note = |verdict, missing_secrets| {
+        let (roles, term) = (roles.to_vec(), find_served_term(cluster));
+        if context.roles.note(&uid, SpecVerdict { roles, term, verdict, missing_secrets }) {
+            context.stores.changes.tell(cluster.namespace().unwrap_or_default(), cluster.name_any());
+        }
+    };
+    // Also without roles: the application's role is checked.
+    let request = RolesRequest { is_whole_spec: true, ..RolesRequest::default() };
+    let verdict = match keep_roles(&context, cluster, Asker::Cluster(&uid), declared.clone(), request).await {
+        Err(error) if roles.is_empty() && error.is_too_early() => return Ok(Action::requeue(LOOK_AGAIN)),
+        verdict => verdict.inspect_err(|error| note(Verdict::Pending(error_chain(error)), Vec::new()))?,
+    };
+    let mut missing_secrets = Vec::new();
+    if let Verdict::Done(problems) = &verdict {
+        for role in declared.iter().filter(|role| problems.iter().any(|problem| problem.role == role.wanted.name)) {
+            missing_secrets.extend(find_missing_secrets(&context, cluster, role).await?);
+        }
+    }
+    let waits = matches!(verdict, Verdict::Pending(_)) && !roles.is_empty() && expects_primary(cluster);
+    note(verdict, missing_secrets);
+    Ok(Action::requeue(if waits { SOON } else { LOOK_AGAIN }))
+}

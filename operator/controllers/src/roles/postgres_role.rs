@@ -1,0 +1,255 @@
+//! A PostgresRole: found its cluster, made in the primary, told in its status; and dropped with its object, where that is asked for.
+
+use std::{sync::Arc, time::Duration};
+
+use kube::{
+    Api, Resource, ResourceExt,
+    api::{Patch, PatchParams},
+    runtime::controller::Action,
+};
+use pgherd_core::postgres::roles::{Lack, OWN_ROLES, RoleProblem, RolesRequest, why_not_ordinary};
+use pgherd_crds::{
+    PostgresCluster, PostgresRole, PostgresRoleStatus, Reason,
+    v1alpha1::{postgres_role::RoleDeletionPolicy, shared::LocalReference},
+};
+use serde_json::json;
+
+use super::{
+    keep::{Asker, RolesError, expects_primary, keep_roles},
+    owners::keep_owners,
+    passwords::is_app_role,
+    state::RoleState,
+    tenants,
+};
+use crate::{
+    backup::conditions::build_conditions,
+    context::{Context, roles::Verdict},
+    declared_roles::{Declared, declare_role, has_owner},
+    finalizer::{has_finalizer, set_finalizer},
+    kubernetes::{events::EventType, watched::Watched},
+};
+
+/// Owner of the fields that this controller sets.
+const FIELD_MANAGER: &str = "pgherd/postgres-role";
+/// Holds the object until its role is dropped.
+const FINALIZER: &str = "pgherd.dev/role";
+/// The primary may come at any moment, and with restored data.
+const SOON: Duration = Duration::from_secs(2);
+/// Secrets are not watched, nor is the primary, and are looked at this often.
+const LOOK_AGAIN: Duration = Duration::from_secs(10);
+/// What somebody has to change first.
+const SELDOM: Duration = Duration::from_secs(30);
+
+pub(super) async fn reconcile(role: Arc<Watched<PostgresRole>>, context: Arc<Context>) -> Result<Action, RolesError> {
+    let Some(role) = role.or_report(&context.recorder).await else { return Ok(Action::await_change()) };
+    if !context.leadership.holds() {
+        return Ok(Action::requeue(SELDOM));
+    }
+    let namespace = role.cluster_namespace();
+    let cluster =
+        context.watching(namespace).and_then(|other| other.stores.clusters.get(namespace, &role.spec.cluster_ref.name));
+    let declared = declare_role(&role.name_any(), &role.spec);
+    if role.metadata.deletion_timestamp.is_some() {
+        return finalize(&context, &role, cluster, &declared).await;
+    }
+    let wants_finalizer = role.spec.deletion_policy == Some(RoleDeletionPolicy::Delete);
+    if wants_finalizer != has_finalizer(&*role, FINALIZER) {
+        keep_finalizer(&context, &role, wants_finalizer).await?;
+    }
+    let state = keep_role(&context, &role, cluster.as_deref(), &declared).await?;
+    let again = match state {
+        RoleState::Waiting(..) if cluster.is_some_and(|cluster| expects_primary(&cluster)) => SOON,
+        RoleState::Waiting(..) | RoleState::Ready(..) => LOOK_AGAIN,
+        RoleState::Refused(..) => SELDOM,
+    };
+    publish_status(&context, &role, &declared, &state).await?;
+    Ok(Action::requeue(again))
+}
+
+/// Has the primary make the role, and says what came of it.
+async fn keep_role(
+    context: &Context,
+    role: &PostgresRole,
+    cluster: Option<&PostgresCluster>,
+    declared: &Declared,
+) -> Result<RoleState, RolesError> {
+    let refuse = |reason, message: String| Ok(RoleState::Refused(reason, message));
+    let name = &declared.wanted.name;
+    let Some(cluster) = cluster else {
+        return refuse(Reason::ClusterMissing, explain_missing(context, role));
+    };
+    if !tenants::is_admitted(cluster, role) {
+        let (cluster, namespace) = (cluster.name_any(), role.namespace().unwrap_or_default());
+        let why =
+            format!("spec.roleNamespaces of the PostgresCluster {cluster} does not list the namespace {namespace}");
+        return refuse(Reason::NamespaceRefused, why);
+    }
+    if role.tenant().is_some() && is_app_role(context, cluster, name).await? {
+        return refuse(
+            Reason::RoleRefused,
+            format!("the role \"{name}\" belongs to another namespace: choose another name"),
+        );
+    }
+    if let Some(rival) = find_rival(context, cluster, role, name) {
+        return refuse(Reason::RoleConflict, format!("{rival} declares the role {name} already"));
+    }
+    // Older agents don't refuse this.
+    if let Some(why) = why_not_ordinary(&declared.wanted) {
+        return refuse(Reason::RoleRefused, why);
+    }
+    if declared.wanted.has_external_password && is_app_role(context, cluster, name).await? {
+        let why = format!(
+            "each primary sets the password of {name}: declare its passwordPolicy in spec.roles of the PostgresCluster"
+        );
+        return refuse(Reason::RoleConflict, why);
+    }
+    let is_changed = role.status.as_ref().and_then(|status| status.observed_generation) != role.metadata.generation;
+    if is_changed && role.tenant().is_none() {
+        keep_owners(context, cluster).await;
+    }
+    let request = RolesRequest { claimed: tenants::find_claims(context, cluster, role), ..RolesRequest::default() };
+    let mut verdict = keep_roles(context, cluster, Asker::Role(role), vec![declared.clone()], request).await?;
+    if let (Verdict::Done(problems), Some(tenant)) = (&mut verdict, role.tenant()) {
+        problems.extend(
+            tenants::find_network_hint(cluster, tenant).map(|hint| RoleProblem::new(name, Lack::Nothing, hint)),
+        );
+    }
+    Ok(RoleState::of(verdict, cluster))
+}
+
+fn explain_missing(context: &Context, role: &PostgresRole) -> String {
+    let (name, namespace) = (&role.spec.cluster_ref.name, role.cluster_namespace());
+    match role.tenant() {
+        None => format!("there is no PostgresCluster {name}"),
+        Some(_) if context.watching(namespace).is_some() => {
+            format!("there is no PostgresCluster {name} in the namespace {namespace}")
+        }
+        Some(_) => format!(
+            "this operator does not watch the namespace {namespace}: add it to the chart's value watch.namespaces"
+        ),
+    }
+}
+
+/// Who has declared the role before: the cluster itself, or an older PostgresRole of the same namespace.
+fn find_rival(context: &Context, cluster: &PostgresCluster, role: &PostgresRole, name: &str) -> Option<String> {
+    if cluster.spec.roles.iter().flatten().any(|known| known.name == name) {
+        return Some("spec.roles of the PostgresCluster".to_owned());
+    }
+    let age = |role: &PostgresRole| (role.metadata.creation_timestamp.as_ref().map(|time| time.0), role.name_any());
+    let is_rival = |other: &PostgresRole| {
+        (other.cluster_namespace(), &other.spec.cluster_ref.name)
+            == (role.cluster_namespace(), &role.spec.cluster_ref.name)
+            && other.spec.name.clone().unwrap_or_else(|| other.name_any()) == name
+            && age(other) < age(role)
+    };
+    let others = context.stores.postgres_roles.of_namespace(&role.namespace()?);
+    let rival = others.into_iter().find(|other| is_rival(other))?;
+    Some(format!("the PostgresRole {}", rival.name_any()))
+}
+
+/// The object goes: with the role where that is asked for, and at once where there is no cluster any more.
+async fn finalize(
+    context: &Context,
+    role: &PostgresRole,
+    cluster: Option<Arc<PostgresCluster>>,
+    declared: &Declared,
+) -> Result<Action, RolesError> {
+    let uid = role.uid().unwrap_or_default();
+    let is_held = has_finalizer(role, FINALIZER);
+    let living = cluster.filter(|cluster| cluster.metadata.deletion_timestamp.is_none() && is_held);
+    let name = &declared.wanted.name;
+    if let Some(cluster) = living
+        && may_drop(context, &cluster, role, name).await?
+    {
+        let request = RolesRequest { dropped: vec![name.clone()], ..RolesRequest::default() };
+        let obstacle = match keep_roles(context, &cluster, Asker::Role(role), Vec::new(), request).await? {
+            Verdict::Done(problems) => problems
+                .into_iter()
+                .find(|problem| !problem.is_warning())
+                .map(|problem| RoleState::Refused(Reason::DropBlocked, problem.message)),
+            Verdict::Pending(why) | Verdict::OnStandby { message: why, .. } => {
+                Some(RoleState::Waiting(Reason::Pending, why))
+            }
+        };
+        if let Some(state) = obstacle {
+            publish_status(context, role, declared, &state).await?;
+            return Ok(Action::requeue(LOOK_AGAIN));
+        }
+    }
+    context.roles.forget(&uid);
+    if is_held {
+        keep_finalizer(context, role, false).await?;
+    }
+    Ok(Action::await_change())
+}
+
+/// Only a role that this object alone stands for goes with it.
+async fn may_drop(
+    context: &Context,
+    cluster: &PostgresCluster,
+    role: &PostgresRole,
+    name: &str,
+) -> Result<bool, RolesError> {
+    if OWN_ROLES.contains(&name) || find_rival(context, cluster, role, name).is_some() {
+        return Ok(false);
+    }
+    if let Some(tenant) = role.tenant() {
+        // The data is in another namespace, so deleting this one, or taking it off the list, must not reach it.
+        let is_admitted = tenants::is_admitted(cluster, role);
+        return Ok(is_admitted && !tenants::is_being_deleted(context, tenant).await.map_err(RolesError::Namespace)?);
+    }
+    if has_owner(&cluster.spec) || !is_app_role(context, cluster, name).await? {
+        return Ok(true);
+    }
+    let note = format!(
+        "the PostgresRole {} was deleted, but the role \"{name}\" and its databases stay: it is the cluster's own application role",
+        role.name_any()
+    );
+    context.recorder.publish(&cluster.object_ref(&()), EventType::Warning, "RoleKept", "KeepRoles", &note).await;
+    Ok(false)
+}
+
+async fn keep_finalizer(context: &Context, role: &PostgresRole, wanted: bool) -> Result<(), RolesError> {
+    let set = set_finalizer(context, &api(context, role), role, FINALIZER, wanted).await;
+    set.map_err(|source| RolesError::Patch { name: role.name_any(), source })
+}
+
+async fn publish_status(
+    context: &Context,
+    role: &PostgresRole,
+    declared: &Declared,
+    state: &RoleState,
+) -> Result<(), RolesError> {
+    let old = role.status.clone().unwrap_or_default();
+    let secrets: Vec<String> = declared.secrets.iter().map(|secret| secret.name.clone()).collect();
+    let now = context.clock.now().wall;
+    let status = PostgresRoleStatus {
+        observed_generation: role.metadata.generation,
+        conditions: build_conditions(
+            &old.conditions,
+            state.list_conditions(&old.conditions, now),
+            role.metadata.generation,
+            now,
+        ),
+        name: Some(declared.wanted.name.clone()),
+        binding: secrets.first().map(|name| LocalReference { name: name.clone() }),
+        secrets,
+    };
+    if status == old {
+        return Ok(());
+    }
+    let patch = json!({
+        "apiVersion": PostgresRole::api_version(&()),
+        "kind": PostgresRole::kind(&()),
+        "metadata": {"name": role.name_any(), "uid": role.uid()},
+        "status": status,
+    });
+    context.metrics.api_writes.inc();
+    let params = PatchParams::apply(FIELD_MANAGER).force();
+    let patched = api(context, role).patch_status(&role.name_any(), &params, &Patch::Apply(&patch)).await;
+    patched.map(|_| ()).map_err(|source| RolesError::Patch { name: role.name_any(), source })
+}
+
+fn api(context: &Context, role: &PostgresRole) -> Api<PostgresRole> {
+    Api::namespaced(context.client.clone(), &role.namespace().unwrap_or_default())
+}

@@ -1,0 +1,117 @@
+//! The state of a PostgresRole, and the conditions that show it. Pure.
+
+use jiff::Timestamp;
+use pgherd_core::postgres::roles::RoleProblem;
+use pgherd_crds::{
+    PostgresCluster, Reason,
+    v1alpha1::{
+        conditions::{READY, RECONCILING, STALLED},
+        shared::Condition,
+    },
+};
+
+use crate::{
+    backup::conditions::NewCondition,
+    context::roles::Verdict,
+    grace::is_stalled_by,
+    lifecycle::{Duty, Pause, permit},
+};
+
+/// Each state has the reason and the message of its conditions.
+pub(super) enum RoleState {
+    /// Nothing is left to do in the state that the user has chosen for the cluster.
+    Ready(Reason, String),
+    /// The role waits for a primary.
+    Waiting(Reason, String),
+    /// Something has to change first.
+    Refused(Reason, String),
+}
+
+impl RoleState {
+    /// A role is Ready if its cluster has no primary on purpose. Otherwise a GitOps tool would wait for it for ever, and would never apply
+    /// the commit that wakes or promotes the cluster.
+    pub(super) fn of(verdict: Verdict, cluster: &PostgresCluster) -> Self {
+        match verdict {
+            Verdict::Pending(why) => match permit(Duty::Roles, cluster) {
+                Err(Pause::Hibernated) => {
+                    Self::Ready(Reason::Hibernated, "the role is applied when the cluster wakes".into())
+                }
+                Err(Pause::Retired) => Self::Ready(Reason::Retired, "a retired cluster applies no roles".into()),
+                Err(Pause::Suspended) => Self::Waiting(Reason::Suspended, format!("{why}, and is suspended")),
+                // A standby has yet to write the Secrets.
+                Err(Pause::Standby) | Ok(()) => Self::Waiting(Reason::Pending, why),
+            },
+            Verdict::OnStandby { message, has_secrets: true } => Self::Ready(Reason::Standby, message),
+            Verdict::OnStandby { message, has_secrets: false } => Self::Refused(Reason::RoleRefused, message),
+            Verdict::Done(problems) => {
+                let mut texts: Vec<&str> = problems.iter().map(|problem| problem.message.as_str()).collect();
+                if !problems.iter().all(RoleProblem::is_warning) {
+                    return Self::Refused(Reason::RoleRefused, texts.join("; "));
+                }
+                texts.insert(0, "the role can log in");
+                Self::Ready(Reason::Ready, texts.join("; "))
+            }
+        }
+    }
+
+    /// A waiting role has no `Reconciling`, so that a slow start of the cluster does not use up the grace period of a refusal.
+    pub(super) fn list_conditions(&self, published: &[Condition], now: Timestamp) -> Vec<NewCondition> {
+        match self {
+            Self::Ready(reason, message) => vec![NewCondition::new(READY, true, *reason, message)],
+            Self::Waiting(reason, message) => vec![NewCondition::new(READY, false, *reason, message)],
+            Self::Refused(reason, message) => {
+                let type_ = if is_stalled_by(*reason, published, now) { STALLED } else { RECONCILING };
+                vec![
+                    NewCondition::new(READY, false, *reason, message),
+                    NewCondition::new(type_, true, *reason, message),
+                ]
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        backup::conditions::build_conditions,
+        postgres_cluster::test_support::{cluster, standby},
+    };
+
+    #[test]
+    fn a_role_is_ready_while_its_cluster_has_no_primary_on_purpose() {
+        let pending = || Verdict::Pending(String::new());
+        let on_standby = |has_secrets| Verdict::OnStandby { message: String::new(), has_secrets };
+        for (spec, verdict, expected) in [
+            ("{instances: 0, storage: {size: 1Gi}}", pending(), (true, "Hibernated")),
+            ("{instances: 0, retired: true, storage: {size: 1Gi}}", pending(), (true, "Retired")),
+            ("{instances: 1, storage: {size: 1Gi}}", pending(), (false, "Pending")),
+            ("{instances: 1, suspend: true, storage: {size: 1Gi}}", pending(), (false, "Suspended")),
+            (&standby("{}"), pending(), (false, "Pending")),
+            (&standby("{}"), on_standby(true), (true, "Standby")),
+            (&standby("{}"), on_standby(false), (false, "RoleRefused")),
+        ] {
+            let ready = RoleState::of(verdict, &cluster(spec)).list_conditions(&[], Timestamp::UNIX_EPOCH).remove(0);
+            assert_eq!((ready.holds, ready.reason.as_str()), expected, "{spec}");
+        }
+    }
+
+    #[test]
+    fn a_role_stalls_once_it_has_been_refused_for_a_minute() {
+        let refused = |reason| RoleState::Refused(reason, String::new());
+        let mut published = Vec::new();
+        for (second, state, expected) in [
+            (0, refused(Reason::ClusterMissing), "Ready=False Reconciling=True"),
+            (30, RoleState::Waiting(Reason::Pending, String::new()), "Ready=False"),
+            (600, refused(Reason::RoleRefused), "Ready=False Reconciling=True"),
+            (660, refused(Reason::RoleRefused), "Ready=False Stalled=True"),
+            (690, refused(Reason::RoleRefused), "Ready=False Stalled=True"),
+            (720, RoleState::Ready(Reason::Ready, String::new()), "Ready=True"),
+        ] {
+            let now = Timestamp::from_second(second).unwrap();
+            published = build_conditions(&published, state.list_conditions(&published, now), Some(1), now);
+            let found: Vec<_> = published.iter().map(|c| format!("{}={}", c.type_, c.status)).collect();
+            assert_eq!(found.join(" "), expected, "at second {second}");
+        }
+    }
+}
