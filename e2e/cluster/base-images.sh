@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # The two images every embedded cluster needs: localhost/pause:1, which holds a
-# pod's namespaces open, and localhost/pgherd-busybox:1, a shell for the volume
-# provisioner's helper pods and for tests.
+# pod's namespaces open, and localhost/pgherd-busybox:1, a shell for tests.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 . "$HERE/image-lib.sh"

@@ -12,8 +12,8 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
 TOOLS=(kubectl helm minio mc)
-CLUSTER=(kube-apiserver kube-controller-manager kube-scheduler kubelet kube-proxy
-  containerd containerd-shim-runc-v2 ctr runc coredns local-path-provisioner)
+CLUSTER=(kube-apiserver kube-controller-manager kube-scheduler kubelet kube-proxy coredns
+  containerd containerd-shim-runc-v2 ctr runc)
 PACKAGES=(
   etcd-server etcd-client containernetworking-plugins nftables iptables conntrack iproute2 kmod socat
   busybox gcc libc6-dev pkg-config libseccomp-dev
@@ -112,10 +112,12 @@ lint_enforcer() {
 
 # Links the programs that conda-forge publishes into $BIN.
 download() {
-  local prefix=$BIN/conda name
+  local prefix=$BIN/conda name more=()
   [ ! -x "$BIN/runc" ] || return 0
+  # On other processors, CoreDNS is compiled.
+  [ "$(uname -m)" != x86_64 ] || more=(coredns=1.8.4)
   with_heartbeat "programs from conda-forge (PGHERD_KUBERNETES=source compiles them instead)" "$LOGS/conda.log" \
-    conda_create "$prefix" --file "$HERE/tools/conda.txt"
+    conda_create "$prefix" --file "$HERE/tools/conda.txt" "${more[@]}"
   # Symbolic links, as runc finds its library beside its own folder. It comes last, and so tells that all are there.
   for name in "${TOOLS[@]}" "${CLUSTER[@]}"; do
     if [ -x "$prefix/bin/$name" ]; then ln -sf "conda/bin/$name" "$BIN/$name"; fi

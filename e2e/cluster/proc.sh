@@ -46,7 +46,7 @@ thaw() {
 # Every process of the cluster, by name.
 components() {
   local n
-  echo etcd apiserver socat-in socat-out controller-manager scheduler coredns local-path-provisioner
+  echo etcd apiserver socat-in socat-out controller-manager scheduler coredns provisioner
   for n in "${NODES[@]}"; do echo "containerd-$n kubelet-$n kube-proxy-$n"; done
   if has_enforcers; then echo "${NODES[@]/#/enforcer-}"; fi
 }

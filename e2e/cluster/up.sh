@@ -117,13 +117,8 @@ kubelet_up() { # NODE
 # pod makes or removes the folder. All nodes share this machine's disk, hence a
 # folder per node.
 volumes_up() {
-  local n paths=()
-  for n in "${NODES[@]}"; do paths+=("{\"node\": \"$n\", \"paths\": [\"$STATE/$n/volumes\"]}"); done
-  (IFS=, && echo "{\"nodePathMap\": [${paths[*]}]}") >"$STATE/local-path.json"
   "$BIN/kubectl" apply -f "$HERE/local-path.yaml" >/dev/null
-  ensure local-path-provisioner - ip netns exec $CONTROL "$BIN/local-path-provisioner" start \
-    --config "$STATE/local-path.json" --kubeconfig "$STATE/addons.kubeconfig" \
-    --namespace local-path-storage --service-account-name local-path-helper --helper-image localhost/pgherd-busybox:1
+  ensure provisioner - ip netns exec $CONTROL "$HERE/provisioner.sh"
 }
 
 nodes_ready() { "$BIN/kubectl" wait --for=condition=Ready --timeout=1s node "${NODES[@]}"; }
@@ -132,7 +127,7 @@ main() {
   local start=$SECONDS n
   need_root
   for n in kube-apiserver kube-controller-manager kube-scheduler kubelet kube-proxy kubectl containerd \
-    containerd-shim-runc-v2 ctr runc coredns local-path-provisioner; do
+    containerd-shim-runc-v2 ctr runc coredns; do
     [ -x "$BIN/$n" ] || die "$BIN/$n is missing: run $HERE/build.sh first"
   done
   "$HERE/base-images.sh"

@@ -21,7 +21,7 @@ pub(crate) const OTHER_CLASS: &str = "faults-other";
 
 pub(crate) async fn provide_class() -> Result<()> {
     let class = json!({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass",
-        "metadata": {"name": OTHER_CLASS, "annotations": {"defaultVolumeType": "local"}},
+        "metadata": {"name": OTHER_CLASS},
         "provisioner": "rancher.io/local-path", "volumeBindingMode": "WaitForFirstConsumer"});
     apply("default", &class.to_string()).await.map(drop)
 }
