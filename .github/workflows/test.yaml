@@ -1,4 +1,4 @@
-# Runs the tests, and tries the README's way with Docker and kind.
+# Runs the tests, compiles on a Mac, and tries the README's way with Docker and kind.
 name: test
 on:
   push:
@@ -26,6 +26,21 @@ jobs:
       - uses: actions/upload-artifact@v6
         if: failure()
         with: {name: e2e-logs, path: target/e2e-logs, if-no-files-found: ignore}
+
+  mac:
+    runs-on: macos-15
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v6
+        with: {persist-credentials: false}
+      - name: Install Rust
+        run: rustup toolchain install 1.95 --profile minimal --component clippy && rustup default 1.95
+      - name: Build as CONTRIBUTING.md does
+        run: cargo build --locked
+      - name: Lint the product and its tests
+        run: cargo clippy --locked --all-targets -- -D warnings
+      - name: Run the unit tests
+        run: cargo test --locked --no-fail-fast
 
   docker-and-kind:
     strategy:

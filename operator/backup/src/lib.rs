@@ -33,6 +33,7 @@ pub mod lost;
 pub mod memory;
 pub mod mirror;
 pub mod notes;
+pub mod os;
 pub mod prune;
 pub mod recovery_plan;
 pub mod replication;

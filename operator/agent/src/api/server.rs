@@ -16,7 +16,7 @@ use hyper_util::{
     server::conn::auto,
     service::TowerToHyperService,
 };
-use nix::sys::socket::{setsockopt, sockopt};
+use pgherd_backup::os::set_user_timeout;
 use pgherd_core::{
     agent_api::{
         AgentError, ArchiveBarrier, BackupCheck, HEARTBEAT, InstanceStatus, MAX_SCRIPT_BYTES, MigrationReport,
@@ -106,7 +106,7 @@ pub async fn serve_on(agent: Arc<Agent>, listener: TcpListener, certificates: &m
                 return;
             }
         };
-        if let Err(error) = setsockopt(&stream, sockopt::TcpUserTimeout, &USER_TIMEOUT_MS) {
+        if let Err(error) = set_user_timeout(&stream, USER_TIMEOUT_MS) {
             tracing::debug!(error = %error, "no bound for what a client does not acknowledge");
         }
         if let Err(error) = stream.set_nodelay(true) {

@@ -5,7 +5,9 @@
 use std::{ops::Sub, sync::OnceLock, time::Duration};
 
 use jiff::Timestamp;
-use nix::time::{ClockId, clock_gettime};
+use nix::time::clock_gettime;
+
+use super::os::BOOT_CLOCK;
 
 /// Stands for the machine's clocks where time is simulated; see [`install_source`].
 static SOURCE: OnceLock<Source> = OnceLock::new();
@@ -38,7 +40,7 @@ impl Boottime {
         if let Some(source) = SOURCE.get() {
             return (source.boottime)();
         }
-        clock_gettime(ClockId::CLOCK_BOOTTIME).map_or(Self(u64::MAX), |time| Self::from_duration(Duration::from(time)))
+        clock_gettime(BOOT_CLOCK).map_or(Self(u64::MAX), |time| Self::from_duration(Duration::from(time)))
     }
 
     /// A point in time by its distance from boot.

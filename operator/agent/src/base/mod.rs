@@ -8,5 +8,6 @@ pub mod file_work;
 pub mod identity;
 pub mod inquiry;
 pub mod layout;
+pub(crate) mod os;
 pub(crate) mod runtime;
 pub mod status_board;

@@ -12,7 +12,6 @@ use std::{
     thread,
 };
 
-use nix::fcntl::{FcntlArg, fcntl};
 use pgherd_core::agent_api::PlainRefusals;
 use tokio::{
     io::{AsyncRead, AsyncReadExt},
@@ -20,7 +19,7 @@ use tokio::{
 };
 
 use super::{log_clues::Clues, log_recovery::RecoveryLog, log_repeats::Repeats, plain_clients::PlainClients};
-use crate::base::clock::Boottime;
+use crate::base::{clock::Boottime, os::enlarge_pipe};
 
 /// Bytes that are read and passed on at once.
 const PIECE: usize = 64 << 10;
@@ -197,8 +196,7 @@ impl Lines {
 
 /// Follows a server's stderr until its last process has closed it.
 pub fn follow(stderr: ChildStderr, watch: Arc<LogWatch>) {
-    // A smaller pipe works as well.
-    let _ = fcntl(stderr.as_fd(), FcntlArg::F_SETPIPE_SZ(PIPE_BYTES));
+    enlarge_pipe(stderr.as_fd(), PIPE_BYTES);
     drop(tokio::spawn(pass_on(stderr, watch, writer())));
 }
 

@@ -3,9 +3,10 @@
 use std::{fs, path::Path};
 
 use pgherd_core::agent_api::{POOLER_ROLE, REPLICATION_ROLE};
-use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
+use rustix::process::{Pid, Resource, Rlimit, getrlimit};
 
 use super::{own_backends::is_own_backend, stray};
+use crate::base::os::set_limit;
 
 /// What a process does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +67,7 @@ impl ProcessMemory {
         let own = getrlimit(Resource::Data);
         let current = more.map(|more| self.allocated.saturating_add(more)).into_iter().chain(own.current).min();
         let pid = Pid::from_raw(self.pid).ok_or(rustix::io::Errno::SRCH)?;
-        prlimit(Some(pid), Resource::Data, Rlimit { current, ..own }).map(drop)
+        set_limit(pid, Resource::Data, Rlimit { current, ..own })
     }
 }
 

@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use nix::sys::statvfs::{Statvfs, statvfs};
+use pgherd_backup::os::widen;
 use pgherd_core::agent_api::VolumeRoom;
 
 use super::VolumeError;
@@ -22,7 +23,7 @@ const AMPLE: u64 = 2;
 #[must_use]
 pub fn observe_room(volume: &Path) -> Option<VolumeRoom> {
     let found = statvfs(volume).ok()?;
-    let bytes = |blocks: u64| blocks.saturating_mul(found.fragment_size());
+    let bytes = |blocks| widen(blocks).saturating_mul(found.fragment_size());
     Some(VolumeRoom { size: bytes(found.blocks()), free: bytes(found.blocks_available()) })
 }
 

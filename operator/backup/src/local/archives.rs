@@ -7,8 +7,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
-
 use super::{
     LocalError,
     chunk::{ChunkWriter, Content, SourceFile, open},
@@ -17,9 +15,12 @@ use super::{
     tablespaces::Space,
     walk::{CONTROL_FILE, Found, Walk},
 };
-use crate::format::{
-    names::render_data_path,
-    tar::{END_MARK, HeaderFields, HeaderKind, TAR_BLOCK, padding, render_header},
+use crate::{
+    format::{
+        names::render_data_path,
+        tar::{END_MARK, HeaderFields, HeaderKind, TAR_BLOCK, padding, render_header},
+    },
+    os,
 };
 
 /// Files below this size are read in one go: the kernel needs no hint.
@@ -128,8 +129,7 @@ impl Sources {
                 let metadata = file.metadata().map_err(LocalError::reading(place))?;
                 let size = metadata.len();
                 if size >= HINT_BYTES {
-                    // A hint only.
-                    let _ = posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_SEQUENTIAL);
+                    os::advise_sequential(&file);
                 }
                 writer.push_bytes(&header(path, HeaderKind::File, metadata.mode(), size, &metadata)?)?;
                 writer.push_file(SourceFile {

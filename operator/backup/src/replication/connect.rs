@@ -19,13 +19,14 @@ use tokio::{
     net::{TcpStream, UnixStream},
 };
 
-use super::tls::TlsError;
 use super::{
     ConnectOptions,
     error::ReplicationError,
     settings::{EVERY_SESSION, PATIENT_SENDER, settings_of_superuser},
+    tls::TlsError,
     wire::{ByteStream, Wire, parse_server_error},
 };
+use crate::os;
 
 const WHAT: &str = "the start of the session";
 /// Every server has it, unless somebody dropped it.
@@ -83,11 +84,10 @@ fn prepare_socket(stream: &TcpStream) -> io::Result<()> {
     let seconds = |duration: Duration| u32::try_from(duration.as_secs()).unwrap_or(u32::MAX);
     stream.set_nodelay(true)?;
     setsockopt(stream, sockopt::KeepAlive, &true)?;
-    setsockopt(stream, sockopt::TcpKeepIdle, &seconds(KEEPALIVE_IDLE))?;
+    os::set_keepalive_idle(stream, seconds(KEEPALIVE_IDLE))?;
     setsockopt(stream, sockopt::TcpKeepInterval, &seconds(KEEPALIVE_INTERVAL))?;
     setsockopt(stream, sockopt::TcpKeepCount, &KEEPALIVE_PROBES)?;
-    setsockopt(stream, sockopt::TcpUserTimeout, &(seconds(USER_TIMEOUT) * 1000))?;
-    Ok(())
+    os::set_user_timeout(stream, seconds(USER_TIMEOUT) * 1000)
 }
 
 async fn start_tls(

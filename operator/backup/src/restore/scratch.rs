@@ -15,6 +15,7 @@ use super::{
     target::{read_subject, validate_space},
     writers::{Claim, Writer},
 };
+use crate::os;
 
 /// The file in the scratch directory that names the backup which is being restored.
 const BACKUP_ID: &str = "backup-id";
@@ -152,7 +153,7 @@ impl Scratch {
 
     fn put_in_place(&self) -> io::Result<()> {
         // pg_combinebackup has synced its files; what lies between is not its concern.
-        nix::unistd::syncfs(&File::open(&self.folder)?)?;
+        os::sync_file_system(&self.folder)?;
         fs::rename(self.combined(), &self.target)?;
         let parent = self.folder.parent().filter(|parent| !parent.as_os_str().is_empty());
         File::open(parent.unwrap_or(Path::new(".")))?.sync_all()

@@ -9,14 +9,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
-
 use super::{
     RestoreError,
     journal::{JOURNAL_NAME, Subject},
     writers::{Claim, Writer},
 };
-use crate::format::tar::validate_path;
+use crate::{format::tar::validate_path, os};
 
 /// A file in the target while it is not yet complete.
 pub const INCOMPLETE_MARKER: &str = ".pgherd-incomplete";
@@ -44,7 +42,7 @@ pub(super) fn validate_space(folder: &Path, needed: u64) -> Result<(), RestoreEr
         path: folder.to_owned(),
         source: source.into(),
     })?;
-    let free = stat.blocks_available().saturating_mul(stat.fragment_size());
+    let free = os::widen(stat.blocks_available()).saturating_mul(stat.fragment_size());
     if free < needed { Err(RestoreError::NoSpace { needed, free }) } else { Ok(()) }
 }
 
@@ -223,10 +221,10 @@ impl Target {
     /// Brings all that was written to disk.
     pub(super) fn sync(&self) -> Result<(), RestoreError> {
         let flush = || {
-            nix::unistd::syncfs(&File::open(&self.root)?)?;
+            os::sync_file_system(&self.root)?;
             // A tablespace may lie on another file system.
             for link in fs::read_dir(self.root.join("pg_tblspc")).into_iter().flatten() {
-                nix::unistd::syncfs(&File::open(link?.path())?)?;
+                os::sync_file_system(&link?.path())?;
             }
             Ok(())
         };
@@ -282,8 +280,7 @@ fn start_writeback(file: &File, from: u64, to: u64) {
     const STRETCH: u64 = 4 << 20;
     let (start, end) = (from - from % STRETCH, to - to % STRETCH);
     if let (Ok(start), Ok(length @ 1..)) = (i64::try_from(start), i64::try_from(end - start)) {
-        // It is only a hint. The final flush reports a disk that fails.
-        let _ = posix_fadvise(file, start, length, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
+        os::start_writeback(file, start, length);
     }
 }
 

@@ -9,7 +9,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use nix::unistd::syncfs;
+use pgherd_backup::os::sync_file_system;
 use pgherd_core::postgres::{lsn::Lsn, version::VersionLayout};
 use serde::{Deserialize, Serialize};
 
@@ -152,7 +152,7 @@ pub fn assemble(archive: &Path, former: &Path, next: &Path) -> Result<Lsn, Unfit
     for (path, size) in &linked {
         link(&former.join(path), &next.join(path), *size)?;
     }
-    syncfs(File::open(next)?).map_err(io::Error::from)?;
+    sync_file_system(next)?;
     Ok(read_end(next)?.lsn)
 }
 

@@ -81,7 +81,8 @@ pub(super) struct Stage {
 impl Stage {
     pub(super) async fn build() -> Self {
         let memory = nix::sys::statvfs::statvfs("/dev/shm");
-        let has_room = memory.is_ok_and(|room| room.blocks_available() * room.fragment_size() > 4 << 30);
+        let has_room =
+            memory.is_ok_and(|room| pgherd_backup::os::widen(room.blocks_available()) * room.fragment_size() > 4 << 30);
         let folder = tempfile::tempdir_in(if has_room { "/dev/shm" } else { "/tmp" }).unwrap();
         let template = folder.path().join("template");
         let made = Command::new("sh").args(["-c", TEMPLATE]).arg(&template).output().unwrap();

@@ -1,0 +1,83 @@
+//! The system calls that only Linux has. No other file of this crate makes one. On a Mac, each has a substitute that lets the tests run.
+
+pub use self::calls::{advise_sequential, set_keepalive_idle, set_user_timeout, start_writeback, sync_file_system};
+
+/// A count of blocks has 32 bits on a Mac, and 64 on Linux.
+pub fn widen(blocks: impl Into<u64>) -> u64 {
+    blocks.into()
+}
+
+#[cfg(target_os = "linux")]
+mod calls {
+    use std::{fs::File, io, os::fd::AsFd, path::Path};
+
+    use nix::{
+        fcntl::{PosixFadviseAdvice, posix_fadvise},
+        sys::socket::{setsockopt, sockopt},
+    };
+
+    /// Brings everything to disk that was written to the file system of this folder.
+    pub fn sync_file_system(folder: &Path) -> io::Result<()> {
+        Ok(nix::unistd::syncfs(File::open(folder)?)?)
+    }
+
+    /// Tells the kernel to read ahead. It is only a hint, so a failure does not matter.
+    pub fn advise_sequential(file: &File) {
+        let _ = posix_fadvise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_SEQUENTIAL);
+    }
+
+    /// Has the kernel begin to write these bytes. It is only a hint, and the final flush reports a disk that fails.
+    pub fn start_writeback(file: &File, start: i64, length: i64) {
+        let _ = posix_fadvise(file, start, length, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
+    }
+
+    /// Sets for how long a connection is idle before the first keepalive.
+    pub fn set_keepalive_idle(socket: &impl AsFd, seconds: u32) -> io::Result<()> {
+        Ok(setsockopt(socket, sockopt::TcpKeepIdle, &seconds)?)
+    }
+
+    /// Ends the connection if data that was sent is not acknowledged in this time.
+    pub fn set_user_timeout(socket: &impl AsFd, milliseconds: u32) -> io::Result<()> {
+        Ok(setsockopt(socket, sockopt::TcpUserTimeout, &milliseconds)?)
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+mod calls {
+    use std::{
+        fs::{self, File},
+        io,
+        os::fd::AsFd,
+        path::Path,
+    };
+
+    use nix::sys::socket::{setsockopt, sockopt};
+
+    /// Flushes each file and folder below this one. Links are not followed.
+    pub fn sync_file_system(folder: &Path) -> io::Result<()> {
+        for entry in fs::read_dir(folder)? {
+            let entry = entry?;
+            match entry.file_type()? {
+                kind if kind.is_dir() => sync_file_system(&entry.path())?,
+                kind if kind.is_file() => File::open(entry.path())?.sync_all()?,
+                _ => {}
+            }
+        }
+        File::open(folder)?.sync_all()
+    }
+
+    /// macOS reads ahead by default.
+    pub fn advise_sequential(_: &File) {}
+
+    /// macOS has no such hint, so the final flush takes longer.
+    pub fn start_writeback(_: &File, _: i64, _: i64) {}
+
+    pub fn set_keepalive_idle(socket: &impl AsFd, seconds: u32) -> io::Result<()> {
+        Ok(setsockopt(socket, sockopt::TcpKeepAlive, &seconds)?)
+    }
+
+    /// macOS keeps its own timeout for retransmissions.
+    pub fn set_user_timeout(_: &impl AsFd, _: u32) -> io::Result<()> {
+        Ok(())
+    }
+}
