@@ -143,6 +143,7 @@ pub(crate) async fn job_killed(scene: &Scene) -> Result<()> {
         ("killed-in-its-data", Rule::of(late, "PUT", &["/base/", "partNumber="])),
         ("killed-at-its-end", Rule::of(late, "POST", &["/backup.json", "uploadId="])),
     ] {
+        let before = scene.backed()?.records(Mode::Backed.cluster()).await?;
         proxy.befall(&[rule]).await?;
         ask_backup(Mode::Backed.cluster(), name, "").await?;
         wait_hits(scene, 1).await?;
@@ -150,8 +151,15 @@ pub(crate) async fn job_killed(scene: &Scene) -> Result<()> {
         let kill = ["delete", "pods", "-l", &selector, "--force", "--grace-period=0", "--wait=false"];
         kubectl(NAMESPACE, &kill).await?;
         proxy.heal().await?;
-        let done = wait_completed(&scene.cluster.client, name).await?;
-        scene.note(format!("{name}: completed as {}", done.id.unwrap_or_default()));
+        let id = wait_completed(&scene.cluster.client, name).await?.id.ok_or("the backup has no id")?;
+        let mut new = scene.backed()?.records(Mode::Backed.cluster()).await?;
+        new.retain(|record| !before.contains(record));
+        // A completion that was already on its way may still take effect, and that backup is whole.
+        let is_alone = new.len() == 1 || name == "killed-at-its-end";
+        claim(is_alone && new.iter().any(|key| key.contains(&id)), || {
+            format!("{name} is {id}, but visible are {new:?}")
+        })?;
+        scene.note(format!("{name}: completed as {id}"));
     }
     Ok(())
 }

@@ -1,8 +1,15 @@
 //! Faults of whole nodes: dead, or cut off from everything, with and without the operator that leads. Numbers 7, 8, 41.
 
-use pgherd_e2e::{Result, cluster::PATIENCE, containers, nodes, operators};
+use pgherd_e2e::{
+    Result, cluster::PATIENCE, containers, election::check_record, nodes, operators, postgres::stop_receiving,
+};
 
 use crate::scene::{Scene, claim, unix_ms};
+
+/// A row of the ledger takes at least this much WAL: its tuple, its index entry and the commit.
+const LEAST_WAL_PER_ROW: u64 = 100;
+/// To write these rows takes longer than two renewals of the Lease.
+const ROWS_AHEAD: u64 = 600;
 
 /// The node hangs, its containers are killed, and nothing of it answers until a failover has happened.
 async fn dead(scene: &Scene, node: &str) -> Result<()> {
@@ -45,6 +52,7 @@ async fn cut(scene: &Scene, node: &str) -> Result<()> {
         since = unix_ms();
         let failover = scene.wait_failover().await?;
         claim(failover.from == primary, || format!("the record says that {} was given up", failover.from))?;
+        check_record(&failover)?;
         scene.writer.wait_progress(50).await?;
         // The isolated one must be stopped by its own agent while nobody can reach it.
         scene.wait_silent(&container, PATIENCE).await
@@ -59,6 +67,25 @@ pub(crate) async fn node_cut(scene: &Scene) -> Result<()> {
     operators::lead_elsewhere(&node).await?;
     scene.writer.reset_gap().await?;
     cut(scene, &node).await
+}
+
+/// In mode `Off`, no replica has the newest rows. They are lost, but no more of them than the status reports.
+pub(crate) async fn node_cut_ahead(scene: &Scene) -> Result<()> {
+    let node = primary_node(scene).await?;
+    operators::lead_elsewhere(&node).await?;
+    for replica in scene.replicas() {
+        stop_receiving(scene.namespace(), &replica).await?;
+    }
+    scene.writer.wait_progress(ROWS_AHEAD).await?;
+    scene.writer.reset_gap().await?;
+    cut(scene, &node).await?;
+    let failover = scene.cluster.status().await?.last_failover.ok_or("the status has no failover")?;
+    let (lost, reported) = (scene.writer.verify().await?.lost, u64::try_from(failover.possible_loss_bytes)?);
+    claim((1..=reported / LEAST_WAL_PER_ROW).contains(&lost), || {
+        format!(
+            "{lost} rows were lost, and {reported} bytes were reported, although both replicas were cut from the WAL"
+        )
+    })
 }
 
 pub(crate) async fn node_cut_with_leader(scene: &Scene) -> Result<()> {

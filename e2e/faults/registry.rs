@@ -88,6 +88,7 @@ macro_rules! faults {
     (@ off $inject:path) => { faults!(@@ Mode::Off, false, $inject) };
     (@ short_off $inject:path) => { faults!(@@ Mode::Off, true, $inject) };
     (@ short_single $inject:path) => { faults!(@@ Mode::Single, true, $inject) };
+    (@ short_backed $inject:path) => { faults!(@@ Mode::Backed, true, $inject) };
     (@ disk $inject:path) => { faults!(@@ Mode::OwnDisk, false, $inject) };
     (@ backed $inject:path) => { faults!(@@ Mode::Backed, false, $inject) };
     (@ small $inject:path) => { faults!(@@ Mode::SmallDisks, false, $inject) };
@@ -202,7 +203,7 @@ fn faults_of_surroundings() -> Vec<Fault> {
         "40" "dns-down" "without DNS the primary's PostgreSQL dies, then its successor's container" required (network::dns_down);
         "40" "address-reused" "another cluster's pod gets an old pod's address" not ("addresses are given out by the node in order and can't be chosen; certificates name the pod and its namespace");
         "41" "node-cut" "the primary's node is cut from everything" short (node_faults::node_cut);
-        "41" "node-cut-off" "the same in mode Off" off (node_faults::node_cut);
+        "41" "node-cut-off" "the same in mode Off, while both replicas are behind" short_off (node_faults::node_cut_ahead);
         "41" "node-cut-with-leader" "the node of the primary and of the leading operator is cut off" required (node_faults::node_cut_with_leader);
         "41" "zone-without-api" "the primary and one replica are cut from the other replica, the operators and the API server" required (network::zone_without_api);
         "41" "zones-without-api" "the same, and the other replica is cut from the API server as well" required (network::zones_without_api);
@@ -276,7 +277,7 @@ fn faults_of_stores() -> Vec<Fault> {
         "49" "idle-backup" "an idle database is backed up and restored at once" backed (backups::idle);
         "50" "failover-in-backup" "the primary hangs in the middle of a base backup" backed (backups::failover_meanwhile);
         "50" "backup-source-dies" "the instance that a base backup is read from dies in its middle" backed (backups::source_dies);
-        "50" "backup-job-killed" "the Job's pod is killed at the begin, in the data, and at the end" backed (backups::job_killed);
+        "50" "backup-job-killed" "the Job's pod is killed at the begin, in the data, and at the end" short_backed (backups::job_killed);
         "50" "backups-at-once" "two backups are asked for at once" backed (backups::two_at_once);
         "51" "old-primary-archives" "an isolated primary archives a segment that its successor knows by the same name" backed (archive::old_primary_archives);
         "52" "deleted-while-read" "a backup is deleted while a cluster is made from it" backed (backups::deleted_while_read);

@@ -13,7 +13,7 @@ use pgherd_e2e::{
 };
 use serde_json::json;
 
-use crate::scene::Scene;
+use crate::scene::{Scene, claim};
 
 /// Makes each change of the spec another one.
 static CHANGES: AtomicU32 = AtomicU32::new(1);
@@ -50,7 +50,9 @@ async fn finish(scene: &Scene) -> Result<()> {
 /// Nothing else happens.
 pub(crate) async fn alone(scene: &Scene) -> Result<()> {
     begin(scene).await?;
-    finish(scene).await
+    finish(scene).await?;
+    let primary = scene.cluster.primary().await?;
+    claim(primary != scene.primary()?, || format!("{primary} has restarted without a switchover"))
 }
 
 /// Both operators die every few seconds until all is done.

@@ -9,6 +9,7 @@ pub mod certificates;
 pub mod cluster;
 pub mod containers;
 pub mod control_plane;
+pub mod election;
 pub mod engine;
 pub mod kubectl;
 pub mod ledger;

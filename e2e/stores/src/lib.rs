@@ -25,6 +25,14 @@ pub struct Tls {
     pub ca: PathBuf,
 }
 
+/// The whole name of the test that calls it, for a test that starts itself again. With any other name, nothing would run and nothing fail.
+#[must_use]
+pub fn name_this_test() -> String {
+    let name = std::thread::current().name().unwrap_or_default().to_owned();
+    assert!(name.contains("::"), "call this in the test's own thread, and not in {name:?}");
+    name
+}
+
 /// A request with curl that takes no proxy, and fails if the answer is no success.
 fn curl(tls: Option<&Tls>) -> Command {
     let mut command = Command::new("curl");

@@ -106,9 +106,6 @@ async fn a_backup_comes_back_by_pgherd_and_by_hand(brand: Brand) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_becomes_a_standby_and_a_backup_of_it_is_whole() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     server.fill(2);

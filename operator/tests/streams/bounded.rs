@@ -27,7 +27,7 @@ use crate::{
     postgres::{Postgres, hand_over, run},
     retention::{archive, ids},
     server::BUCKET,
-    wait_until, without_real_parts,
+    wait_until,
 };
 
 const SEGMENT: u64 = 1 << 20;
@@ -74,9 +74,6 @@ fn nightly() -> Maker {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_manual_backup_holds_the_archive_until_its_user_releases_it() {
-    if without_real_parts() {
-        return;
-    }
     let mut desk = Desk::new().await;
     desk.server.sql("ALTER SYSTEM SET wal_keep_size = '64MB'");
     desk.server.sql("SELECT pg_reload_conf()");
@@ -130,9 +127,6 @@ async fn a_manual_backup_holds_the_archive_until_its_user_releases_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn retention_makes_room_in_a_bucket_that_is_over_its_quota() {
-    if without_real_parts() {
-        return;
-    }
     let mut desk = Desk::new().await;
     let [(old, old_wal), (new, new_wal)] = [desk.back_up().await, desk.back_up().await];
     run(desk.minio.mc().args(["quota", "set", &format!("store/{BUCKET}"), "--size", "1B"]));
@@ -147,9 +141,6 @@ async fn retention_makes_room_in_a_bucket_that_is_over_its_quota() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_next_run_finishes_a_deletion_that_was_interrupted() {
-    if without_real_parts() {
-        return;
-    }
     let mut desk = Desk::new().await;
     let [(old, old_wal), _] = [desk.back_up().await, desk.back_up().await];
     let folder = desk.location.backup_prefix(&old);

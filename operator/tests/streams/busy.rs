@@ -32,7 +32,7 @@ use crate::{
     postgres::{Postgres, verify, workspace},
     proxy::{Fault, Proxy},
     server::Server,
-    wait_until, wire, without_real_parts,
+    wait_until, wire,
 };
 
 const SEGMENT: u64 = 1 << 20;
@@ -168,33 +168,25 @@ async fn back_up_a_busy_standby(method: Method) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_streamed_backup_completes_while_ten_times_the_slot_s_limit_is_written() {
-    if !without_real_parts() {
-        back_up_a_busy_primary(stream_options).await;
-    }
+    back_up_a_busy_primary(stream_options).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_local_backup_completes_while_ten_times_the_slot_s_limit_is_written() {
-    if !without_real_parts() {
-        back_up_a_busy_primary(local_options).await;
-    }
+    back_up_a_busy_primary(local_options).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_streamed_backup_of_a_standby_completes_while_ten_times_the_slot_s_limit_is_written() {
-    if !without_real_parts() {
-        back_up_a_busy_standby(stream_options).await;
-    }
+    back_up_a_busy_standby(stream_options).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_local_backup_of_a_standby_completes_while_ten_times_the_slot_s_limit_is_written() {
-    if !without_real_parts() {
-        back_up_a_busy_standby(local_options).await;
-    }
+    back_up_a_busy_standby(local_options).await;
 }
 
 /// A way to the server on which a base backup stands still after its first megabyte, until the sender is dropped.
@@ -224,9 +216,6 @@ fn hold_base_backup(server: &Postgres) -> (ConnectOptions, mpsc::Sender<()>) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn the_copy_for_a_new_replica_completes_while_ten_times_the_slot_s_limit_is_written() {
-    if without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let primary = create_primary(dir.path());
     limit_slots(&primary);
@@ -244,9 +233,6 @@ async fn the_copy_for_a_new_replica_completes_while_ten_times_the_slot_s_limit_i
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_of_a_standby_ends_at_once_when_that_follows_a_new_primary() {
-    if without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (primary, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     let successor = make_standby(&primary, dir.path()).await;

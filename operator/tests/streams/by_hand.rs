@@ -25,9 +25,6 @@ fn take_script(wal: &str, identity: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_script_for_wal_says_that_a_file_is_absent_only_when_the_store_does() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let mut minio = Server::start_s3(dir.path()).await;
     let (store, pair) = (minio.store().await, Pair::make(dir.path(), "identity"));

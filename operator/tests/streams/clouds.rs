@@ -23,7 +23,6 @@ use crate::{
     proxy::{Fault, Proxy},
     retention::{keep_last, take},
     server::{BUCKET, Brand, CLOUD_SECRET, Server, list_tls_files},
-    without_real_parts,
 };
 
 // S3 has another fence. On MinIO, an abort that meets a part on its way can fail (minio/minio#21456).
@@ -111,9 +110,6 @@ async fn a_key_in_a_wrong_form_is_explained_and_never_shown(brand: Brand) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs another store: make second-store"]
 async fn on_azurite_a_sas_token_works_until_its_end_and_is_never_shown() {
-    if without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let server = Server::start(Brand::Azurite, dir.path()).await;
     let (azurite, folder) = (server.azurite().unwrap(), dir.path().join("sas"));
@@ -148,9 +144,6 @@ async fn on_azurite_a_sas_token_works_until_its_end_and_is_never_shown() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs another store: make second-store"]
 async fn on_azurite_retention_works_among_folders_and_with_rights_below_the_prefix_alone() {
-    if without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (postgres, server) =
         (Postgres::create(dir.path(), "primary", 1), Server::start_as(Brand::Azurite, dir.path()).await);
@@ -204,9 +197,6 @@ fn back_up_slowly(dir: &Path, run: impl Fn(&[&str]) -> Ended) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs another store: make second-store"]
 async fn on_azurite_a_backup_outlasts_the_tokens_of_a_workload_identity() {
-    if without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let server = Server::start(Brand::Azurite, dir.path()).await;
     let tls = list_tls_files(&dir.path().join("store-tls"));
@@ -238,9 +228,6 @@ async fn on_azurite_a_backup_outlasts_the_tokens_of_a_workload_identity() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn on_google_the_metadata_server_is_asked_only_for_workload_identity() {
-    if without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, tokens) =
         (Server::start(Brand::Google, dir.path()).await, TokenServer::start_google(CLOUD_SECRET, TOKEN_SECONDS));
@@ -257,9 +244,6 @@ async fn on_google_the_metadata_server_is_asked_only_for_workload_identity() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn on_google_a_request_for_a_token_that_breaks_or_hangs_is_repeated() {
-    if without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, tokens) =
         (Server::start(Brand::Google, dir.path()).await, TokenServer::start_google(CLOUD_SECRET, 60));

@@ -19,7 +19,6 @@ use crate::{
     postgres::{Postgres, workspace},
     retention::{ids, take},
     server::{Brand, PASSWORD, Server, USER},
-    without_real_parts,
 };
 
 const PGHERD: &str = env!("CARGO_BIN_EXE_pgherd");
@@ -99,9 +98,6 @@ impl Desk {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn prune_deletes_only_where_and_what_its_flags_say() {
-    if without_real_parts() {
-        return;
-    }
     let mut desk = Desk::new().await;
     let mut staging = desk.minio.location();
     staging.store.prefix = "staging".to_owned();
@@ -130,9 +126,6 @@ async fn prune_deletes_only_where_and_what_its_flags_say() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn prune_names_each_schedule_and_deletes_one_schedule_s_backups_or_a_single_one() {
-    if without_real_parts() {
-        return;
-    }
     let mut desk = Desk::new().await;
     let mut made = Vec::new();
     for _ in 0..4 {
@@ -165,9 +158,6 @@ pub(crate) async fn note_schedules(store: &ObjectStore, location: &ClusterLocati
 
 #[tokio::test(flavor = "multi_thread")]
 async fn files_from_windows_are_read_or_their_encoding_is_named() {
-    if without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let desk = Desk::with(Server::start(Brand::Minio, dir.path()).await, dir).await;
     let (pair, recipients) = (Pair::make(desk.dir.path(), "identity"), desk.dir.path().join("recipients"));
@@ -208,9 +198,6 @@ async fn files_from_windows_are_read_or_their_encoding_is_named() {
 /// A module of another glibc can crash the process. Here the machine names only a module, so a program that obeyed it would find no host.
 #[tokio::test(flavor = "multi_thread")]
 async fn host_names_are_looked_up_without_the_modules_of_the_machine() {
-    if without_real_parts() {
-        return;
-    }
     let mut desk = Desk::new().await;
     let (id, _) = desk.back_up().await;
     let mut by_name = desk.location.clone();

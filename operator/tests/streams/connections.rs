@@ -33,9 +33,6 @@ fn write_certificates(folder: &Path) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn certificates_and_passwords_are_checked_on_both_sides() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let mut server = Postgres::create(dir.path(), "primary", 1);
     server.sql("CREATE ROLE replicator LOGIN REPLICATION");
@@ -97,9 +94,6 @@ async fn certificates_and_passwords_are_checked_on_both_sides() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slots_are_made_read_and_dropped() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let server = Postgres::create(dir.path(), "primary", 1);
     let mut client = ReplicationClient::connect(&server.connect()).await.unwrap();

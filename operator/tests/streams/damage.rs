@@ -198,23 +198,16 @@ async fn damage_each(encrypted: bool) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn damage_of_any_plain_object_is_found_by_its_name() {
-    if !crate::without_real_parts() {
-        damage_each(false).await;
-    }
+    damage_each(false).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn damage_of_any_encrypted_object_is_found_by_its_name() {
-    if !crate::without_real_parts() {
-        damage_each(true).await;
-    }
+    damage_each(true).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_history_that_lost_its_digest_is_judged_by_its_form_and_by_its_parents() {
-    if crate::without_real_parts() {
-        return;
-    }
     let fixture = Fixture::set(false).await;
     let [(parent, _), third] = fixture.pairs.last().unwrap();
     let (key, reader) = third;

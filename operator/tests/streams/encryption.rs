@@ -174,9 +174,6 @@ async fn an_encrypted_backup_comes_back_by_pgherd_and_by_age_alone_and_the_store
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_or_missing_key_is_told_before_a_byte_is_written() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     let (pair, stranger) = (Pair::make(dir.path(), "identity"), Pair::make(dir.path(), "stranger"));
@@ -216,9 +213,6 @@ async fn a_wrong_or_missing_key_is_told_before_a_byte_is_written() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn recipients_can_change_and_encryption_can_end_and_each_backup_keeps_its_own_mode() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     server.make_tablespace(dir.path());

@@ -106,9 +106,6 @@ async fn a_broken_off_backup_leaves_nothing(brand: Brand) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn corrupt_pages_of_the_source_are_an_error_of_their_own() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (mut server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     server.sql("CREATE TABLE t AS SELECT generate_series(1, 20000) AS id");
@@ -129,9 +126,6 @@ async fn corrupt_pages_of_the_source_are_an_error_of_their_own() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_with_a_bad_store_ends_before_it_troubles_the_instance() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let minio = Server::start_plain(dir.path()).await;
     let server = Postgres::create(dir.path(), "primary", 1);
@@ -149,9 +143,6 @@ async fn a_backup_with_a_bad_store_ends_before_it_troubles_the_instance() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_or_missing_object_is_never_restored() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     let (outcome, _) = back_up(&server, minio.location()).await;

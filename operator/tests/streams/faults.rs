@@ -123,9 +123,6 @@ fn is_listing(head: &str) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_fault_of_the_store_ends_in_a_whole_backup_or_in_none() {
-    if crate::without_real_parts() {
-        return;
-    }
     let fixture = Fixture::new(24).await;
     let mut visible = 0;
     let part = |line: &str| is_part(line);
@@ -167,9 +164,6 @@ async fn a_fault_of_the_store_ends_in_a_whole_backup_or_in_none() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_with_the_memory_of_its_job_has_many_parts_on_their_way_to_a_slow_store() {
-    if crate::without_real_parts() {
-        return;
-    }
     let (fixture, parts) = (Fixture::new(110).await, Arc::new(AtomicUsize::new(0)));
     let count = Arc::clone(&parts);
     fixture
@@ -184,9 +178,6 @@ async fn a_backup_with_the_memory_of_its_job_has_many_parts_on_their_way_to_a_sl
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_waits_for_a_token_that_has_expired_to_be_renewed() {
-    if crate::without_real_parts() {
-        return;
-    }
     let fixture = Fixture::new(20).await;
     fixture.proxy.inject(Fault::Expired, 1, 1, from_third_part());
     fixture.back_up_with(1, LONG_PATIENCE).await.unwrap();
@@ -195,9 +186,6 @@ async fn a_backup_waits_for_a_token_that_has_expired_to_be_renewed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn credentials_that_expire_midway_fail_by_name_and_the_next_attempt_cleans_up() {
-    if crate::without_real_parts() {
-        return;
-    }
     let fixture = Fixture::new(40).await;
     fixture.proxy.inject(Fault::Expired, usize::MAX, 1, from_third_part());
     let error = fixture.back_up(1).await.unwrap_err();
@@ -214,9 +202,6 @@ async fn credentials_that_expire_midway_fail_by_name_and_the_next_attempt_cleans
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_read_that_breaks_off_is_repeated_and_one_that_lies_is_found() {
-    if crate::without_real_parts() {
-        return;
-    }
     let fixture = Fixture::new(24).await;
     let id = fixture.back_up(1).await.unwrap().record.id;
     let location = BackupLocation { cluster: fixture.through.clone(), backup_id: id };
@@ -246,9 +231,6 @@ async fn a_read_that_breaks_off_is_repeated_and_one_that_lies_is_found() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_that_is_away_for_a_while_ends_neither_a_backup_nor_a_restore() {
-    if crate::without_real_parts() {
-        return;
-    }
     let fixture = Fixture::new(40).await;
     fixture.go_away(from_third_part());
     let id = fixture.back_up_with(1, LONG_PATIENCE).await.unwrap().record.id;
@@ -303,9 +285,6 @@ async fn use_archive(fixture: &Fixture, store: &ObjectStore, name: &str) -> Stri
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_archive_outlasts_a_burst_and_takes_no_fault_for_a_success_or_an_absence() {
-    if crate::without_real_parts() {
-        return;
-    }
     let fixture = Fixture::new(1).await;
     let store = ObjectStore::connect(&fixture.through.store).await.unwrap();
     let impatient = store.with_short_patience();
@@ -345,9 +324,6 @@ async fn the_archive_outlasts_a_burst_and_takes_no_fault_for_a_success_or_an_abs
 
 #[tokio::test(flavor = "multi_thread")]
 async fn many_objects_are_deleted_by_one_request_or_else_one_by_one() {
-    if crate::without_real_parts() {
-        return;
-    }
     let fixture = Fixture::on(Brand::of_this_run().or_minio(), 1).await;
     let store = ObjectStore::connect(&fixture.through.store).await.unwrap();
     let keys: Vec<String> = (0..5).map(|n| format!("many/{n}")).collect();
@@ -378,9 +354,6 @@ async fn many_objects_are_deleted_by_one_request_or_else_one_by_one() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_that_keeps_failing_does_not_use_up_the_retries_of_another() {
-    if crate::without_real_parts() {
-        return;
-    }
     let fixture = Fixture::new(1).await;
     let failing = Proxy::start(&fixture.minio.config.endpoint);
     failing.inject(Fault::SlowDown, usize::MAX, 1, |_| true);
@@ -397,9 +370,6 @@ async fn a_store_that_keeps_failing_does_not_use_up_the_retries_of_another() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_more_of_an_object_is_taken_than_it_may_have() {
-    if crate::without_real_parts() {
-        return;
-    }
     let fixture = Fixture::new(1).await;
     let store = ObjectStore::connect(&fixture.through.store).await.unwrap();
     store.put("ten", "0123456789".into()).await.unwrap();

@@ -118,9 +118,6 @@ async fn read_replayed(folder: &Path, port: u16) -> Result<(), String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_real_capture_with_changed_bytes_is_an_error_and_never_a_panic() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let server = Postgres::create(dir.path(), "primary", 1);
     let (greeting, backup) = capture(&server);
@@ -199,9 +196,6 @@ async fn put_index(store: &ObjectStore, prefix: &str, record: &BackupRecord, ind
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_index_with_hostile_names_writes_nothing() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     let (outcome, _) = back_up(&server, minio.location()).await;

@@ -58,9 +58,6 @@ async fn import(store: &ObjectStore, bytes: Vec<u8>, target: &Path) -> Result<Im
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_archive_of_pg_basebackup_is_imported_in_each_form() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 16), Server::start_plain(dir.path()).await);
     server.fill(2);
@@ -88,9 +85,6 @@ async fn an_archive_of_pg_basebackup_is_imported_in_each_form() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_archive_that_is_not_whole_is_refused_and_leaves_nothing_that_starts() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 16), Server::start_plain(dir.path()).await);
     server.fill(1);

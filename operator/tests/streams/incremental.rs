@@ -132,9 +132,6 @@ impl Fixture {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_chain_grows_to_its_limit_and_comes_back() {
-    if crate::without_real_parts() {
-        return;
-    }
     let fixture = Fixture::start(Incrementals::Made).await;
     let first = fixture.back_up(ParentChoice::Newest).await;
     assert_eq!(first.kind, BackupKind::Full(Some("there is no earlier backup".to_owned())));
@@ -163,9 +160,6 @@ async fn a_chain_grows_to_its_limit_and_comes_back() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_interrupted_chain_keeps_its_whole_members_but_none_that_has_lost_a_file() {
-    if crate::without_real_parts() {
-        return;
-    }
     let fixture = Fixture::start(Incrementals::Made).await;
     let (full, newest) = (fixture.back_up(ParentChoice::Newest).await, fixture.back_up(ParentChoice::Newest).await);
     let proxy = Proxy::start(&fixture.location.store.endpoint);
@@ -187,9 +181,6 @@ async fn an_interrupted_chain_keeps_its_whole_members_but_none_that_has_lost_a_f
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_interrupted_restore_is_named_to_the_restore_of_a_backup_of_the_other_kind() {
-    if crate::without_real_parts() {
-        return;
-    }
     let fixture = Fixture::start(Incrementals::Made).await;
     let ids = fixture.chain(2).await;
     let settings = RestoreSettings { combine: Some(fixture.program(COMBINES)), continues: true, ..Default::default() };
@@ -209,9 +200,6 @@ async fn an_interrupted_restore_is_named_to_the_restore_of_a_backup_of_the_other
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_the_server_or_the_store_refuses_becomes_a_full_backup_in_the_same_run() {
-    if crate::without_real_parts() {
-        return;
-    }
     let why = "WAL summaries are required on timeline 1 from 0/1 to 0/2, but no summaries exist";
     let fixture = Fixture::start(Incrementals::Refused(why)).await;
     let first = fixture.back_up(ParentChoice::Newest).await;
@@ -229,9 +217,6 @@ async fn what_the_server_or_the_store_refuses_becomes_a_full_backup_in_the_same_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_chain_that_cannot_come_back_says_why_and_leaves_nothing() {
-    if crate::without_real_parts() {
-        return;
-    }
     let fixture = Fixture::start(Incrementals::Made).await;
     let ids = fixture.chain(3).await;
     let target = fixture.dir.path().join("pgdata");
@@ -270,9 +255,6 @@ async fn a_chain_that_cannot_come_back_says_why_and_leaves_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn retention_never_breaks_a_chain() {
-    if crate::without_real_parts() {
-        return;
-    }
     let fixture = Fixture::start(Incrementals::Made).await;
     let old = fixture.chain(3).await;
     let (_, plan) = fixture.plan(1, &[&old[0]]).await;

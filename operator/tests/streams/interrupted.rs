@@ -158,9 +158,6 @@ fn list_tree(folder: &Path) -> Vec<PathBuf> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn after_an_interruption_at_nine_tenths_at_most_a_quarter_is_fetched_again() {
-    if crate::without_real_parts() {
-        return;
-    }
     let stage = Stage::with_noise(100, true).await;
     let target = stage.dir.path().join("pgdata");
     assert!(restore_until(&stage.location, &target, None, 90).await);
@@ -174,9 +171,6 @@ async fn after_an_interruption_at_nine_tenths_at_most_a_quarter_is_fetched_again
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn the_command_continues_after_sigkill_and_refuses_the_folder_for_another_backup() {
-    if crate::without_real_parts() {
-        return;
-    }
     let stage = Stage::with_noise(100, false).await;
     let (target, file) = (stage.dir.path().join("pgdata"), stage.dir.path().join("location.json"));
     // Every answer breaks off in its middle, and no request is answered once most frames are written.
@@ -227,9 +221,6 @@ impl LastStep for Interruption {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_that_ends_in_its_last_step_is_continued_and_no_change_hides_behind_a_touched_journal() {
-    if crate::without_real_parts() {
-        return;
-    }
     let stage = Stage::with_noise(22, false).await;
     let (target, store) = (stage.dir.path().join("pgdata"), ObjectStore::connect(&stage.location.cluster.store).await);
     let settings = RestoreSettings { continues: true, ..RestoreSettings::default() };
@@ -350,18 +341,13 @@ fn interrupt_at_drawn_points(runtime: &Runtime, stage: &Stage, cases: u32) {
 
 #[test]
 fn a_restore_that_is_interrupted_at_drawn_points_gives_the_same_bytes() {
-    if !crate::without_real_parts() {
-        let runtime = Runtime::new().unwrap();
-        interrupt_at_drawn_points(&runtime, &runtime.block_on(Stage::with_noise(22, false)), 5);
-    }
+    let runtime = Runtime::new().unwrap();
+    interrupt_at_drawn_points(&runtime, &runtime.block_on(Stage::with_noise(22, false)), 5);
 }
 
 #[test]
 #[ignore = "slow"]
 fn a_real_data_directory_that_is_interrupted_at_drawn_points_gives_the_same_bytes() {
-    if crate::without_real_parts() {
-        return;
-    }
     let (runtime, dir) = (Runtime::new().unwrap(), workspace());
     let (server, pair) = (Postgres::create(dir.path(), "primary", 1), Pair::make(dir.path(), "identity"));
     server.fill_with_noise(5_000);

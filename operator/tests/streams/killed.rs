@@ -68,9 +68,7 @@ async fn the_next_attempt_removes_what_a_killed_one_left_and_spares_the_running_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_next_attempt_removes_what_a_killed_encrypted_one_left() {
-    if !crate::without_real_parts() {
-        kill_one_of_two(Brand::Minio, true).await;
-    }
+    kill_one_of_two(Brand::Minio, true).await;
 }
 
 async fn kill_one_of_two(brand: Brand, encrypted: bool) {

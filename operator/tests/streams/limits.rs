@@ -80,9 +80,6 @@ async fn use_all(dir: &std::path::Path, config: StoreConfig) -> ObjectStore {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn credentials_for_one_prefix_are_enough() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let minio = Server::start_as(Brand::Minio, dir.path()).await;
     // The policy that the documentation gives.
@@ -106,9 +103,6 @@ async fn credentials_for_one_prefix_are_enough() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bucket_that_locks_objects_takes_all_and_frees_nothing() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let minio = Server::start_as(Brand::Minio, dir.path()).await;
     run(minio.mc().args(["mb", "--with-lock", "store/locked"]));
@@ -120,9 +114,6 @@ async fn a_bucket_that_locks_objects_takes_all_and_frees_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_that_refuses_conditions_takes_all_and_replaces_nothing() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let server = Server::start_s3(dir.path()).await;
     let proxy = Proxy::start(&server.config.endpoint);
@@ -137,9 +128,6 @@ async fn a_store_that_refuses_conditions_takes_all_and_replaces_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_at_an_ipv6_address_is_reached() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let server = Server::start_plain(dir.path()).await;
     let endpoint = Proxy::start_at("[::1]:0", &server.http_endpoint()).endpoint;

@@ -116,9 +116,6 @@ fn make_special(server: &Postgres, dir: &Path) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_local_backup_holds_what_a_streamed_one_holds() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 16), Server::start_plain(dir.path()).await);
     server.fill(3);
@@ -179,9 +176,6 @@ fn change_files_and_pages(server: &Postgres) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_local_backup_under_writes_comes_back_and_the_server_s_programs_verify_it() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 16), Server::start_plain(dir.path()).await);
     server.fill(4);
@@ -223,9 +217,6 @@ async fn a_local_backup_under_writes_comes_back_and_the_server_s_programs_verify
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_local_backup_of_a_standby_comes_back_and_the_folder_must_be_the_server_s() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     server.fill(2);

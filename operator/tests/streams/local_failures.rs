@@ -48,9 +48,6 @@ async fn assert_nothing_left(server: &Postgres, minio: &Server) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn corrupt_pages_are_named_by_file_and_block() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (mut server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     server.sql("CREATE TABLE t AS SELECT generate_series(1, 20000) AS id");
@@ -69,9 +66,6 @@ async fn corrupt_pages_are_named_by_file_and_block() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_session_or_server_and_a_cancel_end_the_backup() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (mut server, minio) = (Postgres::create(dir.path(), "primary", 16), Server::start_plain(dir.path()).await);
     server.fill_with_noise(30_000);
@@ -104,9 +98,6 @@ async fn a_lost_session_or_server_and_a_cancel_end_the_backup() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_that_is_promoted_meanwhile_makes_no_local_backup() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     server.fill_with_noise(20_000);
@@ -122,9 +113,6 @@ async fn a_standby_that_is_promoted_meanwhile_makes_no_local_backup() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_behind_a_symbolic_link_fails_the_backup_with_either_method() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     let methods = || [BackupOptions::new(server.connect(), minio.location()), local_options(&server, minio.location())];

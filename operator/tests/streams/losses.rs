@@ -13,7 +13,6 @@ use crate::{
     encryption::{Pair, with_keys},
     postgres::{Postgres, hand_over, program, run},
     recoveries::{Site, fail_over},
-    without_real_parts,
 };
 
 const TABLES: &str = "
@@ -100,9 +99,6 @@ async fn list_workload(before: &[&str]) -> (Site, List) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_loss_is_listed_with_its_name_and_a_recovery_to_it_has_the_data() {
-    if without_real_parts() {
-        return;
-    }
     let (site, list) = list_workload(&[]).await;
     assert_eq!(list.describe(), LOSSES);
     assert_eq!(list.recover(&site, "items").await.sql("SELECT count(*) FROM items"), "3000");
@@ -118,9 +114,6 @@ async fn each_loss_is_listed_with_its_name_and_a_recovery_to_it_has_the_data() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn names_are_found_in_compressed_pages() {
-    if without_real_parts() {
-        return;
-    }
     for method in ["pglz", "lz4", "zstd"] {
         let setting = format!("ALTER SYSTEM SET wal_compression = {method}");
         assert_eq!(list_workload(&[&setting, "SELECT pg_reload_conf()"]).await.1.describe(), LOSSES, "{method}");
@@ -129,9 +122,6 @@ async fn names_are_found_in_compressed_pages() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn names_are_found_after_vacuum_full_has_moved_the_catalogs() {
-    if without_real_parts() {
-        return;
-    }
     let (_, list) = list_workload(&["VACUUM FULL pg_class, pg_namespace, pg_database"]).await;
     assert_eq!(list.describe(), LOSSES);
 }
@@ -168,25 +158,18 @@ async fn compare_with_waldump(rows: u32, compression: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_counts_are_those_of_pg_waldump() {
-    if !without_real_parts() {
-        compare_with_waldump(20_000, "off").await;
-        compare_with_waldump(20_000, "lz4").await;
-    }
+    compare_with_waldump(20_000, "off").await;
+    compare_with_waldump(20_000, "lz4").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_million_deletes_in_one_transaction_are_counted() {
-    if !without_real_parts() {
-        compare_with_waldump(1_000_000, "off").await;
-    }
+    compare_with_waldump(1_000_000, "off").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_encrypted_archive_is_listed_across_a_failover() {
-    if without_real_parts() {
-        return;
-    }
     let mut site = Site::new().await;
     let pair = Pair::make(site.dir.path(), "identity");
     hand_over(&pair.file);
@@ -212,9 +195,6 @@ async fn an_encrypted_archive_is_listed_across_a_failover() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_missing_or_damaged_segment_is_a_gap_and_the_list_goes_on_with_the_next_backup() {
-    if without_real_parts() {
-        return;
-    }
     let mut site = Site::new().await;
     let source = site.create();
     source.sql(TABLES);

@@ -1,7 +1,7 @@
 //! The streams of pgherd against a real PostgreSQL and real object stores: backup, restore, copy, WAL archive, errors.
 //!
 //! PostgreSQL's programs come from `PGHERD_PG_BIN` or the newest `/usr/lib/postgresql/*/bin`; MinIO and versitygw from
-//! `PGHERD_MINIO` and `PGHERD_VERSITYGW`, `~/.cache/pgherd/bin-*/` or the PATH. Without them the tests fail, unless `PGHERD_TEST_WITHOUT_POSTGRES=1`.
+//! `PGHERD_MINIO` and `PGHERD_VERSITYGW`, `~/.cache/pgherd/bin-*/` or the PATH. Without them the tests fail.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 /// Makes a test of each named function for each brand, or after `@s3` for each brand that speaks S3. Only the tests on MinIO run by
@@ -42,9 +42,7 @@ macro_rules! on_each_server {
         #[tokio::test(flavor = "multi_thread")]
         $(#[$attribute])?
         async fn $test() {
-            if !crate::without_real_parts() {
-                super::$test(crate::server::Brand::$brand).await;
-            }
+            super::$test(crate::server::Brand::$brand).await;
         }
     };
 }
@@ -94,15 +92,6 @@ mod wal_archive;
 mod wire;
 
 use pgherd_test_stores::proxy;
-
-/// True when the tests that need PostgreSQL and MinIO are switched off by hand.
-fn without_real_parts() -> bool {
-    let off = std::env::var("PGHERD_TEST_WITHOUT_POSTGRES").is_ok_and(|value| value == "1");
-    if off {
-        eprintln!("not run: PGHERD_TEST_WITHOUT_POSTGRES=1");
-    }
-    off
-}
 
 /// Waits until `check` is true; fails the test after a minute.
 async fn wait_until(what: &str, mut check: impl AsyncFnMut() -> bool) {

@@ -29,9 +29,6 @@ async fn begin(server: &Postgres, location: ClusterLocation) -> JoinHandle<Resul
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_server_keeps_wal_only_until_a_backup_has_taken_it() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     server.fill_with_noise(20_000);
@@ -63,9 +60,6 @@ async fn the_server_keeps_wal_only_until_a_backup_has_taken_it() {
 /// `pg_backup_stop` waits for it unless it is told not to, a standby's on an idle primary for ever (barman#448).
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_ends_although_the_archive_takes_nothing() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (mut server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     let mut standby = make_standby(&server, dir.path()).await;
@@ -90,9 +84,6 @@ async fn a_backup_ends_although_the_archive_takes_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_that_ends_idle_sessions_leaves_the_slot_of_a_backup() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     server.fill_with_noise(20_000);
@@ -104,9 +95,6 @@ async fn a_server_that_ends_idle_sessions_leaves_the_slot_of_a_backup() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_whose_slot_is_lost_ends_at_once_and_says_so() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     server.fill_with_noise(20_000);
@@ -119,9 +107,6 @@ async fn a_backup_whose_slot_is_lost_ends_at_once_and_says_so() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_that_is_promoted_meanwhile_makes_no_backup() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     server.fill_with_noise(20_000);
@@ -143,9 +128,6 @@ async fn a_standby_that_is_promoted_meanwhile_makes_no_backup() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_goes_on_with_credentials_that_were_rotated_meanwhile() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_s3(dir.path()).await);
     server.fill_with_noise(20_000);

@@ -60,25 +60,19 @@ fn report(what: &str, content: Content, found: &Findings) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_gigabyte_that_does_not_compress_passes_through_less_than_64_mebibytes() {
-    if !crate::without_real_parts() {
-        measure(Content::Noise, 1000, true, false).await;
-    }
+    measure(Content::Noise, 1000, true, false).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_gigabyte_of_rows_passes_through_less_than_64_mebibytes() {
-    if !crate::without_real_parts() {
-        measure(Content::Rows, 1000, true, false).await;
-    }
+    measure(Content::Rows, 1000, true, false).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn an_encrypted_gigabyte_passes_through_less_than_64_mebibytes() {
-    if !crate::without_real_parts() {
-        measure(Content::Noise, 1000, true, true).await;
-    }
+    measure(Content::Noise, 1000, true, true).await;
 }
 
 /// Fills a server, and has a process of its own make backups: streamed where `readers` is 0, else from its files.
@@ -118,9 +112,7 @@ async fn measure_rounds(dir: &Path, server: &Postgres, rounds: &[usize]) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn files_are_read_within_less_than_64_mebibytes() {
-    if !crate::without_real_parts() {
-        measure_files(true, 300, &[DEFAULT_READERS]).await;
-    }
+    measure_files(true, 300, &[DEFAULT_READERS]).await;
 }
 
 /// Many files of no size: what is told of each is all there is.
@@ -138,9 +130,7 @@ async fn measure_many(files: u32) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_hundred_thousand_files_pass_through_less_than_64_mebibytes() {
-    if !crate::without_real_parts() {
-        measure_many(100_000).await;
-    }
+    measure_many(100_000).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

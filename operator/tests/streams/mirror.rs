@@ -38,7 +38,7 @@ use crate::{
     recoveries::{MARKS, Site, mark},
     retention::{ids, keep_last},
     server::{Brand, Server},
-    wait_until, without_real_parts,
+    wait_until,
 };
 
 on_each_server!(after_killed_runs_and_the_loss_of_the_first_store_the_promised_time_is_restored);
@@ -148,9 +148,6 @@ async fn after_killed_runs_and_the_loss_of_the_first_store_the_promised_time_is_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_store_has_its_own_retention_and_a_short_one_tears_no_gap_into_the_mirror() {
-    if without_real_parts() {
-        return;
-    }
     let mut stage = Stage::new(Brand::Minio).await;
     let mut made = vec![stage.back_up().await];
     let earliest = run(&stage.config(None)).await.unwrap().earliest_time;
@@ -178,9 +175,6 @@ async fn each_store_has_its_own_retention_and_a_short_one_tears_no_gap_into_the_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn new_wal_reaches_the_mirror_while_a_backup_is_copied() {
-    if without_real_parts() {
-        return;
-    }
     let mut stage = Stage::new(Brand::Minio).await;
     stage.back_up().await;
     let mut config = stage.config(None);
@@ -212,9 +206,6 @@ async fn new_wal_reaches_the_mirror_while_a_backup_is_copied() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_backups_do_not_push_a_monthly_one_out_of_the_mirror() {
-    if without_real_parts() {
-        return;
-    }
     let mut stage = Stage::new(Brand::Minio).await;
     let (marks, monthly) = (stage.server.sql(MARKS), stage.back_up().await);
     let [first, second] = [stage.back_up().await, stage.back_up().await];
@@ -241,9 +232,6 @@ async fn nightly_backups_do_not_push_a_monthly_one_out_of_the_mirror() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mirror_is_refused_if_it_is_the_first_store_or_belongs_to_another_cluster() {
-    if without_real_parts() {
-        return;
-    }
     let mut stage = Stage::new(Brand::Minio).await;
     let made = [stage.back_up().await, stage.back_up().await];
     let first = &stage.site.location.store;
@@ -262,9 +250,6 @@ async fn a_mirror_is_refused_if_it_is_the_first_store_or_belongs_to_another_clus
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mirror_may_be_another_prefix_of_the_first_store_s_bucket() {
-    if without_real_parts() {
-        return;
-    }
     let mut stage = Stage::new(Brand::Minio).await;
     let made = [stage.back_up().await, stage.back_up().await];
     let first = &stage.site.location.store;
@@ -277,9 +262,6 @@ async fn a_mirror_may_be_another_prefix_of_the_first_store_s_bucket() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn encrypted_backups_are_mirrored_without_their_identity_and_a_lost_object_is_copied_again() {
-    if without_real_parts() {
-        return;
-    }
     let mut stage = Stage::new(Brand::Minio).await;
     let pair = Pair::make(stage.site.dir.path(), "identity");
     hand_over(&pair.file);
@@ -303,9 +285,6 @@ async fn encrypted_backups_are_mirrored_without_their_identity_and_a_lost_object
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_window_leaves_out_a_backup_with_tablespaces_as_that_of_the_first_store_does() {
-    if without_real_parts() {
-        return;
-    }
     let mut stage = Stage::new(Brand::Minio).await;
     stage.server.make_tablespace(stage.site.dir.path());
     stage.back_up().await;
@@ -315,9 +294,6 @@ async fn the_window_leaves_out_a_backup_with_tablespaces_as_that_of_the_first_st
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mirror_follows_takeovers_and_a_displaced_cluster_changes_nothing_in_it() {
-    if without_real_parts() {
-        return;
-    }
     let mut stage = Stage::new(Brand::Minio).await;
     let made = [stage.back_up().await, stage.back_up().await];
     run(&stage.config(None)).await.unwrap();

@@ -34,9 +34,6 @@ const LIMIT: u64 = 64 << 20;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_real_backup_with_changed_values_is_read_or_refused_in_bounded_memory() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     let (outcome, _) = back_up(&server, minio.location()).await;

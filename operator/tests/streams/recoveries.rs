@@ -26,7 +26,7 @@ use crate::{
     postgres::{Postgres, hand_over, program, run, workspace},
     recovery_plans::NOW,
     server::Server,
-    wait_until, without_real_parts,
+    wait_until,
 };
 
 pub(crate) const MARKS: &str = "SELECT string_agg(name, ' ' ORDER BY name) FROM marks";
@@ -138,9 +138,6 @@ fn switches(server: &Postgres, timeline: u32) -> Vec<Lsn> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_time_ends_behind_the_last_commit_or_is_refused_with_the_last_time_that_works() {
-    if without_real_parts() {
-        return;
-    }
     let mut site = Site::new().await;
     let source = site.create();
     source.sql("CREATE DATABASE app");
@@ -172,9 +169,6 @@ async fn a_time_ends_behind_the_last_commit_or_is_refused_with_the_last_time_tha
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recovery_follows_the_timeline_of_its_target_and_begins_one_above_all() {
-    if without_real_parts() {
-        return;
-    }
     let mut site = Site::new().await;
     let mut source = site.create();
     site.back_up(&source).await;
@@ -205,9 +199,6 @@ async fn a_recovery_follows_the_timeline_of_its_target_and_begins_one_above_all(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_time_on_an_abandoned_branch_gives_its_data_until_retention_deletes_it_and_is_then_refused() {
-    if without_real_parts() {
-        return;
-    }
     let mut site = Site::new().await;
     let mut source = site.create();
     site.back_up(&source).await;
@@ -242,9 +233,6 @@ async fn a_time_on_an_abandoned_branch_gives_its_data_until_retention_deletes_it
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_whose_history_goes_back_is_archived_restored_and_rewound() {
-    if without_real_parts() {
-        return;
-    }
     let mut site = Site::new().await;
     let mut source = site.create();
     let old = site.back_up(&source).await;
@@ -286,9 +274,6 @@ async fn a_cluster_whose_history_goes_back_is_archived_restored_and_rewound() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_of_a_quiet_replica_restores_to_its_end_with_or_without_the_archive() {
-    if without_real_parts() {
-        return;
-    }
     let mut site = Site::new().await;
     let source = site.create();
     let replica = site.add_replica(&source);

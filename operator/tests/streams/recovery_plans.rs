@@ -156,9 +156,6 @@ async fn the_backup_before_the_target_is_found_and_what_is_missing_is_named(bran
 
 #[tokio::test(flavor = "multi_thread")]
 async fn after_a_refused_name_only_new_wal_is_searched_and_a_backup_that_cannot_be_read_is_refused() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start(Brand::Minio, dir.path()).await);
     let mut db = Archived { server, store: minio.store().await, location: minio.location() };
@@ -209,9 +206,6 @@ async fn leave_behind(db: &mut Archived, dir: &Path) -> Lsn {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_a_primary_archived_after_it_was_left_behind_is_not_recovered() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start(Brand::Minio, dir.path()).await);
     let mut db = Archived { server, store: minio.store().await, location: minio.location() };

@@ -102,9 +102,6 @@ async fn what_is_beyond_the_retention_goes_and_what_is_in_use_stays(brand: Brand
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_reader_whose_backup_goes_says_so_and_leaves_no_database() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     let store = minio.store().await;

@@ -5,7 +5,6 @@ use std::{fs, process::Command};
 use crate::{
     postgres::{Postgres, program},
     recoveries::{MARKS, Site, mark},
-    without_real_parts,
 };
 
 /// Runs `pgherd prune --keep-last 1 --apply` on the place of the last restore; the error is what it says against that.
@@ -18,9 +17,6 @@ fn prune(site: &Site, flags: &[&str]) -> Result<(), String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recovery_inherits_neither_the_target_nor_the_delay_of_its_source() {
-    if without_real_parts() {
-        return;
-    }
     let mut site = Site::new().await;
     let source = site.create();
     let path = source.data.join("postgresql.conf");
@@ -40,9 +36,6 @@ async fn a_recovery_inherits_neither_the_target_nor_the_delay_of_its_source() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_does_not_open_if_its_wal_was_pruned_after_the_restore() {
-    if without_real_parts() {
-        return;
-    }
     let mut site = Site::new().await;
     let source = site.create();
     let old = site.back_up(&source).await;
@@ -62,9 +55,6 @@ async fn a_server_does_not_open_if_its_wal_was_pruned_after_the_restore() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn prune_keeps_the_latest_backup_of_a_server_that_was_set_back() {
-    if without_real_parts() {
-        return;
-    }
     let mut site = Site::new().await;
     let mut source = site.create();
     let first = site.back_up(&source).await;

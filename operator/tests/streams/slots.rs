@@ -7,7 +7,6 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     commands::Desk,
     postgres::{Postgres, verify, workspace},
-    without_real_parts,
 };
 
 /// Leaves far more WAL since the last checkpoint than a slot may keep.
@@ -22,9 +21,6 @@ fn exceed_slot_limit(server: &Postgres) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_survives_its_own_checkpoint_under_a_small_limit_for_slots() {
-    if without_real_parts() {
-        return;
-    }
     let mut desk = Desk::new().await;
     desk.back_up().await;
     let (host, port) = (desk.server.sockets.to_str().unwrap(), desk.server.port.to_string());
@@ -35,9 +31,6 @@ async fn a_backup_survives_its_own_checkpoint_under_a_small_limit_for_slots() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_slot_of_a_new_replica_moves_to_the_end_of_its_copy_even_if_the_checkpoint_has_invalidated_it() {
-    if without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, target) = (Postgres::create(dir.path(), "primary", 1), dir.path().join("copy"));
     server.sql("SELECT pg_create_physical_replication_slot('replica', true)");

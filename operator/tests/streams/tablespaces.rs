@@ -15,9 +15,6 @@ use crate::{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_tablespace_comes_back_in_place_or_where_it_is_told_to() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     let place = server.make_tablespace(dir.path());

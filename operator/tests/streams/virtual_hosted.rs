@@ -8,6 +8,7 @@ use pgherd_backup::{
     wal::{FetchOutcome, PushOutcome, fetch, push},
 };
 use pgherd_core::backup::record::{BackupLocation, StoreConfig};
+use pgherd_test_stores::name_this_test;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -37,8 +38,7 @@ fn ran_with_hosts() -> bool {
         command.args(["--map-current-user", "--keep-caps"]);
     }
     command.args(["--mount", "sh", "-c", r#"mount --bind "$0" /etc/hosts && exec "$@""#]).arg(hosts);
-    // The thread of a test has the name of that test.
-    command.arg(std::env::current_exe().unwrap()).arg(std::thread::current().name().unwrap());
+    command.arg(std::env::current_exe().unwrap()).arg(name_this_test());
     let output = run(command.args(["--exact", "--include-ignored", "--nocapture"]).env(VARIABLE, "1"));
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(text.contains("1 passed"), "{text}");

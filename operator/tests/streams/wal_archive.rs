@@ -110,9 +110,6 @@ async fn what_the_archive_lacks_is_named(brand: Brand) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_histories_of_real_promotions_come_back_with_or_without_their_digests() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (mut server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     let system = ReplicationClient::connect(&server.connect()).await.unwrap().identify_system().await.unwrap();

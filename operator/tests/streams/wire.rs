@@ -71,9 +71,6 @@ pub(crate) fn pass(from: &TcpStream, to: &TcpStream, look: impl Fn(&mut [u8]) + 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_is_compressed_on_the_wire_unless_the_server_lacks_lz4_or_the_rate_is_limited() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     server.fill(2);
@@ -97,9 +94,6 @@ async fn a_backup_is_compressed_on_the_wire_unless_the_server_lacks_lz4_or_the_r
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_copy_for_a_new_replica_is_compressed_on_the_wire() {
-    if crate::without_real_parts() {
-        return;
-    }
     let dir = workspace();
     let server = Postgres::create(dir.path(), "primary", 1);
     server.fill(2);

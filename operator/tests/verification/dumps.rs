@@ -16,8 +16,8 @@ use tokio::io::{AsyncReadExt, duplex};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    is_done,
     postgres::{Postgres, run, workspace},
+    ran_as_postgres,
     server::Server,
     take, wait_until,
 };
@@ -66,7 +66,7 @@ async fn list_ids(store: &ObjectStore, location: &ClusterLocation) -> Vec<String
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dump_loads_with_pg_restore_and_one_whose_program_dies_is_not_listed() {
-    if is_done("dumps::a_dump_loads_with_pg_restore_and_one_whose_program_dies_is_not_listed") {
+    if ran_as_postgres() {
         return;
     }
     let dir = workspace();
@@ -116,7 +116,7 @@ async fn a_dump_loads_with_pg_restore_and_one_whose_program_dies_is_not_listed()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_encrypted_file_of_several_objects_comes_back_and_a_killed_upload_is_removed() {
-    if is_done("dumps::an_encrypted_file_of_several_objects_comes_back_and_a_killed_upload_is_removed") {
+    if ran_as_postgres() {
         return;
     }
     let dir = workspace();

@@ -35,9 +35,6 @@ fn at(server: &Server, cluster: &str, system_id: &str) -> ClusterLocation {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn all_that_is_in_a_bucket_is_listed_and_what_is_damaged_is_named() {
-    if std::env::var("PGHERD_TEST_WITHOUT_POSTGRES").is_ok_and(|value| value == "1") {
-        return;
-    }
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start_plain(dir.path()).await;
     let store = server.store().await;

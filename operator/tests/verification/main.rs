@@ -29,6 +29,7 @@ use pgherd_backup::{
     wal::push,
 };
 use pgherd_core::backup::record::{BackupLocation, ClusterLocation};
+use pgherd_test_stores::name_this_test;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -45,15 +46,12 @@ async fn wait_until(what: &str, mut check: impl AsyncFnMut() -> bool) {
 
 static FORKING: Mutex<()> = Mutex::new(());
 
-/// PostgreSQL refuses to run as root: runs this test again as the user `postgres`. True when there is nothing left to do.
-fn is_done(test: &str) -> bool {
-    if std::env::var("PGHERD_TEST_WITHOUT_POSTGRES").is_ok_and(|value| value == "1") {
-        eprintln!("not run: PGHERD_TEST_WITHOUT_POSTGRES=1");
-        return true;
-    }
+/// PostgreSQL refuses to run as root: runs this test again as the user `postgres`. True when that was done.
+fn ran_as_postgres() -> bool {
     if !nix::unistd::getuid().is_root() {
         return false;
     }
+    let test = name_this_test();
     let passwd = fs::read_to_string("/etc/passwd").unwrap();
     let fields: Vec<&str> =
         passwd.lines().find(|line| line.starts_with("postgres:")).expect("a user postgres").split(':').collect();
@@ -69,7 +67,7 @@ fn is_done(test: &str) -> bool {
         fs::set_permissions(shared.path().join(name), fs::Permissions::from_mode(0o755)).unwrap();
     }
     let mut child = Command::new(shared.path().join("test"))
-        .args(["--exact", test, "--include-ignored", "--nocapture"])
+        .args(["--exact", &test, "--include-ignored", "--nocapture"])
         .current_dir("/")
         .env("TMPDIR", "/tmp")
         .env("HOME", "/tmp")

@@ -5,8 +5,8 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use crate::{
-    is_done,
     postgres::{Postgres, workspace},
+    ran_as_postgres,
     restore::try_it,
     server::Server,
     take,
@@ -17,7 +17,7 @@ const PATIENCE: Duration = Duration::from_secs(180);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_lock_of_a_prepared_transaction_does_not_block_a_test_restore() {
-    if is_done("prepared::the_lock_of_a_prepared_transaction_does_not_block_a_test_restore") {
+    if ran_as_postgres() {
         return;
     }
     let dir = workspace();

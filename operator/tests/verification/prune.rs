@@ -22,8 +22,9 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    archive, is_done,
+    archive,
     postgres::{Postgres, workspace},
+    ran_as_postgres,
     server::Server,
     take,
 };
@@ -44,7 +45,7 @@ fn config(location: &ClusterLocation, keep_last: Option<u32>) -> PruneJobConfig 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn retention_deletes_by_its_policy_and_says_what_goes_next() {
-    if is_done("prune::retention_deletes_by_its_policy_and_says_what_goes_next") {
+    if ran_as_postgres() {
         return;
     }
     let dir = workspace();
@@ -122,7 +123,7 @@ async fn run_nightly(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_backup_objects_retention_deletes_only_what_the_store_proves_to_be_its_own() {
-    if is_done("prune::without_backup_objects_retention_deletes_only_what_the_store_proves_to_be_its_own") {
+    if ran_as_postgres() {
         return;
     }
     let dir = workspace();
@@ -159,7 +160,7 @@ async fn without_backup_objects_retention_deletes_only_what_the_store_proves_to_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_job_waits_for_a_store_that_refuses_its_first_connections() {
-    if is_done("prune::the_job_waits_for_a_store_that_refuses_its_first_connections") {
+    if ran_as_postgres() {
         return;
     }
     let dir = workspace();

@@ -12,15 +12,16 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    archive, is_done,
+    archive,
     postgres::{Postgres, run, workspace},
+    ran_as_postgres,
     restore::try_it,
     server::Server,
 };
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_is_read_once_it_has_every_earlier_commit() {
-    if is_done("replica::a_replica_is_read_once_it_has_every_earlier_commit") {
+    if ran_as_postgres() {
         return;
     }
     let dir = workspace();

@@ -18,9 +18,8 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    is_done,
     postgres::{Postgres, free_port, run, workspace},
-    push_upto,
+    push_upto, ran_as_postgres,
     server::Server,
     take,
 };
@@ -63,7 +62,7 @@ fn flip(bytes: &[u8], at: usize) -> bytes::Bytes {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_good_backup_passes_and_whatever_is_wrong_is_named() {
-    if is_done("restore::a_good_backup_passes_and_whatever_is_wrong_is_named") {
+    if ran_as_postgres() {
         return;
     }
     let dir = workspace();
@@ -137,7 +136,7 @@ async fn a_good_backup_passes_and_whatever_is_wrong_is_named() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broken_index_is_found_by_pg_amcheck() {
-    if is_done("restore::a_broken_index_is_found_by_pg_amcheck") {
+    if ran_as_postgres() {
         return;
     }
     let dir = workspace();
@@ -179,8 +178,7 @@ fn sql_in_app(server: &Postgres, sql: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_verification_takes_nothing_from_a_publisher_and_needs_neither_small_segments_nor_a_database_postgres() {
-    let name = "a_verification_takes_nothing_from_a_publisher_and_needs_neither_small_segments_nor_a_database_postgres";
-    if is_done(&format!("restore::{name}")) {
+    if ran_as_postgres() {
         return;
     }
     let dir = workspace();

@@ -4,6 +4,7 @@ use pgherd_crds::PostgresClusterStatus;
 use pgherd_e2e::{
     Result,
     cluster::Cluster,
+    election::check_record,
     kubectl::{apply, kubectl},
     nodes,
     rules::Rules,
@@ -13,7 +14,7 @@ use pgherd_e2e::{
 use crate::{
     alone_in_namespace,
     checks::claim,
-    failover::{LONGEST_GAP_MS, check_nothing_lost, check_record, kill_postmaster_of, report_gap},
+    failover::{LONGEST_GAP_MS, check_nothing_lost, kill_postmaster_of, report_gap},
     manifests,
 };
 

@@ -2,9 +2,7 @@
 //! server or store is asked for.
 
 mod create;
-mod failover_off;
 mod failover_required;
-mod killed_backup;
 mod lost_commits;
 mod rollout;
 mod standby;

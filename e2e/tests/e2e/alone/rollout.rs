@@ -1,4 +1,5 @@
-//! A change that needs a restart reaches all instances by itself, while clients write. One that does not work is taken back.
+//! A change that needs a restart reaches all instances by itself. One that does not work is taken back.
+//! The fault `rollout` checks what clients notice.
 
 use pgherd_e2e::{
     Result,
@@ -6,38 +7,24 @@ use pgherd_e2e::{
     kubectl::{apply, kubectl},
     postgres::psql,
     wait::{Look, until},
-    writer::WriterPod,
 };
 use serde_json::json;
 
-use crate::{
-    alone_in_namespace,
-    checks::claim,
-    failover::{LONGEST_GAP_MS, check_nothing_lost, report_gap},
-    manifests,
-};
+use crate::{alone_in_namespace, checks::claim, manifests};
 
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
-async fn more_memory_and_connections_reach_all_instances_while_clients_write() -> Result<()> {
+async fn more_memory_and_connections_reach_all_instances() -> Result<()> {
     alone_in_namespace("e2e-rollout", async |client, namespace| {
         apply(namespace, &manifests::cluster("c", 3, manifests::REQUIRED)).await?;
         let cluster = Cluster::new(client, namespace, "c");
         cluster.wait_ready(3).await?;
-        let primary = cluster.primary().await?;
-        let writer = WriterPod::start(client, namespace, "c", &cluster.node_of(&primary).await?).await?;
-        writer.wait_progress(50).await?;
-        writer.reset_gap().await?;
         let resources = json!({"requests": {"memory": "300Mi"}});
         let parameters = json!({"max_connections": 130});
         cluster.patch(json!({"spec": {"resources": resources, "postgresql": {"parameters": parameters}}})).await?;
         let (reason, message) = cluster.wait_condition("Ready", "False").await?;
         claim(reason == "Updating", || format!("Ready is False because of {reason}: {message}"))?;
-        let status = cluster.wait_ready(3).await?;
-        let ledger = writer.wait_progress(50).await?;
-        report_gap("rollout", &ledger, status.last_failover.as_ref());
-        claim(ledger.longest_gap_ms < LONGEST_GAP_MS, || format!("{} ms without a write", ledger.longest_gap_ms))?;
-        claim(status.primary.as_ref() != Some(&primary), || format!("{primary} is primary still"))?;
+        cluster.wait_ready(3).await?;
         for pod in cluster.pods().await? {
             let name = pod.metadata.name.unwrap_or_default();
             let containers = pod.spec.map(|spec| spec.containers).unwrap_or_default();
@@ -47,7 +34,6 @@ async fn more_memory_and_connections_reach_all_instances_while_clients_write() -
             let shown = psql(namespace, &name, "postgres", "SHOW max_connections").await?;
             claim(shown == "130", || format!("{name} has {shown} connections"))?;
         }
-        check_nothing_lost(&writer).await?;
         more_processor_time_comes_without_a_restart(&cluster).await
     })
     .await

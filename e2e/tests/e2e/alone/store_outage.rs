@@ -5,6 +5,7 @@ use pgherd_crds::names::keys;
 use pgherd_e2e::{
     Result,
     cluster::{Cluster, PATIENCE, describe},
+    election::check_record,
     kubectl::{apply, kubectl},
     nodes,
     postgres::psql,
@@ -16,7 +17,7 @@ use pgherd_e2e::{
 use crate::{
     alone_in_namespace,
     checks::claim,
-    failover::{LONGEST_GAP_MS, check_nothing_lost, check_record, kill_postmaster_of, report_gap},
+    failover::{LONGEST_GAP_MS, check_nothing_lost, kill_postmaster_of, report_gap},
     manifests,
 };
 

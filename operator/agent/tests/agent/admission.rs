@@ -26,7 +26,7 @@ use tokio_rustls::TlsConnector;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restarted_primary_lets_nobody_in_until_its_voter_has_what_waited_for_it() {
-    if ran_as_postgres("admission::a_restarted_primary_lets_nobody_in_until_its_voter_has_what_waited_for_it") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(new_register(1)), 2);
@@ -119,7 +119,7 @@ async fn come_halfway(instance: &Instance, asks: bool) -> Box<dyn ByteStream> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_promoted_primary_without_voters_stays_closed_and_says_so() {
-    if ran_as_postgres("admission::a_promoted_primary_without_voters_stays_closed_and_says_so") {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(new_register(1)), 2);

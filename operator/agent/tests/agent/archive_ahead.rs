@@ -32,9 +32,7 @@ async fn write_segments(instance: &Instance, count: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_next_segments_are_archived_before_they_are_asked_for_and_come_back_as_they_were() {
-    const NAME: &str =
-        "archive_ahead::the_next_segments_are_archived_before_they_are_asked_for_and_come_back_as_they_were";
-    if minio::ran_as_postgres(NAME) {
+    if minio::ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
@@ -84,8 +82,7 @@ async fn the_next_segments_are_archived_before_they_are_asked_for_and_come_back_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pod_that_ends_archives_what_postgresql_did_not() {
-    const NAME: &str = "archive_ahead::a_pod_that_ends_archives_what_postgresql_did_not";
-    if minio::ran_as_postgres(NAME) {
+    if minio::ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);

@@ -54,8 +54,7 @@ fn hold(proxy: &Proxy, verb: &'static str, names: &[String]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn many_segments_are_archived_and_fetched_at_once_with_few_requests_each() {
-    if minio::ran_as_postgres("archive_backlog::many_segments_are_archived_and_fetched_at_once_with_few_requests_each")
-    {
+    if minio::ran_as_postgres() {
         return;
     }
     let (cluster, _minio, proxy) = build_cluster(1).await;
@@ -92,9 +91,7 @@ async fn many_segments_are_archived_and_fetched_at_once_with_few_requests_each()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_successor_archives_the_backlog_of_a_lost_primary_although_its_checkpoint_comes_first() {
-    const NAME: &str =
-        "archive_backlog::a_successor_archives_the_backlog_of_a_lost_primary_although_its_checkpoint_comes_first";
-    if minio::ran_as_postgres(NAME) {
+    if minio::ran_as_postgres() {
         return;
     }
     let (cluster, minio, proxy) = build_cluster(2).await;

@@ -13,7 +13,7 @@ use crate::support::{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_single_instance_ends_its_segment_after_a_clean_start() {
-    if ran_as_postgres("archive_timeout::a_single_instance_ends_its_segment_after_a_clean_start") {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);

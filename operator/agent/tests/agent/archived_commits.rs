@@ -42,9 +42,7 @@ async fn record(cluster: &Cluster, primary: &Instance) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_was_away_is_promoted_with_all_archived_commits_of_two_timelines() {
-    const NAME: &str =
-        "archived_commits::a_replica_that_was_away_is_promoted_with_all_archived_commits_of_two_timelines";
-    if minio::ran_as_postgres(NAME) {
+    if minio::ran_as_postgres() {
         return;
     }
     let (cluster, _minio, primary, replica) = start_pair().await;
@@ -72,9 +70,7 @@ async fn a_replica_that_was_away_is_promoted_with_all_archived_commits_of_two_ti
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_seal_needs_no_store_and_no_session_and_replays_the_archive_unasked_only_without_a_quorum() {
-    const NAME: &str =
-        "archived_commits::a_seal_needs_no_store_and_no_session_and_replays_the_archive_unasked_only_without_a_quorum";
-    if minio::ran_as_postgres(NAME) {
+    if minio::ran_as_postgres() {
         return;
     }
     let (cluster, mut minio, primary, replica) = start_pair().await;
@@ -111,7 +107,7 @@ async fn a_seal_needs_no_store_and_no_session_and_replays_the_archive_unasked_on
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_is_forced_despite_a_quorum_replays_the_archive_first() {
-    if minio::ran_as_postgres("archived_commits::a_replica_that_is_forced_despite_a_quorum_replays_the_archive_first") {
+    if minio::ran_as_postgres() {
         return;
     }
     let (cluster, _minio, primary, replica) = start_pair().await;

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_commit_whose_wait_for_replicas_was_cancelled_is_counted() {
-    if ran_as_postgres("cancelled_waits::a_commit_whose_wait_for_replicas_was_cancelled_is_counted") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);

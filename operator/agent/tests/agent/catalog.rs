@@ -12,7 +12,7 @@ use crate::support::{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_that_another_version_sorted_is_named() {
-    if ran_as_postgres("catalog::a_database_that_another_version_sorted_is_named") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
@@ -44,7 +44,7 @@ async fn a_database_that_another_version_sorted_is_named() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn roles_and_databases_whose_commits_wait_for_no_replicas_disk_are_named() {
-    if ran_as_postgres("catalog::roles_and_databases_whose_commits_wait_for_no_replicas_disk_are_named") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);

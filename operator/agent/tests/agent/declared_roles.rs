@@ -61,9 +61,7 @@ async fn ask(session: &Session, query: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_application_gets_its_role_database_and_extensions_and_another_one_reads_along() {
-    if ran_as_postgres(
-        "declared_roles::an_application_gets_its_role_database_and_extensions_and_another_one_reads_along",
-    ) {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
@@ -112,7 +110,7 @@ async fn an_application_gets_its_role_database_and_extensions_and_another_one_re
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_ordinary_role_gets_no_power_and_disturbs_no_other() {
-    if ran_as_postgres("declared_roles::an_ordinary_role_gets_no_power_and_disturbs_no_other") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
@@ -164,7 +162,7 @@ async fn an_ordinary_role_gets_no_power_and_disturbs_no_other() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pgherds_own_roles_have_no_members_but_those_of_the_spec() {
-    if ran_as_postgres("declared_roles::pgherds_own_roles_have_no_members_but_those_of_the_spec") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
@@ -192,7 +190,7 @@ async fn pgherds_own_roles_have_no_members_but_those_of_the_spec() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn access_gives_no_more_than_the_owner_has_and_takes_back_what_is_more() {
-    if ran_as_postgres("declared_roles::access_gives_no_more_than_the_owner_has_and_takes_back_what_is_more") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
@@ -232,7 +230,7 @@ async fn access_gives_no_more_than_the_owner_has_and_takes_back_what_is_more() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rotated_password_outlives_a_failover_or_is_replaced_and_reported() {
-    if ran_as_postgres("declared_roles::a_rotated_password_outlives_a_failover_or_is_replaced_and_reported") {
+    if ran_as_postgres() {
         return;
     }
     for is_external in [false, true] {

@@ -35,7 +35,7 @@ async fn count(instance: &Instance) -> i64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_divergent_tail_is_kept_in_the_store_and_still_shown_after_a_restart() {
-    if minio::ran_as_postgres("divergence::the_divergent_tail_is_kept_in_the_store_and_still_shown_after_a_restart") {
+    if minio::ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
@@ -69,7 +69,7 @@ async fn the_divergent_tail_is_kept_in_the_store_and_still_shown_after_a_restart
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_was_stopped_while_it_was_ahead_of_the_new_primary_rejoins() {
-    if ran_as_postgres("divergence::a_replica_that_was_stopped_while_it_was_ahead_of_the_new_primary_rejoins") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 3);
@@ -105,9 +105,7 @@ const CUT_OFF: &str = "#!/bin/sh\nfor a in \"$@\"; do case $a in --target-pgdata
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rewind_that_was_cut_off_leads_to_a_new_copy_and_the_old_data_stays_until_that_streams() {
-    const NAME: &str =
-        "divergence::a_rewind_that_was_cut_off_leads_to_a_new_copy_and_the_old_data_stays_until_that_streams";
-    if ran_with_rewind(NAME, CUT_OFF) {
+    if ran_with_rewind(CUT_OFF) {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);

@@ -30,9 +30,7 @@ fn cluster(instances: u32) -> Cluster {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_goes_on_by_the_word_of_its_voter_which_does_not_seal_before_the_primary_is_gone() {
-    if ran_as_postgres(
-        "failsafe::a_primary_goes_on_by_the_word_of_its_voter_which_does_not_seal_before_the_primary_is_gone",
-    ) {
+    if ran_as_postgres() {
         return;
     }
     let cluster = cluster(2);
@@ -85,7 +83,7 @@ async fn a_primary_goes_on_by_the_word_of_its_voter_which_does_not_seal_before_t
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_voter_that_misses_one_question_is_asked_again_in_time() {
-    if ran_as_postgres("failsafe::a_voter_that_misses_one_question_is_asked_again_in_time") {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = cluster(2);
@@ -112,9 +110,7 @@ const VOUCH: &str = r#"{"term":1,"pod":"c-0","podUid":"uid-0","forMs":5000}"#;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_its_voter_a_primary_does_not_go_on_and_renews_at_once_when_the_api_server_is_back() {
-    if ran_as_postgres(
-        "failsafe::without_its_voter_a_primary_does_not_go_on_and_renews_at_once_when_the_api_server_is_back",
-    ) {
+    if ran_as_postgres() {
         return;
     }
     let cluster = cluster(2);
@@ -143,7 +139,7 @@ async fn without_its_voter_a_primary_does_not_go_on_and_renews_at_once_when_the_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn vouching_is_for_the_holder_alone_and_for_the_clusters_own_instances() {
-    if ran_as_postgres("failsafe::vouching_is_for_the_holder_alone_and_for_the_clusters_own_instances") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = cluster(2);

@@ -85,7 +85,7 @@ fn run(behaviour: &str) -> (i32, Duration) {
 
 #[test]
 fn a_stopped_agent_does_not_disarm_the_fencer_and_another_one_follows() {
-    if ran_as_postgres("fencing::a_stopped_agent_does_not_disarm_the_fencer_and_another_one_follows") {
+    if ran_as_postgres() {
         return;
     }
     let (code, took) = run("hang");
@@ -96,7 +96,7 @@ fn a_stopped_agent_does_not_disarm_the_fencer_and_another_one_follows() {
 
 #[test]
 fn postgres_does_not_outlive_its_agent() {
-    if ran_as_postgres("fencing::postgres_does_not_outlive_its_agent") {
+    if ran_as_postgres() {
         return;
     }
     let (code, _) = run("die");

@@ -43,18 +43,18 @@ impl Drop for SmallVolume {
 }
 
 /// Runs the test again as the user `postgres`, with [`VOLUME`] set. True when that was done.
-fn ran_on_small_volume(test: &str) -> bool {
+fn ran_on_small_volume() -> bool {
     if std::env::var_os(VOLUME).is_some() {
-        return ran_as_postgres_with(test, &[]);
+        return ran_as_postgres_with(&[]);
     }
     let (volume, shared) = (SmallVolume::mount(), tempfile::tempdir_in("/tmp").unwrap());
-    ran_as_postgres_with(test, &[minio::share(shared.path()), (VOLUME, volume.0.path().display().to_string())])
+    ran_as_postgres_with(&[minio::share(shared.path()), (VOLUME, volume.0.path().display().to_string())])
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_full_instance_archives_its_wal_and_starts_once_the_store_works_again() {
-    if ran_on_small_volume("full_volume::a_full_instance_archives_its_wal_and_starts_once_the_store_works_again") {
+    if ran_on_small_volume() {
         return;
     }
     let register = MemoryRegister::new(first_register());

@@ -50,7 +50,7 @@ fn is_current(status: &InstanceStatus) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_whose_replay_is_blocked_names_the_cause_and_takes_no_clients() {
-    if ran_as_postgres("health::a_replica_whose_replay_is_blocked_names_the_cause_and_takes_no_clients") {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = build_cluster(2);
@@ -91,7 +91,7 @@ async fn a_replica_whose_replay_is_blocked_names_the_cause_and_takes_no_clients(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_process_that_was_killed_is_reported_after_the_restart() {
-    if ran_as_postgres("health::a_process_that_was_killed_is_reported_after_the_restart") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = build_cluster(1);
@@ -109,7 +109,7 @@ async fn a_process_that_was_killed_is_reported_after_the_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_password_is_not_taken_for_a_client_without_tls() {
-    if ran_as_postgres("health::a_wrong_password_is_not_taken_for_a_client_without_tls") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = build_cluster(1);
@@ -132,7 +132,7 @@ async fn a_wrong_password_is_not_taken_for_a_client_without_tls() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn an_error_that_repeats_for_a_minute_is_reported_while_the_primary_serves() {
-    if ran_as_postgres("health::an_error_that_repeats_for_a_minute_is_reported_while_the_primary_serves") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = build_cluster(1);

@@ -91,9 +91,7 @@ async fn ask(instance: &Instance, sql: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_source_with_large_segments_and_a_subscription_becomes_a_cluster_that_takes_nothing_from_its_publisher() {
-    if minio::ran_as_postgres(
-        "imports::a_source_with_large_segments_and_a_subscription_becomes_a_cluster_that_takes_nothing_from_its_publisher",
-    ) {
+    if minio::ran_as_postgres() {
         return;
     }
     let root = tempfile::tempdir_in("/tmp").unwrap();
@@ -125,7 +123,7 @@ async fn a_source_with_large_segments_and_a_subscription_becomes_a_cluster_that_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_that_lets_nobody_in_ends_the_import_with_its_own_words() {
-    if minio::ran_as_postgres("imports::a_server_that_lets_nobody_in_ends_the_import_with_its_own_words") {
+    if minio::ran_as_postgres() {
         return;
     }
     let closed = "UPDATE pg_database SET datcollate = 'de_DE.UTF-8', datctype = 'de_DE.UTF-8'";
@@ -141,7 +139,7 @@ async fn a_server_that_lets_nobody_in_ends_the_import_with_its_own_words() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_without_the_database_postgres_gets_one() {
-    if minio::ran_as_postgres("imports::a_server_without_the_database_postgres_gets_one") {
+    if minio::ran_as_postgres() {
         return;
     }
     let root = tempfile::tempdir_in("/tmp").unwrap();
@@ -167,7 +165,7 @@ fn logs_in(instance: &Instance, role: &str) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_other_than_on_the_source_is_said_by_name() {
-    if minio::ran_as_postgres("imports::what_is_other_than_on_the_source_is_said_by_name") {
+    if minio::ran_as_postgres() {
         return;
     }
     let root = tempfile::tempdir_in("/tmp").unwrap();
@@ -234,7 +232,7 @@ async fn what_is_other_than_on_the_source_is_said_by_name() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_keeps_no_partial_segment_of_its_source_for_the_archive() {
-    if minio::ran_as_postgres("imports::a_copy_keeps_no_partial_segment_of_its_source_for_the_archive") {
+    if minio::ran_as_postgres() {
         return;
     }
     let root = tempfile::tempdir_in("/tmp").unwrap();

@@ -87,9 +87,7 @@ async fn flip_a_bit(minio: &Minio, instance: &Instance) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_that_fails_is_rolled_back_with_every_commit_although_its_pod_was_replaced() {
-    if minio::ran_as_postgres(
-        "in_place::a_restore_that_fails_is_rolled_back_with_every_commit_although_its_pod_was_replaced",
-    ) {
+    if minio::ran_as_postgres() {
         return;
     }
     let (cluster, minio, mut all) = start(2).await;
@@ -127,7 +125,7 @@ async fn a_restore_that_fails_is_rolled_back_with_every_commit_although_its_pod_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_that_hangs_gives_way_to_a_new_request_with_or_without_a_way_back() {
-    if minio::ran_as_postgres("in_place::a_restore_that_hangs_gives_way_to_a_new_request_with_or_without_a_way_back") {
+    if minio::ran_as_postgres() {
         return;
     }
     let (cluster, _minio, mut all) = start(1).await;
@@ -161,9 +159,7 @@ async fn a_restore_that_hangs_gives_way_to_a_new_request_with_or_without_a_way_b
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_that_is_killed_in_its_last_moment_still_ends_at_its_target_on_a_new_timeline() {
-    if minio::ran_as_postgres(
-        "in_place::a_restore_that_is_killed_in_its_last_moment_still_ends_at_its_target_on_a_new_timeline",
-    ) {
+    if minio::ran_as_postgres() {
         return;
     }
     let (cluster, _minio, mut all) = start(1).await;
@@ -190,7 +186,7 @@ async fn a_restore_that_is_killed_in_its_last_moment_still_ends_at_its_target_on
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_time_that_an_earlier_restore_left_behind_gives_the_data_of_that_time() {
-    if minio::ran_as_postgres("in_place::a_time_that_an_earlier_restore_left_behind_gives_the_data_of_that_time") {
+    if minio::ran_as_postgres() {
         return;
     }
     let (cluster, _minio, mut all) = start(1).await;
@@ -227,9 +223,7 @@ async fn a_time_that_an_earlier_restore_left_behind_gives_the_data_of_that_time(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recovery_is_refused_before_the_download_for_later_data_of_its_own_or_another_major_version() {
-    const NAME: &str =
-        "in_place::a_recovery_is_refused_before_the_download_for_later_data_of_its_own_or_another_major_version";
-    if minio::ran_as_postgres(NAME) {
+    if minio::ran_as_postgres() {
         return;
     }
     let (_first, minio, mut all) = start(1).await;

@@ -12,7 +12,7 @@ use crate::support::{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_locale_that_is_not_there_is_told_and_a_corrected_one_makes_the_cluster() {
-    if ran_as_postgres("initdb::a_locale_that_is_not_there_is_told_and_a_corrected_one_makes_the_cluster") {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
@@ -44,7 +44,7 @@ async fn a_locale_that_is_not_there_is_told_and_a_corrected_one_makes_the_cluste
 
 #[tokio::test]
 async fn initdb_uses_no_huge_pages_from_version_16_on() {
-    if ran_as_postgres("initdb::initdb_uses_no_huge_pages_from_version_16_on") {
+    if ran_as_postgres() {
         return;
     }
     let (binaries, data) = (Binaries::observe().unwrap(), tempfile::tempdir().unwrap());

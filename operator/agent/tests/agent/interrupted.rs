@@ -118,9 +118,7 @@ async fn finish(instance: Instance) -> (i64, bool) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn after_a_kill_during_the_replay_the_backup_is_not_fetched_again_although_a_newer_one_has_come() {
-    const NAME: &str =
-        "interrupted::after_a_kill_during_the_replay_the_backup_is_not_fetched_again_although_a_newer_one_has_come";
-    if minio::ran_as_postgres(NAME) {
+    if minio::ran_as_postgres() {
         return;
     }
     let source = Source::start().await;
@@ -140,7 +138,7 @@ async fn after_a_kill_during_the_replay_the_backup_is_not_fetched_again_although
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_replay_begins_anew_for_another_target_or_without_its_signal_file() {
-    if minio::ran_as_postgres("interrupted::a_replay_begins_anew_for_another_target_or_without_its_signal_file") {
+    if minio::ran_as_postgres() {
         return;
     }
     let source = Source::start().await;
@@ -161,9 +159,7 @@ async fn a_replay_begins_anew_for_another_target_or_without_its_signal_file() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_server_that_keeps_getting_killed_and_a_store_that_is_away_cost_no_download() {
-    if minio::ran_as_postgres(
-        "interrupted::a_server_that_keeps_getting_killed_and_a_store_that_is_away_cost_no_download",
-    ) {
+    if minio::ran_as_postgres() {
         return;
     }
     let mut source = Source::start().await;
@@ -221,9 +217,7 @@ async fn start_stalling_proxy(endpoint: &str) -> String {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_replica_continues_the_download_of_its_backup_although_a_newer_one_has_come() {
-    if minio::ran_as_postgres(
-        "interrupted::a_replica_continues_the_download_of_its_backup_although_a_newer_one_has_come",
-    ) {
+    if minio::ran_as_postgres() {
         return;
     }
     let mut cluster = prepare(2);

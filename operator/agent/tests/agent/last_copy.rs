@@ -86,7 +86,7 @@ fn dismiss(instance: &Instance, tail: &DivergentTail) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_data_directory_whose_commits_were_saved_nowhere_stays_until_they_are_given_up() {
-    if ran_as_postgres("last_copy::a_data_directory_whose_commits_were_saved_nowhere_stays_until_they_are_given_up") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = build_cluster();
@@ -110,7 +110,7 @@ async fn a_data_directory_whose_commits_were_saved_nowhere_stays_until_they_are_
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_data_directory_goes_once_a_repaired_store_has_its_commits() {
-    if minio::ran_as_postgres("last_copy::a_data_directory_goes_once_a_repaired_store_has_its_commits") {
+    if minio::ran_as_postgres() {
         return;
     }
     let mut cluster = build_cluster();
@@ -138,7 +138,7 @@ async fn a_data_directory_goes_once_a_repaired_store_has_its_commits() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_later_failover_leaves_the_copy_of_earlier_lost_commits_alone() {
-    if ran_as_postgres("last_copy::a_later_failover_leaves_the_copy_of_earlier_lost_commits_alone") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
@@ -165,7 +165,7 @@ async fn a_later_failover_leaves_the_copy_of_earlier_lost_commits_alone() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_rebuild_of_a_former_primary_saves_the_commits_that_the_primary_lacks() {
-    if ran_as_postgres("last_copy::a_rebuild_of_a_former_primary_saves_the_commits_that_the_primary_lacks") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
@@ -195,9 +195,7 @@ async fn a_rebuild_of_a_former_primary_saves_the_commits_that_the_primary_lacks(
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_promotion_skips_a_timeline_that_only_the_register_knows_so_that_its_commits_can_be_archived() {
-    const NAME: &str =
-        "last_copy::a_promotion_skips_a_timeline_that_only_the_register_knows_so_that_its_commits_can_be_archived";
-    if minio::ran_as_postgres(NAME) {
+    if minio::ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);

@@ -59,7 +59,7 @@ async fn stay(instance: &Instance, root: &Path, request: &str) -> impl Sized + u
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_lasts_as_long_as_its_connection_and_there_is_one_at_a_time() {
-    if ran_as_postgres("local_backup::a_backup_lasts_as_long_as_its_connection_and_there_is_one_at_a_time") {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);

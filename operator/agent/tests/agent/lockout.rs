@@ -26,7 +26,7 @@ async fn start_again(cluster: &Cluster, pod: &str) -> Instance {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_comes_back_from_a_power_cut_during_a_transaction_with_many_savepoints() {
-    if ran_as_postgres("lockout::a_cluster_comes_back_from_a_power_cut_during_a_transaction_with_many_savepoints") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
@@ -54,7 +54,7 @@ async fn a_cluster_comes_back_from_a_power_cut_during_a_transaction_with_many_sa
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_single_instance_comes_back_from_a_power_cut_while_a_catalog_is_locked() {
-    if ran_as_postgres("lockout::a_single_instance_comes_back_from_a_power_cut_while_a_catalog_is_locked") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(Register { quorum: VoterSet::default(), ..first_register() }), 1);
@@ -74,9 +74,7 @@ async fn a_single_instance_comes_back_from_a_power_cut_while_a_catalog_is_locked
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_restarts_during_such_a_transaction_streams_and_says_why_it_serves_no_reads() {
-    const NAME: &str =
-        "lockout::a_replica_that_restarts_during_such_a_transaction_streams_and_says_why_it_serves_no_reads";
-    if ran_as_postgres(NAME) {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);

@@ -41,7 +41,7 @@ async fn lose_the_slot(cluster: &Cluster, first: &Instance) -> Instance {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_replica_whose_wal_is_gone_is_built_anew_and_says_why() {
-    if ran_as_postgres("lost_wal::a_replica_whose_wal_is_gone_is_built_anew_and_says_why") {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = small_wal();
@@ -66,7 +66,7 @@ async fn a_replica_whose_wal_is_gone_is_built_anew_and_says_why() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_replica_that_cannot_open_without_wal_that_is_gone_is_built_anew() {
-    if ran_as_postgres("lost_wal::a_replica_that_cannot_open_without_wal_that_is_gone_is_built_anew") {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = small_wal();
@@ -93,7 +93,7 @@ async fn a_replica_that_cannot_open_without_wal_that_is_gone_is_built_anew() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_replica_whose_wal_is_in_the_archive_catches_up_as_it_is() {
-    if ran_as_postgres("lost_wal::a_replica_whose_wal_is_in_the_archive_catches_up_as_it_is") {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = small_wal();
@@ -118,7 +118,7 @@ async fn a_replica_whose_wal_is_in_the_archive_catches_up_as_it_is() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_replica_whose_recovery_fails_each_time_is_built_anew_once_and_says_why() {
-    if ran_as_postgres("lost_wal::a_replica_whose_recovery_fails_each_time_is_built_anew_once_and_says_why") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);

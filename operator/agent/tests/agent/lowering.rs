@@ -23,7 +23,7 @@ fn is_raised(status: &InstanceStatus) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_new_primary_starts_with_what_is_configured_and_its_standbys_follow() {
-    if ran_as_postgres("lowering::the_new_primary_starts_with_what_is_configured_and_its_standbys_follow") {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);

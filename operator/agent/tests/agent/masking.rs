@@ -112,7 +112,7 @@ async fn assert_clients_see_no_marker(instance: &Instance) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_removed_value_is_in_the_catalogs_the_files_or_the_bucket_of_a_copy() {
-    if minio::ran_as_postgres("masking::no_removed_value_is_in_the_catalogs_the_files_or_the_bucket_of_a_copy") {
+    if minio::ran_as_postgres() {
         return;
     }
     let root = tempfile::tempdir_in("/tmp").unwrap();
@@ -151,9 +151,7 @@ async fn no_removed_value_is_in_the_catalogs_the_files_or_the_bucket_of_a_copy()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_stays_closed_while_its_script_masks_nothing_and_its_status_quotes_no_value() {
-    if minio::ran_as_postgres(
-        "masking::a_copy_stays_closed_while_its_script_masks_nothing_and_its_status_quotes_no_value",
-    ) {
+    if minio::ran_as_postgres() {
         return;
     }
     let root = tempfile::tempdir_in("/tmp").unwrap();

@@ -40,7 +40,7 @@ async fn wait(port: u16, what: &str, check: impl Fn(Option<&str>) -> bool) -> Op
 
 #[tokio::test(flavor = "multi_thread")]
 async fn metrics_are_served_as_long_as_they_are_asked_for() {
-    if ran_as_postgres("metrics::metrics_are_served_as_long_as_they_are_asked_for") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);

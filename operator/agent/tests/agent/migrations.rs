@@ -128,7 +128,7 @@ async fn repeat(own: &Server, request: &MigrationRequest, is_done: impl Fn(&Migr
 
 #[tokio::test(flavor = "multi_thread")]
 async fn databases_move_both_ways_and_a_move_that_was_cut_off_comes_to_its_end() {
-    if ran_as_postgres("migrations::databases_move_both_ways_and_a_move_that_was_cut_off_comes_to_its_end") {
+    if ran_as_postgres() {
         return;
     }
     let (source, mut own) = tokio::join!(Server::start(), Server::start());

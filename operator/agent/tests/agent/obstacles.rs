@@ -17,7 +17,7 @@ use crate::support::{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_query_that_holds_the_replay_up_ends_when_a_failover_begins() {
-    if ran_as_postgres("obstacles::a_query_that_holds_the_replay_up_ends_when_a_failover_begins") {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 3);
@@ -42,7 +42,7 @@ async fn a_query_that_holds_the_replay_up_ends_when_a_failover_begins() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_starts_after_a_promotion_that_broke_off() {
-    if ran_as_postgres("obstacles::a_standby_starts_after_a_promotion_that_broke_off") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
@@ -61,7 +61,7 @@ async fn a_standby_starts_after_a_promotion_that_broke_off() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_starts_after_the_kubelet_made_its_data_writable_for_the_group() {
-    if ran_as_postgres("obstacles::a_server_starts_after_the_kubelet_made_its_data_writable_for_the_group") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
@@ -84,7 +84,7 @@ impl Drop for Stopped {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_receiver_that_is_still_connecting_is_not_taken_for_none() {
-    if ran_as_postgres("obstacles::a_receiver_that_is_still_connecting_is_not_taken_for_none") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
@@ -114,7 +114,7 @@ async fn a_receiver_that_is_still_connecting_is_not_taken_for_none() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_whose_volume_takes_no_writes_lets_its_lease_run_out() {
-    if ran_as_postgres("obstacles::a_primary_whose_volume_takes_no_writes_lets_its_lease_run_out") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);

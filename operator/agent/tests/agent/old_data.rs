@@ -87,7 +87,7 @@ fn create_again(cluster: &mut Cluster) -> Instance {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_volume_that_went_back_gets_its_commits_from_the_archive() {
-    if minio::ran_as_postgres("old_data::a_volume_that_went_back_gets_its_commits_from_the_archive") {
+    if minio::ran_as_postgres() {
         return;
     }
     let (cluster, _minio) = prepare_with_store().await;
@@ -103,7 +103,7 @@ async fn a_volume_that_went_back_gets_its_commits_from_the_archive() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_data_volume_that_went_back_without_its_wal_volume_replays_the_archive() {
-    if minio::ran_as_postgres("old_data::a_data_volume_that_went_back_without_its_wal_volume_replays_the_archive") {
+    if minio::ran_as_postgres() {
         return;
     }
     let (mut cluster, _minio) = prepare_with_store().await;
@@ -133,7 +133,7 @@ async fn a_data_volume_that_went_back_without_its_wal_volume_replays_the_archive
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_volume_that_is_behind_the_lease_stays_closed_and_both_positions_are_named() {
-    if minio::ran_as_postgres("old_data::a_volume_that_is_behind_the_lease_stays_closed_and_both_positions_are_named") {
+    if minio::ran_as_postgres() {
         return;
     }
     let cluster = prepare();
@@ -155,8 +155,7 @@ async fn a_volume_that_is_behind_the_lease_stays_closed_and_both_positions_are_n
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_that_is_created_on_an_old_volume_gets_the_commits_of_a_later_timeline() {
-    const NAME: &str = "old_data::a_cluster_that_is_created_on_an_old_volume_gets_the_commits_of_a_later_timeline";
-    if minio::ran_as_postgres(NAME) {
+    if minio::ran_as_postgres() {
         return;
     }
     let (mut cluster, _minio) = prepare_with_store().await;
@@ -177,8 +176,7 @@ async fn a_cluster_that_is_created_on_an_old_volume_gets_the_commits_of_a_later_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_starting_primary_stays_closed_when_another_cluster_has_taken_over_its_archive() {
-    const NAME: &str = "old_data::a_starting_primary_stays_closed_when_another_cluster_has_taken_over_its_archive";
-    if minio::ran_as_postgres(NAME) {
+    if minio::ran_as_postgres() {
         return;
     }
     let (cluster, minio) = prepare_with_store().await;
@@ -196,8 +194,7 @@ async fn a_starting_primary_stays_closed_when_another_cluster_has_taken_over_its
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commits_that_a_silent_store_hid_are_reported_and_kept_until_they_are_dismissed() {
-    const NAME: &str = "old_data::commits_that_a_silent_store_hid_are_reported_and_kept_until_they_are_dismissed";
-    if minio::ran_as_postgres(NAME) {
+    if minio::ran_as_postgres() {
         return;
     }
     let (mut cluster, mut minio) = prepare_with_store().await;
@@ -235,7 +232,7 @@ async fn commits_that_a_silent_store_hid_are_reported_and_kept_until_they_are_di
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_crash_within_a_record_whose_beginning_is_archived_needs_no_election() {
-    if minio::ran_as_postgres("old_data::a_crash_within_a_record_whose_beginning_is_archived_needs_no_election") {
+    if minio::ran_as_postgres() {
         return;
     }
     let (cluster, _minio) = prepare_with_store().await;
@@ -265,7 +262,7 @@ async fn a_crash_within_a_record_whose_beginning_is_archived_needs_no_election()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_single_instance_keeps_its_unlogged_rows_over_a_clean_restart() {
-    if minio::ran_as_postgres("old_data::a_single_instance_keeps_its_unlogged_rows_over_a_clean_restart") {
+    if minio::ran_as_postgres() {
         return;
     }
     let cluster = prepare();

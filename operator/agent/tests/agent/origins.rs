@@ -61,7 +61,7 @@ pub(crate) async fn write_and_archive(instance: &Instance) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_second_copy_of_a_backup_is_refused_where_the_first_one_archives() {
-    if minio::ran_as_postgres("origins::the_second_copy_of_a_backup_is_refused_where_the_first_one_archives") {
+    if minio::ran_as_postgres() {
         return;
     }
     let root = tempfile::tempdir_in("/tmp").unwrap();
@@ -122,7 +122,7 @@ async fn the_second_copy_of_a_backup_is_refused_where_the_first_one_archives() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_archive_from_before_there_were_owners_goes_on() {
-    if minio::ran_as_postgres("origins::an_archive_from_before_there_were_owners_goes_on") {
+    if minio::ran_as_postgres() {
         return;
     }
     let root = tempfile::tempdir_in("/tmp").unwrap();

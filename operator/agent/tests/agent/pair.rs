@@ -68,7 +68,7 @@ async fn bring_up(cluster: &Cluster) -> (Instance, Instance) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_takes_over_and_the_former_primary_comes_back() {
-    if ran_as_postgres("pair::a_replica_takes_over_and_the_former_primary_comes_back") {
+    if ran_as_postgres() {
         return;
     }
     let register = Register {
@@ -137,7 +137,7 @@ async fn a_replica_takes_over_and_the_former_primary_comes_back() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_whose_postgres_dies_gives_its_role_back_and_can_be_asked() {
-    if ran_as_postgres("pair::a_primary_whose_postgres_dies_gives_its_role_back_and_can_be_asked") {
+    if ran_as_postgres() {
         return;
     }
     let register =

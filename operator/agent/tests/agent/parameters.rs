@@ -16,7 +16,7 @@ async fn max_connections(instance: &Instance) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_keeps_up_with_a_primary_that_was_started_with_more() {
-    if ran_as_postgres("parameters::a_standby_keeps_up_with_a_primary_that_was_started_with_more") {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
@@ -45,7 +45,7 @@ async fn a_standby_keeps_up_with_a_primary_that_was_started_with_more() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_postgresql_does_not_take_keeps_its_value_or_is_left_out_and_is_named() {
-    if ran_as_postgres("parameters::what_postgresql_does_not_take_keeps_its_value_or_is_left_out_and_is_named") {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);

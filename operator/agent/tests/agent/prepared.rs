@@ -19,7 +19,7 @@ async fn ask(session: &Session, sql: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_with_a_prepared_transaction_is_recovered_without_the_setting() {
-    if minio::ran_as_postgres("prepared::a_copy_with_a_prepared_transaction_is_recovered_without_the_setting") {
+    if minio::ran_as_postgres() {
         return;
     }
     let mut source = Cluster::new(MemoryRegister::new(first_register()), 1);

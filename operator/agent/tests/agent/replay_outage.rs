@@ -30,7 +30,7 @@ fn build_cluster() -> Cluster {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_replay_waits_for_a_store_that_answers_503_and_says_so() {
-    if minio::ran_as_postgres("replay_outage::the_replay_waits_for_a_store_that_answers_503_and_says_so") {
+    if minio::ran_as_postgres() {
         return;
     }
     let mut original = build_cluster();

@@ -60,7 +60,7 @@ async fn back_up_one_of_two() -> (Cluster, Minio, Instance) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_is_held_until_the_replica_that_was_made_from_it_streams() {
-    if minio::ran_as_postgres("restores::a_backup_is_held_until_the_replica_that_was_made_from_it_streams") {
+    if minio::ran_as_postgres() {
         return;
     }
     let (cluster, minio, primary) = back_up_one_of_two().await;
@@ -88,9 +88,7 @@ async fn a_backup_is_held_until_the_replica_that_was_made_from_it_streams() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_that_does_not_come_back_is_replaced_by_a_copy_and_old_data_stays_until_the_new_streams() {
-    const NAME: &str =
-        "restores::a_backup_that_does_not_come_back_is_replaced_by_a_copy_and_old_data_stays_until_the_new_streams";
-    if minio::ran_as_postgres(NAME) {
+    if minio::ran_as_postgres() {
         return;
     }
     let (cluster, minio, primary) = back_up_one_of_two().await;
@@ -124,9 +122,7 @@ async fn a_backup_that_does_not_come_back_is_replaced_by_a_copy_and_old_data_sta
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_that_fails_says_when_it_is_tried_again_and_a_new_configuration_is_tried_at_once() {
-    const NAME: &str =
-        "restores::a_restore_that_fails_says_when_it_is_tried_again_and_a_new_configuration_is_tried_at_once";
-    if ran_as_postgres(NAME) {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);

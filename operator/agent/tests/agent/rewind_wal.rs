@@ -25,8 +25,7 @@ fn write_rewind() -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rewind_takes_from_the_archive_what_its_target_has_removed() {
-    const NAME: &str = "rewind_wal::a_rewind_takes_from_the_archive_what_its_target_has_removed";
-    if ran_with_rewind(NAME, &write_rewind()) {
+    if ran_with_rewind(&write_rewind()) {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
@@ -77,8 +76,7 @@ fn write_slow_rewind() -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rewound_instance_whose_source_is_lost_too_early_is_rebuilt() {
-    if ran_with_rewind("rewind_wal::a_rewound_instance_whose_source_is_lost_too_early_is_rebuilt", &write_slow_rewind())
-    {
+    if ran_with_rewind(&write_slow_rewind()) {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 3);
@@ -117,9 +115,7 @@ fn write_rewind_after_a_switch() -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_was_rewound_right_after_a_segment_switch_opens_although_its_primary_is_idle() {
-    const NAME: &str =
-        "rewind_wal::a_replica_that_was_rewound_right_after_a_segment_switch_opens_although_its_primary_is_idle";
-    if ran_with_rewind(NAME, &write_rewind_after_a_switch()) {
+    if ran_with_rewind(&write_rewind_after_a_switch()) {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);

@@ -71,7 +71,7 @@ fn render_old_table(ran: &Script) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_text_that_was_interrupted_twice_is_left_alone_also_by_the_next_primary() {
-    if ran_as_postgres("scripts::a_text_that_was_interrupted_twice_is_left_alone_also_by_the_next_primary") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 3);
@@ -100,7 +100,7 @@ async fn a_text_that_was_interrupted_twice_is_left_alone_also_by_the_next_primar
 
 #[tokio::test(flavor = "multi_thread")]
 async fn neither_an_error_nor_a_change_of_the_list_counts_as_an_interruption() {
-    if ran_as_postgres("scripts::neither_an_error_nor_a_change_of_the_list_counts_as_an_interruption") {
+    if ran_as_postgres() {
         return;
     }
     let (_cluster, primary) = start_alone().await;
@@ -127,7 +127,7 @@ async fn neither_an_error_nor_a_change_of_the_list_counts_as_an_interruption() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn records_reach_no_subscriber_and_those_of_0_4_0_still_count() {
-    if ran_as_postgres("scripts::records_reach_no_subscriber_and_those_of_0_4_0_still_count") {
+    if ran_as_postgres() {
         return;
     }
     let (_cluster, primary) = start_alone().await;
@@ -156,7 +156,7 @@ async fn records_reach_no_subscriber_and_those_of_0_4_0_still_count() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_script_keeps_its_role_when_the_database_gets_another_owner() {
-    if ran_as_postgres("scripts::a_script_keeps_its_role_when_the_database_gets_another_owner") {
+    if ran_as_postgres() {
         return;
     }
     let (_cluster, primary) = start_alone().await;
@@ -176,7 +176,7 @@ async fn a_script_keeps_its_role_when_the_database_gets_another_owner() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn copy_with_a_client_is_refused_by_its_name() {
-    if ran_as_postgres("scripts::copy_with_a_client_is_refused_by_its_name") {
+    if ran_as_postgres() {
         return;
     }
     let (_cluster, primary) = start_alone().await;
@@ -189,7 +189,7 @@ async fn copy_with_a_client_is_refused_by_its_name() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_list_of_records_has_all_databases_except_those_whose_owner_could_forge_them() {
-    if ran_as_postgres("scripts::the_list_of_records_has_all_databases_except_those_whose_owner_could_forge_them") {
+    if ran_as_postgres() {
         return;
     }
     let (_cluster, primary) = start_alone().await;

@@ -23,7 +23,7 @@ const HARDENED: &str = "REVOKE CONNECT ON DATABASE postgres, template1 FROM PUBL
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_default_of_users_stands_in_the_way() {
-    if ran_as_postgres("sessions::no_default_of_users_stands_in_the_way") {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
@@ -77,7 +77,7 @@ async fn fill(instance: &Instance) -> Vec<tokio_postgres::Client> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_comes_back_to_a_primary_that_is_full_of_clients() {
-    if ran_as_postgres("sessions::a_replica_comes_back_to_a_primary_that_is_full_of_clients") {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);

@@ -19,7 +19,7 @@ async fn show(instance: &Instance, name: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_cluster_searches_text_as_initdb_chose_and_one_from_before_as_it_did() {
-    if ran_as_postgres("settings::a_new_cluster_searches_text_as_initdb_chose_and_one_from_before_as_it_did") {
+    if ran_as_postgres() {
         return;
     }
     let search = "default_text_search_config";
@@ -47,7 +47,7 @@ async fn a_new_cluster_searches_text_as_initdb_chose_and_one_from_before_as_it_d
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_logical_slot_keeps_its_wal_level_when_the_parameter_goes() {
-    if ran_as_postgres("settings::a_logical_slot_keeps_its_wal_level_when_the_parameter_goes") {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
@@ -70,7 +70,7 @@ async fn a_logical_slot_keeps_its_wal_level_when_the_parameter_goes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_alter_system_sets_is_shown_while_it_lasts() {
-    if ran_as_postgres("settings::what_alter_system_sets_is_shown_while_it_lasts") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
@@ -90,7 +90,7 @@ async fn what_alter_system_sets_is_shown_while_it_lasts() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_answers_although_transactions_are_serializable_by_default() {
-    if ran_as_postgres("settings::a_standby_answers_although_transactions_are_serializable_by_default") {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
@@ -113,7 +113,7 @@ async fn a_standby_answers_although_transactions_are_serializable_by_default() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_reload_right_after_the_start_does_not_end_the_server() {
-    if ran_as_postgres("settings::a_reload_right_after_the_start_does_not_end_the_server") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);

@@ -80,7 +80,7 @@ async fn begin_late_restartpoint(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_with_a_late_restartpoint_is_promoted_and_its_commits_wait() {
-    if ran_with_slow_disk("slow_disks::a_replica_with_a_late_restartpoint_is_promoted_and_its_commits_wait") {
+    if ran_with_slow_disk() {
         return;
     }
     let cluster = new_cluster(2);
@@ -107,9 +107,7 @@ async fn a_replica_with_a_late_restartpoint_is_promoted_and_its_commits_wait() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_former_primary_is_rewound_although_the_first_checkpoint_of_its_successor_is_slow() {
-    if ran_with_slow_disk(
-        "slow_disks::a_former_primary_is_rewound_although_the_first_checkpoint_of_its_successor_is_slow",
-    ) {
+    if ran_with_slow_disk() {
         return;
     }
     let cluster = new_cluster(2);
@@ -142,7 +140,7 @@ async fn a_former_primary_is_rewound_although_the_first_checkpoint_of_its_succes
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_replica_that_takes_long_to_open_is_not_rebuilt() {
-    if ran_with_slow_disk("slow_disks::a_replica_that_takes_long_to_open_is_not_rebuilt") {
+    if ran_with_slow_disk() {
         return;
     }
     let mut cluster = new_cluster(2);
@@ -171,7 +169,7 @@ async fn a_replica_that_takes_long_to_open_is_not_rebuilt() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_single_instance_stops_cleanly_although_that_takes_long() {
-    if ran_with_slow_disk("slow_disks::a_single_instance_stops_cleanly_although_that_takes_long") {
+    if ran_with_slow_disk() {
         return;
     }
     let mut cluster = new_cluster(1);
@@ -192,9 +190,7 @@ async fn a_single_instance_stops_cleanly_although_that_takes_long() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_stop_is_cut_short_if_it_stands_still_or_the_pod_must_end_or_replicas_can_take_over() {
-    if ran_with_slow_disk(
-        "slow_disks::a_stop_is_cut_short_if_it_stands_still_or_the_pod_must_end_or_replicas_can_take_over",
-    ) {
+    if ran_with_slow_disk() {
         return;
     }
     for (instances, delay, pod_end) in [(1, STUCK, STUCK), (1, SLOW, SHORT * 2), (3, SLOW, STUCK)] {
@@ -215,7 +211,7 @@ async fn a_stop_is_cut_short_if_it_stands_still_or_the_pod_must_end_or_replicas_
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_switchover_waits_for_its_checkpoint_and_the_primary_serves_meanwhile() {
-    if ran_with_slow_disk("slow_disks::a_switchover_waits_for_its_checkpoint_and_the_primary_serves_meanwhile") {
+    if ran_with_slow_disk() {
         return;
     }
     let mut cluster = new_cluster(2);

@@ -47,9 +47,7 @@ async fn wait_until(what: &str, holds: impl Fn() -> bool) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_hung_primary_keeps_its_lease_and_is_killed_only_when_the_operator_confirms_the_stall() {
-    if ran_as_postgres(
-        "slowness::a_hung_primary_keeps_its_lease_and_is_killed_only_when_the_operator_confirms_the_stall",
-    ) {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(watched::new_register(1)), 2);
@@ -79,7 +77,7 @@ async fn a_hung_primary_keeps_its_lease_and_is_killed_only_when_the_operator_con
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_postmaster_that_accepts_no_connection_is_a_stall_and_too_many_clients_are_none() {
-    if ran_as_postgres("slowness::a_postmaster_that_accepts_no_connection_is_a_stall_and_too_many_clients_are_none") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
@@ -128,8 +126,7 @@ async fn find_refusal(instance: &Instance) -> Option<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_former_primary_refuses_clients_until_nodes_have_had_time_to_learn_of_its_successor() {
-    if ran_as_postgres("slowness::a_former_primary_refuses_clients_until_nodes_have_had_time_to_learn_of_its_successor")
-    {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
@@ -155,7 +152,7 @@ async fn a_former_primary_refuses_clients_until_nodes_have_had_time_to_learn_of_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_switchover_does_not_stop_the_primary_once_the_api_server_is_gone() {
-    if ran_as_postgres("slowness::a_switchover_does_not_stop_the_primary_once_the_api_server_is_gone") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);

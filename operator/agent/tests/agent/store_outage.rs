@@ -75,9 +75,7 @@ async fn ask_until_sent(
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_seal_does_not_wait_for_a_store_that_hangs_and_an_outage_is_not_asked_about_again_and_again() {
-    if ran_as_postgres(
-        "store_outage::a_seal_does_not_wait_for_a_store_that_hangs_and_an_outage_is_not_asked_about_again_and_again",
-    ) {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);

@@ -24,7 +24,7 @@ async fn count(instance: &Instance) -> i64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_that_hands_over_follows_its_successor_as_it_is() {
-    if ran_as_postgres("switchover::a_primary_that_hands_over_follows_its_successor_as_it_is") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
@@ -75,7 +75,7 @@ async fn a_primary_that_hands_over_follows_its_successor_as_it_is() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deleted_primary_comes_back_and_follows_as_it_is() {
-    if ran_as_postgres("switchover::a_deleted_primary_comes_back_and_follows_as_it_is") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
@@ -101,7 +101,7 @@ async fn a_deleted_primary_comes_back_and_follows_as_it_is() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_archive_that_hangs_does_not_hold_a_stop_up() {
-    if ran_as_postgres("switchover::an_archive_that_hangs_does_not_hold_a_stop_up") {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);

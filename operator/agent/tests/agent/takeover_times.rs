@@ -11,7 +11,7 @@ const ROW: &str = "INSERT INTO public.t VALUES (1)";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_postmaster_is_followed_by_a_release_a_seal_and_a_promotion() {
-    if ran_as_postgres("takeover_times::a_killed_postmaster_is_followed_by_a_release_a_seal_and_a_promotion") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 3);

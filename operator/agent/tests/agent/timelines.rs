@@ -30,7 +30,7 @@ const SEGMENT: u64 = 16 << 20;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_number_of_a_timeline_that_was_archived_and_lost_is_not_taken_again() {
-    if minio::ran_as_postgres("timelines::the_number_of_a_timeline_that_was_archived_and_lost_is_not_taken_again") {
+    if minio::ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 3);
@@ -122,7 +122,7 @@ async fn fetch_from_archive(standby: &Instance, name: &str) -> Vec<u8> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_was_archived_of_a_timeline_after_it_was_left_reaches_no_follower() {
-    if minio::ran_as_postgres("timelines::what_was_archived_of_a_timeline_after_it_was_left_reaches_no_follower") {
+    if minio::ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 3);
@@ -166,8 +166,7 @@ async fn what_was_archived_of_a_timeline_after_it_was_left_reaches_no_follower()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_histories_of_all_timelines_before_come_to_the_archive_whoever_is_primary() {
-    if minio::ran_as_postgres("timelines::the_histories_of_all_timelines_before_come_to_the_archive_whoever_is_primary")
-    {
+    if minio::ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 3);

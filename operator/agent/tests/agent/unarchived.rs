@@ -116,7 +116,7 @@ async fn diverge(scene: &Scene) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_former_primary_that_follows_as_it_is_archives_what_it_had() {
-    if minio::ran_as_postgres("unarchived::a_former_primary_that_follows_as_it_is_archives_what_it_had") {
+    if minio::ran_as_postgres() {
         return;
     }
     let scene = lose_the_store().await;
@@ -133,7 +133,7 @@ async fn a_former_primary_that_follows_as_it_is_archives_what_it_had() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_former_primary_that_is_rewound_archives_what_it_had() {
-    if minio::ran_as_postgres("unarchived::a_former_primary_that_is_rewound_archives_what_it_had") {
+    if minio::ran_as_postgres() {
         return;
     }
     let scene = lose_the_store().await;
@@ -144,9 +144,8 @@ async fn a_former_primary_that_is_rewound_archives_what_it_had() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_former_primary_that_is_built_anew_archives_what_it_had() {
-    const NAME: &str = "unarchived::a_former_primary_that_is_built_anew_archives_what_it_had";
     // A pg_rewind that fails.
-    if ran_with_rewind(NAME, "#!/bin/sh\nexit 1\n") {
+    if ran_with_rewind("#!/bin/sh\nexit 1\n") {
         return;
     }
     let scene = lose_the_store().await;

@@ -19,7 +19,7 @@ async fn ask(instance: &Instance, sql: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_made_while_an_unlogged_relation_came_to_be_is_recovered() {
-    if minio::ran_as_postgres("unlogged::a_copy_made_while_an_unlogged_relation_came_to_be_is_recovered") {
+    if minio::ran_as_postgres() {
         return;
     }
     let source = Cluster::new(MemoryRegister::new(first_register()), 2);
@@ -48,7 +48,7 @@ async fn a_copy_made_while_an_unlogged_relation_came_to_be_is_recovered() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_with_such_files_becomes_primary_all_the_same() {
-    if minio::ran_as_postgres("unlogged::a_standby_with_such_files_becomes_primary_all_the_same") {
+    if minio::ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 3);

@@ -93,7 +93,7 @@ async fn interrupt(upgrade: &Upgrade) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_role_gets_the_same_answers_after_an_upgrade_in_which_analyze_fails() {
-    if ran_as_postgres("upgrades::every_role_gets_the_same_answers_after_an_upgrade_in_which_analyze_fails") {
+    if ran_as_postgres() {
         return;
     }
     let (cluster, primary, upgrade) = prepare().await;
@@ -118,7 +118,7 @@ async fn every_role_gets_the_same_answers_after_an_upgrade_in_which_analyze_fail
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_next_pod_completes_an_upgrade_that_an_earlier_release_left() {
-    if ran_as_postgres("upgrades::the_next_pod_completes_an_upgrade_that_an_earlier_release_left") {
+    if ran_as_postgres() {
         return;
     }
     let (cluster, primary, upgrade) = prepare().await;
@@ -159,7 +159,7 @@ async fn the_next_pod_completes_an_upgrade_that_an_earlier_release_left() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgrade_that_fails_early_says_why_and_the_old_data_serves() {
-    if ran_as_postgres("upgrades::an_upgrade_that_fails_early_says_why_and_the_old_data_serves") {
+    if ran_as_postgres() {
         return;
     }
     let (cluster, primary, upgrade) = prepare().await;
@@ -187,7 +187,7 @@ async fn an_upgrade_that_fails_early_says_why_and_the_old_data_serves() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_logical_slot_is_refused_before_17_and_kept_from_then_on() {
-    if ran_as_postgres("upgrades::a_logical_slot_is_refused_before_17_and_kept_from_then_on") {
+    if ran_as_postgres() {
         return;
     }
     let (cluster, primary, upgrade) = prepare().await;

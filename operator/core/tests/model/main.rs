@@ -13,7 +13,7 @@ mod controls;
 mod decisions;
 mod deep;
 mod operator;
-#[path = "../pods/mod.rs"]
+#[path = "../decisions/pods.rs"]
 mod pods;
 mod protocol;
 mod replication;

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{List, TABLES};
-use crate::{recoveries::Site, without_real_parts};
+use crate::recoveries::Site;
 
 const PARTITIONS: &str = "
     CREATE TABLE events (id int, year int) PARTITION BY LIST (year);
@@ -33,9 +33,6 @@ fn list_tables_with<'a>(list: &'a List, flag: &str) -> Vec<&'a Value> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_transaction_is_listed_with_all_of_its_tables() {
-    if without_real_parts() {
-        return;
-    }
     let transactions = [
         "ANALYZE",
         "ALTER TABLE rewritten ALTER id TYPE bigint; TRUNCATE rewritten",
@@ -66,9 +63,6 @@ async fn a_transaction_is_listed_with_all_of_its_tables() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_burst_of_drops_has_an_id_from_before_its_first_change() {
-    if without_real_parts() {
-        return;
-    }
     let drops = "
         BEGIN; ALTER TABLE orders DROP note; COMMIT;
         BEGIN; ALTER TABLE orders DROP CONSTRAINT positive; COMMIT;
@@ -95,9 +89,6 @@ async fn a_burst_of_drops_has_an_id_from_before_its_first_change() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_loop_of_small_deletes_is_one_entry_whose_id_is_a_range() {
-    if without_real_parts() {
-        return;
-    }
     let purge = "DO $$ BEGIN FOR n IN 1..1200 LOOP DELETE FROM orders WHERE id = n; COMMIT; END LOOP; END $$";
     let (site, list) = stage(&[TABLES], &[purge, "DELETE FROM items; INSERT INTO kept TABLE twice"]).await;
     assert_eq!(list.losses.len(), 1);
@@ -115,9 +106,6 @@ async fn a_loop_of_small_deletes_is_one_entry_whose_id_is_a_range() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_neighbours_of_an_entry_are_listed_with_the_places_of_their_rows() {
-    if without_real_parts() {
-        return;
-    }
     let statements = [
         "TRUNCATE cache",
         "UPDATE items SET note = 'new' WHERE id = 2",

@@ -11,9 +11,9 @@ use crate::support::{
 const HAS_USABLE_COPY: &str = "SELECT count(*) = 1 FROM pg_replication_slots WHERE synced AND NOT temporary";
 
 /// `e2e/with-postgres-17.sh` names the programs, and the agent finds them by the path.
-fn ran_with_postgres_17(test: &str) -> bool {
+fn ran_with_postgres_17() -> bool {
     let programs = std::env::var("PGHERD_PG_BIN").expect("run this test with e2e/with-postgres-17.sh");
-    ran_as_postgres_with(test, &[("PATH", format!("{programs}:{}", std::env::var("PATH").unwrap()))])
+    ran_as_postgres_with(&[("PATH", format!("{programs}:{}", std::env::var("PATH").unwrap()))])
 }
 
 /// Creates `feed` as a failover slot, and moves it on until the replica has a usable copy.
@@ -45,7 +45,7 @@ async fn switch_over(cluster: &Cluster, from: &Instance, to: &Instance, term: u6
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failover_slot_survives_two_switchovers_while_its_consumer_is_away() {
-    if ran_with_postgres_17("consumers::copies::a_failover_slot_survives_two_switchovers_while_its_consumer_is_away") {
+    if ran_with_postgres_17() {
         return;
     }
     let cluster = build_cluster(2);

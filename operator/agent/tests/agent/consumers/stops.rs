@@ -23,7 +23,7 @@ async fn serve_again(cluster: &Cluster) -> Instance {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_consumer_that_confirms_late_does_not_hold_up_a_switchover() {
-    if ran_as_postgres("consumers::stops::a_consumer_that_confirms_late_does_not_hold_up_a_switchover") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = build_cluster(2);
@@ -46,9 +46,7 @@ async fn a_consumer_that_confirms_late_does_not_hold_up_a_switchover() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn frozen_readers_do_not_hold_up_a_stop_and_the_consumer_gets_its_rows_afterwards() {
-    if ran_as_postgres(
-        "consumers::stops::frozen_readers_do_not_hold_up_a_stop_and_the_consumer_gets_its_rows_afterwards",
-    ) {
+    if ran_as_postgres() {
         return;
     }
     let cluster = build_cluster(1);
@@ -66,7 +64,7 @@ async fn frozen_readers_do_not_hold_up_a_stop_and_the_consumer_gets_its_rows_aft
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_stop_for_a_major_upgrade_waits_until_the_consumer_has_confirmed() {
-    if ran_as_postgres("consumers::stops::the_stop_for_a_major_upgrade_waits_until_the_consumer_has_confirmed") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = build_cluster(1);

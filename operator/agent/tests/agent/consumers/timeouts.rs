@@ -25,8 +25,7 @@ async fn show_timeouts(instance: &Instance) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_get_the_defaults_or_the_parameters_and_replicas_keep_five_seconds() {
-    if ran_as_postgres("consumers::timeouts::clients_get_the_defaults_or_the_parameters_and_replicas_keep_five_seconds")
-    {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = build_cluster(2);
@@ -50,9 +49,7 @@ async fn clients_get_the_defaults_or_the_parameters_and_replicas_keep_five_secon
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_silent_replica_that_brings_no_timeout_is_disconnected_and_a_silent_backup_is_not() {
-    if ran_as_postgres(
-        "consumers::timeouts::a_silent_replica_that_brings_no_timeout_is_disconnected_and_a_silent_backup_is_not",
-    ) {
+    if ran_as_postgres() {
         return;
     }
     let cluster = build_cluster(2);
@@ -76,7 +73,7 @@ async fn a_silent_replica_that_brings_no_timeout_is_disconnected_and_a_silent_ba
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_brings_no_timeout_and_freezes_does_not_hold_up_a_stop() {
-    if ran_as_postgres("consumers::timeouts::a_replica_that_brings_no_timeout_and_freezes_does_not_hold_up_a_stop") {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = build_cluster(1);

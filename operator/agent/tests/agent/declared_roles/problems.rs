@@ -15,7 +15,7 @@ fn assert_one(problems: &[RoleProblem], lacks: &Lack, words: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_problem_is_named_and_the_rest_is_done() {
-    if ran_as_postgres("declared_roles::problems::each_problem_is_named_and_the_rest_is_done") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
@@ -78,9 +78,7 @@ async fn check_other_owner(primary: &Instance) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_extension_is_updated_in_another_session_than_the_one_that_read_the_catalog() {
-    if ran_as_postgres(
-        "declared_roles::problems::an_extension_is_updated_in_another_session_than_the_one_that_read_the_catalog",
-    ) {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);

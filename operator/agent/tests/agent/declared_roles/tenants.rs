@@ -28,7 +28,7 @@ fn declare(role: WantedRole) -> RolesRequest {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_namespace_reaches_no_role_or_database_of_another_one() {
-    if ran_as_postgres("declared_roles::tenants::a_namespace_reaches_no_role_or_database_of_another_one") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);

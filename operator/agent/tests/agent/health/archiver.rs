@@ -17,9 +17,7 @@ const PATIENCE: Duration = Duration::from_secs(90);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_segment_that_the_archive_command_has_discarded_is_uploaded_before_the_next_regular_look() {
-    if minio::ran_as_postgres(
-        "health::archiver::a_segment_that_the_archive_command_has_discarded_is_uploaded_before_the_next_regular_look",
-    ) {
+    if minio::ran_as_postgres() {
         return;
     }
     let mut cluster = build_cluster(1);

@@ -4,7 +4,7 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_that_refuses_transaction_ids_says_so_and_names_what_holds_them() {
-    if ran_as_postgres("health::cleanup::a_primary_that_refuses_transaction_ids_says_so_and_names_what_holds_them") {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = build_cluster(1);

@@ -22,7 +22,7 @@ async fn count_orders(instance: &Instance) -> i64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_checksum_failure_is_remembered_until_the_instance_is_rebuilt() {
-    if ran_as_postgres("health::damage::a_checksum_failure_is_remembered_until_the_instance_is_rebuilt") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = build_cluster(2);
@@ -63,8 +63,7 @@ async fn a_checksum_failure_is_remembered_until_the_instance_is_rebuilt() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_without_its_wal_is_rebuilt_and_keeps_the_folder_of_another_database() {
-    if ran_as_postgres("health::damage::a_replica_without_its_wal_is_rebuilt_and_keeps_the_folder_of_another_database")
-    {
+    if ran_as_postgres() {
         return;
     }
     let cluster = build_cluster(2);
@@ -94,7 +93,7 @@ async fn a_replica_without_its_wal_is_rebuilt_and_keeps_the_folder_of_another_da
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_with_an_empty_local_state_can_be_rebuilt() {
-    if ran_as_postgres("health::damage::a_replica_with_an_empty_local_state_can_be_rebuilt") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = build_cluster(2);
@@ -115,7 +114,7 @@ async fn a_replica_with_an_empty_local_state_can_be_rebuilt() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_without_pg_control_is_rebuilt_once() {
-    if ran_as_postgres("health::damage::a_replica_without_pg_control_is_rebuilt_once") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = build_cluster(2);
@@ -140,7 +139,7 @@ async fn a_replica_without_pg_control_is_rebuilt_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_without_pg_control_keeps_its_data_until_another_one_serves() {
-    if ran_as_postgres("health::damage::a_primary_without_pg_control_keeps_its_data_until_another_one_serves") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = build_cluster(2);
@@ -175,7 +174,7 @@ async fn a_primary_without_pg_control_keeps_its_data_until_another_one_serves() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_data_of_another_database_stays_although_it_has_no_pg_control() {
-    if ran_as_postgres("health::damage::the_data_of_another_database_stays_although_it_has_no_pg_control") {
+    if ran_as_postgres() {
         return;
     }
     let (cluster, other) = (build_cluster(2), build_cluster(1));

@@ -23,7 +23,7 @@ async fn can_be_rewound_from(instance: &Instance) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_answers_without_the_database_and_creates_it_again() {
-    if ran_as_postgres("health::own_database::a_primary_answers_without_the_database_and_creates_it_again") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = build_cluster(1);
@@ -38,7 +38,7 @@ async fn a_primary_answers_without_the_database_and_creates_it_again() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_drop_of_the_applications_database_is_reported_until_it_is_back() {
-    if ran_as_postgres("health::own_database::the_drop_of_the_applications_database_is_reported_until_it_is_back") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = build_cluster(1);
@@ -54,7 +54,7 @@ async fn the_drop_of_the_applications_database_is_reported_until_it_is_back() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_without_the_database_is_promoted() {
-    if ran_as_postgres("health::own_database::a_replica_without_the_database_is_promoted") {
+    if ran_as_postgres() {
         return;
     }
     let cluster = build_cluster(2);

@@ -26,9 +26,7 @@ fn is_repaired(status: &InstanceStatus, fault: &str) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn own_roles_are_restored_after_a_failed_login_and_an_error_that_stays_is_reported() {
-    if ran_as_postgres(
-        "health::own_roles::own_roles_are_restored_after_a_failed_login_and_an_error_that_stays_is_reported",
-    ) {
+    if ran_as_postgres() {
         return;
     }
     let mut cluster = build_cluster(1);

@@ -12,7 +12,7 @@ use crate::support::{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_deletes_its_old_wal_only_if_the_primary_has_it() {
-    if ran_as_postgres("health::wal_volume::a_replica_deletes_its_old_wal_only_if_the_primary_has_it") {
+    if ran_as_postgres() {
         return;
     }
     let (cluster, other) = (build_cluster(2), build_cluster(1));

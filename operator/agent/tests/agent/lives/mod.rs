@@ -54,7 +54,7 @@ fn run(lives: impl Iterator<Item = (u64, Option<Mutant>)> + Send) -> Vec<(u64, O
 
 #[test]
 fn what_the_status_shows_restores() {
-    if ran_on_stage("lives::what_the_status_shows_restores") {
+    if ran_on_stage() {
         return;
     }
     let number = |name, usual: u64| env::var(name).map_or(usual, |text| text.parse().expect(name));
@@ -68,7 +68,7 @@ fn what_the_status_shows_restores() {
 
 #[test]
 fn each_mutant_is_caught() {
-    if ran_on_stage("lives::each_mutant_is_caught") {
+    if ran_on_stage() {
         return;
     }
     let failures = run(MUTANTS.into_iter().map(|(mutant, seed, _)| (seed, Some(mutant))));

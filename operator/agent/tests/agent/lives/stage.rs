@@ -43,9 +43,9 @@ END
 "#;
 
 /// Runs the test again as the user `postgres`, with the programs above; true when that was done.
-pub(super) fn ran_on_stage(test: &str) -> bool {
+pub(super) fn ran_on_stage() -> bool {
     if env::var_os(PROGRAMS).is_some() {
-        return ran_as_postgres_with(test, &[]);
+        return ran_as_postgres_with(&[]);
     }
     let usual = || Binaries::observe().unwrap().program("");
     let real = env::var_os("PGHERD_PG_BIN").map_or_else(usual, PathBuf::from);
@@ -66,7 +66,7 @@ pub(super) fn ran_on_stage(test: &str) -> bool {
         ("PGHERD_PG_BIN", real.display().to_string()),
         minio::share(folder.path()),
     ];
-    assert!(ran_as_postgres_with(test, &variables), "this test must be started as root");
+    assert!(ran_as_postgres_with(&variables), "this test must be started as root");
     true
 }
 

@@ -26,7 +26,7 @@ async fn sort_in_german(server: &mut Server) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_role_gets_the_same_answers_after_the_writes_have_moved() {
-    if ran_as_postgres("migrations::carried::each_role_gets_the_same_answers_after_the_writes_have_moved") {
+    if ran_as_postgres() {
         return;
     }
     let (mut source, own) = tokio::join!(Server::start(), Server::start());
@@ -48,7 +48,7 @@ async fn each_role_gets_the_same_answers_after_the_writes_have_moved() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_does_not_come_along_is_named() {
-    if ran_as_postgres("migrations::carried::what_does_not_come_along_is_named") {
+    if ran_as_postgres() {
         return;
     }
     let parameters = [("timezone", "Europe/Berlin"), ("search_path", "sales"), ("shop.key", "hush")];

@@ -7,18 +7,19 @@ use pgherd_core::{
     agent_api::{MigrationGoal, MigrationPhase},
     postgres::roles::RolesRequest,
 };
+use pgherd_test_stores::name_this_test;
 
 use super::{Server, ask, reach, repeat, request};
 use crate::support::{THIS_PROGRAM, ran_as_postgres};
 
 /// The servers log to this program's stderr, so the test runs again in a child. None in that child.
-fn run_for_log(test: &str) -> Option<String> {
+fn run_for_log() -> Option<String> {
     const IS_CHILD: &str = "PGHERD_TEST_CHILD";
     if std::env::var_os(IS_CHILD).is_some() {
         return None;
     }
     let output = Command::new(THIS_PROGRAM)
-        .args(["--exact", test, "--include-ignored", "--nocapture"])
+        .args(["--exact", &name_this_test(), "--include-ignored", "--nocapture"])
         .env(IS_CHILD, "1")
         .output()
         .unwrap();
@@ -35,10 +36,10 @@ async fn drop_login(server: &Server) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_password_is_in_no_log_and_dropping_the_role_loses_nothing() {
-    if ran_as_postgres("migrations::login::the_password_is_in_no_log_and_dropping_the_role_loses_nothing") {
+    if ran_as_postgres() {
         return;
     }
-    if let Some(log) = run_for_log("migrations::login::the_password_is_in_no_log_and_dropping_the_role_loses_nothing") {
+    if let Some(log) = run_for_log() {
         assert!(
             log.contains("could not connect to the publisher") && log.contains("statement: CREATE PUBLICATION"),
             "{log}"

@@ -4,7 +4,7 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_open_transaction_is_named_and_no_client_is_cut_off() {
-    if ran_as_postgres("migrations::obstacles::an_open_transaction_is_named_and_no_client_is_cut_off") {
+    if ran_as_postgres() {
         return;
     }
     let (source, own) = tokio::join!(Server::start_with(&[("max_prepared_transactions", "1")]), Server::start());

@@ -16,9 +16,7 @@ use crate::{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_follower_lets_clients_in_and_leaves_the_migration_alone() {
-    if minio::ran_as_postgres(
-        "migrations::restored::a_restored_follower_lets_clients_in_and_leaves_the_migration_alone",
-    ) {
+    if minio::ran_as_postgres() {
         return;
     }
     let (source, own) = tokio::join!(Server::start(), Server::start());

@@ -77,7 +77,7 @@ async fn count_lost_rows(location: &ClusterLocation) -> i64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commits_that_only_a_backup_has_are_reported_and_kept() {
-    if minio::ran_as_postgres("old_data::lost_commits::commits_that_only_a_backup_has_are_reported_and_kept") {
+    if minio::ran_as_postgres() {
         return;
     }
     let (mut cluster, mut minio) = prepare_with_store().await;
@@ -105,9 +105,7 @@ async fn commits_that_only_a_backup_has_are_reported_and_kept() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn old_data_that_goes_on_with_its_timeline_never_reaches_the_archive() {
-    if minio::ran_as_postgres(
-        "old_data::lost_commits::old_data_that_goes_on_with_its_timeline_never_reaches_the_archive",
-    ) {
+    if minio::ran_as_postgres() {
         return;
     }
     let (mut cluster, mut minio) = prepare_with_store().await;
@@ -166,8 +164,7 @@ async fn old_data_that_goes_on_with_its_timeline_never_reaches_the_archive() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_tail_that_a_restore_has_discarded_is_not_reported_when_only_the_store_remembers_that() {
-    const NAME: &str = "old_data::lost_commits::a_tail_that_a_restore_has_discarded_is_not_reported_when_only_the_store_remembers_that";
-    if minio::ran_as_postgres(NAME) {
+    if minio::ran_as_postgres() {
         return;
     }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);

@@ -67,9 +67,7 @@ fn with_mask(mut cluster: Cluster) -> Cluster {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn every_archived_row_returns_after_three_losses_with_interrupted_takeovers() {
-    if minio::ran_as_postgres(
-        "resume::losses::every_archived_row_returns_after_three_losses_with_interrupted_takeovers",
-    ) {
+    if minio::ran_as_postgres() {
         return;
     }
 
@@ -102,9 +100,7 @@ async fn every_archived_row_returns_after_three_losses_with_interrupted_takeover
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_in_place_to_before_a_takeover_keeps_archiving_and_survives_the_next_loss() {
-    if minio::ran_as_postgres(
-        "resume::losses::a_restore_in_place_to_before_a_takeover_keeps_archiving_and_survives_the_next_loss",
-    ) {
+    if minio::ran_as_postgres() {
         return;
     }
 
@@ -139,8 +135,7 @@ async fn a_restore_in_place_to_before_a_takeover_keeps_archiving_and_survives_th
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_that_fails_and_a_missing_identity_never_give_an_empty_database() {
-    if minio::ran_as_postgres("resume::losses::a_store_that_fails_and_a_missing_identity_never_give_an_empty_database")
-    {
+    if minio::ran_as_postgres() {
         return;
     }
 
@@ -178,7 +173,7 @@ async fn a_store_that_fails_and_a_missing_identity_never_give_an_empty_database(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_gap_in_the_archive_waits_for_the_user_and_then_ends_the_restore() {
-    if minio::ran_as_postgres("resume::losses::a_gap_in_the_archive_waits_for_the_user_and_then_ends_the_restore") {
+    if minio::ran_as_postgres() {
         return;
     }
 
@@ -204,7 +199,7 @@ async fn a_gap_in_the_archive_waits_for_the_user_and_then_ends_the_restore() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_older_backup_stands_in_for_a_damaged_one() {
-    if minio::ran_as_postgres("resume::losses::an_older_backup_stands_in_for_a_damaged_one") {
+    if minio::ran_as_postgres() {
         return;
     }
 
@@ -232,9 +227,7 @@ async fn an_older_backup_stands_in_for_a_damaged_one() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_wait_for_the_former_cluster_names_the_backup_and_the_time_that_is_left() {
-    if minio::ran_as_postgres(
-        "resume::losses::the_wait_for_the_former_cluster_names_the_backup_and_the_time_that_is_left",
-    ) {
+    if minio::ran_as_postgres() {
         return;
     }
 

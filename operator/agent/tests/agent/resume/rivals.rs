@@ -37,7 +37,7 @@ use crate::{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_replica_refuses_a_second_cluster_and_the_refusal_is_final() {
-    if minio::ran_as_postgres("resume::rivals::an_idle_replica_refuses_a_second_cluster_and_the_refusal_is_final") {
+    if minio::ran_as_postgres() {
         return;
     }
 
@@ -63,7 +63,7 @@ async fn an_idle_replica_refuses_a_second_cluster_and_the_refusal_is_final() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_displaced_cluster_says_so_and_changes_no_wal_and_no_backup() {
-    if minio::ran_as_postgres("resume::rivals::a_displaced_cluster_says_so_and_changes_no_wal_and_no_backup") {
+    if minio::ran_as_postgres() {
         return;
     }
 
@@ -120,7 +120,7 @@ async fn a_displaced_cluster_says_so_and_changes_no_wal_and_no_backup() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_record_follows_its_cluster_and_no_other_one() {
-    if minio::ran_as_postgres("resume::rivals::the_record_follows_its_cluster_and_no_other_one") {
+    if minio::ran_as_postgres() {
         return;
     }
 

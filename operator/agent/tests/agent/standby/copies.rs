@@ -31,7 +31,7 @@ async fn recover_copy() -> (Site, Instance) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_report_of_a_recovery_outlives_the_agent_but_not_the_cluster() {
-    if minio::ran_as_postgres("standby::copies::the_report_of_a_recovery_outlives_the_agent_but_not_the_cluster") {
+    if minio::ran_as_postgres() {
         return;
     }
     let (mut site, copy) = recover_copy().await;
@@ -48,7 +48,7 @@ async fn the_report_of_a_recovery_outlives_the_agent_but_not_the_cluster() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_admits_no_clients_until_its_masking_is_proven() {
-    if minio::ran_as_postgres("standby::copies::a_copy_admits_no_clients_until_its_masking_is_proven") {
+    if minio::ran_as_postgres() {
         return;
     }
     let (mut site, copy) = recover_copy().await;
@@ -74,7 +74,7 @@ async fn a_copy_admits_no_clients_until_its_masking_is_proven() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_archives_nothing_until_its_masking_is_proven() {
-    if minio::ran_as_postgres("standby::copies::a_copy_archives_nothing_until_its_masking_is_proven") {
+    if minio::ran_as_postgres() {
         return;
     }
     let (mut site, copy) = recover_copy().await;

@@ -15,7 +15,7 @@ use crate::{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_arrive_and_stay_without_the_store_and_nothing_is_archived() {
-    if minio::ran_as_postgres("standby::following::rows_arrive_and_stay_without_the_store_and_nothing_is_archived") {
+    if minio::ran_as_postgres() {
         return;
     }
     let (mut south, mut source) = Site::source(1).await;
@@ -56,8 +56,7 @@ async fn rows_arrive_and_stay_without_the_store_and_nothing_is_archived() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn it_follows_a_failover_as_it_is_and_a_restore_in_place_by_a_new_copy() {
-    if minio::ran_as_postgres("standby::following::it_follows_a_failover_as_it_is_and_a_restore_in_place_by_a_new_copy")
-    {
+    if minio::ran_as_postgres() {
         return;
     }
     let (south, mut source) = Site::source(2).await;
@@ -97,7 +96,7 @@ async fn it_follows_a_failover_as_it_is_and_a_restore_in_place_by_a_new_copy() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_follower_that_retention_has_passed_copies_the_newer_backup() {
-    if minio::ran_as_postgres("standby::following::a_follower_that_retention_has_passed_copies_the_newer_backup") {
+    if minio::ran_as_postgres() {
         return;
     }
     let (south, mut source) = Site::source(1).await;

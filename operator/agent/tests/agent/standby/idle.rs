@@ -9,7 +9,7 @@ use crate::support::{minio, takeover::wait_for};
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_poll_takes_three_reads_and_no_listing() {
-    if minio::ran_as_postgres("standby::idle::a_poll_takes_three_reads_and_no_listing") {
+    if minio::ran_as_postgres() {
         return;
     }
     let (south, mut source) = Site::source(1).await;

@@ -45,7 +45,7 @@ fn assert_not_copied(instance: &Instance) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_move_there_and_back_loses_no_row_and_makes_no_copy() {
-    if minio::ran_as_postgres("standby::moves::a_move_there_and_back_loses_no_row_and_makes_no_copy") {
+    if minio::ran_as_postgres() {
         return;
     }
     let (mut from, mut serving) = Site::source(2).await;
@@ -79,9 +79,7 @@ async fn a_move_there_and_back_loses_no_row_and_makes_no_copy() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_store_that_is_down_a_withheld_segment_and_a_stale_token_block_the_move() {
-    if minio::ran_as_postgres(
-        "standby::moves::a_store_that_is_down_a_withheld_segment_and_a_stale_token_block_the_move",
-    ) {
+    if minio::ran_as_postgres() {
         return;
     }
     let (mut south, mut source) = Site::source(1).await;
@@ -127,9 +125,7 @@ async fn a_store_that_is_down_a_withheld_segment_and_a_stale_token_block_the_mov
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_source_that_went_on_with_the_same_timeline_number_is_copied_anew_and_its_data_stays() {
-    const NAME: &str =
-        "standby::moves::a_source_that_went_on_with_the_same_timeline_number_is_copied_anew_and_its_data_stays";
-    if minio::ran_as_postgres(NAME) {
+    if minio::ran_as_postgres() {
         return;
     }
     let (mut south, source) = Site::source(1).await;

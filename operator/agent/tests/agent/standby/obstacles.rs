@@ -11,7 +11,7 @@ use crate::support::{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_that_admits_no_session_says_why_and_is_promoted() {
-    if minio::ran_as_postgres("standby::obstacles::a_standby_that_admits_no_session_says_why_and_is_promoted") {
+    if minio::ran_as_postgres() {
         return;
     }
     let (_south, mut source) = Site::source(1).await;
@@ -37,7 +37,7 @@ async fn a_standby_that_admits_no_session_says_why_and_is_promoted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_accepted_token_ends_a_reader_that_blocks_the_replay() {
-    if minio::ran_as_postgres("standby::obstacles::an_accepted_token_ends_a_reader_that_blocks_the_replay") {
+    if minio::ran_as_postgres() {
         return;
     }
     let (south, mut source) = Site::source(1).await;
@@ -64,7 +64,7 @@ async fn an_accepted_token_ends_a_reader_that_blocks_the_replay() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_failed_fetch_does_not_end_the_catching_up_before_a_promotion() {
-    if minio::ran_as_postgres("standby::obstacles::a_failed_fetch_does_not_end_the_catching_up_before_a_promotion") {
+    if minio::ran_as_postgres() {
         return;
     }
     let (mut south, mut source) = Site::source(1).await;

@@ -43,9 +43,7 @@ fn find_trouble(status: &InstanceStatus) -> Option<TroubleKind> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_used_token_promotes_no_second_standby_and_its_source_learns_of_it() {
-    if minio::ran_as_postgres(
-        "standby::old_manifests::a_used_token_promotes_no_second_standby_and_its_source_learns_of_it",
-    ) {
+    if minio::ran_as_postgres() {
         return;
     }
     let (mut south, mut source) = Site::source(1).await;
@@ -70,9 +68,7 @@ async fn a_used_token_promotes_no_second_standby_and_its_source_learns_of_it() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_token_that_its_source_takes_back_at_the_last_moment_promotes_nobody() {
-    if minio::ran_as_postgres(
-        "standby::old_manifests::a_token_that_its_source_takes_back_at_the_last_moment_promotes_nobody",
-    ) {
+    if minio::ran_as_postgres() {
         return;
     }
     let (mut south, mut source) = Site::source(1).await;
@@ -96,9 +92,7 @@ async fn a_token_that_its_source_takes_back_at_the_last_moment_promotes_nobody()
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn promoted_data_follows_its_old_source_again_only_with_a_new_archive() {
-    if minio::ran_as_postgres(
-        "standby::old_manifests::promoted_data_follows_its_old_source_again_only_with_a_new_archive",
-    ) {
+    if minio::ran_as_postgres() {
         return;
     }
     let (mut south, mut source) = Site::source(1).await;
@@ -137,7 +131,7 @@ async fn promoted_data_follows_its_old_source_again_only_with_a_new_archive() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_standby_learns_that_its_source_has_left_the_archive() {
-    if minio::ran_as_postgres("standby::old_manifests::a_standby_learns_that_its_source_has_left_the_archive") {
+    if minio::ran_as_postgres() {
         return;
     }
     let (mut south, mut source) = Site::source(1).await;

@@ -17,7 +17,7 @@ use crate::support::{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_promotion_needs_no_store_and_goes_on_after_its_agent_was_killed() {
-    if minio::ran_as_postgres("standby::promotion::a_promotion_needs_no_store_and_goes_on_after_its_agent_was_killed") {
+    if minio::ran_as_postgres() {
         return;
     }
     let (mut south, mut source) = Site::source(1).await;
@@ -74,8 +74,7 @@ async fn a_promotion_needs_no_store_and_goes_on_after_its_agent_was_killed() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_promotion_first_replays_what_the_archive_still_offers() {
-    const NAME: &str = "standby::promotion::a_promotion_first_replays_what_the_archive_still_offers";
-    if minio::ran_as_postgres(NAME) {
+    if minio::ran_as_postgres() {
         return;
     }
     let (_south, mut source) = Site::source(1).await;
@@ -97,9 +96,7 @@ async fn a_promotion_first_replays_what_the_archive_still_offers() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_follower_that_somebody_promotes_by_hand_is_stopped_and_copied_anew() {
-    if minio::ran_as_postgres(
-        "standby::promotion::a_follower_that_somebody_promotes_by_hand_is_stopped_and_copied_anew",
-    ) {
+    if minio::ran_as_postgres() {
         return;
     }
     let (_south, mut source) = Site::source(1).await;

@@ -38,10 +38,10 @@ fn find() -> PathBuf {
 }
 
 /// [`super::ran_as_postgres`] for a test that starts MinIO.
-pub fn ran_as_postgres(test: &str) -> bool {
+pub fn ran_as_postgres() -> bool {
     let shared = tempfile::tempdir_in("/tmp").unwrap();
     let env = if nix::unistd::getuid().is_root() { vec![share(shared.path())] } else { Vec::new() };
-    super::ran_as_postgres_with(test, &env)
+    super::ran_as_postgres_with(&env)
 }
 
 /// For [`super::ran_as_postgres_with`]: a copy of the program where another user may run it. Removed with the folder.

@@ -41,6 +41,7 @@ use pgherd_core::{
     agent_api::{Bootstrap, InstanceConfig, paths::SERVER_CA},
     backup::record::StoreConfig,
 };
+use pgherd_test_stores::name_this_test;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -51,23 +52,20 @@ use tokio::{
 /// The test that runs, found without its path: root's home, where it may lie, is closed to the user `postgres`.
 pub const THIS_PROGRAM: &str = "/proc/self/exe";
 
-/// PostgreSQL refuses to run as root: runs this test again as the user `postgres`; true when that was done. `test` is its whole
-/// name, `file::function`.
-pub fn ran_as_postgres(test: &str) -> bool {
-    ran_as_postgres_with(test, &[])
+/// PostgreSQL refuses to run as root: runs this test again as the user `postgres`; true when that was done.
+pub fn ran_as_postgres() -> bool {
+    ran_as_postgres_with(&[])
 }
 
 /// [`ran_as_postgres`] with more in the environment.
-pub fn ran_as_postgres_with(test: &str, env: &[(&str, String)]) -> bool {
+pub fn ran_as_postgres_with(env: &[(&str, String)]) -> bool {
     if std::env::var_os("PGHERD_TEST_LOG").is_some() {
         let _ = tracing_subscriber::fmt().with_max_level(tracing::Level::INFO).with_writer(std::io::stderr).try_init();
     }
-    // With another name nothing would run, and nothing fail.
-    let thread = std::thread::current();
-    assert!(thread.name().is_none_or(|name| name == "main" || name == test), "{test} is called {:?}", thread.name());
     if !nix::unistd::getuid().is_root() {
         return false;
     }
+    let test = name_this_test();
     let passwd = fs::read_to_string("/etc/passwd").unwrap();
     let fields: Vec<&str> =
         passwd.lines().find(|line| line.starts_with("postgres:")).expect("a user postgres").split(':').collect();
@@ -77,7 +75,7 @@ pub fn ran_as_postgres_with(test: &str, env: &[(&str, String)]) -> bool {
     let status = Command::new(THIS_PROGRAM)
         .stdout(log.as_file().try_clone().unwrap())
         .stderr(log.as_file().try_clone().unwrap())
-        .args(["--exact", test, "--include-ignored", "--nocapture"])
+        .args(["--exact", &test, "--include-ignored", "--nocapture"])
         .current_dir("/")
         .env("TMPDIR", "/tmp")
         .env("HOME", "/tmp")

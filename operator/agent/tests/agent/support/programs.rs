@@ -24,15 +24,15 @@ fn write(folder: &Path, pg_rewind: &str) {
 }
 
 /// [`minio::ran_as_postgres`] with this script as pg_rewind.
-pub fn ran_with_rewind(test: &str, pg_rewind: &str) -> bool {
+pub fn ran_with_rewind(pg_rewind: &str) -> bool {
     if std::env::var_os(FAKED).is_some() {
-        assert!(!ran_as_postgres_with(test, &[]));
+        assert!(!ran_as_postgres_with(&[]));
         return false;
     }
     assert!(nix::unistd::getuid().is_root(), "this test must be started as root");
     let (programs, shared) = (tempfile::tempdir_in("/tmp").unwrap(), tempfile::tempdir_in("/tmp").unwrap());
     write(programs.path(), pg_rewind);
     let path = format!("{}:{}", programs.path().display(), std::env::var("PATH").unwrap());
-    assert!(ran_as_postgres_with(test, &[("PATH", path), (FAKED, "1".to_owned()), minio::share(shared.path())]));
+    assert!(ran_as_postgres_with(&[("PATH", path), (FAKED, "1".to_owned()), minio::share(shared.path())]));
     true
 }

@@ -12,9 +12,9 @@ use super::{Cluster, ran_as_postgres, ran_as_postgres_with};
 const LIBRARY: &str = "slow_disk.so";
 
 /// [`ran_as_postgres`] with the library loaded into each PostgreSQL.
-pub fn ran_with_slow_disk(test: &str) -> bool {
+pub fn ran_with_slow_disk() -> bool {
     if std::env::var("LD_PRELOAD").is_ok_and(|libraries| libraries.ends_with(LIBRARY)) {
-        return ran_as_postgres(test);
+        return ran_as_postgres();
     }
     assert!(nix::unistd::getuid().is_root(), "this test must be started as root");
     let folder = tempfile::tempdir_in("/tmp").unwrap();
@@ -24,7 +24,7 @@ pub fn ran_with_slow_disk(test: &str) -> bool {
     let mut compiler = Command::new("cc");
     compiler.args(["-shared", "-fPIC", "-Wall", "-Wextra", "-Werror", "-o"]).args([&library, &source]);
     assert!(compiler.status().unwrap().success(), "slow_disk.c does not compile");
-    ran_as_postgres_with(test, &[("LD_PRELOAD", library.display().to_string())])
+    ran_as_postgres_with(&[("LD_PRELOAD", library.display().to_string())])
 }
 
 /// A process whose writes can be delayed.

@@ -1,5 +1,5 @@
 //! Makes the archive the newcomer's own, after the restore and before the first client. The agent may end between any two steps, and the
-//! next attempt then restores again. `operator/core/tests/takeover` checks these steps in every order.
+//! next attempt then restores again. `operator/core/tests/decisions/takeover` checks these steps in every order.
 
 use std::{error::Error, time::Duration};
 

@@ -1,7 +1,4 @@
 //! Suspicion and the steps of a failover, by example, on a cluster of three.
-#![allow(clippy::panic, reason = "a test fails by it; clippy knows only functions marked #[test] as tests")]
-
-mod pods;
 
 use pgherd_core::{
     agent_api::{
@@ -26,7 +23,7 @@ use pgherd_core::{
     },
 };
 
-use self::pods::{Pod, Pods, view};
+use crate::pods::{Pod, Pods, view};
 
 fn member(ordinal: u32) -> MemberId {
     MemberId(format!("m{ordinal}"))

@@ -1,5 +1,4 @@
 //! Which copy a new replica is built from, by example, and what the reasons say.
-#![allow(clippy::panic, reason = "a test fails by it; clippy knows only functions marked #[test] as tests")]
 
 use pgherd_core::{
     agent_api::ReplicaSourcePolicy,

@@ -12,7 +12,8 @@ use pgherd_core::{
     postgres::{content::WalPoint, lsn::Lsn, timeline::TimelineId},
 };
 
-use crate::{BEHIND, COMPLETE, Case, END, WAITS, example, pod};
+use super::{BEHIND, COMPLETE, Case, END, WAITS, pod};
+use crate::example;
 
 /// A replica that was streaming has this position, although it lags.
 const STREAMED: u64 = BEHIND;

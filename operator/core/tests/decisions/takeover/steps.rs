@@ -2,7 +2,7 @@
 
 use pgherd_core::{backup::strays::find_strays, postgres::timeline::TimelineId};
 
-use crate::{
+use super::{
     Takeover,
     state::{IN_BACKUP, IN_SEGMENT, Look, Newcomer, OLD, Stage, State, Timeline, Write},
 };

@@ -1,8 +1,4 @@
 //! What an election does with members whose data may have gone back in time (I20).
-#![allow(clippy::panic, reason = "a test fails by it; clippy knows only functions marked #[test] as tests")]
-
-mod example;
-mod pods;
 
 use pgherd_core::{
     agent_api::{ArchiveFinding, SealReport, Timings},
@@ -21,7 +17,10 @@ use pgherd_core::{
     },
 };
 
-use self::pods::{Pods, view};
+use crate::{
+    example,
+    pods::{Pods, view},
+};
 
 /// What the primary had flushed at its last renewal, and what a voter had flushed by then.
 const FLUSHED: u64 = 0x900;

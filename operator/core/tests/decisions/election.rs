@@ -1,5 +1,4 @@
 //! Elections by example: who wins, who is refused, and what people are told.
-#![allow(clippy::panic, reason = "a test fails by it; clippy knows only functions marked #[test] as tests")]
 
 use pgherd_core::{
     agent_api::{ArchiveFinding, SealReport},

@@ -1,11 +1,7 @@
 //! What a failover keeps while commits wait for no replica (I15 and I16). Each rule is shown beside its control, which is the same
 //! failover without the fact that the rule rests on.
-#![allow(clippy::panic, reason = "a test fails by it; clippy knows only functions marked #[test] as tests")]
 
-#[path = "without_quorum/absence.rs"]
 mod absence;
-mod example;
-mod pods;
 
 use pgherd_core::{
     agent_api::{ArchiveFinding, InstanceStatus, Phase, RecoveryTarget, SealReport, SlowPart, Timings, VolumeRoom},
@@ -25,7 +21,10 @@ use pgherd_core::{
     },
 };
 
-use self::pods::{Pods, view};
+use crate::{
+    example,
+    pods::{Pods, view},
+};
 
 /// Where the former primary's last record begins.
 const END: u64 = 5_000;

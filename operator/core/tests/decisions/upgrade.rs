@@ -1,8 +1,4 @@
 //! Upgrading in place: each step from the register and from what answers.
-#![allow(clippy::panic, reason = "a test fails by it; clippy knows only functions marked #[test] as tests")]
-
-mod example;
-mod pods;
 
 use pgherd_core::{
     agent_api::{InstanceStatus, Phase, RecoveryTarget, UpgradeAnswer, UpgradeReport},
@@ -16,7 +12,10 @@ use pgherd_core::{
     postgres::timeline::TimelineId,
 };
 
-use self::pods::{Pods, view};
+use crate::{
+    example,
+    pods::{Pods, view},
+};
 
 const TAKE_OVER_MS: u64 = 12_000;
 

@@ -1,5 +1,4 @@
 //! Rollouts, by example and by a property: clusters of any size end up current, with one instance away at a time.
-#![allow(clippy::panic, reason = "a test fails by it; clippy knows only functions marked #[test] as tests")]
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,4 @@
 //! Restoring in place: each step from the register and from what answers.
-#![allow(clippy::panic, reason = "a test fails by it; clippy knows only functions marked #[test] as tests")]
-
-mod example;
-mod pods;
 
 use pgherd_core::{
     agent_api::{Phase, RecoveryTarget, RestoreAnswer, RestoreQuestion},
@@ -17,7 +13,10 @@ use pgherd_core::{
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
 
-use self::pods::{Pods, view};
+use crate::{
+    example,
+    pods::{Pods, view},
+};
 
 const TAKE_OVER_MS: u64 = 12_000;
 const RUNNING: InPlaceStep = InPlaceStep::RUNNING;

@@ -3,6 +3,8 @@
 //!
 //! WAL is a list of unique entries: what is lost is seen by itself, whatever the positions say. Promotions take timeline numbers
 //! of their own, or, in a run of its own, the next one after the winner's, whoever has taken that before.
+//!
+//! The model tries every order of a few steps. These runs are much longer, so only they overflow `Register.forks` with claims that fail.
 
 use std::collections::BTreeSet;
 

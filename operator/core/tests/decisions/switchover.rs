@@ -1,7 +1,4 @@
 //! Planned changes of the primary, forced promotions and the W of mode `Preferred`, by example and by properties.
-#![allow(clippy::panic, reason = "a test fails by it; clippy knows only functions marked #[test] as tests")]
-
-mod pods;
 
 use std::collections::BTreeMap;
 
@@ -29,7 +26,7 @@ use pgherd_core::{
 };
 use proptest::prelude::*;
 
-use self::pods::{Pod, Pods, view};
+use crate::pods::{Pod, Pods, view};
 
 const HERE: u64 = 0x1000_0000;
 
