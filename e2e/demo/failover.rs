@@ -3,11 +3,11 @@
 use pgherd_crds::{PostgresClusterStatus, v1alpha1::postgres_cluster::MemberStatus};
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     engine,
     kubectl::{kubectl, script},
     postgres::{position, stop_receiving},
-    wait::{Look, until},
+    wait::{Polled, until},
     writer::WriterPod,
 };
 
@@ -41,9 +41,9 @@ pub(crate) async fn make_lag(shop: &Cluster, writer: &WriterPod) -> Result<Strin
         .ok_or("there is no replica on another node")?;
     stop_receiving(NAMESPACE, &lagging).await?;
     writer.wait_progress(100).await?;
-    let behind = until("the replica to fall behind", PATIENCE, async || {
+    let behind = until("the replica to fall behind", TIMEOUT, async || {
         let behind = position(NAMESPACE, &primary).await?.bytes_since(position(NAMESPACE, &lagging).await?);
-        Ok(if behind > LAG_BYTES { Look::Done(behind) } else { Look::NotYet(format!("{behind} bytes behind")) })
+        Ok(if behind > LAG_BYTES { Polled::Done(behind) } else { Polled::NotYet(format!("{behind} bytes behind")) })
     })
     .await?;
     println!("   {lagging} receives nothing any more and is {} KiB behind {primary}", behind / 1024);

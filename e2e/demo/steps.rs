@@ -4,12 +4,12 @@ use kube::{Api, Client, api::ListParams};
 use pgherd_crds::{Backup, names::keys, v1alpha1::backup::BackupPhase};
 use pgherd_e2e::{
     Result,
-    cluster::{self, Cluster, PATIENCE},
+    cluster::{self, Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     namespace, nodes,
     postgres::psql,
     store,
-    wait::{Look, until},
+    wait::{Polled, until},
     writer::WriterPod,
 };
 
@@ -107,10 +107,10 @@ async fn backup(client: &Client, schedule: &str) -> Result<Backup> {
     let selector = format!("{}={schedule}", keys::SCHEDULE);
     println!("   kubectl apply: the BackupSchedule of e2e/demo/quickstart.yaml");
     apply(NAMESPACE, split_quickstart()?.1).await?;
-    let name = until("the schedule's first backup", PATIENCE, async || {
+    let name = until("the schedule's first backup", TIMEOUT, async || {
         let list = backups.list(&ListParams::default().labels(&selector)).await?;
         let name = list.items.into_iter().find_map(|backup| backup.metadata.name);
-        Ok(name.map_or_else(|| Look::NotYet("no Backup yet".into()), Look::Done))
+        Ok(name.map_or_else(|| Polled::NotYet("no Backup yet".into()), Polled::Done))
     })
     .await?;
     let mut last = String::new();

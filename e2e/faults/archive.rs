@@ -10,7 +10,7 @@ use pgherd_e2e::{
     postgres::psql,
     store::{self, BUCKET},
     store_faults::{ErrorCode, Rule, StoreFault},
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::{
@@ -60,13 +60,17 @@ pub(crate) async fn backlog(scene: &Scene) -> Result<()> {
     let (proxy, primary) = (&scene.backed()?.proxy, scene.primary()?);
     let agent = *scene.primary_container()?.pids(&[Kind::Agent]).first().ok_or("the primary has no agent")?;
     let before = observe_own_mebibytes(agent)?;
-    proxy.befall(&[Rule::always(StoreFault::Refuse(403, ErrorCode::AccessDenied))]).await?;
+    proxy.inject(&[Rule::always(StoreFault::Refuse(403, ErrorCode::AccessDenied))]).await?;
     psql(NAMESPACE, &primary, "app", NOISE).await?;
     proxy.heal().await?;
     wait_archived(&scene.cluster).await?;
     let after = until("the agent to give its memory back", Duration::from_secs(60), async || {
         let now = observe_own_mebibytes(agent)?;
-        Ok(if now <= before + 16 { Look::Done(now) } else { Look::NotYet(format!("{now} MiB, and {before} before")) })
+        Ok(if now <= before + 16 {
+            Polled::Done(now)
+        } else {
+            Polled::NotYet(format!("{now} MiB, and {before} before"))
+        })
     })
     .await?;
     scene.note(format!("the agent had {before} MiB before the backlog, and {after} MiB after it"));
@@ -89,7 +93,7 @@ async fn fails(
     meanwhile: impl AsyncFnOnce(&Scene) -> Result<()>,
 ) -> Result<()> {
     let proxy = &scene.backed()?.proxy;
-    proxy.befall(&[Rule::always(fault)]).await?;
+    proxy.inject(&[Rule::always(fault)]).await?;
     let primary = scene.primary()?;
     for _ in 0..SEGMENTS {
         end_segment(NAMESPACE, &primary).await?;
@@ -128,7 +132,7 @@ async fn fails_over(scene: &Scene) -> Result<()> {
 /// Each request takes three seconds: the archive lags, and nothing else happens.
 pub(crate) async fn slow(scene: &Scene) -> Result<()> {
     let proxy = &scene.backed()?.proxy;
-    proxy.befall(&[Rule::always(StoreFault::Late(3_000))]).await?;
+    proxy.inject(&[Rule::always(StoreFault::Late(3_000))]).await?;
     let primary = scene.primary()?;
     for _ in 0..SEGMENTS {
         end_segment(NAMESPACE, &primary).await?;
@@ -194,11 +198,11 @@ async fn wait_object(scene: &Scene, segment: &str) -> Result<String> {
     until(&format!("{segment} in the archive"), Duration::from_secs(7), async || {
         let all = store::keys(&wal).await?;
         let Some(key) = all.iter().find(|key| key.ends_with(&name)) else {
-            return Ok(Look::NotYet(format!("{} objects", all.len())));
+            return Ok(Polled::NotYet(format!("{} objects", all.len())));
         };
         let stat = store::mc(&["stat", "--json", &format!("local/{BUCKET}/{key}")]).await?;
         let stat: serde_json::Value = serde_json::from_str(stat.lines().next().unwrap_or_default())?;
-        Ok(Look::Done(stat["etag"].as_str().unwrap_or_default().to_owned()))
+        Ok(Polled::Done(stat["etag"].as_str().unwrap_or_default().to_owned()))
     })
     .await
 }

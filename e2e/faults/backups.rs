@@ -6,13 +6,13 @@ use std::time::Duration;
 use pgherd_crds::{Backup, names::keys, v1alpha1::backup::BackupPhase};
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     containers::Kind,
     kubectl::{apply, kubectl},
     postgres::psql,
     store,
     store_faults::{ErrorCode, Rule, StoreFault, StoreProxy},
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::{
@@ -26,22 +26,22 @@ const WATCHED: Duration = Duration::from_secs(20);
 /// The end of an upload in parts.
 const COMPLETION: [&str; 2] = ["/base/", "uploadId="];
 
-/// Takes a backup while faults that pass befall its requests: these are repeated, and it is whole.
+/// Takes a backup while faults that pass hit its requests: these are repeated, and it is whole.
 async fn back_up(scene: &Scene, name: &str, rule: Rule) -> Result<()> {
     let backed = scene.backed()?;
     let before = backed.records(Mode::Backed.cluster()).await?.len();
-    backed.proxy.befall(&[rule]).await?;
+    backed.proxy.inject(&[rule]).await?;
     ask_backup(Mode::Backed.cluster(), name, "").await?;
     let ended = wait_ended(&scene.cluster.client, name).await?;
     let hits = backed.proxy.hits().await?;
     backed.proxy.heal().await?;
-    claim(hits > 0, || format!("{name}: the fault befell nothing"))?;
+    claim(hits > 0, || format!("{name}: the fault hit nothing"))?;
     let visible = backed.records(Mode::Backed.cluster()).await?.len() - before;
     let completed = ended.phase == Some(BackupPhase::Completed);
     claim(completed && visible == 1, || {
         format!("{name} ended as {:?} ({:?}), and {visible} are visible", ended.phase, ended.error)
     })?;
-    scene.note(format!("{name}: {hits} requests befallen, completed"));
+    scene.note(format!("{name}: {hits} requests hit, completed"));
     wait_completed(&scene.cluster.client, name).await.map(drop)
 }
 
@@ -57,7 +57,7 @@ pub(crate) async fn completion_fails(scene: &Scene) -> Result<()> {
     let backed = scene.backed()?;
     let before = backed.records(Mode::Backed.cluster()).await?;
     let refused = StoreFault::Refuse(200, ErrorCode::InternalError);
-    backed.proxy.befall(&[Rule::of(refused, "POST", &COMPLETION)]).await?;
+    backed.proxy.inject(&[Rule::of(refused, "POST", &COMPLETION)]).await?;
     ask_backup(Mode::Backed.cluster(), "completion-refused", "").await?;
     wait_hits(scene, 1).await?;
     // A span to watch, not a wait for something.
@@ -120,14 +120,14 @@ pub(crate) async fn source_dies(scene: &Scene) -> Result<()> {
 /// A backup whose parts are slow, in the middle of which something can happen.
 async fn begin_slowly(scene: &Scene, name: &str) -> Result<()> {
     let proxy = &scene.backed()?.proxy;
-    proxy.befall(&[Rule::of(StoreFault::Late(4_000), "PUT", &["/base/", "partNumber="])]).await?;
+    proxy.inject(&[Rule::of(StoreFault::Late(4_000), "PUT", &["/base/", "partNumber="])]).await?;
     ask_backup(Mode::Backed.cluster(), name, "").await?;
     wait_hits(scene, 1).await.map(drop)
 }
 
 async fn finish(scene: &Scene, name: &str) -> Result<()> {
     scene.backed()?.proxy.heal().await?;
-    // What befell it is over: there are attempts left, and instances to read.
+    // What hit it is over: there are attempts left, and instances to read.
     let done = wait_completed(&scene.cluster.client, name).await?;
     scene.note(format!("{name}: completed as {}", done.id.unwrap_or_default()));
     Ok(())
@@ -144,7 +144,7 @@ pub(crate) async fn job_killed(scene: &Scene) -> Result<()> {
         ("killed-at-its-end", Rule::of(late, "POST", &["/backup.json", "uploadId="])),
     ] {
         let before = scene.backed()?.records(Mode::Backed.cluster()).await?;
-        proxy.befall(&[rule]).await?;
+        proxy.inject(&[rule]).await?;
         ask_backup(Mode::Backed.cluster(), name, "").await?;
         wait_hits(scene, 1).await?;
         let selector = format!("{}={name}", keys::BACKUP);
@@ -184,7 +184,7 @@ pub(crate) async fn deleted_while_read(scene: &Scene) -> Result<()> {
         ask_backup(Mode::Backed.cluster(), "newer", "").await?;
         wait_completed(client, "newer").await?;
         let data = format!("/base/{id}/base.tar");
-        backed.proxy.befall(&[Rule::of(StoreFault::Late(40_000), "GET", &[&data])]).await?;
+        backed.proxy.inject(&[Rule::of(StoreFault::Late(40_000), "GET", &[&data])]).await?;
         let recovery = "  bootstrap:\n    recovery:\n      from: {backupRef: {name: read}}\n";
         apply(NAMESPACE, &single("reader", recovery)).await?;
         wait_hits(scene, 1).await?;
@@ -212,10 +212,10 @@ pub(crate) async fn deleted_while_read(scene: &Scene) -> Result<()> {
 /// What the Backup says of why its data stays.
 async fn wait_kept(scene: &Scene, name: &str) -> Result<String> {
     let api: kube::Api<Backup> = kube::Api::namespaced(scene.cluster.client.clone(), NAMESPACE);
-    until("the data to be kept", PATIENCE, async || {
+    until("the data to be kept", TIMEOUT, async || {
         let conditions = api.get(name).await?.status.unwrap_or_default().conditions;
         let kept = conditions.iter().find(|condition| condition.reason == "DataKept");
-        Ok(kept.map_or_else(|| Look::NotYet(format!("{conditions:?}")), |kept| Look::Done(kept.message.clone())))
+        Ok(kept.map_or_else(|| Polled::NotYet(format!("{conditions:?}")), |kept| Polled::Done(kept.message.clone())))
     })
     .await
 }

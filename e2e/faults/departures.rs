@@ -2,9 +2,9 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::PATIENCE,
+    cluster::TIMEOUT,
     kubectl::kubectl,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::{scene::Scene, shortages};
@@ -56,11 +56,11 @@ async fn list_pods(scene: &Scene) -> Result<[String; 3]> {
 
 async fn await_recovery(scene: &Scene) -> Result<()> {
     // Right after a deletion the status may still be the old one, but the pods are not.
-    until("three pods that are ready", PATIENCE, async || {
+    until("three pods that are ready", TIMEOUT, async || {
         let selector = format!("pgherd.dev/cluster={}", scene.cluster.name);
         let path = "jsonpath={.items[*].status.conditions[?(@.type==\"Ready\")].status}";
         let ready = kubectl(scene.namespace(), &["get", "pods", "-l", &selector, "-o", path]).await?;
-        Ok(if ready.trim() == "True True True" { Look::Done(()) } else { Look::NotYet(ready) })
+        Ok(if ready.trim() == "True True True" { Polled::Done(()) } else { Polled::NotYet(ready) })
     })
     .await?;
     scene.writer.wait_progress(50).await?;

@@ -6,11 +6,11 @@ use pgherd_crds::names::keys;
 use pgherd_e2e::{
     Result,
     advice::Advice,
-    cluster::{PATIENCE, describe},
+    cluster::{TIMEOUT, describe},
     kubectl::apply,
     postgres::psql,
     store_faults::{ErrorCode, Rule, StoreFault},
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -46,10 +46,10 @@ async fn leave_room(scene: &Scene, pod: &str, ballast_mib: u64) -> Result<()> {
 }
 
 async fn wait_message(scene: &Scene, pod: &str, words: &str) -> Result<String> {
-    until(&format!("{pod} to say that {words}"), PATIENCE, async || {
+    until(&format!("{pod} to say that {words}"), TIMEOUT, async || {
         let status = scene.cluster.status().await?;
         let message = status.members.iter().find(|member| member.pod == pod).and_then(|it| it.message.clone());
-        Ok(message.filter(|it| it.contains(words)).map_or_else(|| Look::NotYet(describe(&status)), Look::Done))
+        Ok(message.filter(|it| it.contains(words)).map_or_else(|| Polled::NotYet(describe(&status)), Polled::Done))
     })
     .await
 }
@@ -76,7 +76,7 @@ async fn fill_in_turn(scene: &Scene) -> Result<Outage> {
         psql(NAMESPACE, pod, "app", "CHECKPOINT").await?;
         leave_room(scene, pod, BALLAST_MIB).await?;
     }
-    scene.backed()?.proxy.befall(&[Rule::always(StoreFault::Refuse(403, ErrorCode::AccessDenied))]).await?;
+    scene.backed()?.proxy.inject(&[Rule::always(StoreFault::Refuse(403, ErrorCode::AccessDenied))]).await?;
     fill_with_wal(scene, &stale, Some(&newest)).await?;
     scene.wait_failover().await?;
     scene.writer.wait_progress(20).await?;

@@ -3,10 +3,10 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::PATIENCE,
+    cluster::TIMEOUT,
     containers::Kind,
     kubectl::{kubectl, run},
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -51,11 +51,11 @@ pub(crate) async fn switchover_target_dies(scene: &Scene) -> Result<()> {
     let container = scene.container(&target)?;
     let ask = format!("{SWITCHOVER}={target}");
     kubectl(scene.namespace(), &["annotate", "postgrescluster", &scene.cluster.name, &ask, "--overwrite"]).await?;
-    let begun = until("the switchover to begin", PATIENCE, async || {
+    let begun = until("the switchover to begin", TIMEOUT, async || {
         let register = scene.register().await?;
         let term = register["sealTerm"].as_u64().max(register["term"].as_u64());
         let begun = !register["handover"].is_null() || term > scene.before.term;
-        Ok(if begun { Look::Done(register) } else { Look::NotYet("no handover in the register".to_string()) })
+        Ok(if begun { Polled::Done(register) } else { Polled::NotYet("no handover in the register".to_string()) })
     })
     .await?;
     container.signal("KILL", &[Kind::Supervisor]).await?;
@@ -89,9 +89,9 @@ pub(crate) async fn deleted_in_failover(scene: &Scene) -> Result<()> {
     let before = claims().await?;
     scene.primary_container()?.signal("KILL", &[Kind::Supervisor]).await?;
     kubectl(scene.namespace(), &["delete", "postgrescluster", &scene.cluster.name, "--timeout=120s"]).await?;
-    until("all instances to be gone", PATIENCE, async || {
+    until("all instances to be gone", TIMEOUT, async || {
         let left = scene.cluster.pods().await?.len();
-        Ok(if left == 0 { Look::Done(()) } else { Look::NotYet(format!("{left} pods")) })
+        Ok(if left == 0 { Polled::Done(()) } else { Polled::NotYet(format!("{left} pods")) })
     })
     .await?;
     let after = claims().await?;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     control_plane,
     kubectl::apply,
     nodes, operators,
@@ -99,7 +99,7 @@ pub(crate) async fn follower_cut(scene: &Scene) -> Result<()> {
 async fn cut_primary(scene: &Scene, cluster: &Cluster) -> Result<()> {
     let (primary, term) = (cluster.primary().await?, cluster.status().await?.term);
     nodes::while_cut(&cluster.node_of(&primary).await?, async || {
-        cluster.wait_term_after(term, PATIENCE).await?;
+        cluster.wait_term_after(term, TIMEOUT).await?;
         scene.writer.wait_progress(50).await.map(drop)
     })
     .await?;

@@ -2,7 +2,7 @@
 
 use pgherd_e2e::{postgres::major, store_faults::StoreProxy};
 
-/// Where they are.
+/// The namespace of those clusters.
 pub(crate) const NAMESPACE: &str = "faults";
 
 /// The cluster that a fault needs.

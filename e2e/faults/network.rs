@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use pgherd_e2e::{
     Result,
-    cluster::PATIENCE,
+    cluster::TIMEOUT,
     containers::{self, Container},
     operators,
     partition::{self, API_ADDRESS, Direction},
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::scene::{Scene, claim, unix_ms};
@@ -93,7 +93,7 @@ pub(crate) async fn isolated(scene: &Scene) -> Result<()> {
         since = unix_ms();
         scene.wait_failover().await?;
         scene.writer.wait_progress(50).await?;
-        scene.wait_silent(&container, PATIENCE).await
+        scene.wait_silent(&container, TIMEOUT).await
     })
     .await?;
     let last = scene.note_last_ack_of(&container, since);
@@ -172,7 +172,7 @@ pub(crate) async fn isolated_and_nobody_has_api(scene: &Scene) -> Result<()> {
     let work = async || {
         since = unix_ms();
         scene.watch_no_failover(SHORT).await?;
-        scene.wait_silent(&container, PATIENCE).await
+        scene.wait_silent(&container, TIMEOUT).await
     };
     let replicas_cut = async || while_zone_is_cut(scene, &replicas, &primary, work).await;
     while_zone_is_cut(scene, &primary, &replicas, replicas_cut).await?;
@@ -269,11 +269,11 @@ pub(crate) async fn dns_down(scene: &Scene) -> Result<()> {
         };
         let (before, begun) = (restarts().await?, Instant::now());
         scene.container(&successor)?.signal("KILL", &[containers::Kind::Supervisor]).await?;
-        until("a primary after the successor's death", PATIENCE, async || {
+        until("a primary after the successor's death", TIMEOUT, async || {
             let status = scene.cluster.status().await?;
             let ready = status.conditions.iter().any(|c| c.type_ == "PrimaryAvailable" && c.status == "True");
             let died = restarts().await? > before;
-            Ok(if died && ready { Look::Done(()) } else { Look::NotYet(format!("{:?}", status.primary)) })
+            Ok(if died && ready { Polled::Done(()) } else { Polled::NotYet(format!("{:?}", status.primary)) })
         })
         .await?;
         scene.note(format!("without DNS a primary again {} ms after its container died", begun.elapsed().as_millis()));

@@ -1,7 +1,7 @@
 //! Faults of whole nodes: dead, or cut off from everything, with and without the operator that leads. Numbers 7, 8, 41.
 
 use pgherd_e2e::{
-    Result, cluster::PATIENCE, containers, election::check_record, nodes, operators, postgres::stop_receiving,
+    Result, cluster::TIMEOUT, containers, election::check_record, nodes, operators, postgres::stop_receiving,
 };
 
 use crate::scene::{Scene, claim, unix_ms};
@@ -55,7 +55,7 @@ async fn cut(scene: &Scene, node: &str) -> Result<()> {
         check_record(&failover)?;
         scene.writer.wait_progress(50).await?;
         // The isolated one must be stopped by its own agent while nobody can reach it.
-        scene.wait_silent(&container, PATIENCE).await
+        scene.wait_silent(&container, TIMEOUT).await
     })
     .await?;
     scene.note_last_ack_of(&container, since);

@@ -8,12 +8,12 @@ use kube::{Api, Client};
 use pgherd_crds::{Backup, BackupStatus, v1alpha1::backup::BackupPhase};
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE, wait_backup},
+    cluster::{Cluster, TIMEOUT, wait_backup},
     kubectl::{apply, kubectl},
     postgres::{major, psql},
     store::{self, keys},
     store_faults::StoreProxy,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::{
@@ -112,11 +112,11 @@ fn render_backup(cluster: &str, name: &str, more: &str) -> String {
 /// Waits until a Backup has completed or failed, as it may for a fault.
 pub(crate) async fn wait_ended(client: &Client, name: &str) -> Result<BackupStatus> {
     let api: Api<Backup> = Api::namespaced(client.clone(), NAMESPACE);
-    until(&format!("backup {name} to end"), PATIENCE, async || {
+    until(&format!("backup {name} to end"), TIMEOUT, async || {
         let status = api.get(name).await?.status.unwrap_or_default();
         Ok(match status.phase {
-            Some(BackupPhase::Completed | BackupPhase::Failed) => Look::Done(status),
-            _ => Look::NotYet(format!("{status:?}")),
+            Some(BackupPhase::Completed | BackupPhase::Failed) => Polled::Done(status),
+            _ => Polled::NotYet(format!("{status:?}")),
         })
     })
     .await
@@ -127,9 +127,9 @@ pub(crate) async fn wait_completed(client: &Client, name: &str) -> Result<Backup
     let ended = wait_ended(client, name).await?;
     claim(ended.restorable == Some(true), || format!("backup {name}: {:?} {:?}", ended.phase, ended.error))?;
     let api: Api<Backup> = Api::namespaced(client.clone(), NAMESPACE);
-    until(&format!("the WAL of backup {name}"), PATIENCE, async || {
+    until(&format!("the WAL of backup {name}"), TIMEOUT, async || {
         let status = api.get(name).await?.status.unwrap_or_default();
-        Ok(if status.pitr_ready == Some(true) { Look::Done(status) } else { Look::NotYet(format!("{status:?}")) })
+        Ok(if status.pitr_ready == Some(true) { Polled::Done(status) } else { Polled::NotYet(format!("{status:?}")) })
     })
     .await
 }
@@ -151,9 +151,9 @@ pub(crate) async fn count_waiting(namespace: &str, primary: &str) -> Result<u64>
 /// Ends a segment and waits until nothing waits for the archive any more, and the status says so.
 pub(crate) async fn wait_archived(cluster: &Cluster) -> Result<()> {
     end_segment(&cluster.namespace, &cluster.primary().await?).await?;
-    until("the archive to catch up", PATIENCE, async || {
+    until("the archive to catch up", TIMEOUT, async || {
         let waiting = count_waiting(&cluster.namespace, &cluster.primary().await?).await?;
-        Ok(if waiting == 0 { Look::Done(()) } else { Look::NotYet(format!("{waiting} files wait")) })
+        Ok(if waiting == 0 { Polled::Done(()) } else { Polled::NotYet(format!("{waiting} files wait")) })
     })
     .await?;
     cluster.wait_condition("Archiving", "True").await.map(drop)
@@ -170,7 +170,7 @@ pub(crate) async fn check(scene: &Scene) -> Result<()> {
     let backed = scene.backed()?;
     wait_archived(&scene.cluster).await?;
     let prefix = format!("{}/base/", backed.root(&scene.cluster.name));
-    until("nothing half-made to be left in the store", PATIENCE, async || {
+    until("nothing half-made to be left in the store", TIMEOUT, async || {
         let all = keys(&prefix).await?;
         let folder =
             |key: &String| key.strip_prefix(&prefix).and_then(|rest| rest.split('/').next()).map(str::to_owned);
@@ -180,9 +180,9 @@ pub(crate) async fn check(scene: &Scene) -> Result<()> {
         let left: BTreeSet<_> = begun.filter(|id| !whole.contains(id)).collect();
         let open = store::open_uploads().await?.difference(&backed.uploads).count();
         Ok(if left.is_empty() && open == 0 {
-            Look::Done(())
+            Polled::Done(())
         } else {
-            Look::NotYet(format!("objects of {left:?}, {open} open uploads"))
+            Polled::NotYet(format!("objects of {left:?}, {open} open uploads"))
         })
     })
     .await?;
@@ -219,7 +219,7 @@ pub(crate) async fn wait_hits(scene: &Scene, wanted: u64) -> Result<u64> {
         if hits >= wanted {
             return Ok(hits);
         }
-        claim(begun.elapsed() < PATIENCE, || format!("the fault befell {hits} requests instead of {wanted}"))?;
+        claim(begun.elapsed() < TIMEOUT, || format!("the fault hit {hits} requests instead of {wanted}"))?;
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }

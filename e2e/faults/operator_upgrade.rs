@@ -7,14 +7,14 @@ use std::{path::Path, time::Duration};
 use kube::{Client, ResourceExt};
 use pgherd_e2e::{
     Result,
-    cluster::{self, Cluster, OPERATOR_NAMESPACE, PATIENCE, describe},
+    cluster::{self, Cluster, OPERATOR_NAMESPACE, TIMEOUT, describe},
     kubectl::{apply, run},
     namespace::with_namespace,
     operators,
     postgres::psql,
     rules::Rules,
     store,
-    wait::{Look, until},
+    wait::{Polled, until},
     writer::WriterPod,
 };
 use serde_json::json;
@@ -118,9 +118,9 @@ async fn fail_over(cluster: &Cluster) -> Result<()> {
 async fn restart(cluster: &Cluster) -> Result<()> {
     let before: Vec<_> = cluster.pods().await?.iter().map(ResourceExt::uid).collect();
     cluster.patch(json!({"metadata": {"annotations": {"pgherd.dev/restart": "now"}}})).await?;
-    until("all pods to be new", PATIENCE, async || {
+    until("all pods to be new", TIMEOUT, async || {
         let is_left = cluster.pods().await?.iter().any(|pod| before.contains(&pod.uid()));
-        Ok(if is_left { Look::NotYet(describe(&cluster.status().await?)) } else { Look::Done(()) })
+        Ok(if is_left { Polled::NotYet(describe(&cluster.status().await?)) } else { Polled::Done(()) })
     })
     .await?;
     cluster.wait_condition("InstancesCurrent", "True").await?;

@@ -2,10 +2,10 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{PATIENCE, describe},
+    cluster::{TIMEOUT, describe},
     containers::{self, Kind},
     kubectl::kubectl,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::scene::Scene;
@@ -21,10 +21,10 @@ pub(crate) async fn cut(scene: &Scene) -> Result<()> {
     // A stopped process can't shut down, so the kubelet kills it.
     containers::send("STOP", &processes).await?;
     kubectl(scene.namespace(), &delete).await?;
-    until("a primary in a later term", PATIENCE, async || {
+    until("a primary in a later term", TIMEOUT, async || {
         let status = scene.cluster.status().await?;
         let is_back = status.term > scene.before.term && status.primary.is_some();
-        Ok(if is_back { Look::Done(()) } else { Look::NotYet(describe(&status)) })
+        Ok(if is_back { Polled::Done(()) } else { Polled::NotYet(describe(&status)) })
     })
     .await?;
     scene.writer.wait_progress(50).await.map(drop)

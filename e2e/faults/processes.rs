@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use pgherd_e2e::{
     Result,
-    cluster::PATIENCE,
+    cluster::TIMEOUT,
     containers::Kind,
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::scene::{Scene, claim, unix_ms};
@@ -48,10 +48,10 @@ pub(crate) async fn out_of_memory(scene: &Scene) -> Result<()> {
     let limit = container.limit_memory(OOM_ROOM)?;
     let greedy = "SELECT length(string_agg(repeat(g::text, 100000), '')) FROM generate_series(1, 1500) g";
     // The guard refuses the query until the instance has read the new spec.
-    let killed = until("the kernel to kill a process", PATIENCE, async || {
+    let killed = until("the kernel to kill a process", TIMEOUT, async || {
         let outcome = psql(scene.namespace(), &primary, "postgres", greedy).await;
         let said = outcome.map_or_else(|error| error.to_string(), |out| format!("got {out}"));
-        Ok(if limit.kills()? > 0 { Look::Done(said) } else { Look::NotYet(said) })
+        Ok(if limit.kills()? > 0 { Polled::Done(said) } else { Polled::NotYet(said) })
     })
     .await;
     limit.lift()?;

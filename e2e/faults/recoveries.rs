@@ -6,13 +6,13 @@ use std::time::Duration;
 use pgherd_crds::v1alpha1::postgres_cluster::RestoreStatus;
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE, describe},
+    cluster::{Cluster, TIMEOUT, describe},
     kubectl::{apply, kubectl},
     namespace,
     postgres::psql,
     store::{self, BUCKET, keys, mc},
     store_faults::{Rule, StoreFault, StoreProxy},
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -28,10 +28,10 @@ pub(crate) async fn answers_cut(scene: &Scene) -> Result<()> {
         let backed = scene.backed()?;
         let cut = |part: &str, times| Rule::of(StoreFault::CutAnswer, "GET", &[part]).times(times);
         let rules = [cut("/backup_manifest", 1), cut("/index.json", 2), cut("/base.tar", 4), cut("/wal/", 2)];
-        backed.proxy.befall(&rules).await?;
+        backed.proxy.inject(&rules).await?;
         check_copy(scene, "after-cuts", &backed.recovery(Mode::Backed.cluster(), ""), None).await?;
         scene.note(format!("{} answers broke off", backed.proxy.hits().await?));
-        claim(backed.proxy.hits().await? >= 7, || "not all faults befell a request".to_owned())
+        claim(backed.proxy.hits().await? >= 7, || "not all faults hit a request".to_owned())
     })
     .await
 }
@@ -55,7 +55,7 @@ pub(crate) async fn objects_damaged(scene: &Scene) -> Result<()> {
         kinds.push((&["/wal/", ".zst"], "could not restore file"));
         let mut applied = false;
         for (parts, name) in kinds {
-            backed.proxy.befall(&[Rule::of(StoreFault::FlipAnswer, "GET", parts)]).await?;
+            backed.proxy.inject(&[Rule::of(StoreFault::FlipAnswer, "GET", parts)]).await?;
             if !applied {
                 apply(NAMESPACE, &single("damaged", &backed.recovery(Mode::Backed.cluster(), ""))).await?;
                 applied = true;
@@ -74,15 +74,18 @@ pub(crate) async fn objects_damaged(scene: &Scene) -> Result<()> {
 
 /// Waits until a member's message, or a condition, has a text; returns what said it.
 async fn wait_said(cluster: &Cluster, text: &str) -> Result<String> {
-    until(&format!("{} to say {text}", cluster.name), PATIENCE, async || {
+    until(&format!("{} to say {text}", cluster.name), TIMEOUT, async || {
         let status = cluster.status().await?;
         let ready = status.conditions.iter().any(|condition| condition.type_ == "Ready" && condition.status == "True");
         if ready {
-            return Ok(Look::NotYet(format!("it is Ready: {}", describe(&status))));
+            return Ok(Polled::NotYet(format!("it is Ready: {}", describe(&status))));
         }
         let members = status.members.iter().filter_map(|member| member.message.clone());
         let all = members.chain(status.conditions.iter().map(|condition| condition.message.clone()));
-        Ok(all.into_iter().find(|said| said.contains(text)).map_or_else(|| Look::NotYet(describe(&status)), Look::Done))
+        Ok(all
+            .into_iter()
+            .find(|said| said.contains(text))
+            .map_or_else(|| Polled::NotYet(describe(&status)), Polled::Done))
     })
     .await
 }
@@ -141,10 +144,10 @@ pub(crate) async fn segment_missing(scene: &Scene) -> Result<()> {
 async fn ask_in_place(scene: &Scene, id: &str, target: &serde_json::Value) -> Result<String> {
     scene.cluster.patch(json!({"spec": {"restore": null}})).await?;
     scene.cluster.patch(json!({"spec": {"restore": {"id": id, "target": target}}})).await?;
-    let refused: RestoreStatus = until(&format!("restore {id} to be refused"), PATIENCE, async || {
+    let refused: RestoreStatus = until(&format!("restore {id} to be refused"), TIMEOUT, async || {
         let found = scene.cluster.status().await?.restore.unwrap_or_default();
         let is_refused = found.id == id && found.phase.as_str() == "Refused";
-        Ok(if is_refused { Look::Done(found) } else { Look::NotYet(format!("{found:?}")) })
+        Ok(if is_refused { Polled::Done(found) } else { Polled::NotYet(format!("{found:?}")) })
     })
     .await?;
     scene.cluster.patch(json!({"spec": {"restore": null}})).await?;

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use pgherd_e2e::{
     Result,
-    cluster::PATIENCE,
+    cluster::TIMEOUT,
     containers::send,
     kubectl::kubectl,
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use tokio::time::sleep;
 
@@ -53,13 +53,13 @@ pub(crate) async fn late_in_failover(scene: &Scene) -> Result<()> {
 /// Returns the new primary once clients write to it.
 async fn fail_over(scene: &Scene) -> Result<String> {
     let (namespace, primary) = (scene.namespace(), scene.primary()?);
-    until("each replica to be in a restartpoint", PATIENCE, async || {
+    until("each replica to be in a restartpoint", TIMEOUT, async || {
         for replica in scene.replicas() {
             if psql(namespace, &replica, "postgres", IS_BUSY).await? != "1" {
-                return Ok(Look::NotYet(format!("the checkpointer of {replica} does not write")));
+                return Ok(Polled::NotYet(format!("the checkpointer of {replica} does not write")));
             }
         }
-        Ok(Look::Done(()))
+        Ok(Polled::Done(()))
     })
     .await?;
     kubectl(namespace, &["delete", "pod", &primary, "--wait=false"]).await?;

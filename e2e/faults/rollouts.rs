@@ -7,9 +7,9 @@ use std::{
 
 use pgherd_e2e::{
     Result,
-    cluster::{PATIENCE, describe},
+    cluster::{TIMEOUT, describe},
     control_plane, nodes, operators,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -28,20 +28,21 @@ async fn begin(scene: &Scene) -> Result<String> {
     };
     let before = uids().await?;
     scene.cluster.patch(json!({"spec": {"env": env}})).await?;
-    until("the first instance to restart", PATIENCE, async || {
+    until("the first instance to restart", TIMEOUT, async || {
         let now = uids().await?;
         let gone = before.iter().find(|known| !now.contains(known));
-        Ok(gone.map_or_else(|| Look::NotYet("all pods are as before".to_owned()), |(pod, _)| Look::Done(pod.clone())))
+        Ok(gone
+            .map_or_else(|| Polled::NotYet("all pods are as before".to_owned()), |(pod, _)| Polled::Done(pod.clone())))
     })
     .await
 }
 
 /// All run with the change in the end, and clients write.
 async fn finish(scene: &Scene) -> Result<()> {
-    until("the rollout to be complete", PATIENCE * 2, async || {
+    until("the rollout to be complete", TIMEOUT * 2, async || {
         let status = scene.cluster.status().await?;
         let phase = status.rollout.as_ref().map(|rollout| rollout.phase.to_string()).unwrap_or_default();
-        Ok(if phase == "Completed" { Look::Done(()) } else { Look::NotYet(describe(&status)) })
+        Ok(if phase == "Completed" { Polled::Done(()) } else { Polled::NotYet(describe(&status)) })
     })
     .await?;
     scene.writer.wait_progress(50).await.map(drop)

@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
 use pgherd_e2e::{
     Result,
-    cluster::{self, Cluster, PATIENCE},
+    cluster::{self, Cluster, TIMEOUT},
     control_plane,
     kubectl::{apply, root},
     ledger::Verification,
@@ -14,7 +14,7 @@ use pgherd_e2e::{
     postgres::psql,
     probes::{ProbeFiles, Probes},
     rough::RoughWorkload,
-    wait::{Look, until},
+    wait::{Polled, until},
     writer::{
         self, WriterPod,
         feed::{Feed, FeedEnd},
@@ -174,9 +174,9 @@ async fn begin(
     let away = cluster.node_of(&primary).await?;
     let writer = WriterPod::start_with(client, NAMESPACE, &cluster.name, &away, APPENDERS).await?;
     writer.wait_progress(ROWS).await?;
-    until("the primary to be asked by a client in its network", PATIENCE, async || {
+    until("the primary to be asked by a client in its network", TIMEOUT, async || {
         let asked = probes.last_acknowledged(&primary, 0).is_some();
-        Ok(if asked { Look::Done(()) } else { Look::NotYet("it acknowledged nothing".to_string()) })
+        Ok(if asked { Polled::Done(()) } else { Polled::NotYet("it acknowledged nothing".to_string()) })
     })
     .await?;
     // The slot can't be created once the rough transactions are open.
@@ -271,12 +271,12 @@ async fn settle(scene: &Scene, instances: u32) -> Result<()> {
     scene.writer.wait_progress(ROWS).await?;
     let status = scene.cluster.wait_ready(instances).await?;
     let primary = status.primary.ok_or("Ready without a primary")?;
-    until("all replicas to stream", PATIENCE, async || {
+    until("all replicas to stream", TIMEOUT, async || {
         let count =
             "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND usename = 'pgherd_replication'";
         let streaming = psql(NAMESPACE, &primary, "postgres", count).await?;
         let all = streaming == (instances - 1).to_string();
-        Ok(if all { Look::Done(()) } else { Look::NotYet(format!("{streaming} stream")) })
+        Ok(if all { Polled::Done(()) } else { Polled::NotYet(format!("{streaming} stream")) })
     })
     .await
 }

@@ -9,13 +9,13 @@ use std::{
 use pgherd_crds::{PostgresClusterStatus, v1alpha1::postgres_cluster::LastFailover};
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE, describe},
+    cluster::{Cluster, TIMEOUT, describe},
     containers::{self, Container, Kind},
     kubectl::kubectl,
     overlap::{last_acknowledged, last_before_silence},
     probes::Probes,
     store_faults::StoreProxy,
-    wait::{Look, until},
+    wait::{Polled, until},
     writer::WriterPod,
 };
 
@@ -150,7 +150,7 @@ impl Scene {
 
     /// Waits for a term after this one, with a primary and its record.
     pub(crate) async fn wait_term_after(&self, term: u64) -> Result<LastFailover> {
-        let failover = self.cluster.wait_term_after(Some(term), PATIENCE).await?;
+        let failover = self.cluster.wait_term_after(Some(term), TIMEOUT).await?;
         self.note(format!(
             "{} -> {} because {} (detect {} ms, seal {} ms, promote {} ms, route {} ms)",
             failover.from,
@@ -169,16 +169,16 @@ impl Scene {
     pub(crate) async fn wait_failover_or_restart(&self, primary: &str) -> Result<()> {
         let count = |all: &[(String, i32)]| all.iter().find(|(pod, _)| pod == primary).map_or(0, |(_, count)| *count);
         let before = count(&self.restarts_before);
-        let moved = until(&format!("{primary} to be replaced or restarted"), PATIENCE, async || {
+        let moved = until(&format!("{primary} to be replaced or restarted"), TIMEOUT, async || {
             let status = self.cluster.status().await?;
             if status.term > self.before.term && status.primary.is_some() {
-                return Ok(Look::Done(true));
+                return Ok(Polled::Done(true));
             }
             let postmaster = self.container(primary).map(|container| container.pids(&[Kind::Postmaster]));
             let anew = postmaster.is_ok_and(|pids| pids.iter().any(|pid| !self.postmasters_before.contains(pid)));
             let restarted = anew || count(&self.restarts().await?) > before;
             let writing = self.writer.ledger().await?.since_last_ack_ms < 500;
-            Ok(if restarted && writing { Look::Done(false) } else { Look::NotYet(describe(&status)) })
+            Ok(if restarted && writing { Polled::Done(false) } else { Polled::NotYet(describe(&status)) })
         })
         .await?;
         if moved {
@@ -194,7 +194,7 @@ impl Scene {
         until(&format!("{name} to take no more writes"), limit, async || {
             let last = self.probes.heard().get(&name).and_then(|looks| last_acknowledged(looks, 0)).unwrap_or_default();
             let silent = unix_ms() - last;
-            Ok(if silent > 2_000 { Look::Done(()) } else { Look::NotYet(format!("silent for {silent} ms")) })
+            Ok(if silent > 2_000 { Polled::Done(()) } else { Polled::NotYet(format!("silent for {silent} ms")) })
         })
         .await
     }

@@ -7,10 +7,10 @@ use kube::{Api, ResourceExt, api::ListParams};
 use pgherd_e2e::{
     Result,
     advice::Advice,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -80,9 +80,9 @@ pub(crate) async fn woken_without_node(scene: &Scene) -> Result<()> {
     cluster.patch(json!({"spec": {"storage": {"storageClassName": class}}})).await?;
     close_nodes(scene.namespace()).await?;
     cluster.scale(3).await?;
-    until("a pod that finds no node", PATIENCE, async || {
+    until("a pod that finds no node", TIMEOUT, async || {
         let said = kubectl(scene.namespace(), &["get", "pods", "-o", "jsonpath={..conditions[*].reason}"]).await?;
-        Ok(if said.contains("Unschedulable") { Look::Done(()) } else { Look::NotYet(said) })
+        Ok(if said.contains("Unschedulable") { Polled::Done(()) } else { Polled::NotYet(said) })
     })
     .await?;
     // The time that the fault is defined by.
@@ -90,9 +90,9 @@ pub(crate) async fn woken_without_node(scene: &Scene) -> Result<()> {
     let after = uids().await?;
     claim(after == before, || format!("volumes were deleted while no instance served: {before:?} became {after:?}"))?;
     heal(scene.namespace()).await?;
-    until(&format!("three volumes of class {class}"), PATIENCE, async || {
+    until(&format!("three volumes of class {class}"), TIMEOUT, async || {
         let moved = observe_claims(cluster).await?.iter().filter(|claim| has_other_class(claim) == to_other).count();
-        Ok(if moved == 3 { Look::Done(()) } else { Look::NotYet(moved.to_string()) })
+        Ok(if moved == 3 { Polled::Done(()) } else { Polled::NotYet(moved.to_string()) })
     })
     .await
 }
@@ -110,9 +110,9 @@ fn two_replicas(scene: &Scene) -> Result<[String; 2]> {
 pub(crate) async fn one_replica_left(scene: &Scene) -> Result<()> {
     let [gone, left] = two_replicas(scene)?;
     delete_under_quota(scene, [&gone, &scene.primary()?]).await?;
-    until(&format!("{left} to be promoted"), PATIENCE, async || {
+    until(&format!("{left} to be promoted"), TIMEOUT, async || {
         let recovers = psql(scene.namespace(), &left, "postgres", "SELECT pg_is_in_recovery()").await?;
-        Ok(if recovers == "f" { Look::Done(()) } else { Look::NotYet("it is in recovery".to_owned()) })
+        Ok(if recovers == "f" { Polled::Done(()) } else { Polled::NotYet("it is in recovery".to_owned()) })
     })
     .await?;
     scene.cluster.wait_condition("FailoverBlocked", "False").await.map(drop)

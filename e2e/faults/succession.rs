@@ -8,12 +8,12 @@ use std::{
 
 use pgherd_e2e::{
     Result,
-    cluster::PATIENCE,
+    cluster::TIMEOUT,
     containers::{Container, Kind},
     kubectl::kubectl,
     partition::{self, Direction},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::scene::{Scene, claim, unix_ms};
@@ -74,10 +74,10 @@ pub(crate) async fn outdated_returns_alone(scene: &Scene) -> Result<()> {
 /// The one that the register names instead of the primary before the fault.
 async fn chosen(scene: &Scene) -> Result<String> {
     let primary = scene.primary()?;
-    until("somebody to be chosen", PATIENCE, async || {
+    until("somebody to be chosen", TIMEOUT, async || {
         let register = scene.register().await?;
         let holder = register["holder"]["pod"].as_str().unwrap_or_default().to_string();
-        Ok(if holder.is_empty() || holder == primary { Look::NotYet(holder) } else { Look::Done(holder) })
+        Ok(if holder.is_empty() || holder == primary { Polled::NotYet(holder) } else { Polled::Done(holder) })
     })
     .await
 }
@@ -161,7 +161,7 @@ async fn until_on_disk(scene: &Scene, holds: impl Fn(&Path) -> bool) -> Result<S
     let replicas = scene.replicas().into_iter().map(|pod| Ok((pgdata_of(&scene.container(&pod)?)?, pod)));
     let replicas: Vec<(PathBuf, String)> = replicas.collect::<Result<_>>()?;
     let begun = Instant::now();
-    while begun.elapsed() < PATIENCE {
+    while begun.elapsed() < TIMEOUT {
         if let Some((_, pod)) = replicas.iter().find(|(pgdata, _)| holds(pgdata)) {
             return Ok(pod.clone());
         }
@@ -233,15 +233,15 @@ pub(crate) async fn promoted_by_hand(scene: &Scene) -> Result<()> {
         psql(scene.namespace(), &rogue, "app", "SET synchronous_commit = local; CREATE TABLE rogue AS SELECT 1 AS a")
             .await;
     scene.note(format!("a write on it by a superuser: {}", if written.is_ok() { "taken" } else { "refused" }));
-    until(&format!("{rogue} to follow again"), PATIENCE, async || {
+    until(&format!("{rogue} to follow again"), TIMEOUT, async || {
         let recovering = psql(scene.namespace(), &rogue, "postgres", "SELECT pg_is_in_recovery()").await?;
-        Ok(if recovering == "t" { Look::Done(()) } else { Look::NotYet(format!("in recovery: {recovering}")) })
+        Ok(if recovering == "t" { Polled::Done(()) } else { Polled::NotYet(format!("in recovery: {recovering}")) })
     })
     .await?;
     scene.note(format!("it follows again after {} ms", unix_ms() - since));
     // It may be started once more on its way back.
-    let there = until(&format!("an answer of {rogue}"), PATIENCE, async || {
-        psql(scene.namespace(), &rogue, "app", "SELECT to_regclass('rogue') IS NOT NULL").await.map(Look::Done)
+    let there = until(&format!("an answer of {rogue}"), TIMEOUT, async || {
+        psql(scene.namespace(), &rogue, "app", "SELECT to_regclass('rogue') IS NOT NULL").await.map(Polled::Done)
     })
     .await?;
     claim(there == "f", || "what was written on it is still there".to_string())
@@ -317,11 +317,11 @@ pub(crate) async fn copy_killed(scene: &Scene) -> Result<()> {
         kubectl(namespace, &["delete", "pvc", claim, "--wait=false"]).await?;
     }
     kubectl(namespace, &["delete", "pod", &replica, "--force", "--grace-period=0"]).await?;
-    let phase = until(&format!("{replica} to be copied"), PATIENCE, async || {
+    let phase = until(&format!("{replica} to be copied"), TIMEOUT, async || {
         let status = scene.cluster.status().await?;
         let phase = status.members.iter().find(|member| member.pod == replica).map(|member| member.phase.to_string());
         let copying = matches!(phase.as_deref(), Some("Cloning" | "Restoring" | "Rewinding"));
-        Ok(if copying { Look::Done(phase) } else { Look::NotYet(format!("{phase:?}")) })
+        Ok(if copying { Polled::Done(phase) } else { Polled::NotYet(format!("{phase:?}")) })
     })
     .await?;
     scene.container(&replica)?.signal("KILL", &[Kind::Supervisor]).await?;

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use pgherd_e2e::{
     Result,
-    cluster::{PATIENCE, describe},
+    cluster::{TIMEOUT, describe},
     control_plane, nodes, operators,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -19,10 +19,10 @@ async fn begin(scene: &Scene) -> Result<()> {
 }
 
 async fn wait_phase(scene: &Scene, phases: &[&str]) -> Result<String> {
-    until(&format!("the upgrade to be {}", phases.join(" or ")), PATIENCE * 2, async || {
+    until(&format!("the upgrade to be {}", phases.join(" or ")), TIMEOUT * 2, async || {
         let status = scene.cluster.status().await?;
         let phase = status.upgrade.as_ref().map(|upgrade| upgrade.phase.to_string()).unwrap_or_default();
-        Ok(if phases.contains(&phase.as_str()) { Look::Done(phase) } else { Look::NotYet(describe(&status)) })
+        Ok(if phases.contains(&phase.as_str()) { Polled::Done(phase) } else { Polled::NotYet(describe(&status)) })
     })
     .await
 }

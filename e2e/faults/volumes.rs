@@ -9,10 +9,10 @@ use pgherd_crds::PostgresClusterStatus;
 use pgherd_e2e::{
     Result,
     advice::Advice,
-    cluster::{PATIENCE, describe},
+    cluster::{TIMEOUT, describe},
     kubectl::{kubectl, run},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -167,12 +167,12 @@ pub(crate) async fn full_until_grown(scene: &Scene) -> Result<()> {
     for node in NODES {
         fill(node).await?;
     }
-    until("writes to end", PATIENCE, async || {
+    until("writes to end", TIMEOUT, async || {
         let silent_ms = scene.writer.ledger().await?.since_last_ack_ms;
         Ok(if silent_ms > 3_000 {
-            Look::Done(())
+            Polled::Done(())
         } else {
-            Look::NotYet(format!("the last one was {silent_ms} ms ago"))
+            Polled::NotYet(format!("the last one was {silent_ms} ms ago"))
         })
     })
     .await?;
@@ -191,10 +191,10 @@ pub(crate) async fn full_until_grown(scene: &Scene) -> Result<()> {
 /// What a storage driver does once a claim asks for more.
 async fn grow(namespace: &str, pod: &str, node: &str) -> Result<()> {
     let claim = format!("data-{pod}");
-    until(&format!("{claim} to ask for {GROWN}"), PATIENCE, async || {
+    until(&format!("{claim} to ask for {GROWN}"), TIMEOUT, async || {
         let path = "jsonpath={.spec.resources.requests.storage}";
         let asked = kubectl(namespace, &["get", "pvc", &claim, "-o", path]).await?;
-        Ok(if asked == GROWN { Look::Done(()) } else { Look::NotYet(asked) })
+        Ok(if asked == GROWN { Polled::Done(()) } else { Polled::NotYet(asked) })
     })
     .await?;
     // Not every machine lets a mounted file system grow: what fills it stands for the room that it lacks until now.
@@ -243,12 +243,12 @@ fn member_of(status: &PostgresClusterStatus, pod: &str) -> Option<String> {
 
 /// Waits until a replica has the whole table, in another data directory than `former`.
 async fn wait_wide(scene: &Scene, replica: &str, rows: u64, former: Option<String>) -> Result<()> {
-    until(&format!("the table on {replica}"), PATIENCE, async || {
+    until(&format!("the table on {replica}"), TIMEOUT, async || {
         let status = scene.cluster.status().await?;
         let member = member_of(&status, replica);
         claim(member.is_some() && member != former, || describe(&status))?;
         let found = psql(scene.namespace(), replica, "app", "SELECT count(*) FROM wide").await?;
-        Ok(if found == rows.to_string() { Look::Done(()) } else { Look::NotYet(format!("{found} rows")) })
+        Ok(if found == rows.to_string() { Polled::Done(()) } else { Polled::NotYet(format!("{found} rows")) })
     })
     .await
 }

@@ -6,9 +6,9 @@ use tokio::process::Command;
 
 use crate::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::run,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 /// These may appear only behind [`LAST_RESORT`].
@@ -28,15 +28,15 @@ impl Advice {
     /// It was not so in time, or a command that loses data is advised without being marked as the last resort.
     pub async fn read(cluster: &Cluster, word: &str, expected: &str) -> Result<Self> {
         let (advice, screen) =
-            until(&format!("explain to begin with {word}, and advise {expected:?}"), PATIENCE, async || {
+            until(&format!("explain to begin with {word}, and advise {expected:?}"), TIMEOUT, async || {
                 // The exit code is not 0 during an outage.
                 let mut explain = Command::new("kubectl");
                 let output =
                     explain.args(["pgherd", "explain", &cluster.name, "-n", &cluster.namespace]).output().await?;
                 let screen = String::from_utf8([output.stdout, output.stderr].concat())?;
                 Ok(match Self::parse(&screen, word).filter(|advice| advice.text.contains(expected)) {
-                    Some(advice) => Look::Done((advice, screen)),
-                    None => Look::NotYet(screen),
+                    Some(advice) => Polled::Done((advice, screen)),
+                    None => Polled::NotYet(screen),
                 })
             })
             .await?;
@@ -89,9 +89,9 @@ impl Advice {
     /// # Errors
     /// It did not show the cause in time.
     pub async fn expect_cause(&self, cause: &str) -> Result<()> {
-        until(&format!("the advised command to show {cause:?}"), PATIENCE, async || {
+        until(&format!("the advised command to show {cause:?}"), TIMEOUT, async || {
             let output = self.follow(&[]).await.unwrap_or_else(|error| error.to_string());
-            Ok(if output.contains(cause) { Look::Done(()) } else { Look::NotYet(output) })
+            Ok(if output.contains(cause) { Polled::Done(()) } else { Polled::NotYet(output) })
         })
         .await
     }

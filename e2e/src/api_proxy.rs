@@ -1,4 +1,4 @@
-//! `pgherd-e2e api-proxy`: ends TLS with the API server's own certificate, hands each request on, and lets one kind of fault befall
+//! `pgherd-e2e api-proxy`: ends TLS with the API server's own certificate, hands each request on, and lets one kind of fault hit
 //! those of pods. What it did is counted in a file.
 
 use std::{
@@ -28,7 +28,7 @@ const STUCK: Duration = Duration::from_secs(15);
 const EACH: u64 = 8;
 const EXPIRED: &str = r#"{"type":"ERROR","object":{"kind":"Status","apiVersion":"v1","status":"Failure","reason":"Expired","code":410,"message":"too old resource version"}}"#;
 
-/// What befalls requests.
+/// What hits requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ApiFault {
     /// Some are answered with 500, some with 429.
@@ -42,7 +42,7 @@ pub(crate) enum ApiFault {
 /// What is given on the command line.
 #[derive(Args)]
 pub(crate) struct Options {
-    /// Where to listen.
+    /// The address to listen on.
     #[arg(long)]
     listen: SocketAddr,
     /// The API server's HOST:PORT.
@@ -51,7 +51,7 @@ pub(crate) struct Options {
     /// Folder with `apiserver.crt`, `apiserver.key` and `ca.crt`.
     #[arg(long)]
     pki: PathBuf,
-    /// What befalls requests.
+    /// What hits requests.
     #[arg(long)]
     fault: ApiFault,
     /// Only requests of these addresses; all without any.
@@ -60,7 +60,7 @@ pub(crate) struct Options {
     /// Only requests whose first line has this text.
     #[arg(long, default_value = "")]
     within: String,
-    /// File for the number of requests that it befell.
+    /// File for the number of requests that it hit.
     #[arg(long)]
     hits: PathBuf,
 }

@@ -21,13 +21,13 @@ use serde_json::json;
 use crate::{
     Result, engine,
     kubectl::{kubectl, root, run, script},
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 /// Namespace of the operator.
 pub const OPERATOR_NAMESPACE: &str = "pgherd-system";
 /// How long anything of a test may take on a slow machine before it counts as failed.
-pub const PATIENCE: Duration = Duration::from_secs(300);
+pub const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// A client for the cluster that `KUBECONFIG` names.
 ///
@@ -120,14 +120,14 @@ impl Cluster {
     /// # Errors
     /// It was not so in time; the text has the conditions and what each member says.
     pub async fn wait_ready(&self, instances: u32) -> Result<PostgresClusterStatus> {
-        until(&format!("{} to be Ready with {instances} instances", self.name), PATIENCE, async || {
+        until(&format!("{} to be Ready with {instances} instances", self.name), TIMEOUT, async || {
             let cluster = self.object().await?;
             let status = cluster.status.clone().unwrap_or_default();
             let ready = status.conditions.iter().any(|c| {
                 c.type_ == "Ready" && c.status == "True" && c.observed_generation == cluster.metadata.generation
             });
             let counted = status.ready_instances.as_deref() == Some(&format!("{instances}/{instances}"));
-            Ok(if ready && counted { Look::Done(status) } else { Look::NotYet(describe(&status)) })
+            Ok(if ready && counted { Polled::Done(status) } else { Polled::NotYet(describe(&status)) })
         })
         .await
     }
@@ -137,12 +137,12 @@ impl Cluster {
     /// # Errors
     /// It was not so in time.
     pub async fn wait_condition(&self, type_: &str, wanted: &str) -> Result<(String, String)> {
-        until(&format!("condition {type_}={wanted} of {}", self.name), PATIENCE, async || {
+        until(&format!("condition {type_}={wanted} of {}", self.name), TIMEOUT, async || {
             let status = self.status().await?;
             let found = status.conditions.iter().find(|c| c.type_ == type_ && c.status == wanted);
             Ok(match found {
-                Some(condition) => Look::Done((condition.reason.clone(), condition.message.clone())),
-                None => Look::NotYet(describe(&status)),
+                Some(condition) => Polled::Done((condition.reason.clone(), condition.message.clone())),
+                None => Polled::NotYet(describe(&status)),
             })
         })
         .await
@@ -161,7 +161,7 @@ impl Cluster {
     /// # Errors
     /// It was not so in time.
     pub async fn wait_successor(&self, before: &PostgresClusterStatus) -> Result<LastFailover> {
-        self.wait_primary(before.term, before.primary.as_ref(), PATIENCE).await
+        self.wait_primary(before.term, before.primary.as_ref(), TIMEOUT).await
     }
 
     async fn wait_primary(&self, after: Option<u64>, former: Option<&String>, limit: Duration) -> Result<LastFailover> {
@@ -169,7 +169,7 @@ impl Cluster {
             let status = self.status().await?;
             let is_there = status.term > after && status.primary.is_some() && status.primary.as_ref() != former;
             let recorded = status.last_failover.clone().filter(|failover| is_there && Some(failover.term) > after);
-            Ok(recorded.map_or_else(|| Look::NotYet(describe(&status)), Look::Done))
+            Ok(recorded.map_or_else(|| Polled::NotYet(describe(&status)), Polled::Done))
         })
         .await
     }
@@ -179,13 +179,13 @@ impl Cluster {
     /// # Errors
     /// It was not so in time.
     pub async fn wait_migration(&self, phase: &str) -> Result<String> {
-        until(&format!("the migration to be {phase}"), PATIENCE, async || {
+        until(&format!("the migration to be {phase}"), TIMEOUT, async || {
             let migration = self.status().await?.migration.unwrap_or_default();
             let is_there = migration.phase.as_str() == phase && (phase == "Refused" || migration.message.is_none());
             Ok(if is_there {
-                Look::Done(migration.message.unwrap_or_default())
+                Polled::Done(migration.message.unwrap_or_default())
             } else {
-                Look::NotYet(format!("{migration:?}"))
+                Polled::NotYet(format!("{migration:?}"))
             })
         })
         .await
@@ -196,11 +196,11 @@ impl Cluster {
     /// # Errors
     /// It was not so in time.
     pub async fn wait_hibernated(&self) -> Result<()> {
-        until(&format!("{} to hibernate", self.name), PATIENCE, async || {
+        until(&format!("{} to hibernate", self.name), TIMEOUT, async || {
             let status = self.status().await?;
             let is_there =
                 status.conditions.iter().any(|c| c.type_ == "Ready" && c.status == "True" && c.reason == "Hibernated");
-            Ok(if is_there { Look::Done(()) } else { Look::NotYet(describe(&status)) })
+            Ok(if is_there { Polled::Done(()) } else { Polled::NotYet(describe(&status)) })
         })
         .await
     }
@@ -284,7 +284,7 @@ pub async fn wait_backup(
             Some(BackupPhase::Failed) => {
                 return Err(format!("backup {name} failed: {}", status.error.unwrap_or_default()).into());
             }
-            _ if begun.elapsed() > PATIENCE => return Err(format!("backup {name} is still {:?}", status.phase).into()),
+            _ if begun.elapsed() > TIMEOUT => return Err(format!("backup {name} is still {:?}", status.phase).into()),
             _ => tokio::time::sleep(Duration::from_millis(250)).await,
         }
     }

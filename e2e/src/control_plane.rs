@@ -8,7 +8,7 @@ use tokio::process::{Child, Command};
 use crate::{
     Result, containers,
     kubectl::{run, script},
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 /// The network namespace of the control plane.
@@ -43,7 +43,7 @@ pub fn api_server() -> Result<u32> {
 pub async fn wait_api() -> Result<()> {
     until("the API server", Duration::from_secs(120), async || {
         let answer = run("kubectl", &["get", "--raw", "/readyz", "--request-timeout=3s"], None).await?;
-        Ok(if answer.trim() == "ok" { Look::Done(()) } else { Look::NotYet(answer) })
+        Ok(if answer.trim() == "ok" { Polled::Done(()) } else { Polled::NotYet(answer) })
     })
     .await
 }
@@ -93,7 +93,7 @@ pub async fn while_slow<T>(program: &str, delay: Duration, work: impl AsyncFnOnc
     while_detoured(program, &["slow-proxy", "--delay-ms", &delay], work).await
 }
 
-/// What befalls the requests of pods to the API server.
+/// What hits the requests of pods to the API server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trouble {
     /// Of eight answers one is 500 and one 429; watches go on.
@@ -104,7 +104,7 @@ pub enum Trouble {
     StaleReads,
 }
 
-/// Whose requests.
+/// The clients whose requests are meant.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Whose<'a> {
     /// Of these addresses of pods; of all if there are none.
@@ -113,10 +113,10 @@ pub struct Whose<'a> {
     pub within: &'a str,
 }
 
-/// Lets trouble befall requests while the work is done. The number of requests that it befell, and what the work gave.
+/// Lets trouble hit requests while the work is done. The number of requests that it hit, and what the work gave.
 ///
 /// # Errors
-/// As [`while_slow`]; or nothing was befallen.
+/// As [`while_slow`]; or nothing was hit.
 pub async fn while_troubled<T>(
     program: &str,
     trouble: Trouble,

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// How long a client tries to connect before it begins anew.
-const CONNECT_PATIENCE: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a client tries again; the gap that is measured can't be finer than this.
 pub(crate) const RETRY: Duration = Duration::from_millis(20);
 /// How often the reader reads.
@@ -117,7 +117,7 @@ impl Writer {
     }
 
     pub(crate) async fn connect(&self) -> Result<Session> {
-        self.connector.connect(CONNECT_PATIENCE).await
+        self.connector.connect(CONNECT_TIMEOUT).await
     }
 
     async fn insert_until_error(&self, interval_ms: u64) -> Result<()> {
@@ -170,7 +170,7 @@ impl Writer {
             let since = newest - READ_BACK;
             let read = async { session.client.query(&rows, &[&since]).await };
             let ids: Vec<i64> =
-                tokio::time::timeout(CONNECT_PATIENCE, read).await??.iter().map(|row| row.get(0)).collect();
+                tokio::time::timeout(CONNECT_TIMEOUT, read).await??.iter().map(|row| row.get(0)).collect();
             newest = ids.iter().copied().max().unwrap_or(newest);
             self.state().ledger.seen.extend(ids);
             self.lists.read(&session).await?;

@@ -90,19 +90,19 @@ enum Command {
     },
     /// Hand connections on with a delay.
     SlowProxy {
-        /// Where to listen.
+        /// The address to listen on.
         #[arg(long)]
         listen: SocketAddr,
-        /// Where to hand on to.
+        /// The address that connections are passed on to.
         #[arg(long)]
         to: SocketAddr,
         /// How much later the client's bytes come, in milliseconds.
         #[arg(long)]
         delay_ms: u64,
     },
-    /// Hand requests on to the API server, and let a fault befall them.
+    /// Hand requests on to the API server, and let a fault hit them.
     ApiProxy(api_proxy::Options),
-    /// Hand requests on to an object store, and let faults befall them.
+    /// Hand requests on to an object store, and let faults hit them.
     StoreProxy {
         /// Folder with `tls.crt` and `tls.key`.
         #[arg(long)]

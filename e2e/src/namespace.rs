@@ -6,7 +6,7 @@ use crate::{
     Result, engine,
     kubectl::{apply, kubectl, root, run},
     rules::{self, Rules},
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 /// The label of the namespaces that were made here, as in `e2e/cluster/lib.sh`.
@@ -40,9 +40,9 @@ pub async fn remove(name: &str) -> Result<()> {
         return Err(format!("this cluster has a namespace {name} that the demo did not make").into());
     }
     run("kubectl", &["delete", "namespace", name, "--ignore-not-found", "--wait=false"], None).await?;
-    until(&format!("namespace {name} to be gone"), crate::cluster::PATIENCE, async || {
+    until(&format!("namespace {name} to be gone"), crate::cluster::TIMEOUT, async || {
         let found = run("kubectl", &["get", "namespace", name, "--ignore-not-found", "-o", "name"], None).await?;
-        Ok(if found.trim().is_empty() { Look::Done(()) } else { Look::NotYet(found) })
+        Ok(if found.trim().is_empty() { Polled::Done(()) } else { Polled::NotYet(found) })
     })
     .await
 }

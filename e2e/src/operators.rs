@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use crate::{
     Result,
-    cluster::{OPERATOR_NAMESPACE, PATIENCE},
+    cluster::{OPERATOR_NAMESPACE, TIMEOUT},
     containers::{self, Kind},
     kubectl::{kubectl, run},
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 /// The pod that leads.
@@ -46,15 +46,15 @@ pub async fn pods() -> Result<Vec<(String, String, String)>> {
 /// # Errors
 /// It was not so in time.
 pub async fn wait_available() -> Result<()> {
-    until("both operators", PATIENCE, async || {
+    until("both operators", TIMEOUT, async || {
         let rolled = kubectl(OPERATOR_NAMESPACE, &["rollout", "status", "deployment/pgherd", "--timeout=5s"]).await;
-        Ok(rolled.map_or_else(|error| Look::NotYet(error.to_string()), |_| Look::Done(())))
+        Ok(rolled.map_or_else(|error| Polled::NotYet(error.to_string()), |_| Polled::Done(())))
     })
     .await?;
-    until("an operator that leads", PATIENCE, async || {
+    until("an operator that leads", TIMEOUT, async || {
         let (leader, pods) = (leader().await?, pods().await?);
         let known = pods.iter().any(|(name, ..)| *name == leader);
-        Ok(if known { Look::Done(()) } else { Look::NotYet(format!("{leader} of {pods:?}")) })
+        Ok(if known { Polled::Done(()) } else { Polled::NotYet(format!("{leader} of {pods:?}")) })
     })
     .await
 }

@@ -27,7 +27,7 @@ pub enum Answer {
 /// A look at a pod.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Look {
+pub struct ProbeResult {
     /// When it began, in milliseconds since the Unix epoch; all looks are of one machine.
     pub at_ms: i64,
     /// How long it took, in milliseconds.
@@ -43,7 +43,7 @@ pub struct Look {
 }
 
 /// The spans in which a pod acknowledged writes.
-fn spans(looks: &[Look]) -> Vec<(i64, i64)> {
+fn spans(looks: &[ProbeResult]) -> Vec<(i64, i64)> {
     let mut spans: Vec<(i64, i64)> = Vec::new();
     for look in looks.iter().filter(|look| matches!(look.answer, Answer::Acknowledged | Answer::Cancelled)) {
         let at = look.at_ms + look.took_ms;
@@ -58,7 +58,7 @@ fn spans(looks: &[Look]) -> Vec<(i64, i64)> {
 /// For how long, in milliseconds, two pods acknowledged writes at once. A single acknowledgement amid another pod's counts
 /// as one.
 #[must_use]
-pub fn measure_overlap(pods: &BTreeMap<String, Vec<Look>>) -> i64 {
+pub fn measure_overlap(pods: &BTreeMap<String, Vec<ProbeResult>>) -> i64 {
     let all: Vec<_> = pods.values().map(|looks| spans(looks)).collect();
     let mut overlap = 0;
     for (at, one) in all.iter().enumerate() {
@@ -78,7 +78,7 @@ pub fn measure_overlap(pods: &BTreeMap<String, Vec<Look>>) -> i64 {
 
 /// When a pod acknowledged last after a point in time; None if not at all.
 #[must_use]
-pub fn last_acknowledged(looks: &[Look], after_ms: i64) -> Option<i64> {
+pub fn last_acknowledged(looks: &[ProbeResult], after_ms: i64) -> Option<i64> {
     let acknowledged = looks.iter().filter(|look| look.answer == Answer::Acknowledged && look.at_ms >= after_ms);
     acknowledged.map(|look| look.at_ms + look.took_ms).max()
 }
@@ -86,7 +86,7 @@ pub fn last_acknowledged(looks: &[Look], after_ms: i64) -> Option<i64> {
 /// When a pod acknowledged last before it refused a client or was silent for two seconds, after a point in time: what comes
 /// after that is another life.
 #[must_use]
-pub fn last_before_silence(looks: &[Look], after_ms: i64) -> Option<i64> {
+pub fn last_before_silence(looks: &[ProbeResult], after_ms: i64) -> Option<i64> {
     let life = looks.iter().filter(|look| look.at_ms >= after_ms).take_while(|look| look.answer != Answer::Refused);
     let acknowledged = life.filter(|look| look.answer == Answer::Acknowledged);
     let mut last = None;
@@ -103,12 +103,13 @@ pub fn last_before_silence(looks: &[Look], after_ms: i64) -> Option<i64> {
 mod tests {
     use super::*;
 
-    fn acks(at: impl IntoIterator<Item = i64>) -> Vec<Look> {
-        let look = |at_ms| Look { at_ms, took_ms: 5, answer: Answer::Acknowledged, row: None, in_recovery: None };
+    fn acks(at: impl IntoIterator<Item = i64>) -> Vec<ProbeResult> {
+        let look =
+            |at_ms| ProbeResult { at_ms, took_ms: 5, answer: Answer::Acknowledged, row: None, in_recovery: None };
         at.into_iter().map(look).collect()
     }
 
-    fn overlap(one: Vec<Look>, other: Vec<Look>) -> i64 {
+    fn overlap(one: Vec<ProbeResult>, other: Vec<ProbeResult>) -> i64 {
         measure_overlap(&BTreeMap::from([("a".to_string(), one), ("b".to_string(), other)]))
     }
 
@@ -145,7 +146,7 @@ mod tests {
     #[test]
     fn a_server_that_is_back_within_two_seconds_has_another_life() {
         let looks = |between| {
-            let look = |(at_ms, answer)| Look { at_ms, took_ms: 0, answer, row: None, in_recovery: None };
+            let look = |(at_ms, answer)| ProbeResult { at_ms, took_ms: 0, answer, row: None, in_recovery: None };
             [(100, Answer::Acknowledged), (200, between), (1_500, Answer::Acknowledged)].map(look)
         };
         assert_eq!(last_before_silence(&looks(Answer::Refused), 0), Some(100));

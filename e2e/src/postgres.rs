@@ -2,9 +2,9 @@
 
 use crate::{
     Result,
-    cluster::PATIENCE,
+    cluster::TIMEOUT,
     kubectl::kubectl,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 /// The major version that the clusters of tests run, as `make` passes it on: 17 unless `PGHERD_E2E_POSTGRES` says otherwise. What
@@ -44,13 +44,13 @@ pub async fn psql(namespace: &str, pod: &str, database: &str, sql: &str) -> Resu
 /// # Errors
 /// As [`psql`], or it had none in time.
 pub async fn wait_copied_slots(namespace: &str, primary: &str, replica: &str) -> Result<()> {
-    until(&format!("a copy of the slots on {replica}"), PATIENCE, async || {
+    until(&format!("a copy of the slots on {replica}"), TIMEOUT, async || {
         // The slots move on with this record, which is written every 15 s otherwise.
         psql(namespace, primary, "postgres", "SELECT pg_log_standby_snapshot()").await?;
         let slots = "SELECT string_agg(slot_name, ',' ORDER BY slot_name) FROM pg_replication_slots WHERE slot_type = 'logical'";
         let wanted = psql(namespace, primary, "postgres", slots).await?;
         let found = psql(namespace, replica, "postgres", &format!("{slots} AND synced AND NOT temporary")).await?;
-        Ok(if found == wanted { Look::Done(()) } else { Look::NotYet(format!("{found} of {wanted}")) })
+        Ok(if found == wanted { Polled::Done(()) } else { Polled::NotYet(format!("{found} of {wanted}")) })
     })
     .await
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use pgherd_e2e::{
     Result,
     appends::Outcome,
-    overlap::{Answer, Look},
+    overlap::{Answer, ProbeResult},
 };
 use tokio_postgres::{Statement, error::SqlState};
 
@@ -17,7 +17,7 @@ use crate::session::{Connector, Session};
 /// How often the pod is asked.
 const EVERY: Duration = Duration::from_millis(100);
 /// How long an answer may take. Longer than a commit on a busy machine, shorter than any failover.
-const PATIENCE: Duration = Duration::from_millis(1_000);
+const TIMEOUT: Duration = Duration::from_millis(1_000);
 
 struct Open {
     session: Session,
@@ -33,7 +33,7 @@ pub(crate) async fn run(connector: Connector, name: String) -> Result<()> {
         let (begun, at_ms) = (Instant::now(), unix_ms());
         row += 1;
         let answer = ask(&connector, &mut open, &name, row).await;
-        let look = Look {
+        let look = ProbeResult {
             at_ms,
             took_ms: i64::try_from(begun.elapsed().as_millis()).unwrap_or(i64::MAX),
             answer,
@@ -51,21 +51,21 @@ pub(crate) async fn run(connector: Connector, name: String) -> Result<()> {
 
 async fn ask(connector: &Connector, open: &mut Option<Open>, name: &str, row: i64) -> Answer {
     if open.is_none() {
-        match tokio::time::timeout(PATIENCE, connect(connector)).await {
+        match tokio::time::timeout(TIMEOUT, connect(connector)).await {
             Ok(Ok(session)) => *open = Some(session),
             Ok(Err(_)) => return Answer::Refused,
             Err(_) => return Answer::Silent,
         }
     }
     let Some(session) = open else { return Answer::Refused };
-    match tokio::time::timeout(PATIENCE, session.write(name, row)).await {
+    match tokio::time::timeout(TIMEOUT, session.write(name, row)).await {
         Ok(answer) => answer,
         Err(_) => Answer::Silent,
     }
 }
 
 async fn connect(connector: &Connector) -> Result<Open> {
-    let session = connector.connect(PATIENCE).await?;
+    let session = connector.connect(TIMEOUT).await?;
     let in_recovery = session.client.query_one("SELECT pg_is_in_recovery()", &[]).await?.get(0);
     Ok(Open { session, statement: None, in_recovery })
 }
@@ -80,7 +80,7 @@ impl Open {
             }
         }
         let Some(statement) = &self.statement else { return Answer::Refused };
-        let attempt = self.session.attempt_within(PATIENCE, statement, &[&name, &row]).await;
+        let attempt = self.session.attempt_within(TIMEOUT, statement, &[&name, &row]).await;
         let read_only = attempt.error.as_ref().is_some_and(is_read_only);
         match attempt.outcome {
             Outcome::Acknowledged => Answer::Acknowledged,

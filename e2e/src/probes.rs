@@ -17,13 +17,13 @@ use tokio::{
 
 use crate::{
     Result, containers,
-    overlap::{Look, last_acknowledged, measure_overlap},
+    overlap::{ProbeResult, last_acknowledged, measure_overlap},
 };
 
 /// How often new containers are looked for.
 const RESCAN: Duration = Duration::from_millis(300);
 
-type Heard = Arc<Mutex<BTreeMap<String, Vec<Look>>>>;
+type Heard = Arc<Mutex<BTreeMap<String, Vec<ProbeResult>>>>;
 
 /// The running clients; they end with this.
 pub struct Probes {
@@ -51,7 +51,7 @@ impl Probes {
 
     /// What was heard so far, by `<pod>/<uid>`.
     #[must_use]
-    pub fn heard(&self) -> BTreeMap<String, Vec<Look>> {
+    pub fn heard(&self) -> BTreeMap<String, Vec<ProbeResult>> {
         self.heard.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -127,7 +127,7 @@ fn follow(mut child: Child, name: String, heard: Heard) -> (Child, JoinHandle<()
         let Some(output) = output else { return };
         let mut lines = BufReader::new(output).lines();
         while let Ok(Some(line)) = lines.next_line().await {
-            if let Ok(look) = serde_json::from_str::<Look>(&line) {
+            if let Ok(look) = serde_json::from_str::<ProbeResult>(&line) {
                 let mut heard = heard.lock().unwrap_or_else(PoisonError::into_inner);
                 heard.entry(name.clone()).or_default().push(look);
             }

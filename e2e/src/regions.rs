@@ -10,13 +10,13 @@ use serde_json::{Value, json};
 use crate::{
     Result,
     certificates::put_certificate,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl, run},
     namespace::with_namespace,
     postgres::{major, psql},
     store::{self, mc},
     store_faults::{self, StoreProxy},
-    wait::{Look, until},
+    wait::{Polled, until},
     writer::WriterPod,
 };
 
@@ -131,11 +131,11 @@ impl Regions {
         if verified.lost + verified.phantom + verified.failed_present + verified.vanished > 0 {
             return Err(format!("the ledger does not fit the table: {verified:?}").into());
         }
-        until("all instances of both sides to have one checksum", PATIENCE, async || {
+        until("all instances of both sides to have one checksum", TIMEOUT, async || {
             self.source.ask("SELECT pg_switch_wal()").await?;
             let digests = self.ask_all(async |namespace, pod| psql(namespace, pod, "app", DIGEST).await).await?;
             let is_level = digests.values().min() == digests.values().max();
-            Ok(if is_level { Look::Done(verified.acknowledged) } else { Look::NotYet(format!("{digests:?}")) })
+            Ok(if is_level { Polled::Done(verified.acknowledged) } else { Polled::NotYet(format!("{digests:?}")) })
         })
         .await
     }

@@ -12,9 +12,9 @@ use tokio::{
 
 use crate::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     postgres::{position, psql},
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 const SCHEMA: &str = "DROP SCHEMA IF EXISTS rough CASCADE; CREATE SCHEMA rough; \
@@ -93,10 +93,10 @@ impl RoughWorkload {
     pub async fn finish(self, cluster: &Cluster) -> Result<()> {
         let namespace = &cluster.namespace;
         drop(self.sessions);
-        until("the rough sessions on the primary to end", PATIENCE, async || {
+        until("the rough sessions on the primary to end", TIMEOUT, async || {
             // The position can only be read on a primary. The checkpoint tells replicas that have restarted that the transactions are over.
             let statements = format!("{END_SESSIONS}; SELECT pg_current_wal_lsn(); CHECKPOINT");
-            psql(namespace, &cluster.primary().await?, "app", &statements).await.map(Look::Done)
+            psql(namespace, &cluster.primary().await?, "app", &statements).await.map(Polled::Done)
         })
         .await?;
         for member in cluster.wait_ready(cluster.object().await?.spec.instances).await?.members {
@@ -129,7 +129,7 @@ async fn open_session(namespace: &str, pod: &str, statements: &str, unfinished: 
     input.write_all(format!("{SETTINGS} {statements}\n\\echo done\n").as_bytes()).await?;
     let (mut output, mut printed) = (BufReader::new(output), String::new());
     while !printed.ends_with("done\n") {
-        if timeout(PATIENCE, output.read_line(&mut printed)).await?? == 0 {
+        if timeout(TIMEOUT, output.read_line(&mut printed)).await?? == 0 {
             let error = String::from_utf8(session.wait_with_output().await?.stderr)?;
             return Err(format!("a session on {pod} has ended during {statements}: {error}").into());
         }
@@ -139,9 +139,9 @@ async fn open_session(namespace: &str, pod: &str, statements: &str, unfinished: 
 }
 
 async fn wait_true(namespace: &str, pod: &str, question: &str) -> Result<()> {
-    until(&format!("{question} on {pod}"), PATIENCE, async || {
+    until(&format!("{question} on {pod}"), TIMEOUT, async || {
         let answer = psql(namespace, pod, "app", question).await?;
-        Ok(if answer == "t" { Look::Done(()) } else { Look::NotYet(answer) })
+        Ok(if answer == "t" { Polled::Done(()) } else { Polled::NotYet(answer) })
     })
     .await
 }

@@ -17,14 +17,14 @@ use tokio_postgres::{AsyncMessage, Client, Config, Connection, Statement, types:
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 /// A connection whose packets go unanswered for so long is dead.
-const TCP_PATIENCE: Duration = Duration::from_secs(3);
+const TCP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Knows how to connect.
 #[derive(Clone)]
 pub(crate) struct Connector {
     config: Config,
     tls: MakeRustlsConnect,
-    commit_patience: Duration,
+    commit_timeout: Duration,
     refused_logins: Arc<AtomicU64>,
 }
 
@@ -35,7 +35,7 @@ impl Connector {
         address: Option<IpAddr>,
         credentials: &Path,
         ca: &Path,
-        commit_patience: Duration,
+        commit_timeout: Duration,
     ) -> Result<Self> {
         let read = |name: &str| std::fs::read_to_string(credentials.join(name));
         let mut roots = rustls::RootCertStore::empty();
@@ -54,12 +54,12 @@ impl Connector {
             .dbname(read("dbname")?)
             .ssl_mode(tokio_postgres::config::SslMode::Require)
             .connect_timeout(Duration::from_secs(1))
-            .tcp_user_timeout(TCP_PATIENCE)
+            .tcp_user_timeout(TCP_TIMEOUT)
             .application_name("pgherd-e2e-writer");
         if let Some(address) = address {
             config.hostaddr(address);
         }
-        Ok(Self { config, tls: MakeRustlsConnect::new(tls), commit_patience, refused_logins: Arc::default() })
+        Ok(Self { config, tls: MakeRustlsConnect::new(tls), commit_timeout, refused_logins: Arc::default() })
     }
 
     /// Connections to an instance that takes writes, or none.
@@ -73,16 +73,16 @@ impl Connector {
         self.refused_logins.load(Ordering::Relaxed)
     }
 
-    /// A session; `patience` bounds the whole way to it.
-    pub(crate) async fn connect(&self, patience: Duration) -> Result<Session> {
+    /// A session; `time_limit` bounds the whole way to it.
+    pub(crate) async fn connect(&self, time_limit: Duration) -> Result<Session> {
         let connect = self.config.connect(self.tls.clone());
-        let (client, connection) = tokio::time::timeout(patience, connect).await?.inspect_err(|error| {
+        let (client, connection) = tokio::time::timeout(time_limit, connect).await?.inspect_err(|error| {
             let is_refused_login = error.code().is_some_and(|code| code.code().starts_with("28"));
             self.refused_logins.fetch_add(u64::from(is_refused_login), Ordering::Relaxed);
         })?;
         let cancelled = Arc::new(AtomicBool::new(false));
         tokio::spawn(drive(connection, Arc::clone(&cancelled)));
-        Ok(Session { client, cancelled, commit_patience: self.commit_patience })
+        Ok(Session { client, cancelled, commit_timeout: self.commit_timeout })
     }
 }
 
@@ -111,7 +111,7 @@ fn is_cancelled_wait(message: &str) -> bool {
 pub(crate) struct Session {
     pub(crate) client: Client,
     cancelled: Arc<AtomicBool>,
-    commit_patience: Duration,
+    commit_timeout: Duration,
 }
 
 /// What became of a statement, with the error if the session is of no use any more.
@@ -124,17 +124,17 @@ pub(crate) struct Attempt {
 impl Session {
     /// Runs a statement in a transaction of its own and tells what became of it.
     pub(crate) async fn attempt(&self, statement: &Statement, values: &[&(dyn ToSql + Sync)]) -> Attempt {
-        self.attempt_within(self.commit_patience, statement, values).await
+        self.attempt_within(self.commit_timeout, statement, values).await
     }
 
-    /// As [`Self::attempt`], given up after `patience`.
+    /// As [`Self::attempt`], given up after `time_limit`.
     pub(crate) async fn attempt_within(
         &self,
-        patience: Duration,
+        time_limit: Duration,
         statement: &Statement,
         values: &[&(dyn ToSql + Sync)],
     ) -> Attempt {
-        let answer = tokio::time::timeout(patience, self.client.execute(statement, values)).await;
+        let answer = tokio::time::timeout(time_limit, self.client.execute(statement, values)).await;
         // The warning comes before the answer, and is read by the same task.
         let cancelled = self.cancelled.swap(false, Ordering::SeqCst);
         let (outcome, error) = match answer {

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 
 use crate::{
     Result,
-    cluster::PATIENCE,
+    cluster::TIMEOUT,
     kubectl::kubectl,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 /// Address of the store inside the cluster.
@@ -76,7 +76,7 @@ pub async fn mc(arguments: &[&str]) -> Result<String> {
 /// It did not in time.
 pub async fn await_answer() -> Result<()> {
     let bucket = format!("local/{BUCKET}");
-    until("the store to answer", PATIENCE, async || mc(&["stat", &bucket]).await.map(|_| Look::Done(()))).await
+    until("the store to answer", TIMEOUT, async || mc(&["stat", &bucket]).await.map(|_| Polled::Done(()))).await
 }
 
 /// The node that the store's pod runs on.

@@ -1,5 +1,5 @@
 //! A way to the object store on which things go wrong as a test wants: a pod in the test's namespace that clusters take for
-//! their store. It ends TLS with a certificate of its own CA and hands each request on to MinIO; what befalls which request is
+//! their store. It ends TLS with a certificate of its own CA and hands each request on to MinIO; what hits which request is
 //! said through the API server's pod proxy.
 
 use k8s_openapi::api::core::v1::Secret;
@@ -16,7 +16,7 @@ use crate::{
 pub const NAME: &str = "store-proxy";
 const PORT: u16 = 9000;
 
-/// What befalls a request.
+/// What hits a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum StoreFault {
@@ -49,10 +49,10 @@ pub enum ErrorCode {
     InternalError,
 }
 
-/// Which requests a fault befalls, and how many of them.
+/// Which requests a fault hits, and how many of them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Rule {
-    /// What befalls them.
+    /// What hits them.
     pub fault: StoreFault,
     /// The method; any if empty.
     pub method: String,
@@ -126,11 +126,11 @@ impl StoreProxy {
             .replace("{name: minio-ca}", &format!("{{name: {NAME}}}"))
     }
 
-    /// From now on these faults befall requests, the first that applies to one; earlier ones end.
+    /// From now on these faults hit requests, the first that applies to one; earlier ones end.
     ///
     /// # Errors
     /// The pod did not answer.
-    pub async fn befall(&self, rules: &[Rule]) -> Result<()> {
+    pub async fn inject(&self, rules: &[Rule]) -> Result<()> {
         self.call("POST", "rules", serde_json::to_vec(rules)?).await.map(drop)
     }
 
@@ -139,10 +139,10 @@ impl StoreProxy {
     /// # Errors
     /// The pod did not answer.
     pub async fn heal(&self) -> Result<()> {
-        self.befall(&[]).await
+        self.inject(&[]).await
     }
 
-    /// How many requests the present faults befell.
+    /// How many requests the present faults hit.
     ///
     /// # Errors
     /// The pod did not answer.

@@ -1,4 +1,4 @@
-//! `pgherd-e2e store-proxy`: ends TLS, hands each request on to the object store, and lets the faults befall it that it was told
+//! `pgherd-e2e store-proxy`: ends TLS, hands each request on to the object store, and lets the faults hit it that it was told
 //! of at `POST /rules` on port 8080. One request for each connection; requests and answers are held in memory, so it is for tests
 //! alone.
 
@@ -25,7 +25,7 @@ use tokio::{
 
 use crate::relay::{Client, Request, Upstream, build_acceptor};
 
-/// What is to befall requests, and how many it befell.
+/// What is to hit requests, and how many it hit.
 #[derive(Default)]
 struct Plan {
     rules: Vec<Rule>,
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn faults_befall_as_many_requests_as_they_are_meant_for() {
+    fn faults_hit_as_many_requests_as_they_are_meant_for() {
         let rule = Rule::of(StoreFault::CutAnswer, "GET", &["/base/"]).times(1);
         let plan = Mutex::new(Plan { rules: vec![rule], hits: 0 });
         assert_eq!(choose_fault(&plan, "PUT /b/base/1 HTTP/1.1"), None);

@@ -11,7 +11,7 @@ use crate::Result;
 const POLL: Duration = Duration::from_millis(250);
 
 /// What a look at a condition found.
-pub enum Look<T> {
+pub enum Polled<T> {
     /// The condition holds.
     Done(T),
     /// Not yet; the text is what was seen.
@@ -26,13 +26,13 @@ pub enum Look<T> {
 pub async fn until<T, F, Fut>(what: &str, limit: Duration, mut look: F) -> Result<T>
 where
     F: FnMut() -> Fut,
-    Fut: Future<Output = Result<Look<T>>>,
+    Fut: Future<Output = Result<Polled<T>>>,
 {
     let begun = Instant::now();
     loop {
         let seen = match look().await {
-            Ok(Look::Done(value)) => return Ok(value),
-            Ok(Look::NotYet(seen)) => seen,
+            Ok(Polled::Done(value)) => return Ok(value),
+            Ok(Polled::NotYet(seen)) => seen,
             Err(error) => error.to_string(),
         };
         if begun.elapsed() > limit {

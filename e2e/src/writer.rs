@@ -7,10 +7,10 @@ use serde::de::DeserializeOwned;
 
 use crate::{
     Result,
-    cluster::PATIENCE,
+    cluster::TIMEOUT,
     kubectl::{apply, kubectl},
     ledger::{LedgerReport, Verification},
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 const MANIFEST: &str = include_str!("../demo/writer.yaml");
@@ -99,10 +99,10 @@ impl WriterPod {
     /// # Errors
     /// It was not so in time; the text has the writer's last error.
     pub async fn wait_acknowledged(&self, rows: u64) -> Result<LedgerReport> {
-        until(&format!("{rows} acknowledged rows"), PATIENCE, async || {
+        until(&format!("{rows} acknowledged rows"), TIMEOUT, async || {
             let report = self.ledger().await?;
             let seen = format!("{} acknowledged, last error: {}", report.acknowledged, report.last_error);
-            Ok(if report.acknowledged >= rows { Look::Done(report) } else { Look::NotYet(seen) })
+            Ok(if report.acknowledged >= rows { Polled::Done(report) } else { Polled::NotYet(seen) })
         })
         .await
     }
@@ -129,7 +129,7 @@ impl WriterPod {
     /// # Errors
     /// The pod or the database did not answer.
     pub async fn verify(&self) -> Result<Verification> {
-        until("the ledger to be compared", PATIENCE, async || Ok(Look::Done(self.call("GET", "verify").await?))).await
+        until("the ledger to be compared", TIMEOUT, async || Ok(Polled::Done(self.call("GET", "verify").await?))).await
     }
 
     /// Starts the logical consumer. [`feed::Feed`] prepares its slot.

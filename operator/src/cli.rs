@@ -154,7 +154,7 @@ pub fn run(cli: Cli) -> Result<ExitCode, Box<dyn Error>> {
         Command::PoolerVersion => Ok(pgherd_agent::features::pooler::version::run()),
         Command::UpgradeHelper => Ok(pgherd_agent::features::upgrade::helper::serve()?),
         Command::FormerProgram { folder, program, arguments } => {
-            Ok(pgherd_agent::features::upgrade::former::call(&folder, &program, arguments)?)
+            Ok(pgherd_agent::features::upgrade::old_programs::call(&folder, &program, arguments)?)
         }
         Command::ArchiveWal { path, name } => Ok(pgherd_agent::archive_wal(&path, &name)),
         Command::RestoreWal { name, path } => Ok(pgherd_agent::restore_wal(&name, &path)),

@@ -18,7 +18,7 @@ pub const PORT: u16 = 8080;
 pub struct Readiness(Arc<AtomicBool>);
 
 impl Readiness {
-    /// From now on ready, or not.
+    /// Sets whether the operator is ready.
     pub fn set(&self, ready: bool) {
         self.0.store(ready, Ordering::Release);
     }

@@ -33,7 +33,7 @@ use tokio::{
 };
 
 /// Everything that is waited for comes within this time, or never.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 struct Api {
@@ -146,7 +146,7 @@ fn open_files(pid: u32) -> usize {
 
 /// Waits until `look` says something.
 async fn until<T>(what: &str, operator: &mut Operator, mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let waited = timeout(PATIENCE, async {
+    let waited = timeout(TIMEOUT, async {
         loop {
             assert_eq!(operator.0.try_wait().unwrap(), None, "the process has ended before {what}");
             if let Some(found) = look().await {
@@ -201,7 +201,7 @@ async fn an_operator_that_lost_the_lead_begins_anew_in_the_same_process_and_stop
     assert!(open[2] <= open[0] + 5, "what was open is closed: {open:?}");
     until("the lead", &mut operator, async || leader(&last)).await;
     kill(Pid::from_raw(i32::try_from(operator.0.id()).unwrap()), Signal::SIGTERM).unwrap();
-    let ended = timeout(PATIENCE, async {
+    let ended = timeout(TIMEOUT, async {
         loop {
             if let Some(status) = operator.0.try_wait().unwrap() {
                 return status;

@@ -8,7 +8,7 @@ use std::{
 
 use pgherd_e2e::{
     Result,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde::Serialize;
 use tokio::{
@@ -44,7 +44,7 @@ pub(crate) async fn measure_disturbance(place: &Place, peer: &Peer, rate: u64) -
     let needed = WARM_UP + BEFORE;
     until("pgbench's seconds", Duration::from_secs(60), async || {
         let count = clients.seconds().len();
-        Ok(if count >= needed { Look::Done(()) } else { Look::NotYet(format!("{count} seconds")) })
+        Ok(if count >= needed { Polled::Done(()) } else { Polled::NotYet(format!("{count} seconds")) })
     })
     .await?;
     let begun = Instant::now();

@@ -4,7 +4,7 @@ use std::{fs, io::Write, process::Stdio, time::Duration};
 
 use pgherd_e2e::{
     Result,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use tokio::process::Child;
 
@@ -44,7 +44,7 @@ pub(crate) async fn start_store(place: &Place) -> Result<Child> {
     command.env("MINIO_ROOT_USER_FILE", "/work/keys/accessKeyId").env("MINIO_UPDATE", "off");
     command.env("MINIO_ROOT_PASSWORD_FILE", "/work/keys/secretAccessKey").env("MINIO_BROWSER", "off");
     let child = command.stdout(Stdio::from(log.try_clone()?)).stderr(Stdio::from(log)).spawn()?;
-    until("MinIO", START, async || mc(place, &["mb", "--ignore-existing", "store/backups"]).await.map(Look::Done))
+    until("MinIO", START, async || mc(place, &["mb", "--ignore-existing", "store/backups"]).await.map(Polled::Done))
         .await?;
     Ok(child)
 }
@@ -64,7 +64,7 @@ impl<'a> Server<'a> {
         let mut command = place.command(Side::Postgres, &["postgres", "-D/work/data"]);
         let child = command.stdout(Stdio::from(log.try_clone()?)).stderr(Stdio::from(log)).spawn()?;
         let server = Self { place, child };
-        until("PostgreSQL", START, async || server.sql("SELECT 1").await.map(Look::Done)).await?;
+        until("PostgreSQL", START, async || server.sql("SELECT 1").await.map(Polled::Done)).await?;
         Ok(server)
     }
 

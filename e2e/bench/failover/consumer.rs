@@ -2,10 +2,10 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     namespace,
-    wait::{Look, until},
+    wait::{Polled, until},
     writer::{
         WriterPod,
         feed::{Feed, FeedEnd},
@@ -51,16 +51,16 @@ async fn switch_over(cluster: &Cluster, writer: &WriterPod, runs: u32) -> Result
     let mut gaps = Vec::new();
     for _ in 0..runs {
         let before = cluster.wait_ready(3).await?;
-        until("usable copies of the slots", PATIENCE, async || {
+        until("usable copies of the slots", TIMEOUT, async || {
             let slots = cluster.status().await?.logical_slots;
             let are_usable = slots.iter().all(|slot| slot.lost || !slot.copied_to.is_empty());
-            Ok(if are_usable { Look::Done(()) } else { Look::NotYet(format!("{slots:?}")) })
+            Ok(if are_usable { Polled::Done(()) } else { Polled::NotYet(format!("{slots:?}")) })
         })
         .await?;
         writer.wait_progress(200).await?;
         writer.reset_gap().await?;
         kubectl(NAMESPACE, &["annotate", "postgrescluster", &cluster.name, "pgherd.dev/switchover=any"]).await?;
-        cluster.wait_term_after(before.term, PATIENCE).await?;
+        cluster.wait_term_after(before.term, TIMEOUT).await?;
         gaps.push(writer.wait_progress(100).await?.longest_gap_ms);
     }
     Ok(gaps)

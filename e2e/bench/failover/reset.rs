@@ -3,11 +3,11 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl, run},
     namespace::with_namespace,
     postgres::major,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -50,11 +50,11 @@ async fn measure_in_namespace(client: &kube::Client) -> Result<()> {
 /// A new pod has the setting sooner than the kubelet would bring it to the old one.
 async fn set_reset(cluster: &Cluster, resets: bool) -> Result<()> {
     cluster.patch(json!({"spec": {"pooler": {"resetAfterTransaction": resets}}})).await?;
-    until("the pooler to have the setting", PATIENCE, async || {
+    until("the pooler to have the setting", TIMEOUT, async || {
         kubectl(NAMESPACE, &["delete", "pods", "--selector=app.kubernetes.io/name=pgbouncer"]).await?;
         let seen =
             call(&format!("for _ in {{1..100}}; do pg_isready -q -t 1 && break; sleep 0.2; done; {PROBE}")).await?;
-        Ok(if (seen.trim() == "0") == resets { Look::Done(()) } else { Look::NotYet(seen) })
+        Ok(if (seen.trim() == "0") == resets { Polled::Done(()) } else { Polled::NotYet(seen) })
     })
     .await
 }

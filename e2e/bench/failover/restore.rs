@@ -9,13 +9,13 @@ use std::{
 use jiff::Timestamp;
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE, describe, wait_backup},
+    cluster::{Cluster, TIMEOUT, describe, wait_backup},
     kubectl::{apply, kubectl},
     namespace::with_namespace,
     postgres::{position, psql},
     store,
     store_faults::{Rule, StoreFault, StoreProxy},
-    wait::{Look, until},
+    wait::{Polled, until},
     writer::WriterPod,
 };
 use serde_json::json;
@@ -27,7 +27,7 @@ const WAL_BYTES: u64 = 5_000_000_000;
 const STORE_DELAY_MS: u64 = 50;
 /// The outage may be this many times as long as the replay.
 const GOAL: f64 = 1.2;
-const TIMEOUT: Duration = Duration::from_secs(1_800);
+const RESTORE_TIMEOUT: Duration = Duration::from_secs(1_800);
 const BACKUP: &str =
     "apiVersion: pgherd.dev/v1alpha1\nkind: Backup\nmetadata: {name: base}\nspec: {clusterRef: {name: r}}\n";
 /// Writes about 250 MB of WAL, and leaves the database small.
@@ -50,7 +50,7 @@ async fn measure_in_namespace(client: &kube::Client) -> Result<()> {
     writer.wait_progress(200).await?;
     let target = psql(NAMESPACE, POD, "app", "SELECT now()").await?;
     writer.wait_progress(20).await?;
-    proxy.befall(&[Rule::always(StoreFault::Late(STORE_DELAY_MS))]).await?;
+    proxy.inject(&[Rule::always(StoreFault::Late(STORE_DELAY_MS))]).await?;
     writer.reset_gap().await?;
 
     let asked = Instant::now();
@@ -85,10 +85,10 @@ async fn write_wal() -> Result<()> {
     while position(NAMESPACE, POD).await?.bytes_since(start) < WAL_BYTES {
         psql(NAMESPACE, POD, "app", BATCH).await?;
     }
-    until("the WAL to be archived", PATIENCE, async || {
+    until("the WAL to be archived", TIMEOUT, async || {
         let count = "SELECT count(*) FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready'";
         let waiting = psql(NAMESPACE, POD, "postgres", count).await?;
-        Ok(if waiting == "0" { Look::Done(()) } else { Look::NotYet(format!("{waiting} segments wait")) })
+        Ok(if waiting == "0" { Polled::Done(()) } else { Polled::NotYet(format!("{waiting} segments wait")) })
     })
     .await
 }
@@ -96,14 +96,14 @@ async fn write_wal() -> Result<()> {
 /// Prints each new message of the status, which shows the progress.
 async fn await_restore(cluster: &Cluster) -> Result<()> {
     let last = RefCell::new(String::new());
-    until("the restore to be complete", TIMEOUT, async || {
+    until("the restore to be complete", RESTORE_TIMEOUT, async || {
         let status = cluster.status().await?;
         let restore = status.restore.clone().unwrap_or_default();
         let line = format!("{}: {}", restore.phase, restore.message.unwrap_or_default());
         if last.replace(line.clone()) != line {
             println!("{NAME}: {line}");
         }
-        Ok(if restore.completed_at.is_some() { Look::Done(()) } else { Look::NotYet(describe(&status)) })
+        Ok(if restore.completed_at.is_some() { Polled::Done(()) } else { Polled::NotYet(describe(&status)) })
     })
     .await
 }

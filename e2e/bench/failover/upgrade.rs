@@ -2,11 +2,11 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE, describe},
+    cluster::{Cluster, TIMEOUT, describe},
     kubectl::apply,
     namespace::with_namespace,
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
     writer::WriterPod,
 };
 use serde_json::json;
@@ -21,7 +21,7 @@ const CLUSTER: &str = "apiVersion: pgherd.dev/v1alpha1\nkind: PostgresCluster\nm
 pub(crate) const FILL: &str = "CREATE TABLE filler AS SELECT n, repeat(md5(n::text), 30) AS text FROM generate_series(1, 2800000) n; \
                     ALTER TABLE filler ADD PRIMARY KEY (n); CHECKPOINT";
 
-/// From 15 to 17, once.
+/// Measures one upgrade from 15 to 17.
 pub(crate) async fn measure(client: &kube::Client) -> Result<()> {
     with_namespace(NAMESPACE, async |_| measure_in_namespace(client).await).await
 }
@@ -35,10 +35,10 @@ async fn measure_in_namespace(client: &kube::Client) -> Result<()> {
     writer.wait_progress(200).await?;
     writer.reset_gap().await?;
     cluster.patch(json!({"spec": {"version": 17, "updates": {"majorVersion": "InPlace"}}})).await?;
-    until("the upgrade to be complete", PATIENCE, async || {
+    until("the upgrade to be complete", TIMEOUT, async || {
         let status = cluster.status().await?;
         let is_complete = status.upgrade.as_ref().is_some_and(|upgrade| upgrade.phase.as_str() == "Completed");
-        Ok(if is_complete { Look::Done(()) } else { Look::NotYet(describe(&status)) })
+        Ok(if is_complete { Polled::Done(()) } else { Polled::NotYet(describe(&status)) })
     })
     .await?;
     let ledger = writer.wait_progress(100).await?;

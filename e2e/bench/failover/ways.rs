@@ -3,7 +3,7 @@
 use pgherd_crds::{PostgresClusterStatus, v1alpha1::postgres_cluster::LastFailover};
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     containers::{self, Kind},
     kubectl::kubectl,
     nodes, operators,
@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use std::time::Duration;
 
 /// How long a version that knows nothing of switchovers is given to show that it does.
-const ACTED_WITHIN: Duration = Duration::from_secs(20);
+const ACTION_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -127,12 +127,12 @@ impl Way {
             }
             Self::PodDeleted => {
                 kubectl(namespace, &["delete", "pod", primary, "--wait=false"]).await?;
-                cluster.wait_term_after(before.term, PATIENCE).await.map(Some)
+                cluster.wait_term_after(before.term, TIMEOUT).await.map(Some)
             }
             Self::Switchover | Self::PooledSwitchover => {
                 let ask = ["annotate", "postgrescluster", &cluster.name, "pgherd.dev/switchover=any", "--overwrite"];
                 kubectl(namespace, &ask).await?;
-                let moved = cluster.wait_term_after(before.term, ACTED_WITHIN).await;
+                let moved = cluster.wait_term_after(before.term, ACTION_TIMEOUT).await;
                 moved.map(Some).map_err(|_| "skipped: the operator does not act on pgherd.dev/switchover".into())
             }
             Self::Rollout => {
@@ -148,7 +148,7 @@ impl Way {
             }
             Self::NodeCut | Self::NodeCutWithLeader => {
                 nodes::while_cut(node, async || {
-                    let failover = cluster.wait_term_after(before.term, PATIENCE).await?;
+                    let failover = cluster.wait_term_after(before.term, TIMEOUT).await?;
                     writer.wait_progress(100).await?;
                     Ok(Some(failover))
                 })
@@ -161,7 +161,7 @@ impl Way {
 /// Returns when the old primary has restarted too.
 async fn roll_out(cluster: &Cluster, before: &PostgresClusterStatus, spec: Value) -> Result<Option<LastFailover>> {
     cluster.patch(json!({"spec": spec})).await?;
-    let moved = cluster.wait_term_after(before.term, PATIENCE).await?;
+    let moved = cluster.wait_term_after(before.term, TIMEOUT).await?;
     let wait = ["wait", "postgrescluster", &cluster.name, "--for=condition=InstancesCurrent", "--timeout=180s"];
     kubectl(&cluster.namespace, &wait).await?;
     Ok(Some(moved))

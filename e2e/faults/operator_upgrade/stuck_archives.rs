@@ -3,11 +3,11 @@
 use kube::Client;
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE, describe},
+    cluster::{Cluster, TIMEOUT, describe},
     kubectl::{apply, kubectl},
     postgres::psql,
     store,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -72,12 +72,12 @@ pub(super) async fn check(cluster: &Cluster) -> Result<()> {
 async fn try_archive(cluster: &Cluster) -> Result<String> {
     let primary = cluster.primary().await?;
     end_segment(NAMESPACE, &primary).await?;
-    until("a segment to be archived or refused", PATIENCE, async || {
+    until("a segment to be archived or refused", TIMEOUT, async || {
         let status = cluster.status().await?;
         Ok(match status.conditions.iter().find(|known| known.type_ == "Archiving" && known.status == "False") {
-            Some(failing) => Look::Done(failing.message.clone()),
-            None if count_waiting(NAMESPACE, &primary).await? == 0 => Look::Done("it works".to_owned()),
-            None => Look::NotYet(describe(&status)),
+            Some(failing) => Polled::Done(failing.message.clone()),
+            None if count_waiting(NAMESPACE, &primary).await? == 0 => Polled::Done("it works".to_owned()),
+            None => Polled::NotYet(describe(&status)),
         })
     })
     .await
@@ -85,12 +85,12 @@ async fn try_archive(cluster: &Cluster) -> Result<String> {
 
 async fn restore(cluster: &Cluster, id: &str, time: &str) -> Result<()> {
     cluster.patch(json!({"spec": {"restore": {"id": id, "target": {"time": time}}}})).await?;
-    until(&format!("the {id} restore of {}", cluster.name), PATIENCE, async || {
+    until(&format!("the {id} restore of {}", cluster.name), TIMEOUT, async || {
         let restore = cluster.status().await?.restore.unwrap_or_default();
         Ok(if restore.id == id && restore.phase.as_str() == "Completed" {
-            Look::Done(())
+            Polled::Done(())
         } else {
-            Look::NotYet(format!("{restore:?}"))
+            Polled::NotYet(format!("{restore:?}"))
         })
     })
     .await?;

@@ -3,10 +3,10 @@
 use pgherd_crds::v1alpha1::postgres_cluster::RestorableStatus;
 use pgherd_e2e::{
     Result,
-    cluster::PATIENCE,
+    cluster::TIMEOUT,
     postgres::psql,
     store,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -71,7 +71,7 @@ impl Trial {
     /// Waits for a window of the present place that reaches this time.
     async fn wait_window(&self, reaches: jiff::Timestamp) -> Result<RestorableStatus> {
         // A backup that the fault spoiled is followed by a pause.
-        until("the archive to work", PATIENCE * 2, async || {
+        until("the archive to work", TIMEOUT * 2, async || {
             let status = self.cluster.status().await?;
             for type_ in ["Archiving", "BackupHealthy"] {
                 let found = status.conditions.iter().find(|condition| condition.type_ == type_);
@@ -82,7 +82,7 @@ impl Trial {
             let end: jiff::Timestamp = window.latest_time.as_ref().ok_or("the window has no end")?.parse()?;
             let folder = format!("{}/{NAME}/{system}/base/{id}/", self.last_prefix());
             let fits = end >= reaches && !store::keys(&folder).await?.is_empty();
-            Ok(if fits { Look::Done(window) } else { Look::NotYet(format!("{window:?}")) })
+            Ok(if fits { Polled::Done(window) } else { Polled::NotYet(format!("{window:?}")) })
         })
         .await
     }

@@ -4,10 +4,10 @@ use kube::ResourceExt;
 use pgherd_crds::{PostgresCluster, PostgresClusterStatus, names::keys, v1alpha1::shared::Condition};
 use pgherd_e2e::{
     Result,
-    cluster::PATIENCE,
+    cluster::TIMEOUT,
     ledger::Verification,
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -24,7 +24,7 @@ use crate::{
 impl Trial {
     pub(super) async fn check(&self) -> Result<String> {
         let mut ends =
-            until("the cluster to settle", PATIENCE, async || self.check_settled().await.map(Look::Done)).await?;
+            until("the cluster to settle", TIMEOUT, async || self.check_settled().await.map(Polled::Done)).await?;
         self.writer.wait_progress(5).await?;
         let found = self.writer.verify().await?;
         check_rows(&found, self.restored_at_row.get().map(|last| (self.point.row, last)))?;
@@ -142,7 +142,7 @@ impl Trial {
     /// All instances have the same rows: those that the writer sees, unless it went back to the source of a migration.
     async fn wait_replicas(&self) -> Result<()> {
         self.writer.set_paused(true).await?;
-        until(&format!("all instances of {NAME} to have the same rows"), PATIENCE, async || {
+        until(&format!("all instances of {NAME} to have the same rows"), TIMEOUT, async || {
             let mut counts = Vec::new();
             if phase_of(&self.cluster.status().await?, Change::Migration).0 != "Cancelled" {
                 counts.push(self.writer.verify().await?.rows.to_string());
@@ -152,7 +152,7 @@ impl Trial {
                     .push(psql(&self.cluster.namespace, &pod.name_any(), "app", "SELECT count(*) FROM ledger").await?);
             }
             counts.dedup();
-            Ok(if counts.len() == 1 { Look::Done(()) } else { Look::NotYet(format!("{counts:?} rows")) })
+            Ok(if counts.len() == 1 { Polled::Done(()) } else { Polled::NotYet(format!("{counts:?} rows")) })
         })
         .await
     }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use pgherd_e2e::{
     Result,
-    cluster::{OPERATOR_NAMESPACE, PATIENCE},
+    cluster::{OPERATOR_NAMESPACE, TIMEOUT},
     containers::{self, Kind},
     kubectl::kubectl,
     operators,
     store_faults::{Rule, StoreFault, StoreProxy},
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::{Value, json};
 
@@ -65,13 +65,13 @@ impl Trial {
 
     async fn patch_and_await_operator(&self, spec: Value) -> Result<()> {
         self.cluster.patch(json!({"spec": spec})).await?;
-        until("the operator to see the spec", PATIENCE, async || {
+        until("the operator to see the spec", TIMEOUT, async || {
             let object = self.cluster.object().await?;
             let seen = object.status.and_then(|status| status.observed_generation);
             Ok(if seen == object.metadata.generation {
-                Look::Done(())
+                Polled::Done(())
             } else {
-                Look::NotYet(format!("generation {seen:?}"))
+                Polled::NotYet(format!("generation {seen:?}"))
             })
         })
         .await
@@ -108,7 +108,7 @@ impl Trial {
     }
 
     async fn await_moment(&self, has_come: impl AsyncFn() -> Result<bool>) {
-        let look = async || Ok(if has_come().await? { Look::Done(()) } else { Look::NotYet("not yet".to_owned()) });
+        let look = async || Ok(if has_come().await? { Polled::Done(()) } else { Polled::NotYet("not yet".to_owned()) });
         if let Err(error) = until("the step's moment", MOMENT, look).await {
             self.note(&error.to_string());
         }
@@ -155,11 +155,11 @@ impl Trial {
                 shortages::close_nodes(namespace).await?;
                 delete(&primary).await
             }
-            Fault::NoStore => self.require_proxy()?.befall(&[Rule::always(StoreFault::Down)]).await,
+            Fault::NoStore => self.require_proxy()?.inject(&[Rule::always(StoreFault::Down)]).await,
             Fault::OperatorKilled => {
-                until("a leading operator to kill", PATIENCE, async || {
+                until("a leading operator to kill", TIMEOUT, async || {
                     let leader = containers::of_pod(OPERATOR_NAMESPACE, &operators::leader().await?)?;
-                    leader.signal("KILL", &[Kind::Supervisor]).await.map(Look::Done)
+                    leader.signal("KILL", &[Kind::Supervisor]).await.map(Polled::Done)
                 })
                 .await
             }

@@ -4,9 +4,9 @@ use pgherd_crds::v1alpha1::postgres_cluster::LogicalSlotStatus;
 
 use crate::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
     writer::WriterPod,
 };
 
@@ -55,9 +55,9 @@ impl Feed {
                 psql(namespace, replica, "app", &render_drop()).await?;
             }
         }
-        let slot = until("the status to list the slot", PATIENCE, async || {
+        let slot = until("the status to list the slot", TIMEOUT, async || {
             let slot = find_slot(cluster).await?.filter(|slot| !slot.lost);
-            Ok(slot.map_or_else(|| Look::NotYet("it is not listed, or as lost".to_owned()), Look::Done))
+            Ok(slot.map_or_else(|| Polled::NotYet("it is not listed, or as lost".to_owned()), Polled::Done))
         })
         .await?;
         writer.start_consumer().await?;
@@ -74,16 +74,16 @@ impl Feed {
         }
         until(
             "the consumer to see every acknowledged row, or the status to report its slot as lost",
-            PATIENCE,
+            TIMEOUT,
             async || {
                 let report = writer.verify().await?.consumer.ok_or("the writer has no consumer")?;
                 let slot = find_slot(cluster).await?;
                 let is_lost =
                     slot.as_ref().is_some_and(|slot| slot.lost_at.is_some() && slot.lost_at != self.earlier_loss);
                 Ok(match report.missed {
-                    0 => Look::Done(FeedEnd::SawAll(report.seen)),
-                    _ if is_lost => Look::Done(FeedEnd::SlotLost),
-                    _ => Look::NotYet(format!("{report:?}, {slot:?}")),
+                    0 => Polled::Done(FeedEnd::SawAll(report.seen)),
+                    _ if is_lost => Polled::Done(FeedEnd::SlotLost),
+                    _ => Polled::NotYet(format!("{report:?}, {slot:?}")),
                 })
             },
         )
@@ -123,11 +123,11 @@ async fn wait_copy(namespace: &str, primary: &str, replica: &str, created_at: &s
         "SELECT pg_reload_conf() AND EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = '{SLOT}' \
          AND synced AND NOT temporary AND invalidation_reason IS NULL AND confirmed_flush_lsn >= '{created_at}')"
     );
-    until(&format!("a usable copy of the slot on {replica}"), PATIENCE, async || {
+    until(&format!("a usable copy of the slot on {replica}"), TIMEOUT, async || {
         if psql(namespace, replica, "app", &is_usable).await? == "t" {
-            return Ok(Look::Done(()));
+            return Ok(Polled::Done(()));
         }
-        psql(namespace, primary, "app", &advance).await.map(Look::NotYet)
+        psql(namespace, primary, "app", &advance).await.map(Polled::NotYet)
     })
     .await
 }

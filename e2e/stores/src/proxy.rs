@@ -85,20 +85,20 @@ impl Proxy {
         proxy
     }
 
-    /// From now on `fault` befalls each `every`-th request whose head `applies`, `times` times.
+    /// From now on `fault` hits each `every`-th request whose head `applies`, `times` times.
     pub fn inject(&self, fault: Fault, times: usize, every: usize, applies: impl Fn(&str) -> bool + Send + 'static) {
         let rule = Rule { applies: Box::new(applies), left: times, every, fault, seen: 0 };
         self.shared.rules.lock().unwrap().push(rule);
     }
 
-    /// Ends all faults; says how many requests they befell.
+    /// Ends all faults; says how many requests they hit.
     pub fn heal(&self) -> usize {
         self.shared.rules.lock().unwrap().clear();
         self.shared.healed.notify_all();
         std::mem::take(&mut *self.shared.hits.lock().unwrap())
     }
 
-    /// How many requests the faults have befallen since they were last healed.
+    /// How many requests the faults have hit since they were last healed.
     pub fn hits(&self) -> usize {
         *self.shared.hits.lock().unwrap()
     }

@@ -4,10 +4,10 @@ use kube::{Api, Client};
 use pgherd_crds::{Backup, v1alpha1::postgres_cluster::MemberSource};
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE, wait_backup},
+    cluster::{Cluster, TIMEOUT, wait_backup},
     kubectl::{apply, kubectl},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::manifests;
@@ -39,14 +39,14 @@ pub(crate) async fn take_backup(client: &Client, namespace: &str, name: &str, cl
     let restorable = done.status.as_ref().and_then(|status| status.restorable);
     claim(restorable == Some(true), || format!("backup {name} completed, but restorable is {restorable:?}"))?;
     let api: Api<Backup> = Api::namespaced(client.clone(), namespace);
-    until(&format!("backup {name} to be ready for recovery to a time"), PATIENCE, async || {
+    until(&format!("backup {name} to be ready for recovery to a time"), TIMEOUT, async || {
         let backup = api.get(name).await?;
         let status = backup.status.clone().unwrap_or_default();
         let said = status.conditions.first().map(|condition| condition.message.clone()).unwrap_or_default();
         Ok(if status.pitr_ready == Some(true) {
-            Look::Done(backup)
+            Polled::Done(backup)
         } else {
-            Look::NotYet(format!("{:?}: {said}", status.pitr_ready))
+            Polled::NotYet(format!("{:?}: {said}", status.pitr_ready))
         })
     })
     .await
@@ -72,15 +72,15 @@ pub(crate) async fn wait_follows(cluster: &Cluster, replica: &str) -> Result<()>
     .await?;
     let newest = "SELECT max(at) FROM mark";
     let written = psql(namespace, &primary, "app", newest).await?;
-    until(&format!("{replica} to follow {primary}"), PATIENCE, async || {
+    until(&format!("{replica} to follow {primary}"), TIMEOUT, async || {
         let recovering = psql(namespace, replica, "app", "SELECT pg_is_in_recovery()").await?;
         let streaming = psql(namespace, replica, "app", "SELECT status FROM pg_stat_wal_receiver").await?;
         let seen = psql(namespace, replica, "app", newest).await?;
         let follows = recovering == "t" && streaming == "streaming" && seen == written;
         Ok(if follows {
-            Look::Done(())
+            Polled::Done(())
         } else {
-            Look::NotYet(format!("in recovery {recovering}, receiver {streaming:?}, {seen} of {written}"))
+            Polled::NotYet(format!("in recovery {recovering}, receiver {streaming:?}, {seen} of {written}"))
         })
     })
     .await
@@ -97,16 +97,16 @@ pub(crate) async fn archive_segment(namespace: &str, primary: &str) -> Result<St
     .await?;
     let segment = segment.lines().last().unwrap_or_default().to_string();
     psql(namespace, primary, "postgres", "SELECT pg_switch_wal()").await?;
-    until(&format!("segment {segment} to be archived"), PATIENCE, async || {
+    until(&format!("segment {segment} to be archived"), TIMEOUT, async || {
         let seen =
             psql(namespace, primary, "postgres", "SELECT last_archived_wal, last_failed_wal FROM pg_stat_archiver")
                 .await?;
         let archived = seen.split('|').next().unwrap_or_default();
         // Timelines aside, names sort as positions do.
         Ok(if archived.get(8..) >= segment.get(8..) && !archived.is_empty() {
-            Look::Done(())
+            Polled::Done(())
         } else {
-            Look::NotYet(seen)
+            Polled::NotYet(seen)
         })
     })
     .await?;
@@ -122,20 +122,20 @@ pub(crate) async fn restarts(namespace: &str, selector: &str) -> Result<u32> {
 
 /// Waits until a condition is False with these words in its message, and returns its reason.
 pub(crate) async fn wait_complaint(cluster: &Cluster, type_: &str, words: &str) -> Result<String> {
-    until(&format!("{type_} of {} to say {words}", cluster.name), PATIENCE, async || {
+    until(&format!("{type_} of {} to say {words}", cluster.name), TIMEOUT, async || {
         let (reason, message) = cluster.wait_condition(type_, "False").await?;
-        Ok(if message.contains(words) { Look::Done(reason) } else { Look::NotYet(message) })
+        Ok(if message.contains(words) { Polled::Done(reason) } else { Polled::NotYet(message) })
     })
     .await
 }
 
 /// Waits until a query on the primary gives this answer. It may fail meanwhile.
 pub(crate) async fn wait_answer(cluster: &Cluster, sql: &str, expected: &str) -> Result<()> {
-    until(&format!("{sql} to give {expected}"), PATIENCE, async || {
+    until(&format!("{sql} to give {expected}"), TIMEOUT, async || {
         let answer = async { psql(&cluster.namespace, &cluster.primary().await?, "app", sql).await };
         Ok(match answer.await {
-            Ok(answer) if answer == expected => Look::Done(()),
-            other => Look::NotYet(format!("{other:?}")),
+            Ok(answer) if answer == expected => Polled::Done(()),
+            other => Polled::NotYet(format!("{other:?}")),
         })
     })
     .await
@@ -145,15 +145,15 @@ pub(crate) async fn wait_answer(cluster: &Cluster, sql: &str, expected: &str) ->
 pub(crate) async fn fail_over(cluster: &Cluster, instances: u32) -> Result<()> {
     let before = cluster.status().await?;
     kubectl(&cluster.namespace, &["delete", "pod", &cluster.primary().await?, "--grace-period=0", "--force"]).await?;
-    cluster.wait_term_after(before.term, PATIENCE).await?;
+    cluster.wait_term_after(before.term, TIMEOUT).await?;
     cluster.wait_ready(instances).await.map(drop)
 }
 
 /// Waits until a term after `before` has begun. This needs no record of a failover, because an instance that only restarts leaves none.
 pub(crate) async fn wait_new_term(cluster: &Cluster, before: Option<u64>) -> Result<()> {
-    until("a new pod to begin a term", PATIENCE, async || {
+    until("a new pod to begin a term", TIMEOUT, async || {
         let term = cluster.status().await?.term;
-        Ok(if term > before { Look::Done(()) } else { Look::NotYet(format!("the term is {term:?}")) })
+        Ok(if term > before { Polled::Done(()) } else { Polled::NotYet(format!("the term is {term:?}")) })
     })
     .await
 }

@@ -23,7 +23,7 @@ const NEXT: usize = 8;
 /// What can be restored from a place.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Judgement {
-    /// By id, oldest first.
+    /// The verdicts with the ids of their backups, the oldest first.
     pub verdicts: Vec<(String, BackupVerdict)>,
     /// None where no backup recovers to the end of the archive.
     pub window: Option<RestorableWindow>,

@@ -4,7 +4,7 @@
 mod search;
 
 use pgherd_core::backup::{
-    lost::{Fate, LostBranch},
+    lost::{BranchVerdict, LostBranch},
     record::ClusterLocation,
 };
 
@@ -46,7 +46,9 @@ pub async fn note(
 
 /// Notes that a user no longer needs the commits of a branch.
 pub async fn dismiss(store: &ObjectStore, location: &ClusterLocation, branch: &LostBranch) -> Result<(), StoreError> {
-    store.put(&render_key(location, branch), render(&LostBranch { fate: Fate::Dismissed, ..branch.clone() })).await
+    store
+        .put(&render_key(location, branch), render(&LostBranch { fate: BranchVerdict::Dismissed, ..branch.clone() }))
+        .await
 }
 
 /// A branch that has grown gets another note, because it may have commits now.

@@ -23,7 +23,7 @@ pub fn observe_memory_limit() -> Option<u64> {
 /// The control group whose memory limit this process would reach first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LimitedGroup {
-    /// In bytes.
+    /// The limit in bytes.
     pub limit: u64,
     folder: PathBuf,
     files: &'static Files,

@@ -36,7 +36,7 @@ pub struct Departure {
 /// All notes of one archive.
 #[derive(Clone, Debug, Default)]
 pub struct Notes {
-    /// By the id of the token.
+    /// The users of tokens, by the id of the token.
     token_users: BTreeMap<String, TokenUser>,
     departure: Option<Departure>,
 }

@@ -13,7 +13,7 @@ pub struct Clock {
 /// One reading of the clock, taken once a reconciliation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Now {
-    /// For people and for the API.
+    /// The time for messages and for the API.
     pub wall: Timestamp,
     /// Milliseconds of a monotonic clock, for durations and decisions.
     pub monotonic_ms: u64,

@@ -46,7 +46,7 @@ pub struct Context {
     /// The only clock.
     pub clock: Clock,
     /// When the archive was last looked at for a Backup.
-    pub archive_looks: ArchiveLooks,
+    pub archive_scan_times: ArchiveScanTimes,
     /// Why pods are missing.
     pub refusals: Refusals,
     /// What came of declared roles.
@@ -100,11 +100,11 @@ impl Context {
 
 /// When the archive was last looked at for a Backup, by its UID, in milliseconds of the monotonic clock; of this process alone.
 #[derive(Debug, Default)]
-pub struct ArchiveLooks {
+pub struct ArchiveScanTimes {
     by_uid: Mutex<BTreeMap<String, u64>>,
 }
 
-impl ArchiveLooks {
+impl ArchiveScanTimes {
     /// How long ago that was; none: not yet.
     #[must_use]
     pub fn age(&self, uid: &str, now: Now) -> Option<SignedDuration> {

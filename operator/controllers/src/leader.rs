@@ -241,10 +241,10 @@ impl Elector {
 
     /// Nobody can tell a slow answer from a dead connection. So a late request is repeated, but not cancelled, and the first answer counts.
     async fn ask<T, F: Future<Output = T>>(&mut self, request: impl Fn() -> F) -> Result<T, LeaseError> {
-        let (asked, patience) = (Instant::now(), self.leadership.slowdown().stretch(REQUEST));
+        let (asked, time_limit) = (Instant::now(), self.leadership.slowdown().stretch(REQUEST));
         let mut first = pin!(request());
         let answer = timeout(LONGEST_ANSWER, async {
-            if let Ok(answer) = timeout(patience, &mut first).await {
+            if let Ok(answer) = timeout(time_limit, &mut first).await {
                 return answer;
             }
             tokio::select! {

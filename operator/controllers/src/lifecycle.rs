@@ -18,7 +18,7 @@ pub enum Lifecycle {
 
 /// Work that a controller does for a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Duty {
+pub enum ControllerTask {
     ScheduledBackup,
     /// The backup that the operator makes by itself when a cluster has no good one.
     MissingBackup,
@@ -58,8 +58,8 @@ impl Lifecycle {
     }
 
     /// Whether the duty runs in this state.
-    pub fn permit(self, duty: Duty) -> Result<(), Pause> {
-        use Duty::{
+    pub fn permit(self, duty: ControllerTask) -> Result<(), Pause> {
+        use ControllerTask::{
             BackupDeletion, Migration, Mirror, MissingBackup, Retention, Roles, ScheduledBackup, Scripts, TestRestore,
         };
         match (self, duty) {
@@ -84,17 +84,17 @@ impl Lifecycle {
 }
 
 /// Whether the duty runs for this cluster now, given its state and `spec.suspend`.
-pub fn permit(duty: Duty, cluster: &PostgresCluster) -> Result<(), Pause> {
+pub fn permit(duty: ControllerTask, cluster: &PostgresCluster) -> Result<(), Pause> {
     let can_be_suspended = match duty {
         // These change nothing that exists, and a BackupSchedule has a `suspend` of its own.
-        Duty::ScheduledBackup | Duty::TestRestore => false,
-        Duty::MissingBackup
-        | Duty::Mirror
-        | Duty::Retention
-        | Duty::BackupDeletion
-        | Duty::Roles
-        | Duty::Scripts
-        | Duty::Migration => true,
+        ControllerTask::ScheduledBackup | ControllerTask::TestRestore => false,
+        ControllerTask::MissingBackup
+        | ControllerTask::Mirror
+        | ControllerTask::Retention
+        | ControllerTask::BackupDeletion
+        | ControllerTask::Roles
+        | ControllerTask::Scripts
+        | ControllerTask::Migration => true,
     };
     if can_be_suspended && cluster.spec.suspend == Some(true) {
         return Err(Pause::Suspended);
@@ -126,7 +126,8 @@ mod tests {
             (json!({"observedGeneration": 3, "wantedInstances": 0}), Err(Pause::Retired)),
         ] {
             retired.status = from_value(status.clone()).unwrap();
-            let permitted = [Duty::Migration, Duty::ScheduledBackup, Duty::Mirror].map(|duty| permit(duty, &retired));
+            let permitted = [ControllerTask::Migration, ControllerTask::ScheduledBackup, ControllerTask::Mirror]
+                .map(|duty| permit(duty, &retired));
             assert_eq!(permitted, [expected, expected, Ok(())], "{status}");
         }
     }
@@ -139,7 +140,7 @@ mod tests {
             (&standby("{}"), Err(Pause::Standby), Err(Pause::Standby)),
         ] {
             assert_eq!(
-                [Duty::ScheduledBackup, Duty::Scripts].map(|duty| permit(duty, &cluster(spec))),
+                [ControllerTask::ScheduledBackup, ControllerTask::Scripts].map(|duty| permit(duty, &cluster(spec))),
                 [backups, scripts],
                 "{spec}"
             );

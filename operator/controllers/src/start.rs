@@ -9,7 +9,7 @@ use tokio::{sync::watch, time::sleep};
 use crate::{
     backup, backup_schedule,
     clock::Clock,
-    context::{ArchiveLooks, Context, migrations::MigrationBook, roles::RolesBook, scripts::ScriptsBook},
+    context::{ArchiveScanTimes, Context, migrations::MigrationBook, roles::RolesBook, scripts::ScriptsBook},
     job::finished,
     kubernetes::{
         agent_client::AgentClients,
@@ -54,7 +54,7 @@ pub fn start_contexts(
                 leadership: leadership.clone(),
                 metrics: metrics.clone(),
                 clock,
-                archive_looks: ArchiveLooks::default(),
+                archive_scan_times: ArchiveScanTimes::default(),
                 refusals: Refusals::default(),
                 roles: RolesBook::default(),
                 scripts: ScriptsBook::default(),

@@ -31,9 +31,9 @@ use crate::{
 };
 
 /// Seconds after which a passing trouble needs a person, as in the alerts.
-const PATIENCE: i64 = 900;
+const ESCALATION_SECONDS: i64 = 900;
 /// The same without writes, and for an operator to notice a new spec.
-const SHORT_PATIENCE: i64 = 60;
+const SHORT_ESCALATION_SECONDS: i64 = 60;
 /// Troubles if False, also where the operator is too old to write `attention`.
 const BESIDE_READY: [&str; 10] = [
     STANDBY,
@@ -119,10 +119,10 @@ impl<'a> Diagnosis<'a> {
     pub(crate) fn new(cluster: &'a Value, operator_is_away: bool, now: &Zoned) -> Self {
         let state = find_state(cluster);
         let since = find_outage_start(cluster, state);
-        let patience = if state == State::New { PATIENCE } else { SHORT_PATIENCE };
-        let outage = find_outage(cluster, state, since).map(|trouble| trouble.escalate_after(patience, now));
+        let time_limit = if state == State::New { ESCALATION_SECONDS } else { SHORT_ESCALATION_SECONDS };
+        let outage = find_outage(cluster, state, since).map(|trouble| trouble.escalate_after(time_limit, now));
         let mut others: Vec<_> =
-            find_others(cluster, state).map(|trouble| escalate(trouble, cluster, PATIENCE, now)).collect();
+            find_others(cluster, state).map(|trouble| escalate(trouble, cluster, ESCALATION_SECONDS, now)).collect();
         others.sort_by_key(|trouble| !trouble.needs_you());
         let is_down = outage.is_some();
         let of_members = find_in_members(cluster).filter(|_| is_down);
@@ -212,7 +212,7 @@ fn find_outage_start(cluster: &Value, state: State) -> Option<Timestamp> {
 fn find_neglect(cluster: &Value, operator_is_away: bool, now: &Zoned) -> Option<Trouble> {
     let edits = cluster.items("metadata.managedFields").iter().filter(|entry| entry["subresource"] != "status");
     let edited = edits.filter_map(|entry| entry.time("time")).max();
-    let is_neglected = is_unread(cluster) && edited.is_some_and(|edited| age(edited, now) >= SHORT_PATIENCE);
+    let is_neglected = is_unread(cluster) && edited.is_some_and(|edited| age(edited, now) >= SHORT_ESCALATION_SECONDS);
     let message = "no operator answers: no failover will happen, and this status may be old";
     (operator_is_away || is_neglected).then(|| Trouble::new(NO_OPERATOR, message, None))
 }

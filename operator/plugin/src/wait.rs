@@ -17,7 +17,7 @@ pub(crate) const PAUSE: Duration = Duration::from_secs(1);
 /// For this long, the pause is shorter. In a regional switchover, nobody can write until the plugin has passed the token on.
 const AT_FIRST: (Duration, Duration) = (Duration::from_secs(10), Duration::from_millis(150));
 /// How long an operator may take to answer.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Where a change stands.
 #[derive(Debug, PartialEq, Eq)]
@@ -57,7 +57,7 @@ pub(crate) async fn follow_in(
             };
             let text = match look.await {
                 Ok((Step::Done(text), object)) => return session.say_step(&text).map(|()| object),
-                Ok((Step::Unanswered, _)) if answered.elapsed() > PATIENCE => return Err(Error::NoOperator),
+                Ok((Step::Unanswered, _)) if answered.elapsed() > TIMEOUT => return Err(Error::NoOperator),
                 Ok((Step::Unanswered, _)) => None,
                 Ok((Step::Going(text), _)) => Some(text),
                 Err(error @ Error::Unreachable { .. }) => Some(error.to_string()),

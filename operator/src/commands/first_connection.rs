@@ -13,7 +13,7 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Probes the store until it answers, or until a token that has expired is renewed. An answer such as "wrong credentials" is returned at once.
@@ -43,7 +43,7 @@ where
     E: Error + 'static,
     F: Future<Output = Result<T, E>>,
 {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         match connect().await {
             Err(error) if is_unreachable(&error) && Instant::now() < deadline => {

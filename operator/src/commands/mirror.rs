@@ -6,7 +6,7 @@ use std::{error::Error, path::Path, process::ExitCode, time::Duration};
 use jiff::Timestamp;
 use pgherd_backup::{
     mirror::{MirrorError, MirrorOptions, Side, StepError, run_mirror},
-    store::{LONG_PATIENCE, ObjectStore},
+    store::{LONG_RETRY_BUDGET, ObjectStore},
     wal::Actor,
 };
 use pgherd_controllers::{
@@ -61,7 +61,7 @@ pub async fn mirror(config: &MirrorJobConfig, cancel: &CancellationToken) -> Res
     let connect = async |store| {
         let store = ObjectStore::connect(store).await.map_err(|error| Box::new(StepError::from(error)))?;
         await_store(&store).await.map_err(|error| Box::new(StepError::from(error)))?;
-        Ok(store.with_long_patience(LONG_PATIENCE, cancel))
+        Ok(store.with_retry_budget(LONG_RETRY_BUDGET, cancel))
     };
     let first = connect(&config.location.store).await.map_err(MirrorError::Source)?;
     let (second, location) = (connect(&config.mirror).await.map_err(MirrorError::Target)?, config.target());

@@ -16,7 +16,7 @@ use pgherd_backup::{
     create::{BackupError, BackupOptions, BackupOutcome, BackupOwner, BackupProgress, run_backup},
     replication::ConnectOptions,
     restore::{RestoreProgress, restore_backup, verify_backup},
-    store::{LONG_PATIENCE, ObjectStore, StoreError},
+    store::{LONG_RETRY_BUDGET, ObjectStore, StoreError},
     wal::{FetchOutcome, WalError, fetch, push},
 };
 use pgherd_core::backup::{
@@ -65,11 +65,11 @@ impl Fixture {
         self.back_up_with(attempt, Duration::from_secs(3)).await
     }
 
-    async fn back_up_with(&self, attempt: u32, patience: Duration) -> Result<BackupOutcome, BackupError> {
+    async fn back_up_with(&self, attempt: u32, retry_budget: Duration) -> Result<BackupOutcome, BackupError> {
         let (sender, _receiver) = watch::channel(BackupProgress::default());
         let mut options = BackupOptions::new(self.connect.clone(), self.through.clone());
         options.owner = Some(BackupOwner { id: "the Backup".to_owned(), attempt });
-        options.patience = patience;
+        options.retry_budget = retry_budget;
         run_backup(options, sender, CancellationToken::new()).await
     }
 
@@ -149,7 +149,7 @@ async fn a_fault_of_the_store_ends_in_a_whole_backup_or_in_none() {
     ] {
         fixture.proxy.inject(fault, times, every, applies);
         let result = fixture.back_up(1).await;
-        assert!(fixture.proxy.heal() > 0, "{what}: it befell nothing");
+        assert!(fixture.proxy.heal() > 0, "{what}: it hit nothing");
         println!("{what}: {}", result.as_ref().map_or_else(|error| format!("{error:?}"), |_| "a backup".to_owned()));
         match result {
             Ok(_) => visible += 1,
@@ -180,7 +180,7 @@ async fn a_backup_with_the_memory_of_its_job_has_many_parts_on_their_way_to_a_sl
 async fn a_backup_waits_for_a_token_that_has_expired_to_be_renewed() {
     let fixture = Fixture::new(20).await;
     fixture.proxy.inject(Fault::Expired, 1, 1, from_third_part());
-    fixture.back_up_with(1, LONG_PATIENCE).await.unwrap();
+    fixture.back_up_with(1, LONG_RETRY_BUDGET).await.unwrap();
     assert_eq!(fixture.proxy.heal(), 1);
 }
 
@@ -233,14 +233,15 @@ async fn a_read_that_breaks_off_is_repeated_and_one_that_lies_is_found() {
 async fn a_store_that_is_away_for_a_while_ends_neither_a_backup_nor_a_restore() {
     let fixture = Fixture::new(40).await;
     fixture.go_away(from_third_part());
-    let id = fixture.back_up_with(1, LONG_PATIENCE).await.unwrap().record.id;
+    let id = fixture.back_up_with(1, LONG_RETRY_BUDGET).await.unwrap().record.id;
     assert!(fixture.proxy.heal() > 6, "the store was not away");
     fixture.assert_sound(1).await;
 
     fixture.go_away(|line| line.starts_with("GET") && line.contains("base.tar.zst.0000"));
     let location = BackupLocation { cluster: fixture.through.clone(), backup_id: id };
     let cancel = CancellationToken::new();
-    let store = ObjectStore::connect(&fixture.through.store).await.unwrap().with_long_patience(LONG_PATIENCE, &cancel);
+    let store =
+        ObjectStore::connect(&fixture.through.store).await.unwrap().with_retry_budget(LONG_RETRY_BUDGET, &cancel);
     let (sender, _receiver) = watch::channel(RestoreProgress::default());
     let outcome =
         restore_backup(&store, &location, &fixture.dir.path().join("restored"), sender, cancel).await.unwrap();
@@ -287,7 +288,7 @@ async fn use_archive(fixture: &Fixture, store: &ObjectStore, name: &str) -> Stri
 async fn the_archive_outlasts_a_burst_and_takes_no_fault_for_a_success_or_an_absence() {
     let fixture = Fixture::new(1).await;
     let store = ObjectStore::connect(&fixture.through.store).await.unwrap();
-    let impatient = store.with_short_patience();
+    let with_short_timeouts = store.with_short_timeouts();
     let any = |_: &str| true;
     let put = |line: &str| line.starts_with("PUT");
     let get = |line: &str| line.starts_with("GET") && !is_listing(line);
@@ -311,12 +312,12 @@ async fn the_archive_outlasts_a_burst_and_takes_no_fault_for_a_success_or_an_abs
     .into_iter()
     .enumerate()
     {
-        let (timeline, patience) = (number + 2, if fault == Fault::Stall { &impatient } else { &store });
+        let (timeline, retry_budget) = (number + 2, if fault == Fault::Stall { &with_short_timeouts } else { &store });
         let name = format!("{timeline:08X}.history");
         fs::write(fixture.dir.path().join(&name), "1\t0/3000060\tno recovery target specified\n").unwrap();
         fixture.proxy.inject(fault, times, 1, applies);
-        let found = use_archive(&fixture, patience, &name).await;
-        assert!(fixture.proxy.heal() > 0, "{fault:?} befell nothing");
+        let found = use_archive(&fixture, retry_budget, &name).await;
+        assert!(fixture.proxy.heal() > 0, "{fault:?} hit nothing");
         assert_eq!(found, expected, "{fault:?}");
         assert_eq!(use_archive(&fixture, &store, &name).await, "good", "after {fault:?}");
     }
@@ -342,7 +343,7 @@ async fn many_objects_are_deleted_by_one_request_or_else_one_by_one() {
         }
         fixture.proxy.inject(fault, times, 1, applies);
         let result = store.delete_all(&named).await;
-        assert!(fixture.proxy.heal() > 0, "{fault:?} befell nothing");
+        assert!(fixture.proxy.heal() > 0, "{fault:?} hit nothing");
         assert_eq!(result.is_ok(), gone, "{fault:?}: {result:?}");
         assert_eq!(fixture.store.list("many/").await.unwrap().is_empty(), gone, "{fault:?}");
     }

@@ -244,7 +244,7 @@ async fn a_restore_that_ends_in_its_last_step_is_continued_and_no_change_hides_b
     stage.assert_same(&target);
 }
 
-/// What befalls the target after an interruption.
+/// What hits the target after an interruption.
 #[derive(Clone, Debug)]
 enum Mishap {
     Nothing,
@@ -274,7 +274,7 @@ fn draw_mishap() -> impl Strategy<Value = Mishap> {
 }
 
 impl Mishap {
-    fn befall(&self, target: &Path) {
+    fn inject(&self, target: &Path) {
         let journal = target.join(JOURNAL_NAME);
         let mut files = list_tree(target);
         files.retain(|path| path.is_file() && *path != journal && !path.ends_with(INCOMPLETE_MARKER));
@@ -331,7 +331,7 @@ fn interrupt_at_drawn_points(runtime: &Runtime, stage: &Stage, cases: u32) {
             {
                 break;
             }
-            mishap.befall(&target);
+            mishap.inject(&target);
         }
         stage.assert_same(&target);
         Ok(())

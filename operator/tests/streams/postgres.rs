@@ -48,7 +48,7 @@ pub(crate) fn program(name: &str) -> Command {
     command
 }
 
-/// Of the programs.
+/// The major version of PostgreSQL's programs.
 pub(crate) fn major_version() -> u32 {
     let text = String::from_utf8(run(program("postgres").arg("--version")).stdout).unwrap();
     text.split([' ', '.']).find_map(|word| word.parse().ok()).unwrap()

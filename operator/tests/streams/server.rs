@@ -89,7 +89,7 @@ impl Brand {
         }
     }
 
-    /// Where it lies.
+    /// The path of the store's program.
     pub(crate) fn program(self) -> PathBuf {
         let name = match self {
             Self::Versity => "versitygw",

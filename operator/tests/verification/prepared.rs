@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// A deadline that only a hang misses.
-const PATIENCE: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_lock_of_a_prepared_transaction_does_not_block_a_test_restore() {
@@ -29,6 +29,6 @@ async fn the_lock_of_a_prepared_transaction_does_not_block_a_test_restore() {
     server.sql("BEGIN; TRUNCATE orders; PREPARE TRANSACTION 'it''s open'");
     let store = minio.store().await;
     let (backup, _) = take(&server, &store, minio.location()).await;
-    let verified = timeout(PATIENCE, try_it(&store, &backup, &["SELECT count(*) = 1 FROM public.orders"])).await;
+    let verified = timeout(TIMEOUT, try_it(&store, &backup, &["SELECT count(*) = 1 FROM public.orders"])).await;
     verified.expect("the checks wait for the lock").unwrap();
 }

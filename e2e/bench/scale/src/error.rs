@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 /// Long, since the machine may be full: a slow reaction is a figure, not a failure.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(180);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(180);
 
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
@@ -13,7 +13,7 @@ pub(crate) type Result<T> = std::result::Result<T, Error>;
 pub(crate) enum Error {
     #[error("failed to {0}")]
     Failed(String, #[source] Box<dyn std::error::Error + Send + Sync>),
-    #[error("after {PATIENCE:?} still waiting for {0}")]
+    #[error("after {TIMEOUT:?} still waiting for {0}")]
     Late(String),
     #[error("{0} is missing")]
     Missing(String),
@@ -30,7 +30,7 @@ impl<T, E: std::error::Error + Send + Sync + 'static> Doing<T> for std::result::
     }
 }
 
-/// Looks ten times a second until there is something, for at most [`PATIENCE`].
+/// Looks ten times a second until there is something, for at most [`TIMEOUT`].
 pub(crate) async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Result<Option<T>>) -> Result<T> {
     let looks = async {
         loop {
@@ -40,5 +40,5 @@ pub(crate) async fn until<T>(what: &str, mut look: impl AsyncFnMut() -> Result<O
             sleep(Duration::from_millis(100)).await;
         }
     };
-    timeout(PATIENCE, looks).await.map_err(|_| Error::Late(what.to_owned()))?
+    timeout(TIMEOUT, looks).await.map_err(|_| Error::Late(what.to_owned()))?
 }

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fs, path::Path};
 use tokio::time::{Instant, timeout};
 
 use crate::{
-    error::{Doing, Error, PATIENCE, Result},
+    error::{Doing, Error, Result, TIMEOUT},
     fleet::Fleet,
     report::Report,
 };
@@ -73,7 +73,7 @@ pub(crate) async fn observe_requests(fleet: &Fleet) -> Result<Counters> {
     let what = "read the API server's metrics";
     let request = http::Request::get("/metrics").body(Vec::new()).doing(what)?;
     let at = Instant::now();
-    let text = timeout(PATIENCE, fleet.client.request_text(request)).await.doing(what)?.doing(what)?;
+    let text = timeout(TIMEOUT, fleet.client.request_text(request)).await.doing(what)?.doing(what)?;
     let mut values = BTreeMap::new();
     for (series, value) in text.lines().filter_map(|line| line.rsplit_once("} ")) {
         for name in name_figures(series) {

@@ -14,7 +14,7 @@ use tokio::{
 };
 
 use crate::{
-    error::{Doing, Error, PATIENCE, Result, until},
+    error::{Doing, Error, Result, TIMEOUT, until},
     fleet::Fleet,
     meter::read,
 };
@@ -102,7 +102,7 @@ impl Operator {
         let mut old = std::mem::replace(self, successor);
         let signalled_at = Instant::now();
         kill(Pid::from_raw(old.pid.cast_signed()), signal).doing("signal the operator")?;
-        timeout(PATIENCE, old.child.wait()).await.doing("end the operator")?.doing("wait for the operator")?;
+        timeout(TIMEOUT, old.child.wait()).await.doing("end the operator")?.doing("wait for the operator")?;
         let ended_at = Some(Instant::now());
         self.wait_leading(fleet).await?;
         let leading = signalled_at.elapsed();

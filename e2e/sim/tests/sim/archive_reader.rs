@@ -8,7 +8,7 @@ use pgherd_agent::{
     postgres::probe::Sample,
     state::{
         agent::{Agent, ArchiveReader},
-        archive::intake::Rest,
+        archive::intake::ArchiveRemainder,
     },
     steps::catch_up::enter_history,
     volume::wal_dir::is_diverged,
@@ -55,30 +55,30 @@ impl ArchiveReader for Reader {
         _sample: &Sample,
         is_asked: bool,
         _deadline: Instant,
-    ) -> Rest {
+    ) -> ArchiveRemainder {
         let find_goal = || decide_catch_up(&agent.lease.known()?, own, is_asked);
         if !self.has_archive(agent) || find_goal().is_none() {
-            return Rest::Nothing;
+            return ArchiveRemainder::Nothing;
         }
         sleep(REQUEST).await;
-        let (Some(goal), Some(server)) = (find_goal(), self.server.process()) else { return Rest::Nothing };
-        let Some(newest) = self.server.world.archive.read() else { return Rest::Unknown };
-        let Some(mut wal) = newest else { return Rest::Nothing };
+        let (Some(goal), Some(server)) = (find_goal(), self.server.process()) else { return ArchiveRemainder::Nothing };
+        let Some(newest) = self.server.world.archive.read() else { return ArchiveRemainder::Unknown };
+        let Some(mut wal) = newest else { return ArchiveRemainder::Nothing };
         wal.wal.retain(|record| record.timeline <= goal.timeline.0);
         let count = server.with(|data| data.flushed);
         if wal.wal.len() <= count {
-            return Rest::Nothing;
+            return ArchiveRemainder::Nothing;
         }
         let end = wal.lsn_at(wal.wal.len());
         let history = wal.history.up_to(end);
         if is_diverged(&own.history, own.replayed_lsn, &history) || !server.with(|data| wal.wal.starts_with(&data.wal))
         {
-            return Rest::Unknown;
+            return ArchiveRemainder::Unknown;
         }
         note(format!("{} takes WAL up to {end} from the archive", self.server.pod));
         enter_history(agent, goal).unwrap();
         server.take_in((wal.wal.split_off(count), history));
         agent.archive.intake.lock().await.placed = end;
-        Rest::Nothing
+        ArchiveRemainder::Nothing
     }
 }

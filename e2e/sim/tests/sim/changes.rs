@@ -18,7 +18,7 @@ use crate::{
 pub(crate) enum Change {
     Hibernate,
     StorageClass(&'static str),
-    /// Of this class.
+    /// A WAL volume of this storage class.
     WalVolume(&'static str),
     /// One that needs a restart.
     Parameter,

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// From the last healing until the cluster is Ready, writable and all replicas stream.
-pub(crate) const HEALS_WITHIN: Duration = Duration::from_secs(240);
+pub(crate) const HEAL_TIMEOUT: Duration = Duration::from_secs(240);
 
 /// So much longer where the operator has to find out that the spec can't work.
 const GIVES_UP_WITHIN: Duration = Duration::from_secs(660);
@@ -45,8 +45,8 @@ pub(crate) fn why_not_ready(world: &World) -> String {
 }
 
 /// Waits until the status has said Ready for a while.
-pub(crate) async fn await_ready(world: &World, patience: Duration) -> bool {
-    let end = Instant::now() + patience;
+pub(crate) async fn await_ready(world: &World, time_limit: Duration) -> bool {
+    let end = Instant::now() + time_limit;
     let mut since = None;
     while Instant::now() < end {
         sleep(Duration::from_millis(250)).await;
@@ -65,7 +65,7 @@ pub(crate) async fn await_ready(world: &World, patience: Duration) -> bool {
 pub(crate) async fn after_healing(world: &Arc<World>) {
     let healed_at = elapsed();
     let spec = world.cluster().unwrap()["spec"].take();
-    let within = HEALS_WITHIN + if is_impossible(&spec) { GIVES_UP_WITHIN } else { Duration::ZERO };
+    let within = HEAL_TIMEOUT + if is_impossible(&spec) { GIVES_UP_WITHIN } else { Duration::ZERO };
     let end = healed_at + within;
     loop {
         if !await_ready(world, end.saturating_sub(elapsed())).await {

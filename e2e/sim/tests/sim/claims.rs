@@ -20,7 +20,7 @@ use crate::{
 /// Marks a claim whose deletion the operator can't see.
 const UNSEEN: &str = "sim/deleted";
 /// Following the advice must end the trouble within this time.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Deletes the data claim of an instance. It stays until its pod ends.
 pub(crate) fn delete_claim(world: &World, ordinal: u32) {
@@ -41,7 +41,7 @@ pub(crate) fn is_going(claim: &Value) -> bool {
 
 /// Adds an instance where no claim stays, and asks for the restart that replaces the volumes of replicas.
 pub(crate) async fn follow_advice(world: &World) {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while world.mutant != Mutant::IgnoresDeletedClaims && world.api.list(CLAIMS).iter().any(is_deleted) {
         let cluster = world.cluster().unwrap();
         let said = condition(&cluster, VOLUMES_STAY).cloned().unwrap_or_default();

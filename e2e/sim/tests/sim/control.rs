@@ -319,8 +319,8 @@ async fn watch_over(
             instance.agent.shutdown.cancel();
         }
         // The kubelet takes a while to notice that an object is gone; a graceful end has its time.
-        let patience = Duration::from_secs(if gone { 6 } else { 60 });
-        if elapsed().saturating_sub(since) > patience {
+        let time_limit = Duration::from_secs(if gone { 6 } else { 60 });
+        if elapsed().saturating_sub(since) > time_limit {
             instance.end(137);
             return true;
         }

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     changes::{Change, draw_change},
-    checks::{HEALS_WITHIN, await_ready, condition, is_ready, why_not_ready},
+    checks::{HEAL_TIMEOUT, await_ready, condition, is_ready, why_not_ready},
     control::{delete_pod, key, second},
     faults::{Fault, Planned, Whom},
     random::Random,
@@ -78,7 +78,7 @@ pub(crate) async fn go_back(world: &Arc<World>, faults: &[Planned]) {
         let accepted =
             manifests.iter().rev().filter(|spec| !is_invalid(spec) && (way != Way::Apply || keeps_wal(spec)));
         let earlier = accepted.cycle().nth(steps).unwrap();
-        if !is_hasty && !await_ready(world, HEALS_WITHIN).await {
+        if !is_hasty && !await_ready(world, HEAL_TIMEOUT).await {
             return world.violate(format!("I3: not Ready with the newest manifest: {}", why_not_ready(world)));
         }
         let commits = list_commits(world).unwrap_or_default();
@@ -174,7 +174,7 @@ fn delay_volumes(world: &World) {
 
 /// Waits until the cluster is Ready, or says what a person has to change.
 async fn await_outcome(world: &World) {
-    let end = Instant::now() + HEALS_WITHIN;
+    let end = Instant::now() + HEAL_TIMEOUT;
     while !is_ready(world) {
         let cluster = world.cluster().unwrap();
         if let Some(stalled) = condition(&cluster, STALLED).filter(|said| said["status"] == "True") {

@@ -68,7 +68,7 @@ pub(crate) struct Replacement {
 /// What the rule is checked against.
 #[derive(Debug, Default)]
 pub(crate) struct Past {
-    /// By ordinal, oldest first.
+    /// The snapshots with the ordinals of their pods, the oldest first.
     snapshots: Mutex<Vec<(u32, Snapshot)>>,
     facts: Mutex<Facts>,
 }

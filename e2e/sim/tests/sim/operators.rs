@@ -11,7 +11,7 @@ use futures::{FutureExt, future::BoxFuture};
 use http::{Method, StatusCode};
 use pgherd_controllers::{
     clock::Clock,
-    context::{ArchiveLooks, Context},
+    context::{ArchiveScanTimes, Context},
     kubernetes::{
         agent_client::{AgentAddress, AgentClients, AgentTransport},
         cache::Stores,
@@ -142,7 +142,7 @@ impl Operator {
                 leadership: leadership.clone(),
                 metrics,
                 clock,
-                archive_looks: ArchiveLooks::default(),
+                archive_scan_times: ArchiveScanTimes::default(),
                 refusals: Refusals::default(),
                 roles: pgherd_controllers::context::roles::RolesBook::default(),
                 scripts: pgherd_controllers::context::scripts::ScriptsBook::default(),

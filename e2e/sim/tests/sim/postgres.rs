@@ -266,7 +266,7 @@ impl Postgres {
     }
 
     /// A fast shutdown: sessions are cut, then the standbys that follow get everything, for at most so long.
-    pub(crate) async fn shut_down(&self, patience: Duration) {
+    pub(crate) async fn shut_down(&self, time_limit: Duration) {
         self.admits.store(false, Ordering::SeqCst);
         let is_primary = {
             let mut state = self.state.lock().unwrap();
@@ -290,7 +290,7 @@ impl Postgres {
                     sleep(Duration::from_millis(20)).await;
                 }
             };
-            let _ = timeout(patience, everybody_has_it).await;
+            let _ = timeout(time_limit, everybody_has_it).await;
         }
         self.kill();
     }

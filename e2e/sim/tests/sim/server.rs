@@ -19,7 +19,7 @@ use pgherd_agent::{
         config::Role,
         control::ControlData,
         error::PostgresError,
-        interface::{self, LocalSession, PATIENCE, UpstreamSession},
+        interface::{self, LocalSession, TIMEOUT, UpstreamSession},
         log::LogWatch,
         probe::{ReceiverSample, Replication, Sample},
         process::{ProcessState, StopMode},
@@ -199,12 +199,12 @@ impl interface::Postgres for Server {
         self.start(role).await
     }
 
-    async fn stop(&self, mode: StopMode, patience: Duration) {
+    async fn stop(&self, mode: StopMode, time_limit: Duration) {
         if let Some(running) = self.process() {
             note(format!("{} stops PostgreSQL: {mode:?}", self.pod));
             note_end(&self.world, &running);
             if mode != StopMode::Immediate {
-                running.shut_down(patience).await;
+                running.shut_down(time_limit).await;
             }
             running.kill();
         }
@@ -245,14 +245,14 @@ impl interface::Postgres for Server {
 
     async fn reload(&self) {}
 
-    async fn connect(&self, patience: Duration) -> Result<Box<dyn LocalSession>, SqlError> {
+    async fn connect(&self, time_limit: Duration) -> Result<Box<dyn LocalSession>, SqlError> {
         let generation = interface::Postgres::generation(self);
         let process = self.process().ok_or(SqlError::Timeout)?;
-        refuse_if_busy(&self.world, &process, patience).await?;
+        refuse_if_busy(&self.world, &process, time_limit).await?;
         let (config, started_with) = (self.config.clone(), self.started_with());
-        let session = Session { process, generation, patience, config, started_with, world: Arc::clone(&self.world) };
+        let session = Session { process, generation, time_limit, config, started_with, world: Arc::clone(&self.world) };
         // The postmaster lets somebody in only after it has passed on what it was told before.
-        timeout(patience, session.process.connect()).await.map_err(|_| SqlError::Timeout)?;
+        timeout(time_limit, session.process.connect()).await.map_err(|_| SqlError::Timeout)?;
         session.ask(0).await?;
         Ok(Box::new(session))
     }
@@ -341,7 +341,7 @@ fn list_standbys(server: &Postgres) -> Vec<Standby> {
 struct Session {
     process: Arc<Postgres>,
     generation: u64,
-    patience: Duration,
+    time_limit: Duration,
     config: Config,
     started_with: Option<String>,
     world: Arc<World>,
@@ -359,7 +359,7 @@ impl Session {
                 sleep(Duration::from_millis(100)).await;
             }
         };
-        timeout(self.patience, answered).await.map_err(|_| SqlError::Timeout)?;
+        timeout(self.time_limit, answered).await.map_err(|_| SqlError::Timeout)?;
         let is_refused = self.process.is_locked_out() && self.world.mutant == Mutant::NeedsSession;
         if self.process.answers() && !is_refused { Ok(()) } else { Err(SqlError::Timeout) }
     }
@@ -373,7 +373,7 @@ impl LocalSession for Session {
 
     async fn sample(&self) -> Result<Sample, SqlError> {
         let at = Boottime::now();
-        refuse_if_busy(&self.world, &self.process, self.patience).await?;
+        refuse_if_busy(&self.world, &self.process, self.time_limit).await?;
         self.ask(0).await?;
         let process = &self.process;
         let in_recovery = !process.is_primary();
@@ -484,7 +484,7 @@ impl Peer {
             }
             net.travel(random, there, self.node).await;
         };
-        if timeout(PATIENCE, answered).await.is_ok() && self.process.answers() && !self.process.is_locked_out() {
+        if timeout(TIMEOUT, answered).await.is_ok() && self.process.answers() && !self.process.is_locked_out() {
             return Ok(());
         }
         Err(UpstreamError::Answer { pod: self.pod.clone(), what: "answer" })
@@ -540,9 +540,9 @@ impl UpstreamSession for Peer {
 }
 
 /// `Fault::Overload`: an answer takes five seconds, which is longer than most callers wait.
-async fn refuse_if_busy(world: &World, process: &Postgres, patience: Duration) -> Result<(), SqlError> {
+async fn refuse_if_busy(world: &World, process: &Postgres, time_limit: Duration) -> Result<(), SqlError> {
     if process.is_primary() && Instant::now() < *world.busy_until.lock().unwrap() {
-        timeout(patience, sleep(Duration::from_secs(5))).await.map_err(|_| SqlError::Timeout)?;
+        timeout(time_limit, sleep(Duration::from_secs(5))).await.map_err(|_| SqlError::Timeout)?;
     }
     Ok(())
 }

@@ -179,7 +179,7 @@ pub(crate) fn name_of(object: &Value) -> &str {
     object["metadata"]["name"].as_str().unwrap()
 }
 
-/// Of a pod or a claim.
+/// The ordinal in the name of a pod or a claim.
 pub(crate) fn ordinal_of(name: &str) -> u32 {
     name.rsplit('-').next().unwrap().parse().unwrap()
 }

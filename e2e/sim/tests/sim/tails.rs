@@ -17,7 +17,7 @@ use pgherd_agent::{
         archive::tails::{FoundEnd, Tail, TailStorage, TailUpload},
     },
 };
-use pgherd_core::backup::lost::{Fate, LostBranch, decide_fate};
+use pgherd_core::backup::lost::{BranchVerdict, LostBranch, decide_fate};
 
 use crate::{
     control::second,
@@ -65,9 +65,10 @@ impl TailStorage for Tails {
 
     async fn find_lost(&self, agent: &Agent, wal: &Path, tail: &Tail) -> Option<LostBranch> {
         let timeline = tail.history.timeline;
-        let fate = agent.lease.known().map_or(Fate::Lost, |register| decide_fate(&register, timeline, tail.fork));
+        let fate =
+            agent.lease.known().map_or(BranchVerdict::Lost, |register| decide_fate(&register, timeline, tail.fork));
         let may_have_commits = !self.read(wal, tail).is_ok_and(|commits| commits.is_empty());
-        (fate == Fate::Lost && may_have_commits).then(|| LostBranch {
+        (fate == BranchVerdict::Lost && may_have_commits).then(|| LostBranch {
             timeline,
             from_lsn: tail.fork,
             to_lsn: tail.end,

@@ -65,7 +65,6 @@ fn list_files(folder: &Path) -> Vec<PathBuf> {
     paths.flat_map(|path| if path.is_dir() { list_files(&path) } else { vec![path] }).collect()
 }
 
-/// See the module.
 #[derive(Debug)]
 pub(crate) struct Volume {
     pub(crate) folder: PathBuf,

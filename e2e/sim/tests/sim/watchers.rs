@@ -44,7 +44,7 @@ pub(crate) async fn watch_copies(world: Arc<World>) {
     }
 }
 
-/// By ordinal and number.
+/// The copies, by ordinal and number.
 pub(crate) fn list_copies(world: &World) -> BTreeMap<(u32, u64), Content> {
     let volumes = world.volumes.lock().unwrap();
     let copies = volumes.iter().flat_map(|(ordinal, volume)| {

@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// A client gives an answer up after this long.
-const PATIENCE: Duration = Duration::from_secs(6);
+const TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Somebody with chances of its own, so that the order in which clients are polled decides nothing.
 struct Client {
@@ -116,7 +116,7 @@ async fn insert(client: &Client, to: &Arc<Instance>) -> Outcome {
 async fn ask(client: &Client, to: &Arc<Instance>, id: u64) -> Outcome {
     let (world, random) = (&client.world, &client.random);
     let there = to.scope.node;
-    if timeout(PATIENCE, world.net.travel(random, CLIENTS, there)).await.is_err() {
+    if timeout(TIMEOUT, world.net.travel(random, CLIENTS, there)).await.is_err() {
         return Outcome::Unknown;
     }
     let Some(server) = to.server() else { return Outcome::Refused };
@@ -125,8 +125,8 @@ async fn ask(client: &Client, to: &Arc<Instance>, id: u64) -> Outcome {
         // The client may have given up.
         let _ = answer.send(server.insert(id).await);
     });
-    let Ok(Ok(outcome)) = timeout(PATIENCE, answered).await else { return Outcome::Unknown };
-    if timeout(PATIENCE, world.net.travel(random, there, CLIENTS)).await.is_err() {
+    let Ok(Ok(outcome)) = timeout(TIMEOUT, answered).await else { return Outcome::Unknown };
+    if timeout(TIMEOUT, world.net.travel(random, there, CLIENTS)).await.is_err() {
         return Outcome::Unknown;
     }
     outcome
@@ -156,7 +156,7 @@ async fn read(client: &Client, from: &Arc<Instance>) {
         world.net.travel(random, there, CLIENTS).await;
         Some(seen)
     };
-    if let Ok(Some(seen)) = timeout(PATIENCE, trip).await {
+    if let Ok(Some(seen)) = timeout(TIMEOUT, trip).await {
         world.ledger.lock().unwrap().seen.extend(seen);
     }
 }

@@ -7,10 +7,10 @@ use std::{
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl, run},
     toolbox::Toolbox,
-    wait::{Look, until},
+    wait::{Polled, until},
     writer::WriterPod,
 };
 
@@ -47,9 +47,9 @@ async fn check_services(cluster: &Cluster) -> Result<()> {
     let replicas: BTreeSet<String> = all.iter().filter(|pod| **pod != primary).cloned().collect();
     let expected = [("rw", BTreeSet::from([primary])), ("ro", replicas), ("r", all.clone()), ("pods", all)];
     for (service, pods) in expected {
-        until(&format!("c-{service} to lead to {pods:?}"), PATIENCE, async || {
+        until(&format!("c-{service} to lead to {pods:?}"), TIMEOUT, async || {
             let found = cluster.endpoints(service).await?;
-            Ok(if found == pods { Look::Done(()) } else { Look::NotYet(format!("{found:?}")) })
+            Ok(if found == pods { Polled::Done(()) } else { Polled::NotYet(format!("{found:?}")) })
         })
         .await?;
     }
@@ -157,11 +157,11 @@ async fn count_writes(namespace: &str) -> Result<Option<BTreeMap<String, String>
 
 async fn check_silence(namespace: &str) -> Result<()> {
     let observe = async || -> Result<_> { Ok((observe_versions(namespace).await?, count_writes(namespace).await?)) };
-    let before = until("a moment of silence", PATIENCE, async || {
+    let before = until("a moment of silence", TIMEOUT, async || {
         let first = observe().await?;
         tokio::time::sleep(Duration::from_secs(5)).await;
         let second = observe().await?;
-        Ok(if first == second { Look::Done(second) } else { Look::NotYet(describe_changes(&first, &second)) })
+        Ok(if first == second { Polled::Done(second) } else { Polled::NotYet(describe_changes(&first, &second)) })
     })
     .await?;
     // A span to watch, not a wait for something.

@@ -3,10 +3,10 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE, describe},
+    cluster::{Cluster, TIMEOUT, describe},
     kubectl::{apply, kubectl},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -61,13 +61,13 @@ async fn an_image_that_does_not_exist_is_taken_back() -> Result<()> {
         let cluster = Cluster::new(client, namespace, "c");
         cluster.wait_ready(1).await?;
         cluster.patch(json!({"spec": {"image": "registry.invalid/postgres:none"}})).await?;
-        let stopped = until("the rollout to stop, and the instance to serve", PATIENCE, async || {
+        let stopped = until("the rollout to stop, and the instance to serve", TIMEOUT, async || {
             let status = cluster.status().await?;
             let rollout = status.rollout.clone().filter(|rollout| rollout.phase.as_str() == "Stopped");
             let serves = status.ready_instances.as_deref() == Some("1/1");
             Ok(match rollout.filter(|_| serves) {
-                Some(rollout) => Look::Done(rollout.message.unwrap_or_default()),
-                None => Look::NotYet(describe(&status)),
+                Some(rollout) => Polled::Done(rollout.message.unwrap_or_default()),
+                None => Polled::NotYet(describe(&status)),
             })
         })
         .await?;
@@ -80,9 +80,9 @@ async fn an_image_that_does_not_exist_is_taken_back() -> Result<()> {
         let uid = async || kubectl(namespace, &["get", "pod", "c-0", "-o", "jsonpath={.metadata.uid}"]).await;
         let before = uid().await?;
         kubectl(namespace, &["annotate", "pgc", "c", "pgherd.dev/restart=now"]).await?;
-        until("c-0 to restart", PATIENCE, async || {
+        until("c-0 to restart", TIMEOUT, async || {
             let now = uid().await.unwrap_or_default();
-            Ok(if now.is_empty() || now == before { Look::NotYet(now) } else { Look::Done(()) })
+            Ok(if now.is_empty() || now == before { Polled::NotYet(now) } else { Polled::Done(()) })
         })
         .await?;
         cluster.wait_ready(1).await.map(drop)

@@ -2,12 +2,12 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE, wait_backup},
+    cluster::{Cluster, TIMEOUT, wait_backup},
     kubectl::{apply, kubectl, run},
     postgres::psql,
     regions::{DIGEST, INSTANCES, NAME, Region, Regions},
     store_faults::{Rule, StoreFault},
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -29,7 +29,7 @@ async fn a_standby_follows_a_failover_and_takes_over_after_its_source_is_lost() 
         let expected = source.ask(&rows).await?;
         let last = source.ask(&rows.replace(DIGEST, "SELECT max(id) FROM ledger")).await?;
 
-        proxy.befall(&[Rule::always(StoreFault::Down)]).await?;
+        proxy.inject(&[Rule::always(StoreFault::Down)]).await?;
         writer.wait_progress(50).await?;
         kubectl(&source.cluster.namespace, &["delete", "pgc/c", "pod/store-proxy", "--timeout=5m"]).await?;
         let reason = wait_complaint(&standby.cluster, "Standby", "can't be read").await?;
@@ -79,15 +79,15 @@ async fn three_moves_there_and_back_lose_no_row_and_make_no_copy() -> Result<()>
 async fn a_move_by_manifests_waits_for_the_store_and_cannot_be_undone_once_it_has_a_token() -> Result<()> {
     in_regions("e2e-blocked-move", async |mut regions| {
         let (source, standby) = (regions.source.cluster.clone(), regions.standby.cluster.clone());
-        regions.proxy.befall(&[Rule::of(StoreFault::Down, "PUT", &[])]).await?;
+        regions.proxy.inject(&[Rule::of(StoreFault::Down, "PUT", &[])]).await?;
         source.patch(json!({"spec": {"retired": true, "instances": 0}})).await?;
         let (reason, message) = source.wait_condition("Stalled", "True").await?;
         claim(reason == "RetirementBlocked" && message.contains("remove spec.retired"), || message.clone())?;
         regions.writer.wait_progress(50).await?;
 
         regions.proxy.heal().await?;
-        let token = until("the token", PATIENCE, async || {
-            Ok(source.status().await?.handover.map_or_else(|| Look::NotYet("none".to_owned()), Look::Done))
+        let token = until("the token", TIMEOUT, async || {
+            Ok(source.status().await?.handover.map_or_else(|| Polled::NotYet("none".to_owned()), Polled::Done))
         })
         .await?;
         let undone = source.patch(json!({"spec": {"retired": null, "instances": INSTANCES}})).await;
@@ -116,13 +116,13 @@ async fn take_over(standby: &Region, flags: &[&str]) -> Result<String> {
 /// `-ro` leads to every instance, and `-rw` to none.
 async fn check_only_reads(standby: &Cluster) -> Result<()> {
     standby.wait_ready(INSTANCES).await?;
-    until("all instances to serve reads", PATIENCE, async || {
+    until("all instances to serve reads", TIMEOUT, async || {
         let pods = standby.endpoints("ro").await?;
         let answer = psql(&standby.namespace, "c-0", "app", "SELECT pg_is_in_recovery()").await?;
         Ok(if pods.len() == INSTANCES as usize && answer == "t" {
-            Look::Done(())
+            Polled::Done(())
         } else {
-            Look::NotYet(format!("{pods:?} {answer}"))
+            Polled::NotYet(format!("{pods:?} {answer}"))
         })
     })
     .await?;
@@ -136,9 +136,9 @@ async fn wait_level(regions: &Regions) -> Result<String> {
     let now: jiff::Timestamp = source.ask(NOW).await?.parse()?;
     writer.wait_progress(5).await?;
     archive_segment(&source.cluster.namespace, &source.cluster.primary().await?).await?;
-    until("the standby to reach the present", PATIENCE, async || {
+    until("the standby to reach the present", TIMEOUT, async || {
         let reached = standby.cluster.status().await?.standby.and_then(|it| it.reached_time).ok_or("no time")?;
-        Ok(if reached.parse::<jiff::Timestamp>()? > now { Look::Done(reached) } else { Look::NotYet(reached) })
+        Ok(if reached.parse::<jiff::Timestamp>()? > now { Polled::Done(reached) } else { Polled::NotYet(reached) })
     })
     .await
 }
@@ -146,9 +146,9 @@ async fn wait_level(regions: &Regions) -> Result<String> {
 /// The backup that follows the promotion restores, with the WAL after it, to what the primary has.
 async fn check_backup(regions: &Regions) -> Result<()> {
     let Cluster { client, namespace, .. } = &regions.standby.cluster;
-    let backup = until("the first backup to be ordered", PATIENCE, async || {
+    let backup = until("the first backup to be ordered", TIMEOUT, async || {
         let status = regions.standby.cluster.status().await?.standby.unwrap_or_default();
-        Ok(status.backup.map_or_else(|| Look::NotYet(status.phase.to_string()), Look::Done))
+        Ok(status.backup.map_or_else(|| Polled::NotYet(status.phase.to_string()), Polled::Done))
     })
     .await?;
     wait_backup(client, namespace, &backup, |_| ()).await?;

@@ -4,13 +4,13 @@
 use pgherd_crds::names::keys;
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE, describe},
+    cluster::{Cluster, TIMEOUT, describe},
     election::check_record,
     kubectl::{apply, kubectl},
     nodes,
     postgres::psql,
     store,
-    wait::{Look, until},
+    wait::{Polled, until},
     writer::WriterPod,
 };
 
@@ -73,9 +73,13 @@ async fn make_primary_on(cluster: &Cluster, node: &str) -> Result<String> {
     if status.primary.as_ref() != Some(&wanted) {
         let ask = format!("{}={wanted}", keys::SWITCHOVER);
         kubectl(&cluster.namespace, &["annotate", "postgrescluster", &cluster.name, &ask, "--overwrite"]).await?;
-        until(&format!("the switchover to {wanted}"), PATIENCE, async || {
+        until(&format!("the switchover to {wanted}"), TIMEOUT, async || {
             let status = cluster.status().await?;
-            Ok(if status.primary.as_ref() == Some(&wanted) { Look::Done(()) } else { Look::NotYet(describe(&status)) })
+            Ok(if status.primary.as_ref() == Some(&wanted) {
+                Polled::Done(())
+            } else {
+                Polled::NotYet(describe(&status))
+            })
         })
         .await?;
     }

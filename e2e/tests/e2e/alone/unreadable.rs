@@ -4,10 +4,10 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, OPERATOR_NAMESPACE, PATIENCE},
+    cluster::{Cluster, OPERATOR_NAMESPACE, TIMEOUT},
     kubectl::{apply, kubectl, run},
     operators,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::{alone_in_namespace, checks::claim, manifests};
@@ -42,9 +42,9 @@ async fn change_definition(patch: &str) -> Result<()> {
 
 async fn with_an_unreadable_object(namespace: &str, good: &Cluster) -> Result<()> {
     let patch = r#"{"spec": {"restore": {"id": "typo", "timeline": 4294967296}}}"#;
-    until("the loosened definition to be in force", PATIENCE, async || {
+    until("the loosened definition to be in force", TIMEOUT, async || {
         kubectl(namespace, &["patch", "postgrescluster", "typo", "--type=merge", "-p", patch]).await?;
-        Ok(Look::Done(()))
+        Ok(Polled::Done(()))
     })
     .await?;
     // What has never read the object otherwise.
@@ -67,9 +67,9 @@ async fn with_an_unreadable_object(namespace: &str, good: &Cluster) -> Result<()
 
 /// Waits until this part of the unreadable object is as it should be; kubectl does not mind what the rest is.
 async fn wait_said(namespace: &str, path: &str, good: impl Fn(&str) -> bool) -> Result<String> {
-    until(&format!("{path} of typo"), PATIENCE, async || {
+    until(&format!("{path} of typo"), TIMEOUT, async || {
         let said = kubectl(namespace, &["get", "postgrescluster", "typo", "-o", path]).await?;
-        Ok(if good(&said) { Look::Done(said) } else { Look::NotYet(said) })
+        Ok(if good(&said) { Polled::Done(said) } else { Polled::NotYet(said) })
     })
     .await
 }

@@ -9,14 +9,14 @@ use kube::{
 use pgherd_e2e::{
     Result,
     kubectl::kubectl,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::{Value, json};
 
 /// The namespace of Argo CD and its Applications.
 pub(super) const ARGOCD: &str = "argocd";
 /// A sync that takes longer counts as hanging. The longest one waits for a database that returns from the archive.
-const SYNC_PATIENCE: Duration = Duration::from_secs(600);
+const SYNC_TIMEOUT: Duration = Duration::from_secs(600);
 
 pub(super) struct Application {
     api: Api<DynamicObject>,
@@ -85,9 +85,9 @@ impl Application {
     }
 
     async fn wait(&self, state: &str, is_reached: impl Fn(&Value) -> bool) -> Result<()> {
-        until(&format!("the Application {} to be {state}", self.name), SYNC_PATIENCE, async || {
+        until(&format!("the Application {} to be {state}", self.name), SYNC_TIMEOUT, async || {
             let object = self.object().await?;
-            Ok(if is_reached(&object) { Look::Done(()) } else { Look::NotYet(describe(&object)) })
+            Ok(if is_reached(&object) { Polled::Done(()) } else { Polled::NotYet(describe(&object)) })
         })
         .await
     }

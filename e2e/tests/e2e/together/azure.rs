@@ -11,11 +11,11 @@ use jiff::Timestamp;
 use pgherd_crds::v1alpha1::postgres_cluster::MirrorStatus;
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
     store,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use pgherd_test_stores::{
     azurite::{ACCOUNT, Azurite, render_key},
@@ -140,10 +140,10 @@ async fn put_key(namespace: &str, secret: &str) -> Result<()> {
 }
 
 async fn wait_mirrored(cluster: &Cluster, time: Timestamp) -> Result<MirrorStatus> {
-    until(&format!("the mirror to reach {time}"), PATIENCE, async || {
+    until(&format!("the mirror to reach {time}"), TIMEOUT, async || {
         let mirror = cluster.status().await?.backup.and_then(|window| window.mirror).unwrap_or_default();
         let latest = mirror.latest_time.as_deref().map(str::parse::<Timestamp>).transpose()?;
-        Ok(if latest >= Some(time) { Look::Done(mirror) } else { Look::NotYet(format!("{mirror:?}")) })
+        Ok(if latest >= Some(time) { Polled::Done(mirror) } else { Polled::NotYet(format!("{mirror:?}")) })
     })
     .await
 }

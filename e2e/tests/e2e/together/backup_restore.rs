@@ -3,12 +3,12 @@
 use pgherd_crds::Backup;
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
     rules::{Rules, SETTINGS},
     toolbox::Toolbox,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::{
@@ -83,9 +83,9 @@ async fn recover_to_a_time(cluster: &Cluster, time: &str, expected: &str) -> Res
         ("name: nowhere", "the archive has no restore point"),
     ] {
         apply(namespace, &to(target)).await?;
-        until(&format!("the status to say of {target}: {said}"), PATIENCE, async || {
+        until(&format!("the status to say of {target}: {said}"), TIMEOUT, async || {
             let status = kubectl(namespace, &["get", "pgc", name, "-o", "jsonpath={.status}"]).await?;
-            Ok(if status.contains(said) { Look::Done(()) } else { Look::NotYet(status) })
+            Ok(if status.contains(said) { Polled::Done(()) } else { Polled::NotYet(status) })
         })
         .await?;
         let (reason, message) = cluster.wait_condition("Ready", "False").await?;
@@ -110,9 +110,9 @@ async fn recover_to_a_time(cluster: &Cluster, time: &str, expected: &str) -> Res
 /// The cluster says what can be restored: from this backup on, without a gap.
 async fn check_window(cluster: &Cluster, backup: &Backup) -> Result<()> {
     let id = backup.status.as_ref().and_then(|status| status.id.clone());
-    let window = until("the restorable window", PATIENCE, async || {
+    let window = until("the restorable window", TIMEOUT, async || {
         let window = cluster.status().await?.backup.unwrap_or_default();
-        Ok(if window.earliest_backup.is_some() { Look::Done(window) } else { Look::NotYet(format!("{window:?}")) })
+        Ok(if window.earliest_backup.is_some() { Polled::Done(window) } else { Polled::NotYet(format!("{window:?}")) })
     })
     .await?;
     println!("what can be restored: {window:?}");

@@ -7,10 +7,10 @@ use pgherd_crds::{
 };
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, OPERATOR_NAMESPACE, PATIENCE},
+    cluster::{Cluster, OPERATOR_NAMESPACE, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::{
@@ -94,13 +94,13 @@ async fn check_bad_store(client: &Client, namespace: &str, name: &str, expected:
     psql(namespace, &cluster.primary().await?, "postgres", "SELECT pg_switch_wal()").await?;
     let backups: Api<Backup> = Api::namespaced(client.clone(), namespace);
     // Each of the three attempts tries an unreachable store for a minute.
-    let error = until(&format!("backup {name} to fail"), 2 * PATIENCE, async || {
+    let error = until(&format!("backup {name} to fail"), 2 * TIMEOUT, async || {
         let status = backups.get(name).await?.status.unwrap_or_default();
         let failed = status.phase == Some(BackupPhase::Failed);
         Ok(if failed {
-            Look::Done(status.error.unwrap_or_default())
+            Polled::Done(status.error.unwrap_or_default())
         } else {
-            Look::NotYet(format!("{:?} {}", status.phase, say(&status.conditions)))
+            Polled::NotYet(format!("{:?} {}", status.phase, say(&status.conditions)))
         })
     })
     .await?;
@@ -162,12 +162,12 @@ async fn a_cluster_that_does_not_exist_and_a_day_that_never_comes_are_said_in_co
 
 /// `Stalled` with a message that says what is wrong, and not `Ready`.
 async fn wait_stalled(what: &str, expected: &str, look: impl AsyncFn() -> Result<Vec<Condition>>) -> Result<()> {
-    until(&format!("{what} to be stalled: {expected}"), PATIENCE, async || {
+    until(&format!("{what} to be stalled: {expected}"), TIMEOUT, async || {
         let conditions = look().await?;
         let is = |type_: &str, status: &str| conditions.iter().any(|c| c.type_ == type_ && c.status == status);
         let said =
             conditions.iter().any(|c| c.type_ == "Stalled" && c.status == "True" && c.message.contains(expected));
-        Ok(if said && is("Ready", "False") { Look::Done(()) } else { Look::NotYet(say(&conditions)) })
+        Ok(if said && is("Ready", "False") { Polled::Done(()) } else { Polled::NotYet(say(&conditions)) })
     })
     .await
 }

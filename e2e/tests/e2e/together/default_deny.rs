@@ -2,12 +2,12 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE, wait_backup},
+    cluster::{Cluster, TIMEOUT, wait_backup},
     kubectl::{apply, kubectl, run},
     namespace::with_namespace,
     postgres::psql,
     toolbox::Toolbox,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::{Value, json};
 
@@ -121,9 +121,9 @@ async fn check_stranger(cluster: &Cluster, outside: &str) -> Result<()> {
 }
 
 async fn wait_answer(application: &Toolbox, service: &str, sql: &str, expected: &str) -> Result<()> {
-    until(&format!("shop-{service} to answer {sql}"), PATIENCE, async || {
+    until(&format!("shop-{service} to answer {sql}"), TIMEOUT, async || {
         let answer = application.app_psql(service, "", sql).await?;
-        Ok(if answer == expected { Look::Done(()) } else { Look::NotYet(answer) })
+        Ok(if answer == expected { Polled::Done(()) } else { Polled::NotYet(answer) })
     })
     .await
 }
@@ -150,9 +150,9 @@ impl Pod<'_> {
 
     async fn wait_outcome(&self, address: &str, port: u16, expected: &str) -> Result<()> {
         let script = format!("timeout 10 bash -c 'exec 3<>/dev/tcp/{address}/{port}' && echo admitted || echo refused");
-        until(&format!("{} to be {expected} at {address}:{port}", self.name), PATIENCE, async || {
+        until(&format!("{} to be {expected} at {address}:{port}", self.name), TIMEOUT, async || {
             let outcome = kubectl(self.namespace, &["exec", self.name, "--", "bash", "-c", &script]).await?;
-            Ok(if outcome.trim() == expected { Look::Done(()) } else { Look::NotYet(outcome) })
+            Ok(if outcome.trim() == expected { Polled::Done(()) } else { Polled::NotYet(outcome) })
         })
         .await
     }

@@ -3,11 +3,11 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
     toolbox::Toolbox,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::{checks::claim, in_namespace, manifests};
@@ -66,11 +66,11 @@ async fn a_cluster_leaves_what_its_deletion_policy_says() -> Result<()> {
         }
         apply(namespace, &with_policy("Retain", ROLES)).await?;
         cluster.wait_ready(1).await?;
-        until("the application to go on with what it has", PATIENCE, async || {
+        until("the application to go on with what it has", TIMEOUT, async || {
             Ok(match client_pod.bash(ask).await {
-                Ok(rows) if rows.trim() == "before" => Look::Done(()),
-                Ok(rows) => Look::NotYet(rows),
-                Err(error) => Look::NotYet(error.to_string()),
+                Ok(rows) if rows.trim() == "before" => Polled::Done(()),
+                Ok(rows) => Polled::NotYet(rows),
+                Err(error) => Polled::NotYet(error.to_string()),
             })
         })
         .await?;
@@ -79,17 +79,17 @@ async fn a_cluster_leaves_what_its_deletion_policy_says() -> Result<()> {
         claim(events.contains("SecretsKept"), || format!("no Event tells of the Secrets: {events}"))?;
 
         apply(namespace, &with_policy("Delete", ROLES)).await?;
-        until("every volume and Secret to belong to the cluster", PATIENCE, async || {
+        until("every volume and Secret to belong to the cluster", TIMEOUT, async || {
             let path = "jsonpath={range .items[*]}{.metadata.name}:{.metadata.ownerReferences[*].kind} {end}";
             let owners = kubectl(namespace, &["get", "pvc,secret", "-l", "pgherd.dev/cluster=c", "-o", path]).await?;
             let all = owners.split_whitespace().all(|each| each.ends_with(":PostgresCluster"));
-            Ok(if all { Look::Done(()) } else { Look::NotYet(owners) })
+            Ok(if all { Polled::Done(()) } else { Polled::NotYet(owners) })
         })
         .await?;
         delete(namespace).await?;
-        until("volumes and Secrets to go", PATIENCE, async || {
+        until("volumes and Secrets to go", TIMEOUT, async || {
             let left = left(namespace).await?;
-            Ok(if left.is_empty() { Look::Done(()) } else { Look::NotYet(left.join(" ")) })
+            Ok(if left.is_empty() { Polled::Done(()) } else { Polled::NotYet(left.join(" ")) })
         })
         .await
     })
@@ -105,9 +105,9 @@ async fn a_cluster_that_is_made_again_with_fewer_instances_finds_the_newest_data
         cluster.wait_ready(2).await?;
         psql(namespace, &cluster.primary().await?, "app", "CREATE TABLE t AS SELECT 'before' AS x").await?;
         kubectl(namespace, &["annotate", "pgc/c", "pgherd.dev/switchover=c-1"]).await?;
-        until("c-1 to be the primary", PATIENCE, async || {
+        until("c-1 to be the primary", TIMEOUT, async || {
             let primary = cluster.primary().await?;
-            Ok(if primary == "c-1" { Look::Done(()) } else { Look::NotYet(primary) })
+            Ok(if primary == "c-1" { Polled::Done(()) } else { Polled::NotYet(primary) })
         })
         .await?;
         cluster.wait_ready(2).await?;

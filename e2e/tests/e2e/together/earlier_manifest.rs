@@ -3,10 +3,10 @@
 use pgherd_e2e::{
     Result,
     advice::Advice,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::{checks::claim, in_namespace, manifests};
@@ -47,10 +47,10 @@ async fn a_cluster_without_its_wal_volumes_stalls_and_returns_with_its_rows() ->
 
 /// Returns the message, once it names both claims.
 async fn wait_stalled(cluster: &Cluster) -> Result<String> {
-    until("the status to name the WAL claims", PATIENCE, async || {
+    until("the status to name the WAL claims", TIMEOUT, async || {
         let (reason, message) = cluster.wait_condition("Stalled", "True").await?;
         let is_told = reason == "WalVolumeMissing" && message.contains("wal-c-0, wal-c-1");
-        Ok(if is_told { Look::Done(message) } else { Look::NotYet(format!("{reason}: {message}")) })
+        Ok(if is_told { Polled::Done(message) } else { Polled::NotYet(format!("{reason}: {message}")) })
     })
     .await
 }

@@ -3,11 +3,11 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl, run},
     postgres::psql,
     store,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use super::backup_restore::check_recovered;
@@ -108,12 +108,12 @@ async fn check_identity_is_secret(client: &kube::Client, cluster: &Cluster, iden
 /// A condition names whom the backup is encrypted for, and whose identity was given.
 async fn check_wrong_identity(cluster: &Cluster, more: &str, recipient: &str, stranger: &str) -> Result<()> {
     apply(&cluster.namespace, &manifests::cluster(&cluster.name, 1, more)).await?;
-    let message = until("a condition to name the wrong identity", PATIENCE, async || {
+    let message = until("a condition to name the wrong identity", TIMEOUT, async || {
         let conditions = cluster.status().await?.conditions;
         let named = conditions.iter().find(|c| c.message.contains(recipient) && c.message.contains(stranger));
         Ok(match named {
-            Some(condition) => Look::Done(format!("{}={}: {}", condition.type_, condition.status, condition.message)),
-            None => Look::NotYet(format!("{conditions:?}")),
+            Some(condition) => Polled::Done(format!("{}={}: {}", condition.type_, condition.status, condition.message)),
+            None => Polled::NotYet(format!("{conditions:?}")),
         })
     })
     .await?;

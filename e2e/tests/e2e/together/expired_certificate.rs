@@ -6,10 +6,10 @@ use jiff::Timestamp;
 use pgherd_e2e::{
     Result,
     certificates::{put_certificate, put_certificate_until},
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::{
@@ -41,8 +41,12 @@ async fn an_expired_certificate_stops_no_restart_no_backup_and_no_replica() -> R
         put_certificate_until(client, namespace, "own", &hosts, end).await?;
         let reason = wait_complaint(&cluster, CONDITION, "the Secret own has a certificate in tls.crt").await?;
         claim(reason == "CertificateExpiring", || format!("the warning is {reason}"))?;
-        until("the certificate to expire", LIFE + PATIENCE, async || {
-            Ok(if Timestamp::now() > end { Look::Done(()) } else { Look::NotYet(format!("it is valid until {end}")) })
+        until("the certificate to expire", LIFE + TIMEOUT, async || {
+            Ok(if Timestamp::now() > end {
+                Polled::Done(())
+            } else {
+                Polled::NotYet(format!("it is valid until {end}"))
+            })
         })
         .await?;
         let reason = wait_complaint(&cluster, CONDITION, "the instances present pgherd's own").await?;
@@ -58,9 +62,9 @@ async fn an_expired_certificate_stops_no_restart_no_backup_and_no_replica() -> R
         cluster.wait_ready(2).await?;
 
         put_certificate(client, namespace, "own", &hosts).await?;
-        until("the renewal to end the warning", PATIENCE, async || {
+        until("the renewal to end the warning", TIMEOUT, async || {
             let status = cluster.status().await?;
-            Ok(status.condition(CONDITION).map_or(Look::Done(()), |warning| Look::NotYet(warning.message.clone())))
+            Ok(status.condition(CONDITION).map_or(Polled::Done(()), |warning| Polled::NotYet(warning.message.clone())))
         })
         .await
     })

@@ -3,10 +3,10 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -51,24 +51,24 @@ async fn a_copy_is_deleted_after_its_time_and_one_on_old_volumes_says_why_it_sta
 async fn forget_recovery(copy: &Cluster) -> Result<()> {
     let before = copy.wait_ready(1).await?.recovery.ok_or("the status shows no recovery")?;
     kubectl(&copy.namespace, &["delete", "pod/copy-0"]).await?;
-    until("the recovery to be reported again", PATIENCE, async || {
-        let Some(found) = copy.status().await?.recovery else { return Ok(Look::NotYet("no recovery".to_owned())) };
+    until("the recovery to be reported again", TIMEOUT, async || {
+        let Some(found) = copy.status().await?.recovery else { return Ok(Polled::NotYet("no recovery".to_owned())) };
         if found.completed_at != before.completed_at {
-            return Ok(Look::Done(claim(found.lsn == before.lsn, || format!("{before:?} has become {found:?}"))));
+            return Ok(Polled::Done(claim(found.lsn == before.lsn, || format!("{before:?} has become {found:?}"))));
         }
         let patch = json!({"status": {"recovery": null}}).to_string();
         kubectl(&copy.namespace, &["patch", "pgc/copy", "--subresource=status", "--type=merge", "-p", &patch]).await?;
-        Ok(Look::NotYet("the first report".to_owned()))
+        Ok(Polled::NotYet("the first report".to_owned()))
     })
     .await?
 }
 
 /// Waits until a client without a password gets this answer over the network.
 async fn wait_login(namespace: &str, answer: &str) -> Result<()> {
-    until(answer, PATIENCE, async || {
+    until(answer, TIMEOUT, async || {
         let psql = ["exec", "c-0", "-c", "postgres", "--", "psql", "-w", "host=localhost user=app sslmode=require"];
         let said = kubectl(namespace, &psql).await.unwrap_or_else(|error| error.to_string());
-        Ok(if said.contains(answer) { Look::Done(()) } else { Look::NotYet(said) })
+        Ok(if said.contains(answer) { Polled::Done(()) } else { Polled::NotYet(said) })
     })
     .await
 }

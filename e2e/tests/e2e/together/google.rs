@@ -9,10 +9,10 @@ use std::{
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, run},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use pgherd_test_stores::google::{GoogleProxy, open_bucket, render_key_file};
 use serde_json::json;
@@ -42,7 +42,7 @@ async fn start_minio(folder: &Path) -> Result<(Child, SocketAddr)> {
     minio.envs([("MINIO_ROOT_USER", KEY), ("MINIO_ROOT_PASSWORD", KEY), ("MINIO_UPDATE", "off")]);
     let child = minio.stdout(Stdio::null()).kill_on_drop(true).spawn()?;
     let health = format!("http://{address}/minio/health/cluster");
-    until("MinIO", PATIENCE, async || run("curl", &["-sSf", "--noproxy", "*", &health], None).await.map(Look::Done))
+    until("MinIO", TIMEOUT, async || run("curl", &["-sSf", "--noproxy", "*", &health], None).await.map(Polled::Done))
         .await?;
     open_bucket(address, "backups", KEY, KEY);
     Ok((child, address))

@@ -7,7 +7,7 @@ use pgherd_e2e::{
     cluster::{Cluster, describe},
     kubectl::{apply, kubectl, run},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -87,7 +87,7 @@ async fn volumes_with_unarchived_wal_go_only_when_the_user_gives_that_wal_up() -
             psql(namespace, &former, "app", "SELECT pg_logical_emit_message(true, 'a', 'b'), pg_switch_wal()").await?;
             let status = cluster.status().await?;
             let fails = status.condition("Archiving").is_some_and(|said| said.status == "False");
-            Ok(if fails { Look::Done(()) } else { Look::NotYet(describe(&status)) })
+            Ok(if fails { Polled::Done(()) } else { Polled::NotYet(describe(&status)) })
         })
         .await?;
         kubectl(namespace, &["annotate", "pgc/c", "pgherd.dev/switchover=any"]).await?;
@@ -118,7 +118,7 @@ async fn an_instance_whose_dev_shm_is_full_gets_a_new_pod() -> Result<()> {
         claim(kubectl(namespace, &fill).await.is_err(), || "300 MiB fit into a limit of 256 MiB".to_owned())?;
         until("a new pod", Duration::from_secs(240), async || {
             let is_new = uid().await?.is_some_and(|now| Some(now) != before);
-            Ok(if is_new { Look::Done(()) } else { Look::NotYet(describe(&cluster.status().await?)) })
+            Ok(if is_new { Polled::Done(()) } else { Polled::NotYet(describe(&cluster.status().await?)) })
         })
         .await?;
         cluster.wait_ready(1).await.map(drop)
@@ -130,7 +130,7 @@ async fn an_instance_whose_dev_shm_is_full_gets_a_new_pod() -> Result<()> {
 async fn wait_for_words(cluster: &Cluster, words: &str) -> Result<()> {
     until(words, Duration::from_secs(180), async || {
         let status = serde_json::to_string(&cluster.status().await?)?;
-        Ok(if status.contains(words) { Look::Done(()) } else { Look::NotYet(status) })
+        Ok(if status.contains(words) { Polled::Done(()) } else { Polled::NotYet(status) })
     })
     .await
 }

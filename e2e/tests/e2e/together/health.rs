@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -60,26 +60,26 @@ impl Scene<'_> {
     }
 
     async fn wait_answer(&self, pod: &str, question: &str, wanted: &str) -> Result<()> {
-        until(question, PATIENCE, async || {
+        until(question, TIMEOUT, async || {
             let answer = self.sql(pod, question).await?;
-            Ok(if answer.trim() == wanted { Look::Done(()) } else { Look::NotYet(answer) })
+            Ok(if answer.trim() == wanted { Polled::Done(()) } else { Polled::NotYet(answer) })
         })
         .await
     }
 
     async fn wait_reason(&self, type_: &str, reason: &str) -> Result<()> {
-        until(reason, PATIENCE, async || {
+        until(reason, TIMEOUT, async || {
             let found = self.cluster.status().await?.condition(type_).cloned();
             let is_there = found.as_ref().is_some_and(|found| found.reason == reason);
-            Ok(if is_there { Look::Done(()) } else { Look::NotYet(format!("{found:?}")) })
+            Ok(if is_there { Polled::Done(()) } else { Polled::NotYet(format!("{found:?}")) })
         })
         .await
     }
 
     async fn wait_readers(&self, count: usize) -> Result<()> {
-        until("the endpoints of shop-ro", PATIENCE, async || {
+        until("the endpoints of shop-ro", TIMEOUT, async || {
             let pods = self.cluster.endpoints("ro").await?;
-            Ok(if pods.len() == count { Look::Done(()) } else { Look::NotYet(format!("{pods:?}")) })
+            Ok(if pods.len() == count { Polled::Done(()) } else { Polled::NotYet(format!("{pods:?}")) })
         })
         .await
     }
@@ -111,14 +111,14 @@ impl Scene<'_> {
     }
 
     async fn break_the_pooler(&self) -> Result<()> {
-        let logs_in = async || self.log_in_through_the_pooler().await.map(Look::Done);
-        until("a first login", PATIENCE, logs_in).await?;
+        let logs_in = async || self.log_in_through_the_pooler().await.map(Polled::Done);
+        until("a first login", TIMEOUT, logs_in).await?;
         psql(self.namespace, self.primary, "postgres", "DROP SCHEMA pgherd_pooler CASCADE").await?;
-        until("a login after the repair", PATIENCE, logs_in).await?;
-        until("the repair to be told", PATIENCE, async || {
+        until("a login after the repair", TIMEOUT, logs_in).await?;
+        until("the repair to be told", TIMEOUT, async || {
             let events = kubectl(self.namespace, &["events", "--for=pgc/shop"]).await?;
             let told = events.lines().find(|line| line.contains("OwnRoleRestored")).inspect(|line| println!("{line}"));
-            Ok(if told.is_some() { Look::Done(()) } else { Look::NotYet(events) })
+            Ok(if told.is_some() { Polled::Done(()) } else { Polled::NotYet(events) })
         })
         .await?;
 
@@ -167,12 +167,12 @@ impl Scene<'_> {
         self.wait_reason("Archiving", "ArchivingPending").await?;
         self.plugin.expect("explain shop", 0, "~ ArchivingPending").await?;
         let seen = std::sync::Mutex::new(BTreeSet::new());
-        until("the instances to have restarted", PATIENCE, async || {
+        until("the instances to have restarted", TIMEOUT, async || {
             let status = self.cluster.status().await?;
             let words = status.attention.iter().flat_map(|words| words.split(','));
             seen.lock().map_err(|_| "a poisoned lock")?.extend(words.map(str::to_owned));
             let is_done = status.is_true("InstancesCurrent") && status.is_true("Ready");
-            Ok(if is_done { Look::Done(()) } else { Look::NotYet(format!("{:?}", status.rollout)) })
+            Ok(if is_done { Polled::Done(()) } else { Polled::NotYet(format!("{:?}", status.rollout)) })
         })
         .await?;
         let seen = seen.into_inner()?;

@@ -6,11 +6,11 @@ use pgherd_core::backup::chain::FIRST_MAJOR;
 use pgherd_crds::{Backup, BackupStatus, v1alpha1::backup::BackupKind};
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::{major, psql},
     store,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use super::{
@@ -140,12 +140,12 @@ pub(super) async fn take_incremental(client: &Client, namespace: &str, name: &st
     let yaml = manifests::backup(name, "c").replace("spec: {", "spec: {incremental: {}, ");
     apply(namespace, &yaml).await?;
     let api: Api<Backup> = Api::namespaced(client.clone(), namespace);
-    until(&format!("backup {name} to be complete, with its WAL"), PATIENCE, async || {
+    until(&format!("backup {name} to be complete, with its WAL"), TIMEOUT, async || {
         let status = api.get(name).await?.status.unwrap_or_default();
         Ok(if status.restorable == Some(true) && status.pitr_ready == Some(true) {
-            Look::Done(status)
+            Polled::Done(status)
         } else {
-            Look::NotYet(format!("{status:?}"))
+            Polled::NotYet(format!("{status:?}"))
         })
     })
     .await
@@ -156,9 +156,13 @@ async fn verify(client: &Client, namespace: &str) -> Result<()> {
     let more = "  verify:\n    every: 7d\n    sql: [\"select count(*) = 400000 from goods\"]\n";
     apply(namespace, &format!("{}{more}", manifests::schedule("s", "c", "0 0 1 1 *"))).await?;
     let api: Api<Backup> = Api::namespaced(client.clone(), namespace);
-    until("the last backup of the chain to be verified", PATIENCE, async || {
+    until("the last backup of the chain to be verified", TIMEOUT, async || {
         let status = api.get("b3").await?.status.unwrap_or_default();
-        Ok(if status.verified_at.is_some() { Look::Done(()) } else { Look::NotYet(format!("{:?}", status.conditions)) })
+        Ok(if status.verified_at.is_some() {
+            Polled::Done(())
+        } else {
+            Polled::NotYet(format!("{:?}", status.conditions))
+        })
     })
     .await?;
     kubectl(namespace, &["delete", "pgbs/s"]).await.map(drop)
@@ -168,23 +172,27 @@ async fn verify(client: &Client, namespace: &str) -> Result<()> {
 async fn refuse_to_delete(client: &Client, namespace: &str, id: &str) -> Result<()> {
     kubectl(namespace, &["patch", "pgb/b1", "--type=merge", "-p", r#"{"spec":{"deletionPolicy":"Delete"}}"#]).await?;
     let api: Api<Backup> = Api::namespaced(client.clone(), namespace);
-    until("the finalizer", PATIENCE, async || {
+    until("the finalizer", TIMEOUT, async || {
         let finalizers = api.get("b1").await?.metadata.finalizers.unwrap_or_default();
-        Ok(if finalizers.is_empty() { Look::NotYet("none".to_string()) } else { Look::Done(()) })
+        Ok(if finalizers.is_empty() { Polled::NotYet("none".to_string()) } else { Polled::Done(()) })
     })
     .await?;
     kubectl(namespace, &["delete", "pgb/b1", "--wait=false"]).await?;
-    until("the deletion of the parent to be refused", PATIENCE, async || {
+    until("the deletion of the parent to be refused", TIMEOUT, async || {
         let status = api.get("b1").await?.status.unwrap_or_default();
         let said: Vec<String> = status.conditions.iter().map(|c| format!("{}: {}", c.reason, c.message)).collect();
         let refused = said.iter().any(|text| text.contains("DataKept") && text.contains("incremental backup"));
-        Ok(if refused { Look::Done(()) } else { Look::NotYet(said.join("; ")) })
+        Ok(if refused { Polled::Done(()) } else { Polled::NotYet(said.join("; ")) })
     })
     .await?;
     claim(has_record(namespace, id).await?, || format!("{id} was deleted"))?;
     kubectl(namespace, &["patch", "pgb/b1", "--type=merge", "-p", r#"{"spec":{"deletionPolicy":"Retain"}}"#]).await?;
-    until("the object to go without its data", PATIENCE, async || {
-        Ok(if api.get_opt("b1").await?.is_none() { Look::Done(()) } else { Look::NotYet("it is there".to_string()) })
+    until("the object to go without its data", TIMEOUT, async || {
+        Ok(if api.get_opt("b1").await?.is_none() {
+            Polled::Done(())
+        } else {
+            Polled::NotYet("it is there".to_string())
+        })
     })
     .await?;
     claim(has_record(namespace, id).await?, || format!("{id} was deleted with its object"))

@@ -8,10 +8,10 @@ use kube::{Api, Client, ResourceExt, api::ListParams};
 use pgherd_crds::Backup;
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE, wait_backup},
+    cluster::{Cluster, TIMEOUT, wait_backup},
     kubectl::{apply, kubectl},
     postgres::major,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use super::retention::{SOME_RUNS, wait_schedule};
@@ -39,7 +39,7 @@ async fn a_quota_that_refuses_pods_is_named_and_one_on_limits_is_met() -> Result
         wait_backup(client, namespace, "fits", |_| ()).await?;
         let verify = "  verify: {every: 7d, scratch: EmptyDir}\n";
         apply(namespace, &format!("{}{verify}", manifests::schedule("s", "c", "0 0 1 1 *"))).await?;
-        wait_schedule(client, namespace, PATIENCE, "a verification within the quota", |status| {
+        wait_schedule(client, namespace, TIMEOUT, "a verification within the quota", |status| {
             status.verification.as_ref().is_some_and(|verification| verification.last_success_time.is_some())
         })
         .await?;
@@ -57,12 +57,12 @@ async fn a_quota_that_refuses_pods_is_named_and_one_on_limits_is_met() -> Result
 
 async fn wait_refused(client: &Client, namespace: &str) -> Result<String> {
     let api: Api<Backup> = Api::namespaced(client.clone(), namespace);
-    until("the Backup to name the quota", PATIENCE, async || {
+    until("the Backup to name the quota", TIMEOUT, async || {
         let conditions = api.get("refused").await?.status.unwrap_or_default().conditions;
         let stalled = conditions.iter().find(|condition| condition.type_ == "Stalled" && condition.status == "True");
         Ok(match stalled.filter(|condition| condition.message.contains("exceeded quota: full")) {
-            Some(condition) => Look::Done(condition.message.clone()),
-            None => Look::NotYet(format!("{conditions:?}")),
+            Some(condition) => Polled::Done(condition.message.clone()),
+            None => Polled::NotYet(format!("{conditions:?}")),
         })
     })
     .await
@@ -138,11 +138,11 @@ async fn run_with_sidecar(client: &Client, namespace: &str) -> Result<()> {
     kubectl(namespace, &["patch", "pgbs/s", "--type=merge", "-p", r#"{"spec":{"suspend":true}}"#]).await?;
     let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
     check_labels(&pods).await?;
-    until("the pods of all Jobs to end", PATIENCE, async || {
+    until("the pods of all Jobs to end", TIMEOUT, async || {
         let of_jobs = pods.list(&ListParams::default().labels("batch.kubernetes.io/job-name")).await?;
         let phase = |pod: &Pod| pod.status.as_ref().and_then(|status| status.phase.clone()).unwrap_or_default();
         let left = of_jobs.items.iter().filter(|pod| ["Pending", "Running"].contains(&phase(pod).as_str())).count();
-        Ok(if left == 0 { Look::Done(()) } else { Look::NotYet(format!("{left} pods run on")) })
+        Ok(if left == 0 { Polled::Done(()) } else { Polled::NotYet(format!("{left} pods run on")) })
     })
     .await
 }

@@ -5,11 +5,11 @@ use kube::{Api, ResourceExt, api::ListParams};
 use pgherd_crds::Backup;
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl, run},
     postgres::psql,
     store,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::{Value, json};
 
@@ -32,7 +32,7 @@ async fn a_namespace_from_a_copy_goes_on_with_its_data_and_backups() -> Result<(
         apply(namespace, &manifests::cluster("c", 2, &more)).await?;
         apply(namespace, &format!("{}  retention: {{keepLast: 1}}\n", manifests::schedule("s", "c", "@yearly")))
             .await?;
-        wait_schedule(client, namespace, PATIENCE, "the first backup", |it| it.retention.is_some()).await?;
+        wait_schedule(client, namespace, TIMEOUT, "the first backup", |it| it.retention.is_some()).await?;
         let before = cluster.wait_ready(2).await?;
         let source = take_backup(client, namespace, "manual", "c").await?.status.and_then(|it| it.source_pod);
         claim(source != before.primary, || "the replica was not found to be current".to_owned())?;
@@ -56,7 +56,7 @@ async fn a_namespace_from_a_copy_goes_on_with_its_data_and_backups() -> Result<(
         let found = list_ids(&backups).await?;
         claim(found == ids && ids.len() == 2, || format!("the Backups were {ids:?}, and are {found:?}"))?;
         take_backup(client, namespace, "after", "c").await?;
-        wait_schedule(client, namespace, PATIENCE, "retention", |it| {
+        wait_schedule(client, namespace, TIMEOUT, "retention", |it| {
             it.retention.as_ref().is_some_and(|it| it.kept.is_some())
         })
         .await?;
@@ -103,9 +103,9 @@ async fn save(namespace: &str, which: &[&str]) -> Result<String> {
 
 /// Waits until the cluster's objects of these kinds have nothing at this JSONPath.
 async fn wait_none(namespace: &str, kinds: &str, path: &str) -> Result<()> {
-    until(&format!("{path} of {kinds} to go"), PATIENCE, async || {
+    until(&format!("{path} of {kinds} to go"), TIMEOUT, async || {
         let left = kubectl(namespace, &["get", kinds, OF_CLUSTER, &format!("-ojsonpath={path}")]).await?;
-        Ok(if left.trim().is_empty() { Look::Done(()) } else { Look::NotYet(left) })
+        Ok(if left.trim().is_empty() { Polled::Done(()) } else { Polled::NotYet(left) })
     })
     .await
 }

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
     writer::WriterPod,
 };
 use serde_json::json;
@@ -93,10 +93,10 @@ async fn check_carried(namespace: &str, new: &Cluster) -> Result<()> {
 }
 
 async fn wait_logins(namespace: &str, cluster: &Cluster, count: &str) -> Result<()> {
-    until(&format!("{} to have {count} logins of a migration", cluster.name), PATIENCE, async || {
+    until(&format!("{} to have {count} logins of a migration", cluster.name), TIMEOUT, async || {
         let roles = "SELECT count(*) FROM pg_roles WHERE rolname = 'pgherd_migration'";
         let found = psql(namespace, &cluster.primary().await?, "postgres", roles).await?;
-        Ok(if found == count { Look::Done(()) } else { Look::NotYet(found) })
+        Ok(if found == count { Polled::Done(()) } else { Polled::NotYet(found) })
     })
     .await
 }
@@ -138,9 +138,9 @@ async fn databases_come_from_a_server_that_is_no_cluster_and_go_back() -> Result
     in_namespace("e2e-migration-plain", async |client, namespace| {
         apply(namespace, PLAIN).await?;
         let ask = async |pod: &str, database: &str, sql: &str| psql(namespace, pod, database, sql).await;
-        until("the server to start", PATIENCE, async || {
+        until("the server to start", TIMEOUT, async || {
             let asked = ask("plain", "postgres", "CREATE DATABASE shop").await;
-            Ok(asked.map_or_else(|error| Look::NotYet(error.to_string()), Look::Done))
+            Ok(asked.map_or_else(|error| Polled::NotYet(error.to_string()), Polled::Done))
         })
         .await?;
         let things = "CREATE ROLE clerk LOGIN PASSWORD 'x'; CREATE TABLE things (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, name text); \

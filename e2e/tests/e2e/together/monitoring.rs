@@ -2,11 +2,11 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
     toolbox::Toolbox,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -70,10 +70,10 @@ async fn instances_serve_metrics_as_long_as_they_are_asked_for() -> Result<()> {
         check_queries(&toolbox, namespace, &primary).await?;
 
         cluster.patch(json!({"spec": {"monitoring": null}})).await?;
-        until("the port to be closed", PATIENCE, async || {
+        until("the port to be closed", TIMEOUT, async || {
             Ok(match scrape(&toolbox, namespace, &primary).await {
-                Err(_) => Look::Done(()),
-                Ok(text) => Look::NotYet(text),
+                Err(_) => Polled::Done(()),
+                Ok(text) => Polled::NotYet(text),
             })
         })
         .await
@@ -99,14 +99,14 @@ async fn check_values(toolbox: &Toolbox, namespace: &str, primary: &str) -> Resu
 }
 
 async fn check_queries(toolbox: &Toolbox, namespace: &str, primary: &str) -> Result<()> {
-    until("the role of the queries", PATIENCE, async || {
+    until("the role of the queries", TIMEOUT, async || {
         let granted = psql(namespace, primary, "app", "GRANT SELECT ON orders TO pgherd_metrics").await;
-        Ok(granted.map_or_else(|error| Look::NotYet(error.to_string()), |_| Look::Done(())))
+        Ok(granted.map_or_else(|error| Polled::NotYet(error.to_string()), |_| Polled::Done(())))
     })
     .await?;
-    let text = until("the queries' metrics", PATIENCE, async || {
+    let text = until("the queries' metrics", TIMEOUT, async || {
         let text = scrape(toolbox, namespace, primary).await?;
-        Ok(if text.contains("orders_count") { Look::Done(text) } else { Look::NotYet(text) })
+        Ok(if text.contains("orders_count") { Polled::Done(text) } else { Polled::NotYet(text) })
     })
     .await?;
     claim(value(&text, "orders_count{state=\"paid\"}")? == 7.0, || format!("seven orders are paid: {text}"))?;

@@ -3,10 +3,10 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::{
@@ -35,9 +35,9 @@ async fn rows(namespace: &str) -> Result<String> {
 
 /// What `kubectl get` shows in the column of that name.
 async fn column(namespace: &str, wanted: &str) -> Result<()> {
-    until(&format!("kubectl get pgc to show {wanted}"), PATIENCE, async || {
+    until(&format!("kubectl get pgc to show {wanted}"), TIMEOUT, async || {
         let table = kubectl(namespace, &["get", "pgc", "app"]).await?;
-        Ok(if table.contains(wanted) { Look::Done(()) } else { Look::NotYet(table) })
+        Ok(if table.contains(wanted) { Polled::Done(()) } else { Polled::NotYet(table) })
     })
     .await
 }
@@ -87,12 +87,12 @@ async fn a_restore_that_is_done_twice_is_refused_in_the_place_of_the_first() -> 
         // A cluster that runs is told as well, and what waits is archived where it can be.
         apply(namespace, &copy("copy")).await?;
         psql(namespace, "app-0", "app", "INSERT INTO t VALUES ('later')").await?;
-        until("WAL to be refused", PATIENCE, async || {
+        until("WAL to be refused", TIMEOUT, async || {
             psql(namespace, "app-0", "postgres", "SELECT pg_switch_wal()").await?;
             let status = app.status().await?;
             let found = status.conditions.iter().find(|found| found.type_ == "Archiving");
             let refused = found.is_some_and(|found| found.reason == "ArchiveRefused");
-            Ok(if refused { Look::Done(()) } else { Look::NotYet(format!("{found:?}")) })
+            Ok(if refused { Polled::Done(()) } else { Polled::NotYet(format!("{found:?}")) })
         })
         .await?;
         column(namespace, "ArchiveRefused").await?;

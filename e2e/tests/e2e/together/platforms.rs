@@ -8,10 +8,10 @@ use std::process::Stdio;
 
 use pgherd_e2e::{
     Result,
-    cluster::PATIENCE,
+    cluster::TIMEOUT,
     kubectl::kubectl,
     rules::Rules,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::Value;
 use tokio::{io::AsyncWriteExt, process::Command};
@@ -54,10 +54,10 @@ async fn check_names_each_rule_that_a_manifest_breaks_and_creates_nothing() -> R
             ("instance: 2", "instances: 2", "instance", "Correct the manifest"),
         ] {
             // The API server needs a moment to notice new rules and a namespace's new label.
-            until(&format!("check to name {rule}"), PATIENCE, async || {
+            until(&format!("check to name {rule}"), TIMEOUT, async || {
                 let (code, findings) = check(namespace, &["-f", "-"], &good.replace(right, wrong)).await?;
                 let is_named = code == Some(3) && has_obstacle(&findings, rule, fix);
-                Ok(if is_named { Look::Done(()) } else { Look::NotYet(format!("{code:?} {findings:?}")) })
+                Ok(if is_named { Polled::Done(()) } else { Polled::NotYet(format!("{code:?} {findings:?}")) })
             })
             .await?;
         }

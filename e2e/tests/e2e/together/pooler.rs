@@ -7,9 +7,9 @@ use kube::Api;
 use pgherd_e2e::{
     Result,
     certificates::put_certificate,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
-    wait::{Look, until},
+    wait::{Polled, until},
     writer::WriterPod,
 };
 use serde_json::json;
@@ -70,10 +70,10 @@ async fn behind_the_pooler_a_planned_switchover_is_a_pause_and_no_error() -> Res
 
         cluster.patch(json!({"spec": {"pooler": null}})).await?;
         let deployments: Api<Deployment> = Api::namespaced(client.clone(), namespace);
-        until("the poolers to be gone", PATIENCE, async || {
+        until("the poolers to be gone", TIMEOUT, async || {
             Ok(match deployments.get_opt("c-pooler").await? {
-                None => Look::Done(()),
-                Some(_) => Look::NotYet("the Deployment is still there".into()),
+                None => Polled::Done(()),
+                Some(_) => Polled::NotYet("the Deployment is still there".into()),
             })
         })
         .await
@@ -82,9 +82,9 @@ async fn behind_the_pooler_a_planned_switchover_is_a_pause_and_no_error() -> Res
 }
 
 async fn wait_other_primary(cluster: &Cluster, before: &str) -> Result<()> {
-    until("another primary", PATIENCE, async || {
+    until("another primary", TIMEOUT, async || {
         let primary = cluster.status().await?.primary.unwrap_or_default();
-        Ok(if primary.is_empty() || primary == before { Look::NotYet(primary) } else { Look::Done(()) })
+        Ok(if primary.is_empty() || primary == before { Polled::NotYet(primary) } else { Polled::Done(()) })
     })
     .await
 }

@@ -5,12 +5,12 @@ use pgherd_core::postgres::lsn::Lsn;
 use pgherd_crds::names::keys;
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
     rules::Rules,
     store,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -61,9 +61,9 @@ async fn a_new_replica_comes_from_the_backup_and_with_a_hole_in_the_archive_from
 /// On request an instance is built anew, from the backup again.
 async fn rebuild(cluster: &Cluster, pod: &str, backup: &str) -> Result<()> {
     cluster.patch(json!({"metadata": {"annotations": {keys::REBUILD: pod}}})).await?;
-    let source = until(&format!("{pod} to be built anew"), PATIENCE, async || {
+    let source = until(&format!("{pod} to be built anew"), TIMEOUT, async || {
         let source = source_of(cluster, pod).await?;
-        Ok(if source.reason.contains("requested") { Look::Done(source) } else { Look::NotYet(source.reason) })
+        Ok(if source.reason.contains("requested") { Polled::Done(source) } else { Polled::NotYet(source.reason) })
     })
     .await?;
     println!("{pod} again: {}", source.reason);
@@ -90,9 +90,9 @@ async fn rebuild_silent(cluster: &Cluster, pod: &str) -> Result<()> {
     ] {
         let earlier = cluster.status().await?.requests;
         cluster.patch(json!({"metadata": {"annotations": {keys::REBUILD: value}}})).await?;
-        let answer = until(&format!("the answer to {value}"), PATIENCE, async || {
+        let answer = until(&format!("the answer to {value}"), TIMEOUT, async || {
             let new = cluster.status().await?.requests.into_iter().find(|answer| !earlier.contains(answer));
-            Ok(new.map_or_else(|| Look::NotYet("there is none".to_owned()), Look::Done))
+            Ok(new.map_or_else(|| Polled::NotYet("there is none".to_owned()), Polled::Done))
         })
         .await?;
         claim(answer.phase.as_str() == phase && answer.message.contains(words), || format!("{answer:?}"))?;

@@ -2,11 +2,11 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
     toolbox::Toolbox,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -23,10 +23,10 @@ async fn readers_leave_a_replica_that_was_promoted() -> Result<()> {
         let before = cluster.wait_ready(2).await?;
         let toolbox = Toolbox::start(namespace, "c").await?;
         let wait_recovery = async |service: &str, expected: &str| {
-            until(&format!("pg_is_in_recovery() to be {expected} behind {service}"), PATIENCE, async || {
+            until(&format!("pg_is_in_recovery() to be {expected} behind {service}"), TIMEOUT, async || {
                 Ok(match toolbox.app_psql(service, "sslmode=require", "SELECT pg_is_in_recovery()").await {
-                    Ok(answer) if answer == expected => Look::Done(()),
-                    other => Look::NotYet(format!("{other:?}")),
+                    Ok(answer) if answer == expected => Polled::Done(()),
+                    other => Polled::NotYet(format!("{other:?}")),
                 })
             })
             .await
@@ -78,9 +78,9 @@ async fn cancel_requests_arrive_and_readers_leave_a_replica_that_is_behind() -> 
         let primary = cluster.primary().await?;
         let replicas: Vec<&str> = ["c-0", "c-1", "c-2"].into_iter().filter(|pod| *pod != primary).collect();
         let toolbox = Toolbox::start(namespace, "c").await?;
-        until("each pooler to keep to a replica of its own", PATIENCE, async || {
+        until("each pooler to keep to a replica of its own", TIMEOUT, async || {
             let logs = kubectl(namespace, &["logs", "-l", "app.kubernetes.io/name=pgbouncer-ro", "-c", "pgbouncer", "--tail=-1"]).await?;
-            Ok(if replicas.iter().all(|pod| logs.contains(&format!("\"{pod}\""))) { Look::Done(()) } else { Look::NotYet(logs) })
+            Ok(if replicas.iter().all(|pod| logs.contains(&format!("\"{pod}\""))) { Polled::Done(()) } else { Polled::NotYet(logs) })
         })
         .await?;
         let cancelled = toolbox.bash(CANCEL).await?;
@@ -92,9 +92,9 @@ async fn cancel_requests_arrive_and_readers_leave_a_replica_that_is_behind() -> 
             psql(namespace, &primary, "app", "CREATE TABLE IF NOT EXISTS marks (); INSERT INTO marks DEFAULT VALUES").await?;
             let script = "export PGPASSWORD=$(cat /etc/app/password); for _ in $(seq 8); do \
                 timeout 3 psql -XAt -h c-pooler-ro -U app -c 'SELECT pg_is_wal_replay_paused()' app 2>/dev/null || echo refused; done | sort -u";
-            until(&format!("readers to leave {replica}"), PATIENCE, async || {
+            until(&format!("readers to leave {replica}"), TIMEOUT, async || {
                 let answers = toolbox.bash(script).await?;
-                Ok(if answers.trim() == expected { Look::Done(()) } else { Look::NotYet(answers) })
+                Ok(if answers.trim() == expected { Polled::Done(()) } else { Polled::NotYet(answers) })
             })
             .await?;
         }

@@ -3,11 +3,11 @@
 use pgherd_crds::v1alpha1::postgres_cluster::RestoreStatus;
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE, wait_backup},
+    cluster::{Cluster, TIMEOUT, wait_backup},
     kubectl::{apply, kubectl},
     postgres::psql,
     store,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::{
@@ -52,9 +52,9 @@ async fn a_running_cluster_is_restored_in_place_and_back() -> Result<()> {
                 .await?;
         claim(is_mark == "t", || format!("the last transaction is said to be of {last}"))?;
         check(&cluster, "kept", Some(&expected)).await?;
-        let backup = until("the Backup of the restored cluster", PATIENCE, async || {
+        let backup = until("the Backup of the restored cluster", TIMEOUT, async || {
             let backup = cluster.status().await?.restore.and_then(|restore| restore.backup);
-            Ok(backup.map_or(Look::NotYet("there is none".to_owned()), Look::Done))
+            Ok(backup.map_or(Polled::NotYet("there is none".to_owned()), Polled::Done))
         })
         .await?;
         wait_backup(client, namespace, &backup, |_| ()).await?;
@@ -95,9 +95,9 @@ async fn a_restore_in_place_that_fails_is_rolled_back() -> Result<()> {
         store::mc(&["cp", &format!("{folder}backup_manifest"), &format!("{folder}index.json.zst")]).await?;
 
         ask(namespace, r#"{"id":"removed","target":{"immediate":true}}"#).await?;
-        until("an attempt to fail", PATIENCE, async || {
+        until("an attempt to fail", TIMEOUT, async || {
             let found = cluster.status().await?.restore.unwrap_or_default();
-            Ok(if found.last_error.is_some() { Look::Done(()) } else { Look::NotYet(format!("{found:?}")) })
+            Ok(if found.last_error.is_some() { Polled::Done(()) } else { Polled::NotYet(format!("{found:?}")) })
         })
         .await?;
         ask(namespace, "null").await?;
@@ -121,10 +121,10 @@ async fn a_restore_in_place_that_fails_is_rolled_back() -> Result<()> {
 async fn move_primary(cluster: &Cluster) -> Result<()> {
     let primary = cluster.primary().await?;
     kubectl(&cluster.namespace, &["delete", "pod", &primary, "--wait=false"]).await?;
-    until("another primary", PATIENCE, async || {
+    until("another primary", TIMEOUT, async || {
         let status = cluster.status().await?;
         let moved = status.primary.as_ref().is_some_and(|now| *now != primary);
-        Ok(if moved { Look::Done(()) } else { Look::NotYet(format!("{:?}", status.primary)) })
+        Ok(if moved { Polled::Done(()) } else { Polled::NotYet(format!("{:?}", status.primary)) })
     })
     .await?;
     cluster.wait_ready(3).await.map(drop)
@@ -136,12 +136,12 @@ async fn ask(namespace: &str, restore: &str) -> Result<()> {
 }
 
 async fn wait_phase(cluster: &Cluster, id: &str, phase: &str) -> Result<RestoreStatus> {
-    until(&format!("restore {id} to be {phase}"), PATIENCE, async || {
+    until(&format!("restore {id} to be {phase}"), TIMEOUT, async || {
         let found = cluster.status().await?.restore.unwrap_or_default();
         Ok(if found.id == id && found.phase.as_str() == phase {
-            Look::Done(found)
+            Polled::Done(found)
         } else {
-            Look::NotYet(format!("{found:?}"))
+            Polled::NotYet(format!("{found:?}"))
         })
     })
     .await

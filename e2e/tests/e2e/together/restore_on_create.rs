@@ -3,12 +3,12 @@
 use pgherd_e2e::{
     Result,
     advice::Advice,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     namespace::{recreate, with_namespace},
     postgres::psql,
     store,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::{
@@ -42,12 +42,12 @@ async fn a_database_returns_twice_while_its_standby_follows_and_its_retention_go
                 wait_pruned(namespace, &restored).await?;
             }
             archive_row(&cluster).await?;
-            until("the standby to have the row of the third cluster", PATIENCE, async || {
+            until("the standby to have the row of the third cluster", TIMEOUT, async || {
                 let found = psql(region, "north-0", "app", COUNT).await;
                 Ok(if found.as_ref().is_ok_and(|rows| rows == "3") {
-                    Look::Done(())
+                    Polled::Done(())
                 } else {
-                    Look::NotYet(format!("{found:?}"))
+                    Polled::NotYet(format!("{found:?}"))
                 })
             })
             .await
@@ -119,13 +119,13 @@ async fn wait_restored(cluster: &Cluster, instances: u32) -> Result<String> {
 }
 
 async fn wait_pruned(prefix: &str, id: &str) -> Result<()> {
-    until("the lost cluster's backup to be replaced by a new one", PATIENCE, async || {
+    until("the lost cluster's backup to be replaced by a new one", TIMEOUT, async || {
         let mut records = store::keys(&format!("{prefix}/")).await?;
         records.retain(|key| key.ends_with("/backup.json"));
         Ok(if matches!(&records[..], [only] if !only.contains(id)) {
-            Look::Done(())
+            Polled::Done(())
         } else {
-            Look::NotYet(records.join(", "))
+            Polled::NotYet(records.join(", "))
         })
     })
     .await

@@ -7,11 +7,11 @@ use kube::{Api, Client};
 use pgherd_crds::{Backup, BackupSchedule, BackupScheduleStatus};
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
     store,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::{
@@ -52,7 +52,7 @@ async fn retention_deletes_old_backups_and_wal_and_what_stays_is_restored() -> R
         claim(!retention.next.is_empty(), || "it is not said what goes next".to_string())?;
         claim(!has_wal(namespace, &oldest_wal).await?, || format!("{oldest_wal} is still in the store"))?;
         let objects: Api<Backup> = Api::namespaced(client.clone(), namespace);
-        until("the objects of deleted backups to go", PATIENCE, async || {
+        until("the objects of deleted backups to go", TIMEOUT, async || {
             let ids: Vec<String> = objects
                 .list(&kube::api::ListParams::default())
                 .await?
@@ -61,7 +61,7 @@ async fn retention_deletes_old_backups_and_wal_and_what_stays_is_restored() -> R
                 .filter_map(|backup| backup.status?.id)
                 .filter(|id| retention.deleted.contains(id))
                 .collect();
-            Ok(if ids.is_empty() { Look::Done(()) } else { Look::NotYet(format!("objects of {ids:?}")) })
+            Ok(if ids.is_empty() { Polled::Done(()) } else { Polled::NotYet(format!("objects of {ids:?}")) })
         })
         .await?;
 
@@ -83,11 +83,11 @@ async fn check_deletion_with_data(client: &Client, namespace: &str) -> Result<()
     let id = gone.status.and_then(|status| status.id).ok_or("the backup has no id")?;
     kubectl(namespace, &["delete", "pgb/gone", "--wait=false"]).await?;
     let api: Api<Backup> = Api::namespaced(client.clone(), namespace);
-    until("the newest backup's data to be refused", PATIENCE, async || {
+    until("the newest backup's data to be refused", TIMEOUT, async || {
         let status = api.get("gone").await?.status.unwrap_or_default();
         let said: Vec<String> = status.conditions.iter().map(|c| format!("{}: {}", c.reason, c.message)).collect();
         let refused = said.iter().any(|text| text.contains("DataKept") && text.contains("newest"));
-        Ok(if refused { Look::Done(()) } else { Look::NotYet(said.join("; ")) })
+        Ok(if refused { Polled::Done(()) } else { Polled::NotYet(said.join("; ")) })
     })
     .await?;
     claim(!backup_keys(namespace, &id).await?.is_empty(), || format!("the newest backup {id} was deleted"))?;
@@ -96,9 +96,9 @@ async fn check_deletion_with_data(client: &Client, namespace: &str) -> Result<()
         let object = api.get_opt("gone").await?;
         let left = backup_keys(namespace, &id).await?;
         Ok(match object {
-            None if left.is_empty() => Look::Done(()),
+            None if left.is_empty() => Polled::Done(()),
             None => return Err(format!("the object went before its data: {left:?}").into()),
-            Some(_) => Look::NotYet(format!("{} objects in the store", left.len())),
+            Some(_) => Polled::NotYet(format!("{} objects in the store", left.len())),
         })
     })
     .await
@@ -116,7 +116,7 @@ pub(crate) async fn wait_schedule(
     let wanted = &wanted;
     until(what, limit, async || {
         let status = api.get("s").await?.status.unwrap_or_default();
-        Ok(if wanted(&status) { Look::Done(status) } else { Look::NotYet(format!("{status:?}")) })
+        Ok(if wanted(&status) { Polled::Done(status) } else { Polled::NotYet(format!("{status:?}")) })
     })
     .await
 }

@@ -3,10 +3,10 @@
 use pgherd_e2e::{
     Result,
     advice::Advice,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl, run},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -72,10 +72,10 @@ async fn create_again(cluster: &Cluster, manifest: &str) -> Result<()> {
 }
 
 async fn wait_note(namespace: &str, check: impl Fn(&str) -> bool) -> Result<()> {
-    until("the note on the source's claim", PATIENCE, async || {
+    until("the note on the source's claim", TIMEOUT, async || {
         let path = r"-ojsonpath={.metadata.annotations.pgherd\.dev/handover}";
         let note = kubectl(namespace, &["get", "pvc/data-south-0", path]).await?;
-        Ok(if check(note.trim()) { Look::Done(()) } else { Look::NotYet(note) })
+        Ok(if check(note.trim()) { Polled::Done(()) } else { Polled::NotYet(note) })
     })
     .await
 }

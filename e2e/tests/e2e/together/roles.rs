@@ -2,10 +2,10 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::{major, psql},
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -39,9 +39,9 @@ async fn an_application_has_its_own_role_database_and_secret() -> Result<()> {
         let before = psql(namespace, "c-0", "login", NOW).await?;
         let patch = format!("{{\"stringData\": {{\"password\": \"{ODD}\"}}}}");
         kubectl(namespace, &["patch", "secret", "login-db", "--type=merge", "-p", &patch]).await?;
-        until("the connection Secret to follow the new password", PATIENCE, async || {
+        until("the connection Secret to follow the new password", TIMEOUT, async || {
             let password = read_key(namespace, "c-login-app", "password").await?;
-            Ok(if password == ODD { Look::Done(()) } else { Look::NotYet(format!("{} characters", password.len())) })
+            Ok(if password == ODD { Polled::Done(()) } else { Polled::NotYet(format!("{} characters", password.len())) })
         })
         .await?;
         claim_answer(namespace, "c-login-app", "SELECT current_database()", "login").await?;
@@ -71,9 +71,13 @@ async fn check_restore(cluster: &Cluster, time: &str) -> Result<()> {
     cluster.wait_ready(1).await?;
     claim_answer(namespace, "c-late-app", "CREATE TABLE undone ()", "").await?;
     cluster.patch(json!({"spec": {"restore": {"id": "a", "target": {"time": time}}}})).await?;
-    until("the restore", PATIENCE, async || {
+    until("the restore", TIMEOUT, async || {
         let restore = cluster.status().await?.restore.unwrap_or_default();
-        Ok(if restore.phase.as_str() == "Completed" { Look::Done(()) } else { Look::NotYet(format!("{restore:?}")) })
+        Ok(if restore.phase.as_str() == "Completed" {
+            Polled::Done(())
+        } else {
+            Polled::NotYet(format!("{restore:?}"))
+        })
     })
     .await?;
     cluster.wait_ready(1).await?;
@@ -125,9 +129,9 @@ pub(super) async fn check_app_role(namespace: &str, cluster: &Cluster) -> Result
     let verifier = "SELECT md5(rolpassword) FROM pg_authid WHERE rolname = 'app'";
     let (rotated, term) = (psql(namespace, &pod, "app", verifier).await?, cluster.status().await?.term);
     kubectl(namespace, &["delete", "pod", &pod]).await?;
-    until("the instance to be primary again", PATIENCE, async || {
+    until("the instance to be primary again", TIMEOUT, async || {
         let now = cluster.status().await?.term;
-        Ok(if now > term { Look::Done(()) } else { Look::NotYet(format!("term {now:?}")) })
+        Ok(if now > term { Polled::Done(()) } else { Polled::NotYet(format!("term {now:?}")) })
     })
     .await?;
     cluster.wait_ready(1).await?;
@@ -135,12 +139,12 @@ pub(super) async fn check_app_role(namespace: &str, cluster: &Cluster) -> Result
 }
 
 async fn wait_event(namespace: &str, reason: &str, words: &str) -> Result<()> {
-    until(&format!("an Event {reason} with {words}"), PATIENCE, async || {
+    until(&format!("an Event {reason} with {words}"), TIMEOUT, async || {
         let reason = format!("reason={reason}");
         let notes =
             kubectl(namespace, &["get", "events", "--field-selector", &reason, "-o", "jsonpath={.items[*].message}"])
                 .await?;
-        Ok(if notes.contains(words) { Look::Done(()) } else { Look::NotYet(notes) })
+        Ok(if notes.contains(words) { Polled::Done(()) } else { Polled::NotYet(notes) })
     })
     .await
 }
@@ -153,11 +157,11 @@ async fn check_plain_client(namespace: &str) -> Result<()> {
     wait_event(namespace, "PlainConnectionRefused", "spec.tls.mode: Optional").await?;
     let patch = r#"{"spec": {"tls": {"mode": "Optional"}}}"#;
     kubectl(namespace, &["patch", "pgc", "c", "--type=merge", "-p", patch]).await?;
-    until("a client without TLS to be let in", PATIENCE, async || {
+    until("a client without TLS to be let in", TIMEOUT, async || {
         Ok(match ask(namespace, "c-login-app", "SELECT 1", plain).await {
-            Ok(answer) if answer == "1" => Look::Done(()),
-            Ok(answer) => Look::NotYet(answer),
-            Err(error) => Look::NotYet(error.to_string()),
+            Ok(answer) if answer == "1" => Polled::Done(()),
+            Ok(answer) => Polled::NotYet(answer),
+            Err(error) => Polled::NotYet(error.to_string()),
         })
     })
     .await

@@ -3,10 +3,10 @@
 use futures::future::join_all;
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::kubectl,
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -50,9 +50,9 @@ async fn queries_that_exceed_the_memory_limit_fail_alone() -> Result<()> {
         shell("psql app -c 'SELECT pg_sleep(900)' >/dev/null 2>&1 &").await?;
         let bystanders = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND query LIKE '%(900)'";
         let wait_bystanders = async |wanted: &str| {
-            until("the other session", PATIENCE, async || {
+            until("the other session", TIMEOUT, async || {
                 let count = psql(namespace, "shop-0", "app", bystanders).await?;
-                Ok(if count.trim() == wanted { Look::Done(()) } else { Look::NotYet(count) })
+                Ok(if count.trim() == wanted { Polled::Done(()) } else { Polled::NotYet(count) })
             })
             .await
         };
@@ -99,9 +99,9 @@ async fn queries_that_exceed_the_memory_limit_fail_alone() -> Result<()> {
         claim(counts.iter().sum::<usize>() >= RUNAWAYS.len() + errors.len(), || format!("{counts:?}"))?;
 
         cluster.patch(json!({"spec": {"postgresql": {"memoryGuard": "Disabled"}}})).await?;
-        until("the guard is off", PATIENCE, async || {
+        until("the guard is off", TIMEOUT, async || {
             let limit = shell("psql -Atc \"SELECT pg_read_file('/proc/self/limits')\" | grep 'data size'").await?;
-            Ok(if limit.matches("unlimited").count() == 2 { Look::Done(()) } else { Look::NotYet(limit) })
+            Ok(if limit.matches("unlimited").count() == 2 { Polled::Done(()) } else { Polled::NotYet(limit) })
         })
         .await?;
         let killed = psql(namespace, "shop-0", "app", &hold(1500, 0)).await;

@@ -2,10 +2,10 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::{
@@ -45,7 +45,7 @@ async fn one_instance_becomes_three_and_then_two() -> Result<()> {
 /// The third instance leaves nothing that would hold WAL or draw clients.
 async fn wait_gone(cluster: &Cluster) -> Result<()> {
     let namespace = &cluster.namespace;
-    until("c-2 to be gone", PATIENCE, async || {
+    until("c-2 to be gone", TIMEOUT, async || {
         let pods = cluster.pods().await?.len();
         let members = cluster.status().await?.members.len();
         let slots = psql(
@@ -58,9 +58,9 @@ async fn wait_gone(cluster: &Cluster) -> Result<()> {
         let reachable = cluster.endpoints("r").await?.contains("c-2");
         let gone = pods == 2 && members == 2 && slots == "pgherd_c_1" && !reachable;
         Ok(if gone {
-            Look::Done(())
+            Polled::Done(())
         } else {
-            Look::NotYet(format!("{pods} pods, {members} members, slots {slots}, in c-r: {reachable}"))
+            Polled::NotYet(format!("{pods} pods, {members} members, slots {slots}, in c-r: {reachable}"))
         })
     })
     .await

@@ -2,10 +2,10 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::{Value, json};
 
@@ -32,9 +32,9 @@ async fn put_scripts(namespace: &str, data: Value) -> Result<()> {
 
 /// The status follows a moment after a script's changes can be read.
 async fn wait_remark(cluster: &Cluster, words: &str) -> Result<String> {
-    until(&format!("ScriptsCurrent to say {words}"), PATIENCE, async || {
+    until(&format!("ScriptsCurrent to say {words}"), TIMEOUT, async || {
         let (_, said) = cluster.wait_condition("ScriptsCurrent", "True").await?;
-        Ok(if said.contains(words) { Look::Done(said) } else { Look::NotYet(said) })
+        Ok(if said.contains(words) { Polled::Done(said) } else { Polled::NotYet(said) })
     })
     .await
 }

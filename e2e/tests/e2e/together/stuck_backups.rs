@@ -2,10 +2,10 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE, wait_backup},
+    cluster::{Cluster, TIMEOUT, wait_backup},
     kubectl::{apply, kubectl},
     store,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -23,7 +23,7 @@ async fn a_refused_job_is_shown_and_replaced_and_a_lost_backup_is_shown_after_re
         let cluster = Cluster::new(client, namespace, "c");
         cluster.wait_ready(1).await?;
         let status =
-            wait_schedule(client, namespace, PATIENCE, "the first backup", |it| it.last_successful_time.is_some())
+            wait_schedule(client, namespace, TIMEOUT, "the first backup", |it| it.last_successful_time.is_some())
                 .await?;
         let first = status.last_successful_backup.ok_or("the schedule names no backup")?;
         wait_attention(&cluster, None).await?;
@@ -45,7 +45,7 @@ async fn a_refused_job_is_shown_and_replaced_and_a_lost_backup_is_shown_after_re
         kubectl(namespace, &["label", "pgb/stuck", "pgherd.dev/schedule=s"]).await?;
         kubectl(namespace, &["patch", "pgbs/s", "--type=merge", "-p", r#"{"spec":{"retention":{"keepLast":5}}}"#])
             .await?;
-        wait_schedule(client, namespace, PATIENCE, "retention", |it| {
+        wait_schedule(client, namespace, TIMEOUT, "retention", |it| {
             it.retention.as_ref().is_some_and(|it| it.kept == Some(1))
         })
         .await?;
@@ -57,9 +57,9 @@ async fn a_refused_job_is_shown_and_replaced_and_a_lost_backup_is_shown_after_re
 }
 
 async fn wait_attention(cluster: &Cluster, wanted: Option<&str>) -> Result<()> {
-    until(&format!("the attention {wanted:?}"), PATIENCE, async || {
+    until(&format!("the attention {wanted:?}"), TIMEOUT, async || {
         let found = cluster.status().await?.attention;
-        Ok(if found.as_deref() == wanted { Look::Done(()) } else { Look::NotYet(format!("{found:?}")) })
+        Ok(if found.as_deref() == wanted { Polled::Done(()) } else { Polled::NotYet(format!("{found:?}")) })
     })
     .await
 }

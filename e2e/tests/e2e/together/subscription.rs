@@ -2,10 +2,10 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::{major, psql, wait_copied_slots},
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::{in_namespace, manifests};
@@ -51,9 +51,9 @@ async fn a_subscriber_in_another_cluster_goes_on_after_a_switchover() -> Result<
         let replica = if primary == "old-0" { "old-1" } else { "old-0" };
         wait_copied_slots(namespace, &primary, replica).await?;
         kubectl(namespace, &["annotate", "pgc/old", &format!("pgherd.dev/switchover={replica}")]).await?;
-        until(&format!("{replica} to be primary"), PATIENCE, async || {
+        until(&format!("{replica} to be primary"), TIMEOUT, async || {
             let now = old.primary().await?;
-            Ok(if now == replica { Look::Done(()) } else { Look::NotYet(now) })
+            Ok(if now == replica { Polled::Done(()) } else { Polled::NotYet(now) })
         })
         .await?;
         psql(namespace, replica, "app", "INSERT INTO t VALUES (3)").await?;
@@ -67,17 +67,17 @@ async fn check_application(namespace: &str) -> Result<()> {
     let environment = ["env", "PGPASSWORD=first=one,two:three%", "PGSSLMODE=require"];
     let psql = ["psql", "-XAtwq", "-h", "new-rw", "-U", "vault", "-c", "SELECT current_database()"];
     let arguments = [&["exec", "new-0", "-c", "postgres", "--"][..], &environment, &psql].concat();
-    until("the application to log in", PATIENCE, async || {
+    until("the application to log in", TIMEOUT, async || {
         let database = kubectl(namespace, &arguments).await?;
-        Ok(if database.trim() == "vault" { Look::Done(()) } else { Look::NotYet(database) })
+        Ok(if database.trim() == "vault" { Polled::Done(()) } else { Polled::NotYet(database) })
     })
     .await
 }
 
 async fn wait_rows(namespace: &str, expected: &str) -> Result<()> {
-    until(&format!("the subscriber to have {expected}"), PATIENCE, async || {
+    until(&format!("the subscriber to have {expected}"), TIMEOUT, async || {
         let found = psql(namespace, "new-0", "vault", "SELECT string_agg(x::text, ',' ORDER BY x) FROM t").await?;
-        Ok(if found == expected { Look::Done(()) } else { Look::NotYet(found) })
+        Ok(if found == expected { Polled::Done(()) } else { Polled::NotYet(found) })
     })
     .await
 }

@@ -2,11 +2,11 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     namespace::{remove, with_namespace},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::{Value, json};
 
@@ -102,12 +102,12 @@ async fn declare(name: &str, mut spec: Value) -> Result<()> {
 
 async fn expect(namespace: &str, role: &str, reason: &str, words: &str) -> Result<()> {
     let ready = r#"-ojsonpath={range .status.conditions[?(@.type=="Ready")]}{.reason}: {.message}{end}"#;
-    until(&format!("{role} to be {reason}"), PATIENCE, async || {
+    until(&format!("{role} to be {reason}"), TIMEOUT, async || {
         let said = kubectl(namespace, &["get", "pgr", role, ready]).await?;
         Ok(if said.starts_with(&format!("{reason}:")) && said.contains(words) {
-            Look::Done(())
+            Polled::Done(())
         } else {
-            Look::NotYet(said)
+            Polled::NotYet(said)
         })
     })
     .await

@@ -2,9 +2,9 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::{checks::claim, in_namespace, manifests};
@@ -25,9 +25,9 @@ async fn claims_and_secrets_get_no_tracking_label_and_lose_one_that_they_have() 
         kubectl(namespace, &["delete", "pgc/c", "--cascade=foreground"]).await?;
         kubectl(namespace, &["label", "pvc/data-c-0", "secret/c-app", LABEL]).await?;
         apply(namespace, &manifest).await?;
-        until("the labels to be removed", PATIENCE, async || {
+        until("the labels to be removed", TIMEOUT, async || {
             let tracked = list_tracked().await?;
-            Ok(if tracked.trim().is_empty() { Look::Done(()) } else { Look::NotYet(tracked) })
+            Ok(if tracked.trim().is_empty() { Polled::Done(()) } else { Polled::NotYet(tracked) })
         })
         .await
     })

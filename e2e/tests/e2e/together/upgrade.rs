@@ -3,10 +3,10 @@
 use pgherd_crds::v1alpha1::postgres_cluster::UpgradeStatus;
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE, wait_backup},
+    cluster::{Cluster, TIMEOUT, wait_backup},
     kubectl::{apply, kubectl},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -95,11 +95,11 @@ async fn an_only_instance_completes_its_upgrade_after_its_pod_was_deleted() -> R
 
         cluster.patch(json!({"spec": {"version": 17, "updates": {"majorVersion": "InPlace"}}})).await?;
         wait_phase(&cluster, 17, "Upgrading").await?;
-        until("the new version to run on the data", PATIENCE, async || {
+        until("the new version to run on the data", TIMEOUT, async || {
             let sleepers = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
             Ok(match psql(namespace, "c-0", "host=/run/pgherd/upgrade port=5433 dbname=postgres", sleepers).await {
-                Ok(count) if count == "1" => Look::Done(()),
-                other => Look::NotYet(format!("{other:?}")),
+                Ok(count) if count == "1" => Polled::Done(()),
+                other => Polled::NotYet(format!("{other:?}")),
             })
         })
         .await?;
@@ -188,12 +188,12 @@ pub(super) async fn check(cluster: &Cluster, version: &str, instances: usize, ro
 }
 
 pub(super) async fn wait_phase(cluster: &Cluster, version: u32, phase: &str) -> Result<UpgradeStatus> {
-    until(&format!("the upgrade to be {phase}"), PATIENCE, async || {
+    until(&format!("the upgrade to be {phase}"), TIMEOUT, async || {
         let upgrade = cluster.status().await?.upgrade.unwrap_or_default();
         Ok(if upgrade.version == version && upgrade.phase.as_str() == phase {
-            Look::Done(upgrade)
+            Polled::Done(upgrade)
         } else {
-            Look::NotYet(format!("{upgrade:?}"))
+            Polled::NotYet(format!("{upgrade:?}"))
         })
     })
     .await

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -46,9 +46,9 @@ async fn change_password(cluster: &Cluster) -> Result<()> {
         tokio::time::sleep(quiet).await;
         let patch = json!({"stringData": {"password": password}}).to_string();
         kubectl(namespace, &["patch", "secret", "c-app", "--patch", &patch]).await?;
-        until("the Secret's uri to follow its password", PATIENCE, async || {
+        until("the Secret's uri to follow its password", TIMEOUT, async || {
             let follows = read_key(namespace, "c-app", "uri").await?.contains(password);
-            Ok(if follows { Look::Done(()) } else { Look::NotYet("it has another one".to_owned()) })
+            Ok(if follows { Polled::Done(()) } else { Polled::NotYet("it has another one".to_owned()) })
         })
         .await?;
     }
@@ -71,9 +71,9 @@ async fn restart(cluster: &Cluster) -> Result<()> {
     wait_outdated(cluster, &[&primary]).await?;
     cluster.wait_ready(2).await?;
     kubectl(namespace, &["delete", "pod", &primary, "--timeout=120s"]).await?;
-    until(&format!("{replica} to be primary"), PATIENCE, async || {
+    until(&format!("{replica} to be primary"), TIMEOUT, async || {
         let now = cluster.primary().await?;
-        Ok(if now == replica { Look::Done(()) } else { Look::NotYet(now) })
+        Ok(if now == replica { Polled::Done(()) } else { Polled::NotYet(now) })
     })
     .await?;
     wait_follows(cluster, &primary).await?;
@@ -87,11 +87,11 @@ async fn restart(cluster: &Cluster) -> Result<()> {
 
 /// Waits until the condition names these pods and no others; returns its message.
 async fn wait_outdated(cluster: &Cluster, pods: &[&str]) -> Result<String> {
-    until(&format!("InstancesCurrent to name {pods:?}"), PATIENCE, async || {
+    until(&format!("InstancesCurrent to name {pods:?}"), TIMEOUT, async || {
         let (_, message) = cluster.wait_condition("InstancesCurrent", "False").await?;
         let is_named = |pod: &&str| message.contains(*pod);
         let named: Vec<&str> = ["c-0", "c-1"].into_iter().filter(is_named).collect();
-        Ok(if named == pods { Look::Done(message) } else { Look::NotYet(message) })
+        Ok(if named == pods { Polled::Done(message) } else { Polled::NotYet(message) })
     })
     .await
 }
@@ -99,10 +99,10 @@ async fn wait_outdated(cluster: &Cluster, pods: &[&str]) -> Result<String> {
 /// As an application's user, through the Service that leads to replicas.
 async fn dump_from_replica(namespace: &str) -> Result<()> {
     let uri = read_key(namespace, "c-app", "uri-ro").await?;
-    until("a dump from a replica", PATIENCE, async || {
+    until("a dump from a replica", TIMEOUT, async || {
         let dump = ["exec", "c-0", "-c", "postgres", "--", "pg_dump", "-t", "t", "-d", &uri];
         let dump = kubectl(namespace, &dump).await?;
-        Ok(if dump.contains("\nevening\n") { Look::Done(()) } else { Look::NotYet(dump) })
+        Ok(if dump.contains("\nevening\n") { Polled::Done(()) } else { Polled::NotYet(dump) })
     })
     .await
 }

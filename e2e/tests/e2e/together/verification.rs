@@ -5,11 +5,11 @@ use kube::{Api, Client};
 use pgherd_crds::Backup;
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
     toolbox::Toolbox,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use super::retention::wait_schedule;
@@ -37,7 +37,7 @@ async fn a_good_backup_is_verified_and_a_damaged_one_is_named() -> Result<()> {
         let details = status.verification.ok_or("the figures of the verification are missing")?;
         claim(details.amcheck == "Passed", || format!("pg_amcheck: {details:?}"))?;
         claim(details.statements == 1 && details.files > 500, || format!("{details:?} cannot be true"))?;
-        let schedule = wait_schedule(client, namespace, PATIENCE, "the schedule to say so", |status| {
+        let schedule = wait_schedule(client, namespace, TIMEOUT, "the schedule to say so", |status| {
             status.verification.as_ref().is_some_and(|verification| verification.last_success_time.is_some())
         })
         .await?;
@@ -58,10 +58,10 @@ async fn a_good_backup_is_verified_and_a_damaged_one_is_named() -> Result<()> {
         kubectl(namespace, &["delete", "pgbs/s"]).await?;
         damage(namespace, &backup).await?;
         verify(namespace, "select true").await?;
-        let bad = until("the damage to be found", PATIENCE, async || {
+        let bad = until("the damage to be found", TIMEOUT, async || {
             let backup: Backup = Api::namespaced(client.clone(), namespace).get("b").await?;
             let told = said(&backup);
-            Ok(if told.contains("base.tar.zst.0000") { Look::Done(backup) } else { Look::NotYet(told) })
+            Ok(if told.contains("base.tar.zst.0000") { Polled::Done(backup) } else { Polled::NotYet(told) })
         })
         .await?;
         println!("damaged: {}", said(&bad));
@@ -79,11 +79,11 @@ pub(super) async fn verify(namespace: &str, statement: &str) -> Result<()> {
 
 pub(super) async fn wait_verified(client: &Client, namespace: &str, status: &str) -> Result<Backup> {
     let api: Api<Backup> = Api::namespaced(client.clone(), namespace);
-    until(&format!("the backup to be Verified={status}"), PATIENCE, async || {
+    until(&format!("the backup to be Verified={status}"), TIMEOUT, async || {
         let backup = api.get("b").await?;
         let conditions = backup.status.clone().unwrap_or_default().conditions;
         let holds = conditions.iter().any(|condition| condition.type_ == "Verified" && condition.status == status);
-        Ok(if holds { Look::Done(backup) } else { Look::NotYet(format!("{conditions:?}")) })
+        Ok(if holds { Polled::Done(backup) } else { Polled::NotYet(format!("{conditions:?}")) })
     })
     .await
 }

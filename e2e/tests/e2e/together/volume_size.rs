@@ -2,9 +2,9 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -58,9 +58,9 @@ async fn check_services(cluster: &Cluster) -> Result<()> {
 }
 
 async fn wait_reason(cluster: &Cluster, expected: &str) -> Result<String> {
-    until(&format!("InstancesCurrent=False for {expected}"), PATIENCE, async || {
+    until(&format!("InstancesCurrent=False for {expected}"), TIMEOUT, async || {
         let (reason, message) = cluster.wait_condition("InstancesCurrent", "False").await?;
-        Ok(if reason == expected { Look::Done(message) } else { Look::NotYet(format!("{reason}: {message}")) })
+        Ok(if reason == expected { Polled::Done(message) } else { Polled::NotYet(format!("{reason}: {message}")) })
     })
     .await
 }

@@ -28,7 +28,7 @@ use crate::{
 };
 
 /// A database is copied, an extension runs its script.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Databases of others in which the role owns something.
 const OWNED_ELSEWHERE: &str = "SELECT DISTINCT b.datname::text FROM pg_shdepend d JOIN pg_database b ON b.oid = d.dbid \
     JOIN pg_roles r ON r.oid = d.refobjid WHERE d.refclassid = 'pg_authid'::regclass AND d.deptype = 'o' AND r.rolname = $1 \
@@ -149,7 +149,7 @@ impl Sessions<'_> {
         let layout = &self.agent.layout;
         let settings: Vec<_> =
             [("synchronous_commit", "local")].into_iter().chain(role.map(|role| ("role", role))).collect();
-        Session::connect_with(&layout.socket_dir, layout.postgres_port, database, &settings, PATIENCE).await
+        Session::connect_with(&layout.socket_dir, layout.postgres_port, database, &settings, TIMEOUT).await
     }
 }
 

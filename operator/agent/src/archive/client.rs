@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// Longer than the agent's own bound for a server that asks again by itself.
-const PATIENCE: Duration = Duration::from_secs(150);
+const TIMEOUT: Duration = Duration::from_secs(150);
 /// PostgreSQL takes an exit code above 125 of restore_command for a fault and not for the end of the archive.
 const UNKNOWN: u8 = 255;
 
@@ -24,7 +24,7 @@ const UNKNOWN: u8 = 255;
 #[must_use]
 pub fn archive_wal(path: &str, name: &str) -> ExitCode {
     let request = Request::Archive { path: path.to_owned(), name: name.to_owned() };
-    ExitCode::from(decide_archive_exit(ask(&Layout::pod().agent_socket(), &request, Some(PATIENCE))))
+    ExitCode::from(decide_archive_exit(ask(&Layout::pod().agent_socket(), &request, Some(TIMEOUT))))
 }
 
 fn decide_archive_exit(answer: io::Result<Answer>) -> u8 {
@@ -40,14 +40,14 @@ pub fn restore_wal(name: &str, dest: &str) -> ExitCode {
     let request = Request::Restore { name: name.to_owned(), path: dest.to_owned() };
     let goes_on = has_other_source(Path::new("."), dest);
     // The agent decides how long a recovery waits for the store. If the agent dies, the socket closes.
-    let answer = ask(&Layout::pod().agent_socket(), &request, goes_on.then_some(PATIENCE));
+    let answer = ask(&Layout::pod().agent_socket(), &request, goes_on.then_some(TIMEOUT));
     ExitCode::from(decide_restore_exit(answer, goes_on))
 }
 
 /// Tells the agent of a standby that its source is about to archive WAL. The exit code is 0 if the agent has heard it.
 #[must_use]
 pub fn expect_wal() -> ExitCode {
-    ExitCode::from(decide_exit(ask(&Layout::pod().agent_socket(), &Request::ExpectWal, Some(PATIENCE))))
+    ExitCode::from(decide_exit(ask(&Layout::pod().agent_socket(), &Request::ExpectWal, Some(TIMEOUT))))
 }
 
 /// Whether no recovery ends for want of this file.
@@ -78,10 +78,10 @@ fn decide_exit(answer: io::Result<Answer>) -> u8 {
     }
 }
 
-fn ask(socket: &Path, request: &Request, patience: Option<Duration>) -> io::Result<Answer> {
+fn ask(socket: &Path, request: &Request, time_limit: Option<Duration>) -> io::Result<Answer> {
     let mut stream = UnixStream::connect(socket)?;
-    stream.set_read_timeout(patience)?;
-    stream.set_write_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(time_limit)?;
+    stream.set_write_timeout(Some(TIMEOUT))?;
     let mut text = serde_json::to_vec(request)?;
     text.push(b'\n');
     stream.write_all(&text)?;

@@ -78,7 +78,7 @@ fn is_another_promoted(agent: &Agent) -> bool {
 /// PostgreSQL never gets the file from here. The agent hears of it, and decides whether that timeline is followed.
 async fn look_for_history(feed: &Feed, shared: &Shared, source: &RecoverySource, timeline: TimelineId) -> Answer {
     let store = match connect(&shared.cached, &source.location.store).await {
-        Ok(store) => store.with_short_patience(),
+        Ok(store) => store.with_short_timeouts(),
         Err(refusal) => return Answer::Failed(refusal.text),
     };
     // A listing costs twelve times as much as a read.

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     owner::validate_own,
-    shared::{Shared, connect, decide_restore_patience, observe_window, own_location},
+    shared::{Shared, connect, decide_retry_budget, observe_window, own_location},
 };
 use crate::state::{
     agent::Agent,
@@ -25,7 +25,7 @@ const STANDBY_PAUSE: Duration = Duration::from_secs(10);
 const STREAM_FIRST: Duration = Duration::from_secs(10);
 
 /// pg_rewind waits this long for the store. The instance is then copied anew, and commits may wait for it meanwhile.
-const REWIND_PATIENCE: Duration = Duration::from_secs(60);
+const REWIND_TIMEOUT: Duration = Duration::from_secs(60);
 /// The shortest and the longest pause before a failing store is asked again.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(15));
 /// The status names a file that takes longer than this, although no request has failed.
@@ -51,7 +51,7 @@ pub(super) async fn fetch_for_standby(agent: &Agent, shared: &Shared, name: &str
     // pg_rewind has no other source, and reads what the history that is followed left behind, to know what to bring back.
     if agent.server.role().is_none() {
         let source = RecoverySource { location, history: None };
-        return insist(agent, name, REWIND_PATIENCE, || fetch_own(agent, shared, &source, name, dest)).await;
+        return insist(agent, name, REWIND_TIMEOUT, || fetch_own(agent, shared, &source, name, dest)).await;
     }
     if agent.server.has_met_upstream_within(STREAM_FIRST) {
         return Answer::Failed("the primary is tried before the archive".to_owned());
@@ -76,7 +76,7 @@ async fn fetch_own(
 ) -> Result<Answer, Refusal> {
     let location = &source.location;
     let store = connect(&shared.cached, &location.store).await?;
-    if let Err(refusal) = validate_own(agent, &store.with_short_patience(), location).await {
+    if let Err(refusal) = validate_own(agent, &store.with_short_timeouts(), location).await {
         *shared.cached.lock().await = None;
         return Err(refusal);
     }
@@ -91,17 +91,17 @@ pub(super) async fn fetch_for_recovery(
     name: &str,
     dest: &Path,
 ) -> Answer {
-    let patience = decide_restore_patience(&agent.lease.known().unwrap_or_default());
+    let time_limit = decide_retry_budget(&agent.lease.known().unwrap_or_default());
     let attempt = || async move {
         let outcome = fetch(agent, shared, source, Reader::Recovery, name, dest).await;
         agent.archive.deliveries.note(name, &outcome);
         outcome
     };
-    insist(agent, name, patience, attempt).await
+    insist(agent, name, time_limit, attempt).await
 }
 
-/// Repeats `attempt` while the store is the cause of its failure, and shows that in the status. Each file has the whole `patience`.
-async fn insist<F>(agent: &Agent, name: &str, patience: Duration, attempt: impl Fn() -> F) -> Answer
+/// Repeats `attempt` while the store is the cause of its failure, and shows that in the status. Each file has the whole `time_limit`.
+async fn insist<F>(agent: &Agent, name: &str, time_limit: Duration, attempt: impl Fn() -> F) -> Answer
 where
     F: Future<Output = Result<Answer, Refusal>>,
 {
@@ -117,7 +117,7 @@ where
             }
         };
         match outcome {
-            Err(refusal) if refusal.fault.is_some() && began.elapsed() < patience => {
+            Err(refusal) if refusal.fault.is_some() && began.elapsed() < time_limit => {
                 tracing::warn!(file = name, error = refusal.text, "waiting for the object store");
                 remark.say(format!("{waiting}: {}", refusal.text));
                 sleep((began.elapsed() / 4).clamp(PAUSES.0, PAUSES.1)).await;
@@ -140,7 +140,7 @@ pub(super) async fn fetch(
     let RecoverySource { location, history } = source;
     let store = connect(&shared.cached, &location.store).await?;
     let (store, window) = match reader {
-        Reader::Standby => (store.with_short_patience(), observe_window(agent, Beside::Server)),
+        Reader::Standby => (store.with_short_timeouts(), observe_window(agent, Beside::Server)),
         Reader::Recovery => (ObjectStore::clone(&store), observe_window(agent, Beside::Replay)),
     };
     let placed = async {

@@ -12,7 +12,7 @@ use pgherd_backup::{
 };
 use pgherd_core::{
     backup::{
-        lost::{Fate, LostBranch, decide_fate, decide_noted_fate, find_dismissed},
+        lost::{BranchVerdict, LostBranch, decide_fate, decide_noted_fate, find_dismissed},
         record::ClusterLocation,
     },
     cluster::register::Register,
@@ -45,7 +45,7 @@ pub(super) struct Review<'a> {
 /// The note about a branch that was found just now.
 pub(super) fn describe(
     Branch { timeline, from, to }: Branch,
-    fate: Fate,
+    fate: BranchVerdict,
     last_commit: Option<Timestamp>,
 ) -> LostBranch {
     let found_at = Timestamp::from_second(wall_time().as_second()).unwrap_or_default();
@@ -124,7 +124,7 @@ impl Review<'_> {
     async fn examine(&self, branch: Branch, notes: &[LostBranch]) -> Result<LostBranch, WalError> {
         let Branch { timeline, from, to } = branch;
         let fates = [decide_fate(self.register, timeline, from), decide_noted_fate(notes, timeline, from, to)];
-        match fates.into_iter().find(|fate| *fate != Fate::Lost) {
+        match fates.into_iter().find(|fate| *fate != BranchVerdict::Lost) {
             Some(fate) => Ok(describe(branch, fate, None)),
             None => self.search(branch).await,
         }
@@ -142,7 +142,7 @@ impl Review<'_> {
         let end = find_archive_end(self.store, &upgraded, None, self.archiver.segment_bytes).await?;
         Ok(end.map(|end| {
             let branch = Branch { timeline: end.history.timeline, from: Lsn::ZERO, to: end.lsn };
-            LostBranch { system_id: Some(upgraded.system_id), ..describe(branch, Fate::Lost, None) }
+            LostBranch { system_id: Some(upgraded.system_id), ..describe(branch, BranchVerdict::Lost, None) }
         }))
     }
 }

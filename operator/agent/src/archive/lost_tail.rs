@@ -13,7 +13,7 @@ use pgherd_backup::{
 use pgherd_core::{
     backup::{
         branches::{can_archive_branch, list_timelines_beyond},
-        lost::{Commits, Fate, LostBranch, decide_fate, decide_noted_fate},
+        lost::{BranchVerdict, Commits, LostBranch, decide_fate, decide_noted_fate},
         record::ClusterLocation,
     },
     postgres::{lsn::Lsn, timeline::TimelineHistory},
@@ -34,16 +34,16 @@ use crate::{
 };
 
 /// The upload is given up once the store has made no progress for this time.
-const PATIENCE: Duration = Duration::from_secs(30);
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The notes in the store are not awaited for longer.
-const NOTES_PATIENCE: Duration = Duration::from_secs(10);
+const NOTES_TIMEOUT: Duration = Duration::from_secs(10);
 /// The archive is asked this often for the history of the primary's timeline.
 const HISTORY_POLL: Duration = Duration::from_millis(500);
 
 /// Asks the register, the WAL in the folder `wal`, and the notes in the store whether clients may rely on commits of the tail.
 pub(super) async fn find_lost(agent: &Agent, wal: &Path, tail: &Tail) -> Option<LostBranch> {
     let (timeline, bytes) = (tail.history.timeline, tail.segment_bytes.max(1));
-    if agent.lease.known().is_some_and(|register| decide_fate(&register, timeline, tail.fork) != Fate::Lost) {
+    if agent.lease.known().is_some_and(|register| decide_fate(&register, timeline, tail.fork) != BranchVerdict::Lost) {
         return None;
     }
     let segments = list_replayed(wal, tail);
@@ -59,21 +59,21 @@ pub(super) async fn find_lost(agent: &Agent, wal: &Path, tail: &Tail) -> Option<
         found => found.unwrap_or(Commits::Unknown),
     };
     let fate = match commits.fate() {
-        Fate::Lost => decide_noted_fate(&Box::pin(try_list_notes(agent)).await, timeline, tail.fork, tail.end),
+        BranchVerdict::Lost => decide_noted_fate(&Box::pin(try_list_notes(agent)).await, timeline, tail.fork, tail.end),
         fate => fate,
     };
     let branch = Branch { timeline, from: tail.fork, to: Lsn(tail.end.0.next_multiple_of(bytes)) };
-    (fate == Fate::Lost).then(|| describe(branch, fate, commits.last()))
+    (fate == BranchVerdict::Lost).then(|| describe(branch, fate, commits.last()))
 }
 
 /// A cluster that was created again has a new register, and only the notes remember its restores. Notes that can't be read excuse nothing.
 async fn try_list_notes(agent: &Agent) -> Vec<LostBranch> {
     let Some(location) = own_location(agent) else { return Vec::new() };
     let list = async {
-        let store = ObjectStore::connect(&location.store).await.map_err(NoteError::Store)?.with_short_patience();
+        let store = ObjectStore::connect(&location.store).await.map_err(NoteError::Store)?.with_short_timeouts();
         list_notes(&store, &location).await
     };
-    let why = match timeout(NOTES_PATIENCE, list).await {
+    let why = match timeout(NOTES_TIMEOUT, list).await {
         Ok(Ok(notes)) => return notes,
         Ok(Err(error)) => describe_chain(&error),
         Err(_) => "the object store is too slow".to_owned(),
@@ -107,13 +107,14 @@ pub(super) async fn archive(
     let store = ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?;
     let uploader = open_uploader(agent, &store, &location)?;
     let proof = prove_left(agent, &store, &location, wal, tail, history_timeout);
-    timeout(PATIENCE + history_timeout, Box::pin(proof)).await.map_err(too_slow)??;
+    timeout(STALL_TIMEOUT + history_timeout, Box::pin(proof)).await.map_err(too_slow)??;
     let histories = name_own_histories(wal, tail);
-    upload_all(&uploader, &Destination::Archive, &histories, PATIENCE, |_, outcome| outcome.map(drop)).await?;
+    upload_all(&uploader, &Destination::Archive, &histories, STALL_TIMEOUT, |_, outcome| outcome.map(drop)).await?;
     // The primary has archived and recycled the beginning of a long tail.
     let segments: Vec<WalFile> = list_replayed(wal, tail).into_iter().map(|segment| segment.file).collect();
-    upload_all(&uploader, &Destination::Tail(tail.end), &segments, PATIENCE, |_, outcome| outcome.map(drop)).await?;
-    timeout(PATIENCE, try_note(&store, &location, lost.clone())).await.map_err(too_slow)
+    upload_all(&uploader, &Destination::Tail(tail.end), &segments, STALL_TIMEOUT, |_, outcome| outcome.map(drop))
+        .await?;
+    timeout(STALL_TIMEOUT, try_note(&store, &location, lost.clone())).await.map_err(too_slow)
 }
 
 /// No recovery along the served history may ever read these segments. That is certain only for timelines which that history has left or

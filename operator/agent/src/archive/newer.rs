@@ -20,7 +20,7 @@ use tokio::{
 };
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{owner::validate_own, timeline_numbers::PATIENCE};
+use super::{owner::validate_own, timeline_numbers::TIMEOUT};
 pub use crate::state::archive::intake::{Intake, NewerWal, NewerWalError, Segment};
 use crate::{base::causes::describe_chain, state::agent::Agent, volume::wal_dir::is_diverged};
 
@@ -36,7 +36,7 @@ struct Source {
 }
 
 impl NewerWal {
-    /// Begins with the segment that holds `from`, on the history of the timeline `goal`. The store has [`PATIENCE`] in all to say that it has
+    /// Begins with the segment that holds `from`, on the history of the timeline `goal`. The store has [`TIMEOUT`] in all to say that it has
     /// this segment.
     pub async fn open(
         agent: &Agent,
@@ -46,7 +46,7 @@ impl NewerWal {
         goal: TimelineId,
         segment_bytes: u64,
     ) -> Result<Self, NewerWalError> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         let store = timeout_at(deadline, connect(agent, &location)).await??;
         let mut source = Source { store, location, history: own.clone(), segment_bytes };
         let history_files = timeout_at(deadline, source.lead_to(goal)).await??;
@@ -62,7 +62,7 @@ impl NewerWal {
 async fn connect(agent: &Agent, location: &ClusterLocation) -> Result<ObjectStore, NewerWalError> {
     let store =
         ObjectStore::connect(&location.store).await.map_err(|error| NewerWalError::Unusable(describe_chain(&error)))?;
-    let store = store.with_short_patience();
+    let store = store.with_short_timeouts();
     validate_own(agent, &store, location).await.map_err(|refusal| NewerWalError::Unusable(refusal.text))?;
     Ok(store)
 }
@@ -100,7 +100,7 @@ impl Source {
     ) {
         let mut first_deadline = Some(first_deadline);
         while let Ok(slot) = sender.reserve().await {
-            let deadline = first_deadline.take().unwrap_or_else(|| Instant::now() + PATIENCE);
+            let deadline = first_deadline.take().unwrap_or_else(|| Instant::now() + TIMEOUT);
             match self.read_segment(begin, deadline).await {
                 Ok(Some(segment)) => slot.send(Ok(segment)),
                 Ok(None) => return,

@@ -173,7 +173,7 @@ pub(super) async fn sample_primary(agent: &Agent) -> Option<Sample> {
     (!sample.in_recovery).then_some(sample)
 }
 
-/// In words that help.
+/// Turns the error into a refusal that says what helps.
 #[must_use]
 pub fn refuse(error: &OwnerError) -> Refusal {
     if error.is_refusal() {

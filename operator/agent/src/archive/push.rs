@@ -20,12 +20,12 @@ use crate::{
 };
 
 /// Less than what a whole request may take.
-const ADMISSION_PATIENCE: Duration = Duration::from_secs(60);
+const ADMISSION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Waits until this instance may archive, or says why it may not. That is no failure of the archive.
 pub(super) async fn await_turn(agent: &Agent) -> Result<(), String> {
     // A timeline is in the archive only once it is sure to be known to whoever is elected next: its number would be taken again.
-    if leads(agent) && timeout(ADMISSION_PATIENCE, agent.server.admission.await_passed()).await.is_err() {
+    if leads(agent) && timeout(ADMISSION_TIMEOUT, agent.server.admission.await_passed()).await.is_err() {
         return Err(format!("archiving has not begun yet: {}", agent.server.admission.waits_for()));
     }
     if !leads(agent) {

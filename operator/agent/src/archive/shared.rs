@@ -8,7 +8,7 @@ use std::{
 
 use pgherd_backup::{
     memory::observe_memory_limit,
-    store::{LONG_PATIENCE, ObjectStore},
+    store::{LONG_RETRY_BUDGET, ObjectStore},
     wal::{Downloads, Uploads},
 };
 use pgherd_core::{
@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// While the former data of the cluster could serve instead, a restore in place waits only this long for the object store.
-const IN_PLACE_PATIENCE: Duration = Duration::from_secs(180);
+const IN_PLACE_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The store's client, kept as long as its configuration stands.
 pub(super) type Cached = Mutex<Option<(StoreConfig, Arc<ObjectStore>)>>;
@@ -57,8 +57,8 @@ pub(super) struct Conflict {
 }
 
 /// How long a restore waits for one object of its backup or of its WAL. The lock that keeps retention from them outlasts no longer outage.
-pub(crate) fn decide_restore_patience(register: &Register) -> Duration {
-    if register.rollback().is_some() { IN_PLACE_PATIENCE } else { LONG_PATIENCE }
+pub(crate) fn decide_retry_budget(register: &Register) -> Duration {
+    if register.rollback().is_some() { IN_PLACE_TIMEOUT } else { LONG_RETRY_BUDGET }
 }
 
 /// How much WAL may be on its way at the same time. A pod that is resized gets another answer.

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// A server that asks again by itself gets its answer within this time.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 /// What was fetched and is not asked for within this time is forgotten.
 const IDLE: Duration = Duration::from_secs(30);
 /// A request is one short line.
@@ -100,7 +100,7 @@ async fn converse(agent: &Agent, shared: &Shared, stream: UnixStream) -> io::Res
 
 /// What runs ahead ends with a request that is too late, because it may be what slows that request down.
 async fn in_time(shared: &Shared, request: impl Future<Output = Answer>) -> Answer {
-    timeout(PATIENCE, request).await.unwrap_or_else(|_| {
+    timeout(TIMEOUT, request).await.unwrap_or_else(|_| {
         shared.uploads.forget();
         shared.downloads.forget();
         Answer::Failed("the object store did not answer in time".to_owned())

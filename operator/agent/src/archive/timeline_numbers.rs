@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// Nobody can write while the archive is asked: longer than this it is not waited for.
-pub(super) const PATIENCE: Duration = Duration::from_secs(2);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Keeps PostgreSQL from taking a number above `own` that the register knows.
 pub fn hold_known_numbers(pgdata: &Path, register: &Register, own: TimelineId) -> Result<(), StepError> {
@@ -53,12 +53,12 @@ pub async fn hold_taken_numbers(agent: &Agent, own: TimelineId) {
         return;
     }
     // One failover waits only once for a store that does not answer.
-    if agent.archive.intake.lock().await.timed_out_at.is_some_and(|at| at.elapsed() < PATIENCE * 2) {
+    if agent.archive.intake.lock().await.timed_out_at.is_some_and(|at| at.elapsed() < TIMEOUT * 2) {
         return tracing::warn!(
             "the timelines in the archive are not listed, because the object store has just failed to answer"
         );
     }
-    match timeout(PATIENCE, find_and_hold(agent, own)).await {
+    match timeout(TIMEOUT, find_and_hold(agent, own)).await {
         Ok(Ok(())) => {}
         Ok(Err(why)) => tracing::warn!(why, "failed to list the timelines in the archive"),
         Err(_) => tracing::warn!("the timelines in the archive could not be listed in time"),

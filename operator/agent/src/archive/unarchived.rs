@@ -36,7 +36,7 @@ const EVERY: Duration = Duration::from_secs(2);
 /// The pause after a round that has failed.
 const AFTER_FAILURE: Duration = Duration::from_secs(8);
 /// A round ends once the store has taken no segment for this time.
-const PATIENCE: Duration = Duration::from_secs(120);
+const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// The archive is claimed anew before each batch of so many segments.
 const BATCH: usize = 256;
 /// A look at the store waits this long for the segments that it has found missing. The next look goes on with the rest.
@@ -180,11 +180,11 @@ async fn bring_all(agent: &Agent, mut names: Vec<String>) -> Result<(), String> 
         if agent.server.postgres.generation() != generation || own_location(agent).as_ref() != Some(&location) {
             return Err("PostgreSQL has restarted, or the object store has changed".to_owned());
         }
-        let claimed = timeout(PATIENCE, claim_own(agent, &store, &location)).await.map_err(|_| TOO_SLOW)?;
+        let claimed = timeout(STALL_TIMEOUT, claim_own(agent, &store, &location)).await.map_err(|_| TOO_SLOW)?;
         claimed.map_err(|refusal| refusal.text)?;
         let files: Vec<WalFile> = batch.iter().map(|name| locate(agent, name)).collect();
         let uploader = open_uploader(agent, &store, &location)?;
-        upload_all(&uploader, &Destination::Gaps, &files, PATIENCE, |file, outcome| settle(agent, file, outcome))
+        upload_all(&uploader, &Destination::Gaps, &files, STALL_TIMEOUT, |file, outcome| settle(agent, file, outcome))
             .await?;
     }
     Ok(())

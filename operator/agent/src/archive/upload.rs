@@ -36,12 +36,12 @@ pub(super) fn open_uploader(
 /// Uploads the files in their order, many at a time. `judge` gets each outcome, and says whether it ends the work.
 ///
 /// # Errors
-/// The first error that `judge` returns, or that no file has arrived for `patience`.
+/// The first error that `judge` returns, or that no file has arrived for `time_limit`.
 pub(super) async fn upload_all(
     uploader: &Uploader,
     destination: &Destination,
     files: &[WalFile],
-    patience: Duration,
+    time_limit: Duration,
     mut judge: impl FnMut(&WalFile, Result<PushOutcome, WalError>) -> Result<(), WalError>,
 ) -> Result<(), String> {
     let (mut waiting, mut running) = (files.iter(), JoinSet::new());
@@ -54,8 +54,8 @@ pub(super) async fn upload_all(
                 (file, outcome)
             });
         }
-        let Ok(Some(ended)) = timeout(patience, running.join_next()).await else {
-            return Err(explain(format!("the object store took no further one within {} s", patience.as_secs())));
+        let Ok(Some(ended)) = timeout(time_limit, running.join_next()).await else {
+            return Err(explain(format!("the object store took no further one within {} s", time_limit.as_secs())));
         };
         let judged = ended.map_err(WalError::from).and_then(|(file, outcome)| judge(&file, outcome));
         judged.map_err(|error| explain(describe_chain(&error)))?;

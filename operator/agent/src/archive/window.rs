@@ -10,12 +10,12 @@ use pgherd_core::{
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
-    look::{Found, Writer},
     push::await_turn,
+    scan::{Found, Writer},
 };
 use crate::{
     base::causes::describe_chain,
-    state::{agent::Agent, archive::Looks},
+    state::{agent::Agent, archive::ArchiveScans},
 };
 
 /// The pause between looks at rest.
@@ -29,7 +29,7 @@ const TICK: Duration = Duration::from_secs(10);
 /// The end of the window moves this often at most: each move is a write of the cluster's status.
 const END_EVERY: Duration = Duration::from_secs(30);
 /// A look takes no longer. The next one continues a listing that needs more time.
-const PATIENCE: Duration = Duration::from_secs(240);
+const TIMEOUT: Duration = Duration::from_secs(240);
 /// What was seen so long ago, and could not be seen since, is not shown any more.
 const SHOWN_FOR: Duration = Duration::from_secs(1800);
 
@@ -78,8 +78,8 @@ pub async fn check_backups(agent: &Agent, ids: BTreeSet<String>) -> Result<Backu
     looks.answer.clone().ok_or("the object store has not been looked at yet")?
 }
 
-fn forget(agent: &Agent, looks: &mut Looks) {
-    *looks = Looks { asked: std::mem::take(&mut looks.asked), ..Looks::default() };
+fn forget(agent: &Agent, looks: &mut ArchiveScans) {
+    *looks = ArchiveScans { asked: std::mem::take(&mut looks.asked), ..ArchiveScans::default() };
     agent.board.update(|status| {
         let archive = &mut status.archive;
         (archive.window, archive.look, archive.window_error, archive.first_look_error) = (None, None, None, None);
@@ -91,7 +91,7 @@ fn forget(agent: &Agent, looks: &mut Looks) {
     });
 }
 
-async fn look_if_due(agent: &Agent, looks: &mut Looks, writer: &Writer) {
+async fn look_if_due(agent: &Agent, looks: &mut ArchiveScans, writer: &Writer) {
     let of = Some((writer.location.clone(), writer.history.timeline));
     if looks.of != of {
         forget(agent, looks);
@@ -111,7 +111,7 @@ async fn look_if_due(agent: &Agent, looks: &mut Looks, writer: &Writer) {
     }
     let age = looks.seen.get_or_insert_with(Instant::now).elapsed();
     let listed = looks.survey.progress().unwrap_or(0);
-    let (fault, mut found) = match timeout(PATIENCE, Box::pin(writer.look(agent, &mut looks.survey))).await {
+    let (fault, mut found) = match timeout(TIMEOUT, Box::pin(writer.look(agent, &mut looks.survey))).await {
         Ok(Ok(found)) => (None, Ok(found)),
         Ok(Err(refusal)) => (refusal.fault, Err(refusal.text)),
         Err(_) if looks.survey.progress() > Some(listed) => {
@@ -120,7 +120,7 @@ async fn look_if_due(agent: &Agent, looks: &mut Looks, writer: &Writer) {
         }
         Err(_) => (
             Some(StoreFault::Unreachable),
-            Err(format!("the object store did not answer within {} s", PATIENCE.as_secs())),
+            Err(format!("the object store did not answer within {} s", TIMEOUT.as_secs())),
         ),
     };
     match &mut found {
@@ -156,14 +156,14 @@ fn decide_pause(found: Option<&Found>, misses: &mut u32) -> Duration {
     LOOK_SOON.saturating_mul(*misses).min(if found.is_some() { LOOK_EVERY } else { RETRY_AFTER })
 }
 
-async fn move_end(agent: &Agent, looks: &mut Looks, writer: &Writer) {
+async fn move_end(agent: &Agent, looks: &mut ArchiveScans, writer: &Writer) {
     if let Some(mut window) = agent.board.status().archive.window {
         add_end(agent, looks, writer, &mut window).await;
         agent.board.update(|status| status.archive.window = Some(window));
     }
 }
 
-async fn add_end(agent: &Agent, looks: &mut Looks, writer: &Writer, window: &mut RestorableWindow) {
+async fn add_end(agent: &Agent, looks: &mut ArchiveScans, writer: &Writer, window: &mut RestorableWindow) {
     let archived = looks.stops_at.unwrap_or(writer.archived);
     match Box::pin(writer.find_end(agent, looks.searched.max(window.earliest_lsn)..archived)).await {
         Ok(end) => looks.end = looks.end.max(end),

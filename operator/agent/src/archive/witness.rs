@@ -8,7 +8,7 @@ use pgherd_backup::{
 use pgherd_core::{agent_api::ArchiveFinding, backup::record::ClusterLocation, postgres::content::Content};
 use tokio::time::{Instant, timeout};
 
-use super::{shared::own_location, timeline_numbers::PATIENCE};
+use super::{shared::own_location, timeline_numbers::TIMEOUT};
 use crate::{
     base::causes::describe_chain,
     postgres::lockout::wal::observe_unfinished_end,
@@ -19,7 +19,7 @@ use crate::{
 pub async fn look_beyond(agent: &Agent, own: &Content, segment_bytes: u64) -> ArchiveFinding {
     let Some(location) = own_location(agent) else { return ArchiveFinding::NotAsked };
     let origin = observe_origin(&agent.layout, own.history.timeline);
-    let why = match timeout(PATIENCE, Box::pin(find_end(&location, origin.as_deref(), segment_bytes))).await {
+    let why = match timeout(TIMEOUT, Box::pin(find_end(&location, origin.as_deref(), segment_bytes))).await {
         Ok(Ok(Some(end))) if lacks_wal_of(agent, own, &end, segment_bytes).await => {
             return ArchiveFinding::Further(end);
         }
@@ -57,7 +57,7 @@ async fn find_end(
     origin: Option<&str>,
     segment_bytes: u64,
 ) -> Result<Option<Content>, OwnerError> {
-    let store = ObjectStore::connect(&location.store).await?.with_short_patience();
+    let store = ObjectStore::connect(&location.store).await?.with_short_timeouts();
     let (owner, end) = tokio::join!(
         validate_owner(&store, location, origin),
         find_archive_end(&store, location, origin, segment_bytes)

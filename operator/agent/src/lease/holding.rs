@@ -44,12 +44,12 @@ pub struct Seen {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tenure {
     pub term: Term,
-    pub duty: Duty,
+    pub duty: HolderActivity,
 }
 
 /// What the holder does in its term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Duty {
+pub enum HolderActivity {
     /// It makes or upgrades its data directory. No client is admitted, so there is no primary to fence, and the work goes on while the API
     /// server is unreachable.
     Prepare,
@@ -81,7 +81,6 @@ pub enum LeaseError {
     Fencer(#[source] io::Error),
 }
 
-/// See the module.
 pub struct Lease {
     pub store: Box<dyn RegisterStore>,
     /// As last seen.
@@ -220,20 +219,20 @@ impl Lease {
 
     /// From now on this agent leads the pass's term, and renews. Nothing serves without that, so every primary has passed the gate.
     pub fn lead(&self, pass: &Pass, excused_until: Boottime) {
-        self.tenure.send_replace(Some(Tenure { term: pass.term(), duty: Duty::Serve { excused_until } }));
+        self.tenure.send_replace(Some(Tenure { term: pass.term(), duty: HolderActivity::Serve { excused_until } }));
     }
 
     /// From now on this agent renews `term` without the fence, while it makes the data directory. PostgreSQL must not run as a primary.
     pub fn prepare(&self, term: Term) -> Result<(), LeaseError> {
         let _order = lock(&self.arming);
-        self.tenure.send_replace(Some(Tenure { term, duty: Duty::Prepare }));
+        self.tenure.send_replace(Some(Tenure { term, duty: HolderActivity::Prepare }));
         self.fencer.send(Heartbeat::Disarm).map_err(LeaseError::Fencer)
     }
 
     /// Moves the time until which a primary's PostgreSQL need not answer.
     pub fn excuse_until(&self, until: Boottime) {
         self.tenure.send_if_modified(|tenure| {
-            if let Some(Tenure { duty: Duty::Serve { excused_until }, .. }) = tenure {
+            if let Some(Tenure { duty: HolderActivity::Serve { excused_until }, .. }) = tenure {
                 *excused_until = until;
             }
             // It is no reason to renew at once.
@@ -318,7 +317,8 @@ impl Lease {
     pub(crate) fn arm_while_led(&self, term: Term, from: Boottime) -> Result<(), LeaseError> {
         let deadline = self.deadline(from);
         let _order = lock(&self.arming);
-        let serves = self.tenure.borrow().is_some_and(|tenure| tenure.term == term && tenure.duty != Duty::Prepare);
+        let serves =
+            self.tenure.borrow().is_some_and(|tenure| tenure.term == term && tenure.duty != HolderActivity::Prepare);
         if serves { self.fencer.send(Heartbeat::Arm(deadline)).map_err(LeaseError::Fencer) } else { Ok(()) }
     }
 
@@ -327,7 +327,7 @@ impl Lease {
     pub(crate) fn fence_preparation(&self, term: Term) -> Result<(), LeaseError> {
         let deadline = self.deadline(self.succession().renewed_at);
         let _order = lock(&self.arming);
-        let prepares = *self.tenure.borrow() == Some(Tenure { term, duty: Duty::Prepare });
+        let prepares = *self.tenure.borrow() == Some(Tenure { term, duty: HolderActivity::Prepare });
         if prepares { self.fencer.send(Heartbeat::Arm(deadline)).map_err(LeaseError::Fencer) } else { Ok(()) }
     }
 

@@ -55,7 +55,7 @@ pub struct PromiseInForce {
 /// What is on disk while a promise may be in force.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Mark {
+struct StoredPromise {
     term: Term,
     for_ms: u64,
 }
@@ -65,7 +65,7 @@ struct State {
     /// The term that is promised to, and until when.
     promise: Option<(Term, Boottime)>,
     /// What the file says.
-    mark: Option<Mark>,
+    mark: Option<StoredPromise>,
     /// The highest term that was sealed, or that sealing was asked for: nothing is promised to a lower one any more.
     seal_asked: Term,
 }
@@ -86,7 +86,7 @@ impl PromiseBook {
     #[must_use]
     pub fn open(volume: &Path) -> Self {
         let path = volume.join("pgherd.vouch");
-        let longest = Mark { term: Term(0), for_ms: MAX_PROMISE_MS };
+        let longest = StoredPromise { term: Term(0), for_ms: MAX_PROMISE_MS };
         let mark = Stored::read(&path).into_result().unwrap_or(Some(longest));
         let promise = mark.map(|mark| (mark.term, Boottime::now().plus_millis(mark.for_ms.min(MAX_PROMISE_MS))));
         let state = State { promise, mark, seal_asked: Term(0) };
@@ -160,7 +160,7 @@ impl PromiseBook {
             let until = state.promise.map_or(Boottime(0), |(_, until)| until).max(now.plus_millis(for_ms));
             state.promise = Some((term, until));
             let covered = state.mark.is_some_and(|mark| mark.term == term && mark.for_ms >= for_ms);
-            (!covered).then_some(Mark { term, for_ms })
+            (!covered).then_some(StoredPromise { term, for_ms })
         };
         if let Some(mark) = mark {
             self.write(mark).await?;
@@ -172,7 +172,7 @@ impl PromiseBook {
         Ok(PromiseInForce { term, remaining_ms: for_ms })
     }
 
-    async fn write(&self, mark: Mark) -> Result<(), PromiseError> {
+    async fn write(&self, mark: StoredPromise) -> Result<(), PromiseError> {
         let path = self.path.clone();
         let failed = |source| PromiseError::Write { path: self.path.clone(), source };
         let text = serde_json::to_vec(&mark).map_err(|error| failed(error.into()))?;

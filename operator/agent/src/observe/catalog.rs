@@ -25,7 +25,7 @@ use crate::{
 const LOOK_EVERY: Duration = Duration::from_secs(300);
 /// Whether it is time for a look is asked this often.
 const TICK: Duration = Duration::from_secs(5);
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// The default collations, which nearly all indexes have. Those that a column names are in each database's own `pg_collation`.
 /// musl has no versions, and template0 records none.
 const STALE: &str = "SELECT datname::text, datcollversion, pg_database_collation_actual_version(oid) FROM pg_database \
@@ -89,16 +89,16 @@ pub async fn keep_looking(agent: Arc<Agent>) {
 
 /// Databases that another version sorted, with both versions.
 async fn observe_collations(agent: &Agent) -> Result<Vec<String>, SqlError> {
-    let session = Session::connect_own(&agent.layout, "postgres", PATIENCE).await?;
+    let session = Session::connect_own(&agent.layout, "postgres", TIMEOUT).await?;
     Ok(session.query(STALE, &[]).await?.iter().map(render_stale).collect())
 }
 
 /// How the image sorts, by database and collation.
 pub async fn observe_sort_orders(agent: &Agent) -> Result<BTreeMap<String, String>, SqlError> {
-    let databases = list_databases(&Session::connect_own(&agent.layout, "postgres", PATIENCE).await?).await?;
+    let databases = list_databases(&Session::connect_own(&agent.layout, "postgres", TIMEOUT).await?).await?;
     let mut all = BTreeMap::new();
     for database in databases.iter().take(MAX_DATABASES) {
-        let look = async { observe_orders(&Session::connect_own(&agent.layout, database, PATIENCE).await?).await };
+        let look = async { observe_orders(&Session::connect_own(&agent.layout, database, TIMEOUT).await?).await };
         match look.await {
             Ok(orders) => all.extend(orders.into_iter().map(|found| (found.name, found.order))),
             Err(error) => tracing::warn!(database, error = %error, "failed to check how a database sorts text"),
@@ -120,7 +120,7 @@ pub struct Found {
 
 /// Looks.
 pub async fn observe(agent: &Agent) -> Result<Found, SqlError> {
-    let session = Session::connect_own(&agent.layout, "postgres", PATIENCE).await?;
+    let session = Session::connect_own(&agent.layout, "postgres", TIMEOUT).await?;
     let stale_collations = session.query(STALE, &[]).await?.iter().map(render_stale).collect();
     let weak_commits = session.query(WEAK, &[]).await?.iter().map(render_weak).collect();
     let closed = observe_closed(&session, &agent.config().hba).await?;

@@ -17,7 +17,7 @@ use crate::{
     postgres::{
         access::{Closed, observe_closed},
         config::observe_major,
-        probe::PATIENCE,
+        probe::TIMEOUT,
         sql::{Session, SqlError},
     },
     state::{agent::Agent, error::StepError},
@@ -73,7 +73,7 @@ impl SourceFiles {
 /// One sentence for each kind of difference, while the server runs on the data.
 pub async fn find_differences(agent: &Agent, source: &SourceFiles) -> Result<Vec<String>, SqlError> {
     let config = agent.config();
-    let session = Session::connect_own(&agent.layout, "postgres", PATIENCE).await?;
+    let session = Session::connect_own(&agent.layout, "postgres", TIMEOUT).await?;
     let mut found = Vec::new();
     let settings = merge_conf(&[select_users_part(&source.conf), &source.auto_conf]);
     // What pgherd chooses here holds as well.
@@ -110,7 +110,7 @@ pub async fn find_differences(agent: &Agent, source: &SourceFiles) -> Result<Vec
 
 /// One sentence if the recovery has ended in the middle of a `DROP DATABASE`.
 pub async fn find_half_dropped(agent: &Agent) -> Result<Vec<String>, SqlError> {
-    let session = Session::connect_own(&agent.layout, "postgres", PATIENCE).await?;
+    let session = Session::connect_own(&agent.layout, "postgres", TIMEOUT).await?;
     let dropped: Vec<String> = session.query(HALF_DROPPED, &[]).await?.iter().map(|row| row.get(0)).collect();
     let mut found = Vec::new();
     tell(&mut found, "databases that were being dropped (for their data, restore to an earlier target)", &dropped);

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use crate::{
     base::clock::Boottime,
-    lease::holding::{Duty, Tenure},
+    lease::holding::{HolderActivity, Tenure},
     state::{agent::Agent, status},
 };
 
@@ -81,8 +81,8 @@ impl Watch {
 fn observe_expected_from(agent: &Agent) -> Option<Boottime> {
     let duty = agent.lease.tenure.borrow().map(|tenure| tenure.duty);
     match duty {
-        Some(Duty::Serve { excused_until }) => Some(excused_until),
-        Some(Duty::Prepare) => None,
+        Some(HolderActivity::Serve { excused_until }) => Some(excused_until),
+        Some(HolderActivity::Prepare) => None,
         None => (agent.server.role().is_some() && agent.server.has_answered()).then_some(Boottime(0)),
     }
 }
@@ -102,7 +102,7 @@ fn show(agent: &Agent, before: Option<Slowness>, now: Option<Slowness>) {
 /// The stall that the next renewal writes into the register.
 #[must_use]
 pub fn observe_stall(agent: &Agent) -> Option<PrimaryStall> {
-    let serves = agent.lease.tenure.borrow().is_some_and(|tenure| tenure.duty != Duty::Prepare);
+    let serves = agent.lease.tenure.borrow().is_some_and(|tenure| tenure.duty != HolderActivity::Prepare);
     find_stall(agent.board.status().slowness.filter(|_| serves))
 }
 

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use pgherd_core::{
     agent_api::{Phase, Work, WorkKind},
     cluster::register::Term,
-    headway::Headway,
+    watchdog::Watchdog,
 };
 use tokio::time::{Instant, sleep};
 
@@ -18,7 +18,7 @@ const SHOW_EVERY: Duration = Duration::from_secs(1);
 pub async fn keep_showing(agent: Arc<Agent>) {
     let postgres = &agent.server.postgres;
     // It outlasts a pause between two attempts, because a new attempt is no progress.
-    let mut headway = Headway::new(Instant::now());
+    let mut watchdog = Watchdog::new(Instant::now());
     let (mut bytes_before, mut shown, mut promotion) = (None, None, None);
     loop {
         sleep(SHOW_EVERY).await;
@@ -26,13 +26,13 @@ pub async fn keep_showing(agent: Arc<Agent>) {
             find_kind(&agent).filter(|kind| *kind != WorkKind::Promotion || is_first_promotion(&agent, &mut promotion));
         let seen = kind.map(|kind| (kind, postgres.activity()));
         let now = Instant::now();
-        headway.observe(seen.map(|(kind, activity)| (postgres.generation(), kind, activity.advances(kind))), now);
+        watchdog.observe(seen.map(|(kind, activity)| (postgres.generation(), kind, activity.advances(kind))), now);
         let work = seen.zip(bytes_before).map(|((kind, activity), bytes_before)| {
             let replays = matches!(kind, WorkKind::Recovery | WorkKind::Promotion);
             Work {
                 kind,
                 advances: activity.advances(kind),
-                idle_ms: u64::try_from(headway.idle(now).as_millis()).unwrap_or(u64::MAX),
+                idle_ms: u64::try_from(watchdog.idle(now).as_millis()).unwrap_or(u64::MAX),
                 replayed_lsn: activity.replayed.filter(|_| replays),
                 written_bytes: (!replays).then(|| activity.checkpointer_bytes.saturating_sub(bytes_before)),
             }

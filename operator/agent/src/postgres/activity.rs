@@ -11,7 +11,7 @@ use std::{
 };
 
 use nix::unistd::Pid;
-use pgherd_core::{agent_api::WorkKind, headway::Headway, postgres::lsn::Lsn};
+use pgherd_core::{agent_api::WorkKind, postgres::lsn::Lsn, watchdog::Watchdog};
 use tokio::time::{Instant, sleep};
 
 use super::{config::observe_segment_bytes, senders::serves_consumer, stray};
@@ -52,10 +52,10 @@ impl Activity {
 
 /// Returns once `advances` has not changed for `limit`.
 pub async fn await_stall(limit: Duration, advances: impl Fn() -> u64) {
-    let mut headway = Headway::new(Instant::now());
-    while !headway.has_stalled(limit, Instant::now()) {
+    let mut watchdog = Watchdog::new(Instant::now());
+    while !watchdog.has_stalled(limit, Instant::now()) {
         sleep(LOOK_EVERY).await;
-        headway.observe(Some(advances()), Instant::now());
+        watchdog.observe(Some(advances()), Instant::now());
     }
 }
 

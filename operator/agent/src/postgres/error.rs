@@ -6,7 +6,6 @@ use super::{
 };
 use crate::volume::VolumeError;
 
-/// See the module.
 #[derive(Debug, thiserror::Error)]
 pub enum PostgresError {
     #[error(transparent)]

@@ -12,7 +12,7 @@ use pgherd_core::{
 };
 use tokio::sync::watch;
 
-pub use super::probe::PATIENCE;
+pub use super::probe::TIMEOUT;
 use super::{
     activity::Activity,
     config::Role,
@@ -48,8 +48,8 @@ pub trait Postgres: Send + Sync {
     async fn start(&self, role: &Role) -> Result<(), PostgresError>;
     /// Starts a server whose recovery ended early once more, with the files as PostgreSQL left them.
     async fn resume_recovery(&self, role: &Role) -> Result<(), PostgresError>;
-    /// When this returns, no process of the server is left. A fast stop that has not advanced for `patience` becomes an immediate one.
-    async fn stop(&self, mode: StopMode, patience: Duration);
+    /// When this returns, no process of the server is left. A fast stop that has not advanced for `time_limit` becomes an immediate one.
+    async fn stop(&self, mode: StopMode, time_limit: Duration);
     /// A stop has begun and has not ended.
     fn is_stopping(&self) -> bool;
     /// The evidence that the server advances. It needs no session.
@@ -66,7 +66,7 @@ pub trait Postgres: Send + Sync {
     /// Has the server read its certificates again.
     async fn reload(&self);
     /// A session on the server, whose every question may take so long.
-    async fn connect(&self, patience: Duration) -> Result<Box<dyn LocalSession>, SqlError>;
+    async fn connect(&self, time_limit: Duration) -> Result<Box<dyn LocalSession>, SqlError>;
     /// A session with another instance's server.
     async fn meet(&self, upstream: &Upstream) -> Result<Box<dyn UpstreamSession>, UpstreamError>;
     /// What the data directory says of itself while no server runs.

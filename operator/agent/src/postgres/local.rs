@@ -56,7 +56,6 @@ use crate::{
 /// Nobody waits for a copy's first byte.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// See the module.
 pub struct LocalPostgres {
     layout: Layout,
     pod: String,
@@ -219,8 +218,8 @@ impl Postgres for LocalPostgres {
         self.launch(role, &self.config()).await
     }
 
-    async fn stop(&self, mode: StopMode, patience: Duration) {
-        self.process.stop(mode, patience).await;
+    async fn stop(&self, mode: StopMode, time_limit: Duration) {
+        self.process.stop(mode, time_limit).await;
     }
 
     fn is_stopping(&self) -> bool {
@@ -271,9 +270,9 @@ impl Postgres for LocalPostgres {
         self.process.reload().await;
     }
 
-    async fn connect(&self, patience: Duration) -> Result<Box<dyn LocalSession>, SqlError> {
+    async fn connect(&self, time_limit: Duration) -> Result<Box<dyn LocalSession>, SqlError> {
         let (generation, lockout) = (self.generation(), Arc::clone(&self.lockout.borrow()));
-        Ok(Box::new(FallbackSession::open(lockout, generation, patience).await?))
+        Ok(Box::new(FallbackSession::open(lockout, generation, time_limit).await?))
     }
 
     async fn meet(&self, upstream: &Upstream) -> Result<Box<dyn UpstreamSession>, UpstreamError> {

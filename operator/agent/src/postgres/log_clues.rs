@@ -14,7 +14,6 @@ use crate::{base::clock::Boottime, postgres::pooler_reset::is_closing_reset};
 /// After one of its processes was killed, the server ends within this time.
 const ENDS_WITHIN: Duration = Duration::from_secs(30);
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Clues {
     /// A page may have failed its checksum.

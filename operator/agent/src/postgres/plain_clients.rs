@@ -15,7 +15,6 @@ const RETRIES_WITHIN: Duration = Duration::from_secs(10);
 /// So many refused logins are remembered.
 const MAX_REFUSED: usize = 256;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub(super) struct PlainClients {
     pub(super) refusals: PlainRefusals,

@@ -19,7 +19,7 @@ use super::{
 use crate::base::clock::Boottime;
 
 /// How long one question may take.
-pub const PATIENCE: Duration = Duration::from_millis(1_500);
+pub const TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// What the WAL receiver of a standby says.
 #[derive(Clone, Debug, PartialEq, Eq)]

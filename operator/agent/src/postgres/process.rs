@@ -241,10 +241,10 @@ impl Process {
         send(inner.child.as_ref(), Signal::SIGHUP);
     }
 
-    /// Stops the server; when this returns, no process of it is left. A fast stop that has not advanced for `patience`
+    /// Stops the server; when this returns, no process of it is left. A fast stop that has not advanced for `time_limit`
     /// becomes an immediate one. It ends once everything is on disk and sent: what PostgreSQL still does then is to refuse clients that keep
     /// trying, and to archive, and [`crate::archive::unarchived`] brings to the archive what is not there yet.
-    pub async fn stop(&self, mode: StopMode, patience: Duration) {
+    pub async fn stop(&self, mode: StopMode, time_limit: Duration) {
         let mut inner = self.inner.lock().await;
         let Some(child) = inner.child.as_mut() else {
             self.is_stopping.store(false, Ordering::SeqCst);
@@ -260,8 +260,8 @@ impl Process {
             gone = tokio::select! {
                 _ = child.wait() => true,
                 () = senders::keep_ending(&self.layout.pgdata, &backups, is_before_upgrade, note_wait) => false,
-                () = await_stall(patience, || self.activity().advances(WorkKind::Stop)) => {
-                    tracing::warn!(?patience, "the clean stop of PostgreSQL does not advance; stopping it at once");
+                () = await_stall(time_limit, || self.activity().advances(WorkKind::Stop)) => {
+                    tracing::warn!(?time_limit, "the clean stop of PostgreSQL does not advance; stopping it at once");
                     false
                 }
                 () = await_last_write(&self.layout) => {

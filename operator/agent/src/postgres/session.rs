@@ -42,7 +42,6 @@ const DROP_UNUSED: &str =
 /// From PostgreSQL 17 on there are failover slots.
 pub(crate) const KNOWS_FAILOVER: &str = "SELECT current_setting('server_version_num')::int4 >= 170000";
 
-/// See the module.
 pub(super) struct OwnSession {
     pub(super) session: Session,
     /// The queries of a sample, once they are prepared.
@@ -50,8 +49,8 @@ pub(super) struct OwnSession {
     pub(super) generation: u64,
     pub(super) layout: Layout,
     pub(super) commit_wait: Arc<CommitWait>,
-    /// For each statement.
-    pub(super) patience: Duration,
+    /// The limit for each statement.
+    pub(super) time_limit: Duration,
 }
 
 impl OwnSession {
@@ -92,7 +91,7 @@ impl LocalSession for OwnSession {
             return Err(SqlError::Timeout);
         }
         let began = Instant::now();
-        while began.elapsed() < self.patience {
+        while began.elapsed() < self.time_limit {
             if self.is("SELECT NOT pg_is_in_recovery()").await? {
                 return Ok(());
             }

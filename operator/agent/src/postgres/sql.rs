@@ -65,7 +65,7 @@ fn describe(error: &tokio_postgres::Error) -> String {
 pub struct Session {
     client: Client,
     connection: JoinHandle<()>,
-    patience: Duration,
+    time_limit: Duration,
     own: Option<OwnBackend>,
 }
 
@@ -77,13 +77,13 @@ impl Drop for Session {
 
 impl Session {
     /// With this instance's own server, as [`Self::connect`].
-    pub async fn connect_own(layout: &Layout, database: &str, patience: Duration) -> Result<Self, SqlError> {
-        Self::connect(&layout.socket_dir, layout.postgres_port, database, patience).await
+    pub async fn connect_own(layout: &Layout, database: &str, time_limit: Duration) -> Result<Self, SqlError> {
+        Self::connect(&layout.socket_dir, layout.postgres_port, database, time_limit).await
     }
 
-    /// Connects to `database`; the connection and every statement on it may take up to `patience`.
-    pub async fn connect(socket_dir: &Path, port: u16, database: &str, patience: Duration) -> Result<Self, SqlError> {
-        Self::connect_with(socket_dir, port, database, &[], patience).await
+    /// Connects to `database`; the connection and every statement on it may take up to `time_limit`.
+    pub async fn connect(socket_dir: &Path, port: u16, database: &str, time_limit: Duration) -> Result<Self, SqlError> {
+        Self::connect_with(socket_dir, port, database, &[], time_limit).await
     }
 
     /// The same with more settings. They are part of the connection, so the session has run no statement yet.
@@ -92,31 +92,31 @@ impl Session {
         port: u16,
         database: &str,
         more: &[(&str, &str)],
-        patience: Duration,
+        time_limit: Duration,
     ) -> Result<Self, SqlError> {
         let mut config = tokio_postgres::Config::new();
         config.host_path(socket_dir).port(port).user(SUPERUSER).dbname(database).application_name("pgherd");
         let settings = [settings_of_superuser(socket_dir, port).as_slice(), more].concat();
-        config.options(render_options(&settings)).connect_timeout(patience);
-        let mut session = Self::open(&config, NoTls, patience).await?;
+        config.options(render_options(&settings)).connect_timeout(time_limit);
+        let mut session = Self::open(&config, NoTls, time_limit).await?;
         session.own = OwnBackend::register(&session.client).await;
         Ok(session)
     }
 
     /// A session with any server.
-    pub async fn open<T>(config: &tokio_postgres::Config, tls: T, patience: Duration) -> Result<Self, SqlError>
+    pub async fn open<T>(config: &tokio_postgres::Config, tls: T, time_limit: Duration) -> Result<Self, SqlError>
     where
         T: MakeTlsConnect<Socket, Stream: Send + 'static>,
     {
-        let connect = timeout(patience, config.connect(tls)).await.map_err(|_| SqlError::Timeout)?;
+        let connect = timeout(time_limit, config.connect(tls)).await.map_err(|_| SqlError::Timeout)?;
         let (client, connection) = connect.map_err(SqlError::Connect)?;
-        Ok(Self { client, connection: tokio::spawn(async move { drop(connection.await) }), patience, own: None })
+        Ok(Self { client, connection: tokio::spawn(async move { drop(connection.await) }), time_limit, own: None })
     }
 
     /// Runs a query and returns its rows.
     pub async fn query(&self, statement: &str, values: &[&(dyn ToSql + Sync)]) -> Result<Vec<Row>, SqlError> {
         let answer =
-            timeout(self.patience, self.client.query(statement, values)).await.map_err(|_| SqlError::Timeout)?;
+            timeout(self.time_limit, self.client.query(statement, values)).await.map_err(|_| SqlError::Timeout)?;
         answer.map_err(|source| SqlError::Statement { statement: beginning(statement), source })
     }
 
@@ -132,18 +132,18 @@ impl Session {
             try_join_all(prepared.get_or_try_init(prepare).await?.iter().map(|query| self.client.query(query, &[])))
                 .await
         };
-        let answer = timeout(self.patience, ask).await.map_err(|_| SqlError::Timeout)?;
+        let answer = timeout(self.time_limit, ask).await.map_err(|_| SqlError::Timeout)?;
         answer.map_err(|source| SqlError::Statement { statement: beginning(&queries.join("; ")), source })
     }
 
     /// Runs statements without values or results.
     pub async fn execute(&self, statements: &str) -> Result<(), SqlError> {
-        self.execute_within(statements, self.patience).await
+        self.execute_within(statements, self.time_limit).await
     }
 
     /// The same for what takes longer than a question.
-    pub async fn execute_within(&self, statements: &str, patience: Duration) -> Result<(), SqlError> {
-        let answer = timeout(patience, self.client.batch_execute(statements)).await.map_err(|_| SqlError::Timeout)?;
+    pub async fn execute_within(&self, statements: &str, time_limit: Duration) -> Result<(), SqlError> {
+        let answer = timeout(time_limit, self.client.batch_execute(statements)).await.map_err(|_| SqlError::Timeout)?;
         answer.map_err(|source| SqlError::Statement { statement: beginning(statements), source })
     }
 }

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use pgherd_core::{headway::Headway, postgres::lsn::Lsn};
+use pgherd_core::{postgres::lsn::Lsn, watchdog::Watchdog};
 
 use crate::base::clock::Boottime;
 
@@ -21,7 +21,7 @@ struct Streaming {
     silent_since: Option<Boottime>,
     checked_at: Option<Boottime>,
     /// Its mark is the furthest position, and the advances of the startup process.
-    replay: Option<Headway<(Lsn, u64), Boottime>>,
+    replay: Option<Watchdog<(Lsn, u64), Boottime>>,
     receiver: Option<(i32, Boottime)>,
     /// How often its server ended in its recovery since it last streamed.
     deaths: u32,
@@ -96,8 +96,8 @@ impl Streaming {
         }
     }
 
-    fn observe_replay(&mut self, position: Lsn, advances: u64, now: Boottime) -> Headway<(Lsn, u64), Boottime> {
-        let replay = self.replay.get_or_insert(Headway::new(now));
+    fn observe_replay(&mut self, position: Lsn, advances: u64, now: Boottime) -> Watchdog<(Lsn, u64), Boottime> {
+        let replay = self.replay.get_or_insert(Watchdog::new(now));
         let furthest = replay.mark().map_or(position, |(before, _)| position.max(*before));
         replay.observe(Some((furthest, advances)), now);
         *replay

@@ -11,7 +11,7 @@ use pgherd_core::{
     },
 };
 
-use super::probe::PATIENCE;
+use super::probe::TIMEOUT;
 use crate::network::tls::client_files;
 
 /// Where an instance is.
@@ -39,7 +39,7 @@ impl Upstream {
             tls: Some(client_files(tls)),
             password_file: None,
             application_name: application_name.to_owned(),
-            connect_timeout: PATIENCE,
+            connect_timeout: TIMEOUT,
         }
     }
 }

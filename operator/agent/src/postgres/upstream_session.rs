@@ -15,7 +15,7 @@ use tokio::{
 };
 
 use super::{
-    interface::{PATIENCE, UpstreamSession},
+    interface::{TIMEOUT, UpstreamSession},
     upstream::{Upstream, UpstreamError, UpstreamState},
 };
 use crate::base::clock::poll_pause;
@@ -61,7 +61,7 @@ impl TlsUpstream {
     }
 
     async fn query(&self, sql: &str) -> Result<Vec<Row>, UpstreamError> {
-        self.ask(async |client| client.sql(sql, PATIENCE).await).await
+        self.ask(async |client| client.sql(sql, TIMEOUT).await).await
     }
 
     /// The first column of the first row; None where that is NULL.

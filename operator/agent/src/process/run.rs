@@ -243,12 +243,12 @@ async fn wake_on_ended_child(agent: Arc<Agent>) {
 /// Waits until `agent` shows a phase, for tests.
 ///
 /// # Errors
-/// The last status, when it does not within `patience`.
-pub async fn wait_for_phase(agent: &Agent, phase: Phase, patience: Duration) -> Result<(), String> {
+/// The last status, when it does not within `time_limit`.
+pub async fn wait_for_phase(agent: &Agent, phase: Phase, time_limit: Duration) -> Result<(), String> {
     let reached = async {
         while agent.board.status().phase != phase {
             sleep(Duration::from_millis(50)).await;
         }
     };
-    timeout(patience, reached).await.map_err(|_| format!("{:?}", agent.board.status()))
+    timeout(time_limit, reached).await.map_err(|_| format!("{:?}", agent.board.status()))
 }

@@ -38,7 +38,7 @@ const QUIT_GRACE: Duration = Duration::from_secs(1);
 /// The deadline is looked at this often: `recv_timeout` counts CLOCK_MONOTONIC, which a suspend stops.
 const TICK: Duration = Duration::from_millis(50);
 /// What was killed is gone within this time, unless its disk is dead; then the container ends.
-const GONE_WITHIN: Duration = Duration::from_secs(5);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Exit code after a fencing that no other agent follows, for `kubectl describe pod`.
 pub const EXIT_FENCED: u8 = 75;
 /// Exit code when the agent died.
@@ -204,7 +204,7 @@ impl Incident {
 
 /// Waits until what was killed is gone: nothing of it may be there when the next agent looks around.
 fn await_gone(layout: &Layout, agent: Pid) -> bool {
-    let end = Boottime::now().plus_millis(u64::try_from(GONE_WITHIN.as_millis()).unwrap_or(5_000));
+    let end = Boottime::now().plus_millis(u64::try_from(EXIT_TIMEOUT.as_millis()).unwrap_or(5_000));
     loop {
         let _ = reap(agent);
         if stray::processes(&layout.pgdata).is_empty() && kill(agent, None).is_err() {

@@ -78,7 +78,7 @@ impl Admission {
         let _ = self.entry.subscribe().wait_for(passed).await;
     }
 
-    /// For people.
+    /// What the admission waits for, as a message.
     #[must_use]
     pub fn waits_for(&self) -> String {
         self.entry.borrow().as_ref().map(|entry| entry.waits_for.clone()).unwrap_or_default()

@@ -29,11 +29,11 @@ use crate::{
     lease::holding::Lease,
     postgres::probe::Sample,
     state::{
-        archive::{Archive, intake::Rest, tails::TailStorage},
-        patience::Patience,
+        archive::{Archive, intake::ArchiveRemainder, tails::TailStorage},
         script_runner::ScriptRunner,
         server::Server,
         source_watch::SourceWatch,
+        timeouts::Timeouts,
     },
     volume::has_room_for_another,
 };
@@ -47,7 +47,14 @@ pub trait ArchiveReader: Send + Sync {
     /// How the archive relates to this content. It waits only a few seconds for the store.
     async fn look(&self, agent: &Agent, own: &Content, segment_bytes: u64) -> ArchiveFinding;
     /// Gives a sealed member the next WAL of the archive. `own` and `sample` describe it after it has replayed all that it has.
-    async fn fetch(&self, agent: &Agent, own: &SealReport, sample: &Sample, is_asked: bool, deadline: Instant) -> Rest;
+    async fn fetch(
+        &self,
+        agent: &Agent,
+        own: &SealReport,
+        sample: &Sample,
+        is_asked: bool,
+        deadline: Instant,
+    ) -> ArchiveRemainder;
 }
 
 /// The parts that work on files of WAL. The simulation has no such files, and brings its own parts.
@@ -56,10 +63,9 @@ pub struct Readers {
     pub tails: Box<dyn TailStorage>,
 }
 
-/// See the module.
 pub struct Agent {
     pub identity: Identity,
-    /// Where things are.
+    /// The paths of this instance.
     pub layout: Layout,
     /// What others are shown.
     pub board: Board,
@@ -92,7 +98,7 @@ pub struct Agent {
     pub name_member: fn() -> MemberId,
     /// Whether the volume has room for a second data directory.
     pub has_room: fn(&Layout) -> bool,
-    pub patience: Patience,
+    pub timeouts: Timeouts,
     config: watch::Receiver<Arc<InstanceConfig>>,
     beat: AtomicU64,
     hurries_until: AtomicU64,
@@ -131,7 +137,7 @@ impl Agent {
             acting: tokio::sync::Mutex::new(()),
             name_member: || MemberId(uuid::Uuid::new_v4().to_string()),
             has_room: has_room_for_another,
-            patience: Patience::default(),
+            timeouts: Timeouts::default(),
             config,
             beat: AtomicU64::new(Boottime::now().0),
             hurries_until: AtomicU64::new(0),

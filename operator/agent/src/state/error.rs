@@ -11,7 +11,6 @@ use crate::{
     volume::{VolumeError, local_state::LocalStateError},
 };
 
-/// See the module.
 #[derive(Debug, thiserror::Error)]
 pub enum StepError {
     /// The register.

@@ -11,7 +11,7 @@ use std::{
 use pgherd_core::{
     agent_api::UpstreamSilence,
     cluster::{
-        absence::{BRIEF_ABSENCE_MS, LONG_ABSENCE_MS, StreamLook, StreamMeter},
+        absence::{BRIEF_ABSENCE_MS, LONG_ABSENCE_MS, StreamMeter, StreamingSample},
         mark::Mark,
         register::{MemberId, Position, Term},
         wal_rate::WalRate,
@@ -25,7 +25,7 @@ use crate::{
     base::clock::Boottime,
     postgres::{
         config::Role,
-        interface::{PATIENCE, Postgres},
+        interface::{Postgres, TIMEOUT},
         probe::Sample,
         roles::WantedRoles,
         sql::SqlError,
@@ -76,7 +76,6 @@ struct Heard {
     at: Boottime,
 }
 
-/// See the module.
 pub struct Server {
     pub postgres: Arc<dyn Postgres>,
     /// Whether clients are let in.
@@ -148,7 +147,7 @@ impl Server {
 
     /// Takes a sample over a session of its own and publishes it; for steps that can't wait for the next one.
     pub async fn sample_now(&self) -> Result<Sample, SqlError> {
-        let sample = self.postgres.connect(PATIENCE).await?.sample().await?;
+        let sample = self.postgres.connect(TIMEOUT).await?.sample().await?;
         self.publish_sample(sample.clone());
         Ok(sample)
     }
@@ -206,7 +205,7 @@ impl Server {
         let flushed_by_all = replicas.map(|replica| replica.flush_lsn).fold(flushed.lsn, Lsn::min);
         let [streamed, overdue] = {
             let mut meter = lock(&self.stream_meter);
-            meter.note(StreamLook { term, at_ms: sample.at.0 / 1_000_000, flushed_by_all, is_stalled });
+            meter.note(StreamingSample { term, at_ms: sample.at.0 / 1_000_000, flushed_by_all, is_stalled });
             [BRIEF_ABSENCE_MS, LONG_ABSENCE_MS].map(|window_ms| to_point(meter.find_streamed(window_ms)))
         };
         let acknowledged = to_point(self.quorum().find_acknowledged(term, sample));

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use pgherd_backup::{
-    recovery_plan::{SourceLook, look_at_source},
+    recovery_plan::{SourceScan, look_at_source},
     store::ObjectStore,
 };
 use pgherd_core::{
@@ -27,17 +27,16 @@ const STANDSTILLS: [(Standstill, Duration); 2] =
 const LONG: Duration = Duration::from_secs(60);
 
 /// One look, finished or not.
-struct Look<T> {
+struct Scan<T> {
     location: ClusterLocation,
     began: Instant,
     found: T,
 }
 
-/// See the module.
 #[derive(Default)]
 pub struct SourceWatch {
-    running: Option<Look<AbortOnDropHandle<Result<SourceLook, String>>>>,
-    last: Option<Look<Result<SourceLook, String>>>,
+    running: Option<Scan<AbortOnDropHandle<Result<SourceScan, String>>>>,
+    last: Option<Scan<Result<SourceScan, String>>>,
     /// Looks that began before this time do not count as recent.
     urged_at: Option<Instant>,
     demand: Option<Demand>,
@@ -71,7 +70,7 @@ impl SourceWatch {
     }
 
     /// What the last look at `location` found, or why it failed.
-    pub(crate) fn found(&self, location: &ClusterLocation) -> Option<&Result<SourceLook, String>> {
+    pub(crate) fn found(&self, location: &ClusterLocation) -> Option<&Result<SourceScan, String>> {
         self.last.as_ref().filter(|last| last.location == *location).map(|last| &last.found)
     }
 
@@ -90,12 +89,12 @@ impl SourceWatch {
         STANDSTILLS.iter().find(|(_, after)| stood >= *after).map_or(Standstill::None, |(standstill, _)| *standstill)
     }
 
-    /// Takes in the running look if it ends within `patience`; true then.
-    pub(crate) async fn collect(&mut self, patience: Duration) -> bool {
+    /// Takes in the running look if it ends within `time_limit`; true then.
+    pub(crate) async fn collect(&mut self, time_limit: Duration) -> bool {
         let Some(running) = &mut self.running else { return false };
-        let Ok(ended) = timeout(patience, &mut running.found).await else { return false };
+        let Ok(ended) = timeout(time_limit, &mut running.found).await else { return false };
         let found = ended.unwrap_or_else(|error| Err(describe_chain(&error)));
-        if let Ok(SourceLook { outline, .. }) = &found {
+        if let Ok(SourceScan { outline, .. }) = &found {
             let last = outline.end().checked_sub(1).map(|number| Lsn(number * outline.segment_bytes));
             let before = std::mem::replace(&mut self.last_archived_segment, last);
             // A replay that has waited for an idle source stands still only from when its next segment is there.
@@ -107,7 +106,7 @@ impl SourceWatch {
                 *since = Instant::now();
             }
         }
-        self.last = self.running.take().map(|Look { location, began, .. }| Look { location, began, found });
+        self.last = self.running.take().map(|Scan { location, began, .. }| Scan { location, began, found });
         true
     }
 
@@ -131,13 +130,13 @@ impl SourceWatch {
         let begins = is_due && self.running.as_ref().is_none_or(|running| running.location != *location);
         if begins {
             let found = AbortOnDropHandle::new(tokio::spawn(look(location.clone())));
-            self.running = Some(Look { location: location.clone(), began: now, found });
+            self.running = Some(Scan { location: location.clone(), began: now, found });
         }
         begins
     }
 }
 
-async fn look(location: ClusterLocation) -> Result<SourceLook, String> {
+async fn look(location: ClusterLocation) -> Result<SourceScan, String> {
     let store = ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?;
-    Box::pin(look_at_source(&store.with_short_patience(), &location)).await.map_err(|error| describe_chain(&error))
+    Box::pin(look_at_source(&store.with_short_timeouts(), &location)).await.map_err(|error| describe_chain(&error))
 }

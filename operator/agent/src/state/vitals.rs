@@ -20,7 +20,6 @@ impl LastTime {
     }
 }
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Vitals {
     /// The volumes completed a test write.

@@ -45,7 +45,7 @@ use crate::{
 };
 
 /// A restore waits for so long for a store that is away: then an instance is copied.
-const STORE_PATIENCE: Duration = Duration::from_secs(120);
+const STORE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Fills the data directory to follow `pod`.
 ///
@@ -166,8 +166,8 @@ async fn choose_source(
     let store = ObjectStore::connect(store_config).await.map_err(|error| describe_chain(&error))?;
     let asked = match begun {
         // An instance can be copied as well: nobody waits for a store that is away.
-        None => store.with_short_patience(),
-        Some(_) => store.with_long_patience(STORE_PATIENCE, &CancellationToken::new()),
+        None => store.with_short_timeouts(),
+        Some(_) => store.with_retry_budget(STORE_TIMEOUT, &CancellationToken::new()),
     };
     let own = Box::pin(validate_owner(&asked, &location, theirs.origin.as_deref())).await;
     own.map_err(|error| describe_chain(&error))?;
@@ -235,7 +235,7 @@ async fn restore_or_fall_back(agent: &Agent, upstream: &Upstream, chosen: Chosen
     agent.board.set_phase(Phase::Restoring, format!("restoring backup {}: {}", report.from, report.reason));
     let cancel = CancellationToken::new();
     let _cancelled_when_dropped = cancel.clone().drop_guard();
-    let store = store.with_long_patience(STORE_PATIENCE, &cancel);
+    let store = store.with_retry_budget(STORE_TIMEOUT, &cancel);
     // Retention leaves it, and the WAL between it and the slot, until this replica streams. Without it that may be gone before it is
     // replayed; it need not be.
     let hold = BackupHold::take(&store, &location).await;

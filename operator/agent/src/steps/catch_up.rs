@@ -22,7 +22,7 @@ use crate::{
     postgres::probe::Sample,
     state::{
         agent::{Agent, ArchiveReader},
-        archive::intake::Rest,
+        archive::intake::ArchiveRemainder,
         error::StepError,
     },
     steps::standby::histories::place_histories,
@@ -56,10 +56,17 @@ impl ArchiveReader for OwnArchive {
     }
 
     /// A failover must go on without the archive, so an error only ends the catching up.
-    async fn fetch(&self, agent: &Agent, own: &SealReport, sample: &Sample, is_asked: bool, deadline: Instant) -> Rest {
+    async fn fetch(
+        &self,
+        agent: &Agent,
+        own: &SealReport,
+        sample: &Sample,
+        is_asked: bool,
+        deadline: Instant,
+    ) -> ArchiveRemainder {
         let mut intake = agent.archive.intake.lock().await;
         let rest = match Box::pin(try_batch(agent, &mut intake, own, sample, is_asked, deadline)).await {
-            Ok(Rest::More) => return Rest::More,
+            Ok(ArchiveRemainder::More) => return ArchiveRemainder::More,
             Ok(rest) => rest,
             Err(error) => note_failure(&mut intake, &error),
         };
@@ -68,12 +75,16 @@ impl ArchiveReader for OwnArchive {
     }
 }
 
-fn note_failure(intake: &mut Intake, error: &CatchUpError) -> Rest {
+fn note_failure(intake: &mut Intake, error: &CatchUpError) -> ArchiveRemainder {
     tracing::warn!(error = %describe_chain(error), "failed to take newer WAL from the archive");
     intake.timed_out_at = matches!(error, CatchUpError::Archive(NewerWalError::Timeout(_))).then(Instant::now);
     intake.failures = intake.failures.saturating_add(1);
     let may_pass = matches!(error, CatchUpError::Archive(NewerWalError::Timeout(_) | NewerWalError::Wal(_)));
-    if may_pass && intake.placed > Lsn::ZERO && intake.failures < MAX_FAILURES { Rest::More } else { Rest::Unknown }
+    if may_pass && intake.placed > Lsn::ZERO && intake.failures < MAX_FAILURES {
+        ArchiveRemainder::More
+    } else {
+        ArchiveRemainder::Unknown
+    }
 }
 
 /// Stops the download and forgets its progress, because the election is over.
@@ -93,10 +104,10 @@ async fn try_batch(
     sample: &Sample,
     is_asked: bool,
     deadline: Instant,
-) -> Result<Rest, CatchUpError> {
+) -> Result<ArchiveRemainder, CatchUpError> {
     let find_goal = || decide_catch_up(&agent.lease.known()?, own, is_asked);
     let location = own_location(agent).filter(|location| location.system_id == sample.system_id);
-    let Some((location, goal)) = location.zip(find_goal()) else { return Ok(Rest::Nothing) };
+    let Some((location, goal)) = location.zip(find_goal()) else { return Ok(ArchiveRemainder::Nothing) };
     let from = own.replayed_lsn.max(intake.placed);
     let source = match &mut intake.source {
         Some(source) => source,
@@ -108,7 +119,9 @@ async fn try_batch(
         && let Ok(next) = timeout_at(deadline, source.segments.recv()).await
     {
         // Another member may have been elected meanwhile.
-        let Some(segment) = next.transpose()?.filter(|_| find_goal() == Some(goal)) else { return Ok(Rest::Nothing) };
+        let Some(segment) = next.transpose()?.filter(|_| find_goal() == Some(goal)) else {
+            return Ok(ArchiveRemainder::Nothing);
+        };
         validate_continuation(agent, own, &segment)?;
         validate_room(&agent.layout).map_err(StepError::from)?;
         enter_history(agent, goal)?;
@@ -121,7 +134,7 @@ async fn try_batch(
         place(agent, segment).await?;
         (intake.placed, intake.failures) = (end, 0);
     }
-    Ok(Rest::More)
+    Ok(ArchiveRemainder::More)
 }
 
 /// The archive's segment replaces the member's last one, so it must have the member's last bytes.

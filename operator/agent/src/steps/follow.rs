@@ -26,13 +26,13 @@ use crate::{
     base::{causes::describe_chain, clock::Boottime, layout::slot_name},
     postgres::{
         config::Role,
-        interface::{PATIENCE, UpstreamSession},
+        interface::{TIMEOUT, UpstreamSession},
         probe::Sample,
         process::{ProcessState, StopMode},
         upstream::Upstream,
     },
     state::{agent::Agent, error::StepError},
-    tenure::admission::former,
+    tenure::admission::former_primary,
     volume::{self, local_state::LocalState},
 };
 
@@ -49,7 +49,7 @@ fn standby_role(agent: &Agent, upstream: Option<Upstream>, local: &LocalState) -
 fn build_role(agent: &Agent, upstream: Option<Upstream>, local: &LocalState, listens: bool) -> Role {
     // Until a former primary has compared its WAL with its successor's, it may show rows that were never committed.
     let may_have_diverged = local.was_primary && upstream.is_none();
-    let admits_clients = !may_have_diverged && !former::may_be_routed_to(agent);
+    let admits_clients = !may_have_diverged && !former_primary::may_be_routed_to(agent);
     let receiver_name = receiver_name(&local.member, local.term);
     Role::Standby { upstream, receiver_name, promotion: None, admits_clients, listens }
 }
@@ -60,7 +60,7 @@ pub async fn stop_to_listen(agent: &Agent) -> bool {
         return false;
     }
     tracing::info!("restarting this former primary, so that it opens its port");
-    agent.server.postgres.stop(StopMode::Fast, agent.patience.stop).await;
+    agent.server.postgres.stop(StopMode::Fast, agent.timeouts.stop).await;
     agent.server.set_role(None);
     agent.wake.notify_one();
     true
@@ -115,7 +115,7 @@ async fn start_as(agent: &Agent, upstream: Option<Upstream>) -> Result<(), StepE
     let local = read_local(&agent.layout)?;
     kept::keep_of(agent, &local)?;
     release_numbers(&agent.layout.pgdata);
-    let role = build_role(agent, upstream, &local, !former::keeps_port_closed(agent));
+    let role = build_role(agent, upstream, &local, !former_primary::keeps_port_closed(agent));
     agent.server.postgres.start(&role).await?;
     agent.server.set_role(Some(role));
     agent.board.set_phase(Phase::Starting, "PostgreSQL starts as a standby");
@@ -138,7 +138,7 @@ pub async fn stop_if_outgrown(agent: &Agent) -> Result<bool, StepError> {
         ?outgrown,
         "replay is paused because the primary has higher values of some parameters; restarting this standby with the same values"
     );
-    agent.server.postgres.stop(StopMode::Fast, agent.patience.stop).await;
+    agent.server.postgres.stop(StopMode::Fast, agent.timeouts.stop).await;
     agent.wake.notify_one();
     Ok(true)
 }
@@ -237,7 +237,7 @@ fn read_as_follower(agent: &Agent, register: &Register) -> Result<LocalState, St
 
 /// Looks after a standby that follows the primary.
 pub async fn keep(agent: &Agent, register: &Register, pod: &str) -> Result<(), StepError> {
-    if !former::may_be_routed_to(agent) && stop_to_listen(agent).await {
+    if !former_primary::may_be_routed_to(agent) && stop_to_listen(agent).await {
         return Ok(());
     }
     let (server, local) = (&agent.server, read_as_follower(agent, register)?);
@@ -246,15 +246,17 @@ pub async fn keep(agent: &Agent, register: &Register, pod: &str) -> Result<(), S
     let is_closed = role.is_closed_standby();
     server.set_role(Some(role));
     if !is_closed {
-        former::forget_leading(&agent.layout)?;
+        former_primary::forget_leading(&agent.layout)?;
     }
     let Some(sample) = server.sample() else {
         server.streaming.note_not_streaming();
         agent.board.set_phase(Phase::Starting, "PostgreSQL starts as a standby");
         return check_when_silent(agent, register, pod, None).await;
     };
-    let why_closed =
-        sample.lockout.map(|lockout| lockout.to_string()).or_else(|| is_closed.then(|| former::WHY_CLOSED.to_owned()));
+    let why_closed = sample
+        .lockout
+        .map(|lockout| lockout.to_string())
+        .or_else(|| is_closed.then(|| former_primary::WHY_CLOSED.to_owned()));
     let while_streaming = why_closed.as_deref().unwrap_or_default();
     let Some(receiver) = sample.receiver.as_ref().filter(|receiver| receiver.streaming) else {
         server.streaming.note_not_streaming();
@@ -283,7 +285,7 @@ async fn drop_own_slots(agent: &Agent, sample: &Sample) {
         return;
     }
     tracing::info!(slots = ?own, "dropping the slots of an earlier time as primary");
-    let dropped = async { agent.server.postgres.connect(PATIENCE).await?.drop_slots(&own).await };
+    let dropped = async { agent.server.postgres.connect(TIMEOUT).await?.drop_slots(&own).await };
     if let Err(error) = dropped.await {
         tracing::warn!(error = %describe_chain(&error), "failed to drop the slots of an earlier time as primary");
     }
@@ -298,8 +300,8 @@ async fn check_when_silent(
     sample: Option<&Sample>,
 ) -> Result<(), StepError> {
     let streaming = &agent.server.streaming;
-    let (silent, patience) = (streaming.not_streaming_for(), agent.patience.missing_wal);
-    if silent < patience / CHECKS || !streaming.take_check_turn(patience / CHECKS) {
+    let (silent, time_limit) = (streaming.not_streaming_for(), agent.timeouts.missing_wal);
+    if silent < time_limit / CHECKS || !streaming.take_check_turn(time_limit / CHECKS) {
         return Ok(());
     }
     let (session, theirs) = meet(agent, register, &locate(agent, pod)).await?;
@@ -318,7 +320,7 @@ async fn check_when_silent(
     let segment = segment_name(timeline, position, segment_bytes);
     // The one that is being written need not be there yet.
     let is_past = position.0 / segment_bytes.max(1) < theirs.lsn.0 / segment_bytes.max(1);
-    if silent.min(stands) >= patience
+    if silent.min(stands) >= time_limit
         && (kept_from > position || (is_past && !session.has_segment(&segment).await?))
         && agent.server.postgres.state().await == ProcessState::Running
     {

@@ -21,9 +21,9 @@ use crate::{
 };
 
 /// The other instances have this long to say how far they are.
-const PEER_PATIENCE: Duration = Duration::from_secs(1);
+const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 /// One look at a standby whose replay should end.
-const REPLAY_PATIENCE: Duration = Duration::from_secs(3);
+const REPLAY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The gate for a server that is down, and that is to start as primary.
 ///
@@ -81,7 +81,7 @@ async fn finish_replay(agent: &Agent) -> Result<Sample, StepError> {
         follow::detach(agent).await?;
     }
     let missing = |what| StepError::NotYet(format!("looking for the end of its WAL: {what}"));
-    await_replay_end(agent, Instant::now() + REPLAY_PATIENCE).await.map_err(missing)
+    await_replay_end(agent, Instant::now() + REPLAY_TIMEOUT).await.map_err(missing)
 }
 
 fn observe_content(agent: &Agent, sample: &Sample) -> Option<Content> {
@@ -99,7 +99,7 @@ async fn ask_volumes(agent: &Agent, content: &Content, system_id: &str) -> Vec<E
     let ask = |pod: String| async move {
         let observe = async { agent.server.postgres.meet(&locate(agent, &pod)).await?.observe().await };
         // An instance that is unreachable is no witness.
-        let state = timeout(PEER_PATIENCE, observe).await.ok()?.ok()?;
+        let state = timeout(PEER_TIMEOUT, observe).await.ok()?.ok()?;
         let theirs = Content { history: content.history.clone(), lsn: state.lsn };
         (state.system_id == system_id && theirs.lsn > content.lsn).then_some(Evidence::Volume(pod, theirs))
     };

@@ -1,4 +1,4 @@
-//! One attempt at a restore in place, and what it writes into the register: its setbacks, its progress, and the end of the way back. See
+//! One attempt at a restore in place, and what it writes into the register: its failed attempts, its progress, and the end of the way back. See
 //! [`pgherd_core::cluster::rollback`] for why that is safe.
 
 use std::{convert::Infallible, time::Duration};
@@ -7,7 +7,7 @@ use pgherd_core::{
     agent_api::Phase,
     cluster::{
         register::{Register, RestoreOrder, Term},
-        rollback::{Milestone, Setbacks, register_committed, register_set_back},
+        rollback::{FailedAttempts, Milestone, register_committed, register_set_back},
     },
 };
 use pgherd_protocol::lease::RegisterError;
@@ -36,7 +36,7 @@ pub async fn restore(agent: &Agent, register: &Register, order: &RestoreOrder) -
     let nonce = register.holder.as_ref().map_or("", |holder| holder.boot_nonce.as_str());
     // An earlier agent in this pod had taken up the term. It may have been killed for lack of memory, and so may this one.
     if !nonce.is_empty() && nonce != agent.identity.boot_nonce {
-        amend(agent, register.term, |it| register_set_back(it, Setbacks::note_interruption)).await?;
+        amend(agent, register.term, |it| register_set_back(it, FailedAttempts::note_interruption)).await?;
     }
     let outcome = tokio::select! {
         biased;
@@ -48,7 +48,7 @@ pub async fn restore(agent: &Agent, register: &Register, order: &RestoreOrder) -
     if let Some(error) = outcome.as_ref().err().filter(counts) {
         let (why, now_ms) = (describe_chain(error), Boottime::now().millis_since(Boottime(0)));
         tracing::warn!(error = why, "an attempt at the restore failed");
-        let note = |it: &Register| register_set_back(it, |setbacks| setbacks.note_failure(&why, now_ms));
+        let note = |it: &Register| register_set_back(it, |failed_attempts| failed_attempts.note_failure(&why, now_ms));
         amend(agent, register.term, note).await?;
     }
     outcome
@@ -58,14 +58,14 @@ async fn attempt(agent: &Agent, register: &Register, order: &RestoreOrder) -> Re
     renew(agent, register.term).await?;
     agent.lease.prepare(register.term)?;
     // Only a standby can run here. Its long checkpoint would only delay the restore.
-    stop_within(agent, agent.patience.stop).await;
+    stop_within(agent, agent.timeouts.stop).await;
     agent.server.set_role(None);
     used_restores::store(&agent.layout.volume, register)?;
     before_restore::set_aside(&agent.layout)?;
     Box::pin(bootstrap::restore(agent, register, order)).await
 }
 
-/// A restore that advances is not given up for its earlier setbacks, and the operator prefers the pod that has the work.
+/// A restore that advances is not given up for its earlier failed attempts, and the operator prefers the pod that has the work.
 async fn keep_noting_progress(agent: &Agent, term: Term) -> Infallible {
     loop {
         sleep(PROGRESS_EVERY).await;
@@ -76,7 +76,7 @@ async fn keep_noting_progress(agent: &Agent, term: Term) -> Infallible {
         let reached =
             if status.phase == Phase::Restoring { Milestone::Downloaded(bytes) } else { Milestone::Replayed(bytes) };
         let note = |it: &Register| {
-            register_set_back(it, |setbacks| setbacks.note_progress(&agent.identity.pod, reached))
+            register_set_back(it, |failed_attempts| failed_attempts.note_progress(&agent.identity.pod, reached))
                 .filter(|next| next != it)
         };
         if let Err(error) = amend(agent, term, note).await {
@@ -112,7 +112,7 @@ async fn amend(agent: &Agent, term: Term, change: impl Fn(&Register) -> Option<R
     Ok(())
 }
 
-/// A write whose answer was lost may have taken effect. It is not made again then, because a setback must count only once.
+/// A write whose answer was lost may have taken effect. It is not made again then, because a failed attempt must count only once.
 async fn amend_once(
     store: &dyn RegisterStore,
     term: Term,

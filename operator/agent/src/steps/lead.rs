@@ -16,11 +16,11 @@ use pgherd_core::{
 use super::{data_dir::read_local, follow, gate};
 use crate::{
     base::{clock::Boottime, file_work::remove_stale, layout::slot_name},
-    features::upgrade::rest::ARCHIVE,
+    features::upgrade::replica_files::ARCHIVE,
     postgres::{
         config::{Role, note_standby_slots},
         error::PostgresError,
-        interface::PATIENCE,
+        interface::TIMEOUT,
         probe::Sample,
         roles::{WantedRoles, read_app_credentials},
     },
@@ -29,16 +29,16 @@ use crate::{
         error::StepError,
         server::{QuorumProgress, Server},
     },
-    tenure::{admission::former, keep::renew},
+    tenure::{admission::former_primary, keep::renew},
     volume::local_state::LocalState,
 };
 
 /// Crash recovery counts as a stall after this many milliseconds. With the default timeout of stalls, a healthy replica takes over after a minute.
-const RECOVERY_PATIENCE_MS: u64 = 50_000;
+const RECOVERY_TIMEOUT_MS: u64 = 50_000;
 /// How long a change of the synchronous standbys is given to reach every process, before the barrier is taken.
 const SETTLE: Duration = Duration::from_secs(1);
 /// Making roles and a database may take longer than a probe.
-const ROLES_PATIENCE: Duration = Duration::from_secs(20);
+const ROLES_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What the server is to be as primary under this register; `admits_clients` is what its admission says.
 #[must_use]
@@ -56,8 +56,8 @@ pub async fn start(agent: &Agent, register: &Register) -> Result<(), StepError> 
     if local.promoted_term < register.term {
         LocalState { term: register.term, promoted_term: register.term, ..local }.write(&agent.layout.pgdata)?;
     }
-    agent.lease.lead(&pass, Boottime::now().plus_millis(RECOVERY_PATIENCE_MS));
-    former::note_leading(&agent.layout)?;
+    agent.lease.lead(&pass, Boottime::now().plus_millis(RECOVERY_TIMEOUT_MS));
+    former_primary::note_leading(&agent.layout)?;
     note_quorum(&agent.server, register);
     let role = primary_role(register, admits_at_once(register));
     agent.server.postgres.start(&role).await?;
@@ -194,7 +194,7 @@ async fn ensure_roles(agent: &Agent) -> Result<(), StepError> {
     if agent.server.roles_are_applied(generation, &wanted) {
         return Ok(());
     }
-    agent.server.postgres.connect(ROLES_PATIENCE).await?.ensure_roles(&wanted).await?;
+    agent.server.postgres.connect(ROLES_TIMEOUT).await?.ensure_roles(&wanted).await?;
     // After a clean start the checkpointer plans its first sleep while the server still counts as recovering, so it would ignore
     // `archive_timeout` for a whole `checkpoint_timeout`. A reload wakes it.
     agent.server.postgres.reload().await;
@@ -229,5 +229,5 @@ async fn drop_slots_of_removed_pods(agent: &Agent, sample: &Sample) {
     }
     tracing::info!(slots = ?removed, "dropping the slots of pods that are gone for good");
     // Where it does not work, the next turn finds them again.
-    let _ = async { agent.server.postgres.connect(PATIENCE).await?.drop_slots(&removed).await }.await;
+    let _ = async { agent.server.postgres.connect(TIMEOUT).await?.drop_slots(&removed).await }.await;
 }

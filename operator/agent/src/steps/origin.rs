@@ -34,7 +34,7 @@ pub async fn refuse_used_archive(
     let Some(store) = config.store.clone() else { return Ok(()) };
     let location = ClusterLocation { store, cluster: config.cluster.clone(), system_id: system_id.to_owned() };
     let found =
-        async { refuse_used(&ObjectStore::connect(&location.store).await?.with_short_patience(), &location).await };
+        async { refuse_used(&ObjectStore::connect(&location.store).await?.with_short_timeouts(), &location).await };
     match found.await {
         Err(error) if error.is_refusal() => {
             let why = advise(&error, &location, source).await;
@@ -52,7 +52,7 @@ pub async fn refuse_used_archive(
 /// Whoever only changed the prefix would silently lose that data.
 async fn advise(error: &OwnerError, location: &ClusterLocation, source: Option<&BackupRecord>) -> String {
     let listed =
-        async { list_readable(&ObjectStore::connect(&location.store).await?.with_short_patience(), location).await };
+        async { list_readable(&ObjectStore::connect(&location.store).await?.with_short_timeouts(), location).await };
     let holds = match listed.await.map(|mut found| found.backups.pop()) {
         Ok(Some(newest)) if source.is_some_and(|source| source.order() >= newest.order()) => return refuse(error).text,
         Ok(Some(newest)) => {

@@ -22,16 +22,16 @@ use crate::{
     base::clock::{Boottime, poll_pause},
     postgres::{
         config::Role,
-        interface::{LocalSession, PATIENCE},
+        interface::{LocalSession, TIMEOUT},
         probe::Sample,
         sql::SqlError,
     },
     state::{agent::Agent, error::StepError, status},
-    tenure::{admission::former, keep::renew},
+    tenure::{admission::former_primary, keep::renew},
 };
 
 /// One wait for the end of the recovery. After it the step is repeated, and PostgreSQL goes on meanwhile.
-const PROMOTE_PATIENCE: Duration = Duration::from_secs(60);
+const PROMOTE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Promotes the running standby in the register's term. After an error a second try goes on where this one stopped.
 pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError> {
@@ -41,7 +41,7 @@ pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError
     let pass = gate::pass_running(agent, register).await?;
     renew(agent, register.term).await?;
     agent.lease.lead(&pass, Boottime(0));
-    former::note_leading(&agent.layout)?;
+    former_primary::note_leading(&agent.layout)?;
     let mut local = read_local(&agent.layout)?;
     local.term = register.term;
     local.was_primary = true;
@@ -116,7 +116,7 @@ async fn close_standby(agent: &Agent, names: &str) -> Result<Box<dyn LocalSessio
     };
     agent.server.postgres.change_role(&role).await?;
     agent.server.set_role(Some(role));
-    Ok(agent.server.postgres.connect(PROMOTE_PATIENCE).await?)
+    Ok(agent.server.postgres.connect(PROMOTE_TIMEOUT).await?)
 }
 
 /// Waits until those settings are in effect, which they must be while the server is still a standby.
@@ -138,7 +138,7 @@ async fn await_strict(agent: &Agent, session: &dyn LocalSession, names: &str) ->
 
 /// The promotion is done, so it goes on without a sample that fails or is late.
 async fn sample_promoted(agent: &Agent, session: &dyn LocalSession) -> Option<Sample> {
-    let sample = timeout(PATIENCE, session.sample()).await.unwrap_or(Err(SqlError::Timeout));
+    let sample = timeout(TIMEOUT, session.sample()).await.unwrap_or(Err(SqlError::Timeout));
     let sample = sample.inspect_err(|error| tracing::warn!(error = %error, "the new primary gives no sample")).ok()?;
     agent.server.publish_sample(sample.clone());
     Some(sample)

@@ -50,7 +50,7 @@ use crate::{
 };
 
 /// One look at a standby whose replay should end.
-const REPLAY_PATIENCE: Duration = Duration::from_secs(3);
+const REPLAY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What is done with the data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -161,7 +161,7 @@ async fn observe_end(agent: &Agent) -> Result<Option<OwnEnd>, StepError> {
             follow::detach(agent).await?;
         }
         let missing = |what| StepError::NotYet(format!("looking for the end of its WAL: {what}"));
-        let sample = await_replay_end(agent, Instant::now() + REPLAY_PATIENCE).await.map_err(missing)?;
+        let sample = await_replay_end(agent, Instant::now() + REPLAY_TIMEOUT).await.map_err(missing)?;
         let history =
             status::observe_history(&agent.layout, &sample).ok_or_else(|| missing("its timeline is not known"))?;
         let (lsn, segment_bytes) = (sample.replayed, sample.segment_bytes);
@@ -249,7 +249,7 @@ async fn rewind_or_copy(
     old: &LocalState,
     commits: Dispensable,
 ) -> Result<(), StepError> {
-    agent.server.postgres.stop(StopMode::Fast, agent.patience.stop).await;
+    agent.server.postgres.stop(StopMode::Fast, agent.timeouts.stop).await;
     agent.server.set_role(None);
     let started = Instant::now();
     match rewind(agent, upstream, &theirs.history, commits).await {

@@ -12,7 +12,7 @@ use crate::{
         causes::describe_chain,
         file_work::{self, remove_stale},
     },
-    features::upgrade::rest::{ARCHIVE, assemble},
+    features::upgrade::replica_files::{ARCHIVE, assemble},
     postgres::interface::UpstreamSession,
     state::{agent::Agent, error::StepError},
     volume::{

@@ -32,7 +32,7 @@ use crate::{
 /// Moves the data directory aside and marks what comes next as a copy, for the reason `why`.
 pub async fn move_aside(agent: &Agent, why: String) -> Result<(), StepError> {
     // This data is given up, so a long checkpoint of it would only delay the copy.
-    stop_within(agent, agent.patience.stop).await;
+    stop_within(agent, agent.timeouts.stop).await;
     agent.server.set_role(None);
     pgdata::clear(&agent.layout)?;
     mark_because(&agent.layout, Purpose::Copy, Some(why))?;

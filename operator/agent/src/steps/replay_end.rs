@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use crate::{
     base::clock::poll_pause,
     postgres::{
-        interface::{LocalSession, PATIENCE},
+        interface::{LocalSession, TIMEOUT},
         probe::Sample,
         stray,
     },
@@ -107,7 +107,7 @@ pub async fn await_replay_of(agent: &Agent, placed: Lsn, deadline: Instant) -> R
     while Instant::now() < deadline {
         let mut pause = poll_pause(started.elapsed(), POLL);
         if session.as_ref().is_none_or(|open| open.generation() != server.postgres.generation()) {
-            session = server.postgres.connect(PATIENCE).await.ok();
+            session = server.postgres.connect(TIMEOUT).await.ok();
         }
         match &session {
             None => pause = RECONNECT,

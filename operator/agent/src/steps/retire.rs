@@ -16,7 +16,6 @@ use crate::{
     volume::wal_dir::observe_history,
 };
 
-/// See the module.
 pub async fn retire(agent: &Agent, register: &Register) -> Result<(), StepError> {
     agent.board.set_phase(Phase::Stopped, "the cluster is retired; archiving the last WAL");
     let token = archive_and_read_token(agent, register).await;

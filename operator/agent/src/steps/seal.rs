@@ -14,7 +14,7 @@ use crate::{
     base::causes::describe_chain,
     lease::promise_book::PromiseInForce,
     postgres::{config::Role, probe::Sample, process::ProcessState},
-    state::{agent::Agent, archive::intake::Rest, error::StepError, status},
+    state::{agent::Agent, archive::intake::ArchiveRemainder, error::StepError, status},
     volume::local_state::LocalState,
 };
 
@@ -114,7 +114,7 @@ pub async fn seal(agent: &Agent, request: impl Into<SealRequest>) -> Result<Seal
 
 /// Replays the member's own WAL, and then what the archive has beyond it. After a timeout, the next request goes on from there.
 async fn replay_all(agent: &Agent, term: Term, is_asked: bool, deadline: Instant) -> Result<SealReport, SealError> {
-    let (mut rest, mut looked) = (Rest::More, None);
+    let (mut rest, mut looked) = (ArchiveRemainder::More, None);
     loop {
         let placed = agent.archive.intake.lock().await.placed;
         let sample =
@@ -128,13 +128,13 @@ async fn replay_all(agent: &Agent, term: Term, is_asked: bool, deadline: Instant
             None => ArchiveFinding::NotAsked,
         };
         report.archive = looked.insert(found).clone().after_replay(&report.content(), placed);
-        if rest == Rest::More {
+        if rest == ArchiveRemainder::More {
             rest = agent.archive_reader.fetch(agent, &report, &sample, is_asked, deadline).await;
         }
-        let goes_on = rest == Rest::More || agent.archive.intake.lock().await.placed != placed;
+        let goes_on = rest == ArchiveRemainder::More || agent.archive.intake.lock().await.placed != placed;
         agent.board.update(|status| status.health.is_catching_up = goes_on);
         if !goes_on {
-            let is_interrupted = rest == Rest::Unknown && report.archive == ArchiveFinding::NotAsked;
+            let is_interrupted = rest == ArchiveRemainder::Unknown && report.archive == ArchiveFinding::NotAsked;
             return Ok(if is_interrupted {
                 SealReport { archive: ArchiveFinding::Interrupted, ..report }
             } else {

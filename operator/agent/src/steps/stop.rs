@@ -9,8 +9,8 @@ use pgherd_core::{
         register::{Position, Register, Term},
         switchover::may_cut_stop_short,
     },
-    headway::Headway,
     postgres::{content::WalPoint, lsn::Lsn},
+    watchdog::Watchdog,
 };
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
@@ -25,7 +25,7 @@ use crate::{
         process::StopMode,
     },
     state::{agent::Agent, error::StepError, server::QuorumProgress, status},
-    tenure::admission::former,
+    tenure::admission::former_primary,
     volume,
 };
 
@@ -136,7 +136,7 @@ async fn prepare_handover(agent: &Agent, term: Term) -> Result<(), StepError> {
         biased;
         () = prepare_stop(agent) => return Ok(()),
         () = withdrawn => return Err(keeps_serving("the switchover was withdrawn")),
-        () = await_stall(agent.patience.checkpoint, advances) => {}
+        () = await_stall(agent.timeouts.checkpoint, advances) => {}
     }
     if agent.lease.known().is_some_and(|register| has_successor(&register)) {
         return Err(keeps_serving("the checkpoint before the switchover does not advance"));
@@ -188,7 +188,7 @@ async fn stay_down(agent: &Agent, term: Term, why: &str) {
         };
         if timeout(STAYS_DOWN, async { register.wait_for(serves).await.map(drop) }).await.is_ok() {
             agent.board.set_phase(Phase::Stopped, format!("{why}; nodes learn of the successor"));
-            sleep(former::find_refusal_end(agent).map_or(NODES_LEARN, |end| end.since(Boottime::now()))).await;
+            sleep(former_primary::find_refusal_end(agent).map_or(NODES_LEARN, |end| end.since(Boottime::now()))).await;
         }
     };
     tokio::select! {
@@ -227,7 +227,7 @@ pub async fn shut_down(agent: &Agent) {
     if tenure.is_some() && is_open && is_spared(agent) {
         serve_until(agent, began + ROUTES_CHANGE_AFTER_DELETION).await;
     }
-    let limit = agent.patience.pod_end.saturating_sub(began.elapsed());
+    let limit = agent.timeouts.pod_end.saturating_sub(began.elapsed());
     let control = stop_cleanly(agent, "shutting down", StopMode::Fast, limit).await;
     // A term that this pod was given and has not begun yet is released too, so that the next election knows that the pod was ended.
     let given = agent
@@ -287,7 +287,7 @@ async fn stop_in_mode(agent: &Agent, mode: StopMode, limit: Duration) {
     let postgres = &agent.server.postgres;
     tokio::select! {
         biased;
-        () = postgres.stop(mode, agent.patience.stop) => return,
+        () = postgres.stop(mode, agent.timeouts.stop) => return,
         () = sleep(limit) => {}
         () = keep_excusing(agent) => {}
     }
@@ -297,10 +297,10 @@ async fn stop_in_mode(agent: &Agent, mode: StopMode, limit: Duration) {
 
 /// A primary that stops answers no query. That is no stall while its stop advances. Never ends.
 async fn keep_excusing(agent: &Agent) {
-    let (mut headway, mut advances) = (Headway::new(Instant::now()), None);
+    let (mut watchdog, mut advances) = (Watchdog::new(Instant::now()), None);
     loop {
-        headway.observe(advances, Instant::now());
-        let left = (agent.patience.stop + STALL_MARGIN).saturating_sub(headway.idle(Instant::now()));
+        watchdog.observe(advances, Instant::now());
+        let left = (agent.timeouts.stop + STALL_MARGIN).saturating_sub(watchdog.idle(Instant::now()));
         if left.is_zero() {
             return std::future::pending().await;
         }
@@ -318,7 +318,7 @@ async fn stop_cleanly(agent: &Agent, why: &str, mode: StopMode, limit: Duration)
     let is_replaceable = known
         .is_some_and(|(register, sample)| has_successor(&register) && may_cut_stop_short(&register, &sample.standbys));
     agent.board.set_phase(Phase::Stopped, why);
-    stop_in_mode(agent, mode, if is_replaceable { limit.min(agent.patience.stop) } else { limit }).await;
+    stop_in_mode(agent, mode, if is_replaceable { limit.min(agent.timeouts.stop) } else { limit }).await;
     end_tenure(agent);
     tenure?;
     timeout(Duration::from_millis(500), agent.server.postgres.control()).await.ok()?.ok()

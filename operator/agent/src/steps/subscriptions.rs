@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// How long a session and each statement may take.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// So many are named.
 const NAMED: usize = 10;
 /// In a database that takes no sessions no worker runs either.
@@ -20,7 +20,7 @@ const ENABLED: &str = "SELECT d.datname::text, s.subname::text FROM pg_subscript
 
 /// Disables all subscriptions of all databases; which ones, as `database.name`.
 pub(super) async fn disable_subscriptions(layout: &Layout) -> Result<Vec<String>, SqlError> {
-    let connect = async |database: &str| Session::connect_own(layout, database, PATIENCE).await;
+    let connect = async |database: &str| Session::connect_own(layout, database, TIMEOUT).await;
     let rows = connect("postgres").await?.query(ENABLED, &[]).await?;
     let mut disabled = Vec::new();
     for row in rows {
@@ -34,7 +34,7 @@ pub(super) async fn disable_subscriptions(layout: &Layout) -> Result<Vec<String>
 
 /// Warnings for a database that has returned after a loss. Its subscriptions stay enabled, and their slots may be ahead of the archive.
 pub(super) async fn warn_of_subscriptions(layout: &Layout) -> Result<Vec<String>, SqlError> {
-    let rows = Session::connect_own(layout, "postgres", PATIENCE).await?.query(ENABLED, &[]).await?;
+    let rows = Session::connect_own(layout, "postgres", TIMEOUT).await?.query(ENABLED, &[]).await?;
     let warnings = rows.iter().take(NAMED).map(|row| {
         let (database, name): (&str, &str) = (row.get(0), row.get(1));
         format!("the subscription {database}.{name} does not receive again what it had received after the last archived commit: compare its tables with the publisher's")

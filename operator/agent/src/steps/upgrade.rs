@@ -30,7 +30,7 @@ pub async fn upgrade(agent: &Agent, register: &Register, version: u32) -> Result
     if let Some((_, why)) = failure.as_ref().filter(|(term, _)| *term == register.term) {
         return Err(failed(why.clone()));
     }
-    agent.server.postgres.stop(StopMode::Fast, agent.patience.stop).await;
+    agent.server.postgres.stop(StopMode::Fast, agent.timeouts.stop).await;
     agent.server.set_role(None);
     agent.board.set_phase(Phase::Initializing, format!("bringing the data to PostgreSQL {version}"));
     let errand =

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     base::clock::Boottime,
     lease::{
-        holding::{Duty, LeaseError, Tenure},
+        holding::{HolderActivity, LeaseError, Tenure},
         store::POLL_EVERY,
     },
     observe::slowness::observe_stall,
@@ -26,7 +26,7 @@ const PROOF_MAX_AGE: Duration = Duration::from_secs(5);
 /// A renewal that failed is tried again after this long.
 const RETRY: Duration = Duration::from_millis(500);
 /// An API server that has not answered for this long may be away: the peers are asked at the same time.
-const API_PATIENCE: Duration = Duration::from_secs(1);
+const API_TIMEOUT: Duration = Duration::from_secs(1);
 /// The peers' addresses are looked up this often, for when DNS does not work.
 const LOOK_UP_EVERY: Duration = Duration::from_secs(30);
 
@@ -88,7 +88,9 @@ pub async fn keep_renewing(agent: Arc<Agent>) {
 async fn renew_tenure(agent: &Agent, tenure: Tenure, promised_at: &mut Option<Boottime>) -> Duration {
     let every = Duration::from_millis(agent.config().timings.renew_ms);
     // No failover replaces a holder that prepares its data. The operator gives that work to another instance when the Lease expires.
-    if tenure.duty == Duty::Prepare && Boottime::now().millis_since(agent.server.vitals.disk.at()) > LASTING_MS {
+    if tenure.duty == HolderActivity::Prepare
+        && Boottime::now().millis_since(agent.server.vitals.disk.at()) > LASTING_MS
+    {
         tracing::warn!("the Lease is not renewed, because the disk has not taken a write for minutes");
         return every;
     }
@@ -142,7 +144,7 @@ async fn renew_or_ask(agent: &Agent, tenure: Tenure, promised_at: &mut Option<Bo
     };
     // Again and again: with one try for each renewal, a single peer that is late would end this primary.
     let asking = async {
-        let mut pause = API_PATIENCE;
+        let mut pause = API_TIMEOUT;
         loop {
             let _ = timeout(pause, has_failed.cancelled()).await;
             go_on_by_promises(agent, tenure, promised_at).await;
@@ -165,7 +167,7 @@ fn renewal_timeout(fence_ms: u64) -> Duration {
 async fn go_on_by_promises(agent: &Agent, tenure: Tenure, promised_at: &mut Option<Boottime>) {
     let lease = &agent.lease;
     let every = Duration::from_millis(agent.config().timings.renew_ms);
-    if tenure.duty == Duty::Prepare || promised_at.is_some_and(|at| Boottime::now().since(at) < every) {
+    if tenure.duty == HolderActivity::Prepare || promised_at.is_some_and(|at| Boottime::now().since(at) < every) {
         return;
     }
     let Some(register) = lease.known().filter(|register| lease.still_holds(register, tenure.term)) else { return };

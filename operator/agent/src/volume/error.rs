@@ -9,7 +9,6 @@ use pgherd_core::cluster::removal::RemovalError;
 
 use crate::volume::local_state::LocalStateError;
 
-/// See the module.
 #[derive(Debug, thiserror::Error)]
 pub enum VolumeError {
     #[error("failed to {action} {path}")]

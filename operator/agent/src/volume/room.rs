@@ -47,7 +47,7 @@ fn is_scarce(size: u64, free: u64, segment_bytes: u64, before: bool) -> bool {
     free < if before { AMPLE * least } else { least }
 }
 
-/// For people.
+/// The message for a full volume.
 #[must_use]
 pub fn describe_full(layout: &Layout) -> String {
     format!("the volume is full: {} bytes free", observe_least(layout).unwrap_or_default())

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use crate::support::{
     Cluster, Instance, ran_as_postgres,
-    takeover::{PATIENCE, session, wait_for},
+    takeover::{TIMEOUT, session, wait_for},
     watched::{bring_up, connect_as_app, new_register},
 };
 use bytes::BytesMut;
@@ -46,7 +46,7 @@ async fn a_restarted_primary_lets_nobody_in_until_its_voter_has_what_waited_for_
     let commit = tokio::spawn(async move { waiting.execute("INSERT INTO public.t VALUES (1)").await });
     let watcher = session(&first, "app").await;
     let waits = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while watcher.query(waits, &[]).await.unwrap().is_empty() {
         assert!(Instant::now() < end, "the commit does not wait");
         sleep(Duration::from_millis(20)).await;
@@ -67,7 +67,7 @@ async fn a_restarted_primary_lets_nobody_in_until_its_voter_has_what_waited_for_
 
     set_instances(2);
     let second = cluster.start("c-1", "uid-1");
-    wait_for_phase(&first.agent, Phase::Primary, PATIENCE).await.unwrap();
+    wait_for_phase(&first.agent, Phase::Primary, TIMEOUT).await.unwrap();
     let seen = first.agent.board.status();
     assert!(seen.admits_clients, "{seen:?}");
     let flushed = second.agent.board.status();
@@ -154,13 +154,13 @@ async fn a_promoted_primary_without_voters_stays_closed_and_says_so() {
     assert!(refused.contains("pg_hba.conf rejects"), "{refused}");
     assert!(reader.query("SELECT 1", &[]).await.is_err(), "a reader of the standby reads on");
     for (mut stream, who) in [(silent, "has said nothing yet"), (authenticating, "is about to log in")] {
-        let ended = timeout(PATIENCE, stream.read_to_end(&mut Vec::new())).await;
+        let ended = timeout(TIMEOUT, stream.read_to_end(&mut Vec::new())).await;
         assert!(ended.is_ok(), "who {who} could still come in");
     }
 
     // The user gives the promise up: the gate opens at once.
     cluster.register.edit(|register| register.pending = Some(VoterSet::default()));
-    wait_for_phase(&second.agent, Phase::Primary, PATIENCE).await.unwrap();
+    wait_for_phase(&second.agent, Phase::Primary, TIMEOUT).await.unwrap();
     connect_when_reloaded(&second).await;
     assert!(second.agent.board.status().admits_clients);
     second.terminate().await;

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::support::{
     Cluster, ran_as_postgres,
-    takeover::{PATIENCE, bring_up, first_register, session, wait_for},
+    takeover::{TIMEOUT, bring_up, first_register, session, wait_for},
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -31,7 +31,7 @@ async fn a_single_instance_ends_its_segment_after_a_clean_start() {
     };
     let segment = find_segment().await;
     open.execute("CREATE TABLE public.t (id int)").await.unwrap();
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while find_segment().await == segment {
         assert!(Instant::now() < end, "the segment {segment} with the commit was not ended");
         sleep(Duration::from_millis(100)).await;

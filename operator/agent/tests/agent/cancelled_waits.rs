@@ -22,8 +22,8 @@ async fn a_commit_whose_wait_for_replicas_was_cancelled_is_counted() {
     second.terminate().await;
     let layout = first.agent.layout.clone();
     let waiting = tokio::spawn(async move {
-        let patience = Duration::from_secs(60);
-        let open = Session::connect(&layout.socket_dir, layout.postgres_port, "app", patience).await.unwrap();
+        let time_limit = Duration::from_secs(60);
+        let open = Session::connect(&layout.socket_dir, layout.postgres_port, "app", time_limit).await.unwrap();
         open.execute("INSERT INTO public.t VALUES (1)").await
     });
     let other = session(&first, "postgres").await;

@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::support::{
     Cluster, Instance, ran_as_postgres,
-    takeover::{PATIENCE, bring_up, claim, first_register, seal_all, session, wait_for},
+    takeover::{TIMEOUT, bring_up, claim, first_register, seal_all, session, wait_for},
 };
 
 fn role(name: &str) -> WantedRole {
@@ -259,7 +259,7 @@ async fn a_rotated_password_outlives_a_failover_or_is_replaced_and_reported() {
         wait_for(&second, "primary", |status| status.phase == Phase::Primary).await;
         let (server, app) =
             (&second.agent.server, read_app_credentials(&second.agent.layout, &second.agent.config()).unwrap());
-        let (wanted, end) = (WantedRoles { app, pooler: false }, Instant::now() + PATIENCE);
+        let (wanted, end) = (WantedRoles { app, pooler: false }, Instant::now() + TIMEOUT);
         while !server.roles_are_applied(server.postgres.generation(), &wanted) {
             assert!(Instant::now() < end, "the new primary does not make its roles");
             sleep(Duration::from_millis(20)).await;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::support::{
     Cluster, ran_as_postgres,
-    takeover::{PATIENCE, session},
+    takeover::{TIMEOUT, session},
     watched::{bring_up, new_register},
 };
 use pgherd_agent::{
@@ -69,7 +69,7 @@ async fn a_primary_goes_on_by_the_word_of_its_voter_which_does_not_seal_before_t
             Err(SealError::PromiseInForce(_)) => sleep(Duration::from_millis(50)).await,
             Err(error) => panic!("{error}"),
         }
-        assert!(began.elapsed() < PATIENCE, "the promise does not lapse");
+        assert!(began.elapsed() < TIMEOUT, "the promise does not lapse");
     };
     let killed_by = deadline.get().plus_millis(1_000);
     assert!(Boottime::now() > killed_by, "sealed while the old primary may still run");
@@ -119,7 +119,7 @@ async fn without_its_voter_a_primary_does_not_go_on_and_renews_at_once_when_the_
     cluster.register.set_reachable(false);
     let cut = Boottime::now();
     while !deadline.has_passed() {
-        assert!(Boottime::now().since(cut) < PATIENCE, "it goes on for ever");
+        assert!(Boottime::now().since(cut) < TIMEOUT, "it goes on for ever");
         sleep(Duration::from_millis(20)).await;
     }
     assert!(deadline.get() < cut.plus_millis(TIMINGS.fence_ms), "counted from before the last good renewal");
@@ -169,7 +169,7 @@ async fn vouching_is_for_the_holder_alone_and_for_the_clusters_own_instances() {
             sleep(Duration::from_millis(50)).await;
         }
     };
-    let why = tokio::time::timeout(PATIENCE, refused).await.unwrap();
+    let why = tokio::time::timeout(TIMEOUT, refused).await.unwrap();
     assert!(why.contains("term 2"), "{why}");
     first.terminate().await;
     second.terminate().await;

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 use crate::support::{
     Cluster, Instance, free_port,
     minio::{self, Minio},
-    takeover::{PATIENCE, bring_up, first_register, session, wait_for},
+    takeover::{TIMEOUT, bring_up, first_register, session, wait_for},
 };
 
 /// A server as somebody else runs it; stopped when dropped.
@@ -220,7 +220,7 @@ async fn what_is_other_than_on_the_source_is_said_by_name() {
     cluster.config.hba =
         vec![HbaEntry { database: entry("all"), user: entry("all"), address: entry("all"), method: entry("md5") }];
     new.config.send_replace(Arc::new(cluster.config.clone()));
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while !logs_in(&new, "old") {
         assert!(Instant::now() < end, "md5 does not let it in");
         sleep(Duration::from_millis(50)).await;

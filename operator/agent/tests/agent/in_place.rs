@@ -11,7 +11,7 @@ use pgherd_core::{
     cluster::{
         register::{Register, VoterSet},
         restore::RestoreRequest,
-        rollback::{Rollback, Setbacks, register_committed},
+        rollback::{FailedAttempts, Rollback, register_committed},
     },
     postgres::timeline::TimelineId,
 };
@@ -62,10 +62,10 @@ async fn read_marks(instance: &Instance) -> String {
     session(instance, "app").await.query(query, &[]).await.unwrap()[0].get(0)
 }
 
-fn setbacks(register: &Register) -> Setbacks {
+fn failed_attempts(register: &Register) -> FailedAttempts {
     match register.rollback() {
-        Some(Rollback::Possible { setbacks, .. }) => setbacks.clone(),
-        _ => Setbacks::default(),
+        Some(Rollback::Possible { failed_attempts, .. }) => failed_attempts.clone(),
+        _ => FailedAttempts::default(),
     }
 }
 
@@ -96,14 +96,15 @@ async fn a_restore_that_fails_is_rolled_back_with_every_commit_although_its_pod_
     let failing = request("failing", mark(&primary, "early").await);
     mark(&primary, "late").await;
     flip_a_bit(&minio, &primary).await;
-    operate(&cluster, &[&primary, &replica], Some(&failing), |it| setbacks(it).failures > 0).await.unwrap();
-    let last = setbacks(&cluster.register.view().register).last_failure.unwrap();
+    operate(&cluster, &[&primary, &replica], Some(&failing), |it| failed_attempts(it).failures > 0).await.unwrap();
+    let last = failed_attempts(&cluster.register.view().register).last_failure.unwrap();
     assert!(last.starts_with("failed to restore the backup") && has_aside(&primary), "{last}");
 
     // The replica goes on with the restore, so both have set their data aside.
     primary.terminate().await;
-    let failures = setbacks(&cluster.register.view().register).failures;
-    let has_failed_again = |it: &Register| setbacks(it).interruptions == 1 && setbacks(it).failures > failures;
+    let failures = failed_attempts(&cluster.register.view().register).failures;
+    let has_failed_again =
+        |it: &Register| failed_attempts(it).interruptions == 1 && failed_attempts(it).failures > failures;
     operate(&cluster, &[&replica], Some(&failing), has_failed_again).await.unwrap();
     assert!(has_aside(&replica));
     let primary = cluster.start("c-0", "uid-again");

@@ -45,7 +45,7 @@ async fn a_replica_whose_wal_is_gone_is_built_anew_and_says_why() {
         return;
     }
     let mut cluster = small_wal();
-    cluster.patience.missing_wal = Duration::from_secs(3);
+    cluster.timeouts.missing_wal = Duration::from_secs(3);
     let mut all = bring_up(&cluster, 2).await;
     let (second, first) = (all.pop().unwrap(), all.pop().unwrap());
     let member = second.agent.board.status().member;
@@ -70,7 +70,7 @@ async fn a_replica_that_cannot_open_without_wal_that_is_gone_is_built_anew() {
         return;
     }
     let mut cluster = small_wal();
-    cluster.patience.missing_wal = Duration::from_secs(3);
+    cluster.timeouts.missing_wal = Duration::from_secs(3);
     // No checkpoint may follow the change that the replica will lack.
     cluster.config.parameters.insert("max_wal_size".into(), "1GB".into());
     let mut all = bring_up(&cluster, 2).await;

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::support::{
     Cluster, Instance, ran_as_postgres,
-    takeover::{PATIENCE, bring_up, first_register, session},
+    takeover::{TIMEOUT, bring_up, first_register, session},
 };
 
 /// A cluster of one instance, with its database `app` and somebody who may do everything.
@@ -43,7 +43,7 @@ impl Server {
         let instance = bring_up(&cluster, 1).await.pop().unwrap();
         let admin = session(&instance, "postgres").await;
         admin.execute("CREATE ROLE pgherd_migration SUPERUSER LOGIN PASSWORD 'secret'").await.unwrap();
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         while ask(&admin, "SELECT count(*)::text FROM pg_database WHERE datname = 'app'").await == "0" {
             assert!(Instant::now() < end, "the database of the application is not made");
             sleep(Duration::from_millis(50)).await;
@@ -113,7 +113,7 @@ async fn reach(own: &Server, source: &Server, goal: MigrationGoal, phase: Migrat
 
 /// Asks until both servers are where they should be. Returns their differences.
 async fn repeat(own: &Server, request: &MigrationRequest, is_done: impl Fn(&MigrationReport) -> bool) -> Vec<String> {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
         let said = match migrate(&own.instance.agent, request.clone()).await {
             Ok(report) if is_done(&report) => return report.differences.unwrap_or_default(),

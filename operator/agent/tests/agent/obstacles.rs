@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::support::{
     Cluster, ran_as_postgres,
-    takeover::{PATIENCE, bring_up, first_register, seal_all, session, streams, wait_for, wait_write},
+    takeover::{TIMEOUT, bring_up, first_register, seal_all, session, streams, wait_for, wait_write},
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -97,7 +97,7 @@ async fn a_receiver_that_is_still_connecting_is_not_taken_for_none() {
     let receivers = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'walreceiver'";
     let ended: i32 = open.query(receivers, &[]).await.unwrap()[0].get(0);
     kill(Pid::from_raw(ended), Signal::SIGTERM).unwrap();
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while open.query(receivers, &[]).await.unwrap().first().is_none_or(|row| row.get::<_, i32>(0) == ended) {
         assert!(Instant::now() < end, "no other receiver is started");
     }

@@ -27,7 +27,7 @@ use crate::{
         Cluster, Instance,
         electing::wait_primary,
         minio::{self, Minio},
-        takeover::{PATIENCE, bring_up, first_register, holder, session, wait_for, wait_write, written},
+        takeover::{TIMEOUT, bring_up, first_register, holder, session, wait_for, wait_write, written},
     },
 };
 
@@ -138,7 +138,7 @@ async fn a_volume_that_is_behind_the_lease_stays_closed_and_both_positions_are_n
     }
     let cluster = prepare();
     let primary = start_with_snapshot(&cluster).await;
-    let (end, deadline) = (written(&primary).await, Instant::now() + PATIENCE);
+    let (end, deadline) = (written(&primary).await, Instant::now() + TIMEOUT);
     while cluster.register.view().position.flushed < end {
         assert!(Instant::now() < deadline, "the Lease does not get the position {end}");
         sleep(Duration::from_millis(50)).await;

@@ -12,14 +12,14 @@ use pgherd_core::{
 };
 use tokio::time::{Instant, sleep};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn holder(pod: &str, uid: &str) -> Holder {
     Holder { pod: pod.into(), pod_uid: uid.into(), boot_nonce: String::new(), address: None, member: None }
 }
 
 async fn wait_for(instance: &Instance, what: &str, check: impl Fn(&InstanceStatus) -> bool) -> InstanceStatus {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
         let status = instance.agent.board.status();
         if check(&status) {
@@ -43,7 +43,7 @@ fn voters(status: &InstanceStatus) -> VoterSet {
 async fn bring_up(cluster: &Cluster) -> (Instance, Instance) {
     let first = cluster.start("c-0", "uid-0");
     let second = cluster.start("c-1", "uid-1");
-    wait_for_phase(&first.agent, Phase::Primary, PATIENCE).await.unwrap();
+    wait_for_phase(&first.agent, Phase::Primary, TIMEOUT).await.unwrap();
     let status = wait_for(&first, "up", |status| status.is_primary && status.system_id.is_some()).await;
     cluster.register.edit(|register| {
         register.system_id = status.system_id.clone();
@@ -114,7 +114,7 @@ async fn a_replica_takes_over_and_the_former_primary_comes_back() {
         register.quorum.acks = 0;
         register.quorum.voters.clear();
     });
-    wait_for_phase(&second.agent, Phase::Primary, PATIENCE).await.unwrap();
+    wait_for_phase(&second.agent, Phase::Primary, TIMEOUT).await.unwrap();
     let rows = session(&second, "app").await.query("SELECT id FROM public.t", &[]).await.unwrap();
     assert_eq!(rows.len(), 1);
     assert_eq!(cluster.register.view().register.holder.unwrap().boot_nonce, second.agent.identity.boot_nonce);
@@ -144,7 +144,7 @@ async fn a_primary_whose_postgres_dies_gives_its_role_back_and_can_be_asked() {
         Register { term: Term(1), seal_term: Term(1), holder: Some(holder("c-0", "uid-0")), ..Register::default() };
     let cluster = Cluster::new(MemoryRegister::new(register), 2);
     let first = cluster.start("c-0", "uid-0");
-    wait_for_phase(&first.agent, Phase::Primary, PATIENCE).await.unwrap();
+    wait_for_phase(&first.agent, Phase::Primary, TIMEOUT).await.unwrap();
     let status = wait_for(&first, "up", |status| status.is_primary).await;
     cluster.register.edit(|register| register.system_id = status.system_id.clone());
 
@@ -168,7 +168,7 @@ async fn a_primary_whose_postgres_dies_gives_its_role_back_and_can_be_asked() {
         register.term = Term(2);
         register.released = false;
     });
-    wait_for_phase(&first.agent, Phase::Primary, PATIENCE).await.unwrap();
+    wait_for_phase(&first.agent, Phase::Primary, TIMEOUT).await.unwrap();
     let status = wait_for(&first, "primary again", |status| status.is_primary).await;
     assert_eq!(status.history.unwrap().timeline.0, 2);
     first.terminate().await;

@@ -18,7 +18,7 @@ use crate::support::{
     Cluster, Instance,
     minio::{self, Minio},
     ran_as_postgres,
-    takeover::{PATIENCE, bring_up, first_register, has_aside, streams, wait_for, wait_without_aside},
+    takeover::{TIMEOUT, bring_up, first_register, has_aside, streams, wait_for, wait_without_aside},
     unserved_store,
 };
 
@@ -77,7 +77,7 @@ async fn a_backup_is_held_until_the_replica_that_was_made_from_it_streams() {
     assert_eq!(locks().await, 1);
     drop(acting);
     wait_for(&replica, "streaming", streams).await;
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while locks().await > 0 {
         assert!(Instant::now() < end, "it is still held");
         sleep(Duration::from_millis(50)).await;

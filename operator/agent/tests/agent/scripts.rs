@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::support::{
     Cluster, Instance, ran_as_postgres,
-    takeover::{PATIENCE, bring_up, claim, first_register, seal_all, session, wait_for, wait_write},
+    takeover::{TIMEOUT, bring_up, claim, first_register, seal_all, session, wait_for, wait_write},
 };
 
 const DONE: ScriptsReport = ScriptsReport::Done { outdated: Vec::new() };
@@ -24,7 +24,7 @@ fn script(name: &str, repeat: ScriptRepeat, text: &str) -> Script {
 
 async fn run(primary: &Instance, scripts: &[&Script]) -> ScriptsReport {
     let request = ScriptsRequest { scripts: scripts.iter().copied().cloned().collect() };
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
         match scripts::answer(&primary.agent, request.clone()).await {
             ScriptsReport::Running { name } => assert!(Instant::now() < end, "{name} does not end"),
@@ -40,7 +40,7 @@ pub(crate) async fn ask(instance: &Instance, database: &str, query: &str) -> Str
 }
 
 async fn wait_answer(instance: &Instance, database: &str, query: &str, wanted: &str) {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while ask(instance, database, query).await != wanted {
         assert!(Instant::now() < end, "{query} never gives {wanted}");
         sleep(Duration::from_millis(50)).await;

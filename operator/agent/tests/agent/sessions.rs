@@ -9,7 +9,7 @@ use pgherd_core::agent_api::Phase;
 
 use crate::support::{
     Cluster, Instance, ran_as_postgres,
-    takeover::{PATIENCE, bring_up, first_register, session, streams, wait_for},
+    takeover::{TIMEOUT, bring_up, first_register, session, streams, wait_for},
     watched::connect_as_app,
 };
 
@@ -50,14 +50,14 @@ async fn no_default_of_users_stands_in_the_way() {
     first.terminate().await;
     cluster.register.edit(|register| (register.released, register.quorum.acks) = (false, 0));
     let first = cluster.start("c-0", "uid-0");
-    wait_for_phase(&first.agent, Phase::Primary, PATIENCE).await.unwrap();
+    wait_for_phase(&first.agent, Phase::Primary, TIMEOUT).await.unwrap();
     assert_eq!(read_verifier(&first.agent).await, verifier, "the password is the same, its verifier is not");
     assert!(connect_as_app(&first).await.is_ok());
     first.terminate().await;
 }
 
 async fn read_verifier(agent: &Agent) -> String {
-    let open = Session::connect_own(&agent.layout, "postgres", PATIENCE).await.unwrap();
+    let open = Session::connect_own(&agent.layout, "postgres", TIMEOUT).await.unwrap();
     open.query("SELECT rolpassword FROM pg_authid WHERE rolname = 'app'", &[]).await.unwrap()[0].get(0)
 }
 

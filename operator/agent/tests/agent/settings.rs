@@ -10,7 +10,7 @@ use pgherd_agent::{
 
 use crate::support::{
     Cluster, Instance, ran_as_postgres,
-    takeover::{PATIENCE, bring_up, first_register, session, streams, wait_for},
+    takeover::{TIMEOUT, bring_up, first_register, session, streams, wait_for},
 };
 
 async fn show(instance: &Instance, name: &str) -> String {
@@ -124,11 +124,11 @@ async fn a_reload_right_after_the_start_does_not_end_the_server() {
     postgres.start(&role).await.unwrap();
     postgres.reload().await;
     let answers = async {
-        while postgres.connect(PATIENCE).await.is_err() {
+        while postgres.connect(TIMEOUT).await.is_err() {
             assert_eq!(postgres.state().await, ProcessState::Running);
             tokio::task::yield_now().await;
         }
     };
-    tokio::time::timeout(PATIENCE, answers).await.expect("the server does not answer");
-    postgres.stop(StopMode::Fast, PATIENCE).await;
+    tokio::time::timeout(TIMEOUT, answers).await.expect("the server does not answer");
+    postgres.stop(StopMode::Fast, TIMEOUT).await;
 }

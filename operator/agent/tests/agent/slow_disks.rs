@@ -13,7 +13,7 @@ use crate::support::{
     Cluster, Instance,
     slow_disk::{Writer, ran_with_slow_disk},
     takeover::{
-        PATIENCE, bring_up, claim, first_register, seal_all, session, streams, wait_for, wait_released, wake, written,
+        TIMEOUT, bring_up, claim, first_register, seal_all, session, streams, wait_for, wait_released, wake, written,
     },
 };
 
@@ -45,7 +45,7 @@ async fn wait_replayed(primary: &Instance, replica: &Instance) {
 
 /// Waits until a process of the server waits for this event.
 async fn wait_event(instance: &Instance, backend_type: &str, event: &str) {
-    let (open, end) = (session(instance, "postgres").await, Instant::now() + PATIENCE);
+    let (open, end) = (session(instance, "postgres").await, Instant::now() + TIMEOUT);
     let question = "SELECT FROM pg_stat_activity WHERE backend_type = $1 AND wait_event = $2";
     while open.query(question, &[&backend_type, &event]).await.unwrap().is_empty() {
         assert!(Instant::now() < end, "no {backend_type} waits for {event}");
@@ -73,7 +73,7 @@ async fn begin_late_restartpoint(
     wait_replayed(primary, replica).await;
     cluster.delay_writes(&replica.agent.identity.pod, Writer::Checkpointer, SLOW);
     let open = session(replica, "postgres").await;
-    let restartpoint = tokio::spawn(async move { open.execute_within("CHECKPOINT", PATIENCE).await });
+    let restartpoint = tokio::spawn(async move { open.execute_within("CHECKPOINT", TIMEOUT).await });
     wait_event(replica, "checkpointer", "DataFileWrite").await;
     async { restartpoint.await.unwrap().unwrap() }
 }
@@ -99,7 +99,7 @@ async fn a_replica_with_a_late_restartpoint_is_promoted_and_its_commits_wait() {
     writer.execute("SET synchronous_commit = on").await.unwrap();
     tokio::select! {
         () = wait_event(&second, "client backend", "SyncRep") => {}
-        answer = writer.execute_within("INSERT INTO public.rows VALUES (0)", PATIENCE) => panic!("no replica has this commit: {answer:?}"),
+        answer = writer.execute_within("INSERT INTO public.rows VALUES (0)", TIMEOUT) => panic!("no replica has this commit: {answer:?}"),
     }
     second.lose_power().await;
 }
@@ -155,7 +155,7 @@ async fn a_replica_that_takes_long_to_open_is_not_rebuilt() {
     let member = second.agent.board.status().member;
     second.lose_power().await;
 
-    cluster.patience.missing_wal = SHORT;
+    cluster.timeouts.missing_wal = SHORT;
     cluster.delay_writes("c-1", Writer::Startup, SLOW);
     let second = cluster.start("c-1", "uid-1");
     assert!(wait_long_work(&second, WorkKind::Recovery).await.replayed_lsn.is_some());
@@ -173,7 +173,7 @@ async fn a_single_instance_stops_cleanly_although_that_takes_long() {
         return;
     }
     let mut cluster = new_cluster(1);
-    cluster.patience.stop = SHORT;
+    cluster.timeouts.stop = SHORT;
     let only = bring_up(&cluster, 1).await.remove(0);
     fill(&only, "CREATE UNLOGGED TABLE public.cache AS SELECT 1 AS n").await;
     cluster.delay_writes("c-0", Writer::Checkpointer, SLOW);
@@ -195,7 +195,7 @@ async fn a_stop_is_cut_short_if_it_stands_still_or_the_pod_must_end_or_replicas_
     }
     for (instances, delay, pod_end) in [(1, STUCK, STUCK), (1, SLOW, SHORT * 2), (3, SLOW, STUCK)] {
         let mut cluster = new_cluster(instances);
-        (cluster.patience.stop, cluster.patience.pod_end) = (SHORT, pod_end);
+        (cluster.timeouts.stop, cluster.timeouts.pod_end) = (SHORT, pod_end);
         let all = bring_up(&cluster, instances as usize).await;
         fill(&all[0], "SELECT").await;
         cluster.delay_writes("c-0", Writer::Checkpointer, delay);
@@ -215,7 +215,7 @@ async fn a_switchover_waits_for_its_checkpoint_and_the_primary_serves_meanwhile(
         return;
     }
     let mut cluster = new_cluster(2);
-    cluster.patience.checkpoint = SHORT;
+    cluster.timeouts.checkpoint = SHORT;
     let all = bring_up(&cluster, 2).await;
     let first = &all[0];
     fill(first, "SELECT").await;

@@ -23,8 +23,7 @@ use tokio::{
 use crate::support::{
     Cluster, Instance, ran_as_postgres,
     takeover::{
-        PATIENCE, bring_up, claim, first_register, seal_all, session, streams, wait_for, wait_released, wait_write,
-        wake,
+        TIMEOUT, bring_up, claim, first_register, seal_all, session, streams, wait_for, wait_released, wait_write, wake,
     },
     watched,
 };
@@ -37,7 +36,7 @@ fn signal_postgres(instance: &Instance, signal: Signal) {
 }
 
 async fn wait_until(what: &str, holds: impl Fn() -> bool) {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while !holds() {
         assert!(Instant::now() < end, "it never happened that {what}");
         sleep(Duration::from_millis(20)).await;
@@ -90,7 +89,7 @@ async fn a_postmaster_that_accepts_no_connection_is_a_stall_and_too_many_clients
 
     let mut crowd = Vec::new();
     let refusal = loop {
-        match Session::connect_own(layout, "app", PATIENCE).await {
+        match Session::connect_own(layout, "app", TIMEOUT).await {
             Ok(client) => crowd.push(client),
             Err(error) => break error.to_string(),
         }

@@ -6,7 +6,7 @@ use crate::support::{
     Cluster, Instance,
     archive::{ask, restore},
     ran_as_postgres,
-    takeover::{PATIENCE, bring_up, first_register, seal_all},
+    takeover::{TIMEOUT, bring_up, first_register, seal_all},
 };
 use pgherd_agent::{lease::store::MemoryRegister, state::archive::request::Answer};
 use pgherd_core::backup::record::StoreConfig;
@@ -59,7 +59,7 @@ async fn ask_until_sent(
     requests: &mut mpsc::UnboundedReceiver<()>,
     refusal: &str,
 ) -> JoinHandle<Answer> {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
         let mut asked = ask(standby, &restore(SEGMENT));
         let answer = tokio::select! {

@@ -23,7 +23,7 @@ use crate::support::{
     Cluster, Instance,
     archive::{archive, ask, restore},
     minio::{self, Minio},
-    takeover::{PATIENCE, bring_up, claim, first_register, seal_all, streams, wait_for, wait_write, written},
+    takeover::{TIMEOUT, bring_up, claim, first_register, seal_all, streams, wait_for, wait_write, written},
 };
 
 const SEGMENT: u64 = 16 << 20;
@@ -95,7 +95,7 @@ async fn archive_on(instance: &Instance, minio: &Minio, pg_wal: &Path, left: Lsn
 
 /// Asks until the primary is not asked first any more.
 async fn ask_archive(standby: &Instance, name: &str) -> Answer {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
         let answer = ask(standby, &restore(name)).await.unwrap();
         if answer != Answer::Failed("the primary is tried before the archive".to_owned()) {
@@ -110,7 +110,7 @@ async fn ask_archive(standby: &Instance, name: &str) -> Answer {
 /// fetched: then it is asked for again.
 async fn fetch_from_archive(standby: &Instance, name: &str) -> Vec<u8> {
     let fetched = standby.agent.layout.pgdata.join("pg_wal/RECOVERYXLOG");
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
         assert_eq!(ask_archive(standby, name).await, Answer::Done);
         match fs::read(&fetched) {
@@ -188,7 +188,7 @@ async fn the_histories_of_all_timelines_before_come_to_the_archive_whoever_is_pr
     seal_all(&cluster, &[&third], 3).await;
     claim(&cluster, &third, &[], 3, 0).await;
     wait_for(&third, "primary on the third timeline", |status| status.is_primary && on(3)(status)).await;
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     for name in ["00000002.history", "00000003.history"] {
         while !is_archived(&store, &location, name).await.unwrap() {
             assert!(Instant::now() < end, "{name} does not come to the archive");

@@ -4,7 +4,7 @@ use std::{fs, os::unix::fs::symlink, time::Duration};
 
 use nix::sys::signal::{Signal, kill};
 use pgherd_agent::{
-    features::upgrade::{UpgradeError, former, meeting_place, pg_upgrade::Upgrade},
+    features::upgrade::{UpgradeError, meeting_place, old_programs, pg_upgrade::Upgrade},
     lease::store::MemoryRegister,
     postgres::{binaries::Binaries, sql::Session, stray},
     volume::upgrade::Volume,
@@ -19,7 +19,7 @@ use crate::support::{
     Cluster, Instance,
     answers::{ask_answers, assert_same_answers, set_up_answers},
     ran_as_postgres,
-    takeover::{PATIENCE, bring_up, first_register, holder, session, wait_for},
+    takeover::{TIMEOUT, bring_up, first_register, holder, session, wait_for},
 };
 
 /// ANALYZE and REINDEX run with a search path on which `label` does not find `norm`.
@@ -43,7 +43,7 @@ async fn prepare() -> (Cluster, Instance, Upgrade) {
     let (folder, found) = (meeting_place(layout), Binaries::observe().unwrap());
     let bin = fs::canonicalize(found.program("postgres")).unwrap().parent().unwrap().to_owned();
     fs::create_dir_all(&folder).unwrap();
-    symlink(&bin, former::bin(&folder)).unwrap();
+    symlink(&bin, old_programs::bin(&folder)).unwrap();
     let upgrade = Upgrade { volume: Volume::of(&layout.pgdata), folder, binaries: Binaries::at(bin) };
     (cluster, primary, upgrade)
 }
@@ -74,7 +74,7 @@ async fn interrupt(upgrade: &Upgrade) {
     let waits = async {
         let sleepers = "SELECT FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
         loop {
-            if let Ok(session) = Session::connect(&upgrade.folder, 5433, "postgres", PATIENCE).await
+            if let Ok(session) = Session::connect(&upgrade.folder, 5433, "postgres", TIMEOUT).await
                 && session.query(sleepers, &[]).await.is_ok_and(|rows| !rows.is_empty())
             {
                 return;
@@ -84,7 +84,7 @@ async fn interrupt(upgrade: &Upgrade) {
     };
     tokio::select! {
         ended = perform(upgrade) => panic!("the upgrade ended: {ended:?}"),
-        waited = timeout(PATIENCE, waits) => waited.unwrap(),
+        waited = timeout(TIMEOUT, waits) => waited.unwrap(),
     }
     for process in stray::processes(&upgrade.volume.next) {
         let _ = kill(process, Signal::SIGKILL);

@@ -30,7 +30,7 @@ impl ClusterFolder {
     /// Sends no request yet.
     pub async fn connect(config: &StoreConfig, cluster: &str) -> Result<Self, StoreError> {
         let location = ClusterLocation { store: config.clone(), cluster: cluster.to_owned(), system_id: String::new() };
-        Ok(Self { store: ObjectStore::connect(config).await?.with_short_patience(), location })
+        Ok(Self { store: ObjectStore::connect(config).await?.with_short_timeouts(), location })
     }
 
     /// The archive of one of its databases.

@@ -42,7 +42,7 @@ pub struct SweepScope<'a> {
 
 /// What is to be done with a backup that has no record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+enum SweepAction {
     /// It may be running.
     Leave,
     /// It is dead if the upload of its record could be aborted: then nothing can complete it.
@@ -51,19 +51,19 @@ enum Fate {
     Remove,
 }
 
-fn decide_fate(marker: Option<&Marker>, silent_for: Option<Duration>, scope: &SweepScope<'_>) -> Fate {
+fn decide_sweep(marker: Option<&Marker>, silent_for: Option<Duration>, scope: &SweepScope<'_>) -> SweepAction {
     let older_than = |age: Duration| silent_for.is_some_and(|silent| silent >= age);
     let Some(marker) = marker else {
-        return if older_than(ORPHAN_AGE.max(scope.silent_age)) { Fate::Remove } else { Fate::Leave };
+        return if older_than(ORPHAN_AGE.max(scope.silent_age)) { SweepAction::Remove } else { SweepAction::Leave };
     };
     let superseded =
         |owner: &BackupOwner| scope.owner.is_some_and(|me| me.id == owner.id && me.attempt >= owner.attempt);
     if marker.deleting || older_than(scope.silent_age) {
-        Fate::Remove
+        SweepAction::Remove
     } else if marker.owner.as_ref().is_some_and(superseded) {
-        Fate::RemoveIfUncommitted
+        SweepAction::RemoveIfUncommitted
     } else {
-        Fate::Leave
+        SweepAction::Leave
     }
 }
 
@@ -159,13 +159,13 @@ async fn sweep_one(
     let present = store.list_objects(prefix).await?;
     let marker = store.get_at_most(&format!("{prefix}{MARKER_NAME}"), MAX_MARKER_BYTES).await?;
     let marker: Option<Marker> = marker.and_then(|bytes| serde_json::from_slice(&bytes).ok());
-    let fate = decide_fate(marker.as_ref(), observe_silence(&present, now), scope);
-    if fate == Fate::Leave {
+    let fate = decide_sweep(marker.as_ref(), observe_silence(&present, now), scope);
+    if fate == SweepAction::Leave {
         return Ok(false);
     }
     let aborted = close_record(store, &record_key).await?;
     // It may have been completed since it was looked for; from here on it cannot be.
-    if store.head(&record_key).await?.is_some() || (fate == Fate::RemoveIfUncommitted && aborted == 0) {
+    if store.head(&record_key).await?.is_some() || (fate == SweepAction::RemoveIfUncommitted && aborted == 0) {
         return Ok(false);
     }
     let archives = marker.map_or_else(|| observe_archives(prefix, &present), |marker| marker.archives);
@@ -275,16 +275,16 @@ mod tests {
         let me = BackupOwner { id: "a".to_owned(), attempt: 2 };
         let scope = SweepScope { own_id: "now", owner: Some(&me), silent_age: SILENT_AGE };
         let fate =
-            |marker: Option<&Marker>, seconds: u64| decide_fate(marker, Some(Duration::from_secs(seconds)), &scope);
-        assert_eq!(fate(Some(&marker(Some(("a", 1)))), 1), Fate::RemoveIfUncommitted);
-        assert_eq!(fate(Some(&marker(Some(("a", 2)))), 1), Fate::RemoveIfUncommitted);
-        assert_eq!(fate(Some(&marker(Some(("a", 3)))), 1), Fate::Leave, "a later attempt is not ours to end");
-        assert_eq!(fate(Some(&marker(Some(("b", 1)))), 1), Fate::Leave);
-        assert_eq!(fate(Some(&marker(None)), 899), Fate::Leave);
-        assert_eq!(fate(Some(&marker(None)), 900), Fate::Remove);
-        assert_eq!(fate(Some(&Marker { deleting: true, ..marker(None) }), 1), Fate::Remove);
-        assert_eq!(fate(None, 901), Fate::Leave, "without a marker only great age tells");
-        assert_eq!(fate(None, 24 * 3600), Fate::Remove);
-        assert_eq!(decide_fate(None, None, &scope), Fate::Leave);
+            |marker: Option<&Marker>, seconds: u64| decide_sweep(marker, Some(Duration::from_secs(seconds)), &scope);
+        assert_eq!(fate(Some(&marker(Some(("a", 1)))), 1), SweepAction::RemoveIfUncommitted);
+        assert_eq!(fate(Some(&marker(Some(("a", 2)))), 1), SweepAction::RemoveIfUncommitted);
+        assert_eq!(fate(Some(&marker(Some(("a", 3)))), 1), SweepAction::Leave, "a later attempt is not ours to end");
+        assert_eq!(fate(Some(&marker(Some(("b", 1)))), 1), SweepAction::Leave);
+        assert_eq!(fate(Some(&marker(None)), 899), SweepAction::Leave);
+        assert_eq!(fate(Some(&marker(None)), 900), SweepAction::Remove);
+        assert_eq!(fate(Some(&Marker { deleting: true, ..marker(None) }), 1), SweepAction::Remove);
+        assert_eq!(fate(None, 901), SweepAction::Leave, "without a marker only great age tells");
+        assert_eq!(fate(None, 24 * 3600), SweepAction::Remove);
+        assert_eq!(decide_sweep(None, None, &scope), SweepAction::Leave);
     }
 }

@@ -74,7 +74,7 @@ pub enum BackupError {
     )]
     TimelineChanged {
         start: TimelineId,
-        /// When it was noticed.
+        /// The timeline on which the change was noticed.
         stop: TimelineId,
     },
     /// The instance belongs to another database system than the location says.

@@ -53,7 +53,7 @@ pub use parent::{BackupKind, IncrementalOptions};
 pub use run::run_backup;
 pub(crate) use source::{Source, SourceEvent, Started};
 
-use crate::{local::LocalOptions, replication::ConnectOptions, store::LONG_PATIENCE};
+use crate::{local::LocalOptions, replication::ConnectOptions, store::LONG_RETRY_BUDGET};
 
 /// On whose behalf a backup runs. What an earlier attempt of the same owner left is removed at once: whoever starts attempts
 /// starts one after the other.
@@ -101,12 +101,12 @@ pub struct BackupOptions {
     /// incremental backup is always sent by the server.
     pub local: Option<LocalOptions>,
     /// For so long each request is repeated that the store fails for a reason that may pass.
-    pub patience: Duration,
+    pub retry_budget: Duration,
 }
 
 impl BackupOptions {
     /// The defaults: [`DEFAULT_LEVEL`], 2 workers, the narrowest windows (see [`Self::fit`]), [`OBJECT_PARTS`] in an object, no limit, an
-    /// immediate checkpoint, [`LONG_PATIENCE`].
+    /// immediate checkpoint, [`LONG_RETRY_BUDGET`].
     #[must_use]
     pub fn new(connect: ConnectOptions, location: ClusterLocation) -> Self {
         Self {
@@ -124,7 +124,7 @@ impl BackupOptions {
             made_by: Maker::Unknown,
             incremental: None,
             local: None,
-            patience: LONG_PATIENCE,
+            retry_budget: LONG_RETRY_BUDGET,
         }
     }
 }

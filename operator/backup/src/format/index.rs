@@ -145,7 +145,7 @@ impl EntriesWriter {
 pub(crate) struct EncodedArchive {
     pub(crate) name: String,
     pub(crate) segments: Vec<Vec<(u32, u32)>>,
-    /// Of an [`EntriesWriter`].
+    /// What an [`EntriesWriter`] has written.
     pub(crate) entries: Spool,
 }
 

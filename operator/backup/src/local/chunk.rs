@@ -29,7 +29,7 @@ pub(super) struct SourceFile {
     pub(super) size: u64,
     /// Seconds since 1970.
     pub(super) modified: i64,
-    /// Where it lies, for errors.
+    /// Its path, for errors.
     pub(super) place: PathBuf,
     pub(super) content: Content,
     /// Number of the first page in its relation, where pages have checksums.

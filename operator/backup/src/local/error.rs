@@ -28,7 +28,7 @@ pub enum LocalError {
     OtherServer {
         /// The folder.
         data: PathBuf,
-        /// By what it is known.
+        /// What shows it.
         problem: &'static str,
     },
     /// The server on the data directory has no unix socket.
@@ -52,7 +52,7 @@ pub enum LocalError {
     #[error("the backup began on timeline {start} and ended on timeline {stop}")]
     TimelineChanged {
         start: TimelineId,
-        /// At the end.
+        /// The timeline at the end.
         stop: TimelineId,
     },
     /// Data lies behind a symbolic link.

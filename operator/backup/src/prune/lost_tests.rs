@@ -3,7 +3,7 @@
 use jiff::SignedDuration;
 use pgherd_core::{
     agent_api::RecoveryTarget,
-    backup::lost::{Fate, LostBranch},
+    backup::lost::{BranchVerdict, LostBranch},
     postgres::timeline::TimelineHistory,
 };
 
@@ -37,7 +37,7 @@ async fn branched(fork: u64) -> (FakeStore, ObjectStore) {
     (fake, store)
 }
 
-fn verdict(fork: u64, fate: Fate) -> LostBranch {
+fn verdict(fork: u64, fate: BranchVerdict) -> LostBranch {
     LostBranch {
         timeline: TimelineId(1),
         from_lsn: Lsn(fork * SEGMENT + 96),
@@ -70,7 +70,7 @@ async fn a_branch_stays_restorable_until_a_note_gives_it_up() {
         let (fake, store) = branched(fork).await;
         assert_eq!(prune(&fake, &keep_one()).await, (vec![], 7), "no primary has judged the fork in {fork}");
         assert!(!fake.keys().contains(&key(&fake, 2, 20)), "the WAL of the present history still expires");
-        let lost = note(&store, &fake.location(), &verdict(fork, Fate::Lost)).await.unwrap();
+        let lost = note(&store, &fake.location(), &verdict(fork, BranchVerdict::Lost)).await.unwrap();
         assert_eq!(prune(&fake, &keep_one()).await, (vec![], 7));
         dismiss(&store, &fake.location(), &lost).await.unwrap();
         assert_eq!(prune(&fake, &keep_one()).await, (vec![OLD.to_owned()], 0));
@@ -81,7 +81,7 @@ async fn a_branch_stays_restorable_until_a_note_gives_it_up() {
 async fn a_note_does_not_give_up_a_backup_beyond_the_wal_that_it_has_judged() {
     let (fake, store) = branched(4).await;
     fake.lose((9..16).map(|number| key(&fake, 1, number)));
-    note(&store, &fake.location(), &LostBranch { to_lsn: Lsn(8 * SEGMENT), ..verdict(4, Fate::Harmless) })
+    note(&store, &fake.location(), &LostBranch { to_lsn: Lsn(8 * SEGMENT), ..verdict(4, BranchVerdict::Harmless) })
         .await
         .unwrap();
     assert_eq!(prune(&fake, &keep_one()).await, (vec![], 0));
@@ -97,7 +97,7 @@ async fn a_backup_stays_while_the_history_of_the_newer_timeline_is_not_archived(
 #[tokio::test]
 async fn only_a_person_can_delete_the_backup_of_lost_commits_by_name_and_their_wal_stays() {
     let (fake, store) = branched(4).await;
-    note(&store, &fake.location(), &verdict(4, Fate::Lost)).await.unwrap();
+    note(&store, &fake.location(), &verdict(4, BranchVerdict::Lost)).await.unwrap();
     let named = PruneOptions { doomed: BTreeSet::from([OLD.to_owned()]), ..keep_one() };
     let plan = plan_prune(&store, &fake.location(), &named).await.unwrap();
     let kept = plan.backups.keep.iter().find(|verdict| verdict.id == OLD);
@@ -122,7 +122,7 @@ async fn the_mirror_keeps_a_branch_for_as_long_as_the_first_store_does() {
     };
     assert_eq!(run(None).await.backups.len(), 2);
     assert_eq!(run(Some(1)).await.deleted, [""; 0]);
-    let lost = note(&store, &location, &verdict(4, Fate::Lost)).await.unwrap();
+    let lost = note(&store, &location, &verdict(4, BranchVerdict::Lost)).await.unwrap();
     assert_eq!(run(Some(1)).await.deleted, [""; 0]);
     dismiss(&store, &location, &lost).await.unwrap();
     assert_eq!(run(Some(1)).await.deleted, [OLD]);
@@ -140,7 +140,9 @@ async fn a_backup_of_the_second_history_of_a_timeline_is_not_combined_with_the_w
     let record = String::from_utf8(store.get(&record_key).await.unwrap().unwrap().to_vec()).unwrap();
     store.put(&record_key, record.replace("2026-11-20", "2026-11-25").into()).await.unwrap();
     let shared_after = "2026-11-20T02:00:00Z".parse::<Timestamp>().unwrap() + SignedDuration::from_hours(1);
-    note(&store, &location, &LostBranch { shared_after: Some(shared_after), ..verdict(4, Fate::Lost) }).await.unwrap();
+    note(&store, &location, &LostBranch { shared_after: Some(shared_after), ..verdict(4, BranchVerdict::Lost) })
+        .await
+        .unwrap();
 
     assert_eq!(prune(&fake, &keep_one()).await, (vec![], 7));
     let recover = async |target, backup_id: Option<&str>| {

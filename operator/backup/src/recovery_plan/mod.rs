@@ -44,7 +44,7 @@ pub use self::{
     history::{end_history_at, read_history},
     inventory::Inventory,
     left::Branch,
-    outline::{SourceLook, look_at_source},
+    outline::{SourceScan, look_at_source},
     reach::Reach,
     search::{Found, Goal, Search},
     search_log::SearchLog,

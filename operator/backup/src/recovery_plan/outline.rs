@@ -16,9 +16,8 @@ use crate::{
     store::ObjectStore,
 };
 
-/// See the module.
 #[derive(Clone, Debug)]
-pub struct SourceLook {
+pub struct SourceScan {
     pub outline: ArchiveOutline,
     /// The `.history` files of the outline's timeline and of its ancestors, newest first.
     pub history_files: Vec<(TimelineId, Vec<u8>)>,
@@ -31,7 +30,7 @@ pub struct SourceLook {
 ///
 /// # Errors
 /// [`ProofError`] if the store fails, or has no backup of that system.
-pub async fn look_at_source(store: &ObjectStore, location: &ClusterLocation) -> Result<SourceLook, ProofError> {
+pub async fn look_at_source(store: &ObjectStore, location: &ClusterLocation) -> Result<SourceScan, ProofError> {
     let inventory = Inventory::observe(store, location).await?;
     inventory.found.skip_unreadable()?;
     let history = inventory.find_history(None)?;
@@ -42,7 +41,7 @@ pub async fn look_at_source(store: &ObjectStore, location: &ClusterLocation) -> 
     let timelines = [history.timeline].into_iter().chain(history.ancestors.iter().rev().map(|entry| entry.timeline));
     let history_files =
         timelines.filter_map(|timeline| Some((timeline, inventory.histories.content(timeline)?.to_vec())));
-    Ok(SourceLook {
+    Ok(SourceScan {
         history_files: history_files.filter(|(timeline, _)| timeline.0 > 1).collect(),
         successor: find_successor(store, location, find_newest_start(&inventory.found.backups)).await?,
         notes: Notes::observe(store, location).await?,

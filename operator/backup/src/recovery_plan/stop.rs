@@ -18,7 +18,7 @@ use super::{
     target::Target,
 };
 use crate::{
-    store::{LONG_PATIENCE, ObjectStore},
+    store::{LONG_RETRY_BUDGET, ObjectStore},
     wal::{self, Event, EventKind, RecordReader, WalError, last_record},
 };
 
@@ -118,7 +118,7 @@ impl Archive<'_> {
             Goal::Lsn(_) => (self.store.clone(), 1),
             _ => {
                 let requests = usize::try_from(AHEAD_BYTES / bytes).unwrap_or(usize::MAX).clamp(REQUESTS.0, REQUESTS.1);
-                (self.store.with_long_patience(LONG_PATIENCE, &CancellationToken::new()), requests)
+                (self.store.with_retry_budget(LONG_RETRY_BUDGET, &CancellationToken::new()), requests)
             }
         };
         let progress = self.log.begin((numbers.end - numbers.start).saturating_mul(bytes));

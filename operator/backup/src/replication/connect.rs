@@ -22,7 +22,7 @@ use tokio::{
 use super::{
     ConnectOptions,
     error::ReplicationError,
-    settings::{EVERY_SESSION, PATIENT_SENDER, settings_of_superuser},
+    settings::{EVERY_SESSION, NO_SENDER_TIMEOUT, settings_of_superuser},
     tls::TlsError,
     wire::{ByteStream, Wire, parse_server_error},
 };
@@ -119,7 +119,7 @@ async fn start_session(
     let mut parameters = vec![("user", options.user.as_str()), ("application_name", options.application_name.as_str())];
     match kind {
         SessionKind::Superuser => parameters.extend(settings_of_superuser(Path::new(&options.host), options.port)),
-        SessionKind::Replication => parameters.extend(EVERY_SESSION.into_iter().chain([PATIENT_SENDER])),
+        SessionKind::Replication => parameters.extend(EVERY_SESSION.into_iter().chain([NO_SENDER_TIMEOUT])),
     }
     match (kind, options.database.as_deref()) {
         (SessionKind::Superuser, database) => parameters.push(("database", database.unwrap_or(DEFAULT_DATABASE))),

@@ -32,7 +32,7 @@ use wire::parse_server_error;
 
 use crate::wal::find_origin;
 
-/// Where and as whom to connect.
+/// The server to connect to, and the login.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConnectOptions {
     /// Host name or address; a path starting with `/` is the directory of a unix socket.

@@ -32,7 +32,7 @@ pub const EVERY_SESSION: [Setting; 13] = [
 ];
 
 /// A backup stops reading WAL while the store is slow, and the server must not take that for a lost standby.
-pub(super) const PATIENT_SENDER: Setting = ("wal_sender_timeout", "0");
+pub(super) const NO_SENDER_TIMEOUT: Setting = ("wal_sender_timeout", "0");
 
 /// Only a superuser may set it.
 const SUPERUSERS: [Setting; 1] = [("session_preload_libraries", "")];

@@ -62,7 +62,7 @@ pub enum CloneError {
     #[error("the copy began on timeline {start}, but its source has gone on to timeline {stop}")]
     TimelineChanged {
         start: TimelineId,
-        /// When it was noticed.
+        /// The timeline on which the change was noticed.
         stop: TimelineId,
     },
     /// The stream was not in order.

@@ -111,7 +111,7 @@ pub enum RestoreError {
     #[error("the frame at byte {offset} of {key} is damaged")]
     Frame {
         key: String,
-        /// Where in it.
+        /// The position in the object.
         offset: u64,
         #[source]
         source: FrameError,
@@ -120,7 +120,7 @@ pub enum RestoreError {
     #[error("\"{path}\" has CRC32C {found:08x} instead of {expected:08x}, or another length")]
     Damaged {
         path: String,
-        /// By the manifest.
+        /// The value that the manifest records.
         expected: u32,
         /// As written.
         found: u32,

@@ -20,7 +20,6 @@ use crate::os;
 /// The file in the scratch directory that names the backup which is being restored.
 const BACKUP_ID: &str = "backup-id";
 
-/// See the module.
 #[derive(Debug)]
 pub(super) struct Scratch {
     folder: PathBuf,

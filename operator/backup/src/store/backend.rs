@@ -9,7 +9,8 @@ use jiff::Timestamp;
 use pgherd_core::backup::record::StoreConfig;
 
 use super::{
-    Listing, PutOutcome, StoreError, StoreSource, StoredObject, classify::Request, habits::Habits, throttle::Throttle,
+    Listing, PutOutcome, StoreError, StoreSource, StoredObject, capabilities::Capabilities, classify::Request,
+    throttle::Throttle,
 };
 
 /// An object's metadata. The names consist of lower-case letters, digits and hyphens.
@@ -36,7 +37,7 @@ pub(super) struct Body {
 #[async_trait]
 pub(super) trait Backend: Debug + Send + Sync {
     /// The same backend, with two attempts within ten seconds for each request.
-    fn with_short_patience(&self) -> Arc<dyn Backend>;
+    fn with_short_timeouts(&self) -> Arc<dyn Backend>;
 
     fn credentials_expire_at(&self) -> Option<Timestamp>;
 
@@ -129,7 +130,7 @@ pub(super) struct Bucket {
     pub(super) endpoint: String,
     /// What every key of this store begins with, with a slash at its end; may be empty. Whoever may use the store may list below it.
     pub(super) prefix: String,
-    pub(super) habits: Arc<Habits>,
+    pub(super) capabilities: Arc<Capabilities>,
     pub(super) throttle: Arc<Throttle>,
     credentials_origin: Option<String>,
 }
@@ -146,7 +147,7 @@ impl Bucket {
             name: config.bucket.clone(),
             endpoint: config.endpoint.clone(),
             prefix: if prefix.is_empty() { String::new() } else { format!("{prefix}/") },
-            habits: Habits::of(&config.endpoint, &config.bucket),
+            capabilities: Capabilities::of(&config.endpoint, &config.bucket),
             throttle: Arc::default(),
             credentials_origin: config.credentials_origin.clone(),
         })

@@ -24,7 +24,7 @@ pub enum Finding {
 /// Something that pgherd needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tried {
-    /// In a few words.
+    /// What was tried, in a few words.
     pub what: &'static str,
     /// What became of it.
     pub finding: Finding,

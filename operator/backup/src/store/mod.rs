@@ -4,6 +4,7 @@
 //! An absent object is only what the store itself called absent; every doubt is an error.
 
 mod backend;
+mod capabilities;
 mod check;
 mod classify;
 mod cloud;
@@ -11,7 +12,6 @@ mod connector;
 mod error;
 #[cfg(test)]
 pub(crate) mod fake;
-mod habits;
 mod list;
 mod md5;
 mod mounts;
@@ -34,16 +34,16 @@ use pgherd_core::backup::record::StoreConfig;
 use tokio_util::sync::CancellationToken;
 
 use backend::{Backend, Bucket};
+pub use capabilities::CreateOnly;
 pub use check::{Finding, Tried, check_store};
 pub use error::{StoreError, StoreSource};
-pub use habits::CreateOnly;
 pub use list::Listing;
 pub use multipart::MultipartUpload;
 pub use part_buffers::{PartBuffer, PartBuffers};
 pub(crate) use range::RangeReader;
 pub use read::MAX_WHOLE_BYTES;
-pub use retry::LONG_PATIENCE;
-use retry::{FIRST_TOKEN_PATIENCE, Patience, USUAL_QUEUEING};
+pub use retry::LONG_RETRY_BUDGET;
+use retry::{FIRST_TOKEN_TIMEOUT, RetryBudget, USUAL_QUEUEING};
 
 /// Whether a create-only write wrote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,7 +74,7 @@ pub struct ObjectStore {
     backend: Arc<dyn Backend>,
     bucket: Arc<Bucket>,
     /// None for requests that are made anew soon by whoever wanted them.
-    patience: Option<Patience>,
+    retry_budget: Option<RetryBudget>,
     /// How long a request waits for its turn at a store that has asked to slow down. Then it goes nevertheless.
     queueing: Duration,
 }
@@ -91,13 +91,18 @@ impl ObjectStore {
             None => Arc::new(s3::S3::connect(config, &bucket)?),
             Some(kind) => Arc::new(cloud::CloudStore::connect(config, kind, &bucket)?),
         };
-        Ok(Self { backend, bucket, patience: None, queueing: USUAL_QUEUEING })
+        Ok(Self { backend, bucket, retry_budget: None, queueing: USUAL_QUEUEING })
     }
 
     /// The same store, which takes a request for failed when no answer has begun within ten seconds.
     #[must_use]
-    pub fn with_short_patience(&self) -> Self {
-        Self { backend: self.backend.with_short_patience(), patience: None, queueing: Duration::ZERO, ..self.clone() }
+    pub fn with_short_timeouts(&self) -> Self {
+        Self {
+            backend: self.backend.with_short_timeouts(),
+            retry_budget: None,
+            queueing: Duration::ZERO,
+            ..self.clone()
+        }
     }
 
     /// The bucket's name.
@@ -112,8 +117,8 @@ impl ObjectStore {
     /// # Errors
     /// [`StoreError`] tells wrong credentials, a missing bucket, an unreachable store and a TLS failure apart.
     pub async fn probe(&self) -> Result<(), StoreError> {
-        let patient = self.with_long_patience(FIRST_TOKEN_PATIENCE, &CancellationToken::new());
-        patient.retry(|| self.backend.fetch_token()).await?;
+        let retrying = self.with_retry_budget(FIRST_TOKEN_TIMEOUT, &CancellationToken::new());
+        retrying.retry(|| self.backend.fetch_token()).await?;
         self.backend.probe().await
     }
 

@@ -1,6 +1,6 @@
 //! Reads a long range of an object by one request, as its bytes come. Few of them are in memory at a time.
 //!
-//! If the bytes break off, only the rest is asked for. The retries and the patience begin anew with every byte that arrives, so a read
+//! If the bytes break off, only the rest is asked for. The retries and their budget begin anew with every byte that arrives, so a read
 //! is given up only when it does not advance.
 
 use std::ops::Range;
@@ -75,7 +75,7 @@ async fn ask(store: &ObjectStore, key: &str, range: &Range<u64>) -> Result<(Byte
     Ok((receive_piece(&mut pieces).await.map_err(BodyError::Broken)?, pieces))
 }
 
-/// At least one byte.
+/// Receives at least one byte.
 async fn receive_piece(pieces: &mut Pieces) -> Result<Bytes, StoreSource> {
     loop {
         let piece = next_piece(pieces).await?.ok_or("the body is shorter than announced")?;

@@ -1,6 +1,6 @@
 //! Requests that are a part of hours of work: where they fail for a reason that passes by itself, they are repeated for minutes and not
 //! for seconds, since all of that work would begin anew. What is asked for again soon anyway, or stands in a failover's way, has no such
-//! patience.
+//! retry budget.
 
 use std::time::Duration;
 
@@ -12,20 +12,20 @@ use super::{ObjectStore, StoreError};
 
 /// Each request of a long job is repeated for so long. Who outlasts an outage by it has renewed its marker and its locks before these are
 /// 15 minutes old, from when on they are taken for those of a dead process.
-pub const LONG_PATIENCE: Duration = Duration::from_secs(12 * 60);
+pub const LONG_RETRY_BUDGET: Duration = Duration::from_secs(12 * 60);
 /// The metadata server of GKE needs some seconds before it serves a new pod.
-pub(super) const FIRST_TOKEN_PATIENCE: Duration = Duration::from_secs(60);
-/// A request without long patience has somebody who waits for it.
+pub(super) const FIRST_TOKEN_TIMEOUT: Duration = Duration::from_secs(60);
+/// A request without a retry budget has somebody who waits for it.
 pub(super) const USUAL_QUEUEING: Duration = Duration::from_secs(10);
-/// Even a patient request goes at last, because the ones before it may wait for its caller.
-const PATIENT_QUEUEING: Duration = Duration::from_secs(120);
+/// Even a request with a retry budget goes at last, because the ones before it may wait for its caller.
+const LONG_QUEUEING: Duration = Duration::from_secs(120);
 /// The first pause, and the longest; up to as much again is added by chance, lest all come back at once.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(15);
 
 /// How long a request is repeated, and what ends that early.
 #[derive(Clone, Debug)]
-pub(super) struct Patience {
+pub(super) struct RetryBudget {
     budget: Duration,
     cancel: CancellationToken,
 }
@@ -34,11 +34,15 @@ impl ObjectStore {
     /// The same store, which repeats a read or a write that fails for a reason that may pass, for `budget`. When `cancel` is cancelled it
     /// repeats nothing any more.
     #[must_use]
-    pub fn with_long_patience(&self, budget: Duration, cancel: &CancellationToken) -> Self {
-        Self { patience: Some(Patience { budget, cancel: cancel.clone() }), queueing: PATIENT_QUEUEING, ..self.clone() }
+    pub fn with_retry_budget(&self, budget: Duration, cancel: &CancellationToken) -> Self {
+        Self {
+            retry_budget: Some(RetryBudget { budget, cancel: cancel.clone() }),
+            queueing: LONG_QUEUEING,
+            ..self.clone()
+        }
     }
 
-    /// Asks when it is this request's turn, and again as long as this store is patient. The budget counts from the first failure, because
+    /// Asks when it is this request's turn, and again as long as the retry budget lasts. The budget counts from the first failure, because
     /// a request that moves may take any time. `ask` must use the backend alone: within a turn it can't wait for another.
     pub(super) async fn retry<T, F>(&self, mut ask: impl FnMut() -> F) -> Result<T, StoreError>
     where
@@ -49,8 +53,8 @@ impl ObjectStore {
         let mut pauses = pauses.with_min_delay(FIRST_PAUSE).with_max_delay(LONGEST_PAUSE).build();
         loop {
             let turn = self.bucket.throttle.enter(self.queueing).await;
-            let (error, Patience { budget, cancel }) = match (ask().await, &self.patience) {
-                (Err(error), Some(patience)) if error.may_pass() || error.is_expired() => (error, patience),
+            let (error, RetryBudget { budget, cancel }) = match (ask().await, &self.retry_budget) {
+                (Err(error), Some(retry_budget)) if error.may_pass() || error.is_expired() => (error, retry_budget),
                 (done, _) => return done,
             };
             drop(turn);
@@ -104,17 +108,21 @@ mod tests {
     async fn only_what_may_pass_is_repeated_within_the_budget_and_not_when_it_was_cancelled() {
         let fake = FakeStore::start();
         let (store, cancel) = (fake.connect().await, CancellationToken::new());
-        assert_eq!(ask(&store, 1, true).await, (1, false), "without patience");
-        let patient = store.with_long_patience(LONG_PATIENCE, &cancel);
-        assert_eq!(ask(&patient, 20, true).await, (21, true));
-        assert_eq!(ask(&patient, 20, false).await, (1, false), "a definite answer");
+        assert_eq!(ask(&store, 1, true).await, (1, false), "without a budget");
+        let retrying = store.with_retry_budget(LONG_RETRY_BUDGET, &cancel);
+        assert_eq!(ask(&retrying, 20, true).await, (21, true));
+        assert_eq!(ask(&retrying, 20, false).await, (1, false), "a definite answer");
         let began = Instant::now();
-        let (asked, done) = ask(&patient, u32::MAX, true).await;
+        let (asked, done) = ask(&retrying, u32::MAX, true).await;
         assert!(asked > 20 && !done, "{asked}");
-        assert!(began.elapsed() <= LONG_PATIENCE && began.elapsed() > LONG_PATIENCE / 2, "{:?}", began.elapsed());
+        assert!(
+            began.elapsed() <= LONG_RETRY_BUDGET && began.elapsed() > LONG_RETRY_BUDGET / 2,
+            "{:?}",
+            began.elapsed()
+        );
         let mut answers = vec![Ok(()), Err(expired()), Err(expired())];
-        assert!(patient.retry(|| std::future::ready(answers.pop().unwrap())).await.is_ok(), "the token was renewed");
+        assert!(retrying.retry(|| std::future::ready(answers.pop().unwrap())).await.is_ok(), "the token was renewed");
         cancel.cancel();
-        assert_eq!(ask(&patient, 20, true).await, (1, false), "cancelled");
+        assert_eq!(ask(&retrying, 20, true).await, (1, false), "cancelled");
     }
 }

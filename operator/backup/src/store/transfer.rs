@@ -19,7 +19,7 @@ use aws_smithy_runtime_api::client::{
 use aws_smithy_types::body::SdkBody;
 use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
-use pgherd_core::headway::Headway;
+use pgherd_core::watchdog::Watchdog;
 use tokio::time::{Instant, timeout};
 
 use super::{connector::Limits, throttle::Throttle};
@@ -51,12 +51,12 @@ impl HttpConnector for Watched {
         let (throttle, round) = (Arc::clone(&self.throttle), self.throttle.round());
         let mut call = Box::pin(self.connector.call(request));
         HttpConnectorFuture::new(async move {
-            let mut headway = Headway::new(Instant::now());
-            while !headway.has_stalled(Limits::USUAL.attempt, Instant::now()) {
+            let mut watchdog = Watchdog::new(Instant::now());
+            while !watchdog.has_stalled(Limits::USUAL.attempt, Instant::now()) {
                 if let Ok(answer) = timeout(LOOK_EVERY, &mut call).await {
                     return answer.inspect(|answer| throttle.observe(round, answer.status().as_u16()));
                 }
-                headway.observe(Some(pieces.load(Ordering::Relaxed)), Instant::now());
+                watchdog.observe(Some(pieces.load(Ordering::Relaxed)), Instant::now());
             }
             let seconds = Limits::USUAL.attempt.as_secs();
             Err(ConnectorError::timeout(format!("the request has not advanced for {seconds} s").into()))

@@ -25,7 +25,7 @@ struct Folder {
 /// What is known of the backups.
 #[derive(Debug, Default)]
 pub(super) struct KnownBackups {
-    /// By id.
+    /// The folders, by the id of their backup.
     folders: BTreeMap<String, Folder>,
     /// Each look reads one unchanged folder again, since a listing does not show every damage. This one was the last.
     read_again: String,

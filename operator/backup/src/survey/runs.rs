@@ -37,7 +37,7 @@ impl Runs {
         self.0.iter().map(|(start, end)| end - start).sum()
     }
 
-    /// In ascending order.
+    /// The numbers in ascending order.
     pub(super) fn numbers(&self) -> impl DoubleEndedIterator<Item = u128> {
         self.0.iter().flat_map(|(start, end)| *start..*end)
     }

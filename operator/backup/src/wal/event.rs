@@ -24,7 +24,7 @@ pub struct Event<'a> {
 pub enum EventKind<'a> {
     /// A commit, or any step of a two-phase commit: its client relies on it.
     Commit,
-    /// With its name.
+    /// A restore point, with its name.
     RestorePoint(&'a [u8]),
     /// Its time is that of its start, which can be minutes before the records around it.
     Checkpoint,

@@ -32,9 +32,9 @@ pub(super) struct Run {
 pub(crate) struct Files {
     /// The timelines whose `.history` files these are.
     histories: Vec<TimelineId>,
-    /// In the order of replay.
+    /// The runs in the order of replay.
     pub(super) runs: Vec<Run>,
-    /// Of each segment.
+    /// The size of each segment.
     segment_bytes: u64,
 }
 

@@ -59,7 +59,7 @@ impl Owner {
 /// Who wants to archive.
 #[derive(Clone, Copy, Debug)]
 pub struct Claimant<'a> {
-    /// By [`find_origin`].
+    /// The origin, as [`find_origin`] finds it.
     pub origin: Option<&'a str>,
     /// The history that it writes.
     pub history: &'a TimelineHistory,

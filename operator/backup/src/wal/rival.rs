@@ -49,7 +49,7 @@ struct Held {
     is_waiting: bool,
 }
 
-/// By timeline and number.
+/// What is held, by timeline and number.
 type Holdings = BTreeMap<(TimelineId, u64), Held>;
 
 /// Compares the newest of the timelines that the archive has segments of. If that one is the same, so are its ancestors.

@@ -106,18 +106,18 @@ mod tests {
 
     #[tokio::test]
     async fn of_two_newcomers_at_the_same_moment_only_one_owns_the_archive_in_every_kind_of_store() {
-        for habit in [CreateOnly::Enforced, CreateOnly::Ignored, CreateOnly::Refused] {
+        for capability in [CreateOnly::Enforced, CreateOnly::Ignored, CreateOnly::Refused] {
             let fake = FakeStore::start();
-            fake.set_create_only(habit);
+            fake.set_create_only(capability);
             let (store, location, first) = (fake.connect().await, fake.location(), Owner::default());
             claim_without_origin(&store, &location).await.unwrap();
             let take = async |origin| replace_owner(&store, &location, &first, &after(&first, origin)).await.is_ok();
             let (a, b) = tokio::join!(take("a"), take("b"));
-            assert!(habit != CreateOnly::Enforced || a != b);
+            assert!(capability != CreateOnly::Enforced || a != b);
             // Each newcomer reads the owner once more before it serves.
             let owns = async |origin| validate_owner(&store, &location, Some(origin)).await.is_ok();
-            assert_ne!(a && owns("a").await, b && owns("b").await, "{habit:?}");
-            assert!(!take("late").await, "{habit:?}");
+            assert_ne!(a && owns("a").await, b && owns("b").await, "{capability:?}");
+            assert!(!take("late").await, "{capability:?}");
         }
     }
 

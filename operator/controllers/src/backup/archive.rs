@@ -36,7 +36,7 @@ use crate::{
 };
 
 /// How long the archive may take to receive the WAL behind a new backup.
-const ARCHIVE_PATIENCE: SignedDuration = SignedDuration::from_mins(5);
+const ARCHIVE_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 /// How often the primary is asked meanwhile.
 const ASK_SOON: Duration = Duration::from_secs(15);
 /// How often it is asked later, once for all Backups of its cluster. It answers from memory.
@@ -59,16 +59,18 @@ impl Round<'_> {
         let cluster = &self.backup.spec.cluster_ref.name;
         let key = format!("{}/{cluster}", self.namespace);
         let is_new = status.pitr_ready.is_none();
-        if !is_new && self.context.archive_looks.age(&key, self.now).is_some_and(|age| age.unsigned_abs() < ASK_EVERY) {
+        if !is_new
+            && self.context.archive_scan_times.age(&key, self.now).is_some_and(|age| age.unsigned_abs() < ASK_EVERY)
+        {
             return Ok(Action::requeue(ASK_EVERY));
         }
-        self.context.archive_looks.note(&key, self.now);
+        self.context.archive_scan_times.note(&key, self.now);
         let cached = self.context.stores.backups.of_cluster(&self.namespace, cluster);
         let others = cached.iter().map(|other| &**other).filter(|other| other.uid() != self.backup.uid());
         let all: Vec<&Backup> = others.chain([self.backup]).filter(|backup| is_announced(backup)).collect();
         if is_new {
             let verdict = self.ask_first(status, &all).await;
-            let may_wait = find_completed_at(status).is_some_and(|at| !has_passed(ARCHIVE_PATIENCE, at, self.now.wall));
+            let may_wait = find_completed_at(status).is_some_and(|at| !has_passed(ARCHIVE_TIMEOUT, at, self.now.wall));
             self.publish_verdict(self.backup, &verdict, may_wait).await?;
             return Ok(Action::requeue(ASK_SOON));
         }
@@ -141,7 +143,7 @@ impl Round<'_> {
     async fn find_primary(&self) -> Result<(Arc<AgentClient>, AgentAddress), String> {
         let (context, namespace, name) = (self.context, &self.namespace, &self.backup.spec.cluster_ref.name);
         let Some(cluster) = context.stores.clusters.get(namespace, name) else {
-            context.archive_looks.forget(&format!("{namespace}/{name}"));
+            context.archive_scan_times.forget(&format!("{namespace}/{name}"));
             return Err("the cluster is gone".to_owned());
         };
         let primary = cluster.status.as_ref().and_then(|status| status.primary.as_deref()).unwrap_or_default();

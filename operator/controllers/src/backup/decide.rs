@@ -132,7 +132,7 @@ pub enum Decision {
     Fail(BackupFailure),
     /// Its process said in status that it is complete: the conditions have yet to.
     Announce,
-    Rest,
+    Idle,
 }
 
 /// Why nothing can be done.
@@ -151,7 +151,7 @@ pub struct Wait {
 #[must_use]
 pub fn decide(facts: &BackupFacts, now: Timestamp) -> Decision {
     match facts.phase {
-        BackupPhase::Failed => Decision::Rest,
+        BackupPhase::Failed => Decision::Idle,
         BackupPhase::Completed => Decision::Announce,
         BackupPhase::Pending | BackupPhase::Running => match facts.attempts.last() {
             None => decide_start(facts, 1),

@@ -28,7 +28,7 @@ use crate::{
     },
     job_api::prune::{config::PruneJobConfig, outcome::PruneJobOutcome},
     kubernetes::owner::controller_reference,
-    lifecycle::{Duty, permit},
+    lifecycle::{ControllerTask, permit},
 };
 
 /// The data is to go with the object.
@@ -66,7 +66,10 @@ impl Round<'_> {
             being_made: matches!(last, Some(AttemptState::Active { .. })),
             id,
             out_of_reach: location.as_ref().err().cloned(),
-            is_paused: observed.cluster.as_ref().is_some_and(|cluster| permit(Duty::BackupDeletion, cluster).is_err()),
+            is_paused: observed
+                .cluster
+                .as_ref()
+                .is_some_and(|cluster| permit(ControllerTask::BackupDeletion, cluster).is_err()),
             run: if location.is_ok() { self.observe_deletion(&observed).await? } else { None },
             newest_complete: self.find_newest_complete(),
         };

@@ -70,7 +70,7 @@ pub async fn reconcile(backup: Arc<Watched<Backup>>, context: Arc<Context>) -> R
         Decision::Complete(summary) => round.announce(&Report::Completed(&summary)).await,
         Decision::Fail(failure) => round.fail(&failure).await,
         Decision::Announce => round.announce(&Report::Archive(None, ASKING)).await,
-        Decision::Rest => Ok(Action::await_change()),
+        Decision::Idle => Ok(Action::await_change()),
     }
 }
 

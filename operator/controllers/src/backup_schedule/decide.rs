@@ -61,7 +61,7 @@ impl KnownBackup {
 pub enum KnownState {
     /// Pending or running.
     Unfinished,
-    /// In the store since then.
+    /// The backup has been in the store since then.
     Completed(Timestamp),
     /// Given up then.
     Failed(Timestamp),

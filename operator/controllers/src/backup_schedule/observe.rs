@@ -10,7 +10,7 @@ use super::decide::{KnownBackup, KnownState, ScheduleFacts};
 use crate::{
     backup::observe::find_completed_at,
     context::Context,
-    lifecycle::{Duty, permit},
+    lifecycle::{ControllerTask, permit},
 };
 
 /// Completed Backups that are kept where the spec says nothing.
@@ -32,7 +32,7 @@ pub fn observe(context: &Context, schedule: &BackupSchedule, namespace: &str) ->
             .stores
             .clusters
             .get(namespace, cluster)
-            .and_then(|cluster| permit(Duty::ScheduledBackup, &cluster).err()),
+            .and_then(|cluster| permit(ControllerTask::ScheduledBackup, &cluster).err()),
         starting_deadline: spec.starting_deadline_seconds.map(SignedDuration::from_secs),
         since: find_since(schedule),
         blocked: observe_block(context, namespace, cluster),

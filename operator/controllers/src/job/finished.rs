@@ -26,7 +26,7 @@ use crate::{
 const LOOP: ControlLoop = ControlLoop { name: "finished-jobs", object: "pod", concurrency: 4, retry_after: LOOK_AGAIN };
 const LOOK_AGAIN: Duration = Duration::from_secs(10);
 /// What others may take to end by themselves, in seconds.
-const PATIENCE_SECONDS: i64 = 60;
+const TIMEOUT_SECONDS: i64 = 60;
 
 impl RoundError for kube::Error {
     fn stage(&self) -> &'static str {
@@ -66,7 +66,7 @@ fn decide_deadline(pod: &Pod, now: Timestamp) -> Option<i64> {
     let runs = others.filter(|other| other.state.as_ref().is_none_or(|state| state.terminated.is_none())).count() > 0;
     let is_ending = spec.active_deadline_seconds.is_some() || pod.metadata.deletion_timestamp.is_some();
     let age = now.duration_since(status.start_time.as_ref()?.0).as_secs().max(0);
-    (runs && !is_ending).then_some(age + PATIENCE_SECONDS)
+    (runs && !is_ending).then_some(age + TIMEOUT_SECONDS)
 }
 
 #[cfg(test)]

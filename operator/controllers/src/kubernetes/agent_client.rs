@@ -84,7 +84,7 @@ pub enum AgentCallError {
     #[error("{pod} does not answer: {reason}")]
     Unreachable {
         pod: String,
-        /// At what it failed.
+        /// The step that failed.
         reason: String,
     },
     /// The agent answered with an error.

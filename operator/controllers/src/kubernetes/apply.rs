@@ -67,7 +67,7 @@ pub struct AppliedObjects {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Entry {
-    /// Of the desired object.
+    /// The hash of the desired object.
     hash: u64,
     /// Versions of the live object that are known to hold it.
     versions: Vec<String>,
@@ -112,7 +112,7 @@ impl AppliedObjects {
 /// Applies objects of one owner.
 pub struct Applier<'a> {
     pub client: &'a Client,
-    /// Of the controller.
+    /// The controller's name as a field manager.
     pub field_manager: &'a str,
     /// UID of the controlling owner.
     pub owner_uid: &'a str,

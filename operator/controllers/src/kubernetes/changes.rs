@@ -25,7 +25,7 @@ pub struct Renewal {
     pub at_ms: u64,
 }
 
-/// By namespace and name.
+/// A channel for each cluster, by namespace and name.
 type ByCluster = BTreeMap<(String, String), watch::Sender<Shown>>;
 
 /// Of all clusters; clones share it.

@@ -11,9 +11,9 @@ use super::cache::Stores;
 /// The pods that a cluster's Services select by name. None means that the role label decides. A name that no pod has leads to nobody.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pins {
-    /// Of `<cluster>-rw`.
+    /// The pod that `<cluster>-rw` selects.
     pub primary: Option<String>,
-    /// Of `<cluster>-ro`.
+    /// The pod that `<cluster>-ro` selects.
     pub replica: Option<String>,
 }
 

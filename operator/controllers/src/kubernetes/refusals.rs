@@ -18,18 +18,18 @@ const AGAIN_MS: u64 = 10_000;
 /// Who is not asked about for so long, in milliseconds, is forgotten.
 const FORGET_MS: u64 = 600_000;
 /// Nothing waits longer for an answer.
-const PATIENCE: Duration = Duration::from_millis(500);
+const TIMEOUT: Duration = Duration::from_millis(500);
 /// Some policies explain themselves at length.
 const MAX_CHARS: usize = 500;
 
 /// What is known of those whose pods are missing, by their UID.
 #[derive(Debug, Default)]
 pub struct Refusals {
-    by_uid: Mutex<BTreeMap<String, Look>>,
+    by_uid: Mutex<BTreeMap<String, MissingPod>>,
 }
 
 #[derive(Clone, Debug)]
-struct Look {
+struct MissingPod {
     missing_since_ms: u64,
     asked_ms: u64,
     read_ms: Option<u64>,
@@ -41,7 +41,7 @@ impl Refusals {
     fn ask(&self, uid: &str, now: Now) -> (Option<String>, bool) {
         let mut all = self.by_uid.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         all.retain(|_, look| now.monotonic_ms.saturating_sub(look.asked_ms) < FORGET_MS);
-        let first = Look { missing_since_ms: now.monotonic_ms, asked_ms: 0, read_ms: None, said: None };
+        let first = MissingPod { missing_since_ms: now.monotonic_ms, asked_ms: 0, read_ms: None, said: None };
         let look = all.entry(uid.to_owned()).or_insert(first);
         look.asked_ms = now.monotonic_ms;
         let since = |ms: u64| now.monotonic_ms.saturating_sub(ms);
@@ -84,7 +84,7 @@ impl Refusals {
         // A field selector can't ask for one of several values.
         let filter = if let [reason] = reasons { format!("reason={reason}") } else { "type=Warning".to_owned() };
         let params = ListParams::default().fields(&format!("involvedObject.uid={uid},{filter}"));
-        let said = match timeout(PATIENCE, api.list(&params)).await {
+        let said = match timeout(TIMEOUT, api.list(&params)).await {
             Ok(Ok(mut events)) => {
                 events.items.retain(|event| event.reason.as_deref().is_some_and(|reason| reasons.contains(&reason)));
                 find_newest(&events.items).map(|message| render_refusal(message, name))

@@ -14,7 +14,7 @@ use crate::{
         create::JobError,
         last_run::{Run, RunState},
     },
-    lifecycle::Duty,
+    lifecycle::ControllerTask,
 };
 
 /// The pause after the first failure; it doubles with each.
@@ -32,7 +32,7 @@ pub trait Task {
 
     const KIND: JobKind;
     /// Says in which states of the cluster it runs.
-    const DUTY: Duty;
+    const DUTY: ControllerTask;
     /// Stands before the hash in the names of its Jobs.
     const LETTER: char;
     /// The schedule's condition.
@@ -79,7 +79,7 @@ pub struct LastRun<'a> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step<Status> {
     /// Nothing before this time, if there is one.
-    Rest(Option<Timestamp>),
+    Idle(Option<Timestamp>),
     /// A run is under way; with what keeps its pod from starting.
     Wait(Option<String>),
     Start {
@@ -116,7 +116,7 @@ pub fn decide<T: Task>(
         }
         None => {}
     }
-    let Some(subject) = task.find_subject().filter(|_| !is_paused) else { return Step::Rest(None) };
+    let Some(subject) = task.find_subject().filter(|_| !is_paused) else { return Step::Idle(None) };
     let LastRun { time, failures, .. } = task.last_run();
     let due = match time.and_then(parse_time).and_then(|last| believe(last, now)) {
         None => Some(now),
@@ -124,7 +124,7 @@ pub fn decide<T: Task>(
         Some(last) => task.find_due(&subject, last, now),
     };
     if due.is_none_or(|due| due > now) {
-        return Step::Rest(due);
+        return Step::Idle(due);
     }
     let run = format!("{subject}; {}; {failures}", time.unwrap_or_default());
     Step::Start { subject, run }

@@ -24,7 +24,7 @@ use crate::{
         config::{DumpJobConfig, DumpOrder},
         outcome::{DumpSummary, VerifyJobOutcome},
     },
-    lifecycle::Duty,
+    lifecycle::ControllerTask,
 };
 
 /// The dumps of one schedule.
@@ -55,7 +55,7 @@ impl Task for DumpTask {
     type Status = DumpStatus;
 
     const KIND: JobKind = DUMP;
-    const DUTY: Duty = Duty::TestRestore;
+    const DUTY: ControllerTask = ControllerTask::TestRestore;
     const LETTER: char = 'd';
     const CONDITION: &'static str = DUMPED;
     const INVALID: Reason = Reason::InvalidDump;

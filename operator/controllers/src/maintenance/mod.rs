@@ -119,7 +119,7 @@ pub struct Progress {
     pub condition: Option<NewCondition>,
     /// The condition is worth an Event.
     pub is_news: bool,
-    /// When to look again.
+    /// The time of the next check.
     pub again: Option<Timestamp>,
 }
 
@@ -180,7 +180,7 @@ async fn run_task<T: Task>(
     let look_after = |pause| Some(later(round.now, pause));
     let is_paused = round.is_paused || round.target.as_ref().is_some_and(|target| !target.permits::<T>());
     Ok(match decide(&task, is_paused, run.as_ref(), round.now) {
-        Step::Rest(again) => (status, Progress { again, ..published }),
+        Step::Idle(again) => (status, Progress { again, ..published }),
         Step::Wait(trouble) => {
             if trouble.is_some() {
                 delete_outdated_jobs(round.context, round.namespace, &round.schedule.spec.cluster_ref.name).await;

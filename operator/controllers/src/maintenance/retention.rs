@@ -34,7 +34,7 @@ use crate::{
         config::PruneJobConfig,
         outcome::{HeldWalSummary, PruneJobOutcome, PruneSummary},
     },
-    lifecycle::Duty,
+    lifecycle::ControllerTask,
     retention_rules::parse_policy,
 };
 
@@ -93,7 +93,7 @@ impl Task for RetentionTask {
     type Status = RetentionStatus;
 
     const KIND: JobKind = RETENTION;
-    const DUTY: Duty = Duty::Retention;
+    const DUTY: ControllerTask = ControllerTask::Retention;
     const LETTER: char = 'r';
     const CONDITION: &'static str = RETENTION_HEALTHY;
     const INVALID: Reason = Reason::InvalidRetention;

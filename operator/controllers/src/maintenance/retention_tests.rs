@@ -76,7 +76,7 @@ fn after(outcome: &PruneJobOutcome) -> RetentionTask {
 fn it_runs_once_for_each_backup_and_each_setting() {
     let done = after(&PruneJobOutcome::Completed(PruneSummary::default()));
     let later = now() + SignedDuration::from_hours(1000);
-    assert_eq!(decide_at(&done, later), Step::Rest(None));
+    assert_eq!(decide_at(&done, later), Step::Idle(None));
     let another = RetentionTask { newest: Some("b3".to_owned()), ..done.clone() };
     assert!(matches!(decide_at(&another, now()), Step::Start { .. }));
     let policy = RetentionPolicy { keep_last: Some(1), keep_for: None };
@@ -90,10 +90,10 @@ fn what_falls_out_of_the_window_is_not_looked_for_more_than_once_an_hour() {
     };
     let soon = after(&expires("2026-11-22T12:01:00Z"));
     let hour = now() + SignedDuration::from_hours(1);
-    assert_eq!(decide_at(&soon, now()), Step::Rest(Some(hour)));
+    assert_eq!(decide_at(&soon, now()), Step::Idle(Some(hour)));
     assert!(matches!(decide_at(&soon, hour), Step::Start { .. }));
     let far = after(&expires("2026-11-25T12:00:00Z"));
-    assert_eq!(decide_at(&far, hour), Step::Rest(Some("2026-11-25T12:00:00Z".parse().unwrap())));
+    assert_eq!(decide_at(&far, hour), Step::Idle(Some("2026-11-25T12:00:00Z".parse().unwrap())));
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn failures_are_repeated_with_growing_pauses_and_keep_what_was_known() {
         assert_eq!((conclusion.condition.holds, conclusion.condition.reason.as_str()), (false, "StoreUnreachable"));
         assert_eq!((conclusion.status.kept, conclusion.finding), (Some(2), None));
         task.published = conclusion.status;
-        let Step::Rest(Some(until)) = decide_at(&task, now()) else { panic!("no pause") };
+        let Step::Idle(Some(until)) = decide_at(&task, now()) else { panic!("no pause") };
         assert!(matches!(decide_at(&task, until), Step::Start { .. }));
         pauses.push(until.duration_since(now()).as_mins());
     }
@@ -138,8 +138,8 @@ fn a_lost_outcome_is_a_failure_and_a_run_under_way_is_waited_for() {
 
 #[test]
 fn nothing_runs_while_no_backups_are_made_or_without_one() {
-    assert_eq!(decide(&task(), true, None, now()), Step::Rest(None));
-    assert_eq!(decide_at(&RetentionTask { newest: None, ..task() }, now()), Step::Rest(None));
+    assert_eq!(decide(&task(), true, None, now()), Step::Idle(None));
+    assert_eq!(decide_at(&RetentionTask { newest: None, ..task() }, now()), Step::Idle(None));
     let spec = serde_json::json!({"clusterRef": {"name": "shop"}, "schedule": "0 3 * * *"});
     let schedule = BackupSchedule::new("s", serde_json::from_value(spec).unwrap());
     assert!(matches!(RetentionTask::of(&schedule, None), Ok(None)), "everything is kept");
@@ -173,7 +173,7 @@ fn the_status_names_the_backup_that_holds_the_archive_and_releasing_it_starts_a_
     for words in ["GiB of WAL beyond the retention stay for the Backup audit", "walRetention: Own", "upgrade: 7441"] {
         assert!(message.contains(words), "{message}");
     }
-    assert_eq!(decide_at(&done, now()), Step::Rest(None));
+    assert_eq!(decide_at(&done, now()), Step::Idle(None));
     assert!(matches!(decide_at(&RetentionTask { released: 1, ..done }, now()), Step::Start { .. }));
 }
 

@@ -25,7 +25,7 @@ use crate::{
     clock::render_seconds,
     job::{JobKind, VERIFICATION, build::NewJob, create::JobError, last_run::Run},
     job_api::verification::{config::VerifyJobConfig, outcome::VerifyJobOutcome},
-    lifecycle::Duty,
+    lifecycle::ControllerTask,
 };
 
 /// The parameter that replaying may depend on.
@@ -71,7 +71,7 @@ impl Task for VerificationTask {
     type Status = VerificationStatus;
 
     const KIND: JobKind = VERIFICATION;
-    const DUTY: Duty = Duty::TestRestore;
+    const DUTY: ControllerTask = ControllerTask::TestRestore;
     const LETTER: char = 'v';
     const CONDITION: &'static str = VERIFIED;
     const INVALID: Reason = Reason::InvalidVerify;

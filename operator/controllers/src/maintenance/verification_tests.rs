@@ -101,7 +101,7 @@ fn a_good_backup_is_looked_at_again_when_it_is_time() {
     assert!(good.condition.holds && matches!(good.finding, Some(Finding::Good { .. })));
     let after = VerificationTask { published: good.status, newest: Some("b2".to_owned()), ..task() };
     let due = now() + SignedDuration::from_hours(24);
-    assert_eq!(decide_at(&after, now()), Step::Rest(Some(due)));
+    assert_eq!(decide_at(&after, now()), Step::Idle(Some(due)));
     assert!(matches!(decide_at(&after, due), Step::Start { subject: backup, .. } if backup == "b2"));
 }
 
@@ -110,10 +110,10 @@ fn a_bad_backup_is_followed_by_the_next_one_at_once_and_by_an_older_one_in_its_t
     let bad = conclude(&VerifyJobOutcome::Failed(failure(true, true)), VerificationStatus::default());
     assert_eq!((bad.condition.holds, bad.condition.reason.as_str()), (false, "Damaged"));
     let same = VerificationTask { published: bad.status, ..task() };
-    assert!(matches!(decide_at(&same, now()), Step::Rest(Some(_))));
+    assert!(matches!(decide_at(&same, now()), Step::Idle(Some(_))));
     let older = VerificationTask { newest: Some("b0".to_owned()), ..same.clone() };
     let due = now() + SignedDuration::from_hours(24);
-    assert_eq!(decide_at(&older, now()), Step::Rest(Some(due)));
+    assert_eq!(decide_at(&older, now()), Step::Idle(Some(due)));
     let next = VerificationTask { newest: Some("b2".to_owned()), is_newer: true, ..same };
     assert!(matches!(decide_at(&next, now()), Step::Start { .. }));
 }
@@ -129,7 +129,7 @@ fn a_condemned_backup_has_its_turn_once_the_newest_is_good_or_there_is_no_other(
     assert_eq!(started(&both, now()), "b1", "it was not looked at yet");
     let good = conclude(&VerifyJobOutcome::Completed(summary()), VerificationStatus::default());
     let both = VerificationTask { published: good.status, ..both };
-    assert!(matches!(decide_at(&both, now()), Step::Rest(Some(_))));
+    assert!(matches!(decide_at(&both, now()), Step::Idle(Some(_))));
     assert_eq!(started(&both, due), "b0");
     let newer = VerificationTask { newest: Some("b2".to_owned()), ..both.clone() };
     assert_eq!(started(&newer, due), "b2");
@@ -153,13 +153,13 @@ fn what_could_not_be_carried_out_says_nothing_of_the_backup_and_is_tried_again()
         published = failed.status;
         let after = VerificationTask { published: published.clone(), newest: Some("b2".to_owned()), ..task() };
         let due = now() + SignedDuration::from_mins(pause);
-        assert_eq!(decide_at(&after, now()), Step::Rest(Some(due)));
+        assert_eq!(decide_at(&after, now()), Step::Idle(Some(due)));
     }
 }
 
 #[test]
 fn nothing_is_verified_while_paused_or_without_a_backup() {
-    let rest = Step::Rest(None);
+    let rest = Step::Idle(None);
     assert_eq!(decide(&task(), true, None, now()), rest);
     assert_eq!(decide_at(&VerificationTask { newest: None, ..task() }, now()), rest);
 }

@@ -13,7 +13,7 @@ use crate::{
     context::{Context, roles::Verdict},
     declared_roles::{ConnectionSecret, Declared},
     kubernetes::events::EventType,
-    lifecycle::{Duty, permit},
+    lifecycle::{ControllerTask, permit},
     roles::keep::{Asker, keep_roles},
 };
 
@@ -56,7 +56,7 @@ pub(super) async fn take_back(context: &Context, cluster: &PostgresCluster) -> R
     let again = Ok(Action::requeue(LOOK_AGAIN));
     let part = find_greatest_part(context, cluster);
     let is_declared = cluster.spec.roles.iter().flatten().any(|role| role.name == MIGRATION_ROLE);
-    if part == Part::Running || is_declared || permit(Duty::Migration, cluster).is_err() {
+    if part == Part::Running || is_declared || permit(ControllerTask::Migration, cluster).is_err() {
         return again;
     }
     // Older agents can only disable the role, and would create it for that where it never was.

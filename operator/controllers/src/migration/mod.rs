@@ -28,7 +28,7 @@ use self::{
 };
 use super::{
     control_loop::{ControlLoop, RoundError},
-    lifecycle::{Duty, permit},
+    lifecycle::{ControllerTask, permit},
     postgres_cluster::decide::changes::turn::is_waiting,
     roles::keep::RolesError,
 };
@@ -85,7 +85,7 @@ async fn reconcile(
     if cluster.metadata.deletion_timestamp.is_some() {
         return Ok(Action::await_change());
     }
-    if !context.leadership.holds() || permit(Duty::Migration, cluster).is_err() {
+    if !context.leadership.holds() || permit(ControllerTask::Migration, cluster).is_err() {
         return Ok(Action::requeue(LOOK_AGAIN));
     }
     let Some(goal) = choose_goal(cluster.spec.migration.as_ref(), &known) else {

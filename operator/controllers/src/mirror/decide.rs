@@ -17,7 +17,7 @@ use crate::{
     job::last_run::Run,
     job_api::mirror::{MirrorJobConfig, MirrorJobOutcome},
     kubernetes::short_hash::hex8,
-    lifecycle::{Duty, permit},
+    lifecycle::{ControllerTask, permit},
     maintenance::decide::{later, parse_time, pause_after},
     postgres_cluster::validate::{
         ValidatedStore,
@@ -130,7 +130,7 @@ pub(super) fn is_due(cluster: &PostgresCluster, settings: &Settings, status: &Mi
         of_cluster.condition(ARCHIVING).is_some_and(|archiving| archiving.reason == Reason::ArchiveRefused);
     let has_backup = of_cluster.backup.as_ref().is_some_and(|window| window.earliest_backup.is_some());
     let is_paused =
-        permit(Duty::Mirror, cluster).is_err() || cluster.metadata.deletion_timestamp.is_some() || is_foreign;
+        permit(ControllerTask::Mirror, cluster).is_err() || cluster.metadata.deletion_timestamp.is_some() || is_foreign;
     // A mirror that has a backup goes on with the WAL after it, whatever the first store has lost.
     if is_paused || !(has_backup || status.backups > Some(0)) {
         return false;

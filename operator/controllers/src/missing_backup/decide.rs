@@ -26,7 +26,7 @@ use crate::{
         status::is_good,
     },
     backup_schedule::build::render_backup_name,
-    lifecycle::{Duty, permit},
+    lifecycle::{ControllerTask, permit},
     postgres_cluster::validate::store::find_store,
 };
 
@@ -120,7 +120,7 @@ fn is_steady(cluster: &PostgresCluster, status: &PostgresClusterStatus) -> bool 
             );
     status.observed_generation == cluster.metadata.generation
         && cluster.metadata.deletion_timestamp.is_none()
-        && permit(Duty::MissingBackup, cluster).is_ok()
+        && permit(ControllerTask::MissingBackup, cluster).is_ok()
         && says(PRIMARY_AVAILABLE, "True")
         && !says(ARCHIVING, "False")
         && !owes_backup

@@ -45,7 +45,7 @@ pub struct DeletionMemory {
 
 #[derive(Clone, Copy, Debug)]
 struct Tried {
-    /// Of the spec.
+    /// The generation of the spec.
     generation: Option<i64>,
     at_ms: u64,
     refused: bool,

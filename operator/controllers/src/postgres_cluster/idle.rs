@@ -1,7 +1,7 @@
-//! A cluster in which all is well rests: its next round comes when something changes, not a second later. Watches show changes of its objects,
+//! A cluster in which all is well is idle: its next round comes when something changes, not a second later. Watches show changes of its objects,
 //! and its agents say when they change. Silence shows as a renewal of the Lease, or an agent's heartbeat, that does not come.
 //!
-//! Resting decides nothing. A change that it misses waits for the round that comes twice a minute anyway, and costs no request.
+//! This module decides nothing. A change that it misses waits for the round that comes twice a minute anyway, and costs no request.
 
 mod settled;
 
@@ -40,11 +40,11 @@ const AWAKE_MS: u64 = 5_000;
 const LONGEST_MS: u64 = 30_000;
 const POLL: Duration = Duration::from_millis(POLL_MS);
 /// An agent that is polled answers within this time. If it was only slow, that costs a round.
-const POLLED_WITHIN: Duration = Duration::from_millis(250);
+const POLL_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// What a round found, and what has to stay so.
 #[derive(Debug)]
-pub struct Rest {
+pub struct Idle {
     /// None while the cluster is hibernated: nobody renews then.
     register: Option<Register>,
     renewed_within_ms: u64,
@@ -55,7 +55,7 @@ pub struct Rest {
     polls: bool,
 }
 
-impl Rest {
+impl Idle {
     /// None unless the cluster is settled and all its agents can say when they change.
     #[must_use]
     pub fn of(input: &StatusInput<'_>, status: &PostgresClusterStatus) -> Option<Self> {
@@ -108,7 +108,7 @@ impl Rest {
     async fn await_heartbeat(&self, client: &AgentClient, agent: &AgentAddress, known: u64) -> Result<(), ()> {
         let digest = if self.polls {
             sleep(POLL).await;
-            timeout(POLLED_WITHIN, client.status(agent)).await.ok().and_then(|status| status.ok()?.digest)
+            timeout(POLL_TIMEOUT, client.status(agent)).await.ok().and_then(|status| status.ok()?.digest)
         } else {
             client.await_change(agent, known).await.ok()
         };
@@ -120,25 +120,25 @@ impl Rest {
 /// The count of changes, and the cluster's own version.
 type Versions = (u64, Option<String>);
 
-/// Of one cluster.
+/// Remembers whether one cluster is idle.
 #[derive(Debug, Default)]
-pub struct RestMemory {
+pub struct IdleMemory {
     awake_until_ms: u64,
     /// What the last round began with.
     began_with: Versions,
     /// The same, and the agents' digests, if that round found the cluster settled.
     settled_with: Option<(Versions, Vec<u64>)>,
-    resting: Option<Resting>,
+    wait: Option<IdleWait>,
 }
 
 #[derive(Debug)]
-struct Resting {
-    rest: Arc<Rest>,
+struct IdleWait {
+    idle: Arc<Idle>,
     until_ms: u64,
     _task: AbortOnDropHandle<()>,
 }
 
-impl RestMemory {
+impl IdleMemory {
     /// Begins a round, and tells the other memories what was seen since the last one. If only time has passed, the watched register will do.
     pub fn wake(
         &mut self,
@@ -149,36 +149,36 @@ impl RestMemory {
     ) -> Option<StoredRegister> {
         let Shown { changes, renewal } = subscribe(context, cluster).borrow().clone();
         let before = std::mem::replace(&mut self.began_with, (changes, cluster.resource_version()));
-        let (resting, renewal, now_ms) = (self.resting.take()?, renewal?, context.clock.now().monotonic_ms);
+        let (wait, renewal, now_ms) = (self.wait.take()?, renewal?, context.clock.now().monotonic_ms);
         let version = &renewal.stored.view.version;
         if decide.observation.as_ref().is_some_and(|known| known.now_ms < renewal.at_ms) {
             decide.observation = Some(Observation::of_renewal(version, renewal.at_ms));
         }
         // A change is noticed within a second.
         let noticed_ms = now_ms.saturating_sub(POLL_MS);
-        let is_renewed = resting.rest.holds_for(&renewal, now_ms).is_some_and(|left| !left.is_zero());
+        let is_renewed = wait.idle.holds_for(&renewal, now_ms).is_some_and(|left| !left.is_zero());
         availability.extend(if is_renewed { noticed_ms } else { noticed_ms.min(renewal.at_ms) });
-        (is_renewed && before == self.began_with && now_ms >= resting.until_ms).then(|| renewal.stored.clone())
+        (is_renewed && before == self.began_with && now_ms >= wait.until_ms).then(|| renewal.stored.clone())
     }
 
     /// True unless this round and the one before it found the cluster settled, and the same.
-    pub fn note_round(&mut self, rest: Option<&Rest>) -> bool {
-        let found = rest.map(|rest| (self.began_with.clone(), rest.agents.iter().map(|(_, digest)| *digest).collect()));
-        std::mem::replace(&mut self.settled_with, found) != self.settled_with || rest.is_none()
+    pub fn note_round(&mut self, idle: Option<&Idle>) -> bool {
+        let found = idle.map(|idle| (self.began_with.clone(), idle.agents.iter().map(|(_, digest)| *digest).collect()));
+        std::mem::replace(&mut self.settled_with, found) != self.settled_with || idle.is_none()
     }
 
-    /// Ends a round. True if the cluster rests: `wake` is called at a change, or soon after `until_ms` at the latest.
-    pub fn rest(
+    /// Ends a round. True if the cluster is idle: `wake` is called at a change, or soon after `until_ms` at the latest.
+    pub fn wait_if_idle(
         &mut self,
         context: &Arc<Context>,
         cluster: &PostgresCluster,
-        rest: Option<Rest>,
+        idle: Option<Idle>,
         until_ms: u64,
         wake: impl FnOnce() + Send + 'static,
     ) -> bool {
         let now_ms = context.clock.now().monotonic_ms;
         let known = context.agents.known(&cluster.uid().unwrap_or_default());
-        let (Some(rest), Some((_, client))) = (rest.map(Arc::new), known) else {
+        let (Some(idle), Some((_, client))) = (idle.map(Arc::new), known) else {
             self.awake_until_ms = now_ms + AWAKE_MS;
             return false;
         };
@@ -187,19 +187,19 @@ impl RestMemory {
         }
         let until_ms = until_ms.min(now_ms + LONGEST_MS);
         let (shown, changes) = (subscribe(context, cluster), self.began_with.0);
-        let (context, kept) = (Arc::clone(context), Arc::clone(&rest));
+        let (context, kept) = (Arc::clone(context), Arc::clone(&idle));
         let task = tokio::spawn(async move {
             // What changes all the time must not cause more rounds than a cluster has that is awake.
             let soonest = sleep(POLL);
             tokio::select! {
                 biased;
-                _ = rest.watch(&context, shown, changes) => {}
-                _ = rest.listen(&context, &client, until_ms) => {}
+                _ = idle.watch(&context, shown, changes) => {}
+                _ = idle.listen(&context, &client, until_ms) => {}
             }
             soonest.await;
             wake();
         });
-        self.resting = Some(Resting { rest: kept, until_ms, _task: AbortOnDropHandle::new(task) });
+        self.wait = Some(IdleWait { idle: kept, until_ms, _task: AbortOnDropHandle::new(task) });
         true
     }
 }
@@ -214,18 +214,18 @@ mod tests {
 
     use super::*;
 
-    fn rest(digest: u64) -> Rest {
+    fn idle(digest: u64) -> Idle {
         let agents = vec![(AgentAddress::new("shop", "web", "shop-0", Ipv4Addr::LOCALHOST.into()), digest)];
-        Rest { register: None, renewed_within_ms: 0, agents, primary_node: None, polls: false }
+        Idle { register: None, renewed_within_ms: 0, agents, primary_node: None, polls: false }
     }
 
     #[test]
     fn only_a_round_that_finds_all_as_the_last_one_left_it_casts_no_doubt_on_the_secrets() {
-        let mut memory = RestMemory::default();
+        let mut memory = IdleMemory::default();
         let digests = [Some(1), Some(1), Some(2), Some(2), None, None, Some(2), Some(2)];
-        let doubts = digests.map(|digest| memory.note_round(digest.map(rest).as_ref()));
+        let doubts = digests.map(|digest| memory.note_round(digest.map(idle).as_ref()));
         assert_eq!(doubts, [true, false, true, false, true, true, true, false]);
         memory.began_with.0 += 1;
-        assert!(memory.note_round(Some(&rest(2))), "a watch has shown a change");
+        assert!(memory.note_round(Some(&idle(2))), "a watch has shown a change");
     }
 }

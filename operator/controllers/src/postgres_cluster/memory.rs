@@ -13,7 +13,7 @@ use super::{
     chores::Chores,
     decide::Memory,
     deletion::DeletionMemory,
-    idle::RestMemory,
+    idle::IdleMemory,
     missing::MissingMemory,
     secrets::SecretsMemory,
     status::{Availability, StatusWriter},
@@ -23,20 +23,20 @@ use super::{
 /// Everything remembered of one cluster.
 #[derive(Debug, Default)]
 pub struct ClusterMemory {
-    /// Of failure detection and of a failover under way.
+    /// Remembers failure detection, and a failover that is under way.
     pub decide: Memory,
-    /// Of what was applied last.
+    /// Remembers what was applied last.
     pub apply: ApplyMemory,
-    /// Of what goes with the cluster.
+    /// Remembers what is deleted with the cluster.
     pub deletion: DeletionMemory,
     pub(super) chores: Chores,
     /// Remembers which of the objects that the spec refers to are missing.
     pub missing: MissingMemory,
     pub secrets: SecretsMemory,
-    pub rest: RestMemory,
-    /// Of when clients could write.
+    pub idle: IdleMemory,
+    /// Remembers when clients could write.
     pub availability: Availability,
-    /// Of the status that was written last.
+    /// Remembers the status that was written last.
     pub status: StatusWriter,
     /// The last spec that made sense: a mistake in a newer one must not end the watch over the primary.
     pub last_valid: Option<ValidatedCluster>,

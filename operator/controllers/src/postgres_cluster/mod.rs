@@ -85,7 +85,7 @@ struct Shared {
     memories: Memories,
     clusters: Store<Watched<PostgresCluster>>,
     queue: RoundQueue,
-    /// Takes the clusters whose rest has ended.
+    /// Takes the clusters that are no longer idle.
     wake: mpsc::UnboundedSender<ClusterRef>,
 }
 

@@ -1,7 +1,7 @@
 //! One round for one cluster, as a row of stages: validate -> secrets -> observe -> decide -> execute -> build -> apply ->
 //! chores -> status. Executing comes before applying: an object that can't be applied must not hold up a failover.
 //!
-//! Waiting is no error: a round ends, and the next one begins a second later and decides anew. A settled cluster [rests](super::idle) instead.
+//! Waiting is no error: a round ends, and the next one begins a second later and decides anew. A settled cluster is [idle](super::idle) instead.
 
 mod round;
 
@@ -17,7 +17,7 @@ use super::{
     deletion::keep_claims,
     effective::{Limits, SpecFacts, SpecInForce, decide_spec, put_back},
     execute::ExecuteError,
-    idle::Rest,
+    idle::Idle,
     memory::{ClusterMemory, Memories},
     observe::ObserveError,
     problem::ApplyProblem,
@@ -67,7 +67,7 @@ impl ReconcileError {
     }
 }
 
-/// One round. `unread` is what could not be read of the spec and is missing in it. `wake` asks for the round after a rest.
+/// One round. `unread` is what could not be read of the spec and is missing in it. `wake` asks for the round that ends an idle time.
 ///
 /// # Errors
 /// [`ReconcileError`], when the API server does not do as it should; tried again after a moment.
@@ -85,13 +85,13 @@ pub async fn reconcile(
     let mut memory = memory.lock().await;
     let outcome = run_round(context, cluster, unread, &mut memory).await;
     memory.failures = if outcome.is_ok() { 0 } else { memory.failures.saturating_add(1) };
-    let (again_after, rest) = outcome?;
-    if memory.rest.note_round(rest.as_ref()) {
+    let (again_after, idle) = outcome?;
+    if memory.idle.note_round(idle.as_ref()) {
         memory.secrets.doubt();
     }
     let until_ms = memory.secrets.due_at_ms();
-    let rests = memory.rest.rest(context, cluster, rest, until_ms, wake);
-    Ok(if rests { Action::await_change() } else { Action::requeue(again_after) })
+    let is_idle = memory.idle.wait_if_idle(context, cluster, idle, until_ms, wake);
+    Ok(if is_idle { Action::await_change() } else { Action::requeue(again_after) })
 }
 
 async fn run_round(
@@ -99,17 +99,17 @@ async fn run_round(
     cluster: &PostgresCluster,
     unread: Vec<Problem>,
     memory: &mut ClusterMemory,
-) -> Result<(Duration, Option<Rest>), ReconcileError> {
-    let watched = memory.rest.wake(context, cluster, &mut memory.decide, &mut memory.availability);
+) -> Result<(Duration, Option<Idle>), ReconcileError> {
+    let watched = memory.idle.wake(context, cluster, &mut memory.decide, &mut memory.availability);
     let now = context.clock.now();
     let cluster = &*memory.status.catch_up(cluster, now);
     let deletion = keep_claims(context, cluster, &mut memory.deletion, now).await;
-    let Outcome { mut status, executed, again_after, rest } =
+    let Outcome { mut status, executed, again_after, idle } =
         follow_spec(context, cluster, &unread, watched, memory, now).await?;
     tell_deletion(&mut status, deletion);
     memory.status.apply(context, cluster, status).await.map_err(ReconcileError::Status)?;
     executed.map_err(ReconcileError::Execute)?;
-    Ok((again_after, rest))
+    Ok((again_after, idle))
 }
 
 async fn follow_spec(
@@ -136,7 +136,7 @@ async fn follow_spec(
         Err(invalid) if invalid.is_passing() => {
             let status = build_waiting_status(cluster, Reason::WaitingForBackup, &invalid.to_string(), now);
             // All that it looks at is in memory.
-            return Ok(Outcome { status, executed: Ok(()), again_after: ROUND, rest: None });
+            return Ok(Outcome { status, executed: Ok(()), again_after: ROUND, idle: None });
         }
         Err(invalid) => return Ok(stall(cluster, Reason::InvalidSpec, &invalid.to_string(), now)),
     };
@@ -169,7 +169,7 @@ async fn follow_spec(
 /// Ends a round in which there is nothing to work on.
 fn stall(cluster: &PostgresCluster, reason: Reason, message: &str, now: Now) -> Outcome {
     let status = build_stalled_status(cluster, None, reason, message, now);
-    Outcome { status, executed: Ok(()), again_after: STALLED_ROUND, rest: None }
+    Outcome { status, executed: Ok(()), again_after: STALLED_ROUND, idle: None }
 }
 
 /// What becomes of the volumes, which does not depend on the rest of the spec.

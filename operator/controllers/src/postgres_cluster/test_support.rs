@@ -6,7 +6,7 @@ use pgherd_crds::{PostgresCluster, PostgresClusterSpec};
 use super::validate::{InvalidSpec, References, ValidatedCluster, validate_cluster};
 use crate::{
     clock::Clock,
-    context::{ArchiveLooks, Context},
+    context::{ArchiveScanTimes, Context},
     kubernetes::{agent_client::AgentClients, cache::Stores, events::Recorder, scope::Scope},
     leader::Leadership,
     settings::{ImageMap, Settings},
@@ -120,7 +120,7 @@ pub(crate) fn context(client: &Client) -> Context {
         leadership: Leadership::default(),
         metrics: Metrics::default(),
         clock: Clock::start(),
-        archive_looks: ArchiveLooks::default(),
+        archive_scan_times: ArchiveScanTimes::default(),
         refusals: Default::default(),
         roles: Default::default(),
         all: Default::default(),

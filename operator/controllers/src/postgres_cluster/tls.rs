@@ -57,9 +57,9 @@ pub enum TlsError {
 /// Data of the two Secrets as they should be. What was valid is byte-equal to what was there.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Certificates {
-    /// Of `<cluster>-ca`.
+    /// The data of the Secret `<cluster>-ca`.
     pub ca: SecretData,
-    /// Of `<cluster>-tls`.
+    /// The data of the Secret `<cluster>-tls`.
     pub tls: SecretData,
 }
 

@@ -12,7 +12,7 @@ use crate::{
     control_loop::RoundError,
     declared_roles::Declared,
     kubernetes::{agent_client::AgentCallError, events::EventType, primary::find_primary},
-    lifecycle::{Duty, Lifecycle, Pause},
+    lifecycle::{ControllerTask, Lifecycle, Pause},
     pod::extras::PodExtras,
     postgres_cluster::validate::ExtensionImages,
 };
@@ -87,7 +87,7 @@ pub async fn keep_roles(
     request.tenant = of_tenant.and_then(ResourceExt::namespace);
     let secrets =
         Secrets { context, cluster: &name, namespace: &namespace, uid: &cluster_uid, ca_pem, extras, of_tenant };
-    if Lifecycle::of(cluster).permit(Duty::Roles) == Err(Pause::Standby) {
+    if Lifecycle::of(cluster).permit(ControllerTask::Roles) == Err(Pause::Standby) {
         return write_secrets_ahead(&secrets, &declared).await;
     }
     let Some((primary, address)) = find_primary(&of_cluster.stores, cluster) else {
@@ -194,7 +194,7 @@ fn list_problems(request: &RolesRequest, report: RolesReport) -> Vec<RoleProblem
 
 /// A hibernated cluster has no primary, and neither has a standby. Both change before they get one.
 pub(super) fn expects_primary(cluster: &PostgresCluster) -> bool {
-    Lifecycle::of(cluster).permit(Duty::Roles).is_ok()
+    Lifecycle::of(cluster).permit(ControllerTask::Roles).is_ok()
 }
 
 /// The term of the status, once its primary serves. Until then an answer may come from the data of the term before.

@@ -19,7 +19,7 @@ use crate::{
     },
     declared_roles::{Declared, declare_cluster_role},
     kubernetes::watched::Watched,
-    lifecycle::{Duty, Pause, permit},
+    lifecycle::{ControllerTask, Pause, permit},
     telemetry::error_chain,
 };
 
@@ -46,7 +46,7 @@ pub(super) async fn reconcile(
     // Suspended or not: a deletion does not ask.
     keep_owners(&context, cluster).await;
     // For the other pauses, `keep_roles` says what the roles wait for.
-    if permit(Duty::Roles, cluster) == Err(Pause::Suspended) {
+    if permit(ControllerTask::Roles, cluster) == Err(Pause::Suspended) {
         return Ok(Action::requeue(LOOK_AGAIN));
     }
     let declared: Vec<Declared> = roles.iter().map(|role| declare_cluster_role(&cluster.name_any(), role)).collect();

@@ -14,7 +14,7 @@ use crate::{
     backup::conditions::NewCondition,
     context::roles::Verdict,
     grace::is_stalled_by,
-    lifecycle::{Duty, Pause, permit},
+    lifecycle::{ControllerTask, Pause, permit},
 };
 
 /// Each state has the reason and the message of its conditions.
@@ -32,7 +32,7 @@ impl RoleState {
     /// the commit that wakes or promotes the cluster.
     pub(super) fn of(verdict: Verdict, cluster: &PostgresCluster) -> Self {
         match verdict {
-            Verdict::Pending(why) => match permit(Duty::Roles, cluster) {
+            Verdict::Pending(why) => match permit(ControllerTask::Roles, cluster) {
                 Err(Pause::Hibernated) => {
                     Self::Ready(Reason::Hibernated, "the role is applied when the cluster wakes".into())
                 }

@@ -18,7 +18,7 @@ use self::{
 };
 use super::{
     control_loop::{ControlLoop, RoundError},
-    lifecycle::{Duty, permit},
+    lifecycle::{ControllerTask, permit},
     migration::takes_part_in_migration,
     postgres_cluster::validate::scripts::declare_scripts,
     roles::keep::find_served_term,
@@ -85,7 +85,7 @@ async fn reconcile(cluster: Arc<Watched<PostgresCluster>>, context: Arc<Context>
         context.scripts.forget(&uid);
         return Ok(Action::await_change());
     }
-    if !context.leadership.holds() || permit(Duty::Scripts, cluster).is_err() {
+    if !context.leadership.holds() || permit(ControllerTask::Scripts, cluster).is_err() {
         return Ok(Action::requeue(LOOK_AGAIN));
     }
     let mut databases = recall_databases(&scripts, known.as_ref(), cluster.status.as_ref());

@@ -25,7 +25,7 @@ const STAGES: [&str; 6] = ["secrets", "observe", "execute", "build", "apply", "s
 /// All metrics of the operator. Clones count together.
 #[derive(Clone, Debug)]
 pub struct Metrics {
-    /// Of single clusters.
+    /// The metrics of single clusters.
     pub clusters: ClusterMetrics,
     failovers: Family<Labels<1>, Counter>,
     parts: Histograms,

@@ -57,7 +57,7 @@ pub struct ArchiveStatus {
     pub window: Option<RestorableWindow>,
     /// What else that look found. None before the first one, and from an older agent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub look: Option<ArchiveLook>,
+    pub look: Option<ArchiveScan>,
     /// Why there is no window, where the store could not be looked through for half an hour.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window_error: Option<String>,
@@ -72,7 +72,7 @@ pub struct ArchiveStatus {
 /// A look at the store, also one that found nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct ArchiveLook {
+pub struct ArchiveScan {
     /// Where it looked, `s3://…/`. An agent learns of another place later than the operator.
     pub place: String,
     /// Of the newest backup that is not on another history.
@@ -154,7 +154,7 @@ impl EarlierDatabase {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum BackupVerdict {
-    /// To the end of the archive.
+    /// It can be recovered to the end of the archive.
     Recovers,
     /// To its own end: the WAL behind it has yet to be archived.
     WalPending,

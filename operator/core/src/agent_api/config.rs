@@ -52,7 +52,7 @@ pub enum Bootstrap {
     Initdb,
     /// A tar archive of pg_basebackup, recovered with the WAL that it holds and promoted.
     Import {
-        /// Where it is.
+        /// The store that has it.
         store: StoreConfig,
         /// The whole key of the object.
         key: String,
@@ -75,7 +75,7 @@ pub enum Bootstrap {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum RecoveryTarget {
-    /// At the end of the archive.
+    /// Recovery stops at the end of the archive.
     Latest,
     /// As soon as the backup is consistent.
     Immediate,

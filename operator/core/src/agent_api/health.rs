@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// A lag below this many milliseconds is reported as no lag, so that a busy cluster does not change its status all the time.
 pub const NOTICEABLE_LAG_MS: u64 = 5_000;
 
-/// See the module.
+/// The findings of an instance's health checks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Health {

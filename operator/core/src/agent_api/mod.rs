@@ -24,7 +24,7 @@ mod work;
 use serde::{Deserialize, Serialize};
 
 pub use archive::{
-    ArchiveBarrier, ArchiveFinding, ArchiveLook, ArchiveStatus, BackupCheck, BackupVerdict, EarlierDatabase,
+    ArchiveBarrier, ArchiveFinding, ArchiveScan, ArchiveStatus, BackupCheck, BackupVerdict, EarlierDatabase,
     EarlyBackup, RestorableWindow, WalSpan, WindowEnd,
 };
 pub use config::{Bootstrap, HbaEntry, InstanceConfig, InstanceSize, RecoveryTarget, ReplicaSourcePolicy, Timings};

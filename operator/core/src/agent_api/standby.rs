@@ -84,9 +84,9 @@ pub struct Reached {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Trouble {
-    /// For programs.
+    /// The cause, for programs.
     pub kind: TroubleKind,
-    /// For people.
+    /// The cause, as a message.
     pub message: String,
 }
 

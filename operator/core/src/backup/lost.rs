@@ -34,13 +34,13 @@ pub struct LostBranch {
     /// When it was found, in whole seconds.
     pub found_at: Timestamp,
     /// Whether it is reported.
-    pub fate: Fate,
+    pub fate: BranchVerdict,
 }
 
 /// What is known about the commits of a branch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Fate {
+pub enum BranchVerdict {
     /// Clients may rely on them, or nothing proves the opposite.
     Lost,
     /// A restore in place has discarded them.
@@ -65,10 +65,10 @@ pub enum Commits {
 impl Commits {
     /// The fate of a branch that neither a restore nor an election accounts for.
     #[must_use]
-    pub fn fate(self) -> Fate {
+    pub fn fate(self) -> BranchVerdict {
         match self {
-            Self::Until(_) | Self::Unknown => Fate::Lost,
-            Self::ProvenAbsent => Fate::Harmless,
+            Self::Until(_) | Self::Unknown => BranchVerdict::Lost,
+            Self::ProvenAbsent => BranchVerdict::Harmless,
         }
     }
 
@@ -98,33 +98,33 @@ impl LostBranch {
     /// It is reported and kept at this time.
     #[must_use]
     pub fn is_kept(&self, now: Timestamp) -> bool {
-        self.fate == Fate::Lost && now < self.kept_until()
+        self.fate == BranchVerdict::Lost && now < self.kept_until()
     }
 }
 
-/// What the register says of the commits that `timeline` has after `fork`, where it leaves the present history. [`Fate::Lost`] means that
+/// What the register says of the commits that `timeline` has after `fork`, where it leaves the present history. [`BranchVerdict::Lost`] means that
 /// the register has no proof.
 #[must_use]
-pub fn decide_fate(register: &Register, timeline: TimelineId, fork: Lsn) -> Fate {
+pub fn decide_fate(register: &Register, timeline: TimelineId, fork: Lsn) -> BranchVerdict {
     let is_discarded = register.completed_restore().is_some_and(|restore| timeline <= restore.left_timeline);
     // The operator notes a restore as complete only after its data has begun to serve.
     if is_discarded || is_restoring(register) {
-        return Fate::Ordered;
+        return BranchVerdict::Ordered;
     }
-    if is_unacknowledged(register, timeline, fork) { Fate::Harmless } else { Fate::Lost }
+    if is_unacknowledged(register, timeline, fork) { BranchVerdict::Harmless } else { BranchVerdict::Lost }
 }
 
 /// What the notes in the store say of the commits that `timeline` has from `fork` to `end`. They outlast the register. Only a user's
 /// decision counts here, because a search in the archive says nothing about the WAL on a volume.
 #[must_use]
-pub fn decide_noted_fate(notes: &[LostBranch], timeline: TimelineId, fork: Lsn, end: Lsn) -> Fate {
+pub fn decide_noted_fate(notes: &[LostBranch], timeline: TimelineId, fork: Lsn, end: Lsn) -> BranchVerdict {
     let applies = |note: &&LostBranch| match note.fate {
         // A restore discards all that follows its target, also on the timelines before the last one.
-        Fate::Ordered => note.from_lsn == fork && timeline <= note.timeline,
-        Fate::Dismissed => note.shared_after.is_none() && note.covers(timeline, fork, end),
-        Fate::Lost | Fate::Harmless => false,
+        BranchVerdict::Ordered => note.from_lsn == fork && timeline <= note.timeline,
+        BranchVerdict::Dismissed => note.shared_after.is_none() && note.covers(timeline, fork, end),
+        BranchVerdict::Lost | BranchVerdict::Harmless => false,
     };
-    notes.iter().find(applies).map_or(Fate::Lost, |note| note.fate)
+    notes.iter().find(applies).map_or(BranchVerdict::Lost, |note| note.fate)
 }
 
 /// A user dismisses a report by naming the time at which its newest branch was found. That covers all earlier branches, and never a
@@ -147,7 +147,7 @@ mod tests {
         text.parse().unwrap()
     }
 
-    fn branch(fate: Fate) -> LostBranch {
+    fn branch(fate: BranchVerdict) -> LostBranch {
         LostBranch {
             timeline: TimelineId(2),
             from_lsn: Lsn(100),
@@ -163,13 +163,13 @@ mod tests {
     #[test]
     fn a_note_excuses_a_tail_only_if_a_user_has_given_up_that_wal() {
         for (noted, timeline, fork, end, expected) in [
-            (Fate::Ordered, 2, 100, 300, Fate::Ordered),
-            (Fate::Ordered, 1, 100, 150, Fate::Ordered),
-            (Fate::Ordered, 3, 100, 150, Fate::Lost),
-            (Fate::Ordered, 2, 90, 150, Fate::Lost),
-            (Fate::Dismissed, 2, 100, 200, Fate::Dismissed),
-            (Fate::Dismissed, 2, 100, 201, Fate::Lost),
-            (Fate::Harmless, 2, 100, 200, Fate::Lost),
+            (BranchVerdict::Ordered, 2, 100, 300, BranchVerdict::Ordered),
+            (BranchVerdict::Ordered, 1, 100, 150, BranchVerdict::Ordered),
+            (BranchVerdict::Ordered, 3, 100, 150, BranchVerdict::Lost),
+            (BranchVerdict::Ordered, 2, 90, 150, BranchVerdict::Lost),
+            (BranchVerdict::Dismissed, 2, 100, 200, BranchVerdict::Dismissed),
+            (BranchVerdict::Dismissed, 2, 100, 201, BranchVerdict::Lost),
+            (BranchVerdict::Harmless, 2, 100, 200, BranchVerdict::Lost),
         ] {
             let fate = decide_noted_fate(&[branch(noted)], TimelineId(timeline), Lsn(fork), Lsn(end));
             assert_eq!(fate, expected, "{noted:?} {timeline} {fork} {end}");
@@ -182,13 +182,13 @@ mod tests {
         let register = Register { earlier_restore: Some(restore), ..Register::default() };
         assert_eq!(
             [2, 3].map(|timeline| decide_fate(&register, TimelineId(timeline), Lsn(1))),
-            [Fate::Ordered, Fate::Lost]
+            [BranchVerdict::Ordered, BranchVerdict::Lost]
         );
     }
 
     #[test]
     fn a_branch_is_kept_for_fourteen_days_and_only_its_own_time_dismisses_it() {
-        let branch = branch(Fate::Lost);
+        let branch = branch(BranchVerdict::Lost);
         assert!(branch.is_kept(at("2026-12-15T09:59:59Z")) && !branch.is_kept(at("2026-12-15T10:00:00Z")));
         let dismisses = |text| find_dismissed([&branch], Some(text)).is_some();
         assert_eq!(["2026-12-01T10:00:00Z", "2099-01-01T00:00:00Z", "yes"].map(dismisses), [true, false, false]);

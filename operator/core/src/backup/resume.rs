@@ -55,9 +55,9 @@ pub struct Findings {
 /// How a newcomer begins.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Start {
-    /// With initdb.
+    /// The cluster begins with initdb.
     Empty,
-    /// With this database.
+    /// The cluster restores this database.
     Restore(CurrentDatabase),
 }
 

@@ -79,7 +79,7 @@ pub fn find_absence(register: &Register, mark: Mark, term: Term, content: &Conte
 
 /// One look of a primary at its replicas.
 #[derive(Clone, Copy, Debug)]
-pub struct StreamLook {
+pub struct StreamingSample {
     /// The term that it leads.
     pub term: Term,
     /// When it was taken, in milliseconds on a monotonic clock.
@@ -103,7 +103,7 @@ pub struct StreamMeter {
 
 impl StreamMeter {
     /// Takes in a look.
-    pub fn note(&mut self, look: StreamLook) {
+    pub fn note(&mut self, look: StreamingSample) {
         if look.term != self.term {
             *self = Self { term: look.term, ..Self::default() };
         }
@@ -136,7 +136,7 @@ mod tests {
     fn watch(meter: &mut StreamMeter, seconds: Range<u64>, is_stalled: bool, flushed_by_all: fn(u64) -> u64) {
         for second in seconds {
             let flushed_by_all = Lsn(flushed_by_all(second));
-            meter.note(StreamLook { term: Term(2), at_ms: second * 1_000, flushed_by_all, is_stalled });
+            meter.note(StreamingSample { term: Term(2), at_ms: second * 1_000, flushed_by_all, is_stalled });
         }
     }
 
@@ -169,7 +169,7 @@ mod tests {
     fn a_new_term_forgets_the_positions_because_a_restore_may_have_discarded_them() {
         let mut meter = StreamMeter::default();
         watch(&mut meter, 0..100, false, |_| 7);
-        meter.note(StreamLook { term: Term(3), at_ms: 100_000, flushed_by_all: Lsn(3), is_stalled: false });
+        meter.note(StreamingSample { term: Term(3), at_ms: 100_000, flushed_by_all: Lsn(3), is_stalled: false });
         assert_eq!(read(&meter), [None, None]);
     }
 }

@@ -16,7 +16,7 @@ const PAGE_BYTES: u64 = 8_192;
 
 /// One look at a replica.
 #[derive(Clone, Copy, Debug)]
-pub struct ReplayLook {
+pub struct ReplaySample {
     /// When it was taken, in milliseconds on a monotonic clock.
     pub at_ms: u64,
     /// What the primary has flushed, if that is known.
@@ -31,7 +31,7 @@ pub struct ReplayLook {
     pub streams: bool,
 }
 
-impl ReplayLook {
+impl ReplaySample {
     /// A primary may flush up to the end of a page, in the middle of a record. Such a position can't be replayed until the rest arrives.
     /// `awaits_wal` alone proves nothing: a frozen process keeps the state in which it was last seen.
     fn has_replayed(&self, position: Lsn) -> bool {
@@ -62,7 +62,7 @@ enum Start {
 
 impl LagMeter {
     /// Takes in a look. `limit_ms` is the lag up to which clients may read from the replica.
-    pub fn measure(&mut self, look: &ReplayLook, limit_ms: Option<u64>) -> ReplicaLag {
+    pub fn measure(&mut self, look: &ReplaySample, limit_ms: Option<u64>) -> ReplicaLag {
         let newest = look.received.max(look.primary.unwrap_or_default());
         let ms = self.update_marks(look, newest);
         let standing_ms = self.update_standing(look);
@@ -86,7 +86,7 @@ impl LagMeter {
     }
 
     /// Returns the lag.
-    fn update_marks(&mut self, look: &ReplayLook, newest: Lsn) -> u64 {
+    fn update_marks(&mut self, look: &ReplaySample, newest: Lsn) -> u64 {
         // What only a former primary had will never arrive.
         self.marks.retain(|(position, _)| *position <= newest);
         while self.marks.front().is_some_and(|(position, _)| look.has_replayed(*position)) {
@@ -101,7 +101,7 @@ impl LagMeter {
     }
 
     /// Returns for how long the replay has stood still.
-    fn update_standing(&mut self, look: &ReplayLook) -> u64 {
+    fn update_standing(&mut self, look: &ReplaySample) -> u64 {
         let has_wal =
             !look.has_replayed(look.received) || self.marks.front().is_some_and(|mark| mark.0 <= look.received);
         let known = self.standing.filter(|(position, _)| *position == look.replayed);
@@ -114,9 +114,9 @@ impl LagMeter {
 mod tests {
     use super::*;
 
-    fn look(second: u64, received: u64, replayed: u64) -> ReplayLook {
+    fn look(second: u64, received: u64, replayed: u64) -> ReplaySample {
         let (received, replayed) = (Lsn(received), Lsn(replayed));
-        ReplayLook { at_ms: second * 1_000, primary: None, received, replayed, awaits_wal: false, streams: true }
+        ReplaySample { at_ms: second * 1_000, primary: None, received, replayed, awaits_wal: false, streams: true }
     }
 
     #[test]
@@ -152,7 +152,7 @@ mod tests {
     fn wal_that_has_not_arrived_counts_as_lag_until_a_new_primary_turns_out_to_have_less() {
         let mut meter = LagMeter::default();
         let mut measure = |second, primary| {
-            let lag = meter.measure(&ReplayLook { primary: Some(Lsn(primary)), ..look(second, 10, 10) }, None);
+            let lag = meter.measure(&ReplaySample { primary: Some(Lsn(primary)), ..look(second, 10, 10) }, None);
             (lag.ms, lag.is_stalled)
         };
         assert_eq!([measure(0, 50), measure(90, 60), measure(91, 10)], [(0, false), (90_000, false), (0, false)]);
@@ -160,7 +160,7 @@ mod tests {
 
     #[test]
     fn half_a_record_is_no_lag_and_a_frozen_replay_is_not_mistaken_for_that() {
-        let waiting = |second, received| ReplayLook { awaits_wal: true, ..look(second, received, 8_000) };
+        let waiting = |second, received| ReplaySample { awaits_wal: true, ..look(second, received, 8_000) };
         let mut meter = LagMeter::default();
         meter.measure(&waiting(0, PAGE_BYTES), None);
         assert_eq!(meter.measure(&waiting(100, PAGE_BYTES), None), ReplicaLag::default());
@@ -183,7 +183,7 @@ mod tests {
     fn with_a_limit_a_replica_that_starts_is_withdrawn_until_it_has_caught_up() {
         let mut meter = LagMeter::default();
         let mut is_withdrawn = |second, streams, replayed| {
-            let look = ReplayLook { primary: Some(Lsn(900)), streams, ..look(second, replayed, replayed) };
+            let look = ReplaySample { primary: Some(Lsn(900)), streams, ..look(second, replayed, replayed) };
             meter.measure(&look, Some(3_600_000)).is_withdrawn
         };
         assert!(is_withdrawn(0, false, 10) && is_withdrawn(1, true, 10) && is_withdrawn(2, true, 899));

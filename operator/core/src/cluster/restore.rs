@@ -8,7 +8,7 @@
 use super::{
     in_place::{InPlacePhase, InPlaceStep},
     observation::Observation,
-    rollback::{Former, Reinstatement, Rollback, Setbacks, decide_reinstatement, register_rolled_back},
+    rollback::{FailedAttempts, Former, Reinstatement, Rollback, decide_reinstatement, register_rolled_back},
     slowness::LASTING_MS,
     transitions::{register_restore_ordered, register_restoring},
     view::ClusterView,
@@ -142,7 +142,7 @@ fn take_up(input: &RestoreInput<'_>, request: &RestoreRequest, restoring: bool) 
         }
     };
     if restoring || nobody_serves(input) {
-        let way_back = Former::observe(input.view).map(|former| (former, Setbacks::default()));
+        let way_back = Former::observe(input.view).map(|former| (former, FailedAttempts::default()));
         return begin(input, &request.id, &order, way_back);
     }
     match register_restore_ordered(register, &request.id, &order) {
@@ -155,28 +155,28 @@ fn carry_out(input: &RestoreInput<'_>, id: &str, order: &RestoreOrder) -> InPlac
     let is_free = nobody_serves(input) && !(order.term.is_some() && restores_without_lease(input));
     let way_back = match input.view.register.rollback() {
         _ if order.term.is_none() && !is_free => return InPlaceStep::STOPPING,
-        _ if order.term.is_none() => Former::observe(input.view).map(|former| (former, Setbacks::default())),
-        Some(Rollback::Possible { former, setbacks }) => {
-            let mut setbacks = setbacks.clone();
+        _ if order.term.is_none() => Former::observe(input.view).map(|former| (former, FailedAttempts::default())),
+        Some(Rollback::Possible { former, failed_attempts }) => {
+            let mut failed_attempts = failed_attempts.clone();
             if is_free {
-                setbacks.note_interruption();
+                failed_attempts.note_interruption();
             }
-            Some((former.clone(), setbacks))
+            Some((former.clone(), failed_attempts))
         }
         _ => None,
     };
-    if let Some((former, setbacks)) = &way_back
-        && let Some(why) = find_withdrawal(input, id).or_else(|| setbacks.find_reason_to_give_up())
+    if let Some((former, failed_attempts)) = &way_back
+        && let Some(why) = find_withdrawal(input, id).or_else(|| failed_attempts.find_reason_to_give_up())
     {
         return InPlaceStep::write(register_rolled_back(input.view, id, former, &why), InPlacePhase::GivenUp(why));
     }
-    let awaits_holder = way_back.as_ref().is_some_and(|(_, setbacks)| is_worth_waiting(input, setbacks));
+    let awaits_holder = way_back.as_ref().is_some_and(|(_, failed_attempts)| is_worth_waiting(input, failed_attempts));
     if is_free && !awaits_holder { begin(input, id, order, way_back) } else { InPlaceStep::RUNNING }
 }
 
 /// The holder has come further than any other pod, and has been away only for a short while.
-fn is_worth_waiting(input: &RestoreInput<'_>, setbacks: &Setbacks) -> bool {
-    let Some((holder, advance)) = input.view.register.holder.as_ref().zip(setbacks.advance.as_ref()) else {
+fn is_worth_waiting(input: &RestoreInput<'_>, failed_attempts: &FailedAttempts) -> bool {
+    let Some((holder, advance)) = input.view.register.holder.as_ref().zip(failed_attempts.advance.as_ref()) else {
         return false;
     };
     let answers = input.view.pods.get(holder.pod.as_str()).is_some_and(|pod| pod.status.is_some());
@@ -203,12 +203,13 @@ fn begin(
     input: &RestoreInput<'_>,
     id: &str,
     order: &RestoreOrder,
-    way_back: Option<(Former, Setbacks)>,
+    way_back: Option<(Former, FailedAttempts)>,
 ) -> InPlaceStep {
     let Some((pod, uid)) = choose_pod(input) else { return InPlaceStep::RUNNING };
     let mut next = register_restoring(input.view.register, id, order, &pod, &uid);
     if let Some(mark) = &mut next.restore {
-        mark.rollback = way_back.map(|(former, setbacks)| Box::new(Rollback::Possible { former, setbacks }));
+        mark.rollback =
+            way_back.map(|(former, failed_attempts)| Box::new(Rollback::Possible { former, failed_attempts }));
     }
     InPlaceStep::write(next, InPlacePhase::Running)
 }

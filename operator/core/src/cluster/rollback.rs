@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// A restore is given up after this many failures, or this many interruptions, since it last advanced.
-pub const MAX_SETBACKS: u32 = 3;
+pub const MAX_FAILED_ATTEMPTS: u32 = 3;
 /// Failures count only once they have gone on for this long (milliseconds), so that a short outage of the object store ends no restore.
 pub const FAILING_MS: u64 = 60_000;
 /// The register keeps this many characters of a failure's text.
@@ -36,7 +36,8 @@ pub enum Rollback {
         /// What the cluster would return to.
         former: Former,
         /// What has gone wrong so far.
-        setbacks: Setbacks,
+        #[serde(rename = "setbacks")]
+        failed_attempts: FailedAttempts,
     },
     /// The restore was given up.
     Taken {
@@ -67,7 +68,7 @@ pub struct Former {
 /// The attempts at one restore that have come to nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Setbacks {
+pub struct FailedAttempts {
     /// Attempts that ended with an error.
     pub failures: u32,
     /// Attempts whose agent or pod ended or fell silent.
@@ -83,14 +84,14 @@ pub struct Setbacks {
     pub advance: Option<Advance>,
 }
 
-/// The last time that a restore got further than ever. The next attempt continues from there, so earlier setbacks no longer count.
+/// The last time that a restore got further than ever. The next attempt continues from there, so earlier failed attempts no longer count.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Advance {
     /// The pod whose volume has that work.
     pub pod: String,
     reached: Milestone,
-    /// The setbacks until then.
+    /// The failed attempts until then.
     failures: u32,
     interruptions: u32,
 }
@@ -105,7 +106,7 @@ pub enum Milestone {
     Replayed(u64),
 }
 
-impl Setbacks {
+impl FailedAttempts {
     /// Counts an attempt that failed at `now_ms`.
     pub fn note_failure(&mut self, why: &str, now_ms: u64) {
         self.failures = self.failures.saturating_add(1);
@@ -134,10 +135,10 @@ impl Setbacks {
         let Self { failures, interruptions, last_failure, .. } = self;
         let last = last_failure.as_ref().map(|last| format!(". The last error was: {last}")).unwrap_or_default();
         let forgiven = self.advance.as_ref().map_or((0, 0), |advance| (advance.failures, advance.interruptions));
-        if failures.saturating_sub(forgiven.0) >= MAX_SETBACKS && self.failing_ms >= FAILING_MS {
+        if failures.saturating_sub(forgiven.0) >= MAX_FAILED_ATTEMPTS && self.failing_ms >= FAILING_MS {
             return Some(format!("it failed {failures} times{last}"));
         }
-        (interruptions.saturating_sub(forgiven.1) >= MAX_SETBACKS)
+        (interruptions.saturating_sub(forgiven.1) >= MAX_FAILED_ATTEMPTS)
             .then(|| format!("the pod that restored ended or stopped answering {interruptions} times{last}"))
     }
 }
@@ -192,12 +193,14 @@ impl Register {
     }
 }
 
-/// The register with changed setbacks. None if the restore has no way back.
+/// The register with changed failed attempts. None if the restore has no way back.
 #[must_use]
-pub fn register_set_back(register: &Register, change: impl FnOnce(&mut Setbacks)) -> Option<Register> {
+pub fn register_set_back(register: &Register, change: impl FnOnce(&mut FailedAttempts)) -> Option<Register> {
     let mut next = register.clone();
-    let Rollback::Possible { setbacks, .. } = next.restore.as_mut()?.rollback.as_deref_mut()? else { return None };
-    change(setbacks);
+    let Rollback::Possible { failed_attempts, .. } = next.restore.as_mut()?.rollback.as_deref_mut()? else {
+        return None;
+    };
+    change(failed_attempts);
     Some(next)
 }
 

@@ -19,12 +19,12 @@ use crate::{
 /// A replica that has more WAL than this to replay, in bytes, would take long to open: it is waited for.
 pub const MAX_REPLAY_LAG: u64 = 16 << 20;
 /// A request that can't be carried out within this time, in milliseconds, is refused.
-pub const PATIENCE_MS: u64 = 60_000;
+pub const TIMEOUT_MS: u64 = 60_000;
 /// A holder goes on if it has not stopped, and its checkpoint has not advanced, for so many milliseconds.
-pub const RELEASE_WITHIN_MS: u64 = 30_000;
+pub const RELEASE_TIMEOUT_MS: u64 = 30_000;
 /// A change that can wait does so for at most this many milliseconds until its target has usable copies of the failover slots. A consumer
 /// that confirms once a minute may need two confirmations for that, and PostgreSQL copies a slot at least every 30 seconds.
-pub const COPIES_WITHIN_MS: u64 = 300_000;
+pub const SLOT_COPIES_TIMEOUT_MS: u64 = 300_000;
 /// Differences of lag below this, in bytes, don't decide between replicas: they change from moment to moment.
 const SAME_LAG: u64 = 1 << 20;
 
@@ -81,7 +81,7 @@ pub struct SwitchoverInput<'a> {
     /// For how long the request has been waiting, in milliseconds.
     pub waited_ms: u64,
     /// After how long it is refused; None to wait for ever.
-    pub patience_ms: Option<u64>,
+    pub time_limit_ms: Option<u64>,
     /// By [`SwitchoverCause::awaits_slot_copies`].
     pub awaits_slot_copies: bool,
 }
@@ -133,9 +133,9 @@ pub fn decide_switchover(input: &SwitchoverInput<'_>) -> SwitchoverVerdict {
     match outcome {
         Ok((target, lag)) => SwitchoverVerdict::Begin { target, lag },
         Err(Unfit::Never(why)) => SwitchoverVerdict::Refuse { why },
-        Err(Unfit::Yet(why)) => match input.patience_ms {
-            Some(patience) if input.waited_ms >= patience => {
-                SwitchoverVerdict::Refuse { why: format!("{why} (waited for {} s)", patience / 1_000) }
+        Err(Unfit::Yet(why)) => match input.time_limit_ms {
+            Some(time_limit) if input.waited_ms >= time_limit => {
+                SwitchoverVerdict::Refuse { why: format!("{why} (waited for {} s)", time_limit / 1_000) }
             }
             _ => SwitchoverVerdict::Wait { why },
         },
@@ -159,12 +159,12 @@ fn choose(input: &SwitchoverInput<'_>, holder: &Holder, primary: &InstanceStatus
         None => best(input, holder, primary, fit)?,
     };
     let awaited = find_status(input.view, &chosen.0).map(|target| list_awaited(primary, target)).unwrap_or_default();
-    if input.awaits_slot_copies && input.waited_ms < COPIES_WITHIN_MS && !awaited.is_empty() {
+    if input.awaits_slot_copies && input.waited_ms < SLOT_COPIES_TIMEOUT_MS && !awaited.is_empty() {
         return Err(Unfit::Yet(format!(
             "{} has no usable copy of the failover slots {} yet; the switchover waits for that for at most {} minutes",
             chosen.0,
             awaited.join(", "),
-            COPIES_WITHIN_MS / 60_000
+            SLOT_COPIES_TIMEOUT_MS / 60_000
         )));
     }
     // An election without the holder would be blocked: then it would have to take its role back.

@@ -28,7 +28,7 @@ pub struct PodView<'a> {
     pub status: Option<&'a InstanceStatus>,
 }
 
-/// See the module.
+/// What is known about a cluster in one round.
 #[derive(Clone, Debug)]
 pub struct ClusterView<'a> {
     /// The register as just read with a quorum GET.

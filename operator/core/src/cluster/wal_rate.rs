@@ -18,7 +18,7 @@ const SHORTEST_MS: u64 = 200;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WalRate {
     seen: Option<(u64, Lsn)>,
-    /// Of the last look alone.
+    /// The rate between the last two samples.
     latest: u128,
     bytes_per_second: u64,
 }

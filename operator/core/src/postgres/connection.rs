@@ -23,7 +23,7 @@ pub struct Connection<'a> {
     pub host: &'a str,
     /// The Service that leads to replicas.
     pub replica_host: &'a str,
-    /// Of both.
+    /// The port of both.
     pub port: u16,
     /// The certificate of the CA that signed the server's: PEM.
     pub ca: &'a str,

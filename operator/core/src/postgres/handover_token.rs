@@ -23,7 +23,7 @@ const SHUTDOWN: ([u8; 2], usize) = ([0, 0], HEADER_BYTES + 16);
 /// No shutdown checkpoint ends later than this in its segment.
 pub const MAX_TOKEN_BYTES: usize = 256;
 
-/// See the module.
+/// The proof that a retired source has stopped.
 #[derive(Clone, PartialEq, Eq)]
 pub struct HandoverToken {
     wal: Vec<u8>,

@@ -11,9 +11,9 @@ pub type Parameters = BTreeMap<String, String>;
 /// When a value does harm.
 #[derive(Clone, Copy)]
 enum Harm {
-    /// Where it is on.
+    /// The value `on` does harm.
     On,
-    /// Where it is off.
+    /// The value `off` does harm.
     Off,
     /// Whatever it is.
     Any,

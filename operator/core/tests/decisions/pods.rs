@@ -17,7 +17,7 @@ pub(crate) struct Pod {
     pub(crate) status: Option<InstanceStatus>,
 }
 
-/// By name.
+/// The pods, by name.
 pub(crate) type Pods = BTreeMap<String, Pod>;
 
 pub(crate) fn view<'a>(register: &'a Register, pods: &'a Pods) -> ClusterView<'a> {

@@ -309,7 +309,7 @@ fn a_holder_that_restores_goes_on_for_five_minutes_without_its_lease() {
 }
 
 #[test]
-fn only_setbacks_without_progress_end_a_restore() {
+fn only_failed_attempts_without_progress_end_a_restore() {
     let mut scene = Scene::begun();
     scene.unchanged_ms = TAKE_OVER_MS;
     for round in 0..10 {

@@ -11,7 +11,7 @@ use pgherd_core::{
         quorum::proves,
         register::{FailoverKind, FailoverNote, Holder, MemberId, Register, Term, Voter, VoterSet},
         switchover::{
-            COPIES_WITHIN_MS, MAX_REPLAY_LAG, PATIENCE_MS, SwitchoverCause, SwitchoverInput, SwitchoverVerdict,
+            MAX_REPLAY_LAG, SLOT_COPIES_TIMEOUT_MS, SwitchoverCause, SwitchoverInput, SwitchoverVerdict, TIMEOUT_MS,
             decide_switchover, may_cut_stop_short,
         },
         transitions::{
@@ -101,7 +101,7 @@ impl Scene {
             target,
             barred: &self.barred,
             waited_ms: self.waited_ms,
-            patience_ms: Some(PATIENCE_MS),
+            time_limit_ms: Some(TIMEOUT_MS),
             awaits_slot_copies: SwitchoverCause::Requested.awaits_slot_copies(),
         })
     }
@@ -113,7 +113,7 @@ impl Scene {
             target: None,
             barred: &self.barred,
             waited_ms: self.waited_ms,
-            patience_ms: None,
+            time_limit_ms: None,
             awaits_slot_copies: cause.awaits_slot_copies(),
         })
     }
@@ -181,7 +181,7 @@ fn a_rollout_waits_a_bounded_time_for_a_copy_and_a_drain_or_a_request_does_not()
         assert_eq!(names_slot, waits, "{primary:?} and {replicas:?}: {verdict:?}");
         assert_eq!(begins(&scene.need(&SwitchoverCause::Drain { node: "n".into() })), "c-1");
         assert_eq!(begins(&scene.ask(None)), "c-1");
-        scene.waited_ms = COPIES_WITHIN_MS;
+        scene.waited_ms = SLOT_COPIES_TIMEOUT_MS;
         assert_eq!(begins(&scene.need(&SwitchoverCause::Update)), "c-1");
     }
 }
@@ -257,7 +257,7 @@ fn what_may_pass_is_waited_for_and_refused_after_a_minute() {
         let mut scene = Scene::new(3, 1);
         scene.change(2, change);
         scene.waits(Some("c-2"));
-        scene.waited_ms = PATIENCE_MS;
+        scene.waited_ms = TIMEOUT_MS;
         assert!(scene.refused(Some("c-2")).contains("60 s"));
     }
     let mut scene = Scene::new(3, 1);

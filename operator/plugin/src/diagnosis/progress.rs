@@ -21,16 +21,16 @@ enum Pace {
     Unknown,
 }
 
-/// Judges a trouble by the progress of the instances where that is known, and otherwise by `patience` in seconds.
-pub(super) fn escalate(mut trouble: Trouble, cluster: &Value, patience: i64, now: &Zoned) -> Trouble {
+/// Judges a trouble by the progress of the instances where that is known, and otherwise by `time_limit` in seconds.
+pub(super) fn escalate(mut trouble: Trouble, cluster: &Value, time_limit: i64, now: &Zoned) -> Trouble {
     let is_about_data = matches!(Reason::parse(&trouble.reason), Some(Reason::NotStreaming));
     match find_pace(cluster, now) {
         Pace::Advances if is_about_data => {
             trouble.urgency = Urgency::Lengthy;
             trouble
         }
-        Pace::Stands if is_about_data => trouble.escalate_after(STANDSTILL.min(patience), now),
-        _ => trouble.escalate_after(patience, now),
+        Pace::Stands if is_about_data => trouble.escalate_after(STANDSTILL.min(time_limit), now),
+        _ => trouble.escalate_after(time_limit, now),
     }
 }
 

@@ -6,7 +6,7 @@ use pgherd_backup::replication::{ConnectOptions, ReplicationClient, ReplicationE
 use pgherd_core::postgres::lsn::Lsn;
 
 const ASK_EVERY: Duration = Duration::from_millis(200);
-/// For one answer.
+/// The timeout for one answer.
 const ANSWER: Duration = Duration::from_secs(15);
 
 /// Why the replica is not read.
@@ -23,11 +23,11 @@ pub enum CatchUpError {
 /// Waits until the replica has replayed what the primary has flushed by now.
 ///
 /// # Errors
-/// [`CatchUpError`], after `patience` at the latest.
+/// [`CatchUpError`], after `time_limit` at the latest.
 pub async fn await_replay(
     primary: &ConnectOptions,
     replica: &ConnectOptions,
-    patience: Duration,
+    time_limit: Duration,
 ) -> Result<(), CatchUpError> {
     let mut client = ReplicationClient::connect(primary).await?;
     let wanted = client.identify_system().await?;
@@ -45,7 +45,7 @@ pub async fn await_replay(
         if replayed >= wanted.lsn && found.timeline == wanted.timeline {
             break Ok(());
         }
-        if begun.elapsed() >= patience {
+        if begun.elapsed() >= time_limit {
             break Err(CatchUpError::Behind { replayed, wanted: wanted.lsn });
         }
         tokio::time::sleep(ASK_EVERY).await;

@@ -23,7 +23,7 @@ use pgherd_backup::{
     memory::observe_allowance,
     recovery_plan::{end_history_at, plan_recovery, read_history},
     restore::{RestoreProgress, RestoreSettings, restore_backup_until, verify_backup_with},
-    store::{LONG_PATIENCE, ObjectStore},
+    store::{LONG_RETRY_BUDGET, ObjectStore},
     wal::{FetchOutcome, fetch, fetch_along},
 };
 use pgherd_core::postgres::timeline::TimelineId;
@@ -131,7 +131,7 @@ pub fn restore(args: &RestoreArgs) -> Outcome {
                 eprintln!("pgherd: warning: the times of the backups can't be compared: {}", error_chain(&*error));
             }
         };
-        let store = store.with_long_patience(LONG_PATIENCE, &cancel);
+        let store = store.with_retry_budget(LONG_RETRY_BUDGET, &cancel);
         let last_step = recovery::Preparation { store: &store, plan: plan.as_ref() };
         let restoring =
             restore_backup_until(&store, &location, &args.target, (&settings, Some(&last_step)), sender, cancel);
@@ -165,7 +165,7 @@ pub fn verify(args: &VerifyArgs) -> Outcome {
         cancel_on_signal(&cancel);
         let store = ObjectStore::connect(&location.cluster.store).await?;
         let (location, _) = resolve(&store, &location).await?;
-        let store = store.with_long_patience(LONG_PATIENCE, &cancel);
+        let store = store.with_retry_budget(LONG_RETRY_BUDGET, &cancel);
         let (sender, _receiver) = watch::channel(RestoreProgress::default());
         Ok::<_, Box<dyn Error>>(verify_backup_with(&store, &location, observe_allowance(None), sender, cancel).await?)
     })?;

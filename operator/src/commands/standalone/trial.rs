@@ -5,7 +5,7 @@ use std::path::Path;
 use pgherd_agent::postgres::binaries::Binaries;
 use pgherd_backup::{
     catalog::resolve,
-    store::{LONG_PATIENCE, ObjectStore},
+    store::{LONG_RETRY_BUDGET, ObjectStore},
 };
 use pgherd_core::backup::record::BackupLocation;
 use tokio_util::sync::CancellationToken;
@@ -27,7 +27,7 @@ pub(super) fn verify_by_start(args: &VerifyArgs, location: &BackupLocation, data
         cancel_on_signal(&cancel);
         let store = ObjectStore::connect(&location.cluster.store).await?;
         let (location, _) = resolve(&store, location).await?;
-        let store = store.with_long_patience(LONG_PATIENCE, &cancel);
+        let store = store.with_retry_budget(LONG_RETRY_BUDGET, &cancel);
         let trial = Trial {
             location,
             data: data.to_owned(),

@@ -6,7 +6,7 @@ use std::{error::Error, fmt::Debug, path::Path, process::ExitCode};
 use pgherd_agent::postgres::binaries::Binaries;
 use pgherd_backup::{
     restore::RestoreError,
-    store::{LONG_PATIENCE, ObjectStore},
+    store::{LONG_RETRY_BUDGET, ObjectStore},
 };
 use pgherd_controllers::{
     job_api::{
@@ -125,7 +125,7 @@ async fn perform<Summary>(
     let store = ObjectStore::connect(&config.location.cluster.store).await.map_err(RestoreError::Store)?;
     let reached = cancel.run_until_cancelled(await_store(&store)).await.ok_or(RestoreError::Cancelled)?;
     reached.map_err(RestoreError::Store)?;
-    let store = store.with_long_patience(LONG_PATIENCE, &cancel);
+    let store = store.with_retry_budget(LONG_RETRY_BUDGET, &cancel);
     let trial = Trial {
         location: config.location,
         data: config.data,

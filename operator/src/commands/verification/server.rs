@@ -41,7 +41,7 @@ const PORT: u16 = 5432;
 /// One question to a server that recovers is answered or refused within this time.
 const ASK: Duration = Duration::from_secs(5);
 /// A question of pgherd's own to a server that is up.
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 /// A server that starts is asked this often.
 const ASK_EVERY: Duration = Duration::from_millis(100);
 /// An immediate stop takes no longer; then the process is killed.
@@ -190,11 +190,11 @@ impl ScratchServer {
 
     /// A session of the superuser, with time for work, in whichever database lets it in.
     pub(super) async fn session(&self) -> Result<Session, SqlError> {
-        self.connect(PATIENCE).await
+        self.connect(TIMEOUT).await
     }
 
-    async fn connect(&self, patience: Duration) -> Result<Session, SqlError> {
-        let connect = |database| Session::connect(&self.trial.sockets, PORT, database, patience);
+    async fn connect(&self, time_limit: Duration) -> Result<Session, SqlError> {
+        let connect = |database| Session::connect(&self.trial.sockets, PORT, database, time_limit);
         let [first, second] = MAINTENANCE;
         match connect(first).await {
             Err(error) if error.refusal().is_some() => connect(second).await.map_err(|_| error),
@@ -220,7 +220,7 @@ impl ScratchServer {
     pub(super) async fn roll_back_prepared(&self) -> Result<(), SqlError> {
         let prepared = "SELECT datname::text, gid FROM pg_prepared_xacts JOIN pg_database ON datname = database WHERE datallowconn";
         for row in self.session().await?.query(prepared, &[]).await? {
-            let session = Session::connect(&self.trial.sockets, PORT, row.get(0), PATIENCE).await?;
+            let session = Session::connect(&self.trial.sockets, PORT, row.get(0), TIMEOUT).await?;
             session.execute(&format!("ROLLBACK PREPARED {}", quote_literal(row.get(1)))).await?;
         }
         Ok(())

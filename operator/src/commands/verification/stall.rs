@@ -3,7 +3,7 @@
 
 use std::{fs, time::Duration};
 
-use pgherd_core::headway::Headway;
+use pgherd_core::watchdog::Watchdog;
 use tokio::time::{Instant, sleep};
 
 /// A test restore is given up when it has not advanced for this many hours.
@@ -14,9 +14,9 @@ const LOOK_EVERY: Duration = Duration::from_secs(10 * 60);
 
 /// Returns when `moved_bytes` has stalled.
 pub(super) async fn await_stall(moved_bytes: impl Fn() -> Option<u64>) {
-    let mut headway = Headway::new(Instant::now());
-    while !headway.has_stalled(Duration::from_secs(STALL_HOURS * 3600), Instant::now()) {
-        headway.observe(moved_bytes().map(|bytes| bytes / STEP_BYTES), Instant::now());
+    let mut watchdog = Watchdog::new(Instant::now());
+    while !watchdog.has_stalled(Duration::from_secs(STALL_HOURS * 3600), Instant::now()) {
+        watchdog.observe(moved_bytes().map(|bytes| bytes / STEP_BYTES), Instant::now());
         sleep(LOOK_EVERY).await;
     }
 }

@@ -2,9 +2,9 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::{
@@ -24,10 +24,10 @@ async fn the_buffers_follow_a_lowered_limit_from_the_next_start_on() -> Result<(
         wait_answer(&cluster, "SHOW shared_buffers", "512MB").await?;
         let lower = r#"{"spec":{"containers":[{"name":"postgres","resources":{"limits":{"memory":"768Mi"}}}]}}"#;
         kubectl(namespace, &["patch", "pod", "c-0", "--subresource=resize", "-p", lower]).await?;
-        until("the kubelet to lower the limit", PATIENCE, async || {
+        until("the kubelet to lower the limit", TIMEOUT, async || {
             let path = "-o=jsonpath={.status.containerStatuses[0].resources.limits.memory}";
             let limit = kubectl(namespace, &["get", "pod", "c-0", path]).await?;
-            Ok(if limit == "768Mi" { Look::Done(()) } else { Look::NotYet(limit) })
+            Ok(if limit == "768Mi" { Polled::Done(()) } else { Polled::NotYet(limit) })
         })
         .await?;
         kill_postmaster_of(&cluster, "c-0").await?;

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use pgherd_crds::names::keys;
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE, describe},
+    cluster::{Cluster, TIMEOUT, describe},
     kubectl::{apply, kubectl, run},
     toolbox::Toolbox,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -119,9 +119,9 @@ async fn while_refused(cluster: &Cluster, rule: &str, test: impl AsyncFnOnce() -
     let namespace = &cluster.namespace;
     run("kubectl", &["apply", "-f", "-"], Some(rule)).await?;
     let outcome = async {
-        until("the rule to hold", PATIENCE, async || {
+        until("the rule to hold", TIMEOUT, async || {
             let tried = kubectl(namespace, &["label", "pod", "c-0", "tried=yes", "--dry-run=server"]).await;
-            Ok(tried.map_or(Look::Done(()), Look::NotYet))
+            Ok(tried.map_or(Polled::Done(()), Polled::NotYet))
         })
         .await?;
         test().await
@@ -130,38 +130,38 @@ async fn while_refused(cluster: &Cluster, rule: &str, test: impl AsyncFnOnce() -
     run("kubectl", &["delete", "-f", "-"], Some(rule)).await?;
     outcome?;
     cluster.wait_ready(3).await?;
-    until("the Services to select by role again", PATIENCE, async || {
+    until("the Services to select by role again", TIMEOUT, async || {
         let selectors = kubectl(namespace, &["get", "services", "c-rw", "c-ro", "-o=jsonpath={..selector}"]).await?;
         let is_done = !selectors.contains(keys::POD_NAME) && cluster.endpoints("ro").await?.len() == 2;
-        Ok(if is_done { Look::Done(()) } else { Look::NotYet(selectors) })
+        Ok(if is_done { Polled::Done(()) } else { Polled::NotYet(selectors) })
     })
     .await
 }
 
 /// `-rw` leads to the primary alone and takes a write, and `-ro` leads only to replicas.
 async fn wait_routed(cluster: &Cluster, toolbox: &Toolbox) -> Result<()> {
-    until("the Services to follow the roles", PATIENCE, async || {
+    until("the Services to follow the roles", TIMEOUT, async || {
         let (primary, rw, ro) =
             (cluster.primary().await?, cluster.endpoints("rw").await?, cluster.endpoints("ro").await?);
         if ro.is_empty() || ro.contains(&primary) || rw != BTreeSet::from([primary.clone()]) {
-            return Ok(Look::NotYet(format!("the primary is {primary}, -rw leads to {rw:?}, and -ro to {ro:?}")));
+            return Ok(Polled::NotYet(format!("the primary is {primary}, -rw leads to {rw:?}, and -ro to {ro:?}")));
         }
         let written = toolbox
             .app_psql("rw", "", "CREATE TABLE IF NOT EXISTS written (); INSERT INTO written DEFAULT VALUES")
             .await;
-        Ok(written.map_or_else(|error| Look::NotYet(error.to_string()), |_| Look::Done(())))
+        Ok(written.map_or_else(|error| Polled::NotYet(error.to_string()), |_| Polled::Done(())))
     })
     .await
 }
 
 async fn wait_named(cluster: &Cluster, words: &str) -> Result<()> {
-    until("the status to name the refusal", PATIENCE, async || {
+    until("the status to name the refusal", TIMEOUT, async || {
         let status = cluster.status().await?;
         let is_named = status.conditions.iter().any(|it| it.reason == "LabelsRefused" && it.message.contains(words));
         Ok(if is_named && status.is_true("PrimaryAvailable") {
-            Look::Done(())
+            Polled::Done(())
         } else {
-            Look::NotYet(describe(&status))
+            Polled::NotYet(describe(&status))
         })
     })
     .await

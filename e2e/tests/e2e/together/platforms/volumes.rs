@@ -4,10 +4,10 @@ use std::path::Path;
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl, run},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::{Value, json};
 
@@ -18,9 +18,9 @@ use crate::{
 };
 
 async fn wait_output(namespace: &str, arguments: &[&str], expected: &str) -> Result<()> {
-    until(&format!("kubectl {} to print {expected:?}", arguments.join(" ")), PATIENCE, async || {
+    until(&format!("kubectl {} to print {expected:?}", arguments.join(" ")), TIMEOUT, async || {
         let found = kubectl(namespace, arguments).await?;
-        Ok(if found.trim() == expected { Look::Done(()) } else { Look::NotYet(found) })
+        Ok(if found.trim() == expected { Polled::Done(()) } else { Polled::NotYet(found) })
     })
     .await
 }
@@ -63,7 +63,7 @@ async fn a_test_restore_leaves_no_data_on_a_volume_that_is_kept() -> Result<()> 
             psql(namespace, "c-0", "app", "CREATE TABLE orders AS SELECT 1").await?;
             take_backup(client, namespace, "first", "c").await?;
             apply(namespace, &format!("{}  verify: {{every: 7d}}\n", manifests::schedule("s", "c", "0 0 1 1 *"))).await?;
-            wait_schedule(client, namespace, PATIENCE, "a test restore", |status| {
+            wait_schedule(client, namespace, TIMEOUT, "a test restore", |status| {
                 status.verification.as_ref().is_some_and(|verification| verification.last_success_time.is_some())
             })
             .await?;

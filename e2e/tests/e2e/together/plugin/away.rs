@@ -2,9 +2,9 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::PATIENCE,
+    cluster::TIMEOUT,
     kubectl::{apply, kubectl, run},
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt;
@@ -43,9 +43,9 @@ async fn without_an_operator_the_plugin_leaves_no_request_behind() -> Result<()>
 async fn lock_operator_out() -> Result<()> {
     apply(NAMESPACE, POLICY).await?;
     let trial = ["create", "configmap", "trial", "--dry-run=server", "--as=system:serviceaccount:pgherd-system:pgherd"];
-    until("the policy to hold", PATIENCE, async || match kubectl(NAMESPACE, &trial).await {
-        Err(error) if error.to_string().contains("the operator is away") => Ok(Look::Done(())),
-        outcome => outcome.map(Look::NotYet),
+    until("the policy to hold", TIMEOUT, async || match kubectl(NAMESPACE, &trial).await {
+        Err(error) if error.to_string().contains("the operator is away") => Ok(Polled::Done(())),
+        outcome => outcome.map(Polled::NotYet),
     })
     .await
 }
@@ -85,9 +85,9 @@ async fn is_interrupted(edit: &Plugin) -> Result<()> {
         ("backup old", "kind: Backup", "goes on: kubectl get pgb"),
     ] {
         let call = edit.start(line)?;
-        until(written, PATIENCE, async || {
+        until(written, TIMEOUT, async || {
             let objects = kubectl(NAMESPACE, &["get", "pgc,pgb", "-o", "yaml"]).await?;
-            Ok(if objects.contains(written) { Look::Done(()) } else { Look::NotYet(objects) })
+            Ok(if objects.contains(written) { Polled::Done(()) } else { Polled::NotYet(objects) })
         })
         .await?;
         call.interrupt(words).await?;

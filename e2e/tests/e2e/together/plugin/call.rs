@@ -4,9 +4,9 @@ use std::process::Stdio;
 
 use pgherd_e2e::{
     Result,
-    cluster::PATIENCE,
+    cluster::TIMEOUT,
     kubectl::{kubectl, run},
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use tokio::process::{Child, Command};
 
@@ -21,8 +21,8 @@ pub(crate) struct Plugin {
 impl Plugin {
     pub(crate) async fn with_role(namespace: &str, role: &'static str) -> Result<Self> {
         kubectl(namespace, &["create", "rolebinding", role, "--clusterrole", role, "--user", role]).await?;
-        until("the role to hold", PATIENCE, async || {
-            kubectl(namespace, &["get", "pgc", "--as", role]).await.map(Look::Done)
+        until("the role to hold", TIMEOUT, async || {
+            kubectl(namespace, &["get", "pgc", "--as", role]).await.map(Polled::Done)
         })
         .await?;
         Ok(Self { namespace: namespace.to_owned(), role })
@@ -56,7 +56,7 @@ impl Call {
     pub(super) async fn expect(self, exit_code: i32, words: &str) -> Result<()> {
         let Self { line, child } = self;
         let output =
-            tokio::time::timeout(PATIENCE, child.wait_with_output()).await.map_err(|_| format!("{line} hangs"))??;
+            tokio::time::timeout(TIMEOUT, child.wait_with_output()).await.map_err(|_| format!("{line} hangs"))??;
         let text = String::from_utf8([output.stdout, output.stderr].concat())?;
         print!("$ kubectl pgherd {line}\n{text}");
         claim(output.status.code() == Some(exit_code) && text.contains(words), || {

@@ -2,10 +2,10 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl, run},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 use serde_json::Value;
 
@@ -65,9 +65,9 @@ async fn ask(cluster: &Cluster, sql: &str) -> Result<String> {
 }
 
 async fn await_answer(cluster: &Cluster, sql: &str, expected: &str) -> Result<()> {
-    until(sql, PATIENCE, async || {
+    until(sql, TIMEOUT, async || {
         let answer = ask(cluster, sql).await?;
-        Ok(if answer == expected { Look::Done(()) } else { Look::NotYet(answer) })
+        Ok(if answer == expected { Polled::Done(()) } else { Polled::NotYet(answer) })
     })
     .await
 }

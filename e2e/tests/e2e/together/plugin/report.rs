@@ -2,10 +2,10 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::{Cluster, PATIENCE},
+    cluster::{Cluster, TIMEOUT},
     kubectl::{kubectl, run},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use super::call::Plugin;
@@ -33,10 +33,10 @@ pub(super) async fn has_no_secret(cluster: &Cluster, view: &Plugin) -> Result<()
     for statement in STATEMENTS {
         claim(psql(namespace, &primary, "app", statement).await.is_err(), || format!("{statement} succeeded"))?;
     }
-    until("the secrets to be in the log", PATIENCE, async || {
+    until("the secrets to be in the log", TIMEOUT, async || {
         let log = kubectl(namespace, &["logs", &primary, "-c", "postgres"]).await?;
         let missing = (0..STATEMENTS.len()).map(|number| format!("MARKED-{number}")).find(|mark| !log.contains(mark));
-        Ok(missing.map_or(Look::Done(()), Look::NotYet))
+        Ok(missing.map_or(Polled::Done(()), Polled::NotYet))
     })
     .await?;
     let mut secrets = vec!["MARKED".to_owned()];

@@ -2,10 +2,10 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::PATIENCE,
+    cluster::TIMEOUT,
     kubectl::{kubectl, run},
     postgres::psql,
-    wait::{Look, until},
+    wait::{Polled, until},
 };
 
 use crate::checks::claim;
@@ -38,18 +38,18 @@ impl Clients<'_> {
             return Ok(());
         }
         self.call("change_paths").await?;
-        until("an Event about the slow reset", PATIENCE, async || {
+        until("an Event about the slow reset", TIMEOUT, async || {
             let events = kubectl(self.namespace, &["get", "events", "--field-selector=reason=PoolerResetSlow"]).await?;
-            Ok(if events.contains("SET LOCAL") { Look::Done(()) } else { Look::NotYet(events) })
+            Ok(if events.contains("SET LOCAL") { Polled::Done(()) } else { Polled::NotYet(events) })
         })
         .await
     }
 
     /// The poolers read `resetAfterTransaction: false` within a minute.
     pub(super) async fn wait_reset_is_off(&self) -> Result<()> {
-        until("a session that is not reset", PATIENCE, async || {
+        until("a session that is not reset", TIMEOUT, async || {
             let seen = self.call("leftovers c-pooler").await?;
-            Ok(if seen.contains("77s") { Look::Done(()) } else { Look::NotYet(seen) })
+            Ok(if seen.contains("77s") { Polled::Done(()) } else { Polled::NotYet(seen) })
         })
         .await
     }
@@ -76,9 +76,9 @@ impl Clients<'_> {
     async fn wait_queries(&self, name: &str) -> Result<()> {
         let count =
             format!("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND query LIKE '%{name}'");
-        until("8 queries", PATIENCE, async || {
+        until("8 queries", TIMEOUT, async || {
             let running = psql(self.namespace, self.primary, "app", &count).await?;
-            Ok(if running.trim() == "8" { Look::Done(()) } else { Look::NotYet(running) })
+            Ok(if running.trim() == "8" { Polled::Done(()) } else { Polled::NotYet(running) })
         })
         .await
     }
@@ -86,10 +86,10 @@ impl Clients<'_> {
     async fn wait_poolers(&self) -> Result<()> {
         let format =
             "-o=jsonpath={range .items[*]}{.metadata.deletionTimestamp}{.status.containerStatuses[*].ready} {end}";
-        until("two ready poolers that stay", PATIENCE, async || {
+        until("two ready poolers that stay", TIMEOUT, async || {
             let pods = kubectl(self.namespace, &["get", "pods", POOLERS, format]).await?;
             let ready = pods.split_whitespace().filter(|pod| *pod == "true").count();
-            Ok(if ready == 2 { Look::Done(()) } else { Look::NotYet(pods) })
+            Ok(if ready == 2 { Polled::Done(()) } else { Polled::NotYet(pods) })
         })
         .await
     }

@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// The upload is given up once the store has taken no segment for this time.
-const PATIENCE: Duration = Duration::from_secs(60);
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// A copy may take one part in so many of the volume's free room. The instance needs the rest in order to follow.
 const PARTS_OF_ROOM: u64 = 4;
 
@@ -61,7 +61,7 @@ impl TailStorage for TailFiles {
         let (uploader, (files, missing)) = (open_uploader(agent, &store, &location)?, observe_files(wal, tail));
         let prefix = location.divergent_prefix(tail.term, &tail.member);
         let destination = Destination::Divergent(prefix.clone());
-        let uploaded = upload_all(&uploader, &destination, &files, PATIENCE, |_, outcome| outcome.map(drop)).await;
+        let uploaded = upload_all(&uploader, &destination, &files, STALL_TIMEOUT, |_, outcome| outcome.map(drop)).await;
         uploaded.map_err(|why| format!("under {prefix}, {why}"))?;
         Ok(TailUpload { prefix, is_complete: missing == 0 })
     }

@@ -4,7 +4,7 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use pgherd_core::{
-    backup::lost::{Fate, find_dismissed},
+    backup::lost::{BranchVerdict, find_dismissed},
     cluster::removal::commits::{Custody, Whereabouts},
 };
 use tokio::time::{sleep, timeout};
@@ -45,7 +45,7 @@ async fn look_after_tails(agent: &Agent) -> Result<(), VolumeError> {
     for record in &mut records {
         let before = record.report.custody.clone();
         if let Some(lost) = record.report.lost.as_mut().filter(|lost| Some(lost.found_at) <= dismissed) {
-            lost.fate = Fate::Dismissed;
+            lost.fate = BranchVerdict::Dismissed;
         }
         if record.report.is_only_on_volume() && agent.config().store.is_some() {
             save_again(agent, record).await?;

@@ -110,12 +110,12 @@ impl Access {
     }
 
     /// A session in a database, of which every statement may take so long.
-    pub(super) async fn connect(&self, database: &str, patience: Duration) -> Result<Session, SqlError> {
+    pub(super) async fn connect(&self, database: &str, time_limit: Duration) -> Result<Session, SqlError> {
         let mut config = self.config.clone();
         config.dbname(database);
         match &self.tls {
-            Some(tls) => Session::open(&config, tls.clone(), patience).await,
-            None => Session::open(&config, NoTls, patience).await,
+            Some(tls) => Session::open(&config, tls.clone(), time_limit).await,
+            None => Session::open(&config, NoTls, time_limit).await,
         }
     }
 

@@ -30,7 +30,7 @@ use crate::{
 };
 
 /// A slot is made once all transactions have ended that were open.
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 /// So many tables are named.
 const NAMED: usize = 10;
 
@@ -41,18 +41,18 @@ pub(super) async fn copy(
     database: &str,
     declared: &Declared,
 ) -> Result<(), MigrationError> {
-    let admin = Session::connect_own(&agent.layout, "postgres", PATIENCE).await?;
+    let admin = Session::connect_own(&agent.layout, "postgres", TIMEOUT).await?;
     if exists(&admin, database).await?
-        && has_come_over(&Session::connect_own(&agent.layout, database, PATIENCE).await?).await?
+        && has_come_over(&Session::connect_own(&agent.layout, database, TIMEOUT).await?).await?
     {
         return Ok(());
     }
-    let theirs = source.connect(database, PATIENCE).await?;
+    let theirs = source.connect(database, TIMEOUT).await?;
     check_wal_level(&theirs, "the other server").await?;
     check_wal_level(&admin, "this cluster").await?;
     prepare(&theirs, database).await?;
     make_database(agent, &theirs, &admin, database, declared).await?;
-    let ours = Session::connect_own(&agent.layout, database, PATIENCE).await?;
+    let ours = Session::connect_own(&agent.layout, database, TIMEOUT).await?;
     if !is_prepared(&ours).await? {
         Properties::observe(&theirs, &admin, &[database]).await?.copy(&admin, declared).await?;
         Dump::take(source, database, &agent.layout.run.join(NAME)).await?.restore(agent, &ours, database).await?;
@@ -87,7 +87,7 @@ async fn make_database(
             None => error.into(),
         });
     }
-    let inside = Session::connect_own(&agent.layout, database, PATIENCE).await?;
+    let inside = Session::connect_own(&agent.layout, database, TIMEOUT).await?;
     if is_prepared(&inside).await? {
         return Ok(());
     }

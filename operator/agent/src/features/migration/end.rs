@@ -5,7 +5,7 @@ use std::{iter::once, time::Duration};
 use pgherd_core::agent_api::{MigrationPhase, MigrationReport};
 
 use super::{
-    MigrationError, PATIENCE,
+    MigrationError, TIMEOUT,
     access::Access,
     connect_source,
     copy::is_prepared,
@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// A server is slow right after its recovery, and a failure here repeats the restore.
-const RESTORED_PATIENCE: Duration = Duration::from_secs(60);
+const RESTORED_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Takes away what the migration needed: here in any case, and on the other server if that still exists and answers.
 pub(super) async fn end(agent: &Agent, source: Option<&Access>) -> Result<MigrationReport, MigrationError> {
@@ -44,15 +44,15 @@ pub(super) async fn end(agent: &Agent, source: Option<&Access>) -> Result<Migrat
     for (index, (_, own)) in ours.databases.iter().enumerate() {
         match theirs.as_ref().and_then(|theirs| theirs.databases.get(index)) {
             Some((_, other)) => {
-                unsubscribe(other, Some(own), PATIENCE).await?;
-                unsubscribe(own, Some(other), PATIENCE).await?;
+                unsubscribe(other, Some(own), TIMEOUT).await?;
+                unsubscribe(own, Some(other), TIMEOUT).await?;
                 if let Err(error) = other.execute(CLEAR).await {
                     left = Some(describe_chain(&error));
                 }
             }
             None => {
-                unsubscribe(own, None, PATIENCE).await?;
-                drop_slot(own, PATIENCE).await?;
+                unsubscribe(own, None, TIMEOUT).await?;
+                drop_slot(own, TIMEOUT).await?;
             }
         }
     }
@@ -75,11 +75,11 @@ pub(super) async fn end(agent: &Agent, source: Option<&Access>) -> Result<Migrat
 /// Frees restored data of a migration that ran when it was backed up: it can't go on from there, and would keep clients out. Touches no other
 /// server. Returns a sentence for each database that followed, since it may lack rows.
 pub(crate) async fn clear_restored(agent: &Agent) -> Result<Vec<String>, SqlError> {
-    let admin = Session::connect_own(&agent.layout, "postgres", RESTORED_PATIENCE).await?;
+    let admin = Session::connect_own(&agent.layout, "postgres", RESTORED_TIMEOUT).await?;
     let mut told = Vec::new();
     for row in admin.query(DATABASES, &[]).await? {
         let name: &str = row.get(0);
-        let session = match Session::connect_own(&agent.layout, name, RESTORED_PATIENCE).await {
+        let session = match Session::connect_own(&agent.layout, name, RESTORED_TIMEOUT).await {
             // The status names databases that can't be opened.
             Err(error) if error.refusal().is_some() => continue,
             session => session?,
@@ -102,11 +102,11 @@ pub(crate) async fn clear_restored(agent: &Agent) -> Result<Vec<String>, SqlErro
 
 /// The databases that move, or have moved.
 async fn find_prepared(agent: &Agent) -> Result<Side, MigrationError> {
-    let admin = Session::connect_own(&agent.layout, "postgres", PATIENCE).await?;
+    let admin = Session::connect_own(&agent.layout, "postgres", TIMEOUT).await?;
     let names: Vec<String> = admin.query(DATABASES, &[]).await?.iter().map(|row| row.get(0)).collect();
     let mut databases = Vec::new();
     for name in names {
-        let session = Session::connect_own(&agent.layout, &name, PATIENCE).await?;
+        let session = Session::connect_own(&agent.layout, &name, TIMEOUT).await?;
         if is_prepared(&session).await? {
             databases.push((name, session));
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    MigrationError, PATIENCE,
+    MigrationError, TIMEOUT,
     side::{Side, has_subscription, make_slot, one, subscribe, unsubscribe},
     statements::{ALL_SEQUENCES, END_CLIENTS, LAST_LIMIT, WRITERS},
 };
@@ -46,7 +46,7 @@ async fn rehearse(from: &Side, to: &Side) -> Result<(), MigrationError> {
         let began = Instant::now();
         let marks = mark(from, "(SELECT datconnlimit FROM pg_database WHERE datname = current_database())").await?;
         for ((_, session), mark) in to.databases.iter().zip(marks) {
-            if !await_mark(session, mark, began + PATIENCE).await? {
+            if !await_mark(session, mark, began + TIMEOUT).await? {
                 return Err(MigrationError::Waits(
                     "writes can't move yet: the other server is still catching up".to_owned(),
                 ));
@@ -97,7 +97,7 @@ async fn outwait_writers(side: &Side, only_prepared: bool, server: &str) -> Resu
 
 /// The follower gets all that the leader has, and keeps what will be written to it from now on.
 async fn pass_on(from: &Side, to: &Side) -> Result<(), MigrationError> {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     // One that was let in a moment ago may not be listed the first time.
     let mut quiet = 0;
     while quiet < 2 {
@@ -150,7 +150,7 @@ pub(super) async fn turn(
 ) -> Result<(), MigrationError> {
     for ((name, first), (_, second)) in leader.databases.iter().zip(&follower.databases) {
         if has_subscription(first).await? {
-            unsubscribe(first, Some(second), PATIENCE).await?;
+            unsubscribe(first, Some(second), TIMEOUT).await?;
         }
         if !has_subscription(second).await? {
             subscribe(second, first, &conninfo(name), false).await?;

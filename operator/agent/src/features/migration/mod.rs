@@ -37,9 +37,9 @@ use crate::{
 };
 
 /// A question, and everything that is done while clients wait.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// The statistics of a table, or a materialized view.
-const LOOK_AFTER_PATIENCE: Duration = Duration::from_secs(120);
+const MAINTENANCE_TIMEOUT: Duration = Duration::from_secs(120);
 /// With more WAL to go clients would wait for too long.
 const NEAR_BYTES: i64 = 4 << 20;
 
@@ -150,7 +150,7 @@ async fn find_leader(theirs: &Side, ours: &Side) -> Result<bool, MigrationError>
 }
 
 async fn find_databases(source: &Access, wanted: &[String]) -> Result<Vec<String>, MigrationError> {
-    let rows = source.connect("postgres", PATIENCE).await?.query(DATABASES, &[]).await?;
+    let rows = source.connect("postgres", TIMEOUT).await?.query(DATABASES, &[]).await?;
     let there: Vec<String> = rows.iter().map(|row| row.get(0)).collect();
     if let Some(missing) = wanted.iter().find(|name| !there.contains(name)) {
         return Err(MigrationError::Refused(format!(
@@ -168,17 +168,17 @@ async fn connect_source(source: &Access, names: &[impl AsRef<str>]) -> Result<Si
     let mut databases = Vec::new();
     for name in names {
         let name = name.as_ref();
-        databases.push((name.to_owned(), source.connect(name, PATIENCE).await?));
+        databases.push((name.to_owned(), source.connect(name, TIMEOUT).await?));
     }
-    Ok(Side { admin: source.connect("postgres", PATIENCE).await?, databases })
+    Ok(Side { admin: source.connect("postgres", TIMEOUT).await?, databases })
 }
 
 async fn connect_own(agent: &Agent, names: &[String]) -> Result<Side, MigrationError> {
     let mut databases = Vec::new();
     for name in names {
-        databases.push((name.clone(), Session::connect_own(&agent.layout, name, PATIENCE).await?));
+        databases.push((name.clone(), Session::connect_own(&agent.layout, name, TIMEOUT).await?));
     }
-    Ok(Side { admin: Session::connect_own(&agent.layout, "postgres", PATIENCE).await?, databases })
+    Ok(Side { admin: Session::connect_own(&agent.layout, "postgres", TIMEOUT).await?, databases })
 }
 
 /// What is still to come, for people; once all tables are here they get what only a server itself can make.
@@ -192,7 +192,7 @@ async fn look_after(ours: &Side) -> Result<Option<String>, MigrationError> {
     for (_, session) in &ours.databases {
         let statements = session.query(LOOK_AFTER, &[]).await?;
         for statement in statements.iter().map(|row| row.get::<_, &str>(0)) {
-            session.execute_within(statement, LOOK_AFTER_PATIENCE).await?;
+            session.execute_within(statement, MAINTENANCE_TIMEOUT).await?;
         }
     }
     Ok(None)

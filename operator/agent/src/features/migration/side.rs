@@ -8,7 +8,7 @@ use pgherd_core::postgres::{
 };
 
 use super::{
-    MigrationError, NEAR_BYTES, PATIENCE,
+    MigrationError, NEAR_BYTES, TIMEOUT,
     properties::observe_major,
     statements::{FOLLOWED, HIDE_STATEMENTS, LAST_LIMIT, NAME, SLOT},
 };
@@ -17,11 +17,10 @@ use crate::postgres::{
     sql::{Session, SqlError},
 };
 
-/// See the module.
 pub(super) struct Side {
     /// In the database `postgres`.
     pub(super) admin: Session,
-    /// By name.
+    /// A session for each database, with its name.
     pub(super) databases: Vec<(String, Session)>,
 }
 
@@ -168,7 +167,7 @@ pub(super) async fn make_slot(session: &Session) -> Result<(), MigrationError> {
     let slot: String = one(session, SLOT, &[]).await?.get(0);
     let more = if knows_failover(session).await? { ", false, false, true" } else { "" };
     // The server must give up too, or the slot stays in use.
-    let (limit, slot) = (PATIENCE.as_millis(), quote_literal(&slot));
+    let (limit, slot) = (TIMEOUT.as_millis(), quote_literal(&slot));
     let sql = format!(
         "SET LOCAL statement_timeout = {limit}; SELECT pg_create_logical_replication_slot({slot}, 'pgoutput'{more})"
     );
@@ -179,11 +178,11 @@ pub(super) async fn make_slot(session: &Session) -> Result<(), MigrationError> {
 pub(super) async fn unsubscribe(
     follower: &Session,
     leader: Option<&Session>,
-    patience: Duration,
+    time_limit: Duration,
 ) -> Result<(), MigrationError> {
     drop_subscription(follower).await?;
     match leader {
-        Some(leader) => drop_slot(leader, patience).await,
+        Some(leader) => drop_slot(leader, time_limit).await,
         None => Ok(()),
     }
 }
@@ -200,7 +199,7 @@ pub(super) async fn drop_subscription(follower: &Session) -> Result<(), SqlError
 }
 
 /// Drops the slot of the session's database once nobody reads it.
-pub(super) async fn drop_slot(session: &Session, patience: Duration) -> Result<(), MigrationError> {
+pub(super) async fn drop_slot(session: &Session, time_limit: Duration) -> Result<(), MigrationError> {
     let slot: String = one(session, SLOT, &[]).await?.get(0);
     let begun = tokio::time::Instant::now();
     loop {
@@ -211,7 +210,7 @@ pub(super) async fn drop_slot(session: &Session, patience: Duration) -> Result<(
                 session.query("SELECT pg_drop_replication_slot($1::text)", &[&slot]).await?;
                 return Ok(());
             }
-            Some(true) if begun.elapsed() >= patience => {
+            Some(true) if begun.elapsed() >= time_limit => {
                 return Err(MigrationError::Waits(format!("the replication slot {slot} is still in use")));
             }
             Some(true) => tokio::time::sleep(Duration::from_millis(20)).await,

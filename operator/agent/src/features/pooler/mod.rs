@@ -54,7 +54,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// A new primary that does not let clients in yet is asked this often.
 const ASK_EVERY: Duration = Duration::from_millis(50);
 /// PgBouncer starts within this.
-const START_WITHIN: Duration = Duration::from_secs(30);
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// A primary that is asked to stop still serves for longer than this: nobody has to wait yet.
 const SERVES_STILL: Duration = Duration::from_millis(500);
 /// Nodes lead new clients to a pod that ends for so long.
@@ -62,7 +62,7 @@ const NODES_LEARN: Duration = Duration::from_secs(1);
 /// A pod that ends serves on for so long while it has long transactions or sessions.
 const SERVE_ON: Duration = Duration::from_secs(40);
 /// Then the last ones may take so long. Together that is within the pod's grace period.
-const END_WITHIN: Duration = Duration::from_secs(15);
+const END_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Runs until the pod ends.
 #[must_use]
@@ -252,7 +252,7 @@ impl Pooler {
         if let Some(pid) = child.id().and_then(|id| i32::try_from(id).ok()) {
             kill(Pid::from_raw(pid), Signal::SIGINT)?;
         }
-        match timeout(END_WITHIN, child.wait()).await {
+        match timeout(END_TIMEOUT, child.wait()).await {
             Ok(ended) => ended.map(drop)?,
             Err(_) => child.kill().await?,
         }
@@ -269,7 +269,7 @@ async fn start_pgbouncer(folder: &Path) -> io::Result<Child> {
     let why = tokio::select! {
         () = await_console(folder) => return Ok(child),
         status = child.wait() => status?.to_string(),
-        () = sleep(START_WITHIN) => "no answer in time".to_owned(),
+        () = sleep(START_TIMEOUT) => "no answer in time".to_owned(),
     };
     Err(io::Error::other(format!("PgBouncer did not start: {why}")))
 }

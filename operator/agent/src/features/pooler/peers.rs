@@ -28,7 +28,7 @@ const SOCKETS: &str = "peers";
 /// A watch that died silently is replaced after this.
 const WATCH_SECONDS: u32 = 30;
 /// PgBouncer's default `cancel_wait_timeout`.
-const FORWARD_WITHIN: Duration = Duration::from_secs(10);
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Follows the list that the operator keeps in the ConfigMap `name`. The mounted copy can be a minute late.
 pub(super) async fn watch_peers(api: Api<ConfigMap>, name: String, peers: watch::Sender<PoolerPeers>) {
@@ -89,7 +89,7 @@ async fn relay(listener: UnixListener, address: IpAddr) {
         };
         drop(tokio::spawn(async move {
             if let Err(error) =
-                timeout(FORWARD_WITHIN, forward(from, address)).await.unwrap_or_else(|late| Err(late.into()))
+                timeout(FORWARD_TIMEOUT, forward(from, address)).await.unwrap_or_else(|late| Err(late.into()))
             {
                 tracing::warn!(%error, %address, "failed to forward a cancel request");
             }

@@ -14,9 +14,9 @@ use tokio::{
 };
 
 /// An answer takes no longer.
-const ANSWER_WITHIN: Duration = Duration::from_millis(500);
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 /// A replica has as long as for the kubelet's probe: leaving one that is only busy would move its load to the others.
-const REPLICA_ANSWERS_WITHIN: Duration = Duration::from_secs(2);
+const REPLICA_ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// A primary that serves is asked this often.
 const WATCH_EVERY: Duration = Duration::from_millis(200);
 
@@ -46,18 +46,18 @@ impl Instance {
     /// A primary that is only slow must keep its clients. The agent is asked first, because PostgreSQL forks for each connection.
     async fn is_down(self) -> bool {
         !self.admits_clients().await
-            && matches!(timeout(ANSWER_WITHIN, TcpStream::connect(self.postgres)).await, Ok(Err(_)))
+            && matches!(timeout(ANSWER_TIMEOUT, TcpStream::connect(self.postgres)).await, Ok(Err(_)))
     }
 
     pub(super) async fn admits_clients(self) -> bool {
-        self.is_ready("/readyz?role=primary", ANSWER_WITHIN).await
+        self.is_ready("/readyz?role=primary", ANSWER_TIMEOUT).await
     }
 
     pub(super) async fn serves_readers(self) -> bool {
-        self.is_ready("/readyz", REPLICA_ANSWERS_WITHIN).await
+        self.is_ready("/readyz", REPLICA_ANSWER_TIMEOUT).await
     }
 
-    async fn is_ready(self, path: &str, patience: Duration) -> bool {
+    async fn is_ready(self, path: &str, time_limit: Duration) -> bool {
         let ask = async {
             let mut stream = TcpStream::connect(self.probes).await?;
             stream
@@ -67,7 +67,7 @@ impl Instance {
             stream.read_exact(&mut answer).await?;
             Ok::<bool, io::Error>(answer.ends_with(b" 200"))
         };
-        matches!(timeout(patience, ask).await, Ok(Ok(true)))
+        matches!(timeout(time_limit, ask).await, Ok(Ok(true)))
     }
 }
 

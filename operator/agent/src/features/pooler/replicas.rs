@@ -31,7 +31,7 @@ const ROUTES_CHANGE_WITHIN: Duration = Duration::from_secs(8);
 const ASK_EVERY: Duration = Duration::from_millis(500);
 /// The name of a replica that does not serve is looked up this often, because a new pod has another address.
 const LOOK_UP_EVERY: Duration = Duration::from_secs(5);
-const LOOK_UP_WITHIN: Duration = Duration::from_secs(1);
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What one pooler knows of the replicas.
 #[derive(Default)]
@@ -82,7 +82,7 @@ impl Replicas {
             return;
         }
         for pod in replicas.iter().filter(|pod| !self.serving.contains(**pod)) {
-            let found = timeout(LOOK_UP_WITHIN, lookup_host((render_pod_host(config, pod), PROBE_PORT))).await;
+            let found = timeout(LOOKUP_TIMEOUT, lookup_host((render_pod_host(config, pod), PROBE_PORT))).await;
             // A pod that does not exist has no name, and its last address may be another pod's by now.
             match found.ok().and_then(|found| found.ok()?.next()) {
                 Some(address) => self.addresses.insert((*pod).to_owned(), address.ip()),

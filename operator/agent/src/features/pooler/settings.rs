@@ -15,7 +15,7 @@ use crate::{
     postgres::{pooler_reset::render_reset, roles::FIND_VERIFIER},
 };
 
-/// In the pooler's folder.
+/// The configuration's name in the pooler's folder.
 pub const FILE: &str = "pgbouncer.ini";
 const USERS: &str = "users.txt";
 /// A user's value is ignored: it would give all pods the same ID.

@@ -17,7 +17,7 @@ use crate::postgres::sql::{Session, SqlError};
 /// The first interruption may be a coincidence.
 const MAX_INTERRUPTIONS: u32 = 2;
 /// Where commits wait for no replica, the replicas get this long to receive an attempt.
-const REPLICATED_WITHIN: Duration = Duration::from_secs(5);
+const REPLICATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 const COMMENT: &str = "SELECT obj_description(to_regprocedure($1), 'pg_proc')";
 const LAGGING: &str = "SELECT FROM pg_stat_replication WHERE state = 'streaming' AND flush_lsn < $1::text::pg_lsn";
@@ -93,7 +93,7 @@ impl<'a> Attempt<'a> {
     async fn await_replicas(&self) -> Result<(), SqlError> {
         let rows = self.admin.query("SELECT pg_current_wal_lsn()::text", &[]).await?;
         let position: String = rows.iter().map(|row| row.get::<_, &str>(0)).collect();
-        let deadline = Instant::now() + REPLICATED_WITHIN;
+        let deadline = Instant::now() + REPLICATION_TIMEOUT;
         while Instant::now() < deadline && !self.admin.query(LAGGING, &[&position]).await?.is_empty() {
             sleep(Duration::from_millis(20)).await;
         }

@@ -20,7 +20,7 @@ use crate::{
 /// This timeout applies to a login, and to each of pgherd's own statements.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// PostgreSQL has reloaded pg_ident.conf within this time.
-const RELOADED_WITHIN: Duration = Duration::from_secs(5);
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(5);
 /// A script's session differs only in these settings from any other session of the role.
 const SETTINGS: [Setting; 3] = [
     ("role", "none"),
@@ -62,7 +62,7 @@ pub(super) async fn log_in(
     let mut config = tokio_postgres::Config::new();
     config.host_path(&layout.socket_dir).port(layout.postgres_port).user(role).dbname(&plan.database);
     config.application_name("pgherd-script").options(render_options(&settings));
-    let deadline = Instant::now() + RELOADED_WITHIN;
+    let deadline = Instant::now() + RELOAD_TIMEOUT;
     loop {
         let admitted = admit_local_role(layout, role);
         let needs_reload = admitted.map_err(|error| ScriptError::Interrupted(describe_chain(&error)))?;

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// An answer waits this long for the scripts to end, so that short ones need only one request.
-const ANSWER_WITHIN: Duration = Duration::from_secs(2);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The records of the scripts that have run in any database, oldest first.
 ///
@@ -67,7 +67,7 @@ pub async fn answer(agent: &Agent, request: ScriptsRequest) -> ScriptsReport {
         });
         Run { request, term, report, task, _stop: stop.drop_guard() }
     });
-    let has_ended = timeout(ANSWER_WITHIN, &mut run.task).await.is_ok();
+    let has_ended = timeout(ANSWER_TIMEOUT, &mut run.task).await.is_ok();
     let report = run.report.borrow().clone();
     if has_ended {
         *current = None;

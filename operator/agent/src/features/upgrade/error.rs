@@ -14,7 +14,7 @@ use crate::{
 pub enum UpgradeError {
     #[error(transparent)]
     Program(#[from] ProgramError),
-    /// In pg_upgrade's words.
+    /// pg_upgrade has refused; this is its message.
     #[error("pg_upgrade refuses the data: {0}")]
     Refused(String),
     #[error(

@@ -12,7 +12,7 @@ use crate::{
     volume::upgrade_record::{Pending, Record},
 };
 
-/// From its first record on.
+/// Keeps the new WAL from its first record on.
 const KEEP_WAL: &str = "SELECT pg_create_physical_replication_slot(name, true) FROM unnest($1::text[]) AS name \
     WHERE name NOT IN (SELECT slot_name::text FROM pg_replication_slots)";
 const READ_SETTINGS: &str = "SELECT unnest(setconfig) FROM pg_db_role_setting WHERE setdatabase = 0 AND setrole = 0";
@@ -40,7 +40,7 @@ const REFRESH: &str = "WITH named AS (UPDATE pg_collation SET collversion = pg_c
 const ANALYZE: &str = "SELECT format('ANALYZE %s', oid::regclass) FROM pg_class \
     WHERE relkind IN ('r', 'm', 'p') AND relpersistence <> 't' ORDER BY pg_relation_size(oid)";
 /// A large index takes its time.
-const STATEMENT_PATIENCE: Duration = Duration::from_secs(24 * 60 * 60);
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 /// The status names so many warnings, with so many characters each.
 const MAX_WARNINGS: usize = 10;
 const MAX_CHARS: usize = 300;
@@ -141,7 +141,7 @@ async fn run_each(session: &Session, statements: &Mutex<Vec<String>>) -> Vec<Str
     let mut failed = Vec::new();
     loop {
         let Some(statement) = statements.lock().ok().and_then(|mut all| all.pop()) else { return failed };
-        if let Err(error) = session.execute_within(&statement, STATEMENT_PATIENCE).await {
+        if let Err(error) = session.execute_within(&statement, STATEMENT_TIMEOUT).await {
             let why = error.refusal().map_or_else(|| error.to_string(), str::to_owned);
             failed.push(format!("{statement} failed: {why}"));
         }

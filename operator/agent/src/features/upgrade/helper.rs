@@ -25,7 +25,7 @@ use crate::{
 
 const SOCKET: &str = "next.sock";
 /// The image may have to come first.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 const ASK_EVERY: Duration = Duration::from_millis(100);
 
 /// What the agent asks for.
@@ -34,7 +34,7 @@ const ASK_EVERY: Duration = Duration::from_millis(100);
 pub enum Errand {
     /// See whether the data of the server that runs can be upgraded.
     Check {
-        /// To this major version.
+        /// The new major version.
         version: u32,
     },
     /// Upgrade the data of the server, which is down.
@@ -63,7 +63,7 @@ pub fn ask(folder: &Path, errand: &Errand) -> Result<(), String> {
     let stream = loop {
         match UnixStream::connect(folder.join(SOCKET)) {
             Ok(stream) => break stream,
-            Err(_) if may_wait && began.elapsed() < PATIENCE => std::thread::sleep(ASK_EVERY),
+            Err(_) if may_wait && began.elapsed() < TIMEOUT => std::thread::sleep(ASK_EVERY),
             Err(error) => {
                 return Err(format!(
                     "the container with the next version does not answer ({error}): kubectl describe pod says why"

@@ -4,11 +4,11 @@
 
 mod error;
 pub mod finish;
-pub mod former;
 pub mod helper;
+pub mod old_programs;
 pub mod pg_upgrade;
 mod refusal;
-pub mod rest;
+pub mod replica_files;
 pub mod server;
 
 use std::{
@@ -19,7 +19,7 @@ use std::{
 use pgherd_core::agent_api::{UpgradeAnswer, UpgradeQuestion};
 
 pub use self::error::UpgradeError;
-use self::{former::FormerPrograms, helper::Errand};
+use self::{helper::Errand, old_programs::FormerPrograms};
 use crate::{
     base::{file_work, layout::Layout},
     state::agent::Agent,

@@ -16,9 +16,9 @@ use pgherd_core::{
 use super::{
     UpgradeError,
     finish::{finish, observe_pending},
-    former,
+    old_programs,
     refusal::{describe_refusal, read_reports},
-    rest,
+    replica_files,
     server::PrivateServer,
 };
 use crate::{
@@ -83,10 +83,10 @@ impl Upgrade {
     async fn attempt(&self, member: MemberId, term: Term, slots: &[String]) -> Result<(), UpgradeError> {
         let Volume { data, next, .. } = &self.volume;
         // The old server is started below, and ends elsewhere then.
-        let stopped_at = rest::read_end(data);
+        let stopped_at = replica_files::read_end(data);
         self.make_next().await?;
         let upgraded_from = Some(find_field(&self.read_control()?, "Database system identifier")?.to_owned());
-        let programs = Binaries::at(former::bin(&self.folder));
+        let programs = Binaries::at(old_programs::bin(&self.folder));
         let old = PrivateServer { binaries: &programs, ..self.server(data) };
         // Without a command nothing is archived, but no WAL that the archive lacks is removed.
         let options = old.configure("archive_mode = on\n")?;
@@ -97,7 +97,7 @@ impl Upgrade {
         let record = Record { pending: Some(pending?), ..Record::default() };
         self.run_pg_upgrade(&[format!("--old-options={options}").into()]).await?;
         copy_inherited(data, next).map_err(UpgradeError::file("copy settings to", next))?;
-        if let Err(error) = stopped_at.and_then(|at| rest::keep(next, at)) {
+        if let Err(error) = stopped_at.and_then(|at| replica_files::keep(next, at)) {
             println!("replicas will need a whole copy: {error}");
         }
         // After the replicas' archive: they get this work as WAL.
@@ -157,7 +157,7 @@ impl Upgrade {
     }
 
     fn read_control(&self) -> Result<String, UpgradeError> {
-        let program = former::bin(&self.folder).join("pg_controldata");
+        let program = old_programs::bin(&self.folder).join("pg_controldata");
         let output = std::process::Command::new(&program).arg(&self.volume.data).output();
         let output = output.map_err(UpgradeError::file("run", &program))?;
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
@@ -169,7 +169,7 @@ impl Upgrade {
             "--link".into(),
             "--jobs=2".into(),
             format!("--username={SUPERUSER}").into(),
-            option("old-bindir", &former::bin(&self.folder)),
+            option("old-bindir", &old_programs::bin(&self.folder)),
             option("new-bindir", program.parent().unwrap_or(Path::new("/"))),
             option("old-datadir", &self.volume.data),
             option("new-datadir", &self.volume.next),

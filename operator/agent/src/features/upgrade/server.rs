@@ -29,7 +29,7 @@ use crate::{
 const PORT: u16 = 5433;
 /// A start or a stop is given up after so long without progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(3600);
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Settings of the instance that its slots, tables, extensions and WAL need. With the locales, the check finds an image that lacks one.
 const CARRIED: [&str; 14] = [
     "lc_monetary",
@@ -100,7 +100,7 @@ impl PrivateServer<'_> {
     }
 
     pub(super) async fn connect(&self, database: &str) -> Result<Session, SqlError> {
-        Session::connect(self.folder, PORT, database, PATIENCE).await
+        Session::connect(self.folder, PORT, database, TIMEOUT).await
     }
 
     async fn control(&self, action: &'static str, more: &[&OsStr]) -> Result<(), UpgradeError> {

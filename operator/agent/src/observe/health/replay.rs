@@ -2,7 +2,7 @@
 
 use pgherd_core::{
     agent_api::{NOTICEABLE_LAG_MS, ReplayObstacle},
-    cluster::lag::{LagMeter, ReplayLook},
+    cluster::lag::{LagMeter, ReplaySample},
     postgres::lsn::Lsn,
 };
 use tokio::time::sleep;
@@ -41,7 +41,7 @@ impl LagWatch {
             *self = Self { generation: sample.generation, meter: LagMeter::default() };
         }
         let lag = sample.in_recovery.then(|| {
-            let look = ReplayLook {
+            let look = ReplaySample {
                 at_ms: sample.at.0 / 1_000_000,
                 primary: find_primary_position(agent),
                 received: sample.received,

@@ -7,7 +7,7 @@ use super::text::Figure;
 /// One statement. Its first columns are the labels, as text; the others the values, as float8, where NULL is no value.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Question {
-    /// For messages.
+    /// The name in messages.
     pub(super) name: &'static str,
     /// Major versions that have these columns: the first and the last.
     pub(super) versions: (u32, u32),

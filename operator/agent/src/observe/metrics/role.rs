@@ -16,7 +16,7 @@ use crate::{
 
 /// Whether the role is missing is asked this often.
 const TICK: Duration = Duration::from_secs(5);
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Makes the role on a primary that has queries to run, once per start of the server; never ends. Replicas get it with everything else.
 pub(super) async fn keep_role(agent: Arc<Agent>) {
@@ -30,7 +30,7 @@ pub(super) async fn keep_role(agent: Arc<Agent>) {
             continue;
         }
         let made = async {
-            let session = Session::connect_own(&agent.layout, "postgres", PATIENCE).await?;
+            let session = Session::connect_own(&agent.layout, "postgres", TIMEOUT).await?;
             ensure_role(&session).await
         };
         match made.await {

@@ -18,13 +18,13 @@ use crate::{
 const BOUNDS: &str = "SET statement_timeout = '2s'; SET lock_timeout = '200ms'; SET client_connection_check_interval = '100ms'; \
     SET default_transaction_read_only = on";
 /// A server that does not even say that it gave up is frozen.
-const PATIENCE: Duration = Duration::from_millis(2_500);
+const TIMEOUT: Duration = Duration::from_millis(2_500);
 
 const UP: Figure<'static> = Figure::gauge("pg_up", "1 when PostgreSQL takes a connection");
 const SUCCESS: Figure<'static> =
     Figure::gauge("pg_scrape_collector_success", "0 for a group of metrics that PostgreSQL did not give");
 
-/// Adds what the server says to `metrics` as it comes: what was there when somebody loses patience is good.
+/// Adds what the server says to `metrics` as it comes: after a timeout, what has arrived is still valid.
 pub(super) async fn ask(layout: &Layout, metrics: &mut Exposition) {
     let session = match connect(layout).await {
         Ok(session) => session,
@@ -49,7 +49,7 @@ pub(super) async fn ask(layout: &Layout, metrics: &mut Exposition) {
 }
 
 async fn connect(layout: &Layout) -> Result<Session, SqlError> {
-    let session = Session::connect_own(layout, "postgres", PATIENCE).await?;
+    let session = Session::connect_own(layout, "postgres", TIMEOUT).await?;
     session.execute(BOUNDS).await?;
     Ok(session)
 }

@@ -41,7 +41,7 @@ impl<'a> Figure<'a> {
 struct Family {
     kind: Kind,
     help: String,
-    /// By the rendered labels.
+    /// The values, by their rendered labels.
     samples: BTreeMap<String, f64>,
 }
 

@@ -32,7 +32,7 @@ use crate::{
 };
 
 /// An ordinary standby admits sessions within this time after its data has become consistent.
-const OPENS_WITHIN: Duration = Duration::from_secs(1);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The index of the line in `postmaster.pid` that has the server's state.
 const STATE_LINE: usize = 7;
 
@@ -62,7 +62,7 @@ impl LockoutWatch {
 
     /// Why the server admits no session now. For a server that answers, this reads no file.
     fn observe(&self) -> Option<Lockout> {
-        let is_overdue = Boottime::now().since(self.log.recovery().consistent_at?) >= OPENS_WITHIN;
+        let is_overdue = Boottime::now().since(self.log.recovery().consistent_at?) >= OPEN_TIMEOUT;
         if is_overdue && !self.has_opened.load(Ordering::SeqCst) && self.is_starting() {
             return Some(Lockout::Subtransactions);
         }

@@ -41,8 +41,8 @@ impl Pauses {
 
 impl LockoutWatch {
     /// The postmaster answers a new connection only after it has passed an earlier reload on to its processes.
-    pub(super) async fn await_postmaster(&self, patience: Duration) -> Result<(), SqlError> {
-        let answer = timeout(patience, greet(&locate_socket(&self.layout))).await.map_err(|_| SqlError::Timeout)?;
+    pub(super) async fn await_postmaster(&self, time_limit: Duration) -> Result<(), SqlError> {
+        let answer = timeout(time_limit, greet(&locate_socket(&self.layout))).await.map_err(|_| SqlError::Timeout)?;
         answer.map_err(failed_to("reach the postmaster"))
     }
 

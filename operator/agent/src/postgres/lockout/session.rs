@@ -25,11 +25,10 @@ use crate::postgres::{
 /// How often a promotion checks whether the lockout has ended.
 const POLL: Duration = Duration::from_millis(20);
 
-/// See the module.
 pub(in crate::postgres) struct FallbackSession {
     watch: Arc<LockoutWatch>,
     generation: u64,
-    patience: Duration,
+    time_limit: Duration,
     sql: OnceCell<Arc<OwnSession>>,
     pauses: Mutex<Pauses>,
 }
@@ -45,16 +44,16 @@ impl FallbackSession {
     pub(in crate::postgres) async fn open(
         watch: Arc<LockoutWatch>,
         generation: u64,
-        patience: Duration,
+        time_limit: Duration,
     ) -> Result<Self, SqlError> {
-        let session = Self { watch, generation, patience, sql: OnceCell::new(), pauses: Mutex::default() };
+        let session = Self { watch, generation, time_limit, sql: OnceCell::new(), pauses: Mutex::default() };
         session.access().await?;
         Ok(session)
     }
 
     async fn access(&self) -> Result<Access, SqlError> {
         match self.watch.observe() {
-            Some(lockout) => self.watch.await_postmaster(self.patience).await.map(|()| Access::Outside(lockout)),
+            Some(lockout) => self.watch.await_postmaster(self.time_limit).await.map(|()| Access::Outside(lockout)),
             None => self.sql().await.map(Access::Sql),
         }
     }
@@ -72,10 +71,10 @@ impl FallbackSession {
     }
 
     async fn connect(&self, database: &str) -> Result<Arc<OwnSession>, SqlError> {
-        let (layout, generation, patience) = (&self.watch.layout, self.generation, self.patience);
-        let session = self.watch.note(Session::connect_own(layout, database, patience).await)?;
+        let (layout, generation, time_limit) = (&self.watch.layout, self.generation, self.time_limit);
+        let session = self.watch.note(Session::connect_own(layout, database, time_limit).await)?;
         let (layout, commit_wait) = (layout.clone(), Arc::clone(&self.watch.commit_wait));
-        Ok(Arc::new(OwnSession { session, sampling: OnceCell::new(), generation, layout, commit_wait, patience }))
+        Ok(Arc::new(OwnSession { session, sampling: OnceCell::new(), generation, layout, commit_wait, time_limit }))
     }
 
     /// Returns once the server admits sessions.
@@ -135,7 +134,7 @@ impl LocalSession for FallbackSession {
     async fn promote(&self, pass: &Pass) -> Result<(), SqlError> {
         if let Access::Outside(lockout) = self.access().await? {
             tracing::info!(?lockout, "PostgreSQL admits no session, so it is promoted by a signal");
-            timeout(self.patience, self.promote_by_signal()).await.map_err(|_| SqlError::Timeout)??;
+            timeout(self.time_limit, self.promote_by_signal()).await.map_err(|_| SqlError::Timeout)??;
         }
         // After a signal, this only waits until the server takes writes.
         self.sql().await?.promote(pass).await

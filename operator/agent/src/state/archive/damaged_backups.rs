@@ -10,7 +10,6 @@ use pgherd_backup::restore::RestoreError;
 
 use crate::base::causes::describe_chain;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct DamagedBackups(Mutex<BTreeSet<String>>);
 

@@ -6,7 +6,6 @@ use std::sync::Mutex;
 use super::{Refusal, lock, request::Answer};
 use crate::volume::wal_dir::is_segment_name;
 
-/// See the module.
 #[derive(Debug, Default)]
 pub struct Deliveries(Mutex<Delivered>);
 

@@ -37,7 +37,6 @@ const FLOWS_AFTER: Duration = Duration::from_secs(12);
 /// A store that has failed is left alone for so long. PostgreSQL replays what pg_wal has meanwhile.
 const FAILED_FOR: Duration = Duration::from_secs(10);
 
-/// See the module.
 #[derive(Default)]
 pub struct Feed {
     /// None while nothing may be fetched.

@@ -54,7 +54,7 @@ pub struct Intake {
 
 /// Whether the archive may have more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Rest {
+pub enum ArchiveRemainder {
     /// pg_wal has all that the archive has for this member.
     Nothing,
     /// The batch is full, the time is over, or the store is to be asked again.

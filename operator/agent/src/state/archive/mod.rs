@@ -97,7 +97,7 @@ pub(crate) struct RivalFinding {
 
 /// The primary's looks at one place on one timeline.
 #[derive(Debug, Default)]
-pub(crate) struct Looks {
+pub(crate) struct ArchiveScans {
     pub(crate) of: Option<(ClusterLocation, TimelineId)>,
     /// What earlier looks have listed and read.
     pub(crate) survey: Survey,
@@ -126,11 +126,10 @@ pub(crate) struct Looks {
     pub(crate) backlog: Backlog,
 }
 
-/// See the module.
 pub struct Archive {
     pub(crate) owner: tokio::sync::Mutex<Option<OwnerFinding>>,
     pub(crate) rival: tokio::sync::Mutex<Option<RivalFinding>>,
-    pub(crate) looks: tokio::sync::Mutex<Looks>,
+    pub(crate) looks: tokio::sync::Mutex<ArchiveScans>,
     /// Whether the cluster can be restored in place.
     pub(crate) restore_check: Arc<Inquiry<RestoreQuestion, RestoreAnswer>>,
     /// How far the last search for a recovery's target has come.

@@ -3,7 +3,7 @@
 
 use std::{ops::Range, time::Duration};
 
-use pgherd_core::{headway::Headway, postgres::lsn::Lsn};
+use pgherd_core::{postgres::lsn::Lsn, watchdog::Watchdog};
 use tokio::time::Instant;
 
 /// A finished segment may wait this long while no other one is archived.
@@ -26,7 +26,7 @@ impl Uploaded {
 
 /// The first segment that waits for the archiver, and since when it has been the first.
 #[derive(Debug, Default)]
-pub(crate) struct Backlog(Option<Headway<Lsn, Instant>>);
+pub(crate) struct Backlog(Option<Watchdog<Lsn, Instant>>);
 
 impl Backlog {
     /// Takes in where the first waiting segment begins, and returns whether the archiver is stalled.
@@ -35,9 +35,9 @@ impl Backlog {
             self.0 = None;
             return false;
         }
-        let headway = self.0.get_or_insert(Headway::new(now));
-        headway.observe(first, now);
-        headway.has_stalled(STALLED_AFTER, now)
+        let watchdog = self.0.get_or_insert(Watchdog::new(now));
+        watchdog.observe(first, now);
+        watchdog.has_stalled(STALLED_AFTER, now)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use pgherd_backup::{
     restore::import::import_archive,
-    store::{LONG_PATIENCE, ObjectStore},
+    store::{LONG_RETRY_BUDGET, ObjectStore},
 };
 use pgherd_core::{
     agent_api::{Phase, RecoveryTarget, SourceReport},
@@ -30,7 +30,7 @@ pub(super) async fn import(
     let store = ObjectStore::connect(store).await.map_err(|error| failed(describe_chain(&error)))?;
     let cancel = CancellationToken::new();
     let _cancelled_when_dropped = cancel.clone().drop_guard();
-    let store = store.with_long_patience(LONG_PATIENCE, &cancel);
+    let store = store.with_retry_budget(LONG_RETRY_BUDGET, &cancel);
     let progress = watch_progress(&agent.board);
     let outcome = import_archive(&store, key, &agent.layout.pgdata, progress, cancel).await;
     let outcome = outcome.map_err(|error| failed(describe_chain(&error)))?;

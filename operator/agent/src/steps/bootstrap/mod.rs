@@ -37,7 +37,7 @@ use crate::{
 };
 
 /// A standby that is in the way is stopped cleanly within this time, or killed.
-const STOP_PATIENCE: Duration = Duration::from_secs(10);
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Makes the data directory. The renewals go on meanwhile, and the work goes on without them while the API server is unreachable.
 ///
@@ -46,7 +46,7 @@ const STOP_PATIENCE: Duration = Duration::from_secs(10);
 pub async fn bootstrap(agent: &Agent, register: &Register, source: Bootstrap) -> Result<(), StepError> {
     renew(agent, register.term).await?;
     agent.lease.prepare(register.term)?;
-    agent.server.postgres.stop(StopMode::Fast, STOP_PATIENCE).await;
+    agent.server.postgres.stop(StopMode::Fast, STOP_TIMEOUT).await;
     agent.server.set_role(None);
     // An interrupted recovery stays until this attempt knows what it will restore.
     let has_begun = download::observe_begun(agent).is_some_and(|intent| intent.recovery.is_some());

@@ -19,7 +19,7 @@ use super::{
     replay::{Recovered, RecoveryKind, Replay, WalSpan},
 };
 use crate::{
-    archive::shared::decide_restore_patience,
+    archive::shared::decide_retry_budget,
     base::causes::describe_chain,
     lease::holding::LeaseError,
     observe::differences::{KEPT_SOURCE_FILES, SourceFiles},
@@ -102,8 +102,8 @@ impl Recovery<'_> {
         let plan = self.unless_cancelled(Box::pin(self.plan(&store))).await?;
         let (location, record) = (&plan.location, &plan.backup);
         agent.board.set_phase(Phase::Restoring, format!("restoring backup {}", record.id));
-        let patience = decide_restore_patience(self.register);
-        let store = store.with_long_patience(patience, &self.cancel);
+        let time_limit = decide_retry_budget(self.register);
+        let store = store.with_retry_budget(time_limit, &self.cancel);
         // The WAL behind the backup is read after the backup: retention leaves both for as long as this is held.
         let hold = self.unless_cancelled(async { Ok(BackupHold::take(&store, location).await) }).await?;
         let failed = |why| StepError::Bootstrap { what: "failed to restore the backup", why };

@@ -48,7 +48,7 @@ pub async fn adopt(agent: &Agent, system_id: &str) -> Result<(), StepError> {
     Box::pin(refuse_promoted(agent, system_id)).await?;
     agent.board.set_phase(Phase::Restoring, "comparing the data on its volume with the source's archive");
     let (store, plan) = plan(agent, &locate_source(agent, None)?, None).await?;
-    let (store, source) = (store.with_short_patience(), plan.location.cluster);
+    let (store, source) = (store.with_short_timeouts(), plan.location.cluster);
     if source.system_id != system_id {
         let why = describe_other_database(system_id, &source.system_id);
         return Err(StepError::Plan { what: "this instance can't follow the source", why });

@@ -32,7 +32,7 @@ use crate::{
 };
 
 /// A download waits so long for an unreachable object store. The old data can't be promoted meanwhile.
-const STORE_PATIENCE: Duration = Duration::from_secs(120);
+const STORE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Makes the first data of this follower.
 pub async fn copy_source(agent: &Agent) -> Result<(), StepError> {
@@ -73,7 +73,7 @@ pub(super) async fn plan(
 ) -> Result<(ObjectStore, ProvenRecovery), StepError> {
     let store = connect_source(from).await?;
     let question = RecoveryQuestion { room, ..RecoveryQuestion::new(RecoveryTarget::Latest, Timestamp::now()) };
-    let plan = Box::pin(plan_copy(agent, &store.with_short_patience(), from, question)).await?;
+    let plan = Box::pin(plan_copy(agent, &store.with_short_timeouts(), from, question)).await?;
     Ok((store, plan))
 }
 
@@ -87,7 +87,7 @@ async fn copy(
     let (started, cancel) = (Instant::now(), CancellationToken::new());
     let _cancelled_when_dropped = cancel.clone().drop_guard();
     remove_incoming(&agent.layout)?;
-    let store = store.with_long_patience(STORE_PATIENCE, &cancel);
+    let store = store.with_retry_budget(STORE_TIMEOUT, &cancel);
     let mut download = Box::pin(download(agent, &store, plan, &cancel));
     let outcome = tokio::select! {
         biased;

@@ -76,7 +76,7 @@ async fn note_in(
     timeline: TimelineId,
     departure: Option<Departure>,
 ) -> Result<(), DepartureError> {
-    let store = ObjectStore::connect(&location.store).await?.with_short_patience();
+    let store = ObjectStore::connect(&location.store).await?.with_short_timeouts();
     if !is_named_owner(agent, &store, location, timeline).await? {
         return Ok(());
     }

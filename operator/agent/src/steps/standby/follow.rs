@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use pgherd_backup::{recovery_plan::SourceLook, wal::segment_name};
+use pgherd_backup::{recovery_plan::SourceScan, wal::segment_name};
 use pgherd_core::{
     agent_api::{Demand, FollowerStage, Phase, Reached, Trouble, TroubleKind, Verdict},
     backup::record::ClusterLocation,
@@ -23,7 +23,7 @@ use crate::{
     base::causes::describe_chain,
     postgres::{
         config::Role,
-        interface::PATIENCE,
+        interface::TIMEOUT,
         probe::Sample,
         process::{ProcessState, StopMode},
     },
@@ -97,7 +97,7 @@ pub(super) async fn hurry_replay(agent: &Agent) {
         return;
     };
     let hurry = async {
-        let session = agent.server.postgres.connect(PATIENCE * 4).await?;
+        let session = agent.server.postgres.connect(TIMEOUT * 4).await?;
         if sample.replay_paused {
             session.resume_replay().await?;
         }
@@ -232,7 +232,7 @@ pub(super) async fn start_server(agent: &Agent, role: Role) -> Result<(), StepEr
 
 pub(super) async fn stop_server(agent: &Agent) {
     agent.archive.feed.set_source(None);
-    agent.server.postgres.stop(StopMode::Fast, agent.patience.stop).await;
+    agent.server.postgres.stop(StopMode::Fast, agent.timeouts.stop).await;
     agent.server.set_role(None);
     status::show_silence(&agent.board);
 }
@@ -258,7 +258,7 @@ pub(super) fn note_progress(agent: &Agent, followed: &mut Followed, sample: &Sam
 }
 
 /// Follows a newer history of the source, which contains the follower's position.
-async fn switch_history(agent: &Agent, followed: &mut Followed, look: &SourceLook) -> Result<(), StepError> {
+async fn switch_history(agent: &Agent, followed: &mut Followed, look: &SourceScan) -> Result<(), StepError> {
     let (old, new) = (&followed.history, &look.outline.history);
     if new == old
         || new.timeline < old.timeline
@@ -278,7 +278,7 @@ async fn switch_history(agent: &Agent, followed: &mut Followed, look: &SourceLoo
     Ok(followed.write(&agent.layout.pgdata)?)
 }
 
-fn describe(course: Course, look: &SourceLook, reached: &Reached) -> Finding {
+fn describe(course: Course, look: &SourceScan, reached: &Reached) -> Finding {
     let outline = &look.outline;
     let name = |start: Lsn| name_archived(outline, outline.segment_of(start));
     let trouble = |kind, message| Finding { trouble: Some(Trouble { kind, message }), ..Finding::default() };

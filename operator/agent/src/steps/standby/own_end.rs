@@ -10,7 +10,6 @@ use crate::{
     volume::wal_dir::observe_history,
 };
 
-/// See the module.
 pub(super) struct LastWal {
     /// Its `known_to` is the end of `bytes`.
     pub(super) end: OwnEnd,

@@ -6,8 +6,8 @@ use std::time::Duration;
 use pgherd_core::{
     agent_api::{Demand, FollowerStage, Phase, SourceReport, Verdict},
     cluster::register::Register,
-    headway::Headway,
     postgres::content::Content,
+    watchdog::Watchdog,
 };
 use tokio::time::{Instant, sleep};
 
@@ -24,7 +24,7 @@ use crate::{
     observe::differences::SourceFiles,
     postgres::{
         config::Role,
-        interface::PATIENCE,
+        interface::TIMEOUT,
         process::{ProcessState, StopMode},
     },
     state::{agent::Agent, error::StepError, source_watch::SourceWatch},
@@ -40,20 +40,19 @@ use crate::{
 };
 
 /// The source's store may be silent or failing for so long before the promotion goes on without the rest of its archive.
-const STORE_PATIENCE: Duration = Duration::from_secs(15);
+const STORE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// One wait for the end of the replay. After it the step is repeated.
-const REPLAY_PATIENCE: Duration = Duration::from_secs(5);
+const REPLAY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One wait for the promotion itself, after which the step is repeated. The stop after the promotion may stand still for as long.
-const PROMOTE_PATIENCE: Duration = Duration::from_secs(60);
+const PROMOTE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A failed request to that store is repeated after this time.
 const RETRY: Duration = Duration::from_secs(1);
 
 const POLL: Duration = Duration::from_millis(100);
 
-/// See the module.
 pub async fn take_over(agent: &Agent, register: &Register) -> Result<(), StepError> {
     let demand = find_demand(agent).ok_or_else(|| StepError::NotYet("promote is not set any more".to_owned()))?;
     let (mut followed, mut watch) = (Followed::of(agent)?, agent.source_watch.lock().await);
@@ -88,15 +87,15 @@ pub async fn take_over(agent: &Agent, register: &Register) -> Result<(), StepErr
 
 /// Replays whatever the source's archive still offers, also on a timeline that is new.
 async fn replay_the_rest(agent: &Agent, followed: &mut Followed, watch: &mut SourceWatch) -> Result<(), StepError> {
-    let (feed, mut headway) = (&agent.archive.feed, Headway::new(Instant::now()));
+    let (feed, mut watchdog) = (&agent.archive.feed, Watchdog::new(Instant::now()));
     watch.urge();
     let mut has_looked = false;
-    let mut session = agent.server.postgres.connect(PATIENCE * 4).await?;
+    let mut session = agent.server.postgres.connect(TIMEOUT * 4).await?;
     loop {
         let has_missed = has_looked && feed.has_missed();
         feed.retry_after(RETRY);
         if session.generation() != agent.server.postgres.generation() {
-            session = agent.server.postgres.connect(PATIENCE * 4).await?;
+            session = agent.server.postgres.connect(TIMEOUT * 4).await?;
         }
         let sample = session.sample().await?;
         let is_at_end = has_missed && sample.between_tries;
@@ -113,8 +112,8 @@ async fn replay_the_rest(agent: &Agent, followed: &mut Followed, watch: &mut Sou
         }
         // A segment that has just arrived needs a moment before the replay shows it, and one record can take long.
         let startup = agent.server.postgres.activity().startup;
-        headway.observe(Some((followed.reached.lsn, feed.last_brought(), startup)), Instant::now());
-        if headway.has_stalled(STORE_PATIENCE, Instant::now()) && !feed.is_downloading() {
+        watchdog.observe(Some((followed.reached.lsn, feed.last_brought(), startup)), Instant::now());
+        if watchdog.has_stalled(STORE_TIMEOUT, Instant::now()) && !feed.is_downloading() {
             break;
         }
         sleep(POLL).await;
@@ -141,10 +140,10 @@ async fn end_recovery(agent: &Agent, register: &Register, followed: &Followed) -
         server.set_role(Some(role));
     }
     agent.board.set_phase(Phase::Promoting, "the standby is being promoted");
-    let session = server.postgres.connect(PROMOTE_PATIENCE).await?;
+    let session = server.postgres.connect(PROMOTE_TIMEOUT).await?;
     session.end_clients().await?;
     if session.sample().await?.in_recovery {
-        let ended = await_replay_end(agent, Instant::now() + REPLAY_PATIENCE).await;
+        let ended = await_replay_end(agent, Instant::now() + REPLAY_TIMEOUT).await;
         let replayed = ended.map_err(|missing| StepError::NotYet(format!("the promotion waits: {missing}")))?.replayed;
         if replayed < followed.reached.lsn {
             let why = format!(
@@ -164,7 +163,7 @@ async fn end_recovery(agent: &Agent, register: &Register, followed: &Followed) -
 async fn finish(agent: &Agent, followed: &Followed, demand: &Demand) -> Result<SourceReport, StepError> {
     let pgdata = &agent.layout.pgdata;
     let recovered = look_after(agent, &SourceFiles::read_kept(pgdata)?, RecoveryKind::Copy).await?;
-    agent.server.postgres.stop(StopMode::Fast, PROMOTE_PATIENCE).await;
+    agent.server.postgres.stop(StopMode::Fast, PROMOTE_TIMEOUT).await;
     agent.server.set_role(None);
     let timeline = agent.server.postgres.control().await?.timeline;
     note_promotion(pgdata, timeline, demand)?;

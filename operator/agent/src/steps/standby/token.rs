@@ -105,7 +105,7 @@ fn describe_self(agent: &Agent) -> TokenUser {
 
 async fn claim(archive: &ClusterLocation, token: &HandoverToken, user: &TokenUser) -> Result<TokenUser, String> {
     let request = async {
-        let store = ObjectStore::connect(&archive.store).await?.with_short_patience();
+        let store = ObjectStore::connect(&archive.store).await?.with_short_timeouts();
         claim_token(&store, archive, token, user).await
     };
     let answer = timeout(TIMEOUT, Box::pin(request)).await.map_err(|_| "the object store does not answer")?;

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use crate::{
     base::clock::{Boottime, poll_pause},
     postgres::{
-        interface::{LocalSession, PATIENCE},
+        interface::{LocalSession, TIMEOUT},
         probe::Replication,
         sql::SqlError,
     },
@@ -81,7 +81,7 @@ async fn watch_voters(agent: &Agent, entry: &Entry) {
 async fn look(agent: &Agent, open: &mut Option<Box<dyn LocalSession>>) -> Result<Option<Replication>, SqlError> {
     let session = match open.take() {
         Some(session) => session,
-        None => agent.server.postgres.connect(PATIENCE).await?,
+        None => agent.server.postgres.connect(TIMEOUT).await?,
     };
     let seen = session.replication().await?;
     *open = Some(session);

@@ -5,7 +5,7 @@ use pgherd_core::cluster::register::Term;
 use super::{PUBLISH, ask_to_stop, build_cluster, count_unconfirmed, insert, wait_clean_stop, wait_true};
 use crate::support::{
     Cluster, Instance, ran_as_postgres_with,
-    takeover::{PATIENCE, bring_up, claim, seal_all, session, streams, wait_for},
+    takeover::{TIMEOUT, bring_up, claim, seal_all, session, streams, wait_for},
 };
 
 const HAS_USABLE_COPY: &str = "SELECT count(*) = 1 FROM pg_replication_slots WHERE synced AND NOT temporary";
@@ -21,7 +21,7 @@ async fn publish_with_copy(primary: &Instance, replica: &Instance) {
     let (open, on_replica) = (session(primary, "app").await, session(replica, "postgres").await);
     open.execute(PUBLISH).await.unwrap();
     let create = "SELECT pg_create_logical_replication_slot('feed', 'pgoutput', failover => true)";
-    open.execute_within(create, PATIENCE).await.unwrap();
+    open.execute_within(create, TIMEOUT).await.unwrap();
     let copied = async {
         while !on_replica.query(HAS_USABLE_COPY, &[]).await.unwrap()[0].get::<_, bool>(0) {
             open.execute("SELECT pg_log_standby_snapshot(), pg_logical_emit_message(true, 'test', '')").await.unwrap();
@@ -31,7 +31,7 @@ async fn publish_with_copy(primary: &Instance, replica: &Instance) {
             tokio::time::sleep(std::time::Duration::from_millis(200)).await;
         }
     };
-    tokio::time::timeout(PATIENCE, copied).await.expect("the replica got no usable copy");
+    tokio::time::timeout(TIMEOUT, copied).await.expect("the replica got no usable copy");
 }
 
 async fn switch_over(cluster: &Cluster, from: &Instance, to: &Instance, term: u64) {

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::support::{
     Cluster, Instance,
-    takeover::{PATIENCE, first_register, session, wait_released, wake},
+    takeover::{TIMEOUT, first_register, session, wait_released, wake},
 };
 
 const PUBLISH: &str = "CREATE TABLE public.t (filler text); CREATE PUBLICATION changes FOR TABLE public.t";
@@ -26,7 +26,7 @@ fn build_cluster(instances: u32) -> Cluster {
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), instances);
     cluster.register.edit(|register| register.quorum.acks = instances.min(2) - 1);
     cluster.config.parameters.insert("wal_level".to_owned(), "logical".to_owned());
-    (cluster.patience.stop, cluster.patience.pod_end) = (PATIENCE * 2, PATIENCE * 2);
+    (cluster.timeouts.stop, cluster.timeouts.pod_end) = (TIMEOUT * 2, TIMEOUT * 2);
     cluster
 }
 
@@ -34,13 +34,13 @@ fn build_cluster(instances: u32) -> Cluster {
 async fn publish(primary: &Instance) {
     let open = session(primary, "app").await;
     open.execute(PUBLISH).await.unwrap();
-    open.execute_within("SELECT pg_create_logical_replication_slot('feed', 'pgoutput')", PATIENCE).await.unwrap();
+    open.execute_within("SELECT pg_create_logical_replication_slot('feed', 'pgoutput')", TIMEOUT).await.unwrap();
 }
 
 /// Each row has a kilobyte.
 async fn insert(primary: &Instance, rows: i64) {
     let statement = format!("INSERT INTO public.t SELECT repeat('x', 1000) FROM generate_series(1, {rows})");
-    session(primary, "app").await.execute_within(&statement, PATIENCE).await.unwrap();
+    session(primary, "app").await.execute_within(&statement, TIMEOUT).await.unwrap();
 }
 
 /// How many rows a consumer of `feed` would get if it connected now.
@@ -60,7 +60,7 @@ async fn wait_clean_stop(cluster: &Cluster) {
 }
 
 async fn wait_true(instance: &Instance, question: &str) {
-    let (open, end) = (session(instance, "postgres").await, Instant::now() + PATIENCE);
+    let (open, end) = (session(instance, "postgres").await, Instant::now() + TIMEOUT);
     while !open.query(question, &[]).await.unwrap()[0].get::<_, bool>(0) {
         assert!(Instant::now() < end, "it stayed false: {question}");
         sleep(Duration::from_millis(50)).await;

@@ -4,7 +4,7 @@ use pgherd_agent::postgres::upstream::Upstream;
 use pgherd_backup::replication::{ConnectOptions, ReplicationClient, wire::ByteStream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::support::{Instance, takeover::PATIENCE};
+use crate::support::{Instance, takeover::TIMEOUT};
 
 /// It streams. Until it is told otherwise, it is frozen: it reads nothing and answers nothing.
 pub(super) struct Reader(Box<dyn ByteStream>);
@@ -80,5 +80,5 @@ pub(super) fn locate(primary: &Instance) -> Upstream {
 
 fn build_options(primary: &Instance, application_name: &str) -> ConnectOptions {
     let options = locate(primary).connect_options(&primary.agent.layout.tls(), application_name, None);
-    ConnectOptions { connect_timeout: PATIENCE, ..options }
+    ConnectOptions { connect_timeout: TIMEOUT, ..options }
 }

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::{ask_to_stop, build_cluster, count_unconfirmed, insert, publish, reader::Reader, wait_clean_stop};
 use crate::support::{
     Cluster, Instance, ran_as_postgres,
-    takeover::{PATIENCE, bring_up, wait_for},
+    takeover::{TIMEOUT, bring_up, wait_for},
 };
 
 async fn serve_again(cluster: &Cluster) -> Instance {
@@ -55,7 +55,7 @@ async fn frozen_readers_do_not_hold_up_a_stop_and_the_consumer_gets_its_rows_aft
     let _frozen = (Reader::consume(&primary).await, Reader::stream(&primary, "pgherd_backup").await);
     // These are more than the sockets hold, so the senders can't even send their last error.
     insert(&primary, 10_000).await;
-    tokio::time::timeout(PATIENCE, primary.terminate()).await.expect("the stop waits for the readers");
+    tokio::time::timeout(TIMEOUT, primary.terminate()).await.expect("the stop waits for the readers");
     wait_clean_stop(&cluster).await;
     let primary = serve_again(&cluster).await;
     assert_eq!(count_unconfirmed(&primary).await, 10_000);

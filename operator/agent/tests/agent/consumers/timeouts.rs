@@ -14,7 +14,7 @@ use super::{
 };
 use crate::support::{
     Instance, ran_as_postgres,
-    takeover::{PATIENCE, bring_up, session},
+    takeover::{TIMEOUT, bring_up, session},
 };
 
 /// `wal_sender_timeout` and `wal_receiver_timeout`, as a client gets them.
@@ -86,6 +86,6 @@ async fn a_replica_that_brings_no_timeout_and_freezes_does_not_hold_up_a_stop() 
     let replica = command.spawn().unwrap();
     wait_true(&primary, "SELECT count(*) = 1 FROM pg_stat_replication WHERE state = 'streaming'").await;
     kill(Pid::from_raw(replica.id().unwrap().try_into().unwrap()), Signal::SIGSTOP).unwrap();
-    timeout(PATIENCE, primary.terminate()).await.expect("the stop waits for the replica");
+    timeout(TIMEOUT, primary.terminate()).await.expect("the stop waits for the replica");
     wait_clean_stop(&cluster).await;
 }

@@ -103,7 +103,7 @@ async fn an_extension_is_updated_in_another_session_than_the_one_that_read_the_c
             )
             .await
         };
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while count("ALTER EXTENSION%").await == "0" {
             assert!(Instant::now() < deadline, "no update has begun");
             sleep(Duration::from_millis(50)).await;

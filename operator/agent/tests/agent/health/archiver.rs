@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Far less than the ten minutes between two regular looks at the store.
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_segment_that_the_archive_command_has_discarded_is_uploaded_before_the_next_regular_look() {
@@ -44,6 +44,6 @@ async fn a_segment_that_the_archive_command_has_discarded_is_uploaded_before_the
             sleep(Duration::from_millis(100)).await;
         }
     };
-    timeout(PATIENCE, repair).await.unwrap_or_else(|_| panic!("{:?}", primary.agent.board.status().archive));
+    timeout(TIMEOUT, repair).await.unwrap_or_else(|_| panic!("{:?}", primary.agent.board.status().archive));
     primary.terminate().await;
 }

@@ -23,7 +23,7 @@ async fn a_primary_that_refuses_transaction_ids_says_so_and_names_what_holds_the
     // The lock keeps autovacuum from repairing the table.
     app.execute("BEGIN; LOCK public.old; PREPARE TRANSACTION 'it''s'").await.unwrap();
     let burn = "DO $$ BEGIN FOR i IN 1..101000 LOOP PERFORM txid_current(); ROLLBACK; END LOOP; END $$";
-    app.execute_within(burn, crate::support::takeover::PATIENCE).await.unwrap();
+    app.execute_within(burn, crate::support::takeover::TIMEOUT).await.unwrap();
     assert_eq!(primary.agent.board.status().health.wraparound, None);
 
     let ancient = "(txid_current() + 2147483648 + 2000000)::text::xid";

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 use super::build_cluster;
 use crate::support::{
     Instance, ran_as_postgres,
-    takeover::{PATIENCE, bring_up, claim, seal_all, session, wait_for},
+    takeover::{TIMEOUT, bring_up, claim, seal_all, session, wait_for},
 };
 
 const DROP: &str = "DROP DATABASE postgres WITH (FORCE)";
@@ -17,7 +17,7 @@ const DROP: &str = "DROP DATABASE postgres WITH (FORCE)";
 /// pg_rewind needs a right that each database grants by itself.
 async fn can_be_rewound_from(instance: &Instance) -> bool {
     let question = "SELECT has_function_privilege('pgherd_replication', 'pg_read_binary_file(text)', 'EXECUTE')";
-    let Ok(session) = Session::connect_own(&instance.agent.layout, "postgres", PATIENCE).await else { return false };
+    let Ok(session) = Session::connect_own(&instance.agent.layout, "postgres", TIMEOUT).await else { return false };
     session.query(question, &[]).await.unwrap()[0].get(0)
 }
 
@@ -45,7 +45,7 @@ async fn the_drop_of_the_applications_database_is_reported_until_it_is_back() {
     let primary = bring_up(&cluster, 1).await.remove(0);
     let admin = session(&primary, "postgres").await;
     admin.execute("DROP DATABASE app WITH (FORCE)").await.unwrap();
-    assert!(Session::connect_own(&primary.agent.layout, "app", PATIENCE).await.is_err());
+    assert!(Session::connect_own(&primary.agent.layout, "app", TIMEOUT).await.is_err());
     wait_for(&primary, "reported", |status| status.health.dropped_database.as_deref() == Some("app")).await;
     admin.execute("CREATE DATABASE app").await.unwrap();
     wait_for(&primary, "no longer reported", |status| status.health.dropped_database.is_none()).await;
@@ -71,7 +71,7 @@ async fn a_replica_without_the_database_is_promoted() {
     seal_all(&cluster, &[&replica], 2).await;
     claim(&cluster, &replica, &[], 2, 0).await;
     wait_for(&replica, "promoted", |status| status.phase == Phase::Primary).await;
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     while !can_be_rewound_from(&replica).await {
         assert!(Instant::now() < end, "{:?}", replica.agent.board.status());
         sleep(Duration::from_millis(50)).await;

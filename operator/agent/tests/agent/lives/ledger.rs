@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use pgherd_agent::{base::causes::describe_chain, postgres::sql::Session};
 
 use super::script::Change;
-use crate::support::{Instance, takeover::PATIENCE};
+use crate::support::{Instance, takeover::TIMEOUT};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Content {
@@ -44,7 +44,7 @@ enum Moment {
 
 pub(super) async fn connect(instance: &Instance, database: &str) -> Session {
     let layout = &instance.agent.layout;
-    let session = Session::connect(&layout.socket_dir, layout.postgres_port, database, PATIENCE).await;
+    let session = Session::connect(&layout.socket_dir, layout.postgres_port, database, TIMEOUT).await;
     session.unwrap_or_else(|error| panic!("{}", describe_chain(&error)))
 }
 

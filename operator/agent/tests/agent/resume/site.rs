@@ -18,7 +18,7 @@ use crate::{
         Cluster, Instance,
         archive::CLIENT,
         minio::Minio,
-        takeover::{PATIENCE, bring_up, first_register, wait_for, wait_write},
+        takeover::{TIMEOUT, bring_up, first_register, wait_for, wait_write},
     },
 };
 
@@ -48,7 +48,7 @@ impl Site {
     }
 
     pub(super) async fn wait_record(&self, is_wanted: impl Fn(Option<&CurrentDatabase>) -> bool) {
-        let end = Instant::now() + PATIENCE;
+        let end = Instant::now() + TIMEOUT;
         loop {
             let record = self.folder.read_current().await.unwrap();
             if is_wanted(record.as_ref()) {

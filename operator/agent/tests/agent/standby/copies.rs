@@ -11,7 +11,7 @@ use crate::{
     origins::write_and_archive,
     support::{
         Instance, minio,
-        takeover::{PATIENCE, bring_up, first_register, wait_for},
+        takeover::{TIMEOUT, bring_up, first_register, wait_for},
         watched::connect_as_app,
     },
 };
@@ -64,7 +64,7 @@ async fn a_copy_admits_no_clients_until_its_masking_is_proven() {
                 sleep(Duration::from_millis(200)).await;
             }
         };
-        timeout(PATIENCE, reloaded).await.unwrap();
+        timeout(TIMEOUT, reloaded).await.unwrap();
         wait_for(&copy, "its report", |status| status.awaits_masking == awaits_masking).await;
         // The operator needs the records for its proof.
         pgherd_agent::features::scripts::list_records(&copy.agent).await.unwrap();
@@ -81,7 +81,7 @@ async fn a_copy_archives_nothing_until_its_masking_is_proven() {
     write_and_archive(&copy).await;
     site.cluster.config.awaits_masking = true;
     site.deliver(&[&copy]);
-    let session = Session::connect_own(&copy.agent.layout, "postgres", PATIENCE).await.unwrap();
+    let session = Session::connect_own(&copy.agent.layout, "postgres", TIMEOUT).await.unwrap();
     session.query("SELECT pg_create_restore_point('unmasked')::text", &[]).await.unwrap();
     let segment: String = session.query("SELECT pg_walfile_name(pg_switch_wal() - 1)", &[]).await.unwrap()[0].get(0);
     let outcome = "SELECT last_archived_wal IS NOT DISTINCT FROM $1 FROM pg_stat_archiver \
@@ -94,7 +94,7 @@ async fn a_copy_archives_nothing_until_its_masking_is_proven() {
             sleep(Duration::from_millis(200)).await;
         }
     };
-    assert!(!timeout(PATIENCE, tried).await.unwrap(), "{segment} was archived");
+    assert!(!timeout(TIMEOUT, tried).await.unwrap(), "{segment} was archived");
     site.cluster.config.awaits_masking = false;
     site.deliver(&[&copy]);
     write_and_archive(&copy).await;

@@ -21,7 +21,7 @@ use super::{
 };
 use crate::support::{
     Instance, minio,
-    takeover::{PATIENCE, wait_for},
+    takeover::{TIMEOUT, wait_for},
 };
 
 /// What the agent of a retired source finds out when it is to serve again.
@@ -151,10 +151,10 @@ async fn a_standby_learns_that_its_source_has_left_the_archive() {
         }
     };
     let elsewhere = StoreConfig { prefix: "elsewhere".to_owned(), ..archive.store.clone() };
-    timeout(PATIENCE, move_to(elsewhere, true)).await.unwrap();
+    timeout(TIMEOUT, move_to(elsewhere, true)).await.unwrap();
     let one = north.start(0);
     wait_for(&one, "told", |status| find_trouble(status) == Some(TroubleKind::SourceMoved)).await;
-    timeout(PATIENCE, move_to(archive.store.clone(), false)).await.unwrap();
+    timeout(TIMEOUT, move_to(archive.store.clone(), false)).await.unwrap();
     one.terminate().await;
     primary.terminate().await;
 }

@@ -23,7 +23,7 @@ use crate::{
         Cluster, Instance,
         archive::CLIENT,
         minio::Minio,
-        takeover::{PATIENCE, bring_up, first_register, streams, wait_for, wait_write, wake, written},
+        takeover::{TIMEOUT, bring_up, first_register, streams, wait_for, wait_write, wake, written},
     },
 };
 
@@ -136,7 +136,7 @@ pub(super) async fn catch_up(instance: &Instance, primary: &Instance) -> Reached
 
 pub(super) async fn count(instance: &Instance) -> i64 {
     let layout = &instance.agent.layout;
-    let session = Session::connect(&layout.socket_dir, layout.postgres_port, "app", PATIENCE).await.unwrap();
+    let session = Session::connect(&layout.socket_dir, layout.postgres_port, "app", TIMEOUT).await.unwrap();
     session.query("SELECT count(*) FROM public.rows", &[]).await.unwrap()[0].get(0)
 }
 

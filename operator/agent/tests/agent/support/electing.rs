@@ -18,12 +18,12 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     Cluster, Instance,
-    takeover::{PATIENCE, wait_report, wake},
+    takeover::{TIMEOUT, wait_report, wake},
 };
 
 /// Runs rounds until a primary admits clients and is in the register. Gives the reason if the election is blocked.
 pub async fn wait_primary(cluster: &Cluster, instances: &[&Instance]) -> Result<(), String> {
-    let (end, mut reports) = (Instant::now() + PATIENCE, None::<Vec<SealReport>>);
+    let (end, mut reports) = (Instant::now() + TIMEOUT, None::<Vec<SealReport>>);
     loop {
         let LeaseView { register, position, .. } = cluster.register.view();
         let statuses: Vec<InstanceStatus> = instances.iter().map(|instance| instance.agent.board.status()).collect();

@@ -35,7 +35,7 @@ use pgherd_agent::{
     lease::{fencer::Fencer, store::MemoryRegister},
     network::tls::{apply_certificates, build_client_config},
     process::run::{assemble, run_agent},
-    state::{agent::Agent, patience::Patience},
+    state::{agent::Agent, timeouts::Timeouts},
 };
 use pgherd_core::{
     agent_api::{Bootstrap, InstanceConfig, paths::SERVER_CA},
@@ -156,7 +156,7 @@ pub struct Cluster {
     /// What archive_command and restore_command call.
     pub executable: PathBuf,
     /// For the agents that are started from now on.
-    pub patience: Patience,
+    pub timeouts: Timeouts,
     /// Of PostgreSQL and of the agent's API.
     ports: BTreeMap<String, (u16, u16)>,
 }
@@ -192,7 +192,7 @@ impl Cluster {
             register: Arc::new(register),
             config,
             executable: "/bin/false".into(),
-            patience: Patience::default(),
+            timeouts: Timeouts::default(),
             ports,
         }
     }
@@ -268,7 +268,7 @@ impl Cluster {
         let mut agent = assemble(identity, layout, config, Box::new(Arc::clone(&self.register)), fencer, board);
         // The volume is a folder on a disk that may be more than half full of other things.
         agent.has_room = |_| true;
-        agent.patience = self.patience;
+        agent.timeouts = self.timeouts;
         let agent = Arc::new(agent);
         let task = tokio::spawn(run_agent(Arc::clone(&agent), certificates));
         Instance { agent, task, config: config_sender, _certificates: certificates_sender }

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     Cluster, Instance,
-    takeover::{PATIENCE, wake},
+    takeover::{TIMEOUT, wake},
 };
 
 pub fn request(id: &str, target: RecoveryTarget) -> RestoreRequest {
@@ -39,7 +39,7 @@ pub async fn operate(
     request: Option<&RestoreRequest>,
     until: impl Fn(&Register) -> bool,
 ) -> Result<(), String> {
-    let (end, mut answer) = (Instant::now() + PATIENCE, None);
+    let (end, mut answer) = (Instant::now() + TIMEOUT, None);
     loop {
         let register = cluster.register.view().register;
         if until(&register) {

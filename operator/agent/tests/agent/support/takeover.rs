@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use super::{Cluster, Instance};
 
 /// A deadline that only a hang misses.
-pub const PATIENCE: Duration = Duration::from_secs(180);
+pub const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The register of a new cluster, held by `c-0`.
 pub fn first_register() -> Register {
@@ -32,7 +32,7 @@ pub fn holder(pod: &str, uid: &str) -> Holder {
 
 /// Waits until the instance's status is as wanted.
 pub async fn wait_for(instance: &Instance, what: &str, check: impl Fn(&InstanceStatus) -> bool) -> InstanceStatus {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
         let status = instance.agent.board.status();
         if check(&status) {
@@ -82,7 +82,7 @@ fn voter_set(statuses: &[InstanceStatus]) -> VoterSet {
 pub async fn bring_up(cluster: &Cluster, instances: usize) -> Vec<Instance> {
     let all: Vec<Instance> =
         (0..instances).map(|ordinal| cluster.start(&format!("c-{ordinal}"), &format!("uid-{ordinal}"))).collect();
-    wait_for_phase(&all[0].agent, Phase::Primary, PATIENCE).await.unwrap();
+    wait_for_phase(&all[0].agent, Phase::Primary, TIMEOUT).await.unwrap();
     let status = wait_for(&all[0], "up", |status| status.is_primary && status.system_id.is_some()).await;
     cluster.register.edit(|register| {
         register.system_id = status.system_id.clone();
@@ -137,7 +137,7 @@ pub async fn wait_seal(cluster: &Cluster, instance: &Instance, term: u64) -> Sea
 pub async fn wait_report(instance: &Instance, request: SealRequest) -> SealReport {
     wake(&[instance]).await;
     wait_for(instance, "a member", |status| status.member.is_some()).await;
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
         match seal(&instance.agent, request.clone()).await {
             Ok(report) => return report,
@@ -173,7 +173,7 @@ pub async fn wait_released(cluster: &Cluster) {
 
 /// Waits until `find` finds something in the register, and returns that.
 pub async fn wait_register<T>(cluster: &Cluster, what: &str, find: impl Fn(&Register) -> Option<T>) -> T {
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
         let view = cluster.register.view();
         if let Some(found) = find(&view.register) {
@@ -187,10 +187,10 @@ pub async fn wait_register<T>(cluster: &Cluster, what: &str, find: impl Fn(&Regi
 /// Writes one row as soon as the instance takes it, acknowledged by its voters.
 pub async fn wait_write(instance: &Instance, statement: &str) {
     let layout = &instance.agent.layout;
-    let end = Instant::now() + PATIENCE;
+    let end = Instant::now() + TIMEOUT;
     loop {
-        let patience = Duration::from_secs(20);
-        if let Ok(open) = Session::connect(&layout.socket_dir, layout.postgres_port, "app", patience).await
+        let time_limit = Duration::from_secs(20);
+        if let Ok(open) = Session::connect(&layout.socket_dir, layout.postgres_port, "app", time_limit).await
             && open.execute(statement).await.is_ok()
         {
             return;

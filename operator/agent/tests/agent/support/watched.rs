@@ -23,7 +23,7 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::{
     Cluster, Instance,
-    takeover::{PATIENCE, streams, wait_for},
+    takeover::{TIMEOUT, streams, wait_for},
 };
 
 /// Term 1 of a new cluster that c-0 leads; a commit waits for `acks` voters.
@@ -66,7 +66,7 @@ pub async fn bring_up(cluster: &Cluster) -> (Instance, Instance, Deadline) {
     let (fencer, deadline) = listen(cluster, "c-0");
     let first = cluster.start_with("c-0", "uid-0", fencer);
     let second = cluster.start("c-1", "uid-1");
-    wait_for_phase(&first.agent, Phase::Primary, PATIENCE).await.unwrap();
+    wait_for_phase(&first.agent, Phase::Primary, TIMEOUT).await.unwrap();
     let status = wait_for(&first, "up", |status| status.is_primary && status.system_id.is_some()).await;
     assert!(status.admits_clients, "a new cluster lets clients in at once");
     cluster.register.edit(|register| {

@@ -39,7 +39,7 @@ pub enum FrameError {
     /// A decoded frame has another size than the index says.
     #[error("a frame holds {found} bytes, the index says {expected}")]
     Size {
-        /// By the index.
+        /// The length that the index records.
         expected: usize,
         /// Decoded.
         found: usize,

@@ -22,7 +22,7 @@ pub struct ManifestFile {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WalRange {
     pub timeline: TimelineId,
-    /// From here.
+    /// The first position of the range.
     pub start_lsn: Lsn,
     /// Up to here.
     pub end_lsn: Lsn,

@@ -63,13 +63,13 @@ pub enum TarError {
     /// A header's checksum is wrong: this is not a tar archive or it is damaged.
     #[error("the tar header at byte {offset} is damaged")]
     Header {
-        /// Where in the archive.
+        /// The position in the archive.
         offset: u64,
     },
     /// A number in a header is not a number.
     #[error("the tar header at byte {offset} has a malformed {field}")]
     Number {
-        /// Where in the archive.
+        /// The position in the archive.
         offset: u64,
         field: &'static str,
     },

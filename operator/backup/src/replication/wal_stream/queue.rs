@@ -48,7 +48,7 @@ pub(super) fn open(bytes: u64) -> (QueueWriter, QueueReader) {
 }
 
 impl QueueWriter {
-    /// For a piece without bytes.
+    /// Queues a piece that has no bytes.
     pub(super) fn push(&self, piece: Piece) {
         self.send(Held { piece, plain_bytes: None, _room: None });
     }

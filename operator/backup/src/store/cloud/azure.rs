@@ -98,7 +98,7 @@ struct FromSecret {
 }
 
 impl FromSecret {
-    /// With its fingerprint.
+    /// Reads the credential, and returns it with its fingerprint.
     fn read(&self) -> Result<(AzureCredential, u64), CredentialsFileError> {
         let files = &self.files;
         let find = |names| files.find(names).map(|text| text.filter(|text| !text.is_empty()));

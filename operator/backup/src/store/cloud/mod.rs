@@ -60,7 +60,7 @@ struct Connection {
 #[derive(Clone, Debug)]
 pub(super) struct CloudStore {
     usual: Connection,
-    /// With [`Limits::SHORT`].
+    /// The connection with [`Limits::SHORT`].
     short: Connection,
     signer: Arc<dyn Signer>,
     bucket: Arc<Bucket>,
@@ -169,7 +169,7 @@ impl CloudStore {
         match self.usual.client.put_opts(&parse_key(key)?, body.into(), options).await {
             Ok(written) => {
                 if self.is_azure && written.version.is_some() {
-                    self.bucket.habits.keeps_versions.store(true, Ordering::Relaxed);
+                    self.bucket.capabilities.keeps_versions.store(true, Ordering::Relaxed);
                 }
                 Ok(Written::Version(written.into()))
             }
@@ -196,7 +196,7 @@ impl CloudStore {
 
 #[async_trait]
 impl Backend for CloudStore {
-    fn with_short_patience(&self) -> Arc<dyn Backend> {
+    fn with_short_timeouts(&self) -> Arc<dyn Backend> {
         Arc::new(Self { usual: self.short.clone(), ..self.clone() })
     }
 

@@ -33,7 +33,7 @@ pub(super) struct CloudUpload {
     store: CloudStore,
     key: String,
     id: String,
-    /// Of the placeholder.
+    /// The version of the placeholder.
     version: UpdateVersion,
 }
 

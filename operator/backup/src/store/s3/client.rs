@@ -98,7 +98,7 @@ fn build_identity(config: &StoreConfig) -> Result<aws_sdk_s3::config::Builder, S
 }
 
 /// For a question whose answer must come soon: two attempts within ten seconds.
-pub(super) fn shorten_patience(config: aws_sdk_s3::config::Builder) -> aws_sdk_s3::config::Builder {
+pub(super) fn shorten_timeouts(config: aws_sdk_s3::config::Builder) -> aws_sdk_s3::config::Builder {
     let retries = RetryConfig::standard().with_max_attempts(Limits::SHORT.attempts);
     config.retry_config(retries).timeout_config(build_timeouts(Limits::SHORT))
 }

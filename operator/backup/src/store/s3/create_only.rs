@@ -60,14 +60,14 @@ impl S3 {
 
     /// What the store does, according to a recent trial. What is wrong with more than the condition is told by the write that this is for.
     async fn find_create_only(&self, key: &str) -> Result<CreateOnly, StoreError> {
-        let habits = &self.bucket.habits;
-        let _trial = habits.trial_lock.lock().await;
-        if let Some(found) = habits.trusted_create_only() {
+        let capabilities = &self.bucket.capabilities;
+        let _trial = capabilities.trial_lock.lock().await;
+        if let Some(found) = capabilities.trusted_create_only() {
             return Ok(found);
         }
         match Box::pin(self.try_create_only(key)).await {
             Ok(found) => {
-                habits.record_trial(found);
+                capabilities.record_trial(found);
                 Ok(found)
             }
             Err(error) if error.may_pass() => Err(error),
@@ -112,22 +112,22 @@ fn is_unknown_header(code: &str) -> bool {
 mod tests {
     use super::*;
     use crate::{
-        store::{fake::FakeStore, habits::TRIAL_LIFETIME},
+        store::{capabilities::TRIAL_LIFETIME, fake::FakeStore},
         wal::{WalError, push},
     };
 
     #[tokio::test]
     async fn nothing_is_replaced_whatever_the_store_makes_of_the_condition() {
-        for habit in [CreateOnly::Enforced, CreateOnly::Ignored, CreateOnly::Refused] {
+        for capability in [CreateOnly::Enforced, CreateOnly::Ignored, CreateOnly::Refused] {
             let fake = FakeStore::start();
-            fake.set_create_only(habit);
+            fake.set_create_only(capability);
             let store = fake.connect().await;
             assert_eq!(store.create_only(), None);
             assert_eq!(store.put_if_absent("a/b", Bytes::from_static(b"one")).await.unwrap(), PutOutcome::Created);
-            assert_eq!(fake.connect().await.create_only(), Some(habit), "it is found out once");
+            assert_eq!(fake.connect().await.create_only(), Some(capability), "it is found out once");
             assert_eq!(store.put_if_absent("a/b", Bytes::from_static(b"two")).await.unwrap(), PutOutcome::Exists);
-            assert_eq!(store.get("a/b").await.unwrap().unwrap(), "one", "{habit:?}");
-            assert_eq!(fake.keys(), ["a/b"], "{habit:?}: nothing is left of the trial");
+            assert_eq!(store.get("a/b").await.unwrap().unwrap(), "one", "{capability:?}");
+            assert_eq!(fake.keys(), ["a/b"], "{capability:?}: nothing is left of the trial");
         }
     }
 

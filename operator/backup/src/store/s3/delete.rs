@@ -65,7 +65,7 @@ impl S3 {
     /// A marker of the version "null" took the object's place: versioning is suspended, and the object is gone.
     fn note_version(&self, is_marker: Option<bool>, marker: Option<&str>) {
         if is_marker == Some(true) && marker.is_some_and(|version| version != "null") {
-            self.bucket.habits.keeps_versions.store(true, Ordering::Relaxed);
+            self.bucket.capabilities.keeps_versions.store(true, Ordering::Relaxed);
         }
     }
 }

@@ -68,7 +68,7 @@ impl Identity {
         ))
     }
 
-    /// For people.
+    /// The address that is asked.
     pub(super) fn address(&self) -> &str {
         match self {
             Self::Role { endpoint, .. } => endpoint,

@@ -20,12 +20,12 @@ impl S3 {
     ) -> Result<Page, StoreError> {
         // S3 says which objects were restored from Glacier only when it is asked. Other stores need not know that header, so it is
         // sent only to a bucket that has such objects.
-        let has_cold = self.bucket.habits.has_cold_objects.load(Ordering::Relaxed);
+        let has_cold = self.bucket.capabilities.has_cold_objects.load(Ordering::Relaxed);
         let page = self.request_page(listing, token.clone(), has_cold).await?;
         if has_cold || !page.0.iter().any(|object| object.is_cold) {
             return Ok(page);
         }
-        self.bucket.habits.has_cold_objects.store(true, Ordering::Relaxed);
+        self.bucket.capabilities.has_cold_objects.store(true, Ordering::Relaxed);
         self.request_page(listing, token, true).await
     }
 

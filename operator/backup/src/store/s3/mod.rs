@@ -50,7 +50,7 @@ impl S3 {
 
     async fn probe_below(&self, prefix: &str) -> Result<(), StoreError> {
         let request = self.client.list_objects_v2().bucket(&self.bucket.name).prefix(prefix).max_keys(1).customize();
-        let answer = request.config_override(client::shorten_patience(aws_sdk_s3::Config::builder())).send().await;
+        let answer = request.config_override(client::shorten_timeouts(aws_sdk_s3::Config::builder())).send().await;
         answer.map(|_| ()).map_err(|error| self.classify("LIST", prefix, error))
     }
 
@@ -65,8 +65,8 @@ impl S3 {
 
 #[async_trait]
 impl Backend for S3 {
-    fn with_short_patience(&self) -> Arc<dyn Backend> {
-        let config = client::shorten_patience(self.client.config().to_builder());
+    fn with_short_timeouts(&self) -> Arc<dyn Backend> {
+        let config = client::shorten_timeouts(self.client.config().to_builder());
         let client = Client::from_conf(config.build());
         Arc::new(Self { uploads: client.clone(), client, ..self.clone() })
     }

@@ -105,7 +105,7 @@ impl S3 {
 
     /// Begins an upload whose parts have a CRC32C, and returns its id. Returns None without TLS, or unless the store confirms the algorithm.
     async fn begin_with_crc32c(&self, key: &str) -> Result<Option<String>, StoreError> {
-        let unconfirmed = &self.bucket.habits.leaves_checksums_unconfirmed;
+        let unconfirmed = &self.bucket.capabilities.leaves_checksums_unconfirmed;
         if !self.is_tls || unconfirmed.load(Ordering::Relaxed) {
             return Ok(None);
         }

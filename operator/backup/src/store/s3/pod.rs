@@ -27,7 +27,7 @@ const EARLY: Duration = Duration::from_secs(600);
 /// Before a failed renewal is tried again while the old ones hold.
 const PAUSE: Duration = Duration::from_secs(30);
 /// One question.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// Before the second and the third question, while there are no credentials at all.
 const RETRIES: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(1)];
 
@@ -73,7 +73,7 @@ impl PodCredentials {
     async fn provide(&self, now: SystemTime) -> Result<Credentials, IdentityError> {
         let mut last = self.last.lock().await;
         let Some(held) = last.as_mut().filter(|held| now < held.until) else {
-            return Ok(last.insert(self.ask_patiently(now).await?).credentials.clone());
+            return Ok(last.insert(self.ask_with_retries(now).await?).credentials.clone());
         };
         if now >= held.renew_at {
             match self.ask(now).await {
@@ -87,7 +87,7 @@ impl PodCredentials {
         Ok(held.credentials.clone())
     }
 
-    async fn ask_patiently(&self, now: SystemTime) -> Result<Last, IdentityError> {
+    async fn ask_with_retries(&self, now: SystemTime) -> Result<Last, IdentityError> {
         for pause in RETRIES {
             match self.ask(now).await {
                 Err(error) if error.passing => tokio::time::sleep(pause).await,
@@ -105,7 +105,7 @@ impl PodCredentials {
         let proxy = find_proxy(address).filter(|_| matches!(self.identity, Identity::Role { .. }));
         let connector = build_trust_store(None).and_then(|trust| build_connector(trust, proxy));
         let connector = connector.map_err(|error| IdentityError::lasting(error.to_string()))?;
-        let answer = timeout(PATIENCE, async {
+        let answer = timeout(TIMEOUT, async {
             let answer = connector.call(request).await.map_err(|error| unreachable(describe(&error)))?;
             let status = answer.status().as_u16();
             let body = ByteStream::new(answer.into_body()).collect().await;

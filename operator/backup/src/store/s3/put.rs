@@ -63,7 +63,7 @@ mod tests {
 
     use super::*;
     use crate::store::{
-        LONG_PATIENCE, ObjectStore,
+        LONG_RETRY_BUDGET, ObjectStore,
         fake::FakeStore,
         transfer::{PIECE_BYTES, tests::SlowConnection, watch},
     };
@@ -104,7 +104,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_store_that_says_slow_down_gets_fewer_requests() {
         let (fake, busy) = (FakeStore::start(), BusyStore::default());
-        let store = connect_by(&fake, busy.clone()).await.with_long_patience(LONG_PATIENCE, &CancellationToken::new());
+        let store =
+            connect_by(&fake, busy.clone()).await.with_retry_budget(LONG_RETRY_BUDGET, &CancellationToken::new());
         let write = async |count| {
             let writes = stream::iter(0..count).map(|_| store.put("key", Bytes::new())).buffer_unordered(48);
             writes.try_collect::<Vec<()>>().await.unwrap();

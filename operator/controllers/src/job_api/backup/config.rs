@@ -10,7 +10,7 @@ use pgherd_core::backup::{
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-/// Where that is mounted.
+/// The folder at which the configuration is mounted.
 pub const CONFIG_DIR: &str = "/etc/pgherd/backup";
 pub const CONFIG_FILE: &str = "backup.json";
 

@@ -1,5 +1,5 @@
 //! Deletes a restored copy when its `bootstrap.recovery.keepFor` is over. This is the only place where the operator deletes a
-//! PostgresCluster, and `decide_expiry` alone allows it. A resting cluster has a round twice a minute, which is often enough.
+//! PostgresCluster, and `decide_expiry` alone allows it. An idle cluster has a round twice a minute, which is often enough.
 
 use async_trait::async_trait;
 use jiff::{SignedDuration, Timestamp};

@@ -11,7 +11,7 @@ use pgherd_crds::v1alpha1::postgres_cluster::LastFailover;
 use super::{changes::ChangesMemory, retirement::ArchiveGoal};
 use crate::{clock::Now, postgres_cluster::observe::Observed};
 
-/// Of one cluster.
+/// What the decisions remember about one cluster.
 #[derive(Debug, Default)]
 pub struct Memory {
     /// Set while changes of role labels get no answer in time.
@@ -34,7 +34,7 @@ pub struct Memory {
     pub demand_met_since_ms: Option<u64>,
     /// What the archive of a cluster that is being retired has to reach.
     pub archive_goal: Option<ArchiveGoal>,
-    /// Of planned changes.
+    /// The part for planned changes.
     pub changes: ChangesMemory,
 }
 
@@ -53,7 +53,7 @@ pub struct AwaitedWinner {
 pub struct LabelPause {
     /// On the monotonic clock.
     pub until_ms: u64,
-    /// For the status.
+    /// The message in the status.
     pub why: String,
 }
 

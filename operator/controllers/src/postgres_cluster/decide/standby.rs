@@ -9,7 +9,7 @@ use pgherd_core::{
     agent_api::{Demand, FollowerStage, InstanceStatus, TroubleKind},
     cluster::{
         register::Register,
-        standby::choice::{Choice, PATIENCE_MS, choose_follower, register_given_up, register_taken_over},
+        standby::choice::{Choice, TIMEOUT_MS, choose_follower, register_given_up, register_taken_over},
     },
 };
 use pgherd_crds::{
@@ -147,7 +147,7 @@ fn plan_choice(input: &PlanInput<'_>, demand: &Demand, since_ms: Option<u64>, pl
     };
     let since_ms = since_ms.unwrap_or(now.monotonic_ms);
     plan.requeue_after_ms = PROMOTION_POLL_MS;
-    if is_unanimous || now.monotonic_ms.saturating_sub(since_ms) >= PATIENCE_MS {
+    if is_unanimous || now.monotonic_ms.saturating_sub(since_ms) >= TIMEOUT_MS {
         let former = instances.iter().flatten().map(|it| it.term.max(it.sealed_term)).max().unwrap_or_default();
         let first = register_taken_over(input.view.register, status, former, cluster.first_acks());
         let register = Box::new(Register { restore: ignored(cluster), ..first });

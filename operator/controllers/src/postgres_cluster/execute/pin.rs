@@ -26,9 +26,9 @@ use crate::{
 };
 
 /// For a pin that only saves time. Waiting longer would cost more than it saves.
-const BRIEF: Duration = Duration::from_millis(500);
+const SHORT_TIMEOUT: Duration = Duration::from_millis(500);
 /// For a pin without which clients reach the wrong instance.
-const PATIENT: Duration = Duration::from_secs(5);
+const LONG_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why the selector of a Service was not changed.
 #[derive(Debug, thiserror::Error)]
@@ -53,7 +53,7 @@ impl PinError {
 impl Round<'_> {
     /// Leads `-rw` to this pod alone. The labels move the route also if this fails.
     pub(super) async fn pin_route(&mut self, pod: &str) {
-        if let Err(error) = self.select(ROLE_PRIMARY, Some(pod), BRIEF).await {
+        if let Err(error) = self.select(ROLE_PRIMARY, Some(pod), SHORT_TIMEOUT).await {
             tracing::warn!(cluster = self.cluster.name, error = error_chain(&error), "the route moves by the labels");
         }
     }
@@ -65,7 +65,7 @@ impl Round<'_> {
         }
         let pins = decide_pins(&self.cluster.name, &self.list_labels());
         let label = self.done.label_failure.clone().unwrap_or_default();
-        self.set_pins(&pins, PATIENT).await.map_err(|source| ExecuteError::Route { label, source })
+        self.set_pins(&pins, LONG_TIMEOUT).await.map_err(|source| ExecuteError::Route { label, source })
     }
 
     /// Lets the labels decide again once they are right. Every round does this, so no pin depends on the operator that has set it.
@@ -74,11 +74,11 @@ impl Round<'_> {
         if !self.unchanged.is_empty() || !decide_roles(self.observed).iter().all(is_done) {
             return;
         }
-        if let Err(error) = self.set_pins(&Pins::default(), if may_wait { PATIENT } else { BRIEF }).await
+        if let Err(error) = self.set_pins(&Pins::default(), if may_wait { LONG_TIMEOUT } else { SHORT_TIMEOUT }).await
             && !matches!(error, PinError::Missing(_))
         {
             tracing::warn!(cluster = self.cluster.name, error = error_chain(&error), "a Service still selects by name");
-            // The cluster must not rest before the next try.
+            // The cluster must not become idle before the next try.
             self.done.requeue_after_ms = self.done.requeue_after_ms.min(POLL_MS - 1);
         }
     }
@@ -90,7 +90,7 @@ impl Round<'_> {
         let Err(error) = self.rehearse_role(&change).await else { return Ok(()) };
         let label = format!("the role label of {} can't be changed: {}", change.pod, error_chain(&error));
         let (name, params) = (rw_service(&self.cluster.name), PatchParams::default().dry_run());
-        let outcome = self.patch_selector(&name, (ROLE_PRIMARY, Some(&name)), &params, PATIENT).await;
+        let outcome = self.patch_selector(&name, (ROLE_PRIMARY, Some(&name)), &params, LONG_TIMEOUT).await;
         outcome.map_err(|source| ExecuteError::Route { label, source })
     }
 
@@ -133,7 +133,7 @@ impl Round<'_> {
         limit: Duration,
     ) -> Result<(), PinError> {
         let api: Api<Service> = Api::namespaced(self.context.client.clone(), &self.cluster.namespace);
-        let limit = if limit == BRIEF { limit } else { self.context.api_timeout(limit) };
+        let limit = if limit == SHORT_TIMEOUT { limit } else { self.context.api_timeout(limit) };
         match timeout(limit, api.patch(name, params, &Patch::Merge(build_pin_patch(role, pod)))).await {
             Ok(outcome) => outcome.map(drop).map_err(|error| PinError::Failed(name.to_owned(), Box::new(error))),
             Err(_) => Err(PinError::TimedOut(name.to_owned())),

@@ -20,9 +20,9 @@ use crate::{
 };
 
 /// How long a label may take while clients or another step wait for it.
-const BRIEF: Duration = Duration::from_secs(2);
+const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The same while nothing waits. A webhook has ten seconds by default, and the API server then names it.
-const PATIENT: Duration = Duration::from_secs(12);
+const LONG_TIMEOUT: Duration = Duration::from_secs(12);
 /// For how many milliseconds no label is tried after a first timeout, and after a repeated one.
 const PAUSES_MS: (u64, u64) = (5_000, 30_000);
 
@@ -88,7 +88,7 @@ impl Round<'_> {
 
     /// Changes the labels of the plan, or else the Services.
     pub(super) async fn follow_roles(&mut self, plan: &Plan) -> Result<(), ExecuteError> {
-        let limit = if self.is_calm(plan) { PATIENT } else { BRIEF };
+        let limit = if self.is_calm(plan) { LONG_TIMEOUT } else { SHORT_TIMEOUT };
         for change in &plan.roles {
             self.label_within(change, limit).await;
         }
@@ -109,7 +109,7 @@ impl Round<'_> {
     /// Tries to change the labels. [`Self::route_by_name`] must follow.
     pub(super) async fn label(&mut self, changes: &[RoleChange]) {
         for change in changes {
-            self.label_within(change, BRIEF).await;
+            self.label_within(change, SHORT_TIMEOUT).await;
         }
     }
 
@@ -141,7 +141,7 @@ impl Round<'_> {
                 }
                 Err(error) => {
                     // The API server may give up on a webhook before this round does.
-                    self.unchanged.hangs |= began.elapsed() >= BRIEF;
+                    self.unchanged.hangs |= began.elapsed() >= SHORT_TIMEOUT;
                     self.note_failure(&change.pod, &error);
                 }
             }
@@ -170,7 +170,7 @@ impl Round<'_> {
 
     /// Changes one label, and takes no note of the outcome. False if that pod is gone.
     pub(super) async fn patch_role_briefly(&self, change: &RoleChange) -> Result<bool, LabelError> {
-        if self.unchanged.hangs { Err(LabelError::TimedOut) } else { self.patch_role(change, BRIEF).await }
+        if self.unchanged.hangs { Err(LabelError::TimedOut) } else { self.patch_role(change, SHORT_TIMEOUT).await }
     }
 
     /// Asks whether the label could be changed, and changes nothing.
@@ -178,7 +178,7 @@ impl Round<'_> {
         if self.unchanged.hangs {
             return Err(LabelError::TimedOut);
         }
-        self.send_role(change, &PatchParams::default().dry_run(), BRIEF).await
+        self.send_role(change, &PatchParams::default().dry_run(), SHORT_TIMEOUT).await
     }
 
     async fn patch_role(&self, change: &RoleChange, limit: Duration) -> Result<bool, LabelError> {

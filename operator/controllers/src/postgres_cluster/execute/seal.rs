@@ -31,7 +31,7 @@ use crate::{
 };
 
 /// All promises together.
-const SEALS_WITHIN: Duration = Duration::from_secs(12);
+const SEAL_TIMEOUT: Duration = Duration::from_secs(12);
 /// Once a quorum has promised: how long the rest has to show that it is further ahead. Nothing acknowledged depends on
 /// it; it spares those that are ahead by what nobody was promised from being rewound.
 const GRACE: Duration = Duration::from_millis(250);
@@ -121,7 +121,7 @@ impl Round<'_> {
                 }
             })
             .collect();
-        let latest = Instant::now() + SEALS_WITHIN;
+        let latest = Instant::now() + SEAL_TIMEOUT;
         let (mut deadline, mut grace_ends) = (latest, None);
         let mut reports = Vec::new();
         loop {

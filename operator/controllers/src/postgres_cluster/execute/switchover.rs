@@ -25,7 +25,7 @@ use crate::{
 /// How often the register is read while the holder stops, and whenever a watch shows a change.
 const POLL: Duration = Duration::from_millis(50);
 /// An answer that takes longer is asked for anew.
-const READ_WITHIN: Duration = Duration::from_secs(1);
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long one round waits: failure detection must not go blind meanwhile.
 const SLICE: Duration = Duration::from_secs(2);
 
@@ -104,7 +104,7 @@ impl Round<'_> {
             self.context.stores.changes.subscribe(self.cluster.namespace.clone(), self.cluster.name.clone());
         let (mut is_prepared, mut known) = (false, None);
         while Instant::now() < deadline {
-            let read = timeout(self.context.api_timeout(READ_WITHIN), registers.read(&self.cluster.name));
+            let read = timeout(self.context.api_timeout(READ_TIMEOUT), registers.read(&self.cluster.name));
             if let Ok(Ok(Some(stored))) = read.await {
                 let register = &stored.view.register;
                 if register.state().is_term_over() {
@@ -140,7 +140,7 @@ impl Round<'_> {
     /// The holder's phase while it still serves clients. None if it does not answer.
     async fn observe_serving_phase(&self) -> Option<Phase> {
         let address = self.observed.holder_pod()?.address(self.cluster)?;
-        let status = timeout(READ_WITHIN, self.agents.status(&address)).await.ok()?.ok()?;
+        let status = timeout(READ_TIMEOUT, self.agents.status(&address)).await.ok()?.ok()?;
         (matches!(status.phase, Phase::Primary | Phase::HandingOver) && status.postgres_up).then_some(status.phase)
     }
 

@@ -22,19 +22,19 @@ use crate::{clock::Now, context::Context, kubernetes::events::EventType};
 /// Between two looks, in milliseconds.
 const RECHECK_MS: u64 = 30_000;
 /// A look is part of a round, and the next round must not wait for an API server that does not answer.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What is remembered between rounds.
 #[derive(Debug, Default)]
 pub struct MonitoringMemory {
-    looked: Option<Look>,
+    looked: Option<LastCheck>,
     pod_monitor: PodMonitorMemory,
     told: Vec<ApplyProblem>,
 }
 
 /// What the last look was for, and found.
 #[derive(Clone, Debug)]
-struct Look {
+struct LastCheck {
     at_ms: u64,
     wanted: Option<ValidatedMonitoring>,
     found: Monitored,
@@ -76,7 +76,8 @@ pub async fn keep_monitoring(
     now: Now,
 ) -> Monitored {
     let wanted = &cluster.monitoring;
-    let is_recent = |look: &&Look| now.monotonic_ms.saturating_sub(look.at_ms) < RECHECK_MS && look.wanted == *wanted;
+    let is_recent =
+        |look: &&LastCheck| now.monotonic_ms.saturating_sub(look.at_ms) < RECHECK_MS && look.wanted == *wanted;
     if let Some(look) = memory.looked.as_ref().filter(is_recent) {
         return look.found.clone();
     }
@@ -85,12 +86,12 @@ pub async fn keep_monitoring(
         None => observe_live(context, cluster),
     };
     let references = wanted.as_ref().map(|wanted| wanted.queries.as_slice()).unwrap_or_default();
-    let patience = context.api_timeout(PATIENCE);
-    let read = timeout(patience, read_queries(context, &cluster.namespace, references, &before)).await;
+    let time_limit = context.api_timeout(TIMEOUT);
+    let read = timeout(time_limit, read_queries(context, &cluster.namespace, references, &before)).await;
     let (queries, mut problems) = read.unwrap_or_else(|_| (before, Vec::new()));
     let wants_pod_monitor = wanted.as_ref().is_some_and(|wanted| wanted.pod_monitor);
     let kept = memory.pod_monitor.keep(context, cluster, wants_pod_monitor, now);
-    match timeout(patience, kept).await {
+    match timeout(time_limit, kept).await {
         Ok(problem) => problems.extend(problem),
         Err(_) => tracing::warn!("failed to check the PodMonitor: the API server does not answer"),
     }
@@ -102,7 +103,7 @@ pub async fn keep_monitoring(
     }
     memory.told.clone_from(&problems);
     let found = Monitored { queries, problems };
-    memory.looked = Some(Look { at_ms: now.monotonic_ms, wanted: wanted.clone(), found: found.clone() });
+    memory.looked = Some(LastCheck { at_ms: now.monotonic_ms, wanted: wanted.clone(), found: found.clone() });
     found
 }
 

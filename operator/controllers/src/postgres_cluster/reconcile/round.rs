@@ -27,7 +27,7 @@ use crate::{
         effective::{Limits, fit_to_cluster},
         execute::{ExecuteError, Executed, execute},
         guard::Guard,
-        idle::Rest,
+        idle::Idle,
         memory::ClusterMemory,
         observe::{Observed, network::observe_neighbours, observe},
         problem::ApplyProblem,
@@ -50,7 +50,7 @@ pub(super) struct Outcome {
     pub(super) executed: Result<(), ExecuteError>,
     pub(super) again_after: Duration,
     /// If the next round can wait for a change instead.
-    pub(super) rest: Option<Rest>,
+    pub(super) idle: Option<Idle>,
 }
 
 pub(super) struct Round<'a> {
@@ -143,8 +143,8 @@ impl Round<'_> {
         // Alarms are for clusters that should serve.
         let sample = (cluster.instances > 0).then(|| build_sample(input, &status));
         context.metrics.clusters.set(&cluster.uid, sample);
-        let rest = Rest::of(&input, &status).filter(|_| again_after == ROUND);
-        Ok(Outcome { status, executed: executed.map(|_| ()), again_after, rest })
+        let idle = Idle::of(&input, &status).filter(|_| again_after == ROUND);
+        Ok(Outcome { status, executed: executed.map(|_| ()), again_after, idle })
     }
 
     /// A failover can hold the round for many seconds. The status shows it meanwhile, and the failover does not wait for that write.
@@ -156,12 +156,12 @@ impl Round<'_> {
     ) -> Result<Executed, ExecuteError> {
         let mut work = pin!(execute(self.context, self.cluster, self.identity, observed, plan, &mut memory.decide));
         let is_planned = observed.register().is_some_and(|register| register.handover.is_some());
-        let (patience, reason) = match &plan.action {
+        let (time_limit, reason) = match &plan.action {
             Action::Failover(_) => (ROUND, if is_planned { Reason::SwitchingOver } else { Reason::FailingOver }),
             Action::Planned(PlannedAction::HandOver(_)) => (HANDED_OVER, Reason::SwitchingOver),
             _ => return work.await,
         };
-        match timeout(patience, &mut work).await {
+        match timeout(time_limit, &mut work).await {
             Ok(outcome) => outcome,
             Err(_) => tokio::join!(work, self.publish_outage(reason, &mut memory.status)).0,
         }

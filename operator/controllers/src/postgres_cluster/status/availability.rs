@@ -7,7 +7,7 @@ use crate::{clock::Now, postgres_cluster::observe::Observed};
 /// Nodes learn of a Service's new endpoint within so many milliseconds: kube-proxy changes its rules once a second.
 const ROUTED_AFTER_MS: u64 = 2_000;
 
-/// Of one cluster.
+/// Remembers when the clients of one cluster could write.
 #[derive(Debug, Default)]
 pub struct Availability {
     served: Option<Served>,

@@ -2,7 +2,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 use pgherd_core::{
-    agent_api::{ArchiveLook, BackupVerdict, EarlierDatabase},
+    agent_api::{ArchiveScan, BackupVerdict, EarlierDatabase},
     stored_time::believe,
 };
 use pgherd_crds::{
@@ -171,13 +171,13 @@ fn find_coming_backup(input: &StatusInput<'_>) -> Option<String> {
 }
 
 /// The primary's last look, if that was at the present place.
-fn find_look<'a>(input: &'a StatusInput<'_>) -> Option<&'a ArchiveLook> {
+fn find_look<'a>(input: &'a StatusInput<'_>) -> Option<&'a ArchiveScan> {
     let look = input.holder_status().filter(|status| status.is_primary)?.archive.look.as_ref()?;
     (look.place == find_place(input)?).then_some(look)
 }
 
 /// What the store has lost of the newest backup or of the WAL behind it.
-fn find_loss(input: &StatusInput<'_>, look: &ArchiveLook) -> Option<(Reason, String)> {
+fn find_loss(input: &StatusInput<'_>, look: &ArchiveScan) -> Option<(Reason, String)> {
     let (reason, what) = match &look.newest {
         Some(BackupVerdict::Gone(why)) => (Reason::BackupGone, format!("the newest backup is not restorable: {why}")),
         Some(BackupVerdict::WalMissing { files, .. }) => {

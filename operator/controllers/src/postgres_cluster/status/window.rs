@@ -170,7 +170,7 @@ fn find_failure(archive: &ArchiveStatus, published: Option<&ArchiveFailure>) -> 
 
 #[cfg(test)]
 mod tests {
-    use pgherd_core::agent_api::{ArchiveLook, WindowEnd};
+    use pgherd_core::agent_api::{ArchiveScan, WindowEnd};
 
     use super::*;
 
@@ -184,7 +184,7 @@ mod tests {
             end: Some(WindowEnd { time: format!("1970-01-01T00:00:{minutes:02}.5Z"), lsn: Lsn(0x30) }),
             ..RestorableWindow::default()
         };
-        let (window, look) = (Some(window), Some(ArchiveLook::default()));
+        let (window, look) = (Some(window), Some(ArchiveScan::default()));
         ArchiveStatus { last_archived_at_ms: Some(minutes * 60_000), window, look, ..ArchiveStatus::default() }
     }
 

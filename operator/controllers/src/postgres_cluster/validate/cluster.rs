@@ -40,7 +40,7 @@ pub struct ValidatedCluster {
     pub generation: i64,
     /// For everything that goes with the cluster whatever its `deletionPolicy` says: all but volume claims and Secrets.
     pub owner: OwnerReference,
-    /// For Events.
+    /// The object that Events refer to.
     pub reference: ObjectReference,
     /// The PostgreSQL image.
     pub image: String,

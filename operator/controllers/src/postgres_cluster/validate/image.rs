@@ -54,7 +54,7 @@ pub struct PendingUpgrade {
     pub version: u32,
     /// It is the one of before the last upgrade.
     pub goes_back: bool,
-    /// Of that version.
+    /// The image of that version.
     pub image: String,
     /// What instances run with until then.
     pub image_before: String,

@@ -11,7 +11,7 @@ use super::Problems;
 const FIELD: &str = "spec.bootstrap.initdb";
 /// What PostgreSQL itself knows, and since when.
 const BUILTIN: [(&str, u32); 3] = [("C", 17), ("C.UTF-8", 17), ("PG_UNICODE_FAST", 18)];
-/// In MiB.
+/// The allowed sizes of a WAL segment, in MiB.
 const SEGMENT_SIZES: std::ops::RangeInclusive<u32> = 1..=1024;
 
 /// What initdb is told.

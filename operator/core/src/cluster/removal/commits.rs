@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::RemovalError;
-use crate::{agent_api::DivergentTail, backup::lost::Fate};
+use crate::{agent_api::DivergentTail, backup::lost::BranchVerdict};
 
 /// A place that has all WAL of a divergent tail.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,11 +70,11 @@ impl DivergentTail {
     #[must_use]
     pub fn locate_commits(&self) -> Whereabouts {
         match (self.lost.as_ref().map(|lost| lost.fate), &self.custody) {
-            (None | Some(Fate::Ordered | Fate::Harmless), _) => Whereabouts::Unneeded,
-            (Some(Fate::Dismissed), _) => Whereabouts::GivenUp,
-            (Some(Fate::Lost), Some(Custody::Store)) => Whereabouts::Store,
-            (Some(Fate::Lost), Some(Custody::Copy { .. })) => Whereabouts::CopyOnVolume,
-            (Some(Fate::Lost), Some(Custody::DataDirectory) | None) => Whereabouts::Nowhere,
+            (None | Some(BranchVerdict::Ordered | BranchVerdict::Harmless), _) => Whereabouts::Unneeded,
+            (Some(BranchVerdict::Dismissed), _) => Whereabouts::GivenUp,
+            (Some(BranchVerdict::Lost), Some(Custody::Store)) => Whereabouts::Store,
+            (Some(BranchVerdict::Lost), Some(Custody::Copy { .. })) => Whereabouts::CopyOnVolume,
+            (Some(BranchVerdict::Lost), Some(Custody::DataDirectory) | None) => Whereabouts::Nowhere,
         }
     }
 

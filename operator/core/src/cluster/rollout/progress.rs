@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use crate::headway::Headway;
+use crate::watchdog::Watchdog;
 
 /// What was seen of an instance in this round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +20,7 @@ struct Seen {
     uid: Option<String>,
     good_since_ms: Option<u64>,
     /// Its mark is the furthest position, because each start after a crash replays the same WAL again.
-    headway: Headway<u64, Duration>,
+    watchdog: Watchdog<u64, Duration>,
 }
 
 /// Kept by the caller between rounds; lost without harm.
@@ -38,13 +38,13 @@ impl Progress {
             // The time without a pod counts for the one that follows: it may be that none can be made.
             let known = before.remove(pod).filter(|known| known.uid.is_none() || known.uid.as_deref() == sighting.uid);
             let good_since_ms = known.as_ref().and_then(|known| known.good_since_ms);
-            let mut headway =
-                known.filter(|_| good_since_ms.is_none()).map_or(Headway::new(now), |known| known.headway);
-            headway.observe(headway.mark().copied().max(Some(sighting.position)), now);
+            let mut watchdog =
+                known.filter(|_| good_since_ms.is_none()).map_or(Watchdog::new(now), |known| known.watchdog);
+            watchdog.observe(watchdog.mark().copied().max(Some(sighting.position)), now);
             let seen = Seen {
                 uid: sighting.uid.map(str::to_owned),
                 good_since_ms: sighting.is_good.then_some(good_since_ms.unwrap_or(now_ms)),
-                headway,
+                watchdog,
             };
             self.by_pod.insert(pod.to_owned(), seen);
         }
@@ -61,7 +61,7 @@ impl Progress {
     pub fn stuck_ms(&self, pod: &str, now_ms: u64) -> u64 {
         let seen = self.by_pod.get(pod).filter(|seen| seen.good_since_ms.is_none());
         seen.map_or(0, |seen| {
-            u64::try_from(seen.headway.idle(Duration::from_millis(now_ms)).as_millis()).unwrap_or(u64::MAX)
+            u64::try_from(seen.watchdog.idle(Duration::from_millis(now_ms)).as_millis()).unwrap_or(u64::MAX)
         })
     }
 }

@@ -9,7 +9,7 @@ use crate::backup::schedule::Schedule;
 pub struct Window {
     /// When it opens.
     pub opens: Schedule,
-    /// For how long.
+    /// For how long it stays open.
     pub lasts: SignedDuration,
 }
 

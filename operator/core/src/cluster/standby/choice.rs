@@ -12,7 +12,7 @@ use crate::{
 
 /// Once one follower meets the demand, the others get so many milliseconds to meet it too. A silent one may be further, and one that is level
 /// joins the new primary without a copy.
-pub const PATIENCE_MS: u64 = 10_000;
+pub const TIMEOUT_MS: u64 = 10_000;
 
 /// What comes of a demand.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -165,13 +165,13 @@ pub struct WantedDatabase {
     /// How many connections it takes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connection_limit: Option<i32>,
-    /// Of a new one.
+    /// The encoding, if the database has to be created.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub encoding: Option<String>,
     /// Of a new one: `libc`, `icu` or `builtin`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub locale_provider: Option<String>,
-    /// Of a new one.
+    /// The locale, if the database has to be created.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub locale: Option<String>,
 }

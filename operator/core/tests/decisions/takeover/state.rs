@@ -21,7 +21,7 @@ pub(crate) struct Timeline {
 
 /// What one look at the archive finds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Look {
+pub(crate) struct ArchiveScan {
     pub(crate) followed: usize,
     pub(crate) highest: usize,
     pub(crate) commits: Commits,
@@ -46,7 +46,7 @@ pub(crate) struct Newcomer {
     pub(crate) is_refused: bool,
     /// The owner's origin that it has read, and after its takeover its own.
     pub(crate) origin: Origin,
-    pub(crate) look: Look,
+    pub(crate) look: ArchiveScan,
     pub(crate) commits: Commits,
 }
 
@@ -68,7 +68,7 @@ pub(crate) enum Write {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct State {
-    /// By their numbers.
+    /// The timelines, by their numbers.
     pub(crate) timelines: [Option<Timeline>; 8],
     pub(crate) has_first_backup: bool,
     pub(crate) has_second_backup: bool,

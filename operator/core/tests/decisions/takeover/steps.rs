@@ -4,7 +4,7 @@ use pgherd_core::{backup::strays::find_strays, postgres::timeline::TimelineId};
 
 use super::{
     Takeover,
-    state::{IN_BACKUP, IN_SEGMENT, Look, Newcomer, OLD, Stage, State, Timeline, Write},
+    state::{ArchiveScan, IN_BACKUP, IN_SEGMENT, Newcomer, OLD, Stage, State, Timeline, Write},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -140,13 +140,13 @@ impl Takeover {
         }
     }
 
-    pub(crate) fn look(&self, state: &State) -> Look {
+    pub(crate) fn look(&self, state: &State) -> ArchiveScan {
         let present =
             || (0..).zip(state.timelines).filter_map(|(number, timeline)| Some((TimelineId(number), timeline?)));
         let strays = find_strays(present().map(|(id, it)| (id, Vec::from_iter((it.origin > 0).then_some(it.origin)))));
         let usable = present().filter(|(id, _)| !(self.keeps(Rule::SkipStrays) && strays.contains(id)));
         let (followed, commits) = usable.last().map_or((0, 0), |(id, timeline)| (id.0 as usize, timeline.commits));
-        Look { followed, commits, highest: state.timelines.iter().rposition(Option::is_some).unwrap_or(0) }
+        ArchiveScan { followed, commits, highest: state.timelines.iter().rposition(Option::is_some).unwrap_or(0) }
     }
 }
 

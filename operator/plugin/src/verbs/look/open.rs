@@ -26,7 +26,7 @@ const RECOVERY: &str = "spec.bootstrap.recovery";
 const TRIES: usize = 8;
 
 /// How long a new copy may fail to create its objects, while Kubernetes deletes those of its predecessor.
-const CLEANUP_PATIENCE: Duration = Duration::from_secs(60);
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Which of a cluster's two temporary copies is meant.
 #[derive(Clone, Copy)]
@@ -88,7 +88,7 @@ async fn await_ready(session: &Session, source: &Value, name: &str) -> Result<Va
     let end = session.style().command(&format!("kubectl pgherd look {} --end", source.name()));
     let began = Instant::now();
     let judge = async |look: &Value| {
-        if may_await_cleanup(look) && began.elapsed() < CLEANUP_PATIENCE {
+        if may_await_cleanup(look) && began.elapsed() < CLEANUP_TIMEOUT {
             return Ok(Step::Going("waiting until the objects of an earlier copy are deleted".to_owned()));
         }
         beside::judge(look, &session.now())

@@ -27,7 +27,7 @@ use crate::{
 };
 
 /// The claims of a copy that was just deleted are waited for this long.
-const DELETION_PATIENCE: Duration = Duration::from_secs(120);
+const DELETION_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A cluster's name has at most 40 characters.
 pub(super) fn name_copy(source: &str, target: Timestamp, now: &Zoned) -> String {
@@ -132,7 +132,7 @@ pub(crate) async fn refuse_old_claims(session: &Session, name: &str, instead: &s
         let is_going = |claim: &&Value| {
             !claim.at("metadata.deletionTimestamp").is_null() || !claim.items("metadata.ownerReferences").is_empty()
         };
-        if !old.iter().all(is_going) || began.elapsed() > DELETION_PATIENCE {
+        if !old.iter().all(is_going) || began.elapsed() > DELETION_TIMEOUT {
             let old = old.iter().map(|claim| claim.name()).collect::<Vec<_>>().join(" ");
             return Err(Error::Refused(format!(
                 "an earlier cluster {name} has left volumes, whose data the copy would get. {instead}, or delete that data: {}",

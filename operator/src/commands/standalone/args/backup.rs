@@ -26,7 +26,6 @@ pub struct BackupArgs {
     /// JSON file of a Job that says what to back up and where to; goes with no other flag.
     #[arg(long, value_name = "FILE", exclusive = true)]
     pub config: Option<PathBuf>,
-    /// Where to.
     #[command(flatten)]
     pub location: LocationArgs,
     /// Host of the PostgreSQL instance; the folder of its unix socket when it begins with a slash. With --local that of the server

@@ -9,7 +9,6 @@ use super::StoreArgs;
 /// Flags of `pgherd list-losses`.
 #[derive(Clone, Debug, Args)]
 pub struct LossesArgs {
-    /// Where the archive is.
     #[command(flatten)]
     pub store: StoreArgs,
     /// How far back to look: a duration such as 90m or 7d, or a time such as 2026-11-22T02:00:00Z.

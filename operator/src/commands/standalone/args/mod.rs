@@ -23,7 +23,6 @@ pub(super) use unused::Unused;
 /// Flags of `pgherd fetch-dump`.
 #[derive(Clone, Debug, Args)]
 pub struct FetchDumpArgs {
-    /// Where the dump is.
     #[command(flatten)]
     pub store: StoreArgs,
     /// The dump, as `pgherd list-dumps` names it.
@@ -96,7 +95,6 @@ pub struct PruneArgs {
 /// Arguments of `pgherd fetch-wal`.
 #[derive(Clone, Debug, Args)]
 pub struct FetchWalArgs {
-    /// Where from.
     #[command(flatten)]
     pub location: LocationArgs,
     /// The file's name (%f).

@@ -19,7 +19,6 @@ use super::LocationArgs;
 /// Flags of `pgherd restore`.
 #[derive(Clone, Debug, Args)]
 pub struct RestoreArgs {
-    /// Where from.
     #[command(flatten)]
     pub location: LocationArgs,
     /// The data directory: absent, empty, or what an interrupted restore of the same backup has left.

@@ -18,7 +18,6 @@ use super::{LocationArgs, location::read_text};
     mut_arg("credentials_dir", |flag| flag.required_unless_present("instance"))
 )]
 pub struct StoreArgs {
-    /// Where the archive is.
     #[command(flatten)]
     pub location: LocationArgs,
     /// In an instance's pod: use that instance's store and keys, and run at the lowest priority.

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::{base::file_work::remove_stale, features::upgrade::rest::ARCHIVE, state::error::StepError};
+use crate::{base::file_work::remove_stale, features::upgrade::replica_files::ARCHIVE, state::error::StepError};
 
 /// The catalogs of an upgraded source, and the texts of the source's queries.
 const OTHER_FILES: [&str; 2] = [ARCHIVE, "pg_stat/pg_stat_statements.stat"];

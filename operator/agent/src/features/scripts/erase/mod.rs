@@ -33,7 +33,7 @@ use crate::{
 };
 
 /// The last checkpoint writes all that is in memory, and the stop has to be clean.
-const STOP_WITHIN: Duration = Duration::from_secs(3600);
+const STOP_TIMEOUT: Duration = Duration::from_secs(3600);
 /// A rewrite that has failed is tried again after this time, in which the volume may have grown.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 
@@ -67,7 +67,7 @@ pub(super) async fn drop_holders(layout: &Layout) -> Result<Vec<String>, StepErr
 /// Starts the server anew in the role for masking, and waits until it answers.
 pub(super) async fn restart(agent: &Agent) -> Result<(), StepError> {
     let postgres = &agent.server.postgres;
-    postgres.stop(StopMode::Fast, STOP_WITHIN).await;
+    postgres.stop(StopMode::Fast, STOP_TIMEOUT).await;
     agent.server.set_role(Some(Role::Masking));
     postgres.start(&Role::Masking).await?;
     while agent.server.sample_now().await.is_err() {
@@ -99,7 +99,7 @@ pub(super) async fn erase_old_values(agent: &Agent, masked: &BTreeSet<String>) -
     }
     tell(&mut remarks, "databases that lack statistics, because ANALYZE failed after masking", &unanalyzed);
 
-    agent.server.postgres.stop(StopMode::Fast, STOP_WITHIN).await;
+    agent.server.postgres.stop(StopMode::Fast, STOP_TIMEOUT).await;
     files.remove_unused()?;
     // This deletes all WAL, also the segments that wait to be recycled, and begins a new segment. It refuses unless the stop was clean.
     let binaries = Binaries::observe().map_err(PostgresError::from)?;

@@ -7,7 +7,7 @@ mod takeover;
 
 use std::time::Duration;
 
-use pgherd_backup::{catalog::ClusterFolder, store::LONG_PATIENCE};
+use pgherd_backup::{catalog::ClusterFolder, store::LONG_RETRY_BUDGET};
 use pgherd_core::{
     agent_api::{Phase, SourceReport},
     backup::resume::Obstacle,
@@ -60,7 +60,7 @@ pub(super) async fn resume(agent: &Agent, register: &Register) -> Result<Option<
 
     agent.board.set_phase(Phase::Restoring, "the database is restored; taking over its archive");
     // An error from here on costs the whole restore.
-    let folder = &with_retries(&folder, LONG_PATIENCE);
+    let folder = &with_retries(&folder, LONG_RETRY_BUDGET);
     Box::pin(Takeover { agent, folder, estate: &estate, uid: &config.uid }.run(register.term, interval)).await?;
     Ok(Some(report))
 }
@@ -85,9 +85,9 @@ async fn restore(
 }
 
 fn with_retries(folder: &ClusterFolder, budget: Duration) -> ClusterFolder {
-    let mut patient = folder.clone();
-    patient.store = folder.store.with_long_patience(budget, &CancellationToken::new());
-    patient
+    let mut retrying = folder.clone();
+    retrying.store = folder.store.with_retry_budget(budget, &CancellationToken::new());
+    retrying
 }
 
 /// Shows the obstacle to the operator, and ends this attempt.

@@ -28,7 +28,7 @@ use crate::{
 };
 
 /// The replicas wait for the primary's new pod for at most this many milliseconds.
-const PATIENCE_MS: u64 = 30_000;
+const PRIMARY_TIMEOUT_MS: u64 = 30_000;
 /// The next round of a failover waits behind the request for an account.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -89,7 +89,7 @@ fn decide_next<'a>(observed: &Observed, pods: Vec<&'a ObservedPod>, waited_ms: u
         return vec![primary];
     }
     let is_back = observed.pod(&holder.pod).is_some_and(|pod| !pod.terminating && pod.answer.is_some());
-    if is_back || waited_ms >= PATIENCE_MS { pods } else { Vec::new() }
+    if is_back || waited_ms >= PRIMARY_TIMEOUT_MS { pods } else { Vec::new() }
 }
 
 fn describe_replaced(account: &str, free: &[&ObservedPod], held: &[&ObservedPod]) -> Option<ApplyProblem> {
@@ -151,7 +151,7 @@ mod tests {
         assert_eq!(next(&observed, &[0, 1, 2], 0), [0]);
         observed.pods[0].terminating = true;
         assert!(next(&observed, &[1, 2], 0).is_empty(), "they still receive its WAL");
-        assert_eq!(next(&observed, &[1, 2], PATIENCE_MS), [1, 2]);
+        assert_eq!(next(&observed, &[1, 2], PRIMARY_TIMEOUT_MS), [1, 2]);
         observed.pods[0].terminating = false;
         assert_eq!(next(&observed, &[1, 2], 0), [1, 2]);
     }

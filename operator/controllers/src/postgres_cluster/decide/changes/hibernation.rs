@@ -7,9 +7,9 @@ use super::{Plan, PlanInput};
 use crate::postgres_cluster::validate::ValidatedCluster;
 
 /// A volume that is not there after this many milliseconds is lost: the others decide.
-const PATIENCE_MS: u64 = 300_000;
+const TIMEOUT_MS: u64 = 300_000;
 /// The same where the others can prove that they have every acknowledged commit: only the role moves for nothing.
-const PROVEN_PATIENCE_MS: u64 = 60_000;
+const PROVEN_TIMEOUT_MS: u64 = 60_000;
 
 /// The published status says that it sleeps, or has not finished waking.
 #[must_use]
@@ -35,8 +35,8 @@ pub fn plan_waking(input: &PlanInput<'_>, since_ms: &mut Option<u64>, plan: &mut
     }
     let since = *since_ms.get_or_insert(now_ms);
     let is_proven = input.view.can_prove(|_| true) || input.view.has_complete_voter();
-    let patience_ms = if is_proven { PROVEN_PATIENCE_MS } else { PATIENCE_MS };
-    let is_waking = now_ms.saturating_sub(since) < patience_ms;
+    let time_limit_ms = if is_proven { PROVEN_TIMEOUT_MS } else { TIMEOUT_MS };
+    let is_waking = now_ms.saturating_sub(since) < time_limit_ms;
     plan.changes.wakes = is_waking;
     plan.note = is_waking
         .then(|| format!("waiting for the data of {}, which was the last primary", super::holder_name(register)));

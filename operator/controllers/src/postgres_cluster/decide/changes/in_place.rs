@@ -33,10 +33,10 @@ pub struct Check {
     pub question: Question,
 }
 
-/// By what.
+/// The change that an instance is asked about.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Question {
-    /// By a backup.
+    /// A restore from a backup.
     Restore(RestoreRequest),
     /// By the same data in another major version, whose programs are in the image.
     Upgrade { version: u32, image: String },

@@ -11,7 +11,7 @@ use crate::clock::Now;
 /// An answer holds for so long, in milliseconds; then it is asked again.
 pub(super) const VALID_MS: u64 = 60_000;
 
-/// Of one cluster.
+/// What is remembered about the planned changes of one cluster.
 #[derive(Debug, Default)]
 pub struct ChangesMemory {
     /// Since when the register asks the holder to stop (milliseconds of the monotonic clock).

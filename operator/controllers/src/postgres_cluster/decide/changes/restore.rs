@@ -134,8 +134,8 @@ fn describe(input: &PlanInput<'_>, step: &InPlaceStep, answer: Option<&RestoreAn
         (RestorePhase::Failed, _) => message.as_deref().map(explain_rollback),
         _ => message,
     };
-    let setbacks = match next.and_then(Register::rollback) {
-        Some(Rollback::Possible { setbacks, .. }) => Some(setbacks),
+    let failed_attempts = match next.and_then(Register::rollback) {
+        Some(Rollback::Possible { failed_attempts, .. }) => Some(failed_attempts),
         _ => None,
     };
     let pod =
@@ -144,8 +144,10 @@ fn describe(input: &PlanInput<'_>, step: &InPlaceStep, answer: Option<&RestoreAn
         id,
         phase,
         message,
-        failed_attempts: setbacks.map(|it| it.failures.saturating_add(it.interruptions)).filter(|count| *count > 0),
-        last_error: setbacks.and_then(|it| it.last_failure.clone()),
+        failed_attempts: failed_attempts
+            .map(|it| it.failures.saturating_add(it.interruptions))
+            .filter(|count| *count > 0),
+        last_error: failed_attempts.and_then(|it| it.last_failure.clone()),
         backup_id: mark.and_then(|mark| mark.order.as_ref()).map(|order| order.backup_id.clone()),
         pod: pod.map(|holder| holder.pod.clone()),
         ..RestoreStatus::default()

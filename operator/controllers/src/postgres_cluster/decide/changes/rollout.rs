@@ -47,7 +47,7 @@ use crate::postgres_cluster::{
 const RESTARTED_AT: &str = "restartedAt";
 
 /// An instance that makes no progress for so long (milliseconds) ends the rollout.
-const PATIENCE_MS: u64 = 600_000;
+const STALL_TIMEOUT_MS: u64 = 600_000;
 
 /// A pod that is deleted so that it is made anew.
 #[derive(Clone, Debug, PartialEq, Eq)]

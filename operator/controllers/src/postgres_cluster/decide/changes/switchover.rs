@@ -11,7 +11,7 @@ use pgherd_core::{
         force::{ForceError, decide_force, is_chosen_in_vain, parse_force},
         register::Register,
         switchover::{
-            PATIENCE_MS, RELEASE_WITHIN_MS, SwitchoverCause, SwitchoverInput, SwitchoverVerdict, decide_switchover,
+            RELEASE_TIMEOUT_MS, SwitchoverCause, SwitchoverInput, SwitchoverVerdict, TIMEOUT_MS, decide_switchover,
         },
         transitions::{register_handed_over, register_handover_withdrawn},
     },
@@ -51,11 +51,11 @@ pub struct Answer {
 pub enum SwitchoverStep {
     /// Write this register, then wait for the holder.
     Begin {
-        /// With the handover in it.
+        /// The register with the handover in it.
         register: Box<Register>,
         /// The request behind it; none for what became necessary by itself.
         request: Option<Request>,
-        /// For people.
+        /// What the status shows.
         status: SwitchoverStatus,
     },
     /// The holder was asked; it has this many milliseconds left.
@@ -67,7 +67,7 @@ pub enum SwitchoverStep {
     Withdraw {
         /// Without the handover.
         register: Box<Register>,
-        /// For people.
+        /// What the status shows.
         status: SwitchoverStatus,
     },
 }
@@ -115,7 +115,7 @@ fn plan_open_switchover(input: &PlanInput<'_>, memory: &ChangesMemory, plan: &mu
     let since = memory.switchover_since_ms.unwrap_or(input.now.monotonic_ms);
     let waited_ms = input.now.monotonic_ms.saturating_sub(since);
     let work = input.view.holder_pod().and_then(|pod| pod.status?.work);
-    let left_ms = RELEASE_WITHIN_MS.saturating_sub(work.map_or(waited_ms, |work| work.idle_ms.min(waited_ms)));
+    let left_ms = RELEASE_TIMEOUT_MS.saturating_sub(work.map_or(waited_ms, |work| work.idle_ms.min(waited_ms)));
     let status = |phase: SwitchoverPhase, message: String| SwitchoverStatus {
         phase,
         reason: handover.reason.clone(),
@@ -131,7 +131,7 @@ fn plan_open_switchover(input: &PlanInput<'_>, memory: &ChangesMemory, plan: &mu
         return;
     }
     let message =
-        format!("{holder} made no progress with its stop for {} s and stays primary", RELEASE_WITHIN_MS / 1_000);
+        format!("{holder} made no progress with its stop for {} s and stays primary", RELEASE_TIMEOUT_MS / 1_000);
     let step =
         SwitchoverStep::Withdraw { register: Box::new(register), status: status(SwitchoverPhase::Withdrawn, message) };
     plan.action = Action::Planned(PlannedAction::HandOver(step));
@@ -189,7 +189,7 @@ fn plan_wish(input: &PlanInput<'_>, wish: Wish, memory: &mut ChangesMemory, plan
         target: wish.target.as_deref(),
         barred: &barred,
         waited_ms,
-        patience_ms: wish.request.is_some().then_some(PATIENCE_MS),
+        time_limit_ms: wish.request.is_some().then_some(TIMEOUT_MS),
         awaits_slot_copies: wish.cause.awaits_slot_copies(),
     });
     let reason = wish.cause.to_string();

@@ -99,7 +99,7 @@ fn a_silent_follower_is_waited_for_before_another_is_promoted() {
     };
     assert_eq!(round(1, pod(1, None, None)), None);
     assert_eq!(round(2, answering(&cluster, 1, 9, Verdict::Met)).as_deref(), Some("shop-1"));
-    assert_eq!(round(1 + PATIENCE_MS, pod(1, None, None)).as_deref(), Some("shop-0"));
+    assert_eq!(round(1 + TIMEOUT_MS, pod(1, None, None)).as_deref(), Some("shop-0"));
 }
 
 #[test]

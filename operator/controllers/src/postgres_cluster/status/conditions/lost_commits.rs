@@ -1,7 +1,7 @@
 //! The condition `HistoryComplete`.
 
 use pgherd_core::{
-    backup::lost::{Fate, LostBranch, find_dismissed},
+    backup::lost::{BranchVerdict, LostBranch, find_dismissed},
     cluster::removal::commits::Custody,
 };
 use pgherd_crds::{Reason, names::keys, v1alpha1::conditions::HISTORY_COMPLETE};
@@ -42,7 +42,7 @@ pub(super) fn history_complete(input: &StatusInput<'_>) -> Option<Draft> {
         find_dismissed(findings.iter().map(|(branch, _)| *branch), input.cluster.requests.dismissal.as_deref());
     findings.retain(|(branch, place)| match place {
         // The report lasts as long as the data directory, whose agent carries out the dismissal.
-        Place::DataDirectoryOf(_) => branch.fate == Fate::Lost,
+        Place::DataDirectoryOf(_) => branch.fate == BranchVerdict::Lost,
         Place::Archive | Place::SavedBy(_) => branch.is_kept(input.now.wall) && Some(branch.found_at) > dismissed,
     });
     let Some(newest) = findings.iter().map(|(branch, _)| branch.found_at).max() else {

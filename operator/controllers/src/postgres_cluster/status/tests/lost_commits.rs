@@ -1,8 +1,8 @@
 //! What the status says of commits that the present history lacks.
 
 use pgherd_core::{
-    agent_api::ArchiveLook,
-    backup::lost::{Fate, KEPT_FOR, LostBranch},
+    agent_api::ArchiveScan,
+    backup::lost::{BranchVerdict, KEPT_FOR, LostBranch},
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
 
@@ -20,9 +20,9 @@ fn lost_commits_are_shown_with_the_command_that_opens_them_until_they_are_dismis
         system_id: None,
         shared_after: None,
         found_at,
-        fate: Fate::Lost,
+        fate: BranchVerdict::Lost,
     };
-    let look = ArchiveLook { lost: vec![branch], ..ArchiveLook::default() };
+    let look = ArchiveScan { lost: vec![branch], ..ArchiveScan::default() };
     round.observed.pods[0].answer.as_mut().unwrap().archive.look = Some(look);
     let status = round.next();
     assert_eq!(value(&status, "HistoryComplete"), ("False", "CommitsLost"));
@@ -52,6 +52,6 @@ fn a_data_directory_with_unsaved_commits_is_reported_until_its_agent_has_let_it_
     assert!(message.contains("shop-1 keeps its old data directory"), "{message}");
     assert!(message.ends_with(&format!("dismiss-lost-commits={found_at}")), "{message}");
     let held = &mut round.observed.pods[1].answer.as_mut().unwrap().earlier_divergent[0];
-    held.lost.as_mut().unwrap().fate = Fate::Dismissed;
+    held.lost.as_mut().unwrap().fate = BranchVerdict::Dismissed;
     assert_eq!(round.next().attention, None);
 }

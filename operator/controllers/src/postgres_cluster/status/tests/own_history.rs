@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use pgherd_core::{
-    agent_api::{ArchiveLook, BackupVerdict, EarlierDatabase, RestorableWindow},
+    agent_api::{ArchiveScan, BackupVerdict, EarlierDatabase, RestorableWindow},
     postgres::lsn::Lsn,
 };
 use pgherd_crds::{Backup, v1alpha1::backup::BackupPhase};
@@ -39,10 +39,10 @@ fn look(round: &mut Round, place: &str, newest: Option<BackupVerdict>) {
     let window = RestorableWindow { earliest_backup: "own".to_owned(), backups: 1, ..RestorableWindow::default() };
     edit_archive(round, |archive| {
         archive.window = (newest == Some(BackupVerdict::Recovers)).then_some(window);
-        archive.look = Some(ArchiveLook {
+        archive.look = Some(ArchiveScan {
             place: format!("s3://backups/{place}/shop/{SYSTEM}/"),
             newest,
-            ..ArchiveLook::default()
+            ..ArchiveScan::default()
         });
     });
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use pgherd_core::agent_api::{ArchiveLook, BackupVerdict, Incident, InstanceStatus, RestorableWindow, Wraparound};
+use pgherd_core::agent_api::{ArchiveScan, BackupVerdict, Incident, InstanceStatus, RestorableWindow, Wraparound};
 use serde_json::{Value, from_value, json};
 
 use super::*;
@@ -41,7 +41,7 @@ impl Healthy {
         cluster.primary().archive = ArchiveStatus {
             last_archived: Some("000000010000000000000003".into()),
             window: Some(RestorableWindow { earliest_backup: "0".into(), backups: 1, ..RestorableWindow::default() }),
-            look: Some(ArchiveLook { place: place(), newest: Some(BackupVerdict::Recovers), ..ArchiveLook::default() }),
+            look: Some(ArchiveScan { place: place(), newest: Some(BackupVerdict::Recovers), ..ArchiveScan::default() }),
             ..ArchiveStatus::default()
         };
         assert_eq!(cluster.attention_at(0), "");

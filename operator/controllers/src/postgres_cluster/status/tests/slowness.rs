@@ -61,9 +61,9 @@ fn a_stall_is_confirmed_for_healthy_replicas_once_the_users_timeout_is_over() {
     let Action::Change { register, kind: ChangeKind::Stall } = &round.plan.action else { panic!("{:?}", round.plan) };
     assert!(register.confirmed_stall().is_some());
 
-    let mut patient =
+    let mut tolerant =
         stalled(&REQUIRED.replace("instances: 3", "instances: 3, failover: {stallTimeout: 1m, delay: 5s}"));
-    plan(&mut patient);
-    assert_eq!(patient.plan.action, Action::Nothing);
-    assert_eq!(patient.plan.stall_verdict, Some(StallVerdict::Tolerate { left_ms: 45_000 }));
+    plan(&mut tolerant);
+    assert_eq!(tolerant.plan.action, Action::Nothing);
+    assert_eq!(tolerant.plan.stall_verdict, Some(StallVerdict::Tolerate { left_ms: 45_000 }));
 }

@@ -12,7 +12,7 @@ const FIRST_ON_TRIXIE: [(u32, u32); 3] = [(15, 14), (16, 10), (17, 6)];
 /// An earlier default that a cluster stays with.
 pub(super) struct Kept {
     pub(super) image: String,
-    /// For the status.
+    /// The message in the status.
     pub(super) why: String,
 }
 

@@ -11,7 +11,7 @@ pub(crate) type Ids = BTreeSet<i64>;
 
 /// What has become of an object in the running cluster.
 #[derive(Clone, Copy)]
-pub(crate) enum Fate<'a> {
+pub(crate) enum ObjectState<'a> {
     Survives(&'a Entry),
     /// Another object has its name now.
     Replaced(&'a Entry),
@@ -24,7 +24,7 @@ pub(crate) struct Comparison<'a> {
     by_id: HashMap<i64, &'a Entry>,
     dependents: HashMap<i64, Vec<i64>>,
     /// Attributes have none.
-    fates: HashMap<i64, Fate<'a>>,
+    fates: HashMap<i64, ObjectState<'a>>,
 }
 
 pub(crate) struct Selection {
@@ -45,9 +45,9 @@ impl<'a> Comparison<'a> {
         let by_name: HashMap<_, _> = present.entries.iter().map(|entry| (name(entry), entry)).collect();
         let decide_fate = |entry: &'a Entry| match (by_oid.get(&(entry.catalog, entry.oid)), by_name.get(&name(entry)))
         {
-            (Some(&same), _) => Fate::Survives(same),
-            (None, Some(&other)) => Fate::Replaced(other),
-            (None, None) => Fate::Missing,
+            (Some(&same), _) => ObjectState::Survives(same),
+            (None, Some(&other)) => ObjectState::Replaced(other),
+            (None, None) => ObjectState::Missing,
         };
         let objects = past.entries.iter().filter(|entry| !entry.is_attribute());
         let fates = objects.map(|entry| (entry.id, decide_fate(entry))).collect();
@@ -60,23 +60,23 @@ impl<'a> Comparison<'a> {
         Self { past, present, by_id: past.entries.iter().map(|entry| (entry.id, entry)).collect(), dependents, fates }
     }
 
-    pub(crate) fn fate(&self, entry: &Entry) -> Option<Fate<'a>> {
+    pub(crate) fn fate(&self, entry: &Entry) -> Option<ObjectState<'a>> {
         self.fates.get(&entry.id).copied()
     }
 
     pub(crate) fn is_missing(&self, entry: &Entry) -> bool {
-        matches!(self.fate(entry), Some(Fate::Missing))
+        matches!(self.fate(entry), Some(ObjectState::Missing))
     }
 
     pub(crate) fn survives(&self, entry: &Entry) -> bool {
-        matches!(self.fate(entry), Some(Fate::Survives(_)))
+        matches!(self.fate(entry), Some(ObjectState::Survives(_)))
     }
 
     pub(crate) fn find(&self, is_wanted: impl Fn(&Entry) -> bool) -> Ids {
         self.past.entries.iter().filter(|entry| is_wanted(entry)).map(|entry| entry.id).collect()
     }
 
-    /// In the order of the dump.
+    /// Lists the entries in the order of the dump.
     pub(crate) fn list(&self, ids: &Ids) -> Vec<&'a Entry> {
         self.past.entries.iter().filter(|entry| ids.contains(&entry.id)).collect()
     }

@@ -30,7 +30,7 @@ pub(crate) struct Table {
     pub oid: i64,
     pub name: String,
     pub file: i64,
-    /// With its indexes.
+    /// Its size, with its indexes.
     pub bytes: i64,
     /// PostgreSQL's estimate of its rows, or -1.
     pub estimate: i64,

@@ -10,7 +10,7 @@ use crate::error::{Error, Result};
 pub(super) struct Found {
     /// The OIDs of the table, and of its partitions or heirs.
     pub tree: Vec<i64>,
-    /// With its schema.
+    /// Its name, with its schema.
     pub name: String,
     /// Without it.
     pub table: String,

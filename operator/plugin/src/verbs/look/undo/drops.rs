@@ -11,7 +11,7 @@ use crate::{
         rescue::{
             archive::Entry,
             catalog::Catalog,
-            selection::{Comparison, Fate, Ids, Selection},
+            selection::{Comparison, Ids, ObjectState, Selection},
             tables::Table,
         },
     },
@@ -108,8 +108,8 @@ fn find_refills<'a>(
     let replaced = |kind: &'static str| {
         comparison.list(&selection.affected).into_iter().filter(move |entry| entry.kind == kind).filter_map(|entry| {
             match comparison.fate(entry)? {
-                Fate::Replaced(other) => Some((entry, other)),
-                Fate::Survives(_) | Fate::Missing => None,
+                ObjectState::Replaced(other) => Some((entry, other)),
+                ObjectState::Survives(_) | ObjectState::Missing => None,
             }
         })
     };
@@ -181,7 +181,7 @@ impl Inspection<'_> {
         let has_same_access =
             |other: &Entry| entry.owner == other.owner && list_grants(past, entry) == list_grants(present, other);
         match self.comparison.fate(entry)? {
-            Fate::Replaced(other) if affected.contains(&entry.id) || self.is_written_by_accident(other) => {
+            ObjectState::Replaced(other) if affected.contains(&entry.id) || self.is_written_by_accident(other) => {
                 let (stays, grants) = (
                     format!("The {} was created again, and stays as it is.", entry.describe()),
                     list_grants(past, entry),
@@ -202,7 +202,7 @@ impl Inspection<'_> {
                     (false, _) => Some(format!("{stays} It had another definition, which the temporary copy shows.")),
                 }
             }
-            Fate::Survives(same) => {
+            ObjectState::Survives(same) => {
                 let (is_written, differs) = (self.is_written_by_accident(same), same.definition != entry.definition);
                 let is_changed = differs && entry.dependencies.iter().any(|id| affected.contains(id))
                     || is_written && (differs || !has_same_access(same));
@@ -211,7 +211,7 @@ impl Inspection<'_> {
                     entry.describe()
                 ))
             }
-            Fate::Replaced(_) | Fate::Missing => None,
+            ObjectState::Replaced(_) | ObjectState::Missing => None,
         }
     }
 
@@ -222,7 +222,7 @@ impl Inspection<'_> {
             missing.push((entry.describe(), self.selection.affected.contains(&entry.id)));
         }
         for entry in comparison.past.entries.iter().filter(|entry| entry.kind == "TABLE") {
-            let (Some(table), Some(Fate::Survives(same))) =
+            let (Some(table), Some(ObjectState::Survives(same))) =
                 (comparison.past.find_table(entry.oid), comparison.fate(entry))
             else {
                 continue;

@@ -140,7 +140,7 @@ pub(crate) struct Counts {
 }
 
 impl Counts {
-    /// For `-o json`.
+    /// The counts as `-o json` prints them.
     pub(super) fn summarize(self, table: &str) -> Value {
         let mut object = json!(self);
         object["table"] = json!(table);

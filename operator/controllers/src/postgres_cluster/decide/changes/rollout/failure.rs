@@ -3,14 +3,14 @@
 use pgherd_core::cluster::rollout::InstanceState;
 use serde_json::{Map, Value};
 
-use super::{PATIENCE_MS, Round, message::list_changed, resize::RESOURCES};
+use super::{Round, STALL_TIMEOUT_MS, message::list_changed, resize::RESOURCES};
 use crate::postgres_cluster::observe::ObservedPod;
 
 /// Once nobody has served for so many milliseconds it is enough that an instance has made no progress for as long, where it is known why
 /// it can't run.
-const OUTAGE_PATIENCE_MS: u64 = 60_000;
+const OUTAGE_STALL_TIMEOUT_MS: u64 = 60_000;
 /// The same where a second pod fails with the change: that is no accident of one node.
-const REPEATED_PATIENCE_MS: u64 = 3_000;
+const REPEATED_STALL_TIMEOUT_MS: u64 = 3_000;
 
 /// Fields of the spec that the scheduler does not look at.
 const UNSCHEDULED: [&str; 7] = [
@@ -40,11 +40,12 @@ impl Round<'_> {
         let tried_ms = now_ms.saturating_sub(tried.since_ms);
         let refusal = |pod: &str| self.find_refusal(worked).filter(|_| self.input.observed.pod(pod).is_none());
         let failing = current.clone().filter(|(pod, _)| self.input.observed.pod(pod).is_some_and(fails_on_node));
-        let in_outage = if failing.count() > 1 { REPEATED_PATIENCE_MS } else { OUTAGE_PATIENCE_MS };
+        let in_outage = if failing.count() > 1 { REPEATED_STALL_TIMEOUT_MS } else { OUTAGE_STALL_TIMEOUT_MS };
         let (pod, _) = current.find(|(pod, instance)| {
             let is_broken = instance.state == InstanceState::Broken || refusal(pod).is_some();
-            let patience = if is_broken && self.memory.away_ms(now_ms) >= in_outage { in_outage } else { PATIENCE_MS };
-            self.memory.progress.stuck_ms(pod, now_ms).min(tried_ms) >= patience
+            let time_limit =
+                if is_broken && self.memory.away_ms(now_ms) >= in_outage { in_outage } else { STALL_TIMEOUT_MS };
+            self.memory.progress.stuck_ms(pod, now_ms).min(tried_ms) >= time_limit
         })?;
         let seen = self.input.observed.pod(pod);
         let said = seen.and_then(|seen| {

@@ -15,7 +15,7 @@ use pgherd_core::{
 };
 use pgherd_crds::names;
 
-use super::{PATIENCE_MS, PlanInput};
+use super::{PlanInput, STALL_TIMEOUT_MS};
 use crate::postgres_cluster::{
     build::config_map::build_instance_config,
     observe::{ObservedPod, outdated::find_outdated},
@@ -71,7 +71,7 @@ pub(super) fn observe_instances(
             Some(pod)
                 if is_broken(pod)
                     || (!pod.terminating && pod.has_former_data(input.view.register))
-                    || (!pod.terminating && progress.stuck_ms(&name, now_ms) >= PATIENCE_MS) =>
+                    || (!pod.terminating && progress.stuck_ms(&name, now_ms) >= STALL_TIMEOUT_MS) =>
             {
                 InstanceState::Broken
             }

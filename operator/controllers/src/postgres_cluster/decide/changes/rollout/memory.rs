@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 
 use super::{PlanInput, resize::Asked};
 
-/// Of one cluster.
+/// What is remembered about the rollout of one cluster.
 #[derive(Debug, Default)]
 pub struct RolloutMemory {
     pub(super) progress: Progress,

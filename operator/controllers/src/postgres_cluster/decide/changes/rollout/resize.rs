@@ -15,7 +15,7 @@ use crate::{
 /// The one field that can change so.
 pub(super) const RESOURCES: &str = "/resources";
 /// A pod that does not have what it was asked for within this many milliseconds restarts.
-const PATIENCE_MS: u64 = 60_000;
+const TIMEOUT_MS: u64 = 60_000;
 
 /// A step of one pod.
 #[derive(Clone, Debug, PartialEq)]
@@ -89,7 +89,7 @@ impl Asked {
         }
         let id = PodRestart { pod: pod.name.clone(), uid: pod.uid.clone(), claims: Vec::new() };
         let attempt = self.0.get(&pod.uid).filter(|attempt| attempt.resources == wants);
-        match attempt.map(|attempt| (attempt.refusal.clone(), now_ms.saturating_sub(attempt.at_ms) >= PATIENCE_MS)) {
+        match attempt.map(|attempt| (attempt.refusal.clone(), now_ms.saturating_sub(attempt.at_ms) >= TIMEOUT_MS)) {
             Some((None, true)) => return None,
             Some((None, false)) => {}
             Some((Some(why), false)) => return Some(PodResize::Refused { pod: pod.name.clone(), why }),
@@ -188,7 +188,7 @@ mod tests {
         assert!(matches!(wait, Some(PodResize::Await { .. })), "{wait:?}");
         let done = decide(&mut asked, 2_000, [new.clone(), new.clone()], &new);
         assert!(matches!(done, Some(PodResize::Confirm { .. })), "{done:?}");
-        assert_eq!(decide(&mut asked, PATIENCE_MS, [new.clone(), old], &new), None, "a restart brings it");
+        assert_eq!(decide(&mut asked, TIMEOUT_MS, [new.clone(), old], &new), None, "a restart brings it");
     }
 
     #[test]
@@ -209,9 +209,9 @@ mod tests {
             r#"pods "shop-1" is forbidden: exceeded quota: team, requested: limits.memory=1Gi"#,
         );
         assert!(next(&mut asked, 1_000).unwrap().describe().contains("exceeded quota: team"));
-        assert!(matches!(next(&mut asked, PATIENCE_MS), Some(PodResize::Ask { .. })));
+        assert!(matches!(next(&mut asked, TIMEOUT_MS), Some(PodResize::Ask { .. })));
         asked.note_refusal(&pod.uid, "Pod QOS Class may not change as a result of resizing");
-        assert_eq!(next(&mut asked, 2 * PATIENCE_MS), None);
+        assert_eq!(next(&mut asked, 2 * TIMEOUT_MS), None);
     }
 
     #[test]

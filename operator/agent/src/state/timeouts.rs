@@ -7,9 +7,8 @@ use pgherd_core::agent_api::GRACE_PERIOD_SECONDS;
 /// After its stop, a pod that ends needs this time to release the Lease and to archive its last WAL.
 const AFTER_THE_STOP: Duration = Duration::from_secs(10);
 
-/// See the module.
 #[derive(Clone, Copy, Debug)]
-pub struct Patience {
+pub struct Timeouts {
     /// A clean stop that has not advanced for this long becomes an immediate one. If nobody needs the stop to be clean, all time counts.
     pub stop: Duration,
     /// The checkpoint before a planned stop is given up when it has not advanced for this long.
@@ -20,7 +19,7 @@ pub struct Patience {
     pub pod_end: Duration,
 }
 
-impl Default for Patience {
+impl Default for Timeouts {
     fn default() -> Self {
         Self {
             stop: Duration::from_secs(10),

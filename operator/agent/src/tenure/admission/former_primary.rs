@@ -16,7 +16,7 @@ use crate::{
     state::{agent::Agent, error::StepError},
 };
 
-/// For the status.
+/// The message in the status.
 pub const WHY_CLOSED: &str = "it was the primary, and refuses clients until all nodes have learned of its successor";
 
 fn mark(layout: &Layout) -> PathBuf {

@@ -11,12 +11,12 @@ use std::time::{Duration, Instant};
 /// The mark `M` is evidence of progress, such as a WAL position or a count of bytes. It must change only when the work has
 /// advanced. `T` is a moment on a clock that never goes back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Headway<M, T = Instant> {
+pub struct Watchdog<M, T = Instant> {
     mark: Option<M>,
     advanced_at: T,
 }
 
-impl<M: PartialEq, T: Copy + Ord + Sub<Output = Duration>> Headway<M, T> {
+impl<M: PartialEq, T: Copy + Ord + Sub<Output = Duration>> Watchdog<M, T> {
     /// For work that begins at `now`.
     pub fn new(now: T) -> Self {
         Self { mark: None, advanced_at: now }
@@ -57,28 +57,28 @@ mod tests {
 
     #[test]
     fn work_that_advances_never_stalls() {
-        let mut headway = Headway::new(at(0));
+        let mut watchdog = Watchdog::new(at(0));
         for step in 1..1000 {
-            assert!(!headway.has_stalled(LIMIT, at(step * 9)));
-            headway.observe(Some(step), at(step * 9));
+            assert!(!watchdog.has_stalled(LIMIT, at(step * 9)));
+            watchdog.observe(Some(step), at(step * 9));
         }
     }
 
     #[test]
     fn the_same_mark_again_is_no_progress() {
-        let mut headway = Headway::new(at(0));
-        headway.observe(Some(7), at(1));
-        headway.observe(Some(7), at(10));
-        assert!(!headway.has_stalled(LIMIT, at(10)));
-        assert!(headway.has_stalled(LIMIT, at(11)));
+        let mut watchdog = Watchdog::new(at(0));
+        watchdog.observe(Some(7), at(1));
+        watchdog.observe(Some(7), at(10));
+        assert!(!watchdog.has_stalled(LIMIT, at(10)));
+        assert!(watchdog.has_stalled(LIMIT, at(11)));
     }
 
     #[test]
     fn a_mark_that_is_unreadable_now_and_then_is_no_progress() {
-        let mut headway = Headway::new(at(0));
+        let mut watchdog = Watchdog::new(at(0));
         for (second, mark) in [(1, Some(7)), (4, None), (8, Some(7)), (11, None)] {
-            headway.observe(mark, at(second));
+            watchdog.observe(mark, at(second));
         }
-        assert_eq!((headway.idle(at(11)), headway.mark()), (LIMIT, Some(&7)));
+        assert_eq!((watchdog.idle(at(11)), watchdog.mark()), (LIMIT, Some(&7)));
     }
 }

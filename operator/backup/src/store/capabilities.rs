@@ -12,8 +12,8 @@ use tokio::time::{Duration, Instant};
 
 use super::ObjectStore;
 
-/// By endpoint and bucket.
-type Known = HashMap<(String, String), Arc<Habits>>;
+/// The capabilities, by endpoint and bucket.
+type Known = HashMap<(String, String), Arc<Capabilities>>;
 
 static KNOWN: LazyLock<Mutex<Known>> = LazyLock::new(Mutex::default);
 
@@ -45,9 +45,9 @@ impl CreateOnly {
     }
 }
 
-/// Of one bucket.
+/// What is known about one bucket.
 #[derive(Debug, Default)]
-pub(super) struct Habits {
+pub(super) struct Capabilities {
     /// What becomes of a write that must not replace anything, and when that was tried.
     last_trial: Mutex<Option<(CreateOnly, Instant)>>,
     /// Held during a trial, so that concurrent writes share one.
@@ -60,7 +60,7 @@ pub(super) struct Habits {
     pub(super) has_cold_objects: AtomicBool,
 }
 
-impl Habits {
+impl Capabilities {
     pub(super) fn of(endpoint: &str, bucket: &str) -> Arc<Self> {
         let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
         Arc::clone(known.entry((endpoint.to_owned(), bucket.to_owned())).or_default())
@@ -85,12 +85,12 @@ impl ObjectStore {
     /// What this store makes of writes that must not replace anything; None until there was one.
     #[must_use]
     pub fn create_only(&self) -> Option<CreateOnly> {
-        self.bucket.habits.last_trial().map(|(found, _)| found)
+        self.bucket.capabilities.last_trial().map(|(found, _)| found)
     }
 
     /// The bucket has answered a deletion by hiding the object, whose bytes stay.
     #[must_use]
     pub fn keeps_versions(&self) -> bool {
-        self.bucket.habits.keeps_versions.load(Ordering::Relaxed)
+        self.bucket.capabilities.keeps_versions.load(Ordering::Relaxed)
     }
 }

@@ -11,7 +11,7 @@ use pgherd_backup::{
     wal::{self, Rival, WalError},
 };
 use pgherd_core::{
-    agent_api::{ArchiveLook, BackupVerdict, EarlierDatabase},
+    agent_api::{ArchiveScan, BackupVerdict, EarlierDatabase},
     backup::{lost::LostBranch, record::ClusterLocation},
     postgres::{lsn::Lsn, timeline::TimelineHistory},
 };
@@ -50,7 +50,7 @@ pub(super) struct Writer {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Found {
     pub(super) judgement: Judgement,
-    pub(super) summary: ArchiveLook,
+    pub(super) summary: ArchiveScan,
     /// Something is still to be put back.
     pub(super) is_unfinished: bool,
 }
@@ -158,7 +158,7 @@ impl Writer {
                 Ok(segment) => segment,
                 // A checkpoint has recycled it.
                 Err(_) => {
-                    let store = ObjectStore::connect(&self.location.store).await?.with_short_patience();
+                    let store = ObjectStore::connect(&self.location.store).await?.with_short_timeouts();
                     wal::read(&store, &self.location, &name).await?.unwrap_or_default()
                 }
             };
