@@ -19,7 +19,10 @@ struct Table<'a> {
     part: &'a str,
 }
 
-/// Remembers where the fields of each type are listed, so that they are listed only once.
+/// A shorter description is easier to read than a reference to it.
+const LONG_WORDS: usize = 20;
+
+/// Remembers where the fields of each type and each long description stand, so that they stand only once.
 #[derive(Default)]
 struct Listed(BTreeMap<String, Place>);
 
@@ -30,18 +33,32 @@ struct Place {
 }
 
 impl Listed {
-    /// A sentence that refers to the earlier list of this object's fields. If there is none, `path` becomes the place of that list.
-    fn refer_or_add(&mut self, object: &Value, table: &Table<'_>, path: &str) -> Option<String> {
-        // A single row is easier to read than a reference to it.
-        object["properties"].as_object().filter(|fields| fields.len() > 1)?;
-        let key = format!("{}{}", object["properties"], object["required"]);
+    /// Names the earlier place of `key`. If there is none, `path` becomes that place.
+    fn find_or_add(&mut self, key: String, table: &Table<'_>, path: &str) -> Option<String> {
         let table = format!("the {} of {}", table.part, table.kind);
         let Some(first) = self.0.get(&key) else {
             self.0.insert(key, Place { table, path: path.to_owned() });
             return None;
         };
         let elsewhere = if first.table == table { String::new() } else { format!(" in {}", first.table) };
-        Some(format!(" It has the same fields as `{}`{elsewhere}.", first.path))
+        Some(format!("`{}`{elsewhere}", first.path))
+    }
+
+    /// A sentence that refers to the earlier list of this object's fields, if there is one.
+    fn refer_or_add(&mut self, object: &Value, table: &Table<'_>, path: &str) -> Option<String> {
+        // A single row is easier to read than a reference to it.
+        object["properties"].as_object().filter(|fields| fields.len() > 1)?;
+        let first = self.find_or_add(format!("{}{}", object["properties"], object["required"]), table, path)?;
+        Some(format!(" It has the same fields as {first}."))
+    }
+
+    /// The field's description, or a reference to an earlier field that has the same long one.
+    fn describe(&mut self, field: &Value, table: &Table<'_>, path: &str) -> String {
+        let text = description(field);
+        if text.split(' ').count() < LONG_WORDS {
+            return text;
+        }
+        self.find_or_add(text.clone(), table, path).map_or(text, |first| format!("See {first}."))
     }
 }
 
@@ -82,7 +99,11 @@ fn push_fields(out: &mut String, listed: &mut Listed, node: &Value, table: &Tabl
         let embedded = name == "parameters" || OF_KUBERNETES.contains(&name.as_str());
         let (inner, suffix) = field.get("items").map_or((field, ""), |items| (items, "[]"));
         let reference = if embedded { None } else { listed.refer_or_add(inner, table, &path) };
-        let text = description(field) + reference.as_deref().unwrap_or_default();
+        if is_name_only(field) {
+            rows.push((format!("| `{path}.name` | string{must} | {} |\n", description(field)), None));
+            continue;
+        }
+        let text = listed.describe(field, table, &path) + reference.as_deref().unwrap_or_default();
         let row = format!("| `{path}` | {}{must} | {text} |\n", type_of(field));
         rows.push((row, (!embedded && reference.is_none()).then(|| (inner, path + suffix))));
     }
@@ -92,6 +113,11 @@ fn push_fields(out: &mut String, listed: &mut Listed, node: &Value, table: &Tabl
             push_fields(out, listed, inner, table, &path);
         }
     }
+}
+
+/// A reference to another object needs only one row.
+fn is_name_only(field: &Value) -> bool {
+    field["properties"].as_object().is_some_and(|fields| fields.keys().eq(["name"]))
 }
 
 /// The rules of the whole part; those of a field are in its own description.
@@ -143,6 +169,7 @@ mod tests {
     #[test]
     fn the_fields_of_a_shared_type_are_listed_once() {
         let page = render_reference().unwrap();
+        assert!(page.contains("| `clusterRef.name` | string, required |") && !page.contains("| `clusterRef` |"));
         assert_eq!(page.matches("objectStore.bucket` | string, required").count(), 1);
         let second = page.lines().find(|row| row.starts_with("| `backup.mirror.objectStore` |")).unwrap();
         assert!(second.ends_with("It has the same fields as `backup.objectStore`. |"), "{second}");

@@ -1,5 +1,5 @@
 //! `.pgherd-journal` in a target: which frames were written, with the checksums of their pieces. A later attempt does not fetch those
-//! again. [`super::recall`] reads it, and `docs/backup-format.md` has its format.
+//! again. [`super::recall`] reads it, and `docs/developers/store-protocol.md` has its format.
 //!
 //! A frame's line is appended right after its files were written, so a kill loses nothing but the frames under way. The line may reach
 //! the disk before those files do. Only a later line [`Line::Synced`] says that they are safe from a power cut too.

@@ -10,8 +10,14 @@ use walkdir::WalkDir;
 
 const PLACES: [&str; 5] = ["README.md", "CHANGELOG.md", "SECURITY.md", "docs", "examples"];
 /// Pages without instructions for users.
-const LEFT_OUT: [&str; 5] =
-    ["api.md", "developers/architecture.md", "backup-format.md", "benchmarks.md", "developers/decisions.md"];
+const LEFT_OUT: [&str; 6] = [
+    "api.md",
+    "developers/architecture.md",
+    "backup-format.md",
+    "benchmarks.md",
+    "developers/decisions.md",
+    "developers/store-protocol.md",
+];
 /// Keeps the next block from being tried.
 const NOT_RUN: &str = "<!-- not run";
 /// Code in a sentence, or an indented line, is a command only if it begins with one of these.
