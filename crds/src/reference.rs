@@ -169,7 +169,7 @@ mod tests {
     #[test]
     fn the_fields_of_a_shared_type_are_listed_once() {
         let page = render_reference().unwrap();
-        assert!(page.contains("| `clusterRef.name` | string, required |") && !page.contains("| `clusterRef` |"));
+        assert!(page.contains("| `tls.secretRef.name` | string |") && !page.contains("| `tls.secretRef` |"));
         assert_eq!(page.matches("objectStore.bucket` | string, required").count(), 1);
         let second = page.lines().find(|row| row.starts_with("| `backup.mirror.objectStore` |")).unwrap();
         assert!(second.ends_with("It has the same fields as `backup.objectStore`. |"), "{second}");

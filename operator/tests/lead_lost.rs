@@ -167,6 +167,7 @@ async fn is_ready(address: SocketAddr) -> Option<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 async fn an_operator_that_lost_the_lead_begins_anew_in_the_same_process_and_stops_when_it_is_told_to() {
     let folder = tempfile::tempdir().unwrap();
     let api = Shared::default();

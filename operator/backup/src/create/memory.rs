@@ -74,6 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
     fn the_kernel_tells_the_peak_of_memory() {
         assert!(observe_peak_rss().is_some_and(|bytes| bytes > 1 << 20));
     }

@@ -161,7 +161,8 @@ mod tests {
         let (mut registry, mut text) = (Registry::default(), String::new());
         Metrics::registered(&mut registry, "unknown").reconciled("backup", Duration::ZERO, None);
         encode(&mut text, &registry).unwrap();
-        let (table, page) = (render_table(&text), std::fs::read_to_string("../../docs/monitoring.md").unwrap());
+        let root = std::path::Path::new("../..");
+        let (table, page) = (render_table(&text), std::fs::read_to_string(root.join("docs/monitoring.md")).unwrap());
         assert!(page.contains(&table), "put this table into docs/monitoring.md:\n\n{table}");
     }
 

@@ -44,6 +44,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
     fn the_kernel_counts_the_bytes_that_were_moved() {
         assert!(observe_moved_bytes() > Some(0));
     }

@@ -96,6 +96,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
     fn the_buffers_fit_the_real_limit_if_the_spec_names_more_memory() {
         let folder = tempfile::tempdir().unwrap();
         let layout = Layout { pgdata: folder.path().into(), ..Layout::pod() };

@@ -77,7 +77,7 @@ pub fn build_tls_secret(cluster: &ValidatedCluster, data: &SecretData) -> Secret
 fn build_secret(cluster: &ValidatedCluster, name: String, type_: &str, data: &SecretData) -> Secret {
     let data: BTreeMap<String, ByteString> =
         data.iter().map(|(key, value)| (key.clone(), ByteString(value.clone()))).collect();
-    // Whether it goes with the cluster is decided apart from its content: `controllers/roles/owners.rs`.
+    // Whether it goes with the cluster is decided apart from its content: `controllers/src/roles/owners.rs`.
     let mut metadata = ObjectMeta { owner_references: None, ..metadata(cluster, name) };
     // An annotation can make a tool copy a Secret to other namespaces, which must never happen to private keys.
     let labels_only = PodExtras { labels: cluster.pods.labels.clone(), ..PodExtras::default() };

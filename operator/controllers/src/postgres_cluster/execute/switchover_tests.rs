@@ -168,6 +168,7 @@ async fn serve(pki: &Pki, api: &Arc<Mutex<Api>>, net: u8, ordinal: u32, manners:
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn a_switchover_goes_from_the_request_to_the_route_in_one_round() {
     for (net, spec, acks) in [(11, REQUIRED, 1), (12, OFF, 0)] {
         let mut shop = Shop::new(net, spec, voters(&[1, 2], acks), [WELL; 3]).await;
@@ -194,6 +195,7 @@ async fn a_switchover_goes_from_the_request_to_the_route_in_one_round() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn when_the_holder_is_about_to_stop_the_nodes_second_begins() {
     let announces = Manners { hands_over: false, announces: true, ..WELL };
     let both = "{instances: 3, storage: {size: 10Gi}, synchronous: {mode: Required, replicas: 2}}";
@@ -235,6 +237,7 @@ async fn after_a_crash(net: u8, number: usize, written: bool) -> (Shop, Memory) 
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn an_operator_that_dies_at_any_write_leaves_a_switchover_that_another_one_completes_once() {
     for number in 1..=7 {
         for written in [false, true] {
@@ -256,6 +259,7 @@ async fn an_operator_that_dies_at_any_write_leaves_a_switchover_that_another_one
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn a_request_that_is_gone_when_it_is_to_be_carried_out_is_left_alone() {
     let mut shop = Shop::new(13, REQUIRED, voters(&[1, 2], 1), [WELL; 3]).await;
     let client = client(&shop.api);
@@ -271,6 +275,7 @@ async fn a_request_that_is_gone_when_it_is_to_be_carried_out_is_left_alone() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn a_target_that_is_behind_is_waited_for_and_refused_after_a_minute() {
     let mut shop = Shop::new(14, REQUIRED, voters(&[1, 2], 1), [WELL; 3]).await;
     shop.ask(keys::SWITCHOVER, "shop-2");
@@ -294,6 +299,7 @@ async fn a_target_that_is_behind_is_waited_for_and_refused_after_a_minute() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn a_target_that_makes_no_sense_is_refused_at_once() {
     for (net, target) in [(15, "shop-0"), (16, "shop-9")] {
         let mut shop = Shop::new(net, REQUIRED, voters(&[1, 2], 1), [WELL; 3]).await;
@@ -305,6 +311,7 @@ async fn a_target_that_makes_no_sense_is_refused_at_once() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn when_the_target_dies_midway_another_one_takes_over_or_the_old_primary_goes_on() {
     let silent = Manners { answers: false, ..WELL };
     let behind = Manners { lsn: 0x2ff_0000, ..WELL };
@@ -327,6 +334,7 @@ async fn when_the_target_dies_midway_another_one_takes_over_or_the_old_primary_g
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn a_primary_that_does_not_stop_goes_on_after_thirty_seconds() {
     let stubborn = Manners { hands_over: false, ..WELL };
     let mut shop = Shop::new(40, REQUIRED, voters(&[1, 2], 1), [stubborn, WELL, WELL]).await;
@@ -344,6 +352,7 @@ async fn a_primary_that_does_not_stop_goes_on_after_thirty_seconds() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn the_primary_of_a_node_that_is_drained_moves_to_a_node_that_is_not() {
     let mut shop = Shop::new(41, REQUIRED, voters(&[1, 2], 1), [WELL; 3]).await;
     let drained = |seen: &mut Observed| seen.draining = Some(["node-0".to_owned(), "node-1".to_owned()].into());
@@ -358,6 +367,7 @@ async fn the_primary_of_a_node_that_is_drained_moves_to_a_node_that_is_not() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn a_scale_down_below_the_primary_moves_the_role_to_a_lower_ordinal_first() {
     let spec = "{instances: 2, storage: {size: 10Gi}}";
     let mut shop = Shop::new(42, spec, voters(&[0, 1], 0), [WELL; 3]).await;
@@ -380,6 +390,7 @@ async fn a_scale_down_below_the_primary_moves_the_role_to_a_lower_ordinal_first(
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn a_forced_promotion_needs_a_blocked_failover_and_the_present_term() {
     let silent = Manners { answers: false, ..WELL };
     let sealing = Register { seal_term: Term(2), ..held_by_0(voters(&[1, 2], 1)) };
@@ -407,6 +418,7 @@ async fn a_forced_promotion_needs_a_blocked_failover_and_the_present_term() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn where_too_few_answer_to_begin_an_election_a_forced_promotion_begins_one() {
     let silent = Manners { answers: false, ..WELL };
     for (net, request, term) in
@@ -439,6 +451,7 @@ async fn where_too_few_answer_to_begin_an_election_a_forced_promotion_begins_one
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn where_the_same_instance_is_chosen_in_vain_a_forced_promotion_waits_for_the_election_and_is_granted() {
     let note = FailoverNote {
         from: "shop-0".into(),

@@ -240,6 +240,7 @@ fn pods_without_primary(net: u8) -> Vec<ObservedPod> {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn a_lost_primary_is_sealed_and_replaced_by_the_furthest_and_the_route_moves_in_one_round() {
     let pki = Pki::default();
     let api = Api::with(&held_by_0(voters(&[1, 2], 1)));
@@ -269,6 +270,7 @@ async fn a_lost_primary_is_sealed_and_replaced_by_the_furthest_and_the_route_mov
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn a_quorum_that_does_not_answer_blocks_and_nobody_is_promoted() {
     let pki = Pki::default();
     let sealing = Register { seal_term: Term(2), ..held_by_0(voters(&[1, 2], 1)) };
@@ -311,6 +313,7 @@ async fn a_holder_that_renews_between_looking_and_sealing_is_not_sealed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn without_a_quorum_a_replica_that_is_ahead_is_waited_for_until_it_has_replayed() {
     let pki = Pki::default();
     let sealing = Register { seal_term: Term(2), ..held_by_0(voters(&[1, 2], 0)) };

@@ -19,6 +19,7 @@ use crate::{
 };
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn after_the_wait_for_a_silent_agent_the_others_are_asked_again() {
     let address = |ordinal: u32| Ipv4Addr::new(127, 78, 0, ordinal as u8 + 1);
     let _silent = TcpListener::bind((address(0), AGENT_PORT)).await.unwrap();
