@@ -151,7 +151,7 @@ test_a_release_needs_the_tag_of_its_version() {
 test_the_docker_build_fits_its_jobs_to_the_memory_and_the_processors() {
   local case gib jobs
   stand_in nproc 'echo 10'
-  for case in 64:10 7:3 1:1; do
+  for case in 64:10 7:2 1:1; do
     IFS=: read -r gib jobs <<<"$case"
     printf 'MemTotal: 99999999 kB\nMemAvailable: %s kB\n' $((gib * 1024 * 1024)) >meminfo
     exits_with 0 "$CHECKOUT/release/build-jobs.sh" meminfo

@@ -4,7 +4,7 @@
 set -euo pipefail
 
 # The largest compiler process takes about this much.
-KIB_PER_JOB=$((2 * 1024 * 1024))
+KIB_PER_JOB=$((3 * 1024 * 1024))
 
 available=$(awk '$1 == "MemAvailable:" { print $2 }' "${1:-/proc/meminfo}")
 fitting=$((available / KIB_PER_JOB))

@@ -45,6 +45,6 @@ BUILDS=()
 for platform in "${@:2}"; do plan "$platform"; done
 for build in "${BUILDS[@]}"; do
   read -r platform triple package file <<<"$build"
-  CARGO_INCREMENTAL=0 cargo build --release --locked --target "$triple" --package "$package" --bin "${file%.exe}"
+  cargo build --release --locked --target "$triple" --package "$package" --bin "${file%.exe}"
   install -D "$TARGET/$triple/release/$file" "$1/$platform/$file"
 done

@@ -35,7 +35,7 @@ jobs:
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - name: Compile the plugin
         run: |
-          CARGO_INCREMENTAL=0 cargo build --release --locked --target aarch64-apple-darwin --package pgherd-plugin
+          cargo build --release --locked --target aarch64-apple-darwin --package pgherd-plugin
           mkdir -p target/programs/darwin/arm64
           cp target/aarch64-apple-darwin/release/kubectl-pgherd target/programs/darwin/arm64/
       - uses: actions/upload-artifact@v6
