@@ -48,6 +48,7 @@ follow() {
         "$3" "${words[@]}" </dev/null &
         wait $! || log "failed to $3 ${words[*]}"
       done &
+    # The pause keeps this loop from spinning while the API server is unreachable.
     wait $! || sleep 1
   done
 }

@@ -26,7 +26,7 @@ const WATCHED: Duration = Duration::from_secs(20);
 /// The end of an upload in parts.
 const COMPLETION: [&str; 2] = ["/base/", "uploadId="];
 
-/// Takes a backup while faults that pass hit its requests: these are repeated, and it is whole.
+/// Takes a backup while temporary faults hit its requests. The requests are repeated, and the backup is complete.
 async fn back_up(scene: &Scene, name: &str, rule: Rule) -> Result<()> {
     let backed = scene.backed()?;
     let before = backed.records(Mode::Backed.cluster()).await?.len();
@@ -127,7 +127,7 @@ async fn begin_slowly(scene: &Scene, name: &str) -> Result<()> {
 
 async fn finish(scene: &Scene, name: &str) -> Result<()> {
     scene.backed()?.proxy.heal().await?;
-    // What hit it is over: there are attempts left, and instances to read.
+    // The fault is over, and the backup has attempts left and instances to read from.
     let done = wait_completed(&scene.cluster.client, name).await?;
     scene.note(format!("{name}: completed as {}", done.id.unwrap_or_default()));
     Ok(())
@@ -157,7 +157,7 @@ pub(crate) async fn job_killed(scene: &Scene) -> Result<()> {
         // A completion that was already on its way may still take effect, and that backup is whole.
         let is_alone = new.len() == 1 || name == "killed-at-its-end";
         claim(is_alone && new.iter().any(|key| key.contains(&id)), || {
-            format!("{name} is {id}, but visible are {new:?}")
+            format!("{name} is {id}, but the new records are {new:?}")
         })?;
         scene.note(format!("{name}: completed as {id}"));
     }
