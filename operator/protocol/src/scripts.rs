@@ -5,5 +5,5 @@ use sha2::{Digest, Sha256};
 /// The checksum by which a record knows a script's text.
 #[must_use]
 pub fn hash_text(text: &str) -> String {
-    Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(Sha256::digest(text))
 }

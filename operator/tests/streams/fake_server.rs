@@ -219,7 +219,7 @@ fn send_backup(stream: &mut UnixStream, fixture: &Fixture, incremental: bool) ->
         "\n],\n\"WAL-Ranges\": [\n{{ \"Timeline\": 1, \"Start-LSN\": \"{start}\", \"End-LSN\": \"{stop}\" }}\n],\n",
     )
     .unwrap();
-    let sum: String = Sha256::digest(manifest.as_bytes()).iter().map(|byte| format!("{byte:02x}")).collect();
+    let sum = hex::encode(Sha256::digest(manifest.as_bytes()));
     writeln!(manifest, "\"Manifest-Checksum\": \"{sum}\"}}").unwrap();
     copy_data(stream, b'd', manifest.as_bytes())?;
     stream.write_all(&message(b'c', b""))?;
@@ -234,7 +234,7 @@ fn send_wal(stream: &mut UnixStream) -> io::Result<()> {
 }
 
 fn list(manifest: &mut String, path: &str, length: usize, crc: u32) {
-    let sum: String = crc.to_le_bytes().iter().map(|byte| format!("{byte:02x}")).collect();
+    let sum = hex::encode(crc.to_le_bytes());
     writeln!(
         manifest,
         "{{ \"Path\": \"{path}\", \"Size\": {length}, \"Last-Modified\": \"2026-01-01 00:00:00 GMT\", \

@@ -188,7 +188,7 @@ proptest! {
 async fn put_index(store: &ObjectStore, prefix: &str, record: &BackupRecord, index: &BackupIndex) {
     let encoded = index.encode().unwrap();
     let mut record = record.clone();
-    record.index_sha256 = Some(Sha256::digest(&encoded).iter().map(|byte| format!("{byte:02x}")).collect());
+    record.index_sha256 = Some(hex::encode(Sha256::digest(&encoded)));
     record.checksum = Some(render_checksum(&record).unwrap());
     store.put(&format!("{prefix}index.json.zst"), Bytes::from(encoded)).await.unwrap();
     store.put(&format!("{prefix}backup.json"), Bytes::from(serde_json::to_vec(&record).unwrap())).await.unwrap();

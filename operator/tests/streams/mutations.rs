@@ -124,7 +124,7 @@ fn change(good: &Value, changes: &[Change], early: bool) -> Value {
 }
 
 fn sha256(bytes: &[u8]) -> String {
-    Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(Sha256::digest(bytes))
 }
 
 /// With a checksum line of its own, as PostgreSQL puts it.

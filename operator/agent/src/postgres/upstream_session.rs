@@ -117,7 +117,8 @@ impl UpstreamSession for TlsUpstream {
     async fn read_file(&self, path: &str, offset: u64, length: u64) -> Result<Option<Vec<u8>>, UpstreamError> {
         let sql = format!("SELECT pg_read_binary_file({}, {offset}, {length}, true)", quote_literal(path));
         let Some(text) = self.query_value(&sql).await? else { return Ok(None) };
-        text.strip_prefix("\\x").and_then(parse_hex).ok_or_else(|| self.unusable("piece of a file")).map(Some)
+        let piece = text.strip_prefix("\\x").and_then(|digits| hex::decode(digits).ok());
+        piece.ok_or_else(|| self.unusable("piece of a file")).map(Some)
     }
 
     /// Asks for a checkpoint, and waits a moment for it; the session may be of no more use then. Only a help for pg_rewind: a refusal is
@@ -163,9 +164,4 @@ impl UpstreamSession for TlsUpstream {
         };
         self.ask(made).await?.restart_lsn.ok_or_else(|| self.unusable("slot"))
     }
-}
-
-fn parse_hex(text: &str) -> Option<Vec<u8>> {
-    let digits = text.as_bytes().chunks(2);
-    digits.map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok()).collect()
 }

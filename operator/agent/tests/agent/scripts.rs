@@ -58,7 +58,7 @@ async fn start_alone() -> (Cluster, Instance) {
 
 /// The table of records as 0.4.0 made it, with a script that has run.
 fn render_old_table(ran: &Script) -> String {
-    let sha256: String = Sha256::digest(&ran.text).iter().map(|byte| format!("{byte:02x}")).collect();
+    let sha256 = hex::encode(Sha256::digest(&ran.text));
     format!(
         "CREATE SCHEMA pgherd_scripts; \
          CREATE TABLE pgherd_scripts.runs (name text PRIMARY KEY, sha256 text NOT NULL, ran_at timestamptz NOT NULL); \

@@ -8,11 +8,7 @@ use pgherd_core::backup::record::{
 use sha2::{Digest, Sha256};
 
 use super::CatalogError;
-use crate::{
-    format::{manifest::render_hex, names::RECORD_NAME},
-    layout::ObjectKind,
-    store::ObjectStore,
-};
+use crate::{format::names::RECORD_NAME, layout::ObjectKind, store::ObjectStore};
 
 /// What a WAL segment can have.
 const WAL_SEGMENT_BYTES: RangeInclusive<u64> = 1 << 20..=1 << 30;
@@ -118,7 +114,7 @@ fn checksum_of(mut record: serde_json::Value) -> String {
     if let Some(fields) = record.as_object_mut() {
         fields.remove("checksum");
     }
-    render_hex(&Sha256::digest(canonical(&record).as_bytes()))
+    hex::encode(Sha256::digest(canonical(&record).as_bytes()))
 }
 
 /// Compact JSON with sorted keys, however the parser keeps them.

@@ -12,7 +12,6 @@ use super::{
 };
 use crate::format::{
     index::{EncodedArchive, INDEX_FORMAT, encode_index},
-    manifest::render_hex,
     names::{INDEX_NAME, MANIFEST_NAME, render_stored_name},
     spool::Spool,
 };
@@ -98,5 +97,5 @@ pub(super) async fn write_companions(
         objects.write(piece.get(..read).unwrap_or_default()).await?;
     }
     objects.finish().await?;
-    Ok(render_hex(&sum.finalize()))
+    Ok(hex::encode(sum.finalize()))
 }

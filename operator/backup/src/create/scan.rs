@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     format::{
-        manifest::{FilesSummary, render_hex},
+        manifest::FilesSummary,
         spool::{Spool, SpoolWriter},
     },
     replication::base_backup::BaseBackupEvent,
@@ -89,6 +89,6 @@ impl OpenManifest {
 
     /// The text and its SHA-256.
     fn finish(self) -> Result<(Spool, String), BackupError> {
-        Ok((self.text.finish().map_err(BackupError::Spool)?, render_hex(&self.sum.finalize())))
+        Ok((self.text.finish().map_err(BackupError::Spool)?, hex::encode(self.sum.finalize())))
     }
 }

@@ -9,10 +9,7 @@ use sha2::{Digest, Sha256};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 
 use super::{DumpError, DumpFile, DumpObject, DumpRecord, render_key};
-use crate::{
-    format::manifest::render_hex,
-    store::{ObjectStore, RangeReader},
-};
+use crate::store::{ObjectStore, RangeReader};
 
 /// This many encrypted chunks, which are about a megabyte, are in memory at a time.
 const CHUNKS: u64 = 16;
@@ -35,7 +32,7 @@ pub async fn read_file(
         let source = Source { store, key: &key, object, keys: identities.as_ref().zip(recipients) };
         source.copy(&mut digest, output).await?;
     }
-    if render_hex(&digest.finalize()) != file.sha256 {
+    if hex::encode(digest.finalize()) != file.sha256 {
         let problem = "the file does not have the checksum that was recorded".to_owned();
         return Err(DumpError::Damaged { key: render_key(&location, &record.id, ""), problem });
     }

@@ -15,7 +15,6 @@ use tokio::{
 use super::{DumpError, DumpFile, DumpObject, DumpRecord, FORMAT, render_key};
 use crate::{
     create::object::ObjectWriter,
-    format::manifest::render_hex,
     layout::{Deleter, ObjectKind},
     store::{ObjectStore, PartBuffers},
 };
@@ -113,7 +112,7 @@ impl DumpWriter {
             }
             objects.push(DumpObject { name, bytes, stored_bytes: self.objects.finish().await? });
         }
-        Ok((objects, render_hex(&digest.finalize())))
+        Ok((objects, hex::encode(digest.finalize())))
     }
 
     /// Writes the record. Call it only if every program that has printed a file has succeeded.

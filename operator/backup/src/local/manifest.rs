@@ -6,10 +6,7 @@ use jiff::Timestamp;
 use pgherd_core::postgres::{lsn::Lsn, timeline::TimelineId};
 use sha2::{Digest, Sha256};
 
-use crate::format::{
-    manifest::render_hex,
-    spool::{Spool, SpoolWriter},
-};
+use crate::format::spool::{Spool, SpoolWriter};
 
 /// The first version of PostgreSQL whose manifest says the system identifier.
 const WITH_SYSTEM_ID: u32 = 170_000;
@@ -47,7 +44,7 @@ impl ManifestWriter {
         let modified =
             Timestamp::from_second(modified).unwrap_or(Timestamp::UNIX_EPOCH).strftime("%Y-%m-%d %H:%M:%S GMT");
         // The bytes of the number as they lie in the memory of a little-endian machine.
-        let sum = render_hex(&crc32c.to_le_bytes());
+        let sum = hex::encode(crc32c.to_le_bytes());
         self.push(&format!(
             "{separator}{{ \"Path\": {path}, \"Size\": {size}, \"Last-Modified\": \"{modified}\", \
              \"Checksum-Algorithm\": \"CRC32C\", \"Checksum\": \"{sum}\" }}"
@@ -60,7 +57,7 @@ impl ManifestWriter {
             "\n],\n\"WAL-Ranges\": [\n{{ \"Timeline\": {}, \"Start-LSN\": \"{start}\", \"End-LSN\": \"{stop}\" }}\n],\n",
             timeline.0
         ))?;
-        let sum = render_hex(&self.sum.finalize());
+        let sum = hex::encode(self.sum.finalize());
         self.text.write_all(format!("\"Manifest-Checksum\": \"{sum}\"}}\n").as_bytes())?;
         self.text.finish()
     }

@@ -12,7 +12,7 @@ use crate::{
     catalog::read_record,
     format::{
         index::BackupIndex,
-        manifest::{Manifest, render_hex},
+        manifest::Manifest,
         names::{INDEX_NAME, MANIFEST_NAME, RECORD_NAME, render_stored_name},
     },
     layout::ObjectKind,
@@ -63,10 +63,10 @@ pub(super) async fn observe_recorded(
 /// What is to be done, from a record and what came with it.
 fn plan_restore(record: &BackupRecord, index: &[u8], manifest: &[u8]) -> Result<RestorePlan, RestoreError> {
     let other = |name: &str| RestoreError::Inconsistent(format!("{}/{name} is not the one of the record", record.id));
-    if render_hex(&Sha256::digest(manifest)) != record.manifest_sha256 {
+    if hex::encode(Sha256::digest(manifest)) != record.manifest_sha256 {
         return Err(other(MANIFEST_NAME));
     }
-    if record.index_sha256.as_ref().is_some_and(|stated| *stated != render_hex(&Sha256::digest(index))) {
+    if record.index_sha256.as_ref().is_some_and(|stated| *stated != hex::encode(Sha256::digest(index))) {
         return Err(other(INDEX_NAME));
     }
     build_plan(record, BackupIndex::decode(index)?, &Manifest::parse(manifest)?)
@@ -90,7 +90,7 @@ pub(crate) async fn read_manifest(
     let prefix = location.cluster.backup_prefix(&record.id);
     let keys = BackupKeys::read(&location.cluster.store, record)?;
     let manifest = get_companion(store, &prefix, MANIFEST_NAME, keys.as_ref()).await?;
-    if render_hex(&Sha256::digest(&manifest)) == record.manifest_sha256 {
+    if hex::encode(Sha256::digest(&manifest)) == record.manifest_sha256 {
         return Ok(manifest);
     }
     Err(RestoreError::Inconsistent(format!("{prefix}{MANIFEST_NAME} is not the one of the record")))

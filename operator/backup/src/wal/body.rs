@@ -14,7 +14,6 @@ use ring::{
 };
 
 use super::WalError;
-use crate::format::manifest::{parse_hex, render_hex};
 
 /// No WAL file is larger when decoded: the largest segment.
 const MAX_FILE_BYTES: usize = 1 << 30;
@@ -74,13 +73,13 @@ pub(super) fn render_digest(content: &[u8]) -> Result<String, WalError> {
 
 fn render_salted(salt: &[u8], content: &[u8]) -> String {
     let digest = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, salt), content);
-    format!("{}:{}", render_hex(salt), render_hex(digest.as_ref()))
+    format!("{}:{}", hex::encode(salt), hex::encode(digest))
 }
 
 /// Whether a digest is of these bytes; `None` when it is no digest of this form.
 pub(super) fn fits_digest(digest: &str, content: &[u8]) -> Option<bool> {
     let (salt, hex) = digest.split_once(':')?;
-    let salt = parse_hex(salt).filter(|salt| salt.len() == SALT_BYTES)?;
+    let salt = hex::decode(salt).ok().filter(|salt| salt.len() == SALT_BYTES)?;
     (hex.len() == 64).then(|| render_salted(&salt, content) == digest)
 }
 

@@ -13,7 +13,7 @@ use pgherd_core::{
 use sha2::{Digest, Sha256};
 
 use super::WalError;
-use crate::{format::manifest::render_hex, layout::ObjectKind, store::ObjectStore};
+use crate::{layout::ObjectKind, store::ObjectStore};
 
 /// Name of the entry in the object's metadata that [`render_note`] fills.
 pub(super) const HISTORY_NOTE: &str = "pgherd-sha256";
@@ -61,7 +61,7 @@ async fn get_history(
 
 /// `<SHA-256 in hexadecimal>:<name>`: a copy under another name does not fit.
 pub(super) fn render_note(name: &str, content: &[u8]) -> String {
-    format!("{}:{name}", render_hex(&Sha256::digest(content)))
+    format!("{}:{name}", hex::encode(Sha256::digest(content)))
 }
 
 /// Reads the file of `timeline`. The error says what is wrong with it.

@@ -179,19 +179,6 @@ pub fn is_wal(path: &str) -> bool {
     path.starts_with("pg_wal/")
 }
 
-/// Lower-case hexadecimal digits.
-#[must_use]
-pub fn render_hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-pub(crate) fn parse_hex(text: &str) -> Option<Vec<u8>> {
-    if !text.len().is_multiple_of(2) || !text.is_ascii() {
-        return None;
-    }
-    (0..text.len()).step_by(2).map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok()).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -201,7 +188,7 @@ mod tests {
         let entries: Vec<_> = files
             .iter()
             .map(|(path, content)| {
-                let crc = render_hex(&crc32c::crc32c(content).to_le_bytes());
+                let crc = hex::encode(crc32c::crc32c(content).to_le_bytes());
                 format!(
                     "{{ \"Path\": \"{path}\", \"Size\": {}, \"Last-Modified\": \"2026-01-01 00:00:00 GMT\", \
                      \"Checksum-Algorithm\": \"CRC32C\", \"Checksum\": \"{crc}\" }}",
@@ -218,7 +205,7 @@ mod tests {
     }
 
     fn sign(body: &str) -> Vec<u8> {
-        let sum = render_hex(&Sha256::digest(body.as_bytes()));
+        let sum = hex::encode(Sha256::digest(body.as_bytes()));
         format!("{body}\"Manifest-Checksum\": \"{sum}\"}}\n").into_bytes()
     }
 

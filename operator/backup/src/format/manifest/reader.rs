@@ -13,7 +13,7 @@ use serde::{
 };
 use sha2::{Digest, Sha256};
 
-use super::{Manifest, ManifestError, ManifestFile, WalRange, parse_hex, render_hex};
+use super::{Manifest, ManifestError, ManifestFile, WalRange};
 
 /// Begins the line that everything before it is proven by.
 const MARK: &[u8] = b"\n\"Manifest-Checksum\"";
@@ -133,7 +133,7 @@ impl<R> ProvenText<R> {
     fn validate(mut self, stated: &str) -> Result<(), ManifestError> {
         let at = self.tail.windows(MARK.len()).rposition(|window| window == MARK).ok_or(ManifestError::NoChecksum)?;
         self.sum.update(self.tail.get(..=at).unwrap_or_default());
-        if render_hex(&self.sum.finalize()) == stated.to_ascii_lowercase() {
+        if hex::encode(self.sum.finalize()) == stated.to_ascii_lowercase() {
             Ok(())
         } else {
             Err(ManifestError::Checksum)
@@ -142,7 +142,7 @@ impl<R> ProvenText<R> {
 }
 
 fn parse_file(raw: RawFile) -> Result<ManifestFile, ManifestError> {
-    let encoded = || parse_hex(raw.encoded_path.as_deref()?).and_then(|bytes| String::from_utf8(bytes).ok());
+    let encoded = || String::from_utf8(hex::decode(raw.encoded_path.as_deref()?).ok()?).ok();
     let path = raw.path.clone().or_else(encoded).ok_or_else(|| ManifestError::Entry {
         path: raw.encoded_path.clone().unwrap_or_default(),
         problem: "no path in UTF-8",
@@ -152,7 +152,7 @@ fn parse_file(raw: RawFile) -> Result<ManifestFile, ManifestError> {
     let crc32c = match (raw.algorithm.as_deref(), raw.checksum.as_deref()) {
         // PostgreSQL writes the bytes of the number as they lie in the memory of a little-endian machine.
         (Some("CRC32C"), Some(text)) => {
-            let bytes: Option<[u8; 4]> = parse_hex(text).and_then(|bytes| bytes.try_into().ok());
+            let bytes: Option<[u8; 4]> = hex::decode(text).ok().and_then(|bytes| bytes.try_into().ok());
             let bytes = bytes.ok_or(ManifestError::Entry { path: path.clone(), problem: "a malformed CRC32C" })?;
             Some(u32::from_le_bytes(bytes))
         }

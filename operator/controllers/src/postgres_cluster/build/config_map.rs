@@ -62,7 +62,7 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
         timings: cluster.timings.clone(),
     };
     let text = serde_json::to_vec(&(&config, &cluster.rolled)).unwrap_or_default();
-    let revision = Sha256::digest(&text).iter().take(8).map(|byte| format!("{byte:02x}")).collect();
+    let revision = hex::encode(&Sha256::digest(&text)[..8]);
     // The UID and the origin are no settings, so they are no part of the revision.
     let begins_empty = cluster.bootstrap == Bootstrap::Initdb && cluster.resume.is_none();
     let uid = if begins_empty { String::new() } else { cluster.uid.clone() };
