@@ -1,5 +1,5 @@
-//! `pgherd-e2e api-proxy`: ends TLS with the API server's own certificate, hands each request on, and lets one kind of fault hit
-//! those of pods. What it did is counted in a file.
+//! `pgherd-e2e api-proxy`: ends TLS with the API server's own certificate, forwards each request, and injects one kind of fault
+//! into the requests of pods. It counts the affected requests in a file.
 
 use std::{
     collections::HashMap,
@@ -28,7 +28,7 @@ const STUCK: Duration = Duration::from_secs(15);
 const EACH: u64 = 8;
 const EXPIRED: &str = r#"{"type":"ERROR","object":{"kind":"Status","apiVersion":"v1","status":"Failure","reason":"Expired","code":410,"message":"too old resource version"}}"#;
 
-/// What hits requests.
+/// A kind of fault of the API server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ApiFault {
     /// Some are answered with 500, some with 429.
@@ -51,7 +51,7 @@ pub(crate) struct Options {
     /// Folder with `apiserver.crt`, `apiserver.key` and `ca.crt`.
     #[arg(long)]
     pki: PathBuf,
-    /// What hits requests.
+    /// The fault to inject.
     #[arg(long)]
     fault: ApiFault,
     /// Only requests of these addresses; all without any.
@@ -60,7 +60,7 @@ pub(crate) struct Options {
     /// Only requests whose first line has this text.
     #[arg(long, default_value = "")]
     within: String,
-    /// File for the number of requests that it hit.
+    /// File for the number of requests that the fault has affected.
     #[arg(long)]
     hits: PathBuf,
 }

@@ -93,7 +93,7 @@ pub async fn while_slow<T>(program: &str, delay: Duration, work: impl AsyncFnOnc
     while_detoured(program, &["slow-proxy", "--delay-ms", &delay], work).await
 }
 
-/// What hits the requests of pods to the API server.
+/// A fault in the requests of pods to the API server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trouble {
     /// Of eight answers one is 500 and one 429; watches go on.
@@ -113,10 +113,10 @@ pub struct Whose<'a> {
     pub within: &'a str,
 }
 
-/// Lets trouble hit requests while the work is done. The number of requests that it hit, and what the work gave.
+/// Injects the fault into requests during the work. Returns the number of affected requests and the result of the work.
 ///
 /// # Errors
-/// As [`while_slow`]; or nothing was hit.
+/// The errors are those of [`while_slow`]. It is also an error if no request was affected.
 pub async fn while_troubled<T>(
     program: &str,
     trouble: Trouble,

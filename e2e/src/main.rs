@@ -100,9 +100,9 @@ enum Command {
         #[arg(long)]
         delay_ms: u64,
     },
-    /// Hand requests on to the API server, and let a fault hit them.
+    /// Forward requests to the API server, and inject a fault into them.
     ApiProxy(api_proxy::Options),
-    /// Hand requests on to an object store, and let faults hit them.
+    /// Forward requests to an object store, and inject faults into them.
     StoreProxy {
         /// Folder with `tls.crt` and `tls.key`.
         #[arg(long)]

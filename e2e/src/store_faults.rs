@@ -1,6 +1,6 @@
 //! A way to the object store on which things go wrong as a test wants: a pod in the test's namespace that clusters take for
-//! their store. It ends TLS with a certificate of its own CA and hands each request on to MinIO; what hits which request is
-//! said through the API server's pod proxy.
+//! their store. It ends TLS with a certificate of its own CA and forwards each request to MinIO. A test sets the
+//! faults through the API server's pod proxy.
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
@@ -16,7 +16,7 @@ use crate::{
 pub const NAME: &str = "store-proxy";
 const PORT: u16 = 9000;
 
-/// What hits a request.
+/// A fault in one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum StoreFault {
@@ -49,10 +49,10 @@ pub enum ErrorCode {
     InternalError,
 }
 
-/// Which requests a fault hits, and how many of them.
+/// Says which requests get a fault, and how many of them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Rule {
-    /// What hits them.
+    /// The fault to inject.
     pub fault: StoreFault,
     /// The method; any if empty.
     pub method: String,
@@ -126,7 +126,7 @@ impl StoreProxy {
             .replace("{name: minio-ca}", &format!("{{name: {NAME}}}"))
     }
 
-    /// From now on these faults hit requests, the first that applies to one; earlier ones end.
+    /// Replaces the rules. A request gets the fault of the first rule that matches it.
     ///
     /// # Errors
     /// The pod did not answer.
@@ -142,7 +142,7 @@ impl StoreProxy {
         self.inject(&[]).await
     }
 
-    /// How many requests the present faults hit.
+    /// Returns how many requests have matched the current rules.
     ///
     /// # Errors
     /// The pod did not answer.

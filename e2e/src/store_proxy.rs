@@ -1,5 +1,5 @@
-//! `pgherd-e2e store-proxy`: ends TLS, hands each request on to the object store, and lets the faults hit it that it was told
-//! of at `POST /rules` on port 8080. One request for each connection; requests and answers are held in memory, so it is for tests
+//! `pgherd-e2e store-proxy`: ends TLS, forwards each request to the object store, and injects the faults that a test has set with
+//! `POST /rules` on port 8080. It serves one request for each connection, and holds requests and answers in memory, so it is for tests
 //! alone.
 
 use std::{
@@ -25,7 +25,7 @@ use tokio::{
 
 use crate::relay::{Client, Request, Upstream, build_acceptor};
 
-/// What is to hit requests, and how many it hit.
+/// The current rules, and the number of requests that have matched them.
 #[derive(Default)]
 struct Plan {
     rules: Vec<Rule>,
