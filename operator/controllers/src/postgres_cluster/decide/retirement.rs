@@ -8,6 +8,7 @@ use pgherd_core::{
         retirement::{RetirementStep, decide_retirement},
         state::RoleState,
         transitions::register_handover_withdrawn,
+        view::receives,
     },
     postgres::lsn::Lsn,
 };
@@ -54,7 +55,9 @@ pub fn count_retiring(cluster: &ValidatedCluster, observed: &Observed) -> u32 {
 fn is_replayed_soon(observed: &Observed, end: Lsn) -> bool {
     observed.pods.iter().filter(|pod| !pod.terminating).filter_map(|pod| pod.status()).any(|status| {
         let can_replay = status.postgres_up && status.health.replay_obstacle.is_none();
-        can_replay && status.replayed_lsn < end && end <= status.received_lsn
+        // A status that still shows streaming is older than the primary's stop, which sends all WAL to the connected replicas.
+        let has_last_wal = end <= status.received_lsn || receives(status);
+        can_replay && has_last_wal && status.replayed_lsn < end
     })
 }
 

@@ -220,9 +220,14 @@ fn replicas_replay_the_last_wal_before_they_are_stopped() {
     (head[4], head[11], head[40]) = (1, 1, 114);
     let token = HandoverToken::of_segment(&head).unwrap();
     let (behind, end) = (Lsn(0x80_0000), token.end());
-    for (received, replayed, is_blocked, kept) in
-        [(end, behind, false, 3), (end, end, false, 0), (behind, behind, false, 0), (end, behind, true, 0)]
-    {
+    for (received, replayed, is_streaming, is_blocked, kept) in [
+        (end, behind, false, false, 3),
+        (end, end, false, false, 0),
+        (behind, behind, false, false, 0),
+        (end, behind, false, true, 0),
+        // This status is older than the primary's stop, so the replica may have received the last WAL since then.
+        (behind, behind, true, false, 3),
+    ] {
         let mut seen = serving(|status| status.postgres_up = false);
         let register = &mut seen.register.as_mut().unwrap().view.register;
         let stopped =
@@ -230,9 +235,11 @@ fn replicas_replay_the_last_wal_before_they_are_stopped() {
         *register = register_retired(&stopped, stopped.term, &token).unwrap();
         let status = seen.pods[1].answer.as_mut().unwrap();
         (status.received_lsn, status.replayed_lsn) = (received, replayed);
+        status.receiver.take_if(|_| !is_streaming);
         status.health.replay_obstacle = is_blocked.then(Default::default);
         let plan = plan(&retired(), &seen, &mut Memory::default());
-        assert_eq!((plan.replicas, plan.action), (kept, Action::Nothing), "{received} {replayed} {is_blocked}");
+        let case = format!("{received} {replayed} {is_streaming} {is_blocked}");
+        assert_eq!((plan.replicas, plan.action), (kept, Action::Nothing), "{case}");
     }
 }
 
