@@ -28,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     backups::restore_by_hand,
+    faults::is_part,
     local::{back_up_with, local_options, make_standby, restore},
     postgres::{Postgres, verify, workspace},
     proxy::{Fault, Proxy},
@@ -102,7 +103,7 @@ async fn back_up_during(
     meanwhile: impl Future<Output = ()>,
 ) -> BackupOutcome {
     let (proxy, (hold, held)) = (Proxy::start(&minio.config.endpoint), mpsc::channel::<()>());
-    proxy.inject(Fault::Slow, 1, 1, move |head| head.contains("partNumber=") && held.recv().is_ok());
+    proxy.inject(Fault::Slow, 1, 1, move |head| is_part(head) && held.recv().is_ok());
     options.location.store.endpoint.clone_from(&proxy.endpoint);
     options.held_wal_bytes = 4 << 20;
     let (sender, mut progress) = watch::channel(BackupProgress::default());

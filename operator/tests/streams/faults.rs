@@ -107,7 +107,8 @@ impl Fixture {
     }
 }
 
-fn is_part(head: &str) -> bool {
+/// The request uploads a part to S3 or Google, or a block to Azure.
+pub(crate) fn is_part(head: &str) -> bool {
     head.starts_with("PUT") && (head.contains("partNumber") || head.contains("blockid="))
 }
 
