@@ -150,12 +150,17 @@ pub(crate) async fn job_killed(scene: &Scene) -> Result<()> {
         let selector = format!("{}={name}", keys::BACKUP);
         let kill = ["delete", "pods", "-l", &selector, "--force", "--grace-period=0", "--wait=false"];
         kubectl(NAMESPACE, &kill).await?;
+        // A completion that was already on its way may still take effect, and that backup is whole.
+        let may_be_complete = name == "killed-at-its-end";
+        let visible = scene.backed()?.records(Mode::Backed.cluster()).await?;
+        claim(visible == before || may_be_complete, || {
+            format!("{name} is visible although its Job died: {visible:?}")
+        })?;
         proxy.heal().await?;
         let id = wait_completed(&scene.cluster.client, name).await?.id.ok_or("the backup has no id")?;
         let mut new = scene.backed()?.records(Mode::Backed.cluster()).await?;
         new.retain(|record| !before.contains(record));
-        // A completion that was already on its way may still take effect, and that backup is whole.
-        let is_alone = new.len() == 1 || name == "killed-at-its-end";
+        let is_alone = new.len() == 1 || may_be_complete;
         claim(is_alone && new.iter().any(|key| key.contains(&id)), || {
             format!("{name} is {id}, but the new records are {new:?}")
         })?;
