@@ -142,7 +142,7 @@ type Method = fn(&Postgres, ClusterLocation) -> BackupOptions;
 
 async fn back_up_a_busy_primary(method: Method) {
     let dir = workspace();
-    let (primary, minio) = (create_primary(dir.path()), Server::start_plain(dir.path()).await);
+    let (primary, minio) = (create_primary(dir.path()), Server::start_for_proxy(dir.path()).await);
     limit_slots(&primary);
     let writes = write_beyond_the_limit(&primary, &primary);
     let outcome = back_up_during(method(&primary, minio.location()), &minio, writes).await;
@@ -151,7 +151,7 @@ async fn back_up_a_busy_primary(method: Method) {
 
 async fn back_up_a_busy_standby(method: Method) {
     let dir = workspace();
-    let (primary, minio) = (create_primary(dir.path()), Server::start_plain(dir.path()).await);
+    let (primary, minio) = (create_primary(dir.path()), Server::start_for_proxy(dir.path()).await);
     let standby = make_standby(&primary, dir.path()).await;
     limit_slots(&standby);
     let writes = async {

@@ -57,7 +57,7 @@ impl Fixture {
     async fn start(incrementals: Incrementals) -> Self {
         let dir = workspace();
         let server = FakeServer::start_with(dir.path(), Content::Rows, 2, incrementals);
-        let minio = Server::start_plain(dir.path()).await;
+        let minio = Server::start_for_proxy(dir.path()).await;
         let store = minio.store().await;
         let location = ClusterLocation { system_id: SYSTEM_ID.to_owned(), ..minio.location() };
         Self { dir, server, _minio: minio, store, location }

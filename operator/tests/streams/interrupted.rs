@@ -99,7 +99,7 @@ struct Stage {
 
 impl Stage {
     async fn start(dir: TempDir, options: impl FnOnce(ClusterLocation) -> BackupOptions) -> Self {
-        let minio = Server::start_plain(dir.path()).await;
+        let minio = Server::start_for_proxy(dir.path()).await;
         let progress = watch::Sender::new(BackupProgress::default());
         let options = options(minio.location());
         let store = options.location.store.clone();

@@ -149,6 +149,11 @@ impl Server {
         }
     }
 
+    /// Starts the store of this run without TLS, because the tests' proxy reads the requests.
+    pub(crate) async fn start_for_proxy(parent: &Path) -> Self {
+        Self::start_as(Brand::of_this_run(), parent).await
+    }
+
     /// Without TLS, for a test of what only S3 has.
     pub(crate) async fn start_s3(parent: &Path) -> Self {
         Self::start_as(Brand::of_this_run().or_minio(), parent).await
