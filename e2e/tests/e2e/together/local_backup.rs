@@ -2,6 +2,7 @@
 //! Both keep to the rate that the cluster allows.
 
 use jiff::Timestamp;
+use pgherd_core::postgres::lsn::Lsn;
 use pgherd_crds::v1alpha1::backup::{BackupMethod, BackupStatus};
 use pgherd_e2e::{
     Result,
@@ -21,15 +22,25 @@ const STREAMED: &str = "apiVersion: pgherd.dev/v1alpha1\nkind: Backup\nmetadata:
 
 /// `maxRate` of the cluster, in bytes a second.
 const RATE: i64 = 8 << 20;
+const SEGMENT_BYTES: u64 = 16 << 20;
 
-/// It took as long as its bytes take at that rate; times are whole seconds.
+/// Returns the size of the WAL segments in the backup. They are many if a replica's last restartpoint is old.
+fn count_wal_bytes(status: &BackupStatus) -> Result<i64> {
+    let segment = |lsn: &Option<String>| -> Result<u64> {
+        Ok(lsn.as_deref().ok_or("the backup has no WAL range")?.parse::<Lsn>()?.0 / SEGMENT_BYTES)
+    };
+    Ok(i64::try_from((segment(&status.stop_lsn)? - segment(&status.start_lsn)? + 1) * SEGMENT_BYTES)?)
+}
+
+/// The backup took at least as long as its data files need at that rate. Its WAL is not limited, and its times are whole seconds.
 fn check_rate(status: &BackupStatus) -> Result<()> {
     let second = |time: &Option<String>| {
         Ok::<_, jiff::Error>(time.as_deref().unwrap_or_default().parse::<Timestamp>()?.as_second())
     };
     let took = second(&status.completed_at)? - second(&status.started_at)?;
-    let bytes = status.bytes_done.unwrap_or_default();
-    claim(took + 1 >= bytes / RATE, || format!("{bytes} bytes were read in {took} s"))
+    let bytes = status.bytes_done.unwrap_or_default() - count_wal_bytes(status)?;
+    claim(bytes > 4 * RATE, || format!("{bytes} bytes of data files are too few to show the limit"))?;
+    claim(took + 1 >= bytes / RATE, || format!("{bytes} bytes of data files were read in {took} s"))
 }
 
 #[tokio::test]
