@@ -36,6 +36,8 @@ use stand_in::StandInArgs;
 
 /// Segments of WAL that are archived for each GiB of the data. They fill the widest window several times.
 const SEGMENTS: f64 = 48.0;
+/// The part `load` runs pgbench. If the set of data does not have its tables, they are added with this size.
+const PGBENCH_GIB: f64 = 0.15;
 
 #[derive(Parser)]
 struct Cli {
@@ -196,6 +198,9 @@ async fn measure_set(place: &Place, args: &RunArgs, set: Set, here: &[&Peer], fi
         figures.keep(&args.out)?;
     }
     if is_first && args.parts.contains(&Part::Load) {
+        if set != Set::Tables {
+            Set::Tables.fill(place, &server, PGBENCH_GIB).await?;
+        }
         for peer in here.iter().filter(|peer| peer.loaded) {
             measure_loaded(place, &server, peer, args.rate, figures).await?;
             figures.keep(&args.out)?;
