@@ -36,7 +36,7 @@ use stand_in::StandInArgs;
 
 /// Segments of WAL that are archived for each GiB of the data. They fill the widest window several times.
 const SEGMENTS: f64 = 48.0;
-/// The part `load` runs pgbench. If the set of data does not have its tables, they are added with this size.
+/// The part `load` runs pgbench. If the set of data has no tables of pgbench, they are added with this size.
 const PGBENCH_GIB: f64 = 0.15;
 
 #[derive(Parser)]

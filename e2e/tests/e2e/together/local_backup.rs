@@ -2,7 +2,8 @@
 //! Both keep to the rate that the cluster allows.
 
 use jiff::Timestamp;
-use pgherd_core::postgres::lsn::Lsn;
+use pgherd_backup::wal::segment_names;
+use pgherd_core::postgres::timeline::TimelineId;
 use pgherd_crds::v1alpha1::backup::{BackupMethod, BackupStatus};
 use pgherd_e2e::{
     Result,
@@ -24,12 +25,13 @@ const STREAMED: &str = "apiVersion: pgherd.dev/v1alpha1\nkind: Backup\nmetadata:
 const RATE: i64 = 8 << 20;
 const SEGMENT_BYTES: u64 = 16 << 20;
 
-/// Returns the size of the WAL segments in the backup. They are many if a replica's last restartpoint is old.
+/// Returns the size of the WAL segments in the backup. A replica's backup has several if its last restartpoint is old.
 fn count_wal_bytes(status: &BackupStatus) -> Result<i64> {
-    let segment = |lsn: &Option<String>| -> Result<u64> {
-        Ok(lsn.as_deref().ok_or("the backup has no WAL range")?.parse::<Lsn>()?.0 / SEGMENT_BYTES)
+    let (Some(timeline), Some(start), Some(stop)) = (status.timeline, &status.start_lsn, &status.stop_lsn) else {
+        return Err("the backup has no WAL range".into());
     };
-    Ok(i64::try_from((segment(&status.stop_lsn)? - segment(&status.start_lsn)? + 1) * SEGMENT_BYTES)?)
+    let segments = segment_names(TimelineId(timeline), start.parse()?, stop.parse()?, SEGMENT_BYTES).count();
+    Ok(i64::try_from(segments as u64 * SEGMENT_BYTES)?)
 }
 
 /// The backup took at least as long as its data files need at that rate. Its WAL is not limited, and its times are whole seconds.
