@@ -15,7 +15,7 @@ use std::{
 use futures::{FutureExt, future::join_all};
 use pgherd_agent::network::plain::bind_any;
 use pgherd_controllers::{
-    kubernetes::client::connect,
+    kubernetes::connection::connect,
     leader::{Elector, Leadership},
     settings::{OperatorArgs, Settings},
     start::{run_controllers, start_contexts, stopped},

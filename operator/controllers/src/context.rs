@@ -16,12 +16,15 @@ use std::{
 
 use jiff::SignedDuration;
 use k8s_openapi::NamespaceResourceScope;
-use kube::{Api, Client, Resource, ResourceExt};
+use kube::{Api, Resource, ResourceExt};
 
 use self::{migrations::MigrationBook, mirrors::MirrorBook, roles::RolesBook, scripts::ScriptsBook};
 use crate::{
     clock::{Clock, Now},
-    kubernetes::{agent_client::AgentClients, cache::Stores, events::Recorder, refusals::Refusals, scope::Scope},
+    kubernetes::{
+        agent_client::AgentClients, cache::Stores, client::ApiClient, events::Recorder, refusals::Refusals,
+        scope::Scope,
+    },
     leader::Leadership,
     settings::Settings,
     telemetry::metrics::Metrics,
@@ -30,7 +33,7 @@ use crate::{
 /// Shared by all controllers; cheap to clone behind an `Arc`.
 pub struct Context {
     /// The client of the API server. Its writes wait while this process does not lead.
-    pub client: Client,
+    pub client: ApiClient,
     /// The namespaces that this context's controllers watch.
     pub scope: Scope,
     pub settings: Settings,
@@ -62,13 +65,13 @@ pub struct Context {
 }
 
 impl Context {
-    /// The API of a kind in the watched scope, for lists and watches. Writes go by `Api::namespaced`.
+    /// The API of a kind in the watched scope, for watches. Everything else goes through `client`.
     #[must_use]
     pub fn api<K>(&self) -> Api<K>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
     {
-        self.scope.api(&self.client)
+        self.client.watch(&self.scope)
     }
 
     /// The context that watches this namespace, if there is one.

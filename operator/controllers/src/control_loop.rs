@@ -102,10 +102,9 @@ impl ControlLoop {
         span.record(self.object, object.name_any());
         let started = Instant::now();
         let result = reconcile(object, Arc::clone(&context)).instrument(span.clone()).await;
-        context.metrics.reconciled(self.name, started.elapsed(), result.as_ref().err().map(RoundError::stage));
-        if let Err(error) = &result
-            && !error.is_conflict()
-        {
+        let failure = result.as_ref().err().filter(|error| !error.is_conflict());
+        context.metrics.reconciled(self.name, started.elapsed(), failure.map(RoundError::stage));
+        if let Some(error) = failure {
             let (kind, error) = (K::kind(&()), error_chain(error));
             span.in_scope(|| tracing::warn!(controller = self.name, error, "failed to reconcile a {kind}"));
         }

@@ -14,6 +14,7 @@ use crate::{
     kubernetes::{
         agent_client::AgentClients,
         cache::{Stores, Watches},
+        client::ApiClient,
         events::Recorder,
         refusals::Refusals,
         scope::Scope,
@@ -36,7 +37,8 @@ pub fn start_contexts(
     metrics: &Metrics,
 ) -> (Vec<Arc<Context>>, Vec<Watches>) {
     let clock = Clock::start();
-    let recorder = Recorder::new(client.clone(), &settings.pod_name, clock, metrics.clone());
+    let api = ApiClient::new(client.clone(), leadership.clone(), metrics.api_writes.clone());
+    let recorder = Recorder::new(api.clone(), &settings.pod_name, clock);
     let (contexts, watches): (Vec<_>, Vec<_>) = Scope::of(&settings.namespaces)
         .into_iter()
         .map(|scope| {
@@ -45,7 +47,7 @@ pub fn start_contexts(
             // Its controllers watch what its stores hold, and nothing else.
             settings.namespaces = scope.namespace().map(str::to_owned).into_iter().collect();
             let context = Context {
-                client: client.clone(),
+                client: api.clone(),
                 scope,
                 settings,
                 recorder: recorder.clone(),

@@ -15,6 +15,7 @@ use pgherd_controllers::{
     kubernetes::{
         agent_client::{AgentAddress, AgentClients, AgentTransport},
         cache::Stores,
+        client::ApiClient,
         events::Recorder,
         refusals::Refusals,
         scope::Scope as Namespaces,
@@ -132,11 +133,12 @@ impl Operator {
             let transport = Arc::new(Wire { world: Arc::clone(&world), node: caller.node, caller });
             let (clock, metrics) =
                 (Clock::with_wall(crate::scope::wall), Metrics::registered(&mut Registry::default(), "simulated"));
+            let api = ApiClient::new(client, leadership.clone(), metrics.api_writes.clone());
             let context = Arc::new(Context {
-                client: client.clone(),
+                client: api.clone(),
                 scope: namespaces,
                 settings: settings(&name),
-                recorder: Recorder::new(client.clone(), &name, clock, metrics.clone()),
+                recorder: Recorder::new(api, &name, clock),
                 stores,
                 agents: AgentClients::over(transport).led_by(&leadership),
                 leadership: leadership.clone(),

@@ -7,7 +7,7 @@ use crate::{
 };
 
 /// Field manager of everything that this controller applies.
-const FIELD_MANAGER: &str = "pgherd/backup";
+pub(super) const FIELD_MANAGER: &str = "pgherd/backup";
 
 /// Applies the account anew for each attempt: the API server stores an apply without a change as none.
 pub async fn apply_account(context: &Context, cluster_uid: &str, account: &Account) -> Result<(), ApplyError> {
@@ -15,7 +15,6 @@ pub async fn apply_account(context: &Context, cluster_uid: &str, account: &Accou
     let now_ms = context.clock.now().monotonic_ms;
     let applier = Applier { client, field_manager: FIELD_MANAGER, owner_uid: cluster_uid, now_ms };
     let memory = &mut AppliedObjects::default();
-    context.metrics.api_writes.inc_by(3);
     applier.apply(&stores.accounts, account, memory).await?;
     applier.apply(&stores.roles, role, memory).await?;
     applier.apply(&stores.role_bindings, binding, memory).await.map(drop)

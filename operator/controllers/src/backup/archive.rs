@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use jiff::SignedDuration;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::{
-    Api, Resource, ResourceExt,
+    Resource, ResourceExt,
     runtime::{controller::Action, events::EventType},
 };
 use pgherd_core::{
@@ -119,10 +119,9 @@ impl Round<'_> {
             ..backup.status.clone().unwrap_or_default()
         };
         let new = build_judged(&old, verdict, may_wait, self.now.wall);
-        if !apply_status(&self.api, backup, &new, true).await? {
+        if !apply_status(self.context, backup, &new).await? {
             return Ok(());
         }
-        self.context.metrics.api_writes.inc();
         let reason = match verdict {
             Ok(BackupVerdict::Gone(_)) => Reason::BackupGone,
             Ok(BackupVerdict::OffHistory) => return Ok(()),
@@ -175,9 +174,9 @@ fn find_ip(pod: &Pod) -> Option<std::net::IpAddr> {
 /// The operator's identity for the cluster's agents, from the Secret with the cluster's CA.
 async fn read_identity(context: &Context, namespace: &str, cluster: &str) -> Result<OperatorIdentity, String> {
     let name = names::ca_secret(cluster);
-    let api: Api<Secret> = Api::namespaced(context.client.clone(), namespace);
-    let secret = api
-        .get_opt(&name)
+    let secret = context
+        .client
+        .get::<Secret>(namespace, &name)
         .await
         .map_err(|error| format!("the Secret {name} cannot be read: {}", error_chain(&error)))?
         .ok_or_else(|| format!("there is no Secret {name}"))?;

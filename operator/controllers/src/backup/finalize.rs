@@ -39,7 +39,7 @@ pub(super) fn wants_deletion(backup: &Backup) -> bool {
 impl Round<'_> {
     /// Adds or removes the finalizer; the patch comes back as a change.
     pub(super) async fn set_finalizer(&self, wanted: bool) -> Result<Action, BackupError> {
-        let set = set_finalizer(self.context, &self.api, self.backup, FINALIZER, wanted).await;
+        let set = set_finalizer(self.context, self.backup, FINALIZER, wanted).await;
         set.map(|()| Action::await_change()).map_err(BackupError::PatchStatus)
     }
 
@@ -49,7 +49,7 @@ impl Round<'_> {
         let last = observed.facts.attempts.last().map(|attempt| &attempt.state);
         if let Some(end) = decide_end(observed.facts.phase, last) {
             let report = end.as_ref().map_or_else(Report::Failed, Report::Completed);
-            self.publish(&report, true).await?;
+            self.publish(&report).await?;
             // The patch comes back as a change.
             return Ok(Action::requeue(WATCH_JOB));
         }
@@ -114,7 +114,7 @@ impl Round<'_> {
                 .iter()
                 .any(|condition| condition.reason == wait.reason && condition.message == wait.message)
         });
-        let written = self.publish(&Report::Deleting(wait), false).await?;
+        let written = self.publish(&Report::Deleting(wait)).await?;
         if written && !known && wait.reason != Reason::DeletingData {
             self.event(EventType::Warning, wait.reason.as_str(), &wait.message).await;
         }

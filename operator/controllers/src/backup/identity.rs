@@ -4,7 +4,6 @@
 use std::path::Path;
 
 use k8s_openapi::api::core::v1::Secret;
-use kube::Api;
 use pgherd_core::agent_api::paths;
 use pgherd_encryption::keys::{Identities, Keys};
 
@@ -19,8 +18,11 @@ pub(super) async fn observe_wrong_identity(
     store: &ValidatedStore,
 ) -> Result<Option<String>, BackupError> {
     let Some(name) = &store.identity_secret else { return Ok(None) };
-    let api: Api<Secret> = Api::namespaced(context.client.clone(), namespace);
-    let found = api.get_opt(name).await.map_err(|source| BackupError::ReadSecret { name: name.clone(), source })?;
+    let found = context
+        .client
+        .get::<Secret>(namespace, name)
+        .await
+        .map_err(|source| BackupError::ReadSecret { name: name.clone(), source })?;
     let bytes = found.and_then(|secret| secret.data?.remove(paths::AGE_IDENTITY)).map(|bytes| bytes.0);
     Ok(bytes.and_then(|bytes| explain_wrong_identity(store, name, std::str::from_utf8(&bytes).ok()?)))
 }

@@ -40,7 +40,7 @@ use pgherd_crds::{
 use super::{control_loop::ControlLoop, job::BACKUP};
 use crate::{
     context::Context,
-    kubernetes::{client::watch_config, watched::Watched},
+    kubernetes::{connection::watch_config, watched::Watched},
 };
 
 const LOOP: ControlLoop =
@@ -50,7 +50,7 @@ pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
     let jobs = format!("{}={},{}={}", keys::MANAGED_BY, names::MANAGER, keys::NAME, BACKUP.app);
     let backups = context.stores.backups.clone();
     let controller = Controller::new(context.api::<Watched<Backup>>(), watch_config())
-        .owns(context.api::<Job>(), watch_config().labels(&jobs))
+        .owns(context.api::<Watched<Job>>(), watch_config().labels(&jobs))
         .watches_stream(context.stores.cluster_feed.subscribe(), move |cluster| {
             let of_cluster =
                 backups.of_cluster(cluster.namespace().as_deref().unwrap_or_default(), &cluster.name_any());

@@ -5,7 +5,7 @@ use k8s_openapi::api::{
     batch::v1::Job,
     core::v1::{Pod, Secret},
 };
-use kube::{Api, ResourceExt, api::ListParams};
+use kube::{ResourceExt, api::ListParams};
 use pgherd_crds::{
     Backup, BackupStatus, PostgresCluster, Reason,
     names::{self, keys},
@@ -129,12 +129,12 @@ async fn observe_missing_secret(
     namespace: &str,
     store: &ValidatedStore,
 ) -> Result<Option<String>, BackupError> {
-    let api: Api<Secret> = Api::namespaced(context.client.clone(), namespace);
     // Without a name there is none: the pod has an identity of its own.
     let credentials = Some(&store.credentials_secret).filter(|name| !name.is_empty());
     for name in credentials.into_iter().chain(&store.ca_secret) {
-        let found = api
-            .get_metadata_opt(name)
+        let found = context
+            .client
+            .get_metadata::<Secret>(namespace, name)
             .await
             .map_err(|source| BackupError::ReadSecret { name: name.clone(), source })?;
         if found.is_none() {
@@ -147,13 +147,15 @@ async fn observe_missing_secret(
 /// The oldest Backup of the same cluster that was made before this one and isn't finished. Read from the API server, so
 /// that two Backups made at the same moment agree on who is first.
 async fn observe_older(context: &Context, backup: &Backup, namespace: &str) -> Result<Option<String>, BackupError> {
-    let api: Api<Watched<Backup>> = Api::namespaced(context.client.clone(), namespace);
-    let all = api.list(&ListParams::default()).await.map_err(BackupError::ListBackups)?;
+    let all = context
+        .client
+        .list::<Watched<Backup>>(namespace, &ListParams::default())
+        .await
+        .map_err(BackupError::ListBackups)?;
     let age = |backup: &Backup| (backup.creation_timestamp().map(|time| time.0), backup.name_any());
     let mine = age(backup);
     // One that can't be read is left alone, and must not be waited for.
     Ok(all
-        .items
         .iter()
         .filter_map(Watched::whole)
         .filter(|other| other.spec.cluster_ref == backup.spec.cluster_ref && is_unfinished(other) && age(other) < mine)
@@ -174,12 +176,11 @@ async fn observe_attempts(
     namespace: &str,
     uid: &str,
 ) -> Result<(Vec<AttemptFacts>, Option<String>), BackupError> {
-    let api: Api<Job> = Api::namespaced(context.client.clone(), namespace);
     let name = backup.name_any();
     let selector = ListParams::default().labels(&format!("{}={name}", keys::BACKUP));
-    let jobs = api.list(&selector).await.map_err(BackupError::ListJobs)?;
+    let jobs = context.client.list::<Job>(namespace, &selector).await.map_err(BackupError::ListJobs)?;
     let mut attempts = Vec::new();
-    for job in &jobs.items {
+    for job in &jobs {
         let config: Option<BackupJobConfig> = parse_config(BACKUP, job);
         let Some(config) = config.filter(|_| is_controlled_by(&job.metadata, uid)) else { continue };
         let state = observe_state(context, job).await?;
@@ -187,7 +188,7 @@ async fn observe_attempts(
     }
     attempts.sort_by_key(|attempt| attempt.number);
     let next = render_job_name(&name, attempts.last().map_or(1, |last| last.number + 1));
-    let foreign = jobs.items.iter().any(|job| job.name_any() == next && !is_controlled_by(&job.metadata, uid));
+    let foreign = jobs.iter().any(|job| job.name_any() == next && !is_controlled_by(&job.metadata, uid));
     Ok((attempts, foreign.then_some(next)))
 }
 

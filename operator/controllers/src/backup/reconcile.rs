@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kube::{
-    Api, ResourceExt,
+    ResourceExt,
     runtime::{controller::Action, events::EventType},
 };
 use pgherd_core::quantity::render_bytes;
@@ -35,8 +35,7 @@ pub async fn reconcile(backup: Arc<Watched<Backup>>, context: Arc<Context>) -> R
     }
     let namespace = backup.namespace().ok_or(BackupError::Incomplete("namespace"))?;
     let uid = backup.uid().ok_or(BackupError::Incomplete("UID"))?;
-    let api = Api::namespaced(context.client.clone(), &namespace);
-    let round = Round { context: &context, backup: &backup, api, namespace, uid, now: context.clock.now() };
+    let round = Round { context: &context, backup: &backup, namespace, uid, now: context.clock.now() };
     if deleting {
         return round.finalize().await;
     }
@@ -60,7 +59,7 @@ pub async fn reconcile(backup: Arc<Watched<Backup>>, context: Arc<Context>) -> R
                 return Ok(action);
             }
             let report = Report::Running { source_pod: &source_pod, trouble: trouble.as_deref() };
-            round.publish(&report, false).await?;
+            round.publish(&report).await?;
             if trouble.is_some() {
                 delete_outdated_jobs(&context, &round.namespace, &backup.spec.cluster_ref.name).await;
             }
@@ -78,8 +77,7 @@ impl Round<'_> {
     /// Says that the backup is complete. The patch comes back as a change, and with it the next step.
     async fn announce(&self, report: &Report<'_>) -> Result<Action, BackupError> {
         let status = self.build(report);
-        if apply_status(&self.api, self.backup, &status, true).await? {
-            self.context.metrics.api_writes.inc();
+        if apply_status(self.context, self.backup, &status).await? {
             self.event(EventType::Normal, "BackupCompleted", &render_note(&status)).await;
             if let Some(why) = &status.by_hand_reason {
                 self.event(EventType::Warning, Reason::RestorableByHand.as_str(), why).await;

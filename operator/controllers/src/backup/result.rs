@@ -1,11 +1,7 @@
 //! A finished Backup keeps its status in an annotation too. Velero and similar tools restore objects without their status: such a
 //! copy gets it back from there, and does not run again.
 
-use kube::{
-    ResourceExt,
-    api::{Patch, PatchParams},
-    runtime::controller::Action,
-};
+use kube::{ResourceExt, runtime::controller::Action};
 use pgherd_core::backup::record::is_backup_id;
 use pgherd_crds::{Backup, BackupStatus, Reason, names::keys, v1alpha1::backup::BackupPhase};
 use serde::Deserialize;
@@ -71,12 +67,13 @@ impl Round<'_> {
         match decide_step(self.backup) {
             None => return Ok(None),
             Some(Step::Save(text)) => {
-                let patch = Patch::Merge(json!({"metadata": {"uid": self.uid, "annotations": {keys::RESULT: text}}}));
-                let patched = self.api.patch(&self.backup.name_any(), &PatchParams::default(), &patch).await;
+                let patch = json!({"metadata": {"uid": self.uid, "annotations": {keys::RESULT: text}}});
+                let patched =
+                    self.context.client.merge::<Backup>(&self.namespace, &self.backup.name_any(), patch).await;
                 patched.map_err(BackupError::PatchStatus)?;
             }
             Some(Step::Restore(status)) => {
-                apply_status(&self.api, self.backup, &status, true).await?;
+                apply_status(self.context, self.backup, &status).await?;
             }
             Some(Step::GiveUp) => {
                 let error = format!(
@@ -89,7 +86,6 @@ impl Round<'_> {
                     .map(Some);
             }
         }
-        self.context.metrics.api_writes.inc();
         Ok(Some(Action::await_change()))
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::SignedDuration;
 use kube::{
-    Api, Resource,
+    Resource,
     runtime::{controller::Action, events::EventType},
 };
 use pgherd_crds::{Backup, BackupStatus};
@@ -25,7 +25,6 @@ pub(super) const WATCH_START: Duration = Duration::from_secs(3);
 pub(super) struct Round<'a> {
     pub(super) context: &'a Context,
     pub(super) backup: &'a Backup,
-    pub(super) api: Api<Backup>,
     pub(super) namespace: String,
     pub(super) uid: String,
     pub(super) now: Now,
@@ -37,13 +36,8 @@ impl Round<'_> {
         build_status(&old, report, self.backup.metadata.generation, self.now.wall)
     }
 
-    pub(super) async fn publish(&self, report: &Report<'_>, guarded: bool) -> Result<bool, BackupError> {
-        let status = self.build(report);
-        let written = apply_status(&self.api, self.backup, &status, guarded).await?;
-        if written {
-            self.context.metrics.api_writes.inc();
-        }
-        Ok(written)
+    pub(super) async fn publish(&self, report: &Report<'_>) -> Result<bool, BackupError> {
+        apply_status(self.context, self.backup, &self.build(report)).await
     }
 
     pub(super) async fn event(&self, type_: EventType, reason: &str, note: &str) {
@@ -56,14 +50,14 @@ impl Round<'_> {
     }
 
     pub(super) async fn fail(&self, failure: &BackupFailure) -> Result<Action, BackupError> {
-        if self.publish(&Report::Failed(failure), true).await? {
+        if self.publish(&Report::Failed(failure)).await? {
             self.event(EventType::Warning, "BackupFailed", &format!("{}: {}", failure.reason, failure.error)).await;
         }
         Ok(Action::await_change())
     }
 
     pub(super) async fn wait(&self, wait: &Wait) -> Result<Action, BackupError> {
-        self.publish(&Report::Waiting(wait), false).await?;
+        self.publish(&Report::Waiting(wait)).await?;
         Ok(Action::requeue(positive(wait.again)))
     }
 }

@@ -4,7 +4,7 @@
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::batch::v1::Job;
 use kube::{
-    Api, ResourceExt,
+    ResourceExt,
     api::{DeleteParams, Preconditions},
     runtime::controller::Action,
 };
@@ -33,11 +33,9 @@ impl Round<'_> {
             return Ok(None);
         };
         // The Job goes first: a pod that started after the failure would make a backup that nobody accounts for.
-        let api: Api<Job> = Api::namespaced(self.context.client.clone(), &self.namespace);
         let preconditions = Some(Preconditions { uid: job.uid(), resource_version: None });
-        self.context.metrics.api_writes.inc();
-        let deleted = api.delete(&name, &DeleteParams { preconditions, ..DeleteParams::background() }).await;
-        deleted.map_err(BackupError::DeleteJob)?;
+        let params = DeleteParams { preconditions, ..DeleteParams::background() };
+        self.context.client.delete::<Job>(&self.namespace, &name, &params).await.map_err(BackupError::DeleteJob)?;
         let error = format!("the Job {name} has made no progress for {STALL_HOURS} hours");
         self.fail(&BackupFailure { reason: Reason::JobFailed.to_string(), error, retry: false }).await.map(Some)
     }

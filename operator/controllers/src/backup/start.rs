@@ -73,7 +73,7 @@ impl Round<'_> {
         if let Err((reason, message)) = self.create(&cluster_owner.uid, &account, &job).await {
             return self.wait(&Wait { reason, message, stalled: true, again: TRY_AGAIN }).await;
         }
-        self.publish(&Report::Running { source_pod, trouble: None }, false).await?;
+        self.publish(&Report::Running { source_pod, trouble: None }).await?;
         let source = match local {
             true => format!("has the agent of {source_pod} read its files"),
             false => format!("reads {source_pod}"),

@@ -1,13 +1,10 @@
-//! The status of a Backup from what was decided, and the patch from the published one to it. The Job's process patches
-//! the numbers of its progress itself; conditions and the end are the controller's. Pure but for the one patch.
+//! The status of a Backup from what was decided. The Job's process patches the numbers of its progress itself; conditions and the
+//! end are the controller's. Pure but for the one write.
 
 use std::time::Duration;
 
 use jiff::Timestamp;
-use kube::{
-    Api, ResourceExt,
-    api::{Patch, PatchParams},
-};
+
 use pgherd_core::backup::chain::warn_of_increment;
 use pgherd_crds::{
     Backup, BackupStatus, Reason,
@@ -18,15 +15,16 @@ use pgherd_crds::{
         verification::BackupVerification,
     },
 };
-use serde_json::{Map, Value, json};
 
 use super::{
+    apply::FIELD_MANAGER,
     conditions::{NewCondition, build_conditions},
     decide::Wait,
     error::BackupError,
 };
 use crate::{
     clock::render_seconds,
+    context::Context,
     grace::is_stalled_by,
     job_api::{
         backup::{
@@ -35,6 +33,7 @@ use crate::{
         },
         verification::outcome::{VerifyFailure, VerifySummary},
     },
+    kubernetes::client::StatusGuard,
 };
 
 /// The message of a completed Backup until the archive is known.
@@ -239,39 +238,12 @@ fn forget_progress(status: &mut BackupStatus) {
     status.phase = Some(BackupPhase::Pending);
 }
 
-/// A JSON merge patch with the fields that differ; None if none does.
-#[must_use]
-pub fn build_patch<S: serde::Serialize>(old: &S, new: &S) -> Option<Value> {
-    let object = |status: &S| match serde_json::to_value(status) {
-        Ok(Value::Object(map)) => map,
-        _ => Map::new(),
-    };
-    let (mut old, new) = (object(old), object(new));
-    let mut patch = Map::new();
-    for (key, value) in new {
-        if old.remove(&key).as_ref() != Some(&value) {
-            patch.insert(key, value);
-        }
+/// Publishes the status if it differs from the published one; true if it was written. The write is refused if the Backup was changed
+/// since it was read. So an end is reported once, and what the Job has just reported is not overwritten.
+pub async fn apply_status(context: &Context, backup: &Backup, new: &BackupStatus) -> Result<bool, BackupError> {
+    if *new == backup.status.clone().unwrap_or_default() {
+        return Ok(false);
     }
-    patch.extend(old.into_iter().map(|(key, _)| (key, Value::Null)));
-    (!patch.is_empty()).then(|| json!({ "status": patch }))
-}
-
-/// Publishes the status if it differs from the published one; true if it was written. With `guarded` the patch is
-/// refused (and the reconciliation repeated) if the Backup was changed since it was read, so that an end is reported once.
-pub async fn apply_status(
-    api: &Api<Backup>,
-    backup: &Backup,
-    new: &BackupStatus,
-    guarded: bool,
-) -> Result<bool, BackupError> {
-    let old = backup.status.clone().unwrap_or_default();
-    let Some(mut patch) = build_patch(&old, new) else { return Ok(false) };
-    if guarded {
-        patch["metadata"] = json!({ "resourceVersion": backup.resource_version(), "uid": backup.uid() });
-    }
-    api.patch_status(&backup.name_any(), &PatchParams::default(), &Patch::Merge(&patch))
-        .await
-        .map_err(BackupError::PatchStatus)?;
-    Ok(true)
+    let written = context.client.write_status(backup, new, FIELD_MANAGER, StatusGuard::Unchanged).await;
+    written.map(|_| true).map_err(BackupError::PatchStatus)
 }

@@ -2,12 +2,11 @@
 
 use jiff::SignedDuration;
 use pgherd_crds::{BackupStatus, v1alpha1::backup::BackupPhase};
-use serde_json::json;
 
 use super::{
     decide::{BackupFacts, Decision, decide},
     decide_tests::{facts, failure, now},
-    status::{Report, build_patch, build_status, is_good},
+    status::{Report, build_status, is_good},
 };
 use crate::job_api::{
     backup::outcome::{BackupSummary, tests::summary},
@@ -102,20 +101,11 @@ fn what_a_backup_waits_for_is_in_the_column_for_errors_until_it_goes_on() {
 }
 
 #[test]
-fn a_patch_has_what_differs_and_nothing_else() {
-    let old = BackupStatus { eta: Some("3s".to_owned()), rate: Some("1 MiB/s".to_owned()), ..BackupStatus::default() };
-    let new = BackupStatus { rate: Some("2 MiB/s".to_owned()), ..BackupStatus::default() };
-    let patch = build_patch(&old, &new).unwrap();
-    assert_eq!(patch, json!({ "status": { "rate": "2 MiB/s", "eta": null } }));
-    assert_eq!(build_patch(&old, &old.clone()), None);
-}
-
-#[test]
 fn the_same_report_twice_is_written_once() {
     let report = Report::Running { source_pod: "shop-2", trouble: None };
     let first = build_status(&BackupStatus::default(), &report, Some(1), now());
     let again = build_status(&first, &report, Some(1), now() + SignedDuration::from_secs(9));
-    assert_eq!(build_patch(&first, &again), None);
+    assert_eq!(first, again);
 }
 
 #[test]

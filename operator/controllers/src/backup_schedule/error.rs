@@ -31,4 +31,8 @@ impl RoundError for ScheduleControllerError {
             Self::PatchStatus(_) => "status",
         }
     }
+
+    fn is_conflict(&self) -> bool {
+        matches!(self, Self::PatchStatus(kube::Error::Api(status)) if status.is_conflict())
+    }
 }

@@ -29,7 +29,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    kubernetes::{client::watch_config, kept::Kept, watched::Watched},
+    kubernetes::{connection::watch_config, kept::Kept, watched::Watched},
 };
 
 const LOOP: ControlLoop =
@@ -40,7 +40,7 @@ pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
     let apps = [RETENTION, VERIFICATION, DUMP].map(|kind| kind.app).join(",");
     let jobs = format!("{}={},{} in ({apps})", keys::MANAGED_BY, names::MANAGER, keys::NAME);
     let controller = Controller::new(context.api::<Watched<BackupSchedule>>(), watch_config())
-        .owns(context.api::<Job>(), watch_config().labels(&jobs))
+        .owns(context.api::<Watched<Job>>(), watch_config().labels(&jobs))
         .watches(context.api::<Watched<Backup>>(), watch_config(), move |backup| match backup {
             Watched::Whole(backup) => {
                 list_schedules(&for_backups, backup.namespace().as_deref(), &backup.spec.cluster_ref.name)

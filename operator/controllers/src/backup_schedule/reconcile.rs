@@ -4,11 +4,11 @@ use std::{sync::Arc, time::Duration};
 
 use jiff::Timestamp;
 use kube::{
-    Api, Resource, ResourceExt,
+    Resource, ResourceExt,
     api::PostParams,
     runtime::{controller::Action, events::EventType},
 };
-use pgherd_crds::{Backup, BackupSchedule, names::keys};
+use pgherd_crds::{BackupSchedule, names::keys};
 
 use super::{
     build::build_backup,
@@ -125,9 +125,7 @@ async fn create_backup(
 ) -> Result<(), ScheduleControllerError> {
     let backup = build_backup(schedule, namespace, scheduled);
     let name = backup.name_any();
-    let api: Api<Backup> = Api::namespaced(context.client.clone(), namespace);
-    context.metrics.api_writes.inc();
-    match api.create(&PostParams::default(), &backup).await {
+    match context.client.create(&backup, &PostParams::default()).await {
         Ok(_) => {
             let late = if missed == 0 {
                 String::new()

@@ -1,10 +1,7 @@
-//! The status of a BackupSchedule. Pure but for the one patch.
+//! The status of a BackupSchedule. Pure but for the one write.
 
 use jiff::Timestamp;
-use kube::{
-    Api, ResourceExt,
-    api::{Patch, PatchParams},
-};
+
 use pgherd_core::stored_time::believe;
 use pgherd_crds::{
     BackupSchedule, BackupScheduleStatus, Reason,
@@ -16,15 +13,16 @@ use super::{
     error::ScheduleControllerError,
 };
 use crate::{
-    backup::{
-        conditions::{NewCondition, build_conditions},
-        status::build_patch,
-    },
+    backup::conditions::{NewCondition, build_conditions},
     clock::render_seconds,
     context::Context,
     grace::is_stalled_by,
+    kubernetes::client::StatusGuard,
     maintenance::Maintenance,
 };
+
+/// Owner of the fields that this controller sets.
+const FIELD_MANAGER: &str = "pgherd/backup-schedule";
 
 /// The status to publish once the plan is carried out.
 #[must_use]
@@ -79,11 +77,9 @@ pub async fn apply_status(
     schedule: &BackupSchedule,
     new: &BackupScheduleStatus,
 ) -> Result<bool, ScheduleControllerError> {
-    let old = schedule.status.clone().unwrap_or_default();
-    let Some(patch) = build_patch(&old, new) else { return Ok(false) };
-    let api: Api<BackupSchedule> = Api::namespaced(context.client.clone(), &schedule.namespace().unwrap_or_default());
-    let patched = api.patch_status(&schedule.name_any(), &PatchParams::default(), &Patch::Merge(&patch)).await;
-    patched.map_err(ScheduleControllerError::PatchStatus)?;
-    context.metrics.api_writes.inc();
-    Ok(true)
+    if *new == schedule.status.clone().unwrap_or_default() {
+        return Ok(false);
+    }
+    let written = context.client.write_status(schedule, new, FIELD_MANAGER, StatusGuard::Unchanged).await;
+    written.map(|_| true).map_err(ScheduleControllerError::PatchStatus)
 }

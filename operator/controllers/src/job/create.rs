@@ -1,7 +1,7 @@
 //! Makes Jobs. Two rounds that mean the same run give its Job the same name, and so it is made once.
 
 use k8s_openapi::{api::batch::v1::Job, apimachinery::pkg::apis::meta::v1::OwnerReference};
-use kube::{Api, ResourceExt, api::PostParams};
+use kube::{ResourceExt, api::PostParams};
 use pgherd_crds::names::keys;
 
 use crate::{
@@ -58,18 +58,19 @@ impl JobError {
 pub async fn create_job(context: &Context, job: &Job) -> Result<bool, JobError> {
     let name = job.name_any();
     let failed = |source| JobError::Create { name: name.clone(), source };
-    let api: Api<Job> = Api::namespaced(context.client.clone(), &job.namespace().unwrap_or_default());
     let cluster = job.labels().get(keys::CLUSTER).zip(job.namespace());
     let cluster = cluster.and_then(|(name, namespace)| context.stores.clusters.get(&namespace, name));
     let is_assigned = context.settings.assigned_ids && cluster.is_none_or(|cluster| cluster.spec.run_as.is_none());
-    context.metrics.api_writes.inc();
-    match api.create(&PostParams::default(), &fit_job(job, is_assigned)).await {
+    match context.client.create(&fit_job(job, is_assigned), &PostParams::default()).await {
         Ok(_) => Ok(true),
         Err(kube::Error::Api(status)) if status.is_already_exists() => {
-            let there = api.get_metadata_opt(&name).await.map_err(failed)?;
-            let is_its = |owner: &OwnerReference| {
-                there.as_ref().is_some_and(|there| is_controlled_by(&there.metadata, &owner.uid))
-            };
+            let there = context
+                .client
+                .get_metadata::<Job>(&job.namespace().unwrap_or_default(), &name)
+                .await
+                .map_err(failed)?;
+            let is_its =
+                |owner: &OwnerReference| there.as_ref().is_some_and(|there| is_controlled_by(there, &owner.uid));
             Ok(job.owner_references().iter().any(is_its))
         }
         Err(error) => Err(failed(error)),

@@ -6,7 +6,7 @@ use k8s_openapi::api::{
     batch::v1::Job,
     core::v1::{ContainerStateTerminated, ContainerStatus, Pod},
 };
-use kube::{Api, ResourceExt, api::ListParams};
+use kube::{ResourceExt, api::ListParams};
 use pgherd_crds::names::keys;
 
 use super::{KINDS, create::JobError};
@@ -93,10 +93,10 @@ pub async fn observe_end(context: &Context, job: &Job) -> Result<Option<WorkEnd>
         return Ok(None);
     }
     // The watch may lag behind the Job's.
-    let api: Api<Pod> = Api::namespaced(context.client.clone(), &namespace);
-    let pods = api.list(&ListParams::default().labels(&format!("{JOB_NAME}={name}"))).await;
+    let pods =
+        context.client.list::<Pod>(&namespace, &ListParams::default().labels(&format!("{JOB_NAME}={name}"))).await;
     let pods = pods.map_err(|source| JobError::ListPods { name, source })?;
-    Ok(pods.items.iter().find_map(|pod| conclude(job, Some(pod), now)).or_else(|| conclude(job, None, now)))
+    Ok(pods.iter().find_map(|pod| conclude(job, Some(pod), now)).or_else(|| conclude(job, None, now)))
 }
 
 /// The pods of a Job, as the watch has seen them.

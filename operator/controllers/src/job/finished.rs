@@ -6,8 +6,7 @@ use std::{sync::Arc, time::Duration};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
-    Api, ResourceExt,
-    api::{Patch, PatchParams},
+    ResourceExt,
     runtime::{Controller, controller::Action},
 };
 use pgherd_crds::names::{self, keys};
@@ -20,7 +19,7 @@ use super::{
 use crate::{
     context::Context,
     control_loop::{ControlLoop, RoundError},
-    kubernetes::{answers::is_gone_or_changed, client::watch_config},
+    kubernetes::{answers::is_gone_or_changed, connection::watch_config, watched::Watched},
 };
 
 const LOOP: ControlLoop = ControlLoop { name: "finished-jobs", object: "pod", concurrency: 4, retry_after: LOOK_AGAIN };
@@ -37,19 +36,18 @@ impl RoundError for kube::Error {
 pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
     let apps = KINDS.map(|kind| kind.app).join(",");
     let pods = format!("{}={},{} in ({apps})", keys::MANAGED_BY, names::MANAGER, keys::NAME);
-    let controller = Controller::new(context.api::<Pod>(), watch_config().labels(&pods));
+    let controller = Controller::new(context.api::<Watched<Pod>>(), watch_config().labels(&pods));
     LOOP.run(controller, reconcile, context, shutdown).await;
 }
 
-async fn reconcile(pod: Arc<Pod>, context: Arc<Context>) -> kube::Result<Action> {
+async fn reconcile(pod: Arc<Watched<Pod>>, context: Arc<Context>) -> kube::Result<Action> {
+    let Some(pod) = pod.or_report(&context.recorder).await else { return Ok(Action::await_change()) };
     let Some(deadline) = decide_deadline(&pod, context.clock.now().wall) else { return Ok(Action::await_change()) };
     if !context.leadership.holds() {
         return Ok(Action::requeue(LOOK_AGAIN));
     }
     let patch = json!({ "metadata": { "uid": pod.uid() }, "spec": { "activeDeadlineSeconds": deadline } });
-    let api: Api<Pod> = Api::namespaced(context.client.clone(), &pod.namespace().unwrap_or_default());
-    context.metrics.api_writes.inc();
-    match api.patch(&pod.name_any(), &PatchParams::default(), &Patch::Merge(&patch)).await {
+    match context.client.merge::<Pod>(&pod.namespace().unwrap_or_default(), &pod.name_any(), patch).await {
         Ok(_) => tracing::info!("the work is done: what else runs in the pod has a minute to end"),
         Err(kube::Error::Api(status)) if is_gone_or_changed(&status) => {}
         Err(error) => return Err(error),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use k8s_openapi::api::{batch::v1::Job, core::v1::Pod};
 use kube::{
-    Api, Resource, ResourceExt,
+    Resource, ResourceExt,
     api::{DeleteParams, Preconditions},
 };
 use pgherd_crds::{BackupSchedule, PostgresCluster};
@@ -55,7 +55,6 @@ fn has_never_run(job: &Job, pods: &[Arc<Pod>]) -> bool {
 pub async fn delete_outdated_jobs(context: &Context, namespace: &str, cluster: &str) {
     let Some(present) = context.stores.clusters.get(namespace, cluster) else { return };
     let schedules = context.stores.schedules.of_cluster(namespace, cluster);
-    let api: Api<Job> = Api::namespaced(context.client.clone(), namespace);
     for job in context.stores.jobs.of_cluster(namespace, cluster) {
         let name = job.name_any();
         let is_due = job.metadata.deletion_timestamp.is_none() && is_outdated(&job, &present, &schedules);
@@ -64,8 +63,8 @@ pub async fn delete_outdated_jobs(context: &Context, namespace: &str, cluster: &
         }
         // The new Job has the same name, so it can't be created before the pod of the old one is gone.
         let preconditions = Some(Preconditions { uid: job.uid(), resource_version: job.resource_version() });
-        context.metrics.api_writes.inc();
-        match api.delete(&name, &DeleteParams { preconditions, ..DeleteParams::foreground() }).await {
+        let params = DeleteParams { preconditions, ..DeleteParams::foreground() };
+        match context.client.delete::<Job>(namespace, &name, &params).await {
             Ok(_) => {
                 tracing::info!(job = name, "the Job has never run, and is replaced because its settings have changed")
             }

@@ -1,19 +1,16 @@
 //! Server-side apply of one object, done only when it is needed: what was applied is remembered, and what watches show is
 //! compared with it. A settled object costs no request at all, also from a new leader.
 
-use std::{collections::BTreeMap, fmt::Debug, hash::Hasher};
+use std::{collections::BTreeMap, hash::Hasher};
 
-use k8s_openapi::NamespaceResourceScope;
-use kube::{
-    Api, Client, Resource, ResourceExt,
-    api::{ObjectMeta, Patch, PatchParams},
-};
+use kube::{ResourceExt, api::ObjectMeta};
 use pgherd_crds::names::keys;
-use serde::{Serialize, de::DeserializeOwned};
+use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{
-    kept::Kept,
+    client::{ApiClient, Kind},
+    kept::{Keepable, Kept},
     owner::{is_controlled_by, is_orphan_of},
 };
 
@@ -111,7 +108,7 @@ impl AppliedObjects {
 
 /// Applies objects of one owner.
 pub struct Applier<'a> {
-    pub client: &'a Client,
+    pub client: &'a ApiClient,
     /// The controller's name as a field manager.
     pub field_manager: &'a str,
     /// UID of the controlling owner.
@@ -127,12 +124,7 @@ impl Applier<'_> {
     /// [`ApplyError`]; nothing was written but perhaps in the case of [`ApplyError::Patch`].
     pub async fn apply<K>(&self, store: &Kept<K>, desired: &K, memory: &mut AppliedObjects) -> Result<bool, ApplyError>
     where
-        K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
-            + Clone
-            + Debug
-            + Serialize
-            + DeserializeOwned
-            + 'static,
+        K: Keepable + Clone,
     {
         let key = Key { kind: K::kind(&()).into_owned(), name: desired.name_any() };
         let id = format!("{}/{}", key.kind, key.name);
@@ -140,11 +132,10 @@ impl Applier<'_> {
         let hash = self.hash(desired, &key)?;
         let live = store.get(&namespace, &key.name);
         let before = live.as_ref().map(|live| version_of(live.meta()));
-        let api = Api::<K>::namespaced(self.client.clone(), &namespace);
         let found = match memory.need(&id, hash, before.as_deref(), self.now_ms) {
             Need::Nothing => return Ok(false),
             Need::Apply => live.as_ref().map(|live| live.meta().clone()),
-            Need::Look => Self::look(&api, &key).await?,
+            Need::Look => self.look::<K>(&namespace, &key).await?,
         };
         let mut desired = desired.clone();
         desired.annotations_mut().insert(APPLIED.to_owned(), format!("{hash:x}"));
@@ -157,39 +148,33 @@ impl Applier<'_> {
         if !unowned.as_ref().is_none_or(is_orphan) {
             return Err(ApplyError::Foreign { kind: key.kind, name: key.name });
         }
-        let applied = self.write(&api, &desired, unowned.is_some()).await;
+        let applied = self.write(&desired, unowned.is_some()).await;
         let applied =
             applied.map_err(|source| ApplyError::Patch { kind: key.kind, name: key.name, source: Box::new(source) })?;
-        memory.record(id, hash, before, version_of(applied.meta()), self.now_ms);
+        memory.record(id, hash, before, version_of(&applied), self.now_ms);
         Ok(true)
     }
 
-    async fn write<K>(&self, api: &Api<K>, desired: &K, adopts: bool) -> kube::Result<K>
-    where
-        K: Resource<DynamicType = ()> + Clone + Debug + Serialize + DeserializeOwned,
-    {
-        let (name, params) = (desired.name_any(), PatchParams::apply(self.field_manager).force());
-        let mut applied = api.patch(&name, &params, &Patch::Apply(desired)).await?;
+    async fn write<K: Keepable>(&self, desired: &K, adopts: bool) -> kube::Result<ObjectMeta> {
+        let applied = self.client.apply(desired, self.field_manager).await?.read_metadata()?;
         if !adopts {
             return Ok(applied);
         }
         // The tool that made the copy manages every field too, so a field that leaves the spec would stay in the object.
-        applied.managed_fields_mut().retain(|entry| entry.manager.as_deref() == Some(self.field_manager));
-        let patch = json!({"metadata": {"managedFields": applied.managed_fields()}});
-        api.patch(&name, &PatchParams::default(), &Patch::Merge(&patch)).await
+        let mut managers = applied.managed_fields.unwrap_or_default();
+        managers.retain(|entry| entry.manager.as_deref() == Some(self.field_manager));
+        let (namespace, patch) =
+            (desired.namespace().unwrap_or_default(), json!({"metadata": {"managedFields": managers}}));
+        self.client.merge::<K>(&namespace, &desired.name_any(), patch).await?.read_metadata()
     }
 
     /// Watches show only what carries our label.
-    async fn look<K>(api: &Api<K>, key: &Key) -> Result<Option<ObjectMeta>, ApplyError>
-    where
-        K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
-    {
-        let found = api.get_metadata_opt(&key.name).await.map_err(|source| ApplyError::Read {
+    async fn look<K: Kind>(&self, namespace: &str, key: &Key) -> Result<Option<ObjectMeta>, ApplyError> {
+        self.client.get_metadata::<K>(namespace, &key.name).await.map_err(|source| ApplyError::Read {
             kind: key.kind.clone(),
             name: key.name.clone(),
             source: Box::new(source),
-        })?;
-        Ok(found.map(|found| found.metadata))
+        })
     }
 
     fn hash<K: Serialize>(&self, desired: &K, key: &Key) -> Result<u64, ApplyError> {

@@ -26,8 +26,8 @@ use tokio::task::JoinSet;
 
 use super::{
     changes::Changes,
-    client::watch_config,
     cluster_feed::ClusterFeed,
+    connection::watch_config,
     kept::{Form, Keepable, Keeper, Kept},
     nodes::Nodes,
     scope::Scope,

@@ -11,17 +11,12 @@ use k8s_openapi::{
     },
     apimachinery::pkg::apis::meta::v1::MicroTime,
 };
+use kube::api::{ObjectMeta, PostParams};
 pub use kube::runtime::events::EventType;
-use kube::{
-    Api, Client,
-    api::{ObjectMeta, Patch, PatchParams, PostParams},
-};
 use pgherd_core::stored_time::has_passed;
 
-use crate::{
-    clock::Clock,
-    telemetry::{error_chain, metrics::Metrics},
-};
+use super::client::ApiClient;
+use crate::{clock::Clock, telemetry::error_chain};
 
 /// The API server refuses longer notes.
 const MAX_NOTE_BYTES: usize = 1024;
@@ -33,10 +28,9 @@ const MAX_OF_A_KIND: usize = 10;
 /// Writes Events, and remembers the latest. Clones share the memory.
 #[derive(Clone)]
 pub struct Recorder {
-    client: Client,
+    client: ApiClient,
     pod: String,
     clock: Clock,
-    metrics: Metrics,
     told: Arc<Mutex<Vec<Told>>>,
 }
 
@@ -55,8 +49,8 @@ struct Told {
 impl Recorder {
     /// Publishes in the name of this pod.
     #[must_use]
-    pub fn new(client: Client, pod: &str, clock: Clock, metrics: Metrics) -> Self {
-        Self { client, pod: pod.to_owned(), clock, metrics, told: Arc::default() }
+    pub fn new(client: ApiClient, pod: &str, clock: Clock) -> Self {
+        Self { client, pod: pod.to_owned(), clock, told: Arc::default() }
     }
 
     /// One Event about `about`. `reason` is one word in CamelCase; `action` says what the operator was doing. A failure to
@@ -72,7 +66,6 @@ impl Recorder {
         let name = format!("{}.{:x}", about.name.as_deref().unwrap_or("pgherd"), now.as_nanosecond());
         let kind = (about.uid.clone(), reason.to_owned());
         let told = tell(&mut self.told.lock().unwrap_or_else(PoisonError::into_inner), kind, note, name, now);
-        self.metrics.api_writes.inc();
         if let Err(error) = self.write(about, &told, type_, action).await {
             tracing::warn!(reason, error = error_chain(&error), "failed to publish an event");
             // It may not be there to be counted on.
@@ -81,12 +74,12 @@ impl Recorder {
     }
 
     async fn write(&self, about: &ObjectReference, told: &Told, type_: EventType, action: &str) -> kube::Result<()> {
-        let api: Api<Event> = Api::namespaced(self.client.clone(), about.namespace.as_deref().unwrap_or("default"));
+        let namespace = about.namespace.as_deref().unwrap_or("default");
         let time = MicroTime(told.last);
         if told.count > 1 {
             let series = EventSeries { count: told.count, last_observed_time: time };
             let patch = serde_json::json!({"series": series});
-            return api.patch(&told.name, &PatchParams::default(), &Patch::Merge(&patch)).await.map(|_| ());
+            return self.client.merge::<Event>(namespace, &told.name, patch).await.map(drop);
         }
         let type_ = match type_ {
             EventType::Normal => "Normal",
@@ -95,7 +88,7 @@ impl Recorder {
         let event = Event {
             metadata: ObjectMeta {
                 name: Some(told.name.clone()),
-                namespace: about.namespace.clone(),
+                namespace: Some(namespace.to_owned()),
                 ..ObjectMeta::default()
             },
             event_time: Some(time),
@@ -108,7 +101,7 @@ impl Recorder {
             reporting_instance: Some(self.pod.clone()),
             ..Event::default()
         };
-        api.create(&PostParams::default(), &event).await.map(|_| ())
+        self.client.create(&event, &PostParams::default()).await.map(drop)
     }
 }
 

@@ -9,15 +9,17 @@ use std::{
 };
 
 use kube::{Resource, ResourceExt, runtime::watcher::Event};
-use serde::{Serialize, de::DeserializeOwned};
+use serde::Serialize;
 use tokio::sync::watch;
+
+use super::decode::Decode;
 
 /// So many objects stay parsed: a round reads the same ones several times.
 const PARSED: usize = 32;
 
 /// What can be kept.
-pub trait Keepable: Resource<DynamicType = ()> + Serialize + DeserializeOwned {}
-impl<K: Resource<DynamicType = ()> + Serialize + DeserializeOwned> Keepable for K {}
+pub trait Keepable: Resource<DynamicType = ()> + Serialize + Decode {}
+impl<K: Resource<DynamicType = ()> + Serialize + Decode> Keepable for K {}
 
 /// How objects are kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -162,7 +164,7 @@ impl<K: Keepable> Objects<K> {
             return Some(Arc::clone(object));
         }
         let report = |error: &_| tracing::error!(kind = %K::kind(&()), %error, "a kept object can't be read again");
-        let object = Arc::new(serde_json::from_slice(json).inspect_err(report).ok()?);
+        let object = Arc::new(K::decode(json).inspect_err(report).ok()?);
         parsed.truncate(PARSED - 1);
         parsed.push_front((Arc::clone(json), Arc::clone(&object)));
         Some(object)

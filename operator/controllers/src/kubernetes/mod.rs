@@ -7,6 +7,8 @@ pub mod cache;
 pub mod changes;
 pub mod client;
 pub mod cluster_feed;
+pub mod connection;
+pub mod decode;
 pub mod events;
 pub mod kept;
 pub mod nodes;

@@ -20,7 +20,7 @@ use kube::{
     },
 };
 
-use super::client::watch_config;
+use super::connection::watch_config;
 use crate::telemetry::error_chain;
 
 /// Taints by which a node is marked before its pods are evicted: by `kubectl cordon`, the cluster autoscaler and Karpenter.

@@ -6,9 +6,10 @@ use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 
 use jiff::Timestamp;
 use k8s_openapi::{api::core::v1::Event, apimachinery::pkg::apis::meta::v1::ObjectMeta};
-use kube::{Api, Client, api::ListParams};
+use kube::api::ListParams;
 use tokio::time::timeout;
 
+use super::client::ApiClient;
 use crate::{clock::Now, telemetry::error_chain};
 
 /// A pod may be missing for so long, in milliseconds, before that is worth a question.
@@ -60,34 +61,33 @@ impl Refusals {
     }
 
     /// Why this object, a pod of which is missing now, gets none.
-    pub async fn explain(&self, client: &Client, now: Now, object: &ObjectMeta) -> Option<String> {
+    pub async fn explain(&self, client: &ApiClient, now: Now, object: &ObjectMeta) -> Option<String> {
         self.read_newest(client, now, object, &["FailedCreate"]).await
     }
 
     /// Why this claim, which has no volume now, gets none.
-    pub async fn explain_claim(&self, client: &Client, now: Now, claim: &ObjectMeta) -> Option<String> {
+    pub async fn explain_claim(&self, client: &ApiClient, now: Now, claim: &ObjectMeta) -> Option<String> {
         self.read_newest(client, now, claim, &["ProvisioningFailed"]).await
     }
 
     /// Why a volume of this pod, which has not started, is not mounted.
-    pub async fn explain_mount(&self, client: &Client, now: Now, pod: &ObjectMeta) -> Option<String> {
+    pub async fn explain_mount(&self, client: &ApiClient, now: Now, pod: &ObjectMeta) -> Option<String> {
         self.read_newest(client, now, pod, &["FailedMount", "FailedAttachVolume"]).await
     }
 
-    async fn read_newest(&self, client: &Client, now: Now, object: &ObjectMeta, reasons: &[&str]) -> Option<String> {
+    async fn read_newest(&self, client: &ApiClient, now: Now, object: &ObjectMeta, reasons: &[&str]) -> Option<String> {
         let (namespace, name, uid) = (object.namespace.as_ref()?, object.name.as_ref()?, object.uid.as_ref()?);
         let (known, due) = self.ask(uid, now);
         if !due {
             return known;
         }
-        let api: Api<Event> = Api::namespaced(client.clone(), namespace);
         // A field selector can't ask for one of several values.
         let filter = if let [reason] = reasons { format!("reason={reason}") } else { "type=Warning".to_owned() };
         let params = ListParams::default().fields(&format!("involvedObject.uid={uid},{filter}"));
-        let said = match timeout(TIMEOUT, api.list(&params)).await {
+        let said = match timeout(TIMEOUT, client.list::<Event>(namespace, &params)).await {
             Ok(Ok(mut events)) => {
-                events.items.retain(|event| event.reason.as_deref().is_some_and(|reason| reasons.contains(&reason)));
-                find_newest(&events.items).map(|message| render_refusal(message, name))
+                events.retain(|event| event.reason.as_deref().is_some_and(|reason| reasons.contains(&reason)));
+                find_newest(&events).map(|message| render_refusal(message, name))
             }
             Ok(Err(error)) => {
                 tracing::warn!(namespace, name, error = error_chain(&error), "cannot read why a pod is missing");

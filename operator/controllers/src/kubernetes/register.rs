@@ -8,16 +8,15 @@ use k8s_openapi::{
     api::coordination::v1::Lease,
     apimachinery::pkg::apis::meta::v1::{MicroTime, OwnerReference},
 };
-use kube::{
-    Api, Client,
-    api::{ObjectMeta, Patch, PatchParams, PostParams},
-};
+use kube::api::{ObjectMeta, PostParams};
 use pgherd_core::{
     agent_api::Timings,
     cluster::register::{Register, holder_identity},
 };
 use pgherd_crds::names::{MANAGER, keys};
 use pgherd_protocol::lease::{RegisterError, StoredRegister, insert_register, parse_lease};
+
+use super::client::{Answer, ApiClient};
 
 /// What became of a write.
 #[derive(Clone, Debug)]
@@ -31,14 +30,15 @@ pub enum WriteOutcome {
 /// The registers of one namespace.
 #[derive(Clone)]
 pub struct RegisterClient {
-    api: Api<Lease>,
+    client: ApiClient,
+    namespace: String,
 }
 
 impl RegisterClient {
     /// A client for the registers of this namespace.
     #[must_use]
-    pub fn new(client: Client, namespace: &str) -> Self {
-        Self { api: Api::namespaced(client, namespace) }
+    pub fn new(client: ApiClient, namespace: &str) -> Self {
+        Self { client, namespace: namespace.to_owned() }
     }
 
     /// Reads the register of a cluster; None when there is no Lease.
@@ -46,12 +46,12 @@ impl RegisterClient {
     /// # Errors
     /// [`RegisterError::Malformed`] when there is a Lease without a readable register, or the API server's error.
     pub async fn read(&self, cluster: &str) -> Result<Option<StoredRegister>, RegisterError> {
-        self.api.get_opt(cluster).await?.map(parse_lease).transpose()
+        self.client.get(&self.namespace, cluster).await?.map(parse_lease).transpose()
     }
 
     /// Creates the Lease. Fails with [`WriteOutcome::Conflict`] when there is one already.
-    pub async fn create(&self, lease: &Lease) -> Result<WriteOutcome, RegisterError> {
-        outcome(self.api.create(&PostParams::default(), lease).await)
+    pub async fn create(&self, lease: Lease) -> Result<WriteOutcome, RegisterError> {
+        outcome(self.client.create(&self.place(lease), &PostParams::default()).await)
     }
 
     /// Adds the owner to the Lease that was read, whether or not it was renewed since.
@@ -64,7 +64,7 @@ impl RegisterClient {
         let ObjectMeta { uid, owner_references, .. } = &read.lease.metadata;
         let owners: Vec<_> = owner_references.iter().flatten().chain([owner]).collect();
         let patch = serde_json::json!({"metadata": {"uid": uid, "ownerReferences": owners}});
-        outcome(self.api.patch(cluster, &PatchParams::default(), &Patch::Merge(&patch)).await)
+        outcome(self.client.merge(&self.namespace, cluster, patch).await)
     }
 
     /// Replaces what was read. The LSN of the holder is kept until the next holder writes its own.
@@ -75,8 +75,14 @@ impl RegisterClient {
         register: &Register,
         timings: &Timings,
     ) -> Result<WriteOutcome, RegisterError> {
-        let lease = render_lease(read.lease.clone(), Some(&read.view.register), register, timings)?;
-        outcome(self.api.replace(cluster, &PostParams::default(), &lease).await)
+        let mut lease = render_lease(read.lease.clone(), Some(&read.view.register), register, timings)?;
+        lease.metadata.name = Some(cluster.to_owned());
+        outcome(self.client.replace(&self.place(lease), &PostParams::default()).await)
+    }
+
+    fn place(&self, mut lease: Lease) -> Lease {
+        lease.metadata.namespace = Some(self.namespace.clone());
+        lease
     }
 }
 
@@ -99,8 +105,8 @@ pub fn build_lease(
 }
 
 /// A lost Lease is a conflict as well: what was read is not there any more.
-fn outcome(written: Result<Lease, kube::Error>) -> Result<WriteOutcome, RegisterError> {
-    match written.map_err(RegisterError::from) {
+fn outcome(written: kube::Result<Answer<Lease>>) -> Result<WriteOutcome, RegisterError> {
+    match written.and_then(|answer| answer.read()).map_err(RegisterError::from) {
         Ok(lease) => Ok(WriteOutcome::Written(Box::new(parse_lease(lease)?))),
         Err(RegisterError::Conflict | RegisterError::NotFound) => Ok(WriteOutcome::Conflict),
         Err(error) => Err(error),
@@ -146,7 +152,7 @@ pub(crate) fn stored_for_test(
 mod tests {
     use std::{convert::Infallible, future::ready};
 
-    use kube::client::Body;
+    use kube::{Client, client::Body};
     use pgherd_core::cluster::register::{Holder, LSN_ANNOTATION, REGISTER_ANNOTATION, Term};
     use serde_json::json;
 
@@ -195,7 +201,8 @@ mod tests {
             let service = tower::service_fn(move |_: http::Request<Body>| {
                 ready(Ok::<_, Infallible>(http::Response::new(Body::from(lease.to_string().into_bytes()))))
             });
-            let read = RegisterClient::new(Client::new(service, "web"), "web").read("shop").await;
+            let client = ApiClient::new(Client::new(service, "web"), Default::default(), Default::default());
+            let read = RegisterClient::new(client, "web").read("shop").await;
             assert!(matches!(read, Err(RegisterError::Malformed { .. })), "{read:?}");
         }
     }

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
-use kube::{Api, Client};
 
+use super::client::ApiClient;
 use crate::pod::files::ObjectName;
 
 /// The content of a Secret or a ConfigMap, by key. It has no `Debug`, so that it can't get into a log.
@@ -20,14 +20,18 @@ pub enum Missing {
 }
 
 /// None if there is no such object.
-pub async fn read_values(client: &Client, namespace: &str, object: &ObjectName) -> Result<Option<Values>, kube::Error> {
+pub async fn read_values(
+    client: &ApiClient,
+    namespace: &str,
+    object: &ObjectName,
+) -> Result<Option<Values>, kube::Error> {
     Ok(match object {
         ObjectName::Secret(name) => {
-            let secret = Api::<Secret>::namespaced(client.clone(), namespace).get_opt(name).await?;
+            let secret = client.get::<Secret>(namespace, name).await?;
             secret.map(|secret| Values(secret.data.into_iter().flatten().map(|(key, bytes)| (key, bytes.0)).collect()))
         }
         ObjectName::ConfigMap(name) => {
-            let map = Api::<ConfigMap>::namespaced(client.clone(), namespace).get_opt(name).await?;
+            let map = client.get::<ConfigMap>(namespace, name).await?;
             map.map(|map| {
                 let texts = map.data.into_iter().flatten().map(|(key, text)| (key, text.into_bytes()));
                 // kubectl puts a file that is not UTF-8 there.

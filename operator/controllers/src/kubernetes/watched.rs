@@ -8,13 +8,11 @@ use kube::{
     Resource,
     runtime::{events::EventType, watcher::Event},
 };
-use serde::{
-    Deserialize, Deserializer,
-    de::{DeserializeOwned, Error as _},
-};
+use serde::{Deserialize, Deserializer, de::Error as _};
 use serde_json::Value;
 
 use super::{
+    decode::{Decode, Unread},
     events::Recorder,
     kept::{Keepable, Kept},
 };
@@ -37,22 +35,14 @@ pub struct Unreadable {
     value: Value,
 }
 
-/// A field that can't be read.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unread {
-    /// Its path, such as `spec.restore.timeline`.
-    pub path: String,
-    pub why: String,
-}
-
 impl Unreadable {
     /// The object without the fields of its spec and status that can't be read, whole as they stand there, and what was in the way. None
     /// if it is nothing without them.
     #[must_use]
-    pub fn read_partly<K: DeserializeOwned>(&self) -> Option<(K, Vec<Unread>)> {
+    pub fn read_partly<K: Decode>(&self) -> Option<(K, Vec<Unread>)> {
         let (mut value, mut left_out) = (self.value.clone(), Vec::new());
         loop {
-            let unread = match read(&value) {
+            let unread = match K::decode_value(&value) {
                 Ok(object) => return Some((object, left_out)),
                 Err(unread) => unread,
             };
@@ -62,11 +52,6 @@ impl Unreadable {
             left_out.push(unread);
         }
     }
-}
-
-fn read<K: DeserializeOwned>(value: &Value) -> Result<K, Unread> {
-    serde_path_to_error::deserialize(value)
-        .map_err(|error| Unread { path: error.path().to_string(), why: error.into_inner().to_string() })
 }
 
 impl<K> Watched<K> {
@@ -119,25 +104,28 @@ pub fn keep_readable<K: Keepable + Clone>(event: Event<Watched<K>>, known: &Kept
     }
 }
 
-impl<'de, K: DeserializeOwned> Deserialize<'de> for Watched<K> {
+impl<'de, K: Decode> Deserialize<'de> for Watched<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut value = Value::deserialize(deserializer)?;
         // They take more memory than the object itself, and nobody reads them.
         if let Some(Value::Object(metadata)) = value.get_mut("metadata") {
             metadata.remove("managedFields");
         }
-        if let Ok(object) = K::deserialize(&value) {
-            return Ok(Self::Whole(Arc::new(object)));
-        }
-        match read(&value) {
+        match K::decode_value(&value) {
             Ok(object) => Ok(Self::Whole(Arc::new(object))),
             Err(unread) => {
                 let metadata =
-                    value.get("metadata").map(ObjectMeta::deserialize).transpose().map_err(D::Error::custom)?;
+                    value.get("metadata").map(ObjectMeta::decode_value).transpose().map_err(D::Error::custom)?;
                 let metadata = metadata.unwrap_or_default();
                 Ok(Self::Unreadable(Arc::new(Unreadable { metadata, unread, value })))
             }
         }
+    }
+}
+
+impl<K: Decode> Decode for Watched<K> {
+    fn decode(json: &[u8]) -> Result<Self, Unread> {
+        serde_json::from_slice(json).map_err(|error| Unread { path: ".".to_owned(), why: error.to_string() })
     }
 }
 

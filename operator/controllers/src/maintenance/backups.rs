@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use kube::{
-    Api, Resource, ResourceExt,
+    Resource, ResourceExt,
     api::{DeleteParams, Preconditions},
     runtime::events::EventType,
 };
@@ -116,25 +116,17 @@ async fn mark_backup(
     backup: &Backup,
     report: &Report<'_>,
 ) -> Result<bool, MaintenanceError> {
-    let api: Api<Backup> = Api::namespaced(round.context.client.clone(), round.namespace);
     let old = backup.status.clone().unwrap_or_default();
     let status = build_status(&old, report, backup.metadata.generation, round.now);
-    let written = apply_status(&api, backup, &status, true).await;
-    let written = written
-        .map_err(|source| MaintenanceError::UpdateBackup { name: backup.name_any(), source: Box::new(source) })?;
-    if written {
-        round.context.metrics.api_writes.inc();
-    }
-    Ok(written)
+    let written = apply_status(round.context, backup, &status).await;
+    written.map_err(|source| MaintenanceError::UpdateBackup { name: backup.name_any(), source: Box::new(source) })
 }
 
 /// Deletes an object. The UID keeps a Backup that was made anew under the name.
 pub async fn delete_backup(context: &Context, namespace: &str, backup: &Backup) -> Result<(), MaintenanceError> {
-    let api: Api<Backup> = Api::namespaced(context.client.clone(), namespace);
     let preconditions = Some(Preconditions { uid: backup.uid(), resource_version: None });
     let params = DeleteParams { preconditions, ..DeleteParams::background() };
-    context.metrics.api_writes.inc();
-    match api.delete(&backup.name_any(), &params).await {
+    match context.client.delete::<Backup>(namespace, &backup.name_any(), &params).await {
         Ok(_) => Ok(()),
         Err(kube::Error::Api(status)) if is_gone_or_changed(&status) => Ok(()),
         Err(source) => Err(MaintenanceError::DeleteBackup { name: backup.name_any(), source }),

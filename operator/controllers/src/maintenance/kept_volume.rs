@@ -1,7 +1,7 @@
 //! Warns when each test restore leaves a volume behind, because its storage class keeps deleted volumes. The Job erases the data itself.
 
 use k8s_openapi::api::{batch::v1::Job, storage::v1::StorageClass};
-use kube::{Api, Resource};
+use kube::Resource;
 
 use super::{ScheduleRound, verification_job::find_scratch_claim};
 use crate::{
@@ -17,8 +17,8 @@ pub(super) async fn warn_of_kept_volume(round: &ScheduleRound<'_>, job: &Job) {
     let mut of_data = claims.iter().filter(|claim| is_of_kind(claim, VolumeKind::Data));
     let default = of_data.find_map(|claim| claim.spec.as_ref()?.storage_class_name.as_ref());
     let Some(name) = scratch.spec.storage_class_name.as_ref().or(default) else { return };
-    match Api::<StorageClass>::all(round.context.client.clone()).get(name).await {
-        Ok(class) if class.reclaim_policy.as_deref() == Some("Retain") => {
+    match round.context.client.get::<StorageClass>("", name).await {
+        Ok(Some(class)) if class.reclaim_policy.as_deref() == Some("Retain") => {
             let note = format!(
                 "each test restore leaves an emptied volume behind, because the StorageClass {name} has reclaimPolicy: Retain. Set \
                  spec.verify.storageClassName to a class that deletes its volumes"

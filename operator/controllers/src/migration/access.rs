@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::{ByteString, api::core::v1::Secret};
-use kube::{Api, ResourceExt};
+use kube::ResourceExt;
 use pgherd_core::{
     agent_api::{POSTGRES_PORT, ServerAccess},
     postgres::roles::MIGRATION_ROLE,
@@ -73,8 +73,7 @@ fn describe(context: &Context, cluster: &PostgresCluster, password: &str) -> Res
 
 /// The texts of a Secret; none where there is no such Secret.
 async fn read(context: &Context, namespace: &str, name: &str) -> Result<BTreeMap<String, String>, MigrationRoundError> {
-    let api: Api<Secret> = Api::namespaced(context.client.clone(), namespace);
-    let found = api.get_opt(name).await.map_err(|source| MigrationRoundError::Request {
+    let found = context.client.get::<Secret>(namespace, name).await.map_err(|source| MigrationRoundError::Request {
         verb: "read the Secret",
         name: name.to_owned(),
         source: Box::new(source),

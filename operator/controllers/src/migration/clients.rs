@@ -2,10 +2,7 @@
 //! controller leaves that as it is.
 
 use k8s_openapi::api::core::v1::Service;
-use kube::{
-    Api, ResourceExt,
-    api::{Patch, PatchParams},
-};
+use kube::ResourceExt;
 use pgherd_crds::{
     PostgresCluster,
     names::{self, keys},
@@ -26,7 +23,6 @@ pub(super) async fn lead(
     let (own, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
     let comes_here = matches!(status.phase, MigrationPhase::Leading | MigrationPhase::Completed);
     let target = if comes_here { &own } else { source };
-    let api: Api<Service> = Api::namespaced(context.client.clone(), &namespace);
     // That of the primary first: its clients wait.
     for name in [names::rw_service(source), names::ro_service(source), names::r_service(source)] {
         let Some(live) = context.stores.services.get(&namespace, &name) else { continue };
@@ -39,8 +35,7 @@ pub(super) async fn lead(
             "metadata": {"labels": {keys::LEADS_TO: label}},
             "spec": {"selector": {keys::CLUSTER: target}},
         });
-        context.metrics.api_writes.inc();
-        let patched = api.patch(&name, &PatchParams::default(), &Patch::Merge(&patch)).await;
+        let patched = context.client.merge::<Service>(&namespace, &name, patch).await;
         patched.map_err(|source| MigrationRoundError::Request {
             verb: "lead the Service",
             name: name.clone(),

@@ -158,6 +158,7 @@ fn build_backup(cluster: &PostgresCluster, schedule: Option<&BackupSchedule>, no
         wal_retention: None,
     };
     let mut backup = Backup::new(&render_backup_name(schedule_name.as_ref().unwrap_or(&name), now), spec);
+    backup.metadata.namespace = cluster.namespace();
     let labels = [(keys::MANAGED_BY, names::MANAGER.to_owned()), (keys::CLUSTER, name)];
     let labels = labels.into_iter().chain(schedule_name.map(|name| (keys::SCHEDULE, name)));
     backup.labels_mut().extend(labels.map(|(key, value)| (key.to_owned(), value)));

@@ -11,8 +11,8 @@ use std::{
     time::Duration,
 };
 
-use kube::{Api, Resource, ResourceExt, api::PostParams, runtime::events::EventType};
-use pgherd_crds::{Backup, PostgresCluster};
+use kube::{Resource, ResourceExt, api::PostParams, runtime::events::EventType};
+use pgherd_crds::PostgresCluster;
 
 use self::decide::{Tries, decide, has_no_backup, is_failed_try};
 use super::maintenance::delete_backup;
@@ -47,9 +47,7 @@ async fn back_up(context: &Context, cluster: &PostgresCluster, tries: &mut Tries
     let schedules = context.stores.schedules.of_cluster(&namespace, &name);
     let backups = context.stores.backups.of_cluster(&namespace, &name);
     let Some(backup) = decide(cluster, &schedules, &backups, tries, context.clock.now().wall) else { return };
-    let api: Api<Backup> = Api::namespaced(context.client.clone(), &namespace);
-    context.metrics.api_writes.inc();
-    let (type_, reason, outcome) = match api.create(&PostParams::default(), &backup).await {
+    let (type_, reason, outcome) = match context.client.create(&backup, &PostParams::default()).await {
         Ok(_) => (EventType::Normal, "BackupCreated", "was made".to_owned()),
         // The schedule has just made it.
         Err(kube::Error::Api(status)) if status.is_already_exists() => return,

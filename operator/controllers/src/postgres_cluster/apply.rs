@@ -2,11 +2,9 @@
 
 pub(super) mod hibernation;
 
-use std::fmt::Debug;
-
-use k8s_openapi::{NamespaceResourceScope, api::core::v1::Service};
+use k8s_openapi::api::core::v1::Service;
 use kube::{
-    Api, Resource, ResourceExt,
+    Resource, ResourceExt,
     api::{DeleteParams, Preconditions},
 };
 use pgherd_core::agent_api::PoolerTarget;
@@ -177,18 +175,14 @@ impl Round<'_> {
     }
 
     /// Deletes an object that the spec no longer asks for. Somebody else's object of that name stays.
-    async fn delete_own<K>(&mut self, store: &Kept<K>, cluster: &ValidatedCluster, name: &str)
-    where
-        K: Keepable<Scope = NamespaceResourceScope> + Clone + Debug,
-    {
+    async fn delete_own<K: Keepable>(&mut self, store: &Kept<K>, cluster: &ValidatedCluster, name: &str) {
         let Some(live) = store.get(&cluster.namespace, name) else { return };
         if !is_controlled_by(live.meta(), &cluster.uid) || live.meta().deletion_timestamp.is_some() {
             return;
         }
-        let api: Api<K> = Api::namespaced(self.context.client.clone(), &cluster.namespace);
         let same_object = Preconditions { uid: live.uid(), resource_version: None };
-        self.context.metrics.api_writes.inc();
-        match api.delete(name, &DeleteParams::background().preconditions(same_object)).await {
+        let params = DeleteParams::background().preconditions(same_object);
+        match self.context.client.delete::<K>(&cluster.namespace, name, &params).await {
             Ok(_) => {}
             // The watch has not yet shown the deletion of the last round.
             Err(kube::Error::Api(status)) if is_gone(&status) => {}
@@ -202,10 +196,7 @@ impl Round<'_> {
     fn note(&mut self, outcome: Result<bool, ApplyError>) {
         match outcome {
             Ok(false) => {}
-            Ok(true) => {
-                self.context.metrics.api_writes.inc();
-                self.applied.writes += 1;
-            }
+            Ok(true) => self.applied.writes += 1,
             Err(error @ ApplyError::Foreign { .. }) => self.problem(Reason::ForeignObject, &error),
             Err(error) => self.problem(Reason::ApplyFailed, &error),
         }

@@ -9,11 +9,7 @@ use k8s_openapi::{
     api::core::v1::PersistentVolumeClaim,
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
 };
-use kube::{
-    Api, Resource, ResourceExt,
-    api::{Patch, PatchParams},
-    runtime::events::EventType,
-};
+use kube::{Resource, ResourceExt, runtime::events::EventType};
 use pgherd_crds::{PostgresCluster, Reason, v1alpha1::postgres_cluster::ClusterDeletionPolicy};
 use serde_json::{Value, json};
 
@@ -116,12 +112,9 @@ pub(super) async fn keep_claims(
     if let Some(tried) = memory.tried.filter(|tried| tried.is_recent(generation, at_ms)) {
         return if tried.refused { ClusterDeletionPolicy::Delete } else { wanted };
     }
-    let api: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &namespace);
-    let (api, params) = (&api, &PatchParams::default());
-    let patches = changes.iter().map(|(name, patch)| async move {
-        context.metrics.api_writes.inc();
-        api.patch(name, params, &Patch::Merge(patch)).await
-    });
+    let patches = changes
+        .iter()
+        .map(|(name, patch)| context.client.merge::<PersistentVolumeClaim>(&namespace, name, patch.clone()));
     match join_all(patches).await.into_iter().find_map(Result::err) {
         None => {
             memory.tried = Some(Tried { generation, at_ms, refused: false });

@@ -2,7 +2,6 @@
 //! anew, never from a cache: a claim that was deleted a moment ago goes with its pod. It changes nothing.
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use kube::Api;
 use pgherd_core::cluster::{
     removal::{
         RemovalError,
@@ -105,9 +104,9 @@ impl Guard<'_> {
     }
 
     async fn has_deleted_claim(&self, pod: &str) -> Result<bool, KeepError> {
-        let api: Api<PersistentVolumeClaim> = Api::namespaced(self.context.client.clone(), &self.cluster.namespace);
         for kind in VolumeKind::ALL {
-            let claim = api.get_opt(&kind.name_claim(pod)).await.map_err(Box::new)?;
+            let claim: Option<PersistentVolumeClaim> =
+                self.context.client.get(&self.cluster.namespace, &kind.name_claim(pod)).await.map_err(Box::new)?;
             if claim.as_ref().and_then(DeletedClaim::of).is_some() {
                 return Ok(true);
             }

@@ -9,16 +9,16 @@ use std::{fmt::Debug, time::Duration};
 
 use futures::future::try_join_all;
 use k8s_openapi::api::{core::v1::ServiceAccount, scheduling::v1::PriorityClass, storage::v1::StorageClass};
-use kube::{Api, Client, ResourceExt};
+use kube::ResourceExt;
 use pgherd_core::cluster::slowdown::Slowdown;
 use pgherd_crds::{PostgresCluster, v1alpha1::conditions::PRIMARY_AVAILABLE};
-use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use self::needed::{Needed, Object, find_outdated, list_needed};
 use super::validate::Problem;
 use crate::{
     clock::Now,
+    kubernetes::client::{ApiClient, Kind},
     kubernetes::values::{Missing, find_value, read_values},
     telemetry::error_chain,
 };
@@ -52,7 +52,7 @@ impl MissingMemory {
     /// Asks the API server if the last result may be out of date. While it does not answer, the last problems hold.
     pub async fn observe(
         &mut self,
-        client: &Client,
+        client: &ApiClient,
         slowdown: Slowdown,
         cluster: &PostgresCluster,
         now: Now,
@@ -94,7 +94,7 @@ impl MissingMemory {
 }
 
 async fn find_missing(
-    client: &Client,
+    client: &ApiClient,
     cluster: &PostgresCluster,
     needed: &[Needed],
 ) -> Result<Vec<Problem>, kube::Error> {
@@ -108,7 +108,7 @@ async fn find_missing(
 }
 
 /// None if the object exists.
-async fn explain_missing(client: &Client, namespace: &str, object: &Object) -> Result<Option<String>, kube::Error> {
+async fn explain_missing(client: &ApiClient, namespace: &str, object: &Object) -> Result<Option<String>, kube::Error> {
     Ok(match object {
         Object::Values(object, key) => {
             let values = read_values(client, namespace, object).await?;
@@ -119,15 +119,15 @@ async fn explain_missing(client: &Client, namespace: &str, object: &Object) -> R
             missing.map(|missing| missing.to_string())
         }
         Object::ServiceAccount(name) => {
-            let account = Api::<ServiceAccount>::namespaced(client.clone(), namespace).get_opt(name).await?;
+            let account = client.get_metadata::<ServiceAccount>(namespace, name).await?;
             account.is_none().then(|| {
                 format!("the ServiceAccount {name} does not exist in this namespace: create it, or correct the name")
             })
         }
-        Object::PriorityClass(name) => is_absent(Api::<PriorityClass>::all(client.clone()), name)
+        Object::PriorityClass(name) => is_absent::<PriorityClass>(client, name)
             .await?
             .then(|| format!("the PriorityClass {name} does not exist: create it, or correct the name")),
-        Object::StorageClass(name) => is_absent(Api::<StorageClass>::all(client.clone()), name).await?.then(|| {
+        Object::StorageClass(name) => is_absent::<StorageClass>(client, name).await?.then(|| {
             format!(
                 "the StorageClass {name} does not exist: correct the name, or create the class. For volumes that you make by hand, its \
                  provisioner is kubernetes.io/no-provisioner"
@@ -137,8 +137,8 @@ async fn explain_missing(client: &Client, namespace: &str, object: &Object) -> R
 }
 
 /// An operator that watches only some namespaces may not read classes. It goes on, and undoes the change if a pod does not start.
-async fn is_absent<K: Clone + Debug + DeserializeOwned>(api: Api<K>, name: &str) -> Result<bool, kube::Error> {
-    match api.get_opt(name).await {
+async fn is_absent<K: Kind>(client: &ApiClient, name: &str) -> Result<bool, kube::Error> {
+    match client.get_metadata::<K>("", name).await {
         Err(kube::Error::Api(status)) if status.is_forbidden() => Ok(false),
         found => Ok(found?.is_none()),
     }

@@ -67,7 +67,7 @@ use crate::{
     context::Context,
     kubernetes::{
         changes::{Changes, Renewal},
-        client::watch_config,
+        connection::watch_config,
         watched::Watched,
     },
     telemetry::error_chain,

@@ -24,7 +24,7 @@ use std::{
 use futures::future::join_all;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, ResourceRequirements};
-use kube::{Api, api::ListParams};
+use kube::api::ListParams;
 use pgherd_core::{
     agent_api::{InstanceStatus, PoolerTarget},
     cluster::{
@@ -374,13 +374,12 @@ async fn list_claims(
     context: &Context,
     cluster: &ValidatedCluster,
 ) -> Result<BTreeMap<u32, ObservedClaim>, ObserveError> {
-    let api: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &cluster.namespace);
-    let list = api
-        .list(&ListParams::default().labels(&cluster.selector()))
+    let list = context
+        .client
+        .list::<PersistentVolumeClaim>(&cluster.namespace, &ListParams::default().labels(&cluster.selector()))
         .await
         .map_err(|error| ObserveError::ListClaims(Box::new(error)))?;
     Ok(list
-        .items
         .into_iter()
         .filter_map(|claim| {
             let ordinal = claim_ordinal(&cluster.name, &claim).filter(|_| holds_data(&claim))?;

@@ -5,7 +5,7 @@ mod certificates;
 
 use jiff::Timestamp;
 use k8s_openapi::{ByteString, api::core::v1::Secret};
-use kube::{Api, api::PostParams};
+use kube::api::PostParams;
 use pgherd_crds::{
     Reason,
     names::{self, MANAGER, keys},
@@ -150,7 +150,7 @@ async fn ensure_secrets(
     cluster: &ValidatedCluster,
     now: Timestamp,
 ) -> Result<(Secured, SecretsReport), SecretsError> {
-    let secrets = Secrets { api: Api::namespaced(context.client.clone(), &cluster.namespace), context, cluster };
+    let secrets = Secrets { context, cluster };
     let app = secrets.read_app().await?;
     let (mut secured, certificates) = secrets.apply_certificates(now).await?;
     let mut report = SecretsReport { lacks_app: false, certificates };
@@ -189,7 +189,6 @@ enum App {
 }
 
 struct Secrets<'a> {
-    api: Api<Secret>,
     context: &'a Context,
     cluster: &'a ValidatedCluster,
 }
@@ -198,7 +197,7 @@ impl Secrets<'_> {
     /// The Secret if there is one and it is ours.
     async fn read(&self, name: &str) -> Result<Option<Secret>, SecretsError> {
         let read = |source| SecretsError::Read { name: name.to_owned(), source: Box::new(source) };
-        let secret = self.api.get_opt(name).await.map_err(read)?;
+        let secret = self.context.client.get::<Secret>(&self.cluster.namespace, name).await.map_err(read)?;
         match secret {
             Some(secret) if !self.is_ours(&secret) => {
                 let ApplyProblem { reason, message } = ApplyProblem::foreign("Secret", name);
@@ -223,7 +222,7 @@ impl Secrets<'_> {
     /// Of another cluster, or of the user.
     async fn read_other(&self, name: &str) -> Result<Option<SecretData>, SecretsError> {
         let read = |source| SecretsError::Read { name: name.to_owned(), source: Box::new(source) };
-        Ok(self.api.get_opt(name).await.map_err(read)?.as_ref().map(data_of))
+        Ok(self.context.client.get::<Secret>(&self.cluster.namespace, name).await.map_err(read)?.as_ref().map(data_of))
     }
 
     /// A new cluster's application has a new password, unless it is that of another cluster and comes here with its databases.
@@ -242,7 +241,10 @@ impl Secrets<'_> {
         let cluster = self.cluster;
         let name = names::app_secret(&cluster.name);
         let read = |source| SecretsError::Read { name: name.clone(), source: Box::new(source) };
-        let Some(secret) = self.api.get_opt(&name).await.map_err(read)? else { return Ok(App::Missing) };
+        let Some(secret) = self.context.client.get::<Secret>(&self.cluster.namespace, &name).await.map_err(read)?
+        else {
+            return Ok(App::Missing);
+        };
         if self.is_ours(&secret) {
             return Ok(App::Ours(Box::new(secret)));
         }
@@ -282,8 +284,7 @@ impl Secrets<'_> {
 
     /// Creates it. If somebody was faster, the next round finds theirs.
     async fn create(&self, secret: &Secret) -> Result<(), SecretsError> {
-        self.context.metrics.api_writes.inc();
-        self.api.create(&params(), secret).await.map(|_| ()).map_err(|source| write_error(secret, source))
+        self.context.client.create(secret, &params()).await.map(drop).map_err(|source| write_error(secret, source))
     }
 
     /// Creates it or replaces exactly what was read.
@@ -293,9 +294,7 @@ impl Secrets<'_> {
             return Ok(());
         }
         let secret = with_data_of(live, desired);
-        let name = secret.metadata.name.clone().unwrap_or_default();
-        self.context.metrics.api_writes.inc();
-        self.api.replace(&name, &params(), &secret).await.map(|_| ()).map_err(|source| write_error(&secret, source))
+        self.context.client.replace(&secret, &params()).await.map(drop).map_err(|source| write_error(&secret, source))
     }
 }
 

@@ -7,7 +7,7 @@ use super::validate::{InvalidSpec, References, ValidatedCluster, validate_cluste
 use crate::{
     clock::Clock,
     context::{ArchiveScanTimes, Context},
-    kubernetes::{agent_client::AgentClients, cache::Stores, events::Recorder, scope::Scope},
+    kubernetes::{agent_client::AgentClients, cache::Stores, client::ApiClient, events::Recorder, scope::Scope},
     leader::Leadership,
     settings::{ImageMap, Settings},
     telemetry::metrics::Metrics,
@@ -99,6 +99,7 @@ pub(crate) fn context(client: &Client) -> Context {
     let scope = Scope::Namespace("web".to_owned());
     // Nobody answers these watches: what is observed is made by hand.
     let (stores, _watches) = Stores::start(client, &scope);
+    let client = ApiClient::new(client.clone(), Leadership::default(), Default::default());
     Context {
         client: client.clone(),
         scope,
@@ -114,7 +115,7 @@ pub(crate) fn context(client: &Client) -> Context {
             pod_name: "pgherd-0".into(),
             pod_namespace: "pgherd".into(),
         },
-        recorder: Recorder::new(client.clone(), "test", Clock::start(), Metrics::default()),
+        recorder: Recorder::new(client, "test", Clock::start()),
         stores,
         agents: AgentClients::default(),
         leadership: Leadership::default(),

@@ -18,7 +18,7 @@ use pgherd_crds::PostgresRole;
 use super::control_loop::ControlLoop;
 use crate::{
     context::Context,
-    kubernetes::{client::watch_config, watched::Watched},
+    kubernetes::{connection::watch_config, watched::Watched},
 };
 
 const RETRY_AFTER: Duration = Duration::from_secs(3);

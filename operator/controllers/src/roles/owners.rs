@@ -7,10 +7,7 @@ use k8s_openapi::{
     api::core::v1::Secret,
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
 };
-use kube::{
-    Api, Resource, ResourceExt,
-    api::{Patch, PatchParams},
-};
+use kube::{Resource, ResourceExt};
 use pgherd_crds::{
     PostgresCluster, PostgresRole, names,
     v1alpha1::{postgres_cluster::ClusterDeletionPolicy, postgres_role::RoleDeletionPolicy},
@@ -113,14 +110,13 @@ async fn settle(
     secret: &str,
     owner: Option<&OwnerReference>,
 ) -> kube::Result<Option<ObjectMeta>> {
-    let api: Api<Secret> = Api::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default());
+    let namespace = cluster.namespace().unwrap_or_default();
     let (name, uid) = (cluster.name_any(), cluster.uid().unwrap_or_default());
-    let found = api.get_metadata_opt(secret).await?.map(|found| found.metadata);
+    let found = context.client.get_metadata::<Secret>(&namespace, secret).await?;
     let Some(found) = found.filter(|found| is_of_cluster(found, &name, &uid)) else { return Ok(None) };
     let untracking = plan_untracking(&found, &PodExtras::of(&cluster.spec).labels);
     for patch in plan_owner(&found, owner).into_iter().chain(untracking) {
-        context.metrics.api_writes.inc();
-        api.patch_metadata(secret, &PatchParams::default(), &Patch::Merge(&patch)).await?;
+        context.client.merge::<Secret>(&namespace, secret, patch).await?;
     }
     Ok(Some(found))
 }

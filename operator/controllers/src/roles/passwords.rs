@@ -3,10 +3,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::{ByteString, api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::ObjectMeta};
-use kube::{
-    Api, ResourceExt,
-    api::{Patch, PatchParams, PostParams},
-};
+use kube::{ResourceExt, api::PostParams};
 use pgherd_core::postgres::{
     connection::{Connection, render_connection},
     roles::{Access, Lack},
@@ -71,10 +68,6 @@ pub(super) struct Secrets<'a> {
 impl Secrets<'_> {
     fn own_namespace(&self) -> &str {
         self.of_tenant.and_then(PostgresRole::tenant).unwrap_or(self.namespace)
-    }
-
-    fn api(&self) -> Api<Secret> {
-        Api::namespaced(self.context.client.clone(), self.own_namespace())
     }
 
     async fn read(&self, name: &str) -> Result<Option<Secret>, PasswordError> {
@@ -196,14 +189,13 @@ impl Secrets<'_> {
         let params =
             PostParams { field_manager: Some(names::CLUSTER_FIELD_MANAGER.to_owned()), ..PostParams::default() };
         let Some(mut live) = live else {
-            self.context.metrics.api_writes.inc();
-            return self.api().create(&params, &desired).await.map(|_| ()).map_err(failed);
+            return self.context.client.create(&desired, &params).await.map(drop).map_err(failed);
         };
         // The cluster's controller keeps the owners only in its own namespace.
         if let Some(patch) = self.of_tenant.and_then(|role| plan_owner(&live.metadata, find_role_owner(role).as_ref()))
         {
-            self.context.metrics.api_writes.inc();
-            live = self.api().patch(&name, &PatchParams::default(), &Patch::Merge(&patch)).await.map_err(failed)?;
+            let patched = self.context.client.merge(self.own_namespace(), &name, patch).await;
+            live = patched.and_then(|answer| answer.read()).map_err(failed)?;
         }
         let known = live.data.clone().unwrap_or_default();
         let mut data = known.clone();
@@ -212,8 +204,7 @@ impl Secrets<'_> {
             return Ok(());
         }
         live.data = Some(data);
-        self.context.metrics.api_writes.inc();
-        self.api().replace(&name, &params, &live).await.map(|_| ()).map_err(failed)
+        self.context.client.replace(&live, &params).await.map(drop).map_err(failed)
     }
 }
 
@@ -234,7 +225,7 @@ pub(super) async fn find_missing_secrets(
 
 async fn read_secret(context: &Context, namespace: &str, name: &str) -> Result<Option<Secret>, PasswordError> {
     let failed = |source| PasswordError::Secret { verb: "read", name: name.to_owned(), source: Box::new(source) };
-    Api::namespaced(context.client.clone(), namespace).get_opt(name).await.map_err(failed)
+    context.client.get(namespace, name).await.map_err(failed)
 }
 
 /// Whether agents make this role from the Secret `<cluster>-app`.

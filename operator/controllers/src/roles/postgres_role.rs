@@ -2,17 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
-use kube::{
-    Api, Resource, ResourceExt,
-    api::{Patch, PatchParams},
-    runtime::controller::Action,
-};
+use kube::{Resource, ResourceExt, runtime::controller::Action};
 use pgherd_core::postgres::roles::{Lack, OWN_ROLES, RoleProblem, RolesRequest, why_not_ordinary};
 use pgherd_crds::{
     PostgresCluster, PostgresRole, PostgresRoleStatus, Reason,
     v1alpha1::{postgres_role::RoleDeletionPolicy, shared::LocalReference},
 };
-use serde_json::json;
 
 use super::{
     keep::{Asker, RolesError, expects_primary, keep_roles},
@@ -26,7 +21,7 @@ use crate::{
     context::{Context, roles::Verdict},
     declared_roles::{Declared, declare_role, has_owner},
     finalizer::{has_finalizer, set_finalizer},
-    kubernetes::{events::EventType, watched::Watched},
+    kubernetes::{client::StatusGuard, events::EventType, watched::Watched},
 };
 
 /// Owner of the fields that this controller sets.
@@ -210,7 +205,7 @@ async fn may_drop(
 }
 
 async fn keep_finalizer(context: &Context, role: &PostgresRole, wanted: bool) -> Result<(), RolesError> {
-    let set = set_finalizer(context, &api(context, role), role, FINALIZER, wanted).await;
+    let set = set_finalizer(context, role, FINALIZER, wanted).await;
     set.map_err(|source| RolesError::Patch { name: role.name_any(), source })
 }
 
@@ -238,18 +233,6 @@ async fn publish_status(
     if status == old {
         return Ok(());
     }
-    let patch = json!({
-        "apiVersion": PostgresRole::api_version(&()),
-        "kind": PostgresRole::kind(&()),
-        "metadata": {"name": role.name_any(), "uid": role.uid()},
-        "status": status,
-    });
-    context.metrics.api_writes.inc();
-    let params = PatchParams::apply(FIELD_MANAGER).force();
-    let patched = api(context, role).patch_status(&role.name_any(), &params, &Patch::Apply(&patch)).await;
-    patched.map(|_| ()).map_err(|source| RolesError::Patch { name: role.name_any(), source })
-}
-
-fn api(context: &Context, role: &PostgresRole) -> Api<PostgresRole> {
-    Api::namespaced(context.client.clone(), &role.namespace().unwrap_or_default())
+    let written = context.client.write_status(role, &status, FIELD_MANAGER, StatusGuard::SameObject).await;
+    written.map(drop).map_err(|source| RolesError::Patch { name: role.name_any(), source })
 }

@@ -8,7 +8,7 @@ use k8s_openapi::{
     api::core::v1::Secret,
     apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta},
 };
-use kube::{Api, ResourceExt, api::PostParams};
+use kube::{ResourceExt, api::PostParams};
 use pgherd_core::postgres::roles::{Access, WantedRole, tenants::Claims};
 use pgherd_crds::{PostgresCluster, PostgresRole, v1alpha1::postgres_cluster::NetworkClient};
 
@@ -91,10 +91,10 @@ fn may_select(selector: &LabelSelector, namespace: &str) -> bool {
 /// Whether the namespace is being deleted. The operator may not read namespaces, but the API server refuses to create anything in such a one.
 /// It checks that before the object itself. The Secret of this dry run has an invalid name, so no policy or quota gets to refuse it.
 pub(super) async fn is_being_deleted(context: &Context, namespace: &str) -> kube::Result<bool> {
-    let metadata = ObjectMeta { name: Some("pgherd-".to_owned()), ..ObjectMeta::default() };
-    let (api, dry_run) =
-        (Api::namespaced(context.client.clone(), namespace), PostParams { dry_run: true, ..PostParams::default() });
-    match api.create(&dry_run, &Secret { metadata, ..Secret::default() }).await {
+    let metadata =
+        ObjectMeta { name: Some("pgherd-".to_owned()), namespace: Some(namespace.to_owned()), ..ObjectMeta::default() };
+    let dry_run = PostParams { dry_run: true, ..PostParams::default() };
+    match context.client.create(&Secret { metadata, ..Secret::default() }, &dry_run).await {
         Ok(_) => Ok(false),
         Err(kube::Error::Api(status)) if status.code == StatusCode::UNPROCESSABLE_ENTITY => Ok(false),
         Err(kube::Error::Api(status)) => {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use kube::Client;
 use pgherd_core::{
     agent_api::{MAX_SCRIPT_BYTES, Script, ScriptsRequest},
     text_file::decode,
@@ -12,6 +11,7 @@ use serde::Serialize;
 
 use crate::{
     context::declared_script::DeclaredScript,
+    kubernetes::client::ApiClient,
     kubernetes::values::{Values, find_value, read_values},
 };
 
@@ -26,7 +26,7 @@ pub(super) struct Texts {
 }
 
 pub(super) async fn read_texts(
-    client: &Client,
+    client: &ApiClient,
     namespace: &str,
     declared: &[DeclaredScript],
 ) -> Result<Texts, kube::Error> {

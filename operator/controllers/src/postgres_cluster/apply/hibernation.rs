@@ -1,20 +1,14 @@
 //! Ends the pods of a cluster that is to have no instances. Everything else stays as it is.
 
-use std::fmt::Debug;
-
-use k8s_openapi::{NamespaceResourceScope, api::apps::v1::StatefulSet};
-use kube::{
-    Api, Resource, ResourceExt,
-    api::{Patch, PatchParams},
-};
+use k8s_openapi::api::apps::v1::StatefulSet;
+use kube::ResourceExt;
 use pgherd_crds::{Reason, names};
-use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::Applied;
 use crate::{
     context::Context,
-    kubernetes::owner::is_controlled_by,
+    kubernetes::{client::Kind, owner::is_controlled_by},
     postgres_cluster::{problem::ApplyProblem, validate::ValidatedCluster},
     telemetry::error_chain,
 };
@@ -36,15 +30,10 @@ pub(crate) async fn end_pods(context: &Context, cluster: &ValidatedCluster, live
     applied
 }
 
-async fn scale_to_zero<K>(context: &Context, live: &K, applied: &mut Applied)
-where
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned,
-{
-    let api: Api<K> = Api::namespaced(context.client.clone(), &live.namespace().unwrap_or_default());
-    let (name, patch) = (live.name_any(), Patch::Merge(json!({"spec": {"replicas": 0}})));
-    context.metrics.api_writes.inc();
+async fn scale_to_zero<K: Kind>(context: &Context, live: &K, applied: &mut Applied) {
+    let (namespace, name) = (live.namespace().unwrap_or_default(), live.name_any());
     applied.writes += 1;
-    if let Err(error) = api.patch(&name, &PatchParams::default(), &patch).await {
+    if let Err(error) = context.client.merge::<K>(&namespace, &name, json!({"spec": {"replicas": 0}})).await {
         let message = format!("the {} {name} can't be scaled down: {}", K::kind(&()), error_chain(&error));
         applied.problems.push(ApplyProblem::new(Reason::ApplyFailed, message));
     }

@@ -5,10 +5,7 @@ use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use kube::{
-    Api, ResourceExt,
-    api::{Patch, PatchParams},
-};
+use kube::ResourceExt;
 use pgherd_crds::{Reason, names::keys};
 use serde_json::{Map, Value, json};
 
@@ -82,7 +79,6 @@ impl Chore for ApplyClaimSettings {
 
 /// An error is a message for the status.
 async fn patch_claims(context: &Context, cluster: &ValidatedCluster, writes: &mut u32) -> Result<(), String> {
-    let api: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &cluster.namespace);
     let claims = context.stores.claims.of_cluster(&cluster.namespace, &cluster.name);
     for ((kind, _), template) in wanted_volumes(cluster).zip(build_claim_templates(cluster)) {
         for claim in
@@ -90,12 +86,13 @@ async fn patch_claims(context: &Context, cluster: &ValidatedCluster, writes: &mu
         {
             let Some(patch) = plan_patch(claim, &template) else { continue };
             let (name, field) = (claim.name_any(), kind.field());
-            context.metrics.api_writes.inc();
             *writes += 1;
-            let patched = api.patch(&name, &PatchParams::default(), &Patch::Merge(&patch)).await;
+            let changes_class = patch.get("spec").is_some();
+            let patched = context.client.merge::<PersistentVolumeClaim>(&cluster.namespace, &name, patch).await;
             let patched = patched
+                .and_then(|answer| answer.read())
                 .map_err(|error| format!("the claim {name} does not follow {field}: {}", error_chain(&error)))?;
-            if patch.get("spec").is_some() && find_class(&patched) != find_class(&template) {
+            if changes_class && find_class(&patched) != find_class(&template) {
                 return Err(format!(
                     "{field}.volumeAttributesClassName is ignored by this Kubernetes: turn on its feature gate VolumeAttributesClass, or remove the field"
                 ));

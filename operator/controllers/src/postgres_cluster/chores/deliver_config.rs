@@ -5,10 +5,6 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::Pod;
-use kube::{
-    Api,
-    api::{Patch, PatchParams},
-};
 use pgherd_core::agent_api::InstanceConfig;
 use pgherd_crds::names::{self, keys};
 use serde_json::json;
@@ -34,7 +30,6 @@ impl Chore for DeliverConfig {
         let live = context.stores.config_maps.get(&cluster.namespace, &names::config_map(&cluster.name));
         let text = live.as_ref().and_then(|map| map.data.as_ref()?.get(INSTANCE_JSON));
         let Some(config) = text.and_then(|text| serde_json::from_str::<InstanceConfig>(text).ok()) else { return };
-        let api: Api<Pod> = Api::namespaced(context.client.clone(), &cluster.namespace);
         for seen in &observed.pods {
             let is_behind = seen.status().is_some_and(|status| status.config.as_ref() != Some(&config.revision));
             let pod = context.stores.pods.get(&cluster.namespace, &seen.name);
@@ -43,10 +38,9 @@ impl Chore for DeliverConfig {
                 continue;
             }
             let patch = json!({"metadata": {"uid": seen.uid, "annotations": {keys::CONFIG: config.revision}}});
-            context.metrics.api_writes.inc();
             applied.writes += 1;
-            let (params, patch) = (PatchParams::default(), Patch::Merge(patch));
-            match timeout(context.api_timeout(TIMEOUT), api.patch_metadata(&seen.name, &params, &patch)).await {
+            let patched = context.client.merge::<Pod>(&cluster.namespace, &seen.name, patch);
+            match timeout(context.api_timeout(TIMEOUT), patched).await {
                 Ok(Ok(_)) => {}
                 Ok(Err(error)) => {
                     tracing::warn!(

@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::{
-    Api, Resource, ResourceExt,
+    Resource, ResourceExt,
     api::{DeleteParams, ListParams, Preconditions},
     runtime::events::EventType,
 };
@@ -66,15 +66,14 @@ pub(crate) async fn delete_if_expired(context: &Context, cluster: &PostgresClust
 /// Asks again with claims that are read anew. The preconditions make sure that the cluster is still the one that was judged.
 async fn delete(context: &Context, cluster: &PostgresCluster, now: Now) -> kube::Result<bool> {
     let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
-    let claims: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &namespace);
-    let claims = claims.list(&ListParams::default().labels(&format!("{}={name}", keys::CLUSTER))).await?;
-    if !has_expired(cluster, claims.items.iter(), now) {
+    let of_cluster = ListParams::default().labels(&format!("{}={name}", keys::CLUSTER));
+    let claims = context.client.list::<PersistentVolumeClaim>(&namespace, &of_cluster).await?;
+    if !has_expired(cluster, claims.iter(), now) {
         return Ok(false);
     }
     let unchanged = Preconditions { uid: cluster.uid(), resource_version: cluster.resource_version() };
-    let clusters: Api<PostgresCluster> = Api::namespaced(context.client.clone(), &namespace);
-    context.metrics.api_writes.inc();
-    clusters.delete(&name, &DeleteParams::background().preconditions(unchanged)).await.map(|_| true)
+    let params = DeleteParams::background().preconditions(unchanged);
+    context.client.delete::<PostgresCluster>(&namespace, &name, &params).await.map(|()| true)
 }
 
 #[derive(Debug, Default)]

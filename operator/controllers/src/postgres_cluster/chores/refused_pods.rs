@@ -3,10 +3,6 @@
 
 use async_trait::async_trait;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use kube::{
-    Api,
-    api::{Patch, PatchParams},
-};
 use serde_json::json;
 
 use super::{Chore, ChoreInput};
@@ -32,10 +28,8 @@ impl Chore for RetryRefusedPods {
         if self.since_ms.take_if(|since| now.monotonic_ms.saturating_sub(*since) >= RETRY_MS).is_none() {
             return;
         }
-        let api: Api<StatefulSet> = Api::namespaced(context.client.clone(), &cluster.namespace);
-        let patch = Patch::Merge(json!({"metadata": {"annotations": {RETRIED_AT: now.wall.to_string()}}}));
-        context.metrics.api_writes.inc();
-        if let Err(error) = api.patch_metadata(&cluster.name, &PatchParams::default(), &patch).await {
+        let patch = json!({"metadata": {"annotations": {RETRIED_AT: now.wall.to_string()}}});
+        if let Err(error) = context.client.merge::<StatefulSet>(&cluster.namespace, &cluster.name, patch).await {
             tracing::warn!(cluster = cluster.name, error = error_chain(&error), "a refused pod is tried again later");
         }
     }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use kube::{
-    Api, ResourceExt,
+    ResourceExt,
     api::{DeleteParams, Preconditions},
 };
 use pgherd_core::agent_api::{SlowPart, VolumeFault};
@@ -81,10 +81,9 @@ impl Chore for ReplacePods {
                 continue;
             }
             let preconditions = Some(Preconditions { uid: Some(uid), resource_version: pod.resource_version() });
-            let api: Api<Pod> = Api::namespaced(context.client.clone(), &cluster.namespace);
-            context.metrics.api_writes.inc();
             applied.writes += 1;
-            match api.delete(&name, &DeleteParams { preconditions, ..DeleteParams::default() }).await {
+            let params = DeleteParams { preconditions, ..DeleteParams::default() };
+            match context.client.delete::<Pod>(&cluster.namespace, &name, &params).await {
                 Ok(_) => {
                     self.replaced.extend((is_full || unwritable.is_some()).then_some(name));
                     context

@@ -3,10 +3,7 @@
 
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use kube::{
-    Api, ResourceExt,
-    api::{Patch, PatchParams},
-};
+use kube::ResourceExt;
 use pgherd_crds::{Reason, handover::HandoverNote, names::keys};
 use serde_json::json;
 
@@ -62,16 +59,15 @@ impl Chore for NoteRetirement {
             NoteChange::Write(note) => Some(note.to_string()),
             NoteChange::Remove => None,
         };
-        let api: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &cluster.namespace);
-        let patch = Patch::Merge(json!({"metadata": {"annotations": {keys::HANDOVER: wanted}}}));
+        let patch = json!({"metadata": {"annotations": {keys::HANDOVER: wanted}}});
         for claim in &claims {
             if !holds_data(claim) || claim.annotations().get(keys::HANDOVER) == wanted.as_ref() {
                 continue;
             }
             let name = claim.name_any();
-            context.metrics.api_writes.inc();
             applied.writes += 1;
-            if let Err(error) = api.patch(&name, &PatchParams::default(), &patch).await {
+            let patched = context.client.merge::<PersistentVolumeClaim>(&cluster.namespace, &name, patch.clone()).await;
+            if let Err(error) = patched {
                 let message = format!(
                     "the note of the retirement on the PersistentVolumeClaim {name} can't be changed: {}",
                     error_chain(&error)

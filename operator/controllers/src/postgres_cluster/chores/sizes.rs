@@ -5,10 +5,7 @@ use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 use k8s_openapi::{api::core::v1::PersistentVolumeClaim, apimachinery::pkg::api::resource::Quantity};
-use kube::{
-    Api, ResourceExt,
-    api::{Patch, PatchParams},
-};
+use kube::ResourceExt;
 use pgherd_core::{agent_api::VolumeRoom, quantity::parse_bytes};
 use pgherd_crds::Reason;
 
@@ -206,12 +203,11 @@ impl Volumes<'_> {
         {
             return (0, Some(refused.problem.clone()));
         }
-        let api: Api<PersistentVolumeClaim> = Api::namespaced(context.client.clone(), &cluster.namespace);
         let patch = serde_json::json!({"spec": {"resources": {"requests": {"storage": size}}}});
         let mut writes = 0;
         for name in ask {
-            context.metrics.api_writes.inc();
-            if let Err(error) = api.patch(&name, &PatchParams::default(), &Patch::Merge(&patch)).await {
+            let patched = context.client.merge::<PersistentVolumeClaim>(&cluster.namespace, &name, patch.clone()).await;
+            if let Err(error) = patched {
                 let problem = self.refused(&name, size, &error);
                 memory.refused = Some(Refused { bytes: wanted, at_ms: now.monotonic_ms, problem: problem.clone() });
                 return (writes, Some(problem));

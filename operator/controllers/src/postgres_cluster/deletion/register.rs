@@ -43,7 +43,6 @@ pub(in crate::postgres_cluster) async fn take_over_register(
             used_restores: register.list_used_restores(),
             ..Register::default()
         };
-        context.metrics.api_writes.inc();
         // This fails if the register has advanced since it was read. So an answer that is merely newer than that read empties nothing.
         let outcome = client.replace(&cluster.name, stored, &emptied, &cluster.timings).await?;
         if let (WriteOutcome::Written(_), Some(InstanceStatus { pod, term, .. })) = (outcome, later) {
@@ -59,7 +58,6 @@ pub(in crate::postgres_cluster) async fn take_over_register(
     if memory.lease_refused_ms.is_some_and(|at_ms| observed.read_at_ms.saturating_sub(at_ms) < RETRY_MS) {
         return Ok(());
     }
-    context.metrics.api_writes.inc();
     match client.adopt(&cluster.name, stored, &cluster.owner).await {
         Ok(WriteOutcome::Written(stored)) => observed.register = Some(*stored),
         Ok(WriteOutcome::Conflict) => {}

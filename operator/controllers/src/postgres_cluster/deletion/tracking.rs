@@ -4,11 +4,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use kube::{
-    Api, Resource, ResourceExt,
-    api::{Patch, PatchParams},
-    runtime::events::EventType,
-};
+use kube::{Resource, ResourceExt, runtime::events::EventType};
 use pgherd_crds::PostgresCluster;
 
 use super::RETRY_MS;
@@ -49,13 +45,11 @@ async fn untrack(
     claim: &PersistentVolumeClaim,
     inherited: &BTreeMap<String, String>,
 ) -> kube::Result<()> {
-    let api: Api<PersistentVolumeClaim> =
-        Api::namespaced(context.client.clone(), &claim.namespace().unwrap_or_default());
+    let (namespace, name) = (claim.namespace().unwrap_or_default(), claim.name_any());
     // The watch does not keep the field managers.
-    let fresh = api.get_opt(&claim.name_any()).await?;
+    let fresh = context.client.get::<PersistentVolumeClaim>(&namespace, &name).await?;
     if let Some(patch) = fresh.and_then(|fresh| plan_untracking(&fresh.metadata, inherited)) {
-        context.metrics.api_writes.inc();
-        api.patch(&claim.name_any(), &PatchParams::default(), &Patch::Merge(&patch)).await?;
+        context.client.merge::<PersistentVolumeClaim>(&namespace, &name, patch).await?;
     }
     Ok(())
 }

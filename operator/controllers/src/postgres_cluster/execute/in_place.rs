@@ -1,10 +1,7 @@
 //! A restore in place or a major upgrade: asks an instance whether it can be done, and makes the Backup that follows it.
 
 use k8s_openapi::api::core::v1::Pod;
-use kube::{
-    Api,
-    api::{Patch, PatchParams, PostParams},
-};
+use kube::api::{Patch, PostParams};
 use pgherd_core::agent_api::{RestoreAnswer, UpgradeAnswer, UpgradeQuestion};
 use pgherd_crds::{
     Backup, BackupSpec,
@@ -80,9 +77,10 @@ impl Round<'_> {
 
     /// Such a container needs no restart, and goes with the pod. False if too many have ended.
     async fn add_helper(&self, pod: &str, uid: &str, image: &str) -> kube::Result<bool> {
-        let api: Api<Pod> = Api::namespaced(self.context.client.clone(), &self.cluster.namespace);
         let mut helper = build_upgrade_helper(self.cluster, image);
-        let statuses = api.get(pod).await?.status.and_then(|status| status.ephemeral_container_statuses);
+        let (client, namespace) = (&self.context.client, &self.cluster.namespace);
+        let live = client.get::<Pod>(namespace, pod).await?;
+        let statuses = live.and_then(|live| live.status?.ephemeral_container_statuses);
         let own = statuses.iter().flatten().filter(|status| status.name.starts_with(&helper.name));
         match own.filter_map(|status| status.state.as_ref()?.terminated.as_ref()).count() {
             0 => {}
@@ -91,16 +89,13 @@ impl Round<'_> {
         }
         let containers = [build_etc_copier(&helper), helper];
         let patch = Patch::Strategic(json!({"metadata": {"uid": uid}, "spec": {"ephemeralContainers": containers}}));
-        self.context.metrics.api_writes.inc();
-        api.patch_subresource("ephemeralcontainers", pod, &PatchParams::default(), &patch).await.map(|_| true)
+        client.patch_subresource::<Pod>(namespace, pod, "ephemeralcontainers", &patch).await.map(|()| true)
     }
 
     /// One that is there was made by an earlier round.
     pub(super) async fn back_up(&mut self, name: &str) -> Result<(), ExecuteError> {
-        let api: Api<Backup> = Api::namespaced(self.context.client.clone(), &self.cluster.namespace);
         let backup = build_backup(name, &self.cluster.name, &self.cluster.namespace);
-        self.context.metrics.api_writes.inc();
-        match api.create(&PostParams::default(), &backup).await {
+        match self.context.client.create(&backup, &PostParams::default()).await {
             Err(kube::Error::Api(status)) if status.is_already_exists() => {}
             outcome => {
                 outcome.map_err(|source| ExecuteError::Backup { name: name.to_owned(), source: Box::new(source) })?;

@@ -7,10 +7,7 @@
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Service;
-use kube::{
-    Api,
-    api::{Patch, PatchParams},
-};
+use kube::api::{Patch, PatchParams};
 use pgherd_crds::names::{ROLE_PRIMARY, ROLE_REPLICA, ro_service, rw_service};
 use tokio::time::timeout;
 
@@ -113,7 +110,6 @@ impl Round<'_> {
             };
             let present = self.selected.get(&name).map_or(find_pin(&live), Option::as_ref);
             if present.map(String::as_str) != pod {
-                self.context.metrics.api_writes.inc();
                 self.patch_selector(&name, (role, pod), &PatchParams::default(), limit).await?;
                 self.selected.insert(name, pod.map(str::to_owned));
             }
@@ -132,9 +128,10 @@ impl Round<'_> {
         params: &PatchParams,
         limit: Duration,
     ) -> Result<(), PinError> {
-        let api: Api<Service> = Api::namespaced(self.context.client.clone(), &self.cluster.namespace);
         let limit = if limit == SHORT_TIMEOUT { limit } else { self.context.api_timeout(limit) };
-        match timeout(limit, api.patch(name, params, &Patch::Merge(build_pin_patch(role, pod)))).await {
+        let patch = Patch::Merge(build_pin_patch(role, pod));
+        match timeout(limit, self.context.client.patch::<Service>(&self.cluster.namespace, name, params, &patch)).await
+        {
             Ok(outcome) => outcome.map(drop).map_err(|error| PinError::Failed(name.to_owned(), Box::new(error))),
             Err(_) => Err(PinError::TimedOut(name.to_owned())),
         }

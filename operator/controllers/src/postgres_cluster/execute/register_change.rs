@@ -17,9 +17,8 @@ impl Round<'_> {
     /// Makes an empty register. It is older than every volume claim of a new cluster, which is how later rounds know
     /// that a claim is new.
     pub(super) async fn create_register(&mut self) -> Result<(), ExecuteError> {
-        self.context.metrics.api_writes.inc();
         let lease = build_lease(&self.cluster.owner, &self.cluster.pods.labels, &self.cluster.timings)?;
-        let outcome = self.registers().create(&lease).await?;
+        let outcome = self.registers().create(lease).await?;
         if let WriteOutcome::Written(stored) = outcome {
             self.done.register = Some(*stored);
         }
@@ -34,7 +33,6 @@ impl Round<'_> {
         seen: &StoredRegister,
         next: &Register,
     ) -> Result<Option<LeaseView>, ExecuteError> {
-        self.context.metrics.api_writes.inc();
         match self.registers().replace(&self.cluster.name, seen, next, &self.cluster.timings).await? {
             WriteOutcome::Written(stored) => {
                 let view = stored.view.clone();

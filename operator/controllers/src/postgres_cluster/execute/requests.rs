@@ -3,22 +3,18 @@
 
 use std::time::Duration;
 
-use kube::{
-    Api,
-    api::{Patch, PatchParams},
-    runtime::events::EventType,
-};
+use kube::{api::PatchParams, runtime::events::EventType};
 use pgherd_crds::{
     PostgresCluster,
     names::keys,
     v1alpha1::postgres_cluster::{RequestPhase, RequestStatus},
 };
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::sleep;
 
 use super::Round;
 use crate::{
-    kubernetes::{answers::is_denial, watched::Watched},
+    kubernetes::{answers::is_denial, client::build_json_patch},
     postgres_cluster::decide::changes::{Answer, Request},
     telemetry::error_chain,
 };
@@ -39,7 +35,6 @@ impl Round<'_> {
     /// that is not known, after a few tries.
     pub(super) async fn drop_request(&self, request: &Request) -> Option<bool> {
         for _ in 0..TRIES {
-            self.context.metrics.api_writes.inc();
             if let Some(removed) = self.patch_request(request, true).await {
                 return Some(removed);
             }
@@ -94,15 +89,15 @@ impl Round<'_> {
         if remove {
             operations.push(json!({"op": "remove", "path": path}));
         }
-        let patch: Patch<()> = match serde_json::from_value(Value::Array(operations)) {
-            Ok(patch) => Patch::Json(patch),
+        let patch = match build_json_patch(operations) {
+            Ok(patch) => patch,
             Err(error) => {
                 tracing::error!(error = error_chain(&error), "failed to build a patch");
                 return None;
             }
         };
-        let api: Api<Watched<PostgresCluster>> = Api::namespaced(self.context.client.clone(), &self.cluster.namespace);
-        match api.patch(&self.cluster.name, &PatchParams::default(), &patch).await {
+        let (namespace, name) = (&self.cluster.namespace, &self.cluster.name);
+        match self.context.client.patch::<PostgresCluster>(namespace, name, &PatchParams::default(), &patch).await {
             Ok(_) => Some(true),
             Err(kube::Error::Api(status)) if is_denial(&status) => {
                 let note =

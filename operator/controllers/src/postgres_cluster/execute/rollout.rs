@@ -2,7 +2,6 @@
 
 use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::Pod};
 use kube::{
-    Api,
     api::{DeleteParams, Patch, PatchParams, Preconditions},
     runtime::events::EventType,
 };
@@ -33,12 +32,10 @@ impl Round<'_> {
         };
         let mut patch = patch;
         patch["metadata"]["uid"] = json!(uid);
-        let (params, patch) = (PatchParams::default(), Patch::Strategic(patch));
-        let api: Api<Pod> = Api::namespaced(self.context.client.clone(), &self.cluster.namespace);
-        self.context.metrics.api_writes.inc();
+        let (client, namespace, patch) = (&self.context.client, &self.cluster.namespace, Patch::Strategic(patch));
         let outcome = match subresource {
-            Some(name) => api.patch_subresource(name, pod, &params, &patch).await,
-            None => api.patch(pod, &params, &patch).await,
+            Some(name) => client.patch_subresource::<Pod>(namespace, pod, name, &patch).await,
+            None => client.patch::<Pod>(namespace, pod, &PatchParams::default(), &patch).await.map(drop),
         };
         match outcome {
             Ok(_) if subresource.is_some() => {
@@ -63,11 +60,9 @@ impl Round<'_> {
 
     /// Deletes the StatefulSet and leaves its pods alone; the next round makes it anew, and it takes them over.
     pub(super) async fn replace_stateful_set(&mut self, uid: &str) {
-        let api: Api<StatefulSet> = Api::namespaced(self.context.client.clone(), &self.cluster.namespace);
         let preconditions = Some(Preconditions { uid: Some(uid.to_owned()), resource_version: None });
         let params = DeleteParams { preconditions, ..DeleteParams::orphan() };
-        self.context.metrics.api_writes.inc();
-        match api.delete(&self.cluster.name, &params).await {
+        match self.context.client.delete::<StatefulSet>(&self.cluster.namespace, &self.cluster.name, &params).await {
             Ok(_) => tracing::info!(cluster = self.cluster.name, "the StatefulSet is made anew for other volumes"),
             Err(kube::Error::Api(status)) if is_gone_or_changed(&status) => {}
             Err(error) => {
@@ -87,10 +82,9 @@ impl Round<'_> {
         if !self.may_restart(restart).await {
             return;
         }
-        let api: Api<Pod> = Api::namespaced(self.context.client.clone(), &self.cluster.namespace);
         let preconditions = Some(Preconditions { uid: Some(uid.clone()), resource_version: None });
-        self.context.metrics.api_writes.inc();
-        match api.delete(pod, &DeleteParams { preconditions, ..DeleteParams::default() }).await {
+        let params = DeleteParams { preconditions, ..DeleteParams::default() };
+        match self.context.client.delete::<Pod>(&self.cluster.namespace, pod, &params).await {
             Ok(_) => {
                 tracing::info!(cluster = self.cluster.name, pod, "an instance restarts");
                 self.replace_volumes(restart).await;

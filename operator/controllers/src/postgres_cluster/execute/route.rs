@@ -5,7 +5,6 @@ use std::{collections::BTreeMap, time::Duration};
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
-    Api,
     api::{Patch, PatchParams},
     runtime::events::EventType,
 };
@@ -182,7 +181,6 @@ impl Round<'_> {
     }
 
     async fn patch_role(&self, change: &RoleChange, limit: Duration) -> Result<bool, LabelError> {
-        self.context.metrics.api_writes.inc();
         let is_changed = self.send_role(change, &PatchParams::default(), limit).await?;
         if is_changed {
             tracing::info!(cluster = self.cluster.name, pod = change.pod, role = change.role, "changed the role label");
@@ -191,14 +189,14 @@ impl Round<'_> {
     }
 
     async fn send_role(&self, change: &RoleChange, params: &PatchParams, limit: Duration) -> Result<bool, LabelError> {
-        let api: Api<Pod> = Api::namespaced(self.context.client.clone(), &self.cluster.namespace);
+        let (client, namespace) = (&self.context.client, &self.cluster.namespace);
         let send = async {
             let patch = Patch::Merge(build_role_patch(&change.uid, change.role));
-            let Err(error) = api.patch(&change.pod, params, &patch).await else { return Ok(true) };
+            let Err(error) = client.patch::<Pod>(namespace, &change.pod, params, &patch).await else { return Ok(true) };
             // A missing pod and another UID give these codes, but so do policies. Only the pod itself tells them apart.
             let may_be_gone = matches!(&error, kube::Error::Api(status) if [404, 409, 422].contains(&status.code));
             let is_another = |pod: Option<Pod>| pod.and_then(|pod| pod.metadata.uid).as_ref() != Some(&change.uid);
-            if may_be_gone && api.get_opt(&change.pod).await.is_ok_and(is_another) {
+            if may_be_gone && client.get(namespace, &change.pod).await.is_ok_and(is_another) {
                 return Ok(false);
             }
             Err(LabelError::Failed(Box::new(error)))

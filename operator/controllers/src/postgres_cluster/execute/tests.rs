@@ -226,7 +226,7 @@ pub(super) fn at_address(net: u8, mut pod: ObservedPod) -> ObservedPod {
 
 /// What a round sees of the API, with these pods.
 pub(super) async fn see(client: &Client, read_at_ms: u64, pods: Vec<ObservedPod>) -> Observed {
-    let register = RegisterClient::new(client.clone(), "web").read("shop").await.unwrap();
+    let register = RegisterClient::new(context(client).client, "web").read("shop").await.unwrap();
     Observed { register, read_at_ms, pods, ..Observed::default() }
 }
 

@@ -2,7 +2,6 @@
 
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{
-    Api,
     api::{DeleteParams, Preconditions},
     runtime::events::EventType,
 };
@@ -41,7 +40,12 @@ impl Round<'_> {
     pub(super) async fn discard_instance(&self, pod: &ObservedPod, wal: UnarchivedWal) -> Result<(), KeepError> {
         let mut claims = Vec::new();
         for (kind, _) in wanted_volumes(self.cluster) {
-            let claim = self.claims().get_opt(&kind.name_claim(&pod.name)).await.map_err(Box::new)?;
+            let claim = self
+                .context
+                .client
+                .get::<PersistentVolumeClaim>(&self.cluster.namespace, &kind.name_claim(&pod.name))
+                .await
+                .map_err(Box::new)?;
             claims.extend(claim.as_ref().map(Claim::of));
         }
         self.guard().validate_removal(&pod.name, wal).await?;
@@ -52,9 +56,7 @@ impl Round<'_> {
     }
 
     async fn delete_pod(&self, name: &str) -> Result<(), KeepError> {
-        let api: Api<Pod> = Api::namespaced(self.context.client.clone(), &self.cluster.namespace);
-        self.context.metrics.api_writes.inc();
-        match api.delete(name, &DeleteParams::default()).await {
+        match self.context.client.delete::<Pod>(&self.cluster.namespace, name, &DeleteParams::default()).await {
             Ok(_) => Ok(()),
             Err(kube::Error::Api(status)) if is_gone(&status) => Ok(()),
             Err(error) => Err(KeepError::Delete(name.to_owned(), Box::new(error))),
@@ -69,8 +71,9 @@ impl Round<'_> {
             }
             // One that has got a volume since it was seen stays.
             let preconditions = Some(Preconditions { uid: Some(uid.clone()), resource_version: unbound_at.clone() });
-            self.context.metrics.api_writes.inc();
-            let deleted = self.claims().delete(name, &DeleteParams { preconditions, ..DeleteParams::default() }).await;
+            let params = DeleteParams { preconditions, ..DeleteParams::default() };
+            let deleted =
+                self.context.client.delete::<PersistentVolumeClaim>(&self.cluster.namespace, name, &params).await;
             deleted.map_err(|error| KeepError::Delete(name.clone(), Box::new(error)))?;
         }
         Ok(())
@@ -86,9 +89,5 @@ impl Round<'_> {
 
     fn guard(&self) -> Guard<'_> {
         Guard { context: self.context, cluster: self.cluster, observed: self.observed }
-    }
-
-    fn claims(&self) -> Api<PersistentVolumeClaim> {
-        Api::namespaced(self.context.client.clone(), &self.cluster.namespace)
     }
 }

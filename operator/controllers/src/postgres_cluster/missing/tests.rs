@@ -154,11 +154,15 @@ fn a_restart_needs_the_secrets_of_the_store_but_no_pull_secret_or_storage_class_
     assert_eq!(list_fields(&asked), expected, "a restart was asked for by the annotation");
 }
 
+fn connect(config: kube::Config) -> ApiClient {
+    ApiClient::new(kube::Client::try_from(config).unwrap(), Default::default(), Default::default())
+}
+
 #[tokio::test]
 async fn no_pod_may_end_while_the_api_server_has_not_said_that_its_objects_exist() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let silent = kube::Config::new(format!("http://{}", listener.local_addr().unwrap()).parse().unwrap());
-    let (client, now) = (Client::try_from(silent).unwrap(), crate::clock::Clock::start().now());
+    let (client, now) = (connect(silent), crate::clock::Clock::start().now());
     let presence = MissingMemory::default().observe(&client, Slowdown::NONE, &changed(MINIMAL, FULL), now).await;
     assert!(presence.problems.is_empty() && !presence.is_complete);
     assert!(
@@ -173,7 +177,7 @@ async fn a_secret_of_the_pods_that_is_deleted_later_is_reported_without_a_change
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let config = kube::Config::new(format!("http://{}", listener.local_addr().unwrap()).parse().unwrap());
     tokio::spawn(axum::serve(listener, empty).into_future());
-    let client = Client::try_from(config).unwrap();
+    let client = connect(config);
 
     let spec = "{instances: 1, storage: {size: 1Gi}, serviceAccount: {name: own}, env: [{name: TOKEN, secretKeyRef: {name: vault, key: token}}]}";
     let mut cluster = changed(spec, spec);

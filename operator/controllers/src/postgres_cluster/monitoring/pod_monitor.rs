@@ -1,16 +1,19 @@
 //! The PodMonitor, by which a Prometheus Operator finds the instances. Its definition is not pgherd's: without it there is none, and the
 //! cluster does as well.
 
+use std::borrow::Cow;
+
+use k8s_openapi::NamespaceResourceScope;
 use kube::{
-    Api,
-    api::{DeleteParams, DynamicObject, Patch, PatchParams, Preconditions},
-    core::{ApiResource, GroupVersionKind},
+    Resource,
+    api::{DeleteParams, ObjectMeta, Preconditions},
 };
 use pgherd_crds::{
     Reason,
     names::{self, keys},
 };
-use serde_json::json;
+use serde::Serialize;
+use serde_json::{Value, json};
 
 use crate::{
     clock::Now,
@@ -40,16 +43,50 @@ pub enum PodMonitorMemory {
     Applied(u64),
 }
 
-fn resource() -> ApiResource {
-    let kind = GroupVersionKind::gvk("monitoring.coreos.com", "v1", "PodMonitor");
-    ApiResource::from_gvk_with_plural(&kind, "podmonitors")
+/// Only its metadata is ever read.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PodMonitor {
+    api_version: Cow<'static, str>,
+    kind: Cow<'static, str>,
+    metadata: ObjectMeta,
+    spec: Value,
+}
+
+impl Resource for PodMonitor {
+    type DynamicType = ();
+    type Scope = NamespaceResourceScope;
+
+    fn kind((): &()) -> Cow<'_, str> {
+        "PodMonitor".into()
+    }
+
+    fn group((): &()) -> Cow<'_, str> {
+        "monitoring.coreos.com".into()
+    }
+
+    fn version((): &()) -> Cow<'_, str> {
+        "v1".into()
+    }
+
+    fn plural((): &()) -> Cow<'_, str> {
+        "podmonitors".into()
+    }
+
+    fn meta(&self) -> &ObjectMeta {
+        &self.metadata
+    }
+
+    fn meta_mut(&mut self) -> &mut ObjectMeta {
+        &mut self.metadata
+    }
 }
 
 /// The PodMonitor: the port `metrics` of each instance, with the labels `namespace`, `pod` and `cluster`, as the operator's own metrics have.
 #[must_use]
-pub fn build_pod_monitor(cluster: &ValidatedCluster) -> DynamicObject {
+pub fn build_pod_monitor(cluster: &ValidatedCluster) -> PodMonitor {
     let cluster_label = keys::CLUSTER.replace(['.', '/', '-'], "_");
-    let mut object = DynamicObject::new(&cluster.name, &resource()).within(&cluster.namespace).data(json!({"spec": {
+    let spec = json!({
         "selector": {"matchLabels": selector_labels(&cluster.name)},
         "podMetricsEndpoints": [{
             "port": "metrics",
@@ -58,11 +95,16 @@ pub fn build_pod_monitor(cluster: &ValidatedCluster) -> DynamicObject {
                 {"sourceLabels": [format!("__meta_kubernetes_pod_label_{cluster_label}")], "targetLabel": "cluster"},
             ],
         }],
-    }}));
-    object.metadata.labels = Some(labels(&cluster.name));
-    inherit_labels(&mut object.metadata, &cluster.pods);
-    object.metadata.owner_references = Some(vec![cluster.owner.clone()]);
-    object
+    });
+    let mut metadata = ObjectMeta {
+        name: Some(cluster.name.clone()),
+        namespace: Some(cluster.namespace.clone()),
+        labels: Some(labels(&cluster.name)),
+        owner_references: Some(vec![cluster.owner.clone()]),
+        ..ObjectMeta::default()
+    };
+    inherit_labels(&mut metadata, &cluster.pods);
+    PodMonitor { api_version: PodMonitor::api_version(&()), kind: PodMonitor::kind(&()), metadata, spec }
 }
 
 impl PodMonitorMemory {
@@ -82,9 +124,8 @@ impl PodMonitorMemory {
         if is_settled {
             return None;
         }
-        let api: Api<DynamicObject> = Api::namespaced_with(context.client.clone(), &cluster.namespace, &resource());
-        let name = cluster.name.as_str();
-        let live = match api.get_metadata_opt(name).await {
+        let (client, namespace, name) = (&context.client, &cluster.namespace, cluster.name.as_str());
+        let live = match client.get_metadata::<PodMonitor>(namespace, name).await {
             Ok(live) => live,
             Err(error) if wanted => return Some(explain(&error)),
             // Without the right to look, or without the kind, it made none either.
@@ -95,24 +136,20 @@ impl PodMonitorMemory {
                 return None;
             }
         };
-        let is_ours = live.as_ref().map(|live| is_of_cluster(&live.metadata, &cluster.name, &cluster.uid));
+        let is_ours = live.as_ref().map(|live| is_of_cluster(live, &cluster.name, &cluster.uid));
         let outcome = match (wanted, is_ours) {
             (true, Some(false)) => return Some(ApplyProblem::foreign("PodMonitor", name)),
             (false, None | Some(false)) => {
                 *self = Self::Absent;
                 return None;
             }
-            (true, _) => {
-                let params = PatchParams::apply(names::CLUSTER_FIELD_MANAGER).force();
-                api.patch(name, &params, &Patch::Apply(build_pod_monitor(cluster))).await.map(|_| ())
-            }
+            (true, _) => client.apply(&build_pod_monitor(cluster), names::CLUSTER_FIELD_MANAGER).await.map(drop),
             (false, Some(true)) => {
-                let uid = live.and_then(|live| live.metadata.uid);
+                let uid = live.and_then(|live| live.uid);
                 let params = DeleteParams::default().preconditions(Preconditions { uid, ..Preconditions::default() });
-                api.delete(name, &params).await.map(|_| ())
+                client.delete::<PodMonitor>(namespace, name, &params).await
             }
         };
-        context.metrics.api_writes.inc();
         match outcome {
             Ok(()) => {
                 *self = if wanted { Self::Applied(now.monotonic_ms) } else { Self::Absent };

@@ -2,7 +2,6 @@
 //! with one of its queries is said with the ConfigMap and the key, and the other queries are used.
 
 use k8s_openapi::api::core::v1::ConfigMap;
-use kube::Api;
 use pgherd_core::{agent_api::QueriesText, text_file};
 use pgherd_crds::{Reason, v1alpha1::shared::KeyReference};
 use pgherd_protocol::queries::{Entry, QuerySet, UserQuery};
@@ -21,12 +20,11 @@ pub async fn read_queries(
     references: &[KeyReference],
     before: &[QueriesText],
 ) -> (Vec<QueriesText>, Vec<ApplyProblem>) {
-    let api: Api<ConfigMap> = Api::namespaced(context.client.clone(), namespace);
     let mut texts: Vec<QueriesText> = Vec::new();
     let mut problems = Vec::new();
     for reference in references {
         let source = format!("ConfigMap {}, key {}", reference.name, reference.key);
-        let queries = match api.get_opt(&reference.name).await {
+        let queries = match context.client.get::<ConfigMap>(namespace, &reference.name).await {
             Ok(found) => find_text(found.as_ref(), reference).and_then(parse_queries),
             Err(error) => {
                 tracing::warn!(source, error = error_chain(&error), "queries could not be read");

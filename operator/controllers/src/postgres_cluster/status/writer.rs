@@ -2,14 +2,11 @@
 
 use std::borrow::Cow;
 
-use kube::{
-    Api, Resource, ResourceExt,
-    api::{Patch, PatchParams},
-};
+use kube::{Resource, api::ObjectMeta};
 use pgherd_crds::{PostgresCluster, PostgresClusterStatus, names, v1alpha1::postgres_cluster::OperatorStatus};
 
 use super::draft::{Draft, stamp};
-use crate::{clock::Now, context::Context, kubernetes::watched::Watched, postgres_cluster::events::decide_events};
+use crate::{clock::Now, context::Context, kubernetes::client::StatusGuard, postgres_cluster::events::decide_events};
 
 /// After so many milliseconds the watch is believed whatever its version: versions go back when etcd is restored.
 const REMEMBERED_MS: u64 = 60_000;
@@ -39,7 +36,8 @@ impl StatusWriter {
     /// The cluster with the status that was written last, if the watch is behind that. A round begins with this.
     pub fn catch_up<'a>(&mut self, watched: &'a PostgresCluster, now: Now) -> Cow<'a, PostgresCluster> {
         self.written.take_if(|written| {
-            parse_version(watched) >= written.version || now.monotonic_ms.saturating_sub(written.at_ms) >= REMEMBERED_MS
+            parse_version(&watched.metadata) >= written.version
+                || now.monotonic_ms.saturating_sub(written.at_ms) >= REMEMBERED_MS
         });
         match &self.written {
             Some(written) => Cow::Owned(PostgresCluster { status: Some(written.status.clone()), ..watched.clone() }),
@@ -47,7 +45,7 @@ impl StatusWriter {
         }
     }
 
-    /// One server-side apply, skipped if nothing has changed. Transitions are published as Events.
+    /// Writes the status unless it is unchanged. Transitions are published as Events.
     ///
     /// # Errors
     /// If the patch failed.
@@ -70,19 +68,10 @@ impl StatusWriter {
         if status == published {
             return Ok(());
         }
-        // What is written is right also where the rest of the object can't be read.
-        let api: Api<Watched<PostgresCluster>> =
-            Api::namespaced(context.client.clone(), &cluster.namespace().unwrap_or_default());
-        let patch = serde_json::json!({
-            "apiVersion": PostgresCluster::api_version(&()),
-            "kind": PostgresCluster::kind(&()),
-            "metadata": {"name": cluster.name_any(), "uid": cluster.uid()},
-            "status": status,
-        });
-        context.metrics.api_writes.inc();
-        let params = PatchParams::apply(names::CLUSTER_FIELD_MANAGER).force();
-        let stored = api.patch_status(&cluster.name_any(), &params, &Patch::Apply(&patch)).await;
-        let version = parse_version(&stored.map_err(StatusError::Patch)?);
+        // A new spec must not keep a failover from being published. `catch_up` makes sure that the status is the newest.
+        let stored =
+            context.client.write_status(cluster, &status, names::CLUSTER_FIELD_MANAGER, StatusGuard::SameObject);
+        let version = parse_version(&stored.await.map_err(StatusError::Patch)?);
         let about = cluster.object_ref(&());
         for event in decide_events(&published, &status) {
             context.recorder.publish(&about, event.type_, event.reason, event.action, &event.note).await;
@@ -93,8 +82,8 @@ impl StatusWriter {
 }
 
 /// None where versions are no numbers; the watch is believed at once then.
-fn parse_version(object: &impl ResourceExt) -> Option<u128> {
-    object.resource_version()?.parse().ok()
+fn parse_version(metadata: &ObjectMeta) -> Option<u128> {
+    metadata.resource_version.as_ref()?.parse().ok()
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::kubernetes::watched::Unread;
+use crate::kubernetes::decode::Unread;
 
 /// Something in the spec that somebody has to change.
 #[derive(Clone, Debug, PartialEq, Eq)]

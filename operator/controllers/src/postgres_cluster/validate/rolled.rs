@@ -3,6 +3,8 @@
 use pgherd_crds::{PostgresCluster, PostgresClusterSpec};
 use serde_json::{Map, Value, json};
 
+use crate::kubernetes::decode::Decode;
+
 use super::extensions::{self, ExtensionImages};
 
 /// Fields of the spec, as pointers into its JSON.
@@ -70,5 +72,5 @@ pub fn replace_fields(spec: &PostgresClusterSpec, worked: &Map<String, Value>) -
             None => _ = parent.remove(key),
         }
     }
-    serde_json::from_value(spec).ok()
+    PostgresClusterSpec::decode_value(&spec).ok()
 }

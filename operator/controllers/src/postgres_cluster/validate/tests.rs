@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::*;
 use crate::{
-    kubernetes::watched::Unread,
+    kubernetes::decode::Unread,
     postgres_cluster::{
         build::config_map::build_instance_config,
         test_support::{FULL, MINIMAL, cluster, images, validate, validated},

@@ -5,10 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use async_trait::async_trait;
 use k8s_openapi::api::core::v1::{Pod, ServiceAccount};
-use kube::{
-    Api,
-    api::{DeleteParams, Preconditions},
-};
+use kube::api::{DeleteParams, Preconditions};
 use pgherd_crds::Reason;
 use tokio::time::timeout;
 
@@ -105,8 +102,7 @@ fn describe_replaced(account: &str, free: &[&ObservedPod], held: &[&ObservedPod]
 
 /// None if the API server does not say whether the account exists.
 async fn read_account(context: &Context, cluster: &ValidatedCluster, name: &str) -> Option<Option<ServiceAccount>> {
-    let api: Api<ServiceAccount> = Api::namespaced(context.client.clone(), &cluster.namespace);
-    let error = match timeout(context.api_timeout(TIMEOUT), api.get_opt(name)).await {
+    let error = match timeout(context.api_timeout(TIMEOUT), context.client.get(&cluster.namespace, name)).await {
         Ok(Ok(account)) => return Some(account),
         Ok(Err(error)) => error_chain(&error),
         Err(elapsed) => elapsed.to_string(),
@@ -121,10 +117,9 @@ async fn delete_pod(guard: Guard<'_>, ObservedPod { name, uid, .. }: &ObservedPo
     if let Err(why) = guard.validate_end(name).await {
         return tracing::warn!(pod = name, why = error_chain(&why), "a pod with a refused token is not replaced");
     }
-    let api: Api<Pod> = Api::namespaced(context.client.clone(), &cluster.namespace);
     let preconditions = Some(Preconditions { uid: Some(uid.clone()), resource_version: None });
-    context.metrics.api_writes.inc();
-    match api.delete(name, &DeleteParams { preconditions, ..DeleteParams::default() }).await {
+    let params = DeleteParams { preconditions, ..DeleteParams::default() };
+    match context.client.delete::<Pod>(&cluster.namespace, name, &params).await {
         Ok(_) => {
             let note = format!("{name} is created again, because its ServiceAccount was replaced");
             context.recorder.publish(&cluster.reference, EventType::Normal, "PodReplaced", "Apply", &note).await;
