@@ -123,6 +123,25 @@ tests:
         eval_time: 2m
         exp_samples: [{labels: '{alertname="PostgresClaimDeleted", cluster="shop"}', value: 1}]
 
+  - name: a word that needs the user raises one alert, unless it ends within five minutes
+    interval: 1m
+    input_series:
+      - {series: 'pgherd_leader{pod="pgherd-a"}', values: '1x10'}
+      - {series: 'pgherd_cluster_needs_user{namespace="web",cluster="shop",reason="StatementFailed"}', values: '1x10'}
+      - {series: 'pgherd_cluster_attention{namespace="web",cluster="shop",reason="StatementFailed"}', values: '1x10'}
+      - {series: 'pgherd_cluster_needs_user{namespace="web",cluster="shop",reason="CommitsLost"}', values: '1x10'}
+      - {series: 'pgherd_cluster_attention{namespace="web",cluster="shop",reason="CommitsLost"}', values: '1x10'}
+      # A hibernated cluster has no other series, so its own alert can't fire.
+      - {series: 'pgherd_cluster_needs_user{namespace="web",cluster="idle",reason="ClaimDeleted"}', values: '1x10'}
+      - {series: 'pgherd_cluster_needs_user{namespace="web",cluster="wiki",reason="StoreUnreachable"}', values: '1x3 stale'}
+    promql_expr_test:
+      - expr: 'count by (alertname, cluster, reason) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="PostgresCommitsLost", cluster="shop"}', value: 1}
+          - {labels: '{alertname="PostgresNeedsYou", cluster="idle", reason="ClaimDeleted"}', value: 1}
+          - {labels: '{alertname="PostgresNeedsYou", cluster="shop", reason="StatementFailed"}', value: 1}
+
   - name: a displaced cluster raises an alert at once
     interval: 1m
     input_series:

@@ -151,6 +151,17 @@ groups:
           summary: "A certificate of {{ $labels.namespace }}/{{ $labels.cluster }} has expired"
           description: "Connections that verify it fail. The condition CertificatesCurrent names its Secret. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
           runbook_url: "docs/alerts.md#postgrescertificateexpired"
+      # The words in the second line have alerts of their own.
+      - alert: PostgresNeedsYou
+        expr: |
+          max by (namespace, cluster, reason) (pgherd_cluster_needs_user) == 1
+            unless on (namespace, cluster, reason) pgherd_cluster_attention{reason=~"VolumeNearlyFull|PoolerLoginFails|ArchiveRefused|CommitsLost|ClaimDeleted|CertificateExpiring|CertificateExpired"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.cluster }} needs you: {{ $labels.reason }}"
+          description: "pgherd can't correct this by itself. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
+          runbook_url: "docs/alerts.md#postgresneedsyou"
       - alert: PgherdWithoutLeader
         expr: sum(pgherd_leader) == 0 or absent(pgherd_leader)
         for: 5m

@@ -23,10 +23,10 @@ use super::{
     problem::ApplyProblem,
     references::observe_references,
     secrets::{SecretsError, Secured, apply_secrets},
-    status::{StatusError, build_stalled_status, build_waiting_status},
+    status::{StatusError, build_stalled_status, build_waiting_status, needs_user::list_needs},
     validate::Problem,
 };
-use crate::{clock::Now, context::Context};
+use crate::{clock::Now, context::Context, telemetry::clusters::ClusterNeeds};
 
 /// Failure detection asks the agents this often, unless the plan asks for less.
 const ROUND: Duration = Duration::from_secs(1);
@@ -107,6 +107,9 @@ async fn run_round(
     let Outcome { mut status, executed, again_after, idle } =
         follow_spec(context, cluster, &unread, watched, memory, now).await?;
     tell_deletion(&mut status, deletion);
+    let (namespace, words) = (cluster.namespace().unwrap_or_default(), list_needs(&status, now.wall));
+    let needs = ClusterNeeds { namespace, cluster: cluster.name_any(), words };
+    context.metrics.clusters.set_needs(&cluster.uid().unwrap_or_default(), needs);
     memory.status.apply(context, cluster, status).await.map_err(ReconcileError::Status)?;
     executed.map_err(ReconcileError::Execute)?;
     Ok((again_after, idle))

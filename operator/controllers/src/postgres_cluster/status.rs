@@ -18,6 +18,7 @@ pub mod input;
 mod late_backups;
 pub mod members;
 mod mirror;
+pub mod needs_user;
 mod overrides;
 pub mod recovery;
 pub mod restore;

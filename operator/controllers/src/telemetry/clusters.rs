@@ -56,10 +56,19 @@ pub struct ClusterSample {
     pub checksum_failures: BTreeMap<String, u64>,
 }
 
+/// The words for which a cluster needs the user. A cluster without a sample has them too, such as one whose spec is invalid.
+#[derive(Clone, Debug)]
+pub struct ClusterNeeds {
+    pub namespace: String,
+    pub cluster: String,
+    pub words: Vec<String>,
+}
+
 /// The samples of all clusters, by UID. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct ClusterMetrics {
     samples: Arc<Mutex<BTreeMap<String, ClusterSample>>>,
+    needs: Arc<Mutex<BTreeMap<String, ClusterNeeds>>>,
 }
 
 impl ClusterMetrics {
@@ -75,10 +84,16 @@ impl ClusterMetrics {
         }
     }
 
+    /// Takes in what the newest status asks of the user.
+    pub fn set_needs(&self, uid: &str, needs: ClusterNeeds) {
+        self.needs.lock().unwrap_or_else(PoisonError::into_inner).insert(uid.to_owned(), needs);
+    }
+
     /// Forgets the clusters of this scope that are gone; those of other scopes are not this caller's.
     pub fn retain(&self, namespace: Option<&str>, uids: &BTreeSet<String>) {
-        let mut samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
-        samples.retain(|uid, sample| uids.contains(uid) || namespace.is_some_and(|own| own != sample.namespace));
+        let stays = |uid: &String, its: &str| uids.contains(uid) || namespace.is_some_and(|own| own != its);
+        self.samples.lock().unwrap_or_else(PoisonError::into_inner).retain(|uid, it| stays(uid, &it.namespace));
+        self.needs.lock().unwrap_or_else(PoisonError::into_inner).retain(|uid, it| stays(uid, &it.namespace));
     }
 }
 
@@ -182,16 +197,28 @@ impl Collector for ClusterMetrics {
                 ConstGauge::new(*end).encode(family.encode_family(&labels)?)?;
             }
         }
-        let (name, help) = ("pgherd_cluster_attention", "1 for each word in the cluster's column ATTENTION");
-        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for ClusterSample { namespace, cluster, attention, .. } in samples.values() {
-            for reason in attention {
-                let labels = [("namespace", namespace.as_str()), ("cluster", cluster), ("reason", reason)];
-                ConstGauge::new(1_i64).encode(family.encode_family(&labels)?)?;
-            }
-        }
-        Ok(())
+        let about = ("pgherd_cluster_attention", "1 for each word in the cluster's column ATTENTION");
+        encode_words(&mut encoder, about, samples.values().map(|it| (&it.namespace, &it.cluster, &it.attention)))?;
+        let needs = self.needs.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let about = ("pgherd_cluster_needs_user", "1 for each status word for which you have to act");
+        encode_words(&mut encoder, about, needs.values().map(|it| (&it.namespace, &it.cluster, &it.words)))
     }
+}
+
+/// A gauge with one line for each word of each cluster.
+fn encode_words<'a>(
+    encoder: &mut DescriptorEncoder<'_>,
+    (name, help): (&str, &str),
+    clusters: impl Iterator<Item = (&'a String, &'a String, &'a Vec<String>)>,
+) -> Result<(), fmt::Error> {
+    let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+    for (namespace, cluster, words) in clusters {
+        for reason in words {
+            let labels = [("namespace", namespace.as_str()), ("cluster", cluster), ("reason", reason)];
+            ConstGauge::new(1_i64).encode(family.encode_family(&labels)?)?;
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -222,7 +249,10 @@ mod tests {
         };
         metrics.set("u1", Some(ClusterSample { loss_seen_at: Some(7), ..sample.clone() }));
         metrics.set("u1", Some(sample));
+        let words = vec!["DumpFailed".into()];
+        metrics.set_needs("u1", ClusterNeeds { namespace: "web".into(), cluster: "shop".into(), words });
         let seen = text(&metrics);
+        assert!(seen.contains(r#"needs_user{namespace="web",cluster="shop",reason="DumpFailed"} 1"#), "{seen}");
         assert!(seen.contains(r#"loss_timestamp_seconds{namespace="web",cluster="shop"} 7"#), "{seen}");
         assert!(seen.contains("pgherd_cluster_ready{namespace=\"web\",cluster=\"shop\"} 1"), "{seen}");
         assert!(
