@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::{
     api::Admission,
     assert_none,
+    changes::Change,
     faults::{Fault, Planned, Whom},
     mutants::Mutant,
     run::{Mode, Scenario, run},
@@ -40,4 +41,21 @@ fn clients_follow_every_kind_of_change_whatever_keeps_the_labels() {
             play(why, Mode::Off, &change);
         }
     }
+}
+
+#[test]
+fn a_new_spec_that_waits_for_a_webhook_does_not_hold_up_a_failover() {
+    let plan = |fault, at, lasts| Planned { fault, at: Duration::from_secs(at), lasts: Duration::from_secs(lasts) };
+    let faults = vec![
+        plan(Fault::ConfigMapsHang, 0, 90),
+        plan(Fault::Change(Change::Parameter), 1, 1),
+        plan(Fault::Freeze(Whom::Primary), 15, 70),
+    ];
+    let report = run(Scenario { mode: Mode::Off, ..Scenario::new(1, Mutant::None, faults) });
+    println!("{report}");
+    if !report.violations.is_empty() {
+        assert_none(std::slice::from_ref(&report));
+    }
+    // This is the simulation's clock.
+    assert!(report.longest_gap < Duration::from_secs(30), "{report}");
 }

@@ -56,9 +56,11 @@ pub(crate) struct Trouble {
     pub(crate) stale_lists: u64,
     /// What keeps pods from being patched.
     pub(crate) admission: Option<Admission>,
+    /// A webhook for ConfigMaps does not answer.
+    pub(crate) config_maps_hang: bool,
 }
 
-/// Why a pod can't be patched.
+/// Why an object can't be changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Admission {
     /// A policy refuses it at once, with the same code as a patch for a replaced pod gets.
@@ -224,7 +226,12 @@ async fn exchange(
     if path.query.get("watch").is_some_and(|watch| watch == "true") {
         return Ok(start_watch(world, caller, path));
     }
-    match trouble.admission.filter(|_| parts.method == Method::PATCH && path.plural == "pods") {
+    let admission = match path.plural.as_str() {
+        "pods" if parts.method == Method::PATCH => trouble.admission,
+        "configmaps" if is_write && trouble.config_maps_hang => Some(Admission::Hangs),
+        _ => None,
+    };
+    match admission {
         Some(Admission::Refuses) => return Ok(Outcome::Plain(refusal(422, "Invalid"))),
         Some(Admission::Hangs) => {
             sleep(Duration::from_secs(10)).await;

@@ -81,6 +81,8 @@ pub(crate) enum Fault {
     StaleWatches,
     /// Pods can't be patched.
     PodsUnchangeable(Admission),
+    /// Each write of a ConfigMap waits for a webhook, and then fails.
+    ConfigMapsHang,
     OperatorDies {
         n: u64,
         before: bool,
@@ -328,6 +330,7 @@ impl Targets {
                 (trouble.fail_before, trouble.fail_after) = (20, 20);
             }
             Fault::PodsUnchangeable(why) => world.api.trouble.lock().unwrap().admission = Some(*why),
+            Fault::ConfigMapsHang => world.api.trouble.lock().unwrap().config_maps_hang = true,
             Fault::Conflicts => world.api.trouble.lock().unwrap().conflicts = 60,
             Fault::StaleWatches => {
                 let mut trouble = world.api.trouble.lock().unwrap();
@@ -436,6 +439,7 @@ impl Targets {
             | Fault::ApiErrors
             | Fault::Conflicts
             | Fault::PodsUnchangeable(_)
+            | Fault::ConfigMapsHang
             | Fault::StaleWatches => {
                 *world.api.trouble.lock().unwrap() = crate::api::Trouble::default();
                 world.api.changed.raise();

@@ -59,6 +59,13 @@ pub struct Applied {
 }
 
 impl Applied {
+    /// The work was cancelled, and may have written something before.
+    pub(super) fn cancelled() -> Self {
+        let message =
+            "the API server or an admission webhook is slow, so the spec is applied once the primary is known to serve";
+        Self { warnings: vec![ApplyProblem::new(Reason::ApplyFailed, message)], writes: 1, ..Self::default() }
+    }
+
     /// Adds what kept the round from changing role labels. It is only a warning while the Services select by name instead.
     pub(super) fn note_routing(&mut self, executed: &Result<Option<Executed>, ExecuteError>) {
         match executed {

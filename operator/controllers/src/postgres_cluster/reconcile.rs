@@ -3,6 +3,7 @@
 //!
 //! Waiting is no error: a round ends, and the next one begins a second later and decides anew. A settled cluster is [idle](super::idle) instead.
 
+mod give_way;
 mod round;
 
 use std::{sync::Arc, time::Duration};

@@ -8,7 +8,7 @@ use pgherd_crds::{PostgresCluster, PostgresClusterStatus, Reason, names::keys};
 use pgherd_protocol::lease::StoredRegister;
 use tokio::time::timeout;
 
-use super::{ROUND, ReconcileError};
+use super::{ROUND, ReconcileError, give_way::give_way_to_failover};
 use crate::{
     clock::Now,
     context::Context,
@@ -94,7 +94,7 @@ impl Round<'_> {
         mut observed: Observed,
         memory: &mut ClusterMemory,
     ) -> Result<Outcome, ReconcileError> {
-        let Self { context, cluster, now, .. } = *self;
+        let Self { context, cluster, .. } = *self;
         if !self.limits.permit(&plan.action) {
             plan.action = Action::Nothing;
         }
@@ -105,11 +105,9 @@ impl Round<'_> {
             Ok(Some(executed)) => executed.pins.clone(),
             _ => Pins::observe(&context.stores, &cluster.namespace, &cluster.name),
         };
-        let (mut applied, follows_spec) = self.apply(&plan, &observed, memory).await?;
+        let applied = give_way_to_failover(context, cluster, self.apply_with_chores(&plan, &observed, memory)).await;
+        let mut applied = applied.transpose()?.unwrap_or_else(Applied::cancelled);
         applied.note_routing(&executed);
-        let input =
-            ChoreInput { context, object: self.object, cluster, observed: &observed, silences: &memory.decide, now };
-        memory.chores.run(input, follows_spec, &mut applied).await;
         if let Ok(Some(executed)) = &executed {
             executed.renew(&mut observed);
         }
@@ -208,6 +206,19 @@ impl Round<'_> {
                 ),
             },
         })
+    }
+
+    async fn apply_with_chores(
+        &self,
+        plan: &Plan,
+        observed: &Observed,
+        memory: &mut ClusterMemory,
+    ) -> Result<Applied, ReconcileError> {
+        let Self { context, object, cluster, now, .. } = *self;
+        let (mut applied, follows_spec) = self.apply(plan, observed, memory).await?;
+        let input = ChoreInput { context, object, cluster, observed, silences: &memory.decide, now };
+        memory.chores.run(input, follows_spec, &mut applied).await;
+        Ok(applied)
     }
 
     /// Also says whether it has applied the spec's objects.

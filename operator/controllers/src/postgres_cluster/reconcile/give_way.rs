@@ -1,0 +1,71 @@
+//! Lets the work that follows a round's decision give way to a failover.
+//!
+//! A request can wait many seconds for a webhook, and the next round can't begin meanwhile. After such a gap, the operator counts the
+//! primary's silence from zero (`MAX_GAP_MS`). If every round waited that long, a lost primary would never be replaced.
+
+use std::time::Duration;
+
+use pgherd_core::cluster::{register::Register, slowdown::Slowdown};
+use tokio::time::sleep;
+
+use crate::{context::Context, postgres_cluster::validate::ValidatedCluster};
+
+/// The work gets this much time in any case, because a failover may need it too.
+const LEAST: Duration = Duration::from_secs(2);
+/// A primary renews its Lease every two seconds.
+const LATE_AFTER: Duration = Duration::from_secs(3);
+/// A cluster that has had no primary for so long is not helped by quicker rounds. It may need the slow work instead.
+const HOPELESS_AFTER: Duration = Duration::from_secs(60);
+const POLL: Duration = Duration::from_millis(100);
+
+/// None if the work was cancelled. The next round repeats it.
+pub(super) async fn give_way_to_failover<T>(
+    context: &Context,
+    cluster: &ValidatedCluster,
+    work: impl Future<Output = T>,
+) -> Option<T> {
+    let failover = async {
+        sleep(context.api_timeout(LEAST)).await;
+        let shown = context.stores.changes.subscribe(cluster.namespace.clone(), cluster.name.clone());
+        let is_due = || {
+            shown.borrow().renewal.as_ref().is_some_and(|renewal| {
+                let age = Duration::from_millis(context.clock.now().monotonic_ms.saturating_sub(renewal.at_ms));
+                may_need_failover(&renewal.stored.view.register, age, context.leadership.slowdown())
+            })
+        };
+        while !is_due() {
+            sleep(POLL).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        done = work => Some(done),
+        () = failover => None,
+    }
+}
+
+/// `age` is the time since the Lease has changed.
+fn may_need_failover(register: &Register, age: Duration, slowdown: Slowdown) -> bool {
+    let is_late = register.holder.is_some() && age > slowdown.stretch(LATE_AFTER);
+    (is_late || register.state().is_moving()) && age < slowdown.stretch(HOPELESS_AFTER)
+}
+
+#[cfg(test)]
+mod tests {
+    use pgherd_core::cluster::register::{Holder, Term};
+
+    use super::*;
+
+    #[test]
+    fn slow_work_is_cancelled_only_while_a_failover_may_begin_or_go_on() {
+        let holder =
+            Holder { pod: "shop-0".into(), pod_uid: "a".into(), boot_nonce: "b".into(), address: None, member: None };
+        let held = Register { term: Term(1), seal_term: Term(1), holder: Some(holder), ..Register::default() };
+        let sealing = Register { seal_term: Term(2), ..held.clone() };
+        let at = |register, seconds| may_need_failover(register, Duration::from_secs(seconds), Slowdown::NONE);
+        assert_eq!([2, 4, 59, 60].map(|seconds| at(&held, seconds)), [false, true, true, false]);
+        assert_eq!([0, 60].map(|seconds| at(&sealing, seconds)), [true, false]);
+        assert!(!may_need_failover(&Register::default(), Duration::from_secs(10), Slowdown::NONE), "a new cluster");
+        assert!(!may_need_failover(&held, Duration::from_secs(10), Slowdown::MOST), "the renewals are slow too");
+    }
+}
