@@ -10,7 +10,7 @@ use pgherd_core::{
 };
 
 use crate::{
-    recovery_plan::{Inventory, ProofError},
+    recovery_plan::{Inventory, ProofError, Route},
     restore::list_tablespaces,
     wal::Files,
 };
@@ -64,7 +64,11 @@ pub(crate) fn judge_with(
 ) -> Judgement {
     let stops_at = find_end_before_promotion(inventory, history, archived);
     let archived = stops_at.unwrap_or(archived);
-    let judge_one = |backup| (backup, judge_backup(inventory, exceptions, backup, history, archived));
+    let route = match is_history_pending(inventory, history, archived) {
+        true => Some(inventory.route_along(history.clone())),
+        false => inventory.route_to(history.timeline).ok(),
+    };
+    let judge_one = |backup| (backup, judge_backup(inventory, exceptions, backup, history, route.as_ref(), archived));
     let judged: Vec<_> = inventory.found.backups.iter().map(judge_one).collect();
     let is_left_out =
         |backup: &&BackupRecord| exceptions.damaged.contains(&backup.id) || list_tablespaces(backup).next().is_some();
@@ -97,14 +101,17 @@ fn find_end_before_promotion(inventory: &Inventory, history: &TimelineHistory, a
         return None;
     }
     let earlier = inventory.list_usable(Some(history)).filter(|backup| backup.timeline < history.timeline);
-    earlier.map(|backup| inventory.reach_along(backup, history, None).end.min(archived)).max()
+    let route = inventory.route_along(history.clone());
+    earlier.map(|backup| route.reach(backup, None).end.min(archived)).max()
 }
 
+/// There is no `route` if the archive's copy of the history is lost or damaged.
 fn judge_backup(
     inventory: &Inventory,
     exceptions: &Exceptions,
     backup: &BackupRecord,
     history: &TimelineHistory,
+    route: Option<&Route<'_>>,
     archived: Lsn,
 ) -> BackupVerdict {
     let chain = match inventory.prove_backup(backup) {
@@ -121,12 +128,8 @@ fn judge_backup(
     if !history.contains(backup.timeline, backup.stop_lsn) {
         return BackupVerdict::OffHistory;
     }
-    let reach = match is_history_pending(inventory, history, archived) {
-        true => Ok(inventory.reach_along(backup, history, None)),
-        false => inventory.reach(backup, history.timeline),
-    };
     // The backup is whole and on the history, so only the archive's copy of that history can be at fault.
-    let Ok(reach) = reach else {
+    let Some(reach) = route.and_then(|route| route.prove_reach(backup).ok()) else {
         return BackupVerdict::WalMissing { files: vec![format!("{}.history", history.timeline)], count: 1 };
     };
     if reach.end >= archived {

@@ -1,5 +1,7 @@
 //! The second store: what a run copies, what it refuses, and that the window it reports can be restored without the first store.
 
+mod requests;
+
 use std::{
     fs,
     path::Path,

@@ -1,8 +1,8 @@
-//! Copies the objects that are written in one piece: timeline histories, WAL files, and the notes about branches.
+//! Copies the objects that are written in one piece: WAL files, and the notes about branches.
 
-use std::{collections::BTreeMap, pin::pin};
+use std::{collections::BTreeSet, future::ready};
 
-use futures::{Stream, TryStreamExt, future::ready, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 use tokio::sync::Semaphore;
 
 use super::{MirrorError, Side, in_source, in_target};
@@ -12,7 +12,6 @@ use crate::{
     notes::render,
     prune::{PruneError, put_unless_full},
     store::{MAX_WHOLE_BYTES, PutOutcome, StoreError},
-    survey::list_histories,
 };
 
 /// This many files are copied at a time.
@@ -20,32 +19,47 @@ const CONCURRENT: usize = 8;
 /// Together they take at most this many MiB of memory. A larger file is copied alone.
 const MEMORY_MIB: u32 = 64;
 
-/// Copies one object with its notes, unless the mirror has it. False if nothing was written.
-pub(super) async fn copy_whole(source: Side<'_>, target: Side<'_>, path: &str) -> Result<bool, MirrorError> {
-    let found = source.store.get_with_notes(&source.key(path), MAX_WHOLE_BYTES).await.map_err(in_source)?;
-    // Retention has deleted it since it was listed.
-    let Some((body, notes)) = found else { return Ok(false) };
-    let written = target.store.put_if_absent_with_notes(&target.key(path), body, &notes).await.map_err(in_target)?;
-    Ok(written == PutOutcome::Created)
+/// What became of an object that was to be copied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Copied {
+    /// The mirror has got it, with this size.
+    Written(u64),
+    /// The mirror had it already, with this size. An empty object takes the place of a file, but is of no use.
+    Found(u64),
+    /// Retention has deleted it meanwhile.
+    Vanished,
 }
 
-/// Copies the histories that the mirror lacks. It refuses a mirror whose histories are not those of the first store.
-pub(super) async fn copy_histories(source: Side<'_>, target: Side<'_>) -> Result<(), MirrorError> {
-    let offered = list_histories(source.store, source.location).await.map_err(in_source)?;
-    let present = BTreeMap::from_iter(list_histories(target.store, target.location).await.map_err(in_target)?);
-    let path = |timeline| format!("wal/{timeline}.history");
-    // A history names all its ancestors, so the newest common one stands for the others.
-    if let Some(common) = offered.iter().map(|(timeline, _)| *timeline).filter(|it| present.contains_key(it)).max() {
-        let own = source.store.get(&source.key(&path(common))).await.map_err(in_source)?;
-        let other = target.store.get(&target.key(&path(common))).await.map_err(in_target)?;
-        if own.zip(other).is_some_and(|(own, other)| own != other) {
-            return Err(MirrorError::OtherHistory(path(common)));
-        }
-    }
-    for (timeline, _) in offered.iter().filter(|(timeline, _)| !present.contains_key(timeline)) {
-        copy_whole(source, target, &path(*timeline)).await?;
-    }
-    Ok(())
+/// Copies one object with its notes, unless the mirror has it.
+pub(super) async fn copy_whole(source: Side<'_>, target: Side<'_>, path: &str) -> Result<Copied, MirrorError> {
+    let found = source.store.get_with_notes(&source.key(path), MAX_WHOLE_BYTES).await.map_err(in_source)?;
+    let Some((body, notes)) = found else { return Ok(Copied::Vanished) };
+    let (key, size) = (target.key(path), body.len() as u64);
+    Ok(match target.store.put_if_absent_with_notes(&key, body, &notes).await.map_err(in_target)? {
+        PutOutcome::Created => Copied::Written(size),
+        PutOutcome::Exists => target.store.head(&key).await.map_err(in_target)?.map_or(Copied::Vanished, Copied::Found),
+    })
+}
+
+/// Copies the `files`, which are paths below the cluster's folder with their sizes. `note` hears of each as soon as it is done, so a
+/// copy that fails or is cancelled loses nothing.
+pub(super) async fn copy_files(
+    source: Side<'_>,
+    target: Side<'_>,
+    files: impl Iterator<Item = (String, u64)>,
+    mut note: impl FnMut(&str, Copied),
+) -> Result<(), MirrorError> {
+    let memory = &Semaphore::new(MEMORY_MIB as usize);
+    let copies = stream::iter(files).map(|(path, size)| async move {
+        // The semaphore is never closed.
+        let _permit = memory.acquire_many(u32::try_from(size >> 20).unwrap_or(u32::MAX).clamp(1, MEMORY_MIB)).await;
+        copy_whole(source, target, &path).await.map(|copied| (path, copied))
+    });
+    let note_one = |(path, copied): (String, Copied)| {
+        note(&path, copied);
+        ready(Ok(()))
+    };
+    copies.buffer_unordered(CONCURRENT).try_for_each(note_one).await
 }
 
 /// Copies the notes about branches that are new or have changed. The mirror's retention deletes no branch without its note.
@@ -60,52 +74,20 @@ pub(super) async fn copy_branch_notes(source: Side<'_>, target: Side<'_>) -> Res
     Ok(())
 }
 
-/// Copies the objects in the folder of this kind that the mirror lacks and whose names are wanted, and returns their number.
-///
-/// It walks through both listings side by side, so a long archive takes no more memory than a short one. If a store lists in another
-/// order, some objects are read in vain, but none is left out.
-pub(super) async fn copy_missing(
-    source: Side<'_>,
-    target: Side<'_>,
-    kind: ObjectKind,
-    is_wanted: impl Fn(&str) -> bool,
-) -> Result<usize, MirrorError> {
-    let folder = kind.relative_folder();
-    let is_copied = |name: &str| is_mirrored(source.location, &source.key(&format!("{folder}{name}")));
-    let select = |(name, _): &(String, u64)| ready(is_wanted(name) && is_copied(name));
-    let offered = pin!(list_below(source, folder).try_filter(select).map_err(in_source));
-    let present = pin!(list_below(target, folder).try_filter(select).map_err(in_target));
-    let missing = stream::try_unfold(
-        (offered, present, Some(String::new())),
-        |(mut offered, mut present, mut seen)| async move {
-            while let Some((name, size)) = offered.try_next().await? {
-                while seen.as_ref().is_some_and(|seen| *seen < name) {
-                    seen = present.try_next().await?.map(|(name, _)| name);
-                }
-                if seen.as_ref() != Some(&name) {
-                    return Ok(Some(((name, size), (offered, present, seen))));
-                }
-            }
-            Ok(None)
-        },
-    );
-    let memory = &Semaphore::new(MEMORY_MIB as usize);
-    let copies = missing.map_ok(|(name, size)| async move {
-        // The semaphore is never closed.
-        let _permit = memory.acquire_many(u32::try_from(size >> 20).unwrap_or(u32::MAX).clamp(1, MEMORY_MIB)).await;
-        copy_whole(source, target, &format!("{folder}{name}")).await
-    });
-    copies.try_buffer_unordered(CONCURRENT).try_fold(0, |count, is_new| ready(Ok(count + usize::from(is_new)))).await
+/// Copies the divergent WAL that the mirror lacks, and returns the number of its files.
+pub(super) async fn copy_divergent(source: Side<'_>, target: Side<'_>) -> Result<usize, MirrorError> {
+    let offered = list_divergent(source).await.map_err(in_source)?;
+    let present = list_divergent(target).await.map_err(in_target)?;
+    let present: BTreeSet<String> = present.into_iter().map(|(path, _)| path).collect();
+    let (missing, mut count) = (offered.into_iter().filter(|(path, _)| !present.contains(path)), 0);
+    copy_files(source, target, missing, |_, copied| count += usize::from(matches!(copied, Copied::Written(_)))).await?;
+    Ok(count)
 }
 
-/// The names and sizes of the objects below a folder of the cluster, page by page.
-fn list_below<'a>(side: Side<'a>, folder: &str) -> impl Stream<Item = Result<(String, u64), StoreError>> + use<'a> {
-    let pages = stream::try_unfold((side.key(folder), Some(None)), move |(prefix, token)| async move {
-        let Some(token) = token else { return Ok::<_, StoreError>(None) };
-        let (page, next) = side.store.list_page(&prefix, token).await?;
-        let strip = |(key, size): (String, u64)| Some(Ok((key.strip_prefix(&prefix)?.to_owned(), size)));
-        let names: Vec<_> = page.into_iter().filter(|(_, size)| *size > 0).filter_map(strip).collect();
-        Ok(Some((stream::iter(names), (prefix, next.map(Some)))))
-    });
-    pages.try_flatten()
+/// The paths below the cluster's folder, with their sizes.
+async fn list_divergent(side: Side<'_>) -> Result<Vec<(String, u64)>, StoreError> {
+    let mut objects = side.store.list(&ObjectKind::DivergentWal.folder(side.location)).await?;
+    objects.retain(|(key, size)| *size > 0 && is_mirrored(side.location, key));
+    let root = side.key("");
+    Ok(objects.into_iter().filter_map(|(key, size)| Some((key.strip_prefix(&root)?.to_owned(), size))).collect())
 }

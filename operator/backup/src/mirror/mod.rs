@@ -2,6 +2,8 @@
 //!
 //! Bytes and notes are copied unchanged, so no encryption identity is needed. Deletions are never copied. A run may be killed at any
 //! moment: a backup becomes visible only with its last object, and the next run keeps the objects that have arrived.
+//!
+//! A run lists the WAL of each store once, because that is the work that grows with the archive. It passes these listings on.
 
 mod backups;
 mod error;
@@ -9,9 +11,10 @@ mod files;
 mod plan;
 mod progress;
 mod rare;
+mod wal;
 mod window;
 
-use std::{collections::BTreeSet, convert::Infallible, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use jiff::Timestamp;
 use pgherd_core::{
@@ -22,10 +25,11 @@ use pgherd_core::{
 use self::{
     backups::copy_chain,
     error::{in_source, in_target},
-    files::{copy_branch_notes, copy_histories, copy_missing},
+    files::{copy_branch_notes, copy_divergent},
     plan::MirrorPlan,
     progress::{Proof, prove_two_stores},
     rare::find_rare,
+    wal::WalCopy,
     window::observe_window,
 };
 pub use self::{
@@ -33,9 +37,8 @@ pub use self::{
     window::MirrorWindow,
 };
 use crate::{
-    layout::ObjectKind,
-    prune::{PruneOptions, apply_prune, find_makers, list_facts, plan_prune, read_noted_makers},
-    recovery_plan::Inventory,
+    prune::{PruneError, PruneOptions, find_makers, list_facts, prune_listed, read_noted_makers},
+    recovery_plan::{Holdings, Inventory},
     store::ObjectStore,
     wal::{Actor, Claimant, claim_archive, read_owner, replace_owner},
 };
@@ -87,28 +90,32 @@ pub async fn run_mirror(
     source.store.probe().await.map_err(in_source)?;
     target.store.probe().await.map_err(in_target)?;
     options.actor.validate(source.store, source.location).await.map_err(in_source)?;
-    let offered = Inventory::observe(source.store, source.location).await.map_err(in_source)?;
-    claim_mirror(source, target, &offered).await?;
+    let offered = Holdings::observe(source.store, source.location).await.map_err(in_source)?;
+    claim_mirror(source, target, &offered.inventory).await?;
+    let mut present = Holdings::observe(target.store, target.location).await.map_err(in_target)?;
     // A damaged note must stop deletions, but not the copy.
     let noted = match options.policy.keep_last {
         Some(_) => read_noted_makers(source.store, source.location).await,
         None => Ok(Makers::new()),
     };
-    let copied = copy_all(source, target, &offered, noted.as_ref().unwrap_or(&Makers::new()), options).await;
+    let copied =
+        copy_all(source, target, offered, &mut present, noted.as_ref().unwrap_or(&Makers::new()), options).await;
     let noted = noted.map_err(in_source)?;
     // The copy may have taken hours.
     options.actor.validate(source.store, source.location).await.map_err(in_source)?;
     // A mirror without room takes nothing more until its retention has run.
     let may_prune = copied.as_ref().err().is_none_or(MirrorError::is_mirror_full);
-    let deleted = match may_prune && prove_two_stores(source, target).await? == Proof::TwoStores {
-        true => {
-            copy_branch_notes(source, target).await?;
-            prune(target, &noted, options).await.map_err(in_target)?
-        }
-        false => Vec::new(),
-    };
-    let mut outcome = MirrorOutcome { deleted, ..copied? };
-    outcome.window = observe_window(target, options).await.map_err(in_target)?;
+    let mut outcome;
+    if may_prune && prove_two_stores(source, target).await? == Proof::TwoStores {
+        copy_branch_notes(source, target).await?;
+        let choose = |inventory: &Inventory| choose_retention(inventory, &noted, options);
+        let deleted = prune_listed(target.store, target.location, &mut present, choose).await.map_err(in_target)?;
+        outcome = MirrorOutcome { deleted, ..copied? };
+    } else {
+        outcome = copied?;
+        present.refresh(target.store, target.location).await.map_err(in_target)?;
+    }
+    outcome.window = observe_window(target, &present, options).await.map_err(in_target)?;
     if let Some(window) = &outcome.window {
         progress::note_mirrored(source, window.end).await.map_err(in_source)?;
     }
@@ -134,68 +141,41 @@ async fn claim_mirror(source: Side<'_>, target: Side<'_>, offered: &Inventory) -
 async fn copy_all(
     source: Side<'_>,
     target: Side<'_>,
-    offered: &Inventory,
+    Holdings { inventory: offered, wal }: Holdings,
+    present: &mut Holdings,
     noted: &Makers,
     options: &MirrorOptions,
 ) -> Result<MirrorOutcome, MirrorError> {
-    copy_histories(source, target).await?;
-    let present = Inventory::observe(target.store, target.location).await.map_err(in_target)?;
-    let (mut plan, mut outcome) = (MirrorPlan::decide(offered, &present, noted, options)?, MirrorOutcome::default());
-    outcome.wal += copy_missing(source, target, ObjectKind::Wal, plan.select_wal()).await?;
+    let (mut wal, mut backups) = (WalCopy::new(source, target, wal, &offered), Vec::new());
+    wal.copy_histories(&mut present.wal).await?;
+    present.take_wal(target.store, target.location).await.map_err(in_target)?;
+    let mut plan = MirrorPlan::decide(&offered, &present.inventory, noted, options)?;
+    wal.copy_missing(&mut present.wal, plan.select_wal()).await?;
     while let Some(chain) = plan.next_chain() {
         let hold = tokio::select! {
             hold = copy_chain(source, target, &chain) => hold?,
-            never = follow_wal(source, target, plan.select_wal(), options.wal_every, &mut outcome.wal) => match never {},
+            never = wal.follow(&mut present.wal, plan.select_wal(), options.wal_every) => match never {},
         };
         let Some(hold) = hold else { continue };
         plan.note_copied(&chain);
-        outcome.backups.extend(chain.iter().map(|backup| backup.id.clone()));
-        let copied = copy_missing(source, target, ObjectKind::Wal, plan.select_wal()).await;
+        backups.extend(chain.iter().map(|backup| backup.id.clone()));
+        let copied = wal.catch_up(&mut present.wal, plan.select_wal()).await;
         hold.release().await;
-        outcome.wal += copied?;
+        copied?;
     }
-    // The primary may have changed during a long copy, and WAL without its history is of no use.
-    copy_histories(source, target).await?;
-    outcome.wal += copy_missing(source, target, ObjectKind::DivergentWal, |_| true).await?;
-    Ok(outcome)
+    wal.copy_late_histories(&mut present.wal).await?;
+    let wal = wal.count + copy_divergent(source, target).await?;
+    Ok(MirrorOutcome { backups, wal, ..MirrorOutcome::default() })
 }
 
-/// Keeps the mirror's WAL current, and adds the copied files to `count`. A large backup takes hours, and new commits must not wait for it.
-async fn follow_wal(
-    source: Side<'_>,
-    target: Side<'_>,
-    is_wanted: impl Fn(&str) -> bool,
-    every: Option<Duration>,
-    count: &mut usize,
-) -> Infallible {
-    let Some(every) = every else { return std::future::pending().await };
-    loop {
-        tokio::time::sleep(every).await;
-        let copied = async {
-            copy_histories(source, target).await?;
-            copy_missing(source, target, ObjectKind::Wal, &is_wanted).await
-        };
-        match copied.await {
-            Ok(files) => *count += files,
-            // The run copies this WAL again after the backup, and fails then if the cause remains.
-            Err(error) => tracing::warn!(%error, "failed to copy new WAL while a backup is copied"),
-        }
-    }
-}
-
-async fn prune(
-    Side { store, location }: Side<'_>,
-    noted: &Makers,
-    options: &MirrorOptions,
-) -> Result<Vec<String>, StepError> {
+/// `present` is the mirror after the copy, because only a backup that has arrived may take the place of an older one.
+fn choose_retention(present: &Inventory, noted: &Makers, options: &MirrorOptions) -> Result<PruneOptions, PruneError> {
     let MirrorOptions { actor, policy, damaged, now, .. } = options.clone();
     let mut rare = BTreeSet::new();
     if policy.keep_last.is_some() {
-        // Only a backup that has arrived may take the place of an older one.
-        let present = Inventory::observe(store, location).await?;
-        rare = find_rare(&list_facts(&present, &damaged)?, &find_makers(&present.found.backups, noted), &policy, now);
+        rare = find_rare(&list_facts(present, &damaged)?, &find_makers(&present.found.backups, noted), &policy, now);
     }
-    let options = PruneOptions {
+    Ok(PruneOptions {
         actor,
         policy,
         damaged,
@@ -203,9 +183,7 @@ async fn prune(
         pinned: rare.clone(),
         own_wal_only: rare,
         ..PruneOptions::default()
-    };
-    let plan = plan_prune(store, location, &options).await?;
-    Ok(apply_prune(store, location, &options, &plan).await?.backups)
+    })
 }
 
 impl Side<'_> {

@@ -12,7 +12,7 @@ use pgherd_core::{
 
 use super::{MirrorOptions, Side};
 use crate::{
-    recovery_plan::{Inventory, ProofError, Reach, observe_last_time},
+    recovery_plan::{Holdings, ProofError, Reach, observe_last_time},
     survey::{Archiver, Survey},
     wal::WalError,
 };
@@ -35,23 +35,24 @@ pub struct MirrorWindow {
 /// None if the mirror has no usable backup.
 pub(super) async fn observe_window(
     mirror: Side<'_>,
+    Holdings { inventory, wal }: &Holdings,
     options: &MirrorOptions,
 ) -> Result<Option<MirrorWindow>, ProofError> {
-    let inventory = Inventory::observe(mirror.store, mirror.location).await?;
     if inventory.found.backups.is_empty() {
         return Ok(None);
     }
     let history = inventory.find_history(None)?;
+    let Ok(route) = inventory.route_to(history.timeline) else { return Ok(None) };
     let sound = inventory.found.backups.iter().filter(|backup| !options.damaged.contains(&backup.id));
     let usable: Vec<(&BackupRecord, Reach)> =
-        sound.filter_map(|backup| Some((backup, inventory.reach(backup, history.timeline).ok()?))).collect();
+        sound.filter_map(|backup| Some((backup, route.prove_reach(backup).ok()?))).collect();
     let Some((newest, reach)) = usable.last() else { return Ok(None) };
     let (gaps, end, segment_bytes) =
         (reach.gap_count, (history.timeline_at(reach.end), reach.end), newest.wal_segment_bytes);
     let ends = usable.iter().filter(|(backup, reach)| reach.end > backup.stop_lsn).map(|(_, reach)| reach.end);
     // The survey also knows which objects a lifecycle rule has moved to an archive class.
     let archiver = Archiver { history: &history, archived: ends.max().unwrap_or_default(), segment_bytes };
-    let judgement = Survey::without(options.damaged.clone()).judge(mirror.store, mirror.location, archiver).await?;
+    let judgement = Survey::judge_listed(mirror.store, mirror.location, archiver, wal, options.damaged.clone()).await?;
     // Without a window, a backup whose WAL has not been archived yet still leads to its own end.
     let wanted = if judgement.window.is_some() { BackupVerdict::Recovers } else { BackupVerdict::WalPending };
     let counts =

@@ -9,6 +9,7 @@ use pgherd_core::{
 
 use super::*;
 use crate::{
+    format::names::RECORD_NAME,
     judge::tests::{SEGMENT, hold_backup},
     lost::{dismiss, note},
     mirror::{MirrorOptions, Side, run_mirror},

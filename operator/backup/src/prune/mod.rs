@@ -3,7 +3,9 @@
 //! It never deletes the newest good backup, one that somebody reads, the last copy of a commit, or anything of a running backup; when in doubt it
 //! deletes nothing. What it plans is a list; what it deletes becomes invisible before the first of its data goes.
 
+mod apply;
 mod backup;
+mod listed;
 mod lost;
 mod makers;
 pub(crate) mod mirrored;
@@ -24,8 +26,6 @@ use pgherd_core::{
 
 use crate::{
     catalog::CatalogError,
-    create::{SILENT_AGE, SweepScope, sweep_abandoned},
-    format::names::RECORD_NAME,
     layout::ObjectKind,
     lost::list_notes,
     notes::NoteError,
@@ -34,13 +34,14 @@ use crate::{
     store::{ObjectStore, StoreError},
     wal::{Actor, OwnerError},
 };
-use backup::delete_backup;
+pub use apply::apply_prune;
 pub(crate) use backup::put_unless_full;
+pub(crate) use listed::prune_listed;
 use lost::{BranchWal, Evidence, LastCopies};
 pub use makers::{find_makers, read_noted_makers, write_noted_makers};
+use wal::lower_floor;
 pub use wal::{HeldWal, WalTally, measure_held_wal, measure_wal};
 pub(crate) use wal::{keeps_segment, parse_segment_end};
-use wal::{lower_floor, prune_wal};
 
 /// What is kept, and by which clock.
 #[derive(Clone, Debug, Default)]
@@ -157,10 +158,33 @@ pub async fn plan_prune(
     location: &ClusterLocation,
     options: &PruneOptions,
 ) -> Result<PrunePlan, PruneError> {
-    let time = store.observe_time().await?;
+    let readers = Readers::observe(store, location).await?;
+    let inventory = Inventory::observe(store, location).await?;
+    plan_with(store, location, options, readers, inventory).await
+}
+
+/// Which backups are being read, at a time by the store's clock. This is observed before the inventory, because an incremental backup
+/// locks its parent only until its own record is there.
+struct Readers {
+    time: Timestamp,
+    locks: BTreeSet<String>,
+}
+
+impl Readers {
+    async fn observe(store: &ObjectStore, location: &ClusterLocation) -> Result<Self, StoreError> {
+        let time = store.observe_time().await?;
+        Ok(Self { time, locks: observe_locks(store, location, time).await? })
+    }
+}
+
+async fn plan_with(
+    store: &ObjectStore,
+    location: &ClusterLocation,
+    options: &PruneOptions,
+    Readers { time, locks }: Readers,
+    mut inventory: Inventory,
+) -> Result<PrunePlan, PruneError> {
     let now = options.now.min(time);
-    let locks = observe_locks(store, location, time).await?;
-    let mut inventory = Inventory::observe(store, location).await?;
     if let Some(unreadable) = inventory.found.unreadable.first() {
         return Err(unreadable.to_error().into());
     }
@@ -237,7 +261,12 @@ async fn observe_unfinished(
     location: &ClusterLocation,
     records: &BTreeMap<String, BackupRecord>,
 ) -> Result<Vec<(TimelineId, Lsn)>, StoreError> {
-    let ids = store.list_dirs(&ObjectKind::BackupData.folder(location)).await?.into_iter();
+    let folder = ObjectKind::BackupData.folder(location);
+    // To tell which folders are empty takes a request for each.
+    if store.list_dirs_even_empty(&folder).await?.iter().all(|id| records.contains_key(id)) {
+        return Ok(Vec::new());
+    }
+    let ids = store.list_dirs(&folder).await?.into_iter();
     // A folder with a name of another form says nothing of where it starts: then nothing may go.
     let start = |id: String| parse_id(&id).unwrap_or((TimelineId(0), Lsn(0)));
     Ok(ids.filter(|id| !records.contains_key(id)).map(start).collect())
@@ -249,58 +278,6 @@ fn parse_id(id: &str) -> Option<(TimelineId, Lsn)> {
     let (timeline, lsn) = rest.split_once('-')?;
     let timeline = u32::from_str_radix(timeline, 16).ok().filter(|_| timeline.len() == 8)?;
     Some((TimelineId(timeline), lsn.replacen('-', "/", 1).parse().ok()?))
-}
-
-/// Deletes what was planned, in its order: backups, the remains of abandoned ones, then WAL. What a backup that was spared is restored from is spared too.
-///
-/// # Errors
-/// [`PruneError`]; what was begun is finished by the next backup or the next call.
-pub async fn apply_prune(
-    store: &ObjectStore,
-    location: &ClusterLocation,
-    options: &PruneOptions,
-    plan: &PrunePlan,
-) -> Result<PruneOutcome, PruneError> {
-    let mut outcome = PruneOutcome::default();
-    let mut needed = BTreeSet::new();
-    for verdict in &plan.backups.delete {
-        let Some(record) = plan.records.get(&verdict.id) else { continue };
-        validate_kept(store, location, plan).await?;
-        options.actor.validate(store, location).await?;
-        if !needed.contains(&record.id) && delete_backup(store, location, plan, record).await? {
-            outcome.backups.push(verdict.id.clone());
-            outcome.bytes = outcome.bytes.saturating_add(record.stored_bytes);
-        } else {
-            // Of a chain the youngest comes first.
-            needed.extend(record.parent.iter().map(|parent| parent.id.clone()));
-            outcome.spared.push(verdict.id.clone());
-        }
-    }
-    options.actor.validate(store, location).await?;
-    // Such remains hold all later WAL. The next backup would remove them too, but none can begin in a full bucket.
-    let scope = SweepScope { own_id: "", owner: None, silent_age: SILENT_AGE };
-    outcome.abandoned = sweep_abandoned(store, location, &scope).await?;
-    // A spared backup needs its WAL, and one that was made meanwhile too: this plan is made anew.
-    let mut again = options.clone();
-    again.pinned.extend(outcome.spared.iter().cloned());
-    again.doomed.retain(|id| !outcome.spared.contains(id));
-    let fresh = plan_prune(store, location, &again).await?;
-    if fresh.backups.delete.is_empty() {
-        let WalTally { files, bytes } = prune_wal(store, location, &fresh, &options.actor).await?;
-        outcome.wal = files;
-        outcome.bytes = outcome.bytes.saturating_add(bytes);
-    }
-    outcome.keeps_versions = store.keeps_versions();
-    Ok(outcome)
-}
-
-/// What was to stay must be there before something else goes.
-async fn validate_kept(store: &ObjectStore, location: &ClusterLocation, plan: &PrunePlan) -> Result<(), PruneError> {
-    let Some(newest) = plan.backups.keep.first() else { return Err(PruneError::KeptIsGone("(none)".to_owned())) };
-    match store.head(&format!("{}{RECORD_NAME}", location.backup_prefix(&newest.id))).await? {
-        Some(_) => Ok(()),
-        None => Err(PruneError::KeptIsGone(newest.id.clone())),
-    }
 }
 
 #[cfg(test)]

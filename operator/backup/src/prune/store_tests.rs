@@ -6,7 +6,11 @@ use pgherd_core::backup::{record::BackupLocation, retention::RetentionPolicy};
 
 use super::*;
 use crate::{
-    catalog::resolve, create::Marker, format::names::MARKER_NAME, judge::tests::hold_backup, store::fake::FakeStore,
+    catalog::resolve,
+    create::{Marker, SILENT_AGE, SweepScope, sweep_abandoned},
+    format::names::MARKER_NAME,
+    judge::tests::hold_backup,
+    store::fake::FakeStore,
 };
 
 /// A store with these backups, oldest first.

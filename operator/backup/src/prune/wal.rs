@@ -16,8 +16,11 @@ use crate::{
     format::names::OWN_WAL_NAME,
     layout::Deleter,
     store::{ObjectStore, StoreError},
-    wal::{Actor, WalName},
+    wal::{Actor, WalListing, WalName},
 };
+
+/// A page of a listing that was made earlier has as many objects as one from the store.
+const PAGE: usize = 1_000;
 
 /// WAL objects, of whatever kind.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -104,12 +107,14 @@ struct WalPages<'a> {
     /// Leads to the next page.
     token: Option<String>,
     ended: bool,
+    /// The paths of an earlier listing, which then takes the place of the store's.
+    listed: Option<Box<dyn Iterator<Item = (String, u64)> + Send>>,
 }
 
 impl<'a> WalPages<'a> {
     /// None where nothing may go.
     fn begin(store: &'a ObjectStore, location: &ClusterLocation, plan: &PrunePlan) -> Option<Self> {
-        Some(Self { store, sieve: Sieve::of(plan, location)?, token: None, ended: false })
+        Some(Self { store, sieve: Sieve::of(plan, location)?, token: None, ended: false, listed: None })
     }
 
     async fn next(&mut self) -> Result<Option<Vec<(String, u64)>>, StoreError> {
@@ -117,8 +122,14 @@ impl<'a> WalPages<'a> {
             return Ok(None);
         }
         let prefix = format!("{}/wal/", self.sieve.root);
-        let (mut page, next) = self.store.list_page(&prefix, self.token.take()).await?;
-        (self.ended, self.token) = (next.is_none(), next);
+        let mut page: Vec<(String, u64)>;
+        if let Some(listed) = &mut self.listed {
+            page = listed.by_ref().take(PAGE).map(|(path, size)| (format!("{prefix}{path}"), size)).collect();
+            self.ended = page.len() < PAGE;
+        } else {
+            (page, self.token) = self.store.list_page(&prefix, self.token.take()).await?;
+            self.ended = self.token.is_none();
+        }
         page.retain(|(key, _)| self.sieve.goes(key));
         Ok(Some(page))
     }
@@ -166,15 +177,20 @@ async fn mark_released(store: &ObjectStore, location: &ClusterLocation, plan: &P
     Ok(true)
 }
 
-/// Deletes the WAL that a plan gives up.
+/// Deletes the WAL that a plan gives up. With a `listing`, it deletes only what that names, and removes it there too. The bytes that it
+/// returns are then an upper bound.
 pub(super) async fn prune_wal(
     store: &ObjectStore,
     location: &ClusterLocation,
     plan: &PrunePlan,
     actor: &Actor,
+    mut listing: Option<&mut WalListing>,
 ) -> Result<WalTally, PruneError> {
     let mut tally = WalTally::default();
     let Some(mut pages) = WalPages::begin(store, location, plan) else { return Ok(tally) };
+    if let Some(listing) = listing.as_deref() {
+        pages.listed = Some(Box::new(listing.clone().into_paths()));
+    }
     let is_marked = mark_released(store, location, plan).await?;
     while let Some(mut page) = pages.next().await? {
         if page.is_empty() {
@@ -186,6 +202,9 @@ pub(super) async fn prune_wal(
         let keys: Vec<String> = page.iter().map(|(key, _)| key.clone()).collect();
         actor.validate(store, location).await?;
         Deleter::Retention.delete_all(store, location, &keys).await?;
+        if let Some(listing) = listing.as_deref_mut() {
+            keys.iter().for_each(|key| listing.forget(key));
+        }
         tally.add(&page);
     }
     if !is_marked {

@@ -16,10 +16,18 @@ use crate::{
     wal::{self, WalError},
 };
 
+#[cfg(test)]
+thread_local! {
+    /// How many history files this thread has parsed.
+    pub(super) static PARSED: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
 /// History files by their timelines.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Histories {
     pub(super) listed: BTreeSet<TimelineId>,
+    /// The listed files from this timeline on have been read.
+    pub(super) read_from: Option<TimelineId>,
     contents: BTreeMap<TimelineId, Vec<u8>>,
     /// Key and problem. Such a file stops only the recoveries that need it.
     damaged: BTreeMap<TimelineId, (String, String)>,
@@ -65,6 +73,8 @@ impl Histories {
         if let Some((key, problem)) = self.damaged.get(&timeline).cloned() {
             return Err(WalError::Damaged { key, problem }.into());
         }
+        #[cfg(test)]
+        PARSED.set(PARSED.get() + 1);
         let parsed =
             self.content(timeline).map(|text| TimelineHistory::parse(timeline, &String::from_utf8_lossy(text)));
         parsed.transpose().map_err(|source| ProofError::History { name: format!("{timeline}.history"), source })

@@ -3,27 +3,18 @@
 use std::collections::{BTreeSet, HashSet};
 
 use pgherd_core::{
-    backup::record::{AGE_SUFFIX, BackupLocation, BackupRecord, ClusterLocation},
-    postgres::{
-        lsn::Lsn,
-        timeline::{Relation, TimelineHistory, TimelineId},
-    },
+    backup::record::{BackupLocation, BackupRecord, ClusterLocation},
+    postgres::timeline::{TimelineHistory, TimelineId},
 };
 
-use super::{
-    ProofError,
-    choice::find_chain,
-    history::Histories,
-    reach::{Reach, Segments},
-    target::Target,
-};
+use super::{Holdings, ProofError, choice::find_chain, history::Histories, reach::Segments, target::Target};
 use crate::{
     catalog::{CatalogError, ReadableBackups, list_readable},
     format::names::{INDEX_NAME, MANIFEST_NAME, MARKER_NAME, render_object_name, render_stored_name},
     layout::ObjectKind,
     restore::observe_deletion,
     store::ObjectStore,
-    wal::{WalError, WalName},
+    wal::WalError,
 };
 
 /// Backups, their objects, histories and segments.
@@ -43,22 +34,28 @@ pub struct Inventory {
 impl Inventory {
     /// Lists backups and WAL. Reads each backup's record, and the histories from the oldest backup's on.
     pub async fn observe(store: &ObjectStore, location: &ClusterLocation) -> Result<Self, ProofError> {
-        let mut inventory = Self::observe_backups(store, location).await?;
-        inventory.list_wal(store, location).await?;
-        inventory.replace_histories(store, location, inventory.histories.listed.clone()).await?;
-        Ok(inventory)
+        Ok(Holdings::observe(store, location).await?.inventory)
     }
 
     /// Without the WAL: enough for [`Self::prove_backup`].
     pub(crate) async fn observe_backups(store: &ObjectStore, location: &ClusterLocation) -> Result<Self, CatalogError> {
+        let mut inventory = Self::default();
+        inventory.read_backups(store, location).await?;
+        Ok(inventory)
+    }
+
+    /// Replaces the backups by those that the store has now.
+    pub(super) async fn read_backups(
+        &mut self,
+        store: &ObjectStore,
+        location: &ClusterLocation,
+    ) -> Result<(), CatalogError> {
         // Records first: each is written after its objects.
         let found = list_readable(store, location).await?;
         let base = ObjectKind::BackupData.folder(location);
         let keys = store.list(&base).await?;
         let objects = keys.iter().filter_map(|(key, _)| key.strip_prefix(&base).map(str::to_owned)).collect();
-        let mut inventory = Self::default();
-        inventory.replace_backups(store, location, found, objects).await?;
-        Ok(inventory)
+        self.replace_backups(store, location, found, objects).await
     }
 
     /// Takes these backups and their objects (`<id>/<name>`), and reads the marks of deletions among them.
@@ -78,30 +75,10 @@ impl Inventory {
         Ok(())
     }
 
-    async fn list_wal(&mut self, store: &ObjectStore, location: &ClusterLocation) -> Result<(), WalError> {
-        let segment_bytes = self.found.backups.last().map(|backup| backup.wal_segment_bytes.max(1));
-        let per_log = segment_bytes.map_or(0, |bytes| (1 << 32) / bytes);
-        let (folder, mut token) = (ObjectKind::Wal.folder(location), None);
-        loop {
-            let (page, next) = store.list_page(&folder, token).await?;
-            for (key, _) in page.iter().filter(|(_, size)| *size > 0) {
-                let key = key.trim_end_matches(AGE_SUFFIX);
-                let name = key.rsplit('/').next().unwrap_or(key).trim_end_matches(".zst");
-                match WalName::parse(name).ok().filter(|_| location.wal_key(name) == key) {
-                    Some(WalName::History(timeline)) => self.histories.listed.extend([timeline]),
-                    Some(WalName::Segment { timeline, log, segment, partial: false })
-                        if u64::from(segment) < per_log =>
-                    {
-                        self.segments.add(timeline, u64::from(log) * per_log + u64::from(segment));
-                    }
-                    _ => {}
-                }
-            }
-            if next.is_none() {
-                return Ok(());
-            }
-            token = next;
-        }
+    /// Whether a folder has objects but no readable record. Its backup is being made, has failed, or is half deleted.
+    pub(crate) fn has_unfinished(&self) -> bool {
+        let ids: HashSet<&str> = self.found.backups.iter().map(|backup| backup.id.as_str()).collect();
+        self.objects.iter().filter_map(|path| path.split_once('/')).any(|(id, _)| !ids.contains(id))
     }
 
     /// Takes these segments, by their numbers. A [`Survey`](crate::survey::Survey) keeps an inventory up to date in this way.
@@ -123,6 +100,7 @@ impl Inventory {
             for timeline in self.histories.listed.clone().split_off(&oldest.timeline) {
                 self.histories.read(store, location, timeline).await?;
             }
+            self.histories.read_from = Some(oldest.timeline);
         }
         Ok(())
     }
@@ -208,31 +186,6 @@ impl Inventory {
             }
         }
         self.history(start.timeline)
-    }
-
-    /// How far a recovery from this backup gets along the history of `timeline`.
-    pub fn reach(&self, backup: &BackupRecord, timeline: TimelineId) -> Result<Reach, ProofError> {
-        self.prove_backup(backup)?;
-        let history = self.history(timeline)?;
-        if history.contains(backup.timeline, backup.stop_lsn) {
-            Ok(self.reach_along(backup, &history, None))
-        } else if history.ancestors.is_empty() && backup.timeline < timeline {
-            Err(ProofError::missing(format!("{timeline}.history")))
-        } else {
-            Err(ProofError::OffHistory { id: backup.id.clone(), timeline })
-        }
-    }
-
-    pub(crate) fn reach_along(&self, backup: &BackupRecord, history: &TimelineHistory, written: Option<Lsn>) -> Reach {
-        let fork = |timeline: TimelineId| {
-            let other = self.histories.parse(timeline).ok()??;
-            match history.compare(Lsn(u64::MAX), &other, Lsn(u64::MAX)) {
-                Relation::Diverged { at } => Some((at, timeline)),
-                _ => None,
-            }
-        };
-        let forks: Vec<_> = self.timelines().split_off(&backup.timeline).into_iter().filter_map(fork).collect();
-        Reach::decide(&self.segments, backup, history, &forks, written)
     }
 
     /// The timelines that a recovery may follow without being told to.

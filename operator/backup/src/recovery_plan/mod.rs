@@ -5,11 +5,13 @@ mod branches;
 mod choice;
 mod error;
 mod history;
+mod holdings;
 mod inventory;
 mod left;
 mod outline;
 mod prepare;
 mod reach;
+mod route;
 mod search;
 mod search_log;
 mod stop;
@@ -32,7 +34,6 @@ use pgherd_core::{
     },
 };
 
-pub(crate) use self::stop::read_ahead;
 use self::{
     choice::{choose, estimate_room, refuse_tablespaces, validate_readable, validate_room},
     prepare::Additions,
@@ -50,6 +51,7 @@ pub use self::{
     search_log::SearchLog,
     stop::observe_last_time,
 };
+pub(crate) use self::{holdings::Holdings, route::Route, stop::read_ahead};
 use crate::{
     catalog::{resolve, resolve_system},
     lost::list_notes,
@@ -169,7 +171,7 @@ pub async fn prove_recovery(
     validate_readable(store, location, &chain).await?;
     let followed = history.timeline;
     let written = question.present.filter(|present| present.timeline == followed).map(|present| present.written);
-    let reach = inventory.reach_along(&backup, &history, written);
+    let reach = inventory.route_along(history.clone()).reach(&backup, written);
     let archive = Archive { store, location, backup: &backup, reach: &reach, log: &question.search };
     let stop = archive.find_stop(&target).await?;
     let ends_with_backup = matches!(stop, Stop::EndOfBackup);
@@ -237,12 +239,13 @@ fn decide_backup(
     if inventory.foreign.contains(&newest.id) && *target != Target::EndOfBackup {
         return Err(ProofError::OffHistory { id: newest.id.clone(), timeline: history.timeline });
     }
+    let route = inventory.route_to(history.timeline).ok();
     // An older backup stands in for an unusable one where it leads to the same data.
     let leads_past = |backup: &&BackupRecord| {
-        let reach = || inventory.reach(backup, history.timeline);
+        let reach = || route.as_ref()?.prove_reach(backup).ok();
         let has_place = question.tablespaces || refuse_tablespaces(backup).is_ok();
         let may_work = has_place && !question.failed.contains(&backup.id);
-        may_work && target.is_after(backup) && reach().is_ok_and(|reach| reach.end >= newest.stop_lsn)
+        may_work && target.is_after(backup) && reach().is_some_and(|reach| reach.end >= newest.stop_lsn)
     };
     let whole = backups.iter().rfind(leads_past).filter(|_| *target != Target::EndOfBackup);
     Ok(whole.unwrap_or(newest).clone())

@@ -181,3 +181,34 @@ async fn a_late_promotion_of_a_displaced_cluster_does_not_capture_the_next_recov
     assert_eq!((plan.backup.id, plan.followed, plan.additions.newest), (first.id, TimelineId(2), TimelineId(3)));
     assert_eq!(place.plan(&late.id, RecoveryTarget::Latest).await.unwrap(), late.id, "it can still be named");
 }
+
+/// How many history files are parsed to judge an archive, and to plan a recovery in it. Its backups all lie on the first of its
+/// timelines, and a lost segment keeps each from standing in for the newest.
+async fn count_parsed(backups: u64, timelines: u32) -> [usize; 2] {
+    let place = Place::new().await;
+    for number in 1..=backups {
+        place.back_up(1, number).await;
+    }
+    let damaged = place.back_up(1, 50).await;
+    place.fake.lose([place.key(&damaged.id, "backup_manifest")]);
+    let mut present = TimelineHistory::root(TimelineId(1));
+    for timeline in (2..=timelines).map(TimelineId) {
+        present = present.fork(Lsn(60 * SEGMENT + u64::from(timeline.0) * 8), timeline);
+        let key = place.location.wal_key(&format!("{timeline}.history"));
+        place.store.put(&key, present.render().into()).await.unwrap();
+    }
+    history::PARSED.set(0);
+    let inventory = Inventory::observe(&place.store, &place.location).await.unwrap();
+    let judgement = crate::judge::judge(&inventory, &present, Lsn(61 * SEGMENT));
+    assert_eq!(judgement.verdicts.iter().filter(|(_, verdict)| verdict.gaps().is_some()).count() as u64, backups);
+    let judged = history::PARSED.replace(0);
+    assert!(place.plan("", RecoveryTarget::Latest).await.unwrap_err().contains("backup_manifest"));
+    [judged, history::PARSED.get()]
+}
+
+#[tokio::test]
+async fn histories_are_not_parsed_again_for_each_backup() {
+    let (with_one, with_many) = (count_parsed(1, 20).await, count_parsed(30, 20).await);
+    assert_eq!(with_many, with_one);
+    assert!(with_one.iter().all(|parsed| (19..50).contains(parsed)), "{with_one:?}");
+}

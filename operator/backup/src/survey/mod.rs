@@ -4,7 +4,6 @@
 //! What it remembers may be some hours old. It serves the status; a recovery and retention list the store themselves.
 
 mod backups;
-mod runs;
 mod segments;
 #[cfg(test)]
 mod tests;
@@ -21,14 +20,17 @@ use pgherd_core::{
 
 use self::{
     backups::KnownBackups,
-    segments::{KnownSegments, Place, Position, find_position, parse_position},
+    segments::{KnownSegments, Place},
 };
 use crate::{
     judge::{Exceptions, Judgement, judge_with},
     layout::ObjectKind,
     recovery_plan::{Branch, Inventory, ProofError},
     store::{Listing, ObjectStore, StoreError, StoredObject},
-    wal::{WalError, WalName},
+    wal::{
+        WalError, WalListing, WalName,
+        position::{Position, find_position, parse_position},
+    },
 };
 
 /// The cluster that archives to a place.
@@ -49,13 +51,23 @@ pub struct Survey {
     /// The history files that the inventory has read, and the oldest timeline that was of interest then.
     histories: Option<(Vec<StoredObject>, Option<TimelineId>)>,
     inventory: Inventory,
-    damaged: BTreeSet<String>,
 }
 
 impl Survey {
-    /// A survey whose window leaves out these backups, which have failed a test restore.
-    pub(crate) fn without(damaged: BTreeSet<String>) -> Self {
-        Self { damaged, ..Self::default() }
+    /// Judges a place once, by a listing of its WAL that the caller has made. The window leaves out the `damaged` backups, which have
+    /// failed a test restore.
+    pub(crate) async fn judge_listed(
+        store: &ObjectStore,
+        location: &ClusterLocation,
+        Archiver { history, archived, segment_bytes }: Archiver<'_>,
+        listing: &WalListing,
+        damaged: BTreeSet<String>,
+    ) -> Result<Judgement, ProofError> {
+        let (place, mut survey) = (Place { store, location }, Self::default());
+        survey.update_backups(place).await?;
+        let segments = KnownSegments::adopt(place, listing).await.map_err(WalError::Store)?;
+        survey.inventory.replace_segments(segments.readable(segment_bytes));
+        Ok(judge_with(&survey.inventory, &Exceptions { damaged, ..survey.backups.exceptions() }, history, archived))
     }
 
     /// Looks at the place and judges it. After a call that failed or was cancelled, the next one continues its listing.
@@ -66,14 +78,12 @@ impl Survey {
         Archiver { history, archived, segment_bytes }: Archiver<'_>,
     ) -> Result<Judgement, ProofError> {
         let place = Place { store, location };
-        self.backups.update(place).await?;
-        self.inventory.replace_backups(store, location, self.backups.records(), self.backups.objects()).await?;
-        self.update_histories(place).await?;
+        self.update_backups(place).await?;
         let end = find_position(history.timeline, archived, segment_bytes);
         let newest = self.inventory.found.backups.last();
         let newest = newest.map_or(end, |backup| find_position(backup.timeline, backup.stop_lsn, segment_bytes));
         self.segments.update(place, end, newest).await.map_err(WalError::Store)?;
-        let exceptions = Exceptions { damaged: self.damaged.clone(), ..self.backups.exceptions() };
+        let exceptions = self.backups.exceptions();
         loop {
             self.inventory.replace_segments(self.segments.readable(segment_bytes));
             let judgement = judge_with(&self.inventory, &exceptions, history, archived);
@@ -94,6 +104,14 @@ impl Survey {
     #[must_use]
     pub fn progress(&self) -> Option<u128> {
         self.segments.unfinished_at()
+    }
+
+    /// The backups, and the histories from the oldest backup's on.
+    async fn update_backups(&mut self, place: Place<'_>) -> Result<(), ProofError> {
+        self.backups.update(place).await?;
+        let (records, objects) = (self.backups.records(), self.backups.objects());
+        self.inventory.replace_backups(place.store, place.location, records, objects).await?;
+        Ok(self.update_histories(place).await?)
     }
 
     async fn update_histories(&mut self, Place { store, location }: Place<'_>) -> Result<(), WalError> {

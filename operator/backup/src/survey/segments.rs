@@ -9,14 +9,16 @@
 
 use pgherd_core::{
     backup::record::{AGE_SUFFIX, ClusterLocation},
-    postgres::{lsn::Lsn, timeline::TimelineId},
+    postgres::timeline::TimelineId,
 };
 
-use super::runs::Runs;
 use crate::{
     layout::ObjectKind,
     store::{Listing, ObjectStore, StoreError, StoredObject},
-    wal::{WalName, segment_name},
+    wal::{
+        Runs, WalListing,
+        position::{Position, find_number, parse_key, render_name, render_start},
+    },
 };
 
 /// An archive with fewer segments is listed whole by each look. That costs no more than the parts do.
@@ -26,25 +28,8 @@ const RECENT_PAGES: usize = 2;
 /// Pages of the whole archive that one look lists.
 const WHOLE_PAGES: usize = 5;
 
-/// The 24 hexadecimal digits of a segment's name as a number. Keys sort in the same order.
-pub(super) type Position = u128;
 /// Behind all segments.
 const END: Position = Position::MAX;
-
-/// None for a name that is not that of a whole segment.
-pub(super) fn parse_position(name: &str) -> Option<Position> {
-    let is_segment = matches!(WalName::parse(name), Ok(WalName::Segment { partial: false, .. }));
-    Position::from_str_radix(name, 16).ok().filter(|_| is_segment)
-}
-
-/// The segment that holds `lsn`.
-pub(super) fn find_position(timeline: TimelineId, lsn: Lsn, segment_bytes: u64) -> Position {
-    parse_position(&segment_name(timeline, lsn, segment_bytes)).unwrap_or(0)
-}
-
-fn render_name(position: Position) -> String {
-    format!("{position:024X}")
-}
 
 /// The place in a store that is listed.
 #[derive(Clone, Copy)]
@@ -89,6 +74,12 @@ pub(super) struct KnownSegments {
 }
 
 impl KnownSegments {
+    /// Takes a listing that somebody else has made.
+    pub(super) async fn adopt(place: Place<'_>, listing: &WalListing) -> Result<Self, StoreError> {
+        let known = Self { present: listing.segments(), cold: listing.cold().clone(), listed: END, ..Self::default() };
+        Ok(Self { is_frozen: known.observe_frozen(place).await?, ..known })
+    }
+
     /// Brings it up to date. All segments before `archived` have been archived, and the newest backup ends in `newest`.
     pub(super) async fn update(
         &mut self,
@@ -139,10 +130,8 @@ impl KnownSegments {
 
     /// Replaces what is known of the segments that the next page covers.
     async fn list_page(&mut self, Place { store, location }: Place<'_>, pass: &mut Pass) -> Result<(), StoreError> {
-        let (folder, first) = (ObjectKind::Wal.folder(location), location.wal_key(&render_name(pass.from)));
-        // Without its suffix, the key sorts right before the segment's own.
-        let after = first.strip_suffix(".zst").filter(|_| pass.from != 0);
-        let listing = Listing { prefix: &folder, after, is_shallow: false };
+        let (folder, after) = (ObjectKind::Wal.folder(location), render_start(location, pass.from));
+        let listing = Listing { prefix: &folder, after: after.as_deref(), is_shallow: false };
         let (objects, token) = store.list_objects_page(listing, pass.token.clone()).await?;
         let named = objects.iter().filter_map(|object| Some((parse_object(location, object)?, object.is_cold)));
         let named: Vec<(Position, bool)> = named.filter(|(position, _)| *position >= pass.from).collect();
@@ -197,19 +186,12 @@ impl KnownSegments {
 
     /// The timeline and number of each segment that can be read.
     pub(super) fn readable(&self, segment_bytes: u64) -> impl Iterator<Item = (TimelineId, u64)> {
-        let per_log = (1 << 32) / segment_bytes.max(1);
         let readable = self.present.numbers().filter(|position| !(self.is_frozen && self.cold.contains(*position)));
-        readable.filter_map(move |position| {
-            let [timeline, log, segment] = [64, 32, 0].map(|shift| (position >> shift) as u32);
-            (u64::from(segment) < per_log)
-                .then(|| (TimelineId(timeline), u64::from(log) * per_log + u64::from(segment)))
-        })
+        readable.filter_map(move |position| find_number(position, segment_bytes))
     }
 }
 
 /// None for anything but a whole segment at its proper key.
 fn parse_object(location: &ClusterLocation, object: &StoredObject) -> Option<Position> {
-    let key = object.key.strip_suffix(AGE_SUFFIX).unwrap_or(&object.key);
-    let name = key.rsplit('/').next()?.strip_suffix(".zst")?;
-    parse_position(name).filter(|_| object.size > 0 && location.wal_key(name) == key)
+    parse_key(location, &object.key).filter(|_| object.size > 0)
 }

@@ -4,10 +4,10 @@ use std::{collections::BTreeMap, ops::Range};
 
 /// The end of each range by its start. Ranges neither overlap nor touch.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Runs(BTreeMap<u128, u128>);
+pub(crate) struct Runs(BTreeMap<u128, u128>);
 
 impl Runs {
-    pub(super) fn insert(&mut self, range: Range<u128>) {
+    pub(crate) fn insert(&mut self, range: Range<u128>) {
         if range.is_empty() {
             return;
         }
@@ -19,7 +19,7 @@ impl Runs {
         self.0.insert(start, end);
     }
 
-    pub(super) fn remove(&mut self, range: Range<u128>) {
+    pub(crate) fn remove(&mut self, range: Range<u128>) {
         if range.is_empty() {
             return;
         }
@@ -29,17 +29,29 @@ impl Runs {
         }
     }
 
-    pub(super) fn contains(&self, number: u128) -> bool {
+    pub(crate) fn insert_all(&mut self, other: &Self) {
+        other.0.iter().for_each(|(start, end)| self.insert(*start..*end));
+    }
+
+    pub(crate) fn remove_all(&mut self, other: &Self) {
+        other.0.iter().for_each(|(start, end)| self.remove(*start..*end));
+    }
+
+    pub(crate) fn contains(&self, number: u128) -> bool {
         self.0.range(..=number).next_back().is_some_and(|(_, end)| number < *end)
     }
 
-    pub(super) fn count(&self) -> u128 {
+    pub(crate) fn count(&self) -> u128 {
         self.0.iter().map(|(start, end)| end - start).sum()
     }
 
     /// The numbers in ascending order.
-    pub(super) fn numbers(&self) -> impl DoubleEndedIterator<Item = u128> {
+    pub(crate) fn numbers(&self) -> impl DoubleEndedIterator<Item = u128> {
         self.0.iter().flat_map(|(start, end)| *start..*end)
+    }
+
+    pub(crate) fn into_numbers(self) -> impl Iterator<Item = u128> {
+        self.0.into_iter().flat_map(|(start, end)| start..end)
     }
 }
 

@@ -1,0 +1,202 @@
+//! What one listing has found in an archive's `wal/`. Its owner notes what it writes and deletes there, so that it need not list the
+//! archive again. Segments are kept as ranges, so a million of them take less than a megabyte.
+//!
+//! It knows nothing of what others have done since. So an object that it lacks may exist, and one that it has may be gone.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use pgherd_core::{
+    backup::record::{AGE_SUFFIX, ClusterLocation},
+    postgres::timeline::TimelineId,
+};
+
+use super::{
+    Runs, WalName,
+    position::{Position, parse_key, render_name, render_start},
+};
+use crate::{
+    layout::{ObjectKind, is_mirrored},
+    store::{Listing, ObjectStore, StoreError},
+};
+
+/// The objects below `wal/`. A *path* is a key without that folder, so it is the same in every store.
+#[derive(Clone, Debug)]
+pub(crate) struct WalListing {
+    location: ClusterLocation,
+    folder: String,
+    /// The whole segments that are not encrypted, and those that are.
+    plain: Runs,
+    sealed: Runs,
+    /// The segments that are listed as being in an archive class such as Glacier.
+    cold: Runs,
+    /// The size of the largest segment in each subfolder.
+    largest: BTreeMap<Position, u64>,
+    /// The sizes of histories, backup labels, partial segments and empty objects, by their paths.
+    others: BTreeMap<String, u64>,
+}
+
+/// Segments that share all but their last eight digits lie in one subfolder.
+fn find_subfolder(position: Position) -> Position {
+    position >> 32
+}
+
+impl WalListing {
+    /// Lists all WAL, with one request for every 1,000 objects.
+    pub(crate) async fn observe(store: &ObjectStore, location: &ClusterLocation) -> Result<Self, StoreError> {
+        let mut listing = Self::empty(location);
+        listing.list_from(store, 0).await?;
+        Ok(listing)
+    }
+
+    fn empty(location: &ClusterLocation) -> Self {
+        Self {
+            location: location.clone(),
+            folder: ObjectKind::Wal.folder(location),
+            plain: Runs::default(),
+            sealed: Runs::default(),
+            cold: Runs::default(),
+            largest: BTreeMap::new(),
+            others: BTreeMap::new(),
+        }
+    }
+
+    /// Adds what the store has from this segment on, including all later timelines. It removes nothing, so it may be cancelled.
+    pub(crate) async fn list_from(&mut self, store: &ObjectStore, from: Position) -> Result<(), StoreError> {
+        let (prefix, after, mut token) = (self.folder.clone(), render_start(&self.location, from), None);
+        let listing = Listing { prefix: &prefix, after: after.as_deref(), is_shallow: false };
+        loop {
+            let (page, next) = store.list_objects_page(listing, token).await?;
+            for object in page {
+                if let Some(position) = self.note(&object.key, object.size).filter(|_| object.is_cold) {
+                    self.cold.insert(position..position + 1);
+                }
+            }
+            if next.is_none() {
+                return Ok(());
+            }
+            token = next;
+        }
+    }
+
+    /// Notes that the store has this object. Returns its position if it is a whole segment.
+    pub(crate) fn note(&mut self, key: &str, size: u64) -> Option<Position> {
+        let path = key.strip_prefix(&self.folder)?;
+        let Some(position) = parse_key(&self.location, key).filter(|_| size > 0) else {
+            // Objects of no kind are neither copied nor deleted, and there may be any number of them.
+            if is_mirrored(&self.location, key) {
+                self.others.insert(path.to_owned(), size);
+            }
+            return None;
+        };
+        self.others.remove(path);
+        self.select_runs(key).insert(position..position + 1);
+        let largest = self.largest.entry(find_subfolder(position)).or_default();
+        *largest = size.max(*largest);
+        Some(position)
+    }
+
+    /// Notes that the store no longer has this object.
+    pub(crate) fn forget(&mut self, key: &str) {
+        if let Some(path) = key.strip_prefix(&self.folder) {
+            self.others.remove(path);
+        }
+        if let Some(position) = parse_key(&self.location, key) {
+            self.select_runs(key).remove(position..position + 1);
+            self.cold.remove(position..position + 1);
+        }
+    }
+
+    fn select_runs(&mut self, key: &str) -> &mut Runs {
+        if key.ends_with(AGE_SUFFIX) { &mut self.sealed } else { &mut self.plain }
+    }
+
+    /// The whole segments, whether they are encrypted or not.
+    pub(crate) fn segments(&self) -> Runs {
+        let mut segments = self.plain.clone();
+        segments.insert_all(&self.sealed);
+        segments
+    }
+
+    pub(crate) fn cold(&self) -> &Runs {
+        &self.cold
+    }
+
+    /// The timelines that have a history file.
+    pub(crate) fn histories(&self) -> BTreeSet<TimelineId> {
+        let parse = |(path, size): (&String, &u64)| match WalName::parse(path) {
+            Ok(WalName::History(timeline)) if *size > 0 => Some(timeline),
+            _ => None,
+        };
+        self.others.iter().filter_map(parse).collect()
+    }
+
+    /// The objects that `other` lacks. An empty object counts as absent on both sides.
+    pub(crate) fn without(&self, other: &Self) -> Self {
+        let mut missing = self.clone();
+        missing.plain.remove_all(&other.plain);
+        missing.sealed.remove_all(&other.sealed);
+        missing.others.retain(|path, size| *size > 0 && other.others.get(path).is_none_or(|size| *size == 0));
+        missing
+    }
+
+    /// The path of each object, with a size that it does not exceed.
+    pub(crate) fn into_paths(self) -> impl Iterator<Item = (String, u64)> + Send + 'static {
+        let Self { location, folder, plain, sealed, largest, others, .. } = self;
+        let plain = plain.into_numbers().map(|position| (position, ""));
+        let segments = plain.chain(sealed.into_numbers().map(|position| (position, AGE_SUFFIX)));
+        let describe = move |(position, suffix): (Position, &'static str)| {
+            let key = location.wal_key(&render_name(position));
+            let size = largest.get(&find_subfolder(position)).copied().unwrap_or(u64::MAX);
+            Some((format!("{}{suffix}", key.strip_prefix(&folder)?), size))
+        };
+        segments.filter_map(describe).chain(others)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::fake::FakeStore;
+
+    const PLAIN: &str = "00000001/00000000/000000010000000000000003.zst";
+    const SEALED: &str = "00000001/00000000/000000010000000000000003.zst.age";
+    const LABEL: &str = "00000001/00000000/000000010000000000000003.00000028.backup.zst";
+    const NEXT: &str = "00000001/00000000/000000010000000000000004.zst";
+    const HISTORY: &str = "00000002.history";
+
+    fn build_listing(cluster: &str, objects: &[(&str, u64)]) -> WalListing {
+        let location = ClusterLocation { cluster: cluster.to_owned(), ..FakeStore::start().location() };
+        let mut listing = WalListing::empty(&location);
+        for (path, size) in objects {
+            listing.note(&format!("{cluster}/7/wal/{path}"), *size);
+        }
+        listing
+    }
+
+    fn list_paths(listing: WalListing) -> Vec<String> {
+        listing.into_paths().map(|(path, _)| path).collect()
+    }
+
+    #[test]
+    fn every_object_of_pgherd_comes_back_with_its_path_until_it_is_forgotten() {
+        let objects = [(PLAIN, 5), (NEXT, 9), (SEALED, 5), (LABEL, 1), (HISTORY, 1), ("notes.txt", 1)];
+        let mut listing = build_listing("c", &objects);
+        assert_eq!(list_paths(listing.clone()), [PLAIN, NEXT, SEALED, LABEL, HISTORY]);
+        assert_eq!(listing.clone().into_paths().next(), Some((PLAIN.to_owned(), 9)));
+        assert_eq!(listing.histories(), [TimelineId(2)].into());
+        for path in [PLAIN, LABEL] {
+            listing.forget(&format!("c/7/wal/{path}"));
+        }
+        listing.forget(&format!("other/7/wal/{NEXT}"));
+        assert_eq!(listing.segments().count(), 2, "the encrypted copy is still there");
+        assert_eq!(list_paths(listing), [NEXT, SEALED, HISTORY]);
+    }
+
+    #[test]
+    fn an_empty_object_is_neither_offered_nor_present() {
+        let offered = build_listing("c", &[(PLAIN, 5), (SEALED, 5), (NEXT, 0), (LABEL, 1), (HISTORY, 1)]);
+        let present = build_listing("mirror", &[(PLAIN, 0), (SEALED, 5), (LABEL, 1), (HISTORY, 0)]);
+        assert_eq!(list_paths(offered.without(&present)), [PLAIN, HISTORY]);
+        assert!(present.histories().is_empty());
+    }
+}
