@@ -82,7 +82,9 @@ spec:
                     - message: every must be a whole number with h, d or w, such as 12h, 7d or 2w
                       rule: self.matches('^[1-9][0-9]{0,4}[hdw]$')
                   keepLast:
-                    description: 'How many dumps of this schedule are kept. Older ones are deleted after each new dump. Default: all are kept.'
+                    description: |-
+                      How many dumps of different backups are kept. The schedule's older ones are deleted after each new dump, except the last one of
+                      a database that has failed since. Default: all are kept.
                     format: int64
                     maximum: 1000.0
                     minimum: 1.0
@@ -294,12 +296,25 @@ spec:
                 description: The result of the last dump. Absent without `spec.dump`.
                 nullable: true
                 properties:
+                  attempts:
+                    description: How many runs have downloaded a backup in vain since the last success. From three on, a failed run is not repeated.
+                    format: int64
+                    maximum: 4294967295.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
                   backup:
                     description: The Backup that the last run restored.
                     nullable: true
                     type: string
                   databases:
                     description: '`spec.dump.databases` of the last run.'
+                    items:
+                      type: string
+                    nullable: true
+                    type: array
+                  failedDatabases:
+                    description: The databases that the last run could not dump, although it has dumped others. Of many, it names the first ones.
                     items:
                       type: string
                     nullable: true
@@ -446,6 +461,13 @@ spec:
                 description: The result of the last test restore. Absent without `spec.verify`.
                 nullable: true
                 properties:
+                  attempts:
+                    description: How many runs have downloaded a backup in vain since the last success. From three on, a failed run is not repeated.
+                    format: int64
+                    maximum: 4294967295.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
                   backup:
                     description: The Backup that was verified last.
                     nullable: true

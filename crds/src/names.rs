@@ -38,6 +38,8 @@ pub mod keys {
     /// Annotation on a PostgresCluster whose volumes were retired: `dismiss-ID` ends the warning, and `override-ID` also starts a cluster
     /// whose standby has taken over. The ID is that of one token, so the annotation may stay on the object.
     pub const RETIREMENT: &str = "pgherd.dev/retirement";
+    /// Annotation on a BackupSchedule: repeat the test restore or the dump that this Job ran. It names one Job, so it may stay on the object.
+    pub const RETRY: &str = "pgherd.dev/retry";
     /// Annotation on a finished Backup: its name and status as JSON, for copies that lose the status.
     pub const RESULT: &str = "pgherd.dev/result";
     /// Annotation on a PostgresCluster: `now` restarts all instances, one by one and the primary last. Removed likewise. On pods: when that was asked for.

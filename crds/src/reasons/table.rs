@@ -359,11 +359,12 @@ reasons! {
         "restore it by hand with `pgherd restore`", "backup-by-hand.md";
     AmcheckFailed | VerifyBackupFailed | ServerFailed => NeedsYou, "a test restore found damage",
         "check the cluster itself: `kubectl exec POD -c postgres -- env PGOPTIONS=-cdefault_transaction_read_only=off pg_amcheck --all --install-missing`";
-    ServerNotStarted | ServerSlow | NoSpace | WrongVersion | RestoreFailed | VerificationFailed => Passing,
-        "a test restore could not run, and will be tried again", "read the cause: `kubectl describe pgbs NAME`";
+    ServerNotStarted | ServerSlow | NoSpace | WrongVersion | RestoreFailed | VerificationFailed | AttemptFailed => Passing,
+        "a test restore or a dump could not run, and will be tried again", "read the cause: `kubectl describe pgbs NAME`";
     StatementFailed | NoDatabase => NeedsYou, "your SQL check failed on a test restore",
         "check the data, then correct the statement if it is wrong: `kubectl edit pgbs NAME`";
-    DumpFailed => NeedsYou, "a scheduled dump has failed", "remove the cause that the message names: `kubectl describe pgbs NAME`", "dumps.md";
+    DumpFailed | TestRestoreFailed => NeedsYou, "a scheduled dump or a test restore has failed, and is not repeated",
+        "remove the cause, and then run the command that ends the message: `kubectl describe pgbs NAME`", "backup.md#test-restores";
     InvalidSchedule | InvalidRetention | InvalidVerify | InvalidDump => NeedsYou, "a BackupSchedule has an invalid value",
         "correct the field that the message names: `kubectl edit pgbs NAME`";
     DataKept => Notice, "the data of a deleted Backup is still needed, or its cluster is suspended",

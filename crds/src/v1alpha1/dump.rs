@@ -17,7 +17,8 @@ pub struct Dump {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 200), inner(length(min = 1, max = 63)), extend("x-kubernetes-list-type" = "set"))]
     pub databases: Option<Vec<String>>,
-    /// How many dumps of this schedule are kept. Older ones are deleted after each new dump. Default: all are kept.
+    /// How many dumps of different backups are kept. The schedule's older ones are deleted after each new dump, except the last one of
+    /// a database that has failed since. Default: all are kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1000))]
     pub keep_last: Option<u32>,
@@ -53,4 +54,10 @@ pub struct DumpStatus {
     /// How many runs in a row have failed for a reason that may pass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failures: Option<u32>,
+    /// How many runs have downloaded a backup in vain since the last success. From three on, a failed run is not repeated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub attempts: Option<u32>,
+    /// The databases that the last run could not dump, although it has dumped others. Of many, it names the first ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failed_databases: Option<Vec<String>>,
 }

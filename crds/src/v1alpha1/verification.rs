@@ -73,6 +73,9 @@ pub struct VerificationStatus {
     /// How many test restores in a row could not be carried out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failures: Option<u32>,
+    /// How many runs have downloaded a backup in vain since the last success. From three on, a failed run is not repeated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub attempts: Option<u32>,
 }
 
 /// How a backup was verified.

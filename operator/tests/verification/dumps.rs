@@ -27,12 +27,15 @@ const RECIPIENT: &str = "age1zvkyg2lqzraa2lnjvqej32nkuu0ues2s82hzrye869xeexvn73e
 /// As an argument of pg_dump, this name would be a connection string.
 const ODD: &str = "host=nowhere Größe/x";
 
-async fn dump(
+pub async fn dump(
     store: &ObjectStore,
     backup: &BackupLocation,
     binaries: Binaries,
     databases: &[&str],
 ) -> Result<DumpSummary, VerifyError> {
+    // An id has whole seconds, so it differs from that of the last dump only in a later second.
+    let second = Timestamp::now().as_second();
+    wait_until("another second", async || Timestamp::now().as_second() > second).await;
     let dir = workspace();
     let trial = Trial {
         location: backup.clone(),
@@ -49,7 +52,7 @@ async fn dump(
     dump_by_restore(store, &trial, &order, CancellationToken::new()).await
 }
 
-async fn read(
+pub async fn read(
     store: &ObjectStore,
     location: &ClusterLocation,
     record: &DumpRecord,
@@ -60,7 +63,7 @@ async fn read(
     read_file(store, location, (record, file), &mut bytes).await.map(|()| bytes)
 }
 
-async fn list_ids(store: &ObjectStore, location: &ClusterLocation) -> Vec<String> {
+pub async fn list_ids(store: &ObjectStore, location: &ClusterLocation) -> Vec<String> {
     list_dumps(store, location).await.unwrap().records.into_iter().map(|record| record.id).collect()
 }
 
@@ -90,7 +93,7 @@ async fn a_dump_loads_with_pg_restore_and_one_whose_program_dies_is_not_listed()
     run(server.client("pg_restore").args(["--exit-on-error", "--dbname=postgres"]).arg(&file));
     assert_eq!(server.sql("SELECT count(*) FROM pages"), "500");
 
-    let missing = dump(&store, &backup, binaries.clone(), &["postgres", "absent"]).await;
+    let missing = dump(&store, &backup, binaries.clone(), &["absent"]).await;
     assert!(matches!(&missing, Err(VerifyError::NoDatabase(name)) if name == "absent"), "{missing:?}");
 
     // Its output ends as if it were complete.
@@ -102,16 +105,36 @@ async fn a_dump_loads_with_pg_restore_and_one_whose_program_dies_is_not_listed()
     fs::remove_file(folder.join("pg_dump")).unwrap();
     let script = "printf '#!/bin/sh\\necho PGDMP\\nkill -9 $$\\n' >pg_dump && chmod +x pg_dump";
     run(std::process::Command::new("sh").args(["-c", script]).current_dir(&folder));
-    let began = record.id.rsplit_once('-').unwrap().1.to_owned();
-    wait_until("another second", async || Timestamp::now().strftime("%Y%m%dT%H%M%SZ").to_string() > began).await;
     let killed = dump(&store, &backup, Binaries::at(folder), &[]).await;
     assert!(matches!(&killed, Err(VerifyError::DumpProgram { .. })), "{killed:?}");
     assert_eq!(list_ids(&store, location).await, [made.id]);
 
-    let next = dump(&store, &backup, binaries, &[ODD]).await.unwrap();
+    let next = dump(&store, &backup, binaries, &[ODD, "postgres"]).await.unwrap();
     let folder = format!("{}/dumps/", location.root());
     assert_eq!((next.deleted, store.list_dirs(&folder).await.unwrap().len()), (1, 1), "the remains are gone as well");
     assert_eq!(list_ids(&store, location).await, [next.id]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn repeated_dumps_of_one_backup_delete_no_dump_of_another() {
+    if ran_as_postgres() {
+        return;
+    }
+    let dir = workspace();
+    let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
+    let store = minio.store().await;
+    let (backup, mut record) = resolve(&store, &take(&server, &store, minio.location()).await.0).await.unwrap();
+    let (location, mut ids) = (&backup.cluster, Vec::new());
+    for (second, name) in (0..).zip(["first", "second", "third", "third", "third"]) {
+        name.clone_into(&mut record.id);
+        let now = Timestamp::UNIX_EPOCH + Duration::from_secs(second);
+        let mut writer = DumpWriter::new(&store, location, "nightly", &record, now).unwrap();
+        writer.add(Some("app"), &b"rows"[..]).await.unwrap();
+        let newest = writer.commit().await.unwrap();
+        prune_dumps(&store, location, "nightly", Some((&newest, 2))).await.unwrap();
+        ids.push(newest.id);
+    }
+    assert_eq!(list_ids(&store, location).await, [ids[1].clone(), ids[4].clone()]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,6 +4,7 @@
 //! The programs are found as in `operator/backup`; as root the tests run again as the user `postgres`.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, dead_code, unreachable_pub, reason = "tests")]
 
+mod dumped_databases;
 mod dumps;
 mod list;
 #[path = "../streams/postgres.rs"]

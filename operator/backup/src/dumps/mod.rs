@@ -37,6 +37,9 @@ pub struct DumpRecord {
     /// As `server_version_num`.
     pub server_version: u32,
     pub files: Vec<DumpFile>,
+    /// The databases that could not be dumped, and so have no file. The errors are left out, because they can quote rows.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed_databases: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<EncryptionRecord>,
 }

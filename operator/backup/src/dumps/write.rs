@@ -55,6 +55,7 @@ impl DumpWriter {
             data_time: backup.stopped_at.clone(),
             server_version: backup.server_version,
             files: Vec::new(),
+            failed_databases: Vec::new(),
             encryption: keys.record(),
         };
         let objects = ObjectWriter {
@@ -79,13 +80,23 @@ impl DumpWriter {
     /// Uploads all of `input` as the file of a database, or without one as that of the roles.
     pub async fn add(&mut self, database: Option<&str>, input: impl AsyncRead + Unpin) -> Result<(), DumpError> {
         // A database's name may have any character, so it is no part of a key.
-        let name =
-            database.map_or_else(|| "roles.sql".to_owned(), |_| format!("database-{}.dump", self.record.files.len()));
+        let number = self.record.files.len() + self.record.failed_databases.len();
+        let name = database.map_or_else(|| "roles.sql".to_owned(), |_| format!("database-{number}.dump"));
         let uploaded = self.upload(&name, input).await;
         self.objects.abort().await;
         let (objects, sha256) = uploaded?;
         let bytes = objects.iter().map(|object| object.bytes).sum();
         self.record.files.push(DumpFile { database: database.map(str::to_owned), bytes, sha256, objects });
+        Ok(())
+    }
+
+    /// Notes that a database could not be dumped, and deletes what was added of it.
+    pub async fn discard(&mut self, database: &str) -> Result<(), DumpError> {
+        self.record.failed_databases.push(database.to_owned());
+        let file = self.record.files.pop_if(|file| file.database.as_deref() == Some(database));
+        for object in file.iter().flat_map(|file| &file.objects) {
+            Deleter::Writer.delete(&self.objects.store, &self.location, &self.key(&object.name)).await?;
+        }
         Ok(())
     }
 
@@ -115,7 +126,7 @@ impl DumpWriter {
         Ok((objects, hex::encode(digest.finalize())))
     }
 
-    /// Writes the record. Call it only if every program that has printed a file has succeeded.
+    /// Writes the record. Each file whose program has failed must have been discarded.
     pub async fn commit(self) -> Result<DumpRecord, DumpError> {
         let store = &self.objects.store;
         // A later Job of the schedule removes what it takes for the remains of a dump that was killed.

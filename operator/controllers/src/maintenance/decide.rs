@@ -6,7 +6,7 @@ use pgherd_core::stored_time::believe;
 use pgherd_crds::Reason;
 use serde::de::DeserializeOwned;
 
-use super::{ScheduleRound, StoreTarget, backups::Finding};
+use super::{ScheduleRound, StoreTarget, attempts::MAX_ATTEMPTS, backups::Finding};
 use crate::{
     backup::conditions::NewCondition,
     job::{
@@ -40,13 +40,16 @@ pub trait Task {
     /// Its reason when the setting cannot be used.
     const INVALID: Reason;
 
+    /// The status so far. Versions up to 0.8.0 never removed a field from it, so this is without those that no longer apply.
+    fn published(&self) -> Self::Status;
+
     /// What the status says of the last run.
     fn last_run(&self) -> LastRun<'_>;
 
     /// What the next run is for; none while there is nothing to do.
     fn find_subject(&self) -> Option<String>;
 
-    /// When it is due after a `last` one that could be carried out; none: not before something changes.
+    /// When it is due after a `last` one that is not repeated; none: not before something changes.
     fn find_due(&self, subject: &str, last: Timestamp, now: Timestamp) -> Option<Timestamp>;
 
     /// The Job of a run; none where its subject is gone.
@@ -74,6 +77,17 @@ pub struct LastRun<'a> {
     pub time: Option<&'a str>,
     /// Runs in a row that could not be carried out.
     pub failures: u32,
+    /// Runs that have downloaded a backup in vain since the last success.
+    pub attempts: u32,
+    /// The user has asked to repeat it.
+    pub is_retry_requested: bool,
+}
+
+impl LastRun<'_> {
+    #[must_use]
+    pub fn has_attempts_left(&self) -> bool {
+        self.attempts < MAX_ATTEMPTS
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -109,18 +123,22 @@ pub fn decide<T: Task>(
     run: Option<&Run<T::Config, T::Outcome>>,
     now: Timestamp,
 ) -> Step<T::Status> {
+    let last_run @ LastRun { time, failures, .. } = task.last_run();
+    let last = time.and_then(parse_time).and_then(|last| believe(last, now));
     match run.map(|run| (run, &run.state)) {
         Some((_, RunState::Active(trouble))) => return Step::Wait(trouble.clone()),
+        // Somebody has deleted the last Job. The one before it has been counted already.
+        Some((_, RunState::Ended { at, .. })) if Some(*at) < last => {}
         Some((run, RunState::Ended { at, outcome })) => {
             return Step::Conclude(Box::new(task.conclude(run, *at, outcome)));
         }
         None => {}
     }
     let Some(subject) = task.find_subject().filter(|_| !is_paused) else { return Step::Idle(None) };
-    let LastRun { time, failures, .. } = task.last_run();
-    let due = match time.and_then(parse_time).and_then(|last| believe(last, now)) {
+    let due = match last {
         None => Some(now),
-        Some(last) if failures > 0 => Some(later(last, pause_after(failures))),
+        Some(_) if last_run.is_retry_requested => Some(now),
+        Some(last) if failures > 0 && last_run.has_attempts_left() => Some(later(last, pause_after(failures))),
         Some(last) => task.find_due(&subject, last, now),
     };
     if due.is_none_or(|due| due > now) {
@@ -135,6 +153,13 @@ pub fn decide<T: Task>(
 pub fn pause_after(failures: u32) -> SignedDuration {
     let factor = 1_i32 << failures.saturating_sub(1).min(10);
     (FIRST_PAUSE * factor).min(LONGEST_PAUSE)
+}
+
+/// Whether the last run has counted these failures. Such a run sets the time of the next one by them, so with another time they are left
+/// over from an earlier run.
+pub(super) fn is_counted_by_last_run(failures: Option<u32>, last: Option<&str>, next: Option<&str>) -> bool {
+    let (Some(failures), Some(last)) = (failures, last.and_then(parse_time)) else { return false };
+    next.and_then(parse_time) == Some(later(last, pause_after(failures)))
 }
 
 /// A time of the status; none when somebody wrote something else there.

@@ -13,7 +13,8 @@ use pgherd_crds::{
 
 use super::{
     ScheduleRound, StoreTarget,
-    decide::{Conclusion, LastRun, Task, later, parse_reason},
+    attempts::{Retry, judge_run},
+    decide::{Conclusion, LastRun, Task, later},
     verification::{build_restore_job, parse_every},
 };
 use crate::{
@@ -22,7 +23,7 @@ use crate::{
     job::{DUMP, JobKind, create::JobError, last_run::Run},
     job_api::verification::{
         config::{DumpJobConfig, DumpOrder},
-        outcome::{DumpSummary, VerifyJobOutcome},
+        outcome::{DumpSummary, FailedDatabases, VerifyJobOutcome},
     },
     lifecycle::ControllerTask,
 };
@@ -32,8 +33,9 @@ pub(super) struct DumpTask {
     wanted: Dump,
     every: SignedDuration,
     /// The name of the cluster's newest restorable Backup.
-    newest: Option<String>,
+    pub(super) newest: Option<String>,
     published: DumpStatus,
+    retry: Retry,
 }
 
 impl DumpTask {
@@ -44,9 +46,18 @@ impl DumpTask {
             every: parse_every("spec.dump.every", &wanted.every)?,
             wanted,
             newest: target.and_then(StoreTarget::newest_to_verify).map(ResourceExt::name_any),
-            published: schedule.status.as_ref().and_then(|status| status.dump.clone()).unwrap_or_default(),
+            published: heal(schedule.status.as_ref().and_then(|status| status.dump.clone()).unwrap_or_default()),
+            retry: Retry::of(schedule),
         }))
     }
+}
+
+/// See [`Task::published`].
+fn heal(status: DumpStatus) -> DumpStatus {
+    if status.last_success_time == status.last_run_time {
+        return DumpStatus { failures: None, attempts: None, failed_databases: None, ..status };
+    }
+    status
 }
 
 impl Task for DumpTask {
@@ -60,23 +71,35 @@ impl Task for DumpTask {
     const CONDITION: &'static str = DUMPED;
     const INVALID: Reason = Reason::InvalidDump;
 
+    fn published(&self) -> DumpStatus {
+        self.published.clone()
+    }
+
     fn last_run(&self) -> LastRun<'_> {
-        let DumpStatus { job, last_run_time, failures, .. } = &self.published;
-        LastRun { job: job.as_deref(), time: last_run_time.as_deref(), failures: failures.unwrap_or(0) }
+        let DumpStatus { job, last_run_time, failures, attempts, .. } = &self.published;
+        LastRun {
+            job: job.as_deref(),
+            time: last_run_time.as_deref(),
+            failures: failures.unwrap_or(0),
+            attempts: attempts.unwrap_or(0),
+            is_retry_requested: self.retry.names(job.as_deref()),
+        }
     }
 
     fn find_subject(&self) -> Option<String> {
         self.newest.clone()
     }
 
-    /// A second dump of the same backup would have the same rows, and `keepLast` would delete an older, different one for it.
+    /// A second dump of the same backup would have the same rows. After a run that has stored nothing, the next backup is dumped at once.
     fn find_due(&self, subject: &str, last: Timestamp, now: Timestamp) -> Option<Timestamp> {
         if self.wanted.databases != self.published.databases {
             return Some(now);
         }
-        let has_failed = self.published.last_success_time != self.published.last_run_time;
+        let DumpStatus { last_success_time, last_run_time, failed_databases, .. } = &self.published;
+        let has_stored = last_success_time == last_run_time || failed_databases.is_some();
+        let is_urgent = !has_stored && self.last_run().has_attempts_left();
         let is_new = self.published.backup.as_deref() != Some(subject);
-        is_new.then(|| if has_failed { now } else { later(last, self.every) })
+        is_new.then(|| if is_urgent { now } else { later(last, self.every) })
     }
 
     fn build_job(
@@ -103,21 +126,28 @@ impl Task for DumpTask {
             databases: run.config.order.databases.clone(),
             last_run_time: now.clone(),
             job: Some(run.job.clone()),
-            failures: Some(self.last_run().failures.saturating_add(1)),
+            failures: None,
+            attempts: None,
+            failed_databases: None,
             ..self.published.clone()
         };
-        let (reason, message) = match outcome {
-            Ok(VerifyJobOutcome::Completed(summary)) => {
-                (status.id, status.last_success_time, status.failures) = (Some(summary.id.clone()), now, None);
-                describe(summary, backup)
+        let (reason, message) = match judge_run(self.last_run(), outcome) {
+            Ok(summary) => {
+                match &summary.failed {
+                    Some(failed) => status.failed_databases = Some(failed.databases.clone()),
+                    None => (status.id, status.last_success_time) = (Some(summary.id.clone()), now),
+                }
+                let made = describe(summary, backup);
+                match describe_faults(summary) {
+                    Some(faults) => (Reason::DumpFailed, self.retry.advise(&format!("{faults}; {made}"), &run.job)),
+                    None => (Reason::Dumped, made),
+                }
             }
-            Ok(VerifyJobOutcome::Failed(failure)) => {
-                // Another attempt with the same backup would fail in the same way.
-                status.failures = status.failures.filter(|_| !failure.blames_backup);
-                let reason = if failure.blames_backup { Reason::DumpFailed } else { parse_reason(&failure.reason) };
-                (reason, format!("{backup} could not be dumped: {}", failure.error))
+            Err(setback) => {
+                (status.failures, status.attempts) = (setback.failures, setback.attempts);
+                let what = format!("{backup} could not be dumped");
+                (setback.choose_reason(Reason::DumpFailed), setback.describe(&what, &self.retry, &run.job))
             }
-            Err(why) => (Reason::JobFailed, format!("{backup} could not be dumped: {why}")),
         };
         status.message = Some(message.clone());
         let condition = NewCondition::new(DUMPED, reason == Reason::Dumped, reason, message);
@@ -125,16 +155,22 @@ impl Task for DumpTask {
     }
 }
 
-fn describe(summary: &DumpSummary, backup: &str) -> (Reason, String) {
+fn describe(summary: &DumpSummary, backup: &str) -> String {
     let DumpSummary { id, databases, .. } = summary;
     let noun = if *databases == 1 { "database" } else { "databases" };
-    let made = format!(
-        "the dump {id} has {databases} {noun} of {backup}; it is not masked, and its unlogged tables are empty"
-    );
-    match &summary.retention_error {
-        Some(error) => (Reason::DumpFailed, format!("older dumps could not be deleted: {error}; {made}")),
-        None => (Reason::Dumped, made),
-    }
+    format!("the dump {id} has {databases} {noun} of {backup}; it is not masked, and its unlogged tables are empty")
+}
+
+/// What has failed in a run that has stored a dump.
+fn describe_faults(summary: &DumpSummary) -> Option<String> {
+    let of_databases = summary.failed.as_ref().map(|FailedDatabases { count, databases, error }| {
+        let unnamed = count.saturating_sub(databases.len());
+        let more = if unnamed > 0 { format!(" and {unnamed} more") } else { String::new() };
+        format!("\"{}\"{more} could not be dumped: {error}", databases.join("\", \""))
+    });
+    let of_retention =
+        summary.retention_error.as_ref().map(|error| format!("older dumps could not be deleted: {error}"));
+    of_databases.into_iter().chain(of_retention).reduce(|first, second| format!("{first}; {second}"))
 }
 
 #[cfg(test)]
@@ -152,8 +188,8 @@ mod tests {
             ..DumpStatus::default()
         };
         let wanted = Dump { every: "1d".to_owned(), databases, keep_last: None };
-        let task =
-            DumpTask { wanted, every: SignedDuration::from_hours(24), newest: Some(newest.to_owned()), published };
+        let (every, newest) = (SignedDuration::from_hours(24), Some(newest.to_owned()));
+        let task = DumpTask { wanted, every, newest, published, retry: Retry::default() };
         (1..100).find(|hour| {
             matches!(decide(&task, false, None, Timestamp::from_second(hour * 3600).unwrap()), Step::Start { .. })
         })

@@ -2,6 +2,9 @@
 //! see whether it is good. Both are the same recurring Job: a [`Task`] says when it is due, what it is told and what its outcome means, and
 //! [`maintain`] does the rest.
 
+mod attempts;
+#[cfg(test)]
+mod attempts_tests;
 mod backups;
 #[cfg(test)]
 mod custody_tests;
@@ -173,6 +176,7 @@ async fn run_task<T: Task>(
         Ok(None) => return Ok((None, Progress::default())),
         Err(problem) => return Ok((status, Progress::refused::<T>(T::INVALID, problem))),
     };
+    let status = status.map(|_| task.published());
     let label = (keys::SCHEDULE, round.owner.name.as_str());
     let cluster = (round.namespace, round.schedule.spec.cluster_ref.name.as_str());
     let run = observe_last_run(round.context, T::KIND, cluster, &round.owner.uid, label, task.last_run().job).await?;

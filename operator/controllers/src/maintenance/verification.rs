@@ -16,8 +16,9 @@ use serde::Serialize;
 
 use super::{
     ScheduleRound, StoreTarget,
+    attempts::{Retry, judge_run},
     backups::Finding,
-    decide::{Conclusion, LastRun, Task, later, parse_reason, parse_time, pause_after},
+    decide::{Conclusion, LastRun, Task, is_counted_by_last_run, later, parse_reason, parse_time, pause_after},
     verification_job::{DATA, SOCKETS, build_verification_job},
 };
 use crate::{
@@ -42,6 +43,7 @@ pub struct VerificationTask {
     /// The newest restorable one is known to be newer than the one that was verified last.
     pub is_newer: bool,
     pub published: VerificationStatus,
+    pub retry: Retry,
 }
 
 impl VerificationTask {
@@ -49,7 +51,8 @@ impl VerificationTask {
     pub fn of(schedule: &BackupSchedule, target: Option<&StoreTarget>) -> Result<Option<Self>, String> {
         let Some(verify) = &schedule.spec.verify else { return Ok(None) };
         let every = parse_every("spec.verify.every", &verify.every)?;
-        let published = schedule.status.as_ref().and_then(|status| status.verification.clone()).unwrap_or_default();
+        let published =
+            heal(schedule.status.as_ref().and_then(|status| status.verification.clone()).unwrap_or_default());
         let newest = target.and_then(StoreTarget::newest_to_verify);
         Ok(Some(Self {
             every,
@@ -57,11 +60,24 @@ impl VerificationTask {
             condemned: target.and_then(StoreTarget::newest_condemned).map(ResourceExt::name_any),
             is_newer: newest.zip(target).is_some_and(|(newest, target)| is_newer(newest, target, &published)),
             published,
+            retry: Retry::of(schedule),
         }))
     }
+}
 
-    fn was_good(&self) -> bool {
-        self.published.last_run_time.is_some() && self.published.last_success_time == self.published.last_run_time
+fn was_good(status: &VerificationStatus) -> bool {
+    status.last_run_time.is_some() && status.last_success_time == status.last_run_time
+}
+
+/// See [`Task::published`].
+fn heal(status: VerificationStatus) -> VerificationStatus {
+    let (last, next) = (status.last_run_time.as_deref(), status.next_run_time.as_deref());
+    // The versions that left fields behind counted no attempts.
+    let is_left_over = status.attempts.is_none() && !is_counted_by_last_run(status.failures, last, next);
+    if was_good(&status) || is_left_over {
+        VerificationStatus { failures: None, attempts: None, ..status }
+    } else {
+        status
     }
 }
 
@@ -76,23 +92,36 @@ impl Task for VerificationTask {
     const CONDITION: &'static str = VERIFIED;
     const INVALID: Reason = Reason::InvalidVerify;
 
+    fn published(&self) -> VerificationStatus {
+        self.published.clone()
+    }
+
     fn last_run(&self) -> LastRun<'_> {
-        let VerificationStatus { job, last_run_time, failures, .. } = &self.published;
-        LastRun { job: job.as_deref(), time: last_run_time.as_deref(), failures: failures.unwrap_or(0) }
+        let VerificationStatus { job, last_run_time, failures, attempts, .. } = &self.published;
+        LastRun {
+            job: job.as_deref(),
+            time: last_run_time.as_deref(),
+            failures: failures.unwrap_or(0),
+            attempts: attempts.unwrap_or(0),
+            is_retry_requested: self.retry.names(job.as_deref()),
+        }
     }
 
     /// The newest restorable Backup; once that is known to be good, a condemned one in its turn, as what condemned it may have been in the
     /// machine that looked, or on the way.
     fn find_subject(&self) -> Option<String> {
-        let is_good = self.newest == self.published.backup && self.was_good();
+        let is_good = self.newest == self.published.backup && was_good(&self.published);
         let condemned = self.condemned.as_ref().filter(|_| is_good || self.newest.is_none());
         condemned.or(self.newest.as_ref()).cloned()
     }
 
     /// One that was found bad is followed by the next one that is made, not by another look at the same, nor by the older ones:
     /// what is wrong with the verification itself would condemn them all, one after the other.
-    fn find_due(&self, _: &str, last: Timestamp, now: Timestamp) -> Option<Timestamp> {
-        Some(if self.is_newer && !self.was_good() { now } else { later(last, self.every) })
+    fn find_due(&self, subject: &str, last: Timestamp, now: Timestamp) -> Option<Timestamp> {
+        if !self.last_run().has_attempts_left() {
+            return (self.published.backup.as_deref() != Some(subject)).then(|| later(last, self.every));
+        }
+        Some(if self.is_newer && !was_good(&self.published) { now } else { later(last, self.every) })
     }
 
     fn build_job(
@@ -118,35 +147,40 @@ impl Task for VerificationTask {
         outcome: &Result<VerifyJobOutcome, String>,
     ) -> Conclusion<VerificationStatus> {
         let name = &run.config.backup;
-        let (reason, message, finding) = match outcome {
-            Ok(VerifyJobOutcome::Completed(summary)) => {
+        let judged = judge_run(self.last_run(), outcome);
+        let (reason, message, finding) = match &judged {
+            Ok(summary) => {
                 let message = format!(
                     "{name} was restored and is good: {} files, WAL up to {}, pg_amcheck {}, {} statements",
                     summary.files, summary.replayed_lsn, summary.amcheck, summary.statements
                 );
-                let finding = Finding::Good { config: run.config.clone(), summary: summary.clone(), at };
+                let finding = Finding::Good { config: run.config.clone(), summary: (*summary).clone(), at };
                 (Reason::Verified, message, Some(finding))
             }
-            Ok(VerifyJobOutcome::Failed(failure)) if failure.blames_backup => {
-                let finding = Finding::Bad { config: run.config.clone(), failure: failure.clone() };
-                (parse_reason(&failure.reason), format!("{name} is not good: {}", failure.error), Some(finding))
+            Err(setback) => {
+                let describe = |what| setback.describe(&format!("{name} {what}"), &self.retry, &run.job);
+                match setback.verdict {
+                    Some(failure) => {
+                        let finding = Finding::Bad { config: run.config.clone(), failure: failure.clone() };
+                        (parse_reason(&failure.reason), describe("is not good"), Some(finding))
+                    }
+                    None => (setback.choose_reason(Reason::TestRestoreFailed), describe("could not be verified"), None),
+                }
             }
-            Ok(VerifyJobOutcome::Failed(failure)) => {
-                (parse_reason(&failure.reason), format!("{name} could not be verified: {}", failure.error), None)
-            }
-            Err(why) => (Reason::JobFailed, format!("{name} could not be verified: {why}"), None),
         };
-        let is_good = matches!(finding, Some(Finding::Good { .. }));
-        let failures = finding.is_none().then(|| self.last_run().failures.saturating_add(1));
+        let (is_good, setback) = (judged.is_ok(), judged.as_ref().err());
+        let pause =
+            setback.filter(|setback| setback.is_repeated()).and_then(|setback| setback.failures).map(pause_after);
         let last_run_time = Some(render_seconds(at));
         let status = VerificationStatus {
             backup: Some(name.clone()),
             last_success_time: if is_good { last_run_time.clone() } else { self.published.last_success_time.clone() },
             last_run_time,
-            next_run_time: Some(render_seconds(later(at, failures.map_or(self.every, pause_after)))),
+            next_run_time: Some(render_seconds(later(at, pause.unwrap_or(self.every)))),
             message: Some(message.clone()),
             job: Some(run.job.clone()),
-            failures,
+            failures: setback.and_then(|setback| setback.failures),
+            attempts: setback.and_then(|setback| setback.attempts),
         };
         let condition = NewCondition::new(VERIFIED, is_good, reason, message);
         Conclusion { status, condition, is_news: true, finding }

@@ -107,13 +107,17 @@ fn build_scratch(cluster: &PostgresClusterSpec, verify: Option<&Verify>, bytes: 
     let size = if fits { storage.size.clone() } else { format!("{}Gi", needed.div_ceil(1 << 30)) };
     let mut metadata = ObjectMeta::default();
     inherit_labels(&mut metadata, &PodExtras::of(cluster).for_jobs());
+    let class =
+        verify.and_then(|verify| verify.storage_class_name.clone()).or_else(|| storage.storage_class_name.clone());
+    // An attributes class belongs to one driver, and another storage class may have another driver.
+    let attributes =
+        if class == storage.storage_class_name { storage.volume_attributes_class_name.clone() } else { None };
     let claim = PersistentVolumeClaimTemplate {
         metadata: metadata.labels.is_some().then_some(metadata),
         spec: PersistentVolumeClaimSpec {
             access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
-            storage_class_name: verify
-                .and_then(|verify| verify.storage_class_name.clone())
-                .or_else(|| storage.storage_class_name.clone()),
+            storage_class_name: class,
+            volume_attributes_class_name: attributes,
             resources: Some(VolumeResourceRequirements {
                 requests: Some([("storage".to_owned(), Quantity(size))].into()),
                 limits: None,
@@ -185,6 +189,15 @@ mod tests {
                 find_scratch_claim(&build(FULL, verify)).unwrap().spec.storage_class_name.as_deref(),
                 Some(class)
             );
+        }
+    }
+
+    #[test]
+    fn the_temporary_volume_has_the_attributes_class_only_with_the_storage_class_of_the_cluster() {
+        let spec = "{instances: 1, storage: {size: 10Gi, storageClassName: fast, volumeAttributesClassName: gold}}";
+        for (class, expected) in [("null", Some("gold")), ("fast", Some("gold")), ("scratch", None)] {
+            let job = build(spec, &format!("{{every: 7d, storageClassName: {class}}}"));
+            assert_eq!(find_scratch_claim(&job).unwrap().spec.volume_attributes_class_name.as_deref(), expected);
         }
     }
 }

@@ -10,6 +10,7 @@ use pgherd_crds::{
 };
 
 use super::{
+    attempts::Retry,
     backups::Finding,
     decide::{Conclusion, Step, decide},
     verification::VerificationTask,
@@ -43,6 +44,7 @@ fn task() -> VerificationTask {
         condemned: None,
         is_newer: false,
         published: VerificationStatus::default(),
+        retry: Retry::default(),
     }
 }
 
@@ -147,7 +149,7 @@ fn a_condemned_backup_has_its_turn_once_the_newest_is_good_or_there_is_no_other(
 #[test]
 fn what_could_not_be_carried_out_says_nothing_of_the_backup_and_is_tried_again() {
     let mut published = VerificationStatus::default();
-    for pause in [2, 4, 8] {
+    for pause in [2, 4, 24 * 60] {
         let failed = conclude(&VerifyJobOutcome::Failed(failure(false, false)), published);
         assert_eq!((failed.finding.clone(), failed.condition.holds), (None, false));
         published = failed.status;
@@ -155,6 +157,15 @@ fn what_could_not_be_carried_out_says_nothing_of_the_backup_and_is_tried_again()
         let due = now() + SignedDuration::from_mins(pause);
         assert_eq!(decide_at(&after, now()), Step::Idle(Some(due)));
     }
+}
+
+#[test]
+fn an_earlier_job_is_not_counted_again_when_the_last_one_is_deleted() {
+    let good = conclude(&VerifyJobOutcome::Completed(summary()), VerificationStatus::default());
+    let state = RunState::Ended { at: now() - SignedDuration::from_mins(3), outcome: Err("evicted".to_owned()) };
+    let earlier = Run { job: "s-v0".to_owned(), config: config(), state, count: 1 };
+    let step = decide(&VerificationTask { published: good.status, ..task() }, false, Some(&earlier), now());
+    assert!(matches!(step, Step::Idle(Some(_))), "{step:?}");
 }
 
 #[test]

@@ -2,7 +2,10 @@
 
 use std::path::PathBuf;
 
-use clap::{ArgGroup, Args};
+use clap::{
+    ArgGroup, Args,
+    builder::{PathBufValueParser, TypedValueParser},
+};
 
 use super::Named;
 
@@ -21,6 +24,14 @@ pub(crate) struct Dumps {
     #[arg(long, requires = "download")]
     pub id: Option<String>,
     /// The new file [default: ID-DATABASE.dump, or ID-roles.sql]
-    #[arg(long, requires = "download")]
+    #[arg(long, requires = "download", value_parser = PathBufValueParser::new().try_map(refuse_dash))]
     pub file: Option<PathBuf>,
+}
+
+/// A download is checked only at its end, so a program that read it from a pipe could load a damaged file.
+fn refuse_dash(path: PathBuf) -> Result<PathBuf, &'static str> {
+    if path.as_os_str() == "-" {
+        return Err("a dump can't be written to standard output; name a file, or write ./- for a file with this name");
+    }
+    Ok(path)
 }

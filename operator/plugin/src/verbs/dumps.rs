@@ -32,6 +32,10 @@ pub(crate) async fn run(session: &Session, call: &Dumps) -> Result<i32> {
         return print_list(session, cluster.name(), &dumps);
     }
     let (dump, file) = choose_file(&dumps, call)?;
+    if let Some(failed) = find_later_failure(&dumps, dump, call) {
+        let id = clean(failed.text("id"));
+        terminal::warn(&format!("The database has failed in the dump {id}, so this file is from an older dump."));
+    }
     let path = call.file.clone().unwrap_or_else(|| name_file(dump.text("id"), call.database.as_deref()));
     download(reader, dump.text("id"), file, &path).await?;
     if session.wants_json {
@@ -80,6 +84,9 @@ fn print_list(session: &Session, cluster: &str, dumps: &[Value]) -> Result<i32> 
                 clean(file.text("database")),
             ]);
         }
+        for name in dump.items("failedDatabases").iter().filter_map(Value::as_str) {
+            rows.push(vec![clean(dump.text("id")), render_time(session, dump), "failed".to_owned(), clean(name)]);
+        }
     }
     terminal::print(&table(&rows, terminal::width()).join("\n"))?;
     session.say(&format!(
@@ -110,6 +117,13 @@ fn choose_file<'a>(dumps: &'a [Value], call: &Dumps) -> Result<(&'a Value, &'a V
             "{cluster} has no complete dump{database}{id}. This lists them: kubectl pgherd dumps {cluster}"
         ))
     })
+}
+
+/// The newest dump that was passed over for `chosen`, because the database has failed in it.
+fn find_later_failure<'a>(dumps: &'a [Value], chosen: &Value, call: &Dumps) -> Option<&'a Value> {
+    let (None, Some(database)) = (&call.id, &call.database) else { return None };
+    let mut later = dumps.iter().rev().take_while(|dump| *dump != chosen);
+    later.find(|dump| dump.items("failedDatabases").iter().any(|name| name.as_str() == Some(database)))
 }
 
 /// Both names come from the store, so they must not lead into another folder.
@@ -146,7 +160,44 @@ async fn download(reader: Instance<'_>, id: &str, file: &Value, path: &Path) -> 
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser;
+
     use super::*;
+
+    #[derive(Debug, Parser)]
+    struct Line {
+        #[command(flatten)]
+        call: Dumps,
+    }
+
+    fn parse(flags: &str) -> std::result::Result<Dumps, clap::Error> {
+        Line::try_parse_from(["dumps", "shop"].into_iter().chain(flags.split(' '))).map(|line| line.call)
+    }
+
+    #[test]
+    fn a_dash_is_refused_as_the_name_of_the_file() {
+        let error = parse("--roles --file -").unwrap_err();
+        assert!(error.exit_code() == 2 && error.to_string().contains("standard output"), "{error}");
+        assert!(parse("--roles --file ./-").is_ok());
+    }
+
+    #[test]
+    fn a_database_that_has_failed_comes_from_its_last_good_dump() {
+        let dumps = [
+            json!({"id": "old", "files": [{"database": "app"}, {"database": "wiki"}]}),
+            json!({"id": "new", "files": [{"database": "app"}], "failedDatabases": ["wiki"]}),
+        ];
+        for (flags, expected) in [
+            ("--database app", ("new", None)),
+            ("--database wiki", ("old", Some("new"))),
+            ("--database wiki --id old", ("old", None)),
+        ] {
+            let call = parse(flags).unwrap();
+            let (chosen, _) = choose_file(&dumps, &call).unwrap();
+            let failed = find_later_failure(&dumps, chosen, &call).map(|dump| dump.text("id"));
+            assert_eq!((chosen.text("id"), failed), expected);
+        }
+    }
 
     #[test]
     fn the_name_of_a_database_cannot_lead_into_another_folder() {

@@ -42,6 +42,11 @@ pub fn fetch_dump(args: &FetchDumpArgs) -> Outcome {
         let record = records.iter().find(|record| record.id == *id);
         let record =
             record.ok_or_else(|| format!("--id: there is no complete dump {id}; pgherd list-dumps names them"))?;
+        if args.database.as_ref().is_some_and(|name| record.failed_databases.contains(name)) {
+            let problem =
+                format!("--database: it has failed in the dump {id}; pgherd list-dumps names the other dumps");
+            return Err(problem.into());
+        }
         let file = record.files.iter().find(|file| file.database == args.database);
         let file = file
             .ok_or_else(|| format!("--database: the dump {id} has no such database; pgherd list-dumps names them"))?;

@@ -12,7 +12,7 @@ use pgherd_backup::{
 use pgherd_controllers::{
     job_api::verification::{
         config::DumpOrder,
-        outcome::{DumpSummary, ERROR_CHARS},
+        outcome::{DumpSummary, ERROR_CHARS, FailedDatabases},
     },
     telemetry::error_chain,
 };
@@ -20,15 +20,21 @@ use tokio::process::Command;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Trial, VerifyError, restore_and_start,
+    Trial, VerifyError,
+    databases::{Database, make_room_for_locks, observe_databases},
+    restore_and_start,
     server::{ScratchServer, first_words},
 };
 
-/// A connection limit of -2 marks a database whose drop was interrupted.
-const DATABASES: &str =
-    "SELECT datname::text, datistemplate FROM pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY 1";
+/// What one run of a program dumps.
+#[derive(Clone, Copy)]
+enum Content<'a> {
+    /// With the encoding of the database in which they are read.
+    Roles(&'a str),
+    Database(&'a Database),
+}
 
-/// Restores the backup, dumps it, and then deletes the schedule's old dumps.
+/// Restores the backup, dumps it, and then deletes the schedule's old dumps. A database that fails is left out, unless all of them fail.
 ///
 /// # Errors
 /// [`VerifyError`]. No new dump is listed then, and no complete one was deleted.
@@ -43,13 +49,10 @@ pub async fn dump_by_restore(
     if let Err(error) = prune_dumps(store, location, &order.schedule, None).await {
         tracing::warn!(error = error_chain(&error), "failed to remove the remains of earlier dumps");
     }
-    let (_, record) = restore_and_start(store, trial, cancel, async |server, backup, _| {
-        let databases = choose_databases(server, order).await?;
+    let (_, (record, failure)) = restore_and_start(store, trial, cancel, async |server, backup, _| {
         let mut writer = DumpWriter::new(store, location, &order.schedule, backup, Timestamp::now())?;
-        for database in [None].into_iter().chain(databases.iter().map(|name| Some(name.as_str()))) {
-            dump_file(trial, server, database, &mut writer).await?;
-        }
-        Ok(writer.commit().await?)
+        let failure = dump_files(trial, server, order, &mut writer).await?;
+        Ok((writer.commit().await?, failure))
     })
     .await?;
     let keep = order.keep_last.map(|count| (&record, count as usize));
@@ -59,31 +62,75 @@ pub async fn dump_by_restore(
         bytes: record.files.iter().map(|file| file.bytes).sum(),
         deleted: pruned.as_ref().map_or(0, |ids| ids.len() as u64),
         retention_error: pruned.err().map(|error| error_chain(&error).chars().take(ERROR_CHARS).collect()),
+        failed: failure.map(|error| FailedDatabases::new(&record.failed_databases, &error_chain(&error))),
         id: record.id,
     })
 }
 
-async fn choose_databases(server: &ScratchServer, order: &DumpOrder) -> Result<Vec<String>, VerifyError> {
-    let rows = server.session().await?.query(DATABASES, &[]).await?;
-    let Some(named) = &order.databases else {
-        return Ok(rows.iter().filter(|row| !row.get::<_, bool>(1)).map(|row| row.get(0)).collect());
+/// Returns the error of the first database that has failed, if others have succeeded.
+async fn dump_files(
+    trial: &Trial,
+    server: &mut ScratchServer,
+    order: &DumpOrder,
+    writer: &mut DumpWriter,
+) -> Result<Option<VerifyError>, VerifyError> {
+    let found = observe_databases(server).await?;
+    let maintenance = found.iter().find(|database| database.is_maintenance);
+    dump_file(trial, server, Content::Roles(maintenance.map_or("UTF8", |database| &database.encoding)), writer).await?;
+    let names: Vec<&String> = match &order.databases {
+        Some(named) => named.iter().collect(),
+        None => found.iter().filter(|database| !database.is_template).map(|database| &database.name).collect(),
     };
-    match named.iter().find(|name| rows.iter().all(|row| row.get::<_, &str>(0) != *name)) {
-        Some(missing) => Err(VerifyError::NoDatabase(missing.clone())),
-        None => Ok(named.clone()),
+    let (mut first_failure, mut has_database) = (None, false);
+    for name in names {
+        let dumped = match found.iter().find(|database| database.name == *name) {
+            Some(database) => dump_database(trial, server, database, writer).await,
+            None => Err(VerifyError::NoDatabase(name.clone())),
+        };
+        match dumped {
+            Ok(()) => has_database = true,
+            // A store that fails would fail for the other databases too.
+            Err(error @ VerifyError::Dump(_)) => return Err(error),
+            Err(error) => {
+                tracing::error!(database = name, error = error_chain(&error), "failed to dump a database");
+                writer.discard(name).await?;
+                first_failure.get_or_insert(error);
+            }
+        }
+    }
+    match first_failure {
+        Some(error) if !has_database => Err(error),
+        failure => Ok(failure),
     }
 }
 
-/// Dumps a database, or without one the roles. Their passwords are left out, because loading them would replace the target's.
+async fn dump_database(
+    trial: &Trial,
+    server: &mut ScratchServer,
+    database: &Database,
+    writer: &mut DumpWriter,
+) -> Result<(), VerifyError> {
+    make_room_for_locks(server, database).await?;
+    let dumped = dump_file(trial, server, Content::Database(database), writer).await;
+    // The database may have crashed the server, which would refuse the next pg_dump while it recovers.
+    if matches!(dumped, Err(VerifyError::DumpProgram { .. }))
+        && let Err(error) = server.restart("").await
+    {
+        tracing::error!(error = error_chain(&error), "failed to restart PostgreSQL");
+    }
+    dumped
+}
+
+/// The passwords of the roles are left out, because loading them would replace the target's.
 async fn dump_file(
     trial: &Trial,
     server: &ScratchServer,
-    database: Option<&str>,
+    content: Content<'_>,
     writer: &mut DumpWriter,
 ) -> Result<(), VerifyError> {
-    let (program, flags): (_, &[&str]) = match database {
-        Some(_) => ("pg_dump", &["--format=custom"]),
-        None => ("pg_dumpall", &["--roles-only", "--no-role-passwords"]),
+    let (program, flags, database, encoding): (_, &[&str], _, _) = match content {
+        Content::Database(database) => ("pg_dump", &["--format=custom"], Some(database), database.encoding.as_str()),
+        Content::Roles(encoding) => ("pg_dumpall", &["--roles-only", "--no-role-passwords"], None, encoding),
     };
     let (sockets, port) = server.endpoint();
     let mut command = Command::new(trial.binaries.program(program));
@@ -92,12 +139,16 @@ async fn dump_file(
         .args(["--no-password", "--username", SUPERUSER, "--port", &port.to_string(), "--host"])
         .arg(sockets);
     // As an argument, a name with `=` would be read as a connection string.
-    command.env_remove("PGDATABASE").envs(database.map(|name| ("PGDATABASE", name)));
-    command.env("PGOPTIONS", render_options(&settings_of_superuser(sockets, port))).env("LC_ALL", "C");
+    command.env_remove("PGDATABASE").envs(database.map(|database| ("PGDATABASE", database.name_for_libpq())));
+    // In the database's own encoding nothing is converted, so no byte can be refused.
+    let mut settings: Vec<(&str, &str)> = settings_of_superuser(sockets, port);
+    settings.retain(|(name, _)| *name != "client_encoding");
+    command.env("PGOPTIONS", render_options(&settings)).env("PGCLIENTENCODING", encoding).env("LC_ALL", "C");
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     let failed = |source| VerifyError::from(ProgramError::Spawn { program: program.to_owned(), source });
     let mut child = command.spawn().map_err(failed)?;
     let file = child.stdout.take().ok_or_else(|| failed(std::io::ErrorKind::BrokenPipe.into()))?;
+    let database = database.map(|database| database.name.as_str());
     let upload = async { writer.add(database, file).await.map_err(VerifyError::from) };
     let ((), output) = tokio::try_join!(upload, async { child.wait_with_output().await.map_err(failed) })?;
     if output.status.success() {

@@ -52,7 +52,7 @@ pub fn run(config_file: &Path) -> Result<ExitCode, Box<dyn Error>> {
     )
 }
 
-/// Runs to the end; the exit code says whether the dump is complete.
+/// Runs to the end; the exit code says whether a dump was stored.
 ///
 /// # Errors
 /// If the configuration can't be read or no runtime can be made.
@@ -73,7 +73,7 @@ fn run_job<Config: DeserializeOwned, Summary: Clone + Debug + Serialize>(
     let config: Config = match read_config(config_file) {
         Ok(config) => config,
         Err(error) => {
-            write_message(&render_outcome::<Summary>(&VerifyJobOutcome::Failed(VerifyFailure {
+            write_message(&render_outcome::<Summary>(&VerifyJobOutcome::NotBegun(VerifyFailure {
                 reason: Reason::BadConfig.to_string(),
                 error: error_chain(&error),
                 blames_backup: false,
@@ -83,8 +83,11 @@ fn run_job<Config: DeserializeOwned, Summary: Clone + Debug + Serialize>(
         }
     };
     let (runtime, restore) = (build_runtime()?, find_restore(&config));
-    let outcome = runtime
-        .block_on(perform(restore.clone(), async |store, trial, cancel| work(&config, store, trial, cancel).await));
+    let mut has_begun = false;
+    let outcome = runtime.block_on(perform(restore.clone(), async |store, trial, cancel| {
+        has_begun = true;
+        work(&config, store, trial, cancel).await
+    }));
     // A file that is still being written must not delay the end.
     runtime.shutdown_timeout(std::time::Duration::from_secs(2));
     let (outcome, code) = match outcome {
@@ -95,7 +98,9 @@ fn run_job<Config: DeserializeOwned, Summary: Clone + Debug + Serialize>(
         Err(error) => {
             let failure = describe_failure(&error);
             tracing::error!(reason = failure.reason, error = failure.error, "the Job failed");
-            (VerifyJobOutcome::Failed(failure), ExitCode::FAILURE)
+            let outcome =
+                if has_begun { VerifyJobOutcome::Failed(failure) } else { VerifyJobOutcome::NotBegun(failure) };
+            (outcome, ExitCode::FAILURE)
         }
     };
     write_message(&render_outcome(&outcome));

@@ -4,6 +4,7 @@
 //! A test restore reads the store and never writes to it but for the lock that every reader takes; the server that it starts archives
 //! nothing and listens on a unix socket alone.
 
+mod databases;
 pub mod dump;
 pub mod failure;
 mod files;
@@ -219,7 +220,7 @@ async fn restore_and_start<T>(
     store: &ObjectStore,
     trial: &Trial,
     cancel: CancellationToken,
-    work: impl AsyncFnOnce(&ScratchServer, &BackupRecord, Lsn) -> Result<T, VerifyError>,
+    work: impl AsyncFnOnce(&mut ScratchServer, &BackupRecord, Lsn) -> Result<T, VerifyError>,
 ) -> Result<(RestoreOutcome, T), VerifyError> {
     let (progress, _receiver) = watch::channel(RestoreProgress::default());
     let combine = Some(trial.binaries.program("pg_combinebackup"));
@@ -237,8 +238,11 @@ async fn restore_and_start<T>(
         fetch_wal(store, &trial.location.cluster, record, &trial.data, window).await?;
         validate_version(&trial.binaries, record).await?;
         check_files(trial).await?;
-        let server = start_server(trial, record).await?;
-        let outcome = async { work(&server, record, prepare(&server, record).await?).await }.await;
+        let mut server = start_server(trial, record).await?;
+        let outcome = match prepare(&server, record).await {
+            Ok(replayed) => work(&mut server, record, replayed).await,
+            Err(error) => Err(error),
+        };
         server.stop().await;
         outcome
     };

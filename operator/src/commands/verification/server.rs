@@ -4,6 +4,7 @@
 use std::{
     ffi::OsStr,
     fs,
+    io::Write,
     os::unix::fs::{DirBuilderExt, PermissionsExt},
     path::Path,
     process::{Output, Stdio},
@@ -46,6 +47,8 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 const ASK_EVERY: Duration = Duration::from_millis(100);
 /// An immediate stop takes no longer; then the process is killed.
 const STOP_SECONDS: &str = "20";
+/// A stop before another start writes all buffers first.
+const CHECKPOINT_SECONDS: &str = "600";
 /// So much of what a program printed is told.
 const LAST_LINES: usize = 4;
 const MAX_CHARS: usize = 600;
@@ -202,6 +205,11 @@ impl ScratchServer {
         }
     }
 
+    /// The same in this database.
+    pub(super) async fn session_in(&self, database: &str) -> Result<Session, SqlError> {
+        Session::connect(&self.trial.sockets, PORT, database, TIMEOUT).await
+    }
+
     /// How libpq's programs and clients reach it.
     pub(super) fn endpoint(&self) -> (&Path, u16) {
         (&self.trial.sockets, PORT)
@@ -220,7 +228,7 @@ impl ScratchServer {
     pub(super) async fn roll_back_prepared(&self) -> Result<(), SqlError> {
         let prepared = "SELECT datname::text, gid FROM pg_prepared_xacts JOIN pg_database ON datname = database WHERE datallowconn";
         for row in self.session().await?.query(prepared, &[]).await? {
-            let session = Session::connect(&self.trial.sockets, PORT, row.get(0), TIMEOUT).await?;
+            let session = self.session_in(row.get(0)).await?;
             session.execute(&format!("ROLLBACK PREPARED {}", quote_literal(row.get(1)))).await?;
         }
         Ok(())
@@ -250,7 +258,22 @@ impl ScratchServer {
 
     /// Nothing of it is needed any more.
     pub(super) async fn stop(mut self) {
-        let args = ["stop", "-w", "-t", STOP_SECONDS, "-m", "immediate", "-D"].map(OsStr::new);
+        self.end("immediate", STOP_SECONDS).await;
+    }
+
+    /// Starts it anew, with these lines added to its configuration.
+    pub(super) async fn restart(&mut self, settings: &str) -> Result<(), VerifyError> {
+        self.end("fast", CHECKPOINT_SECONDS).await;
+        let path = self.trial.data.join("postgresql.auto.conf");
+        let added =
+            fs::File::options().append(true).open(&path).and_then(|mut file| file.write_all(settings.as_bytes()));
+        added.map_err(VerifyError::file("writing", &path))?;
+        *self = start_once(&self.trial).await?;
+        Ok(())
+    }
+
+    async fn end(&mut self, mode: &str, seconds: &str) {
+        let args = ["stop", "-w", "-t", seconds, "-m", mode, "-D"].map(OsStr::new);
         let args: Vec<&OsStr> = args.into_iter().chain([self.trial.data.as_os_str()]).collect();
         if let Err(error) = self.trial.binaries.run("pg_ctl", &args, &[]).await {
             tracing::warn!(error = %error, "the server did not stop by itself and is killed");
