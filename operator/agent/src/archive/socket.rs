@@ -1,7 +1,15 @@
 //! The WAL archive's local end: a unix socket on which archive_command and restore_command ask the agent, which alone has
 //! the store's credentials. Only a primary archives; a standby never does.
 
-use std::{fs, io, path::Path, sync::Arc, time::Duration};
+use std::{
+    fs, io,
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 
 use pgherd_backup::wal;
 use tokio::{
@@ -31,13 +39,22 @@ const IDLE: Duration = Duration::from_secs(30);
 /// A request is one short line.
 const MAX_REQUEST: u64 = 4096;
 
+/// What outlasts a restart of [`serve`], because the conversations that are under way do too.
+#[derive(Default)]
+pub struct State {
+    shared: Arc<Shared>,
+    /// From the first start on, an incomplete file may belong to such a conversation.
+    has_started: AtomicBool,
+}
+
 /// Serves the socket; never ends.
-pub async fn serve(agent: Arc<Agent>) {
-    remove_partial(&agent.layout.pgdata.join("pg_wal"));
-    let shared = Arc::new(Shared::default());
+pub async fn serve(agent: Arc<Agent>, state: Arc<State>) {
+    if !state.has_started.swap(true, Ordering::SeqCst) {
+        remove_partial(&agent.layout.pgdata.join("pg_wal"));
+    }
     loop {
         match listen(&agent.layout.agent_socket()) {
-            Ok(listener) => accept(&agent, &shared, &listener).await,
+            Ok(listener) => accept(&agent, &state.shared, &listener).await,
             Err(error) => tracing::error!(error = %error, "the archive socket can't be opened"),
         }
         tokio::time::sleep(Duration::from_secs(1)).await;

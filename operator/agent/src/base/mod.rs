@@ -11,3 +11,4 @@ pub mod layout;
 pub(crate) mod os;
 pub(crate) mod runtime;
 pub mod status_board;
+pub mod tasks;

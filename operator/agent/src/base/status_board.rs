@@ -9,7 +9,7 @@ use pgherd_core::{
 };
 use tokio::sync::Notify;
 
-use crate::base::identity::Identity;
+use crate::base::{identity::Identity, tasks::Restarts};
 
 /// The status board; clones share it.
 #[derive(Clone, Debug)]
@@ -18,6 +18,8 @@ pub struct Board {
     /// See [`Board::remark`].
     remark: Arc<Mutex<Option<String>>>,
     updated: Arc<Notify>,
+    /// They are shown in the metrics.
+    pub restarts: Restarts,
 }
 
 /// Words beside the message of the phase. They go when this is dropped.
@@ -108,7 +110,8 @@ impl Board {
             awaits_masking: false,
             digest: None,
         };
-        Self { status: Arc::new(Mutex::new(status)), remark: Arc::default(), updated: Arc::default() }
+        let status = Arc::new(Mutex::new(status));
+        Self { status, remark: Arc::default(), updated: Arc::default(), restarts: Restarts::default() }
     }
 
     /// A copy of the status.

@@ -4,6 +4,7 @@
 
 use std::{
     io,
+    panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
     sync::{Arc, atomic::Ordering},
     thread,
     time::{Duration, Instant},
@@ -18,10 +19,13 @@ use pgherd_backup::memory::LimitedGroup;
 use pgherd_core::postgres::memory_guard::{Client, Memory, SHORTEST_PAUSE, Victims};
 
 use crate::{
+    base::tasks::describe_panic,
     postgres::memory::{ProcessMemory, Purpose, observe_own_code, observe_processes},
     state::agent::Agent,
 };
 
+/// The name of the thread, and of the task in the log and in the metrics.
+const TASK: &str = "memory-guard";
 /// The allowances are given again this often, also if the memory in use stays the same. The limit and the spec are read as often.
 const RENEW_EVERY: Duration = Duration::from_secs(1);
 /// After a failure, the guard tries again after this time.
@@ -29,29 +33,34 @@ const RETRY_AFTER: Duration = Duration::from_secs(60);
 
 /// Starts the thread, which ends with the agent's process.
 pub fn start(agent: Arc<Agent>) {
+    agent.board.restarts.introduce(TASK);
     let keep_guarding = move || {
         loop {
-            let pause = guard(&agent).map_or_else(
-                |error| {
+            let pause = match catch_unwind(AssertUnwindSafe(|| guard(&agent))) {
+                Ok(Ok(())) => RENEW_EVERY,
+                Ok(Err(error)) => {
                     tracing::warn!(error = %error, "the memory guard has failed, so a large query can get PostgreSQL killed");
                     RETRY_AFTER
-                },
-                |()| RENEW_EVERY,
-            );
+                }
+                Err(panic) => {
+                    agent.board.restarts.report(TASK, &describe_panic(panic.as_ref()), RETRY_AFTER);
+                    RETRY_AFTER
+                }
+            };
             thread::sleep(pause);
         }
     };
-    if let Err(error) = thread::Builder::new().name("memory-guard".into()).spawn(keep_guarding) {
+    if let Err(error) = thread::Builder::new().name(TASK.into()).spawn(keep_guarding) {
         tracing::error!(error = %error, "failed to start the memory guard");
     }
 }
 
-/// Returns when there is nothing to guard, or after a failure. No process keeps an allowance then.
+/// Returns when there is nothing to guard, or after a failure or a panic. No process keeps an allowance then.
 fn guard(agent: &Agent) -> io::Result<()> {
     let Some(group) = find_group(agent) else { return Ok(()) };
-    let watched = watch(agent, group);
+    let watched = catch_unwind(AssertUnwindSafe(|| watch(agent, group)));
     let lifted = observe_processes(&agent.layout.pgdata).iter().try_for_each(|process| allow(process, None));
-    watched.and(lifted)
+    watched.unwrap_or_else(|panic| resume_unwind(panic)).and(lifted)
 }
 
 fn find_group(agent: &Agent) -> Option<LimitedGroup> {

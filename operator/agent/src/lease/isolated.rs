@@ -15,7 +15,10 @@ use tokio::runtime::{Handle, Runtime};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{kubernetes::KubernetesRegister, store::RegisterStore};
-use crate::base::clock::Boottime;
+use crate::base::{
+    clock::Boottime,
+    tasks::{Restarts, Tasks},
+};
 
 /// The runtime, with one thread.
 ///
@@ -38,11 +41,17 @@ impl IsolatedRegister {
     ///
     /// # Errors
     /// The pod has no usable credentials.
-    pub async fn open(runtime: &Handle, namespace: &str, name: &str) -> Result<Self, RegisterError> {
+    pub async fn open(
+        runtime: &Handle,
+        namespace: &str,
+        name: &str,
+        restarts: &Restarts,
+    ) -> Result<Self, RegisterError> {
         let client = run_on(runtime, async { Ok(kube::Client::try_default().await?) }).await?;
         let register = Arc::new(KubernetesRegister::new(client, namespace, name));
-        let watched = Arc::clone(&register);
-        drop(runtime.spawn(async move { watched.watch().await }));
+        let mut tasks = Tasks::on(runtime, restarts);
+        tasks.keep("lease-watch", &register, |register| async move { register.watch().await });
+        tasks.detach();
         Ok(Self { runtime: runtime.clone(), register })
     }
 }

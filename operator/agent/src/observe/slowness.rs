@@ -37,7 +37,8 @@ pub async fn keep_watching(agent: Arc<Agent>) {
     let started_at = Boottime::now();
     let mut watch = Watch { started_at, disk_was_slow_at: started_at, last_slow: None };
     let mut register = agent.lease.register.subscribe();
-    let mut shown = None;
+    // A stall that an earlier run of this task has shown must be taken back, or it would end a healthy primary.
+    let mut shown = agent.board.status().slowness;
     loop {
         let slowness = watch.observe(&agent);
         if slowness != shown {

@@ -19,7 +19,7 @@ pub async fn keep_showing(agent: Arc<Agent>) {
     let postgres = &agent.server.postgres;
     // It outlasts a pause between two attempts, because a new attempt is no progress.
     let mut watchdog = Watchdog::new(Instant::now());
-    let (mut bytes_before, mut shown, mut promotion) = (None, None, None);
+    let (mut bytes_before, mut shown, mut promotion) = (None, agent.board.status().work, None);
     loop {
         sleep(SHOW_EVERY).await;
         let kind =

@@ -9,7 +9,6 @@ use tokio::{
     runtime::Handle,
     signal::unix::{SignalKind, signal},
     sync::watch,
-    task::JoinHandle,
     time::{sleep, timeout},
 };
 
@@ -22,6 +21,7 @@ use crate::{
         layout::Layout,
         runtime::{build_runtime, start_log},
         status_board::Board,
+        tasks::Tasks,
     },
     features::memory_guard,
     lease::{
@@ -125,17 +125,23 @@ async fn prepare(
         }
     };
     board.set_phase(Phase::Waiting, "");
-    let store = IsolatedRegister::open(isolated, &identity.namespace, &config.cluster)
+    let store = IsolatedRegister::open(isolated, &identity.namespace, &config.cluster, &board.restarts)
         .await
         .inspect_err(|error| tracing::error!(error = %error, "no client for the API server"))
         .ok()?;
     let accepted = accept_parameters(&layout, &board, config.clone()).await;
     let (sender, receiver) = watch::channel(Arc::new(accepted));
-    drop(tokio::spawn(watch_config(layout.clone(), board.clone(), config, sender)));
+    let mut tasks = Tasks::on(&Handle::current(), &board.restarts);
+    // After a restart it is not known which file was published last.
+    let mut read = Some(config);
+    tasks.keep("configuration", &(layout.clone(), board.clone(), sender), move |(layout, board, sender)| {
+        watch_config(layout, board, read.take(), sender)
+    });
     let fencer = Fencer::at(&layout.fencer_socket());
     let agent = Arc::new(assemble(identity, layout, receiver, Box::new(store), fencer, board));
     let (changed, certificates) = watch::channel(0);
-    drop(tokio::spawn(keep_certificates(Arc::clone(&agent), changed)));
+    tasks.keep("certificates", &agent, move |agent| keep_certificates(agent, changed.clone()));
+    tasks.detach();
     Some((agent, certificates))
 }
 
@@ -162,51 +168,57 @@ pub fn run_agent(agent: Arc<Agent>, certificates: watch::Receiver<u64>) -> BoxFu
     Box::pin(run_tasks(agent, certificates, Handle::current()))
 }
 
-/// The tasks that keep a primary alive run on `isolated`; see [`isolated`].
 async fn run_tasks(agent: Arc<Agent>, certificates: watch::Receiver<u64>, isolated: Handle) {
-    let _tasks = Tasks(vec![
-        isolated.spawn(watch_register(Arc::clone(&agent))),
-        isolated.spawn(keep_renewing(Arc::clone(&agent))),
-        isolated.spawn(slowness::keep_watching(Arc::clone(&agent))),
-        isolated.spawn(probes::serve(Arc::clone(&agent))),
-        tokio::spawn(keep_sampling(Arc::clone(&agent))),
-        tokio::spawn(work::keep_showing(Arc::clone(&agent))),
-        tokio::spawn(keep_connecting(Arc::clone(&agent))),
-        tokio::spawn(keep_admission(Arc::clone(&agent))),
-        tokio::spawn(keep_proving_the_disk(Arc::clone(&agent))),
-        tokio::spawn(server::serve(Arc::clone(&agent), certificates)),
-        tokio::spawn(socket::serve(Arc::clone(&agent))),
-        tokio::spawn(wake_on_ended_child(Arc::clone(&agent))),
-        tokio::spawn(window::keep_window(Arc::clone(&agent))),
-        tokio::spawn(unarchived::keep_bringing(Arc::clone(&agent))),
-        tokio::spawn(presence::keep_present(Arc::clone(&agent))),
-        tokio::spawn(departure::keep_noting(Arc::clone(&agent))),
-        tokio::spawn(token::keep_withdrawing(Arc::clone(&agent))),
-        tokio::spawn(catalog::keep_looking(Arc::clone(&agent))),
-        tokio::spawn(health::keep_checking(Arc::clone(&agent))),
-        tokio::spawn(metrics::serve(Arc::clone(&agent), METRICS_PORT)),
-    ]);
+    let _vital = start_vital_tasks(&agent, &isolated);
+    let _others = start_other_tasks(&agent, certificates);
     let _volume = tokio::select! {
         lock = lock_volume(&agent) => lock,
         () = agent.shutdown.cancelled() => None,
     };
     show_recovery(&agent);
     // These two change files on the volume, so they begin only with its lock.
-    let _saving = Tasks(vec![
-        tokio::spawn(diverged::keep_saving(Arc::clone(&agent))),
-        tokio::spawn(stranded::keep_uploading(Arc::clone(&agent))),
-    ]);
+    let mut saving = Tasks::on(&Handle::current(), &agent.board.restarts);
+    saving.keep("divergent-wal", &agent, diverged::keep_saving);
+    saving.keep("stranded-wal", &agent, stranded::keep_uploading);
     Box::pin(control_loop::run(&agent)).await;
     stop::shut_down(&agent).await;
 }
 
-/// End with whoever started them.
-struct Tasks(Vec<JoinHandle<()>>);
+/// The tasks that keep a primary alive run on `isolated`; see [`isolated`]. Only a renewal that succeeds moves the fence, so it still
+/// ends a primary whose renewals keep panicking.
+fn start_vital_tasks(agent: &Arc<Agent>, isolated: &Handle) -> Tasks {
+    let mut tasks = Tasks::on(isolated, &agent.board.restarts);
+    tasks.keep("register", agent, watch_register);
+    tasks.keep("lease-renewal", agent, keep_renewing);
+    tasks.keep("slowness", agent, slowness::keep_watching);
+    tasks.keep("probes", agent, probes::serve);
+    tasks
+}
 
-impl Drop for Tasks {
-    fn drop(&mut self) {
-        self.0.iter().for_each(JoinHandle::abort);
-    }
+fn start_other_tasks(agent: &Arc<Agent>, certificates: watch::Receiver<u64>) -> Tasks {
+    let mut tasks = Tasks::on(&Handle::current(), &agent.board.restarts);
+    tasks.keep("sampling", agent, keep_sampling);
+    tasks.keep("progress", agent, work::keep_showing);
+    tasks.keep("postmaster-check", agent, keep_connecting);
+    tasks.keep("admission", agent, keep_admission);
+    tasks.keep("disk-check", agent, keep_proving_the_disk);
+    tasks.keep("api", agent, move |agent| server::serve(agent, certificates.clone()));
+    let state = Arc::new(socket::State::default());
+    tasks.keep("archive-socket", agent, move |agent| socket::serve(agent, Arc::clone(&state)));
+    tasks.keep("child-signals", agent, wake_on_ended_child);
+    tasks.keep("backup-window", agent, window::keep_window);
+    tasks.keep("unarchived-wal", agent, unarchived::keep_bringing);
+    tasks.keep("presence", agent, |agent| async move {
+        presence::keep_present(agent).await;
+        // Its work is done when the pod is told to end, which is no failure.
+        std::future::pending().await
+    });
+    tasks.keep("store-change", agent, departure::keep_noting);
+    tasks.keep("token-withdrawal", agent, token::keep_withdrawing);
+    tasks.keep("catalog", agent, catalog::keep_looking);
+    tasks.keep("health", agent, health::keep_checking);
+    tasks.keep("metrics", agent, |agent| metrics::serve(agent, METRICS_PORT));
+    tasks
 }
 
 /// The volume's lock, on the file that the supervisor handed over as stdin; waits while another container has it. Without

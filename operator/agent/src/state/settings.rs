@@ -45,19 +45,20 @@ pub fn read_config(path: &Path) -> Result<InstanceConfig, SettingsError> {
 }
 
 /// Publishes the configuration, with parameters that PostgreSQL takes, whenever the file differs from what was `read`; keeps the last
-/// good one while the file is broken. Never ends.
+/// good one while the file is broken. Without `read`, it publishes the first file that it can read. Never ends.
 pub async fn watch_config(
     layout: Layout,
     board: Board,
-    mut read: InstanceConfig,
+    mut read: Option<InstanceConfig>,
     sender: watch::Sender<Arc<InstanceConfig>>,
 ) {
     loop {
-        tokio::time::sleep(if read.standby.is_some() { RELOAD_STANDBY_EVERY } else { RELOAD_EVERY }).await;
+        let is_standby = sender.borrow().standby.is_some();
+        tokio::time::sleep(if is_standby { RELOAD_STANDBY_EVERY } else { RELOAD_EVERY }).await;
         match read_config(&layout.config) {
-            Ok(config) if config == read => {}
+            Ok(config) if read.as_ref() == Some(&config) => {}
             Ok(config) => {
-                read = config.clone();
+                read = Some(config.clone());
                 sender.send_replace(Arc::new(accept_parameters(&layout, &board, config).await));
             }
             Err(error) => tracing::warn!(error = %error, "failed to read the new configuration; keeping the last one"),

@@ -49,6 +49,7 @@ mod store_outage;
 mod support;
 mod switchover;
 mod takeover_times;
+mod tasks;
 mod timelines;
 mod unarchived;
 mod unlogged;

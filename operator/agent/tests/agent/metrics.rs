@@ -26,7 +26,7 @@ async fn scrape(port: u16) -> Option<String> {
     Some(answer)
 }
 
-async fn wait(port: u16, what: &str, check: impl Fn(Option<&str>) -> bool) -> Option<String> {
+pub(crate) async fn wait(port: u16, what: &str, check: impl Fn(Option<&str>) -> bool) -> Option<String> {
     let end = Instant::now() + Duration::from_secs(60);
     loop {
         let answer = scrape(port).await;

@@ -28,6 +28,7 @@ use pgherd_core::{
 };
 use tokio::{
     process::{Child, Command},
+    runtime::Handle,
     sync::watch,
     task::JoinHandle,
     time::{sleep, timeout},
@@ -45,6 +46,7 @@ use crate::{
         causes::describe_chain,
         end_signals::EndSignals,
         runtime::{build_runtime, start_log},
+        tasks::{Restarts, Tasks},
     },
     lease::{kubernetes::KubernetesRegister, store::RegisterStore},
 };
@@ -84,10 +86,10 @@ async fn serve() -> io::Result<ExitCode> {
     let maps = kube::Api::namespaced(client.clone(), &config.namespace);
     let is_for_primary = config.target == PoolerTarget::Primary;
     let own_map = format!("{}-pooler{}", config.cluster, if is_for_primary { "" } else { "-ro" });
-    drop(tokio::spawn(watch_peers(maps, own_map, listed)));
     let register = Arc::new(KubernetesRegister::new(client, &config.namespace, &config.cluster));
-    let watched = Arc::clone(&register);
-    drop(tokio::spawn(async move { watched.watch().await }));
+    let mut tasks = Tasks::on(&Handle::current(), &Restarts::default());
+    tasks.keep("peer-watch", &(maps, own_map, listed), |(maps, name, listed)| watch_peers(maps, name, listed));
+    tasks.keep("lease-watch", &register, |register| async move { register.watch().await });
     let folder = Path::new(paths::RUN).join("pooler");
     fs::create_dir_all(&folder)?;
     let mut end = pin!(await_end(signals, folder.clone()));

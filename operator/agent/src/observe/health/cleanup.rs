@@ -52,7 +52,8 @@ struct Report {
 
 /// Never ends.
 pub(super) async fn keep_reporting(agent: &Agent) {
-    let (mut standstills, mut reported) = (Standstills::default(), Report::default());
+    let (mut standstills, shown) = (Standstills::default(), agent.board.status().health);
+    let mut reported = Report { wraparound: shown.wraparound, blockers: shown.cleanup_blockers };
     loop {
         let is_primary = agent.board.status().is_primary;
         let found = if is_primary { observe(agent, &mut standstills).await } else { Ok(Report::default()) };

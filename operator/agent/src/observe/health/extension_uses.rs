@@ -21,7 +21,7 @@ use crate::{
 type Uses = BTreeMap<String, Vec<String>>;
 
 pub(super) async fn keep_reporting(agent: &Agent) {
-    let mut reported = Uses::new();
+    let mut reported = agent.board.status().health.extension_uses;
     loop {
         let config = agent.config();
         let mut uses = Uses::new();

@@ -31,6 +31,10 @@ const INTERVENTIONS: Figure<'static> = Figure::counter(
     "pgherd_memory_guard_interventions_total",
     "Queries that were refused memory, and sessions that were terminated because of their memory",
 );
+const RESTARTS: Figure<'static> = Figure::counter(
+    "pgherd_agent_task_restarts_total",
+    "Times that a background task of the agent has ended by mistake, and was started again",
+);
 
 /// Makes the answers.
 pub(super) struct Scraper {
@@ -64,6 +68,9 @@ impl Scraper {
         let first = timeout_at(started + FIRST, server::ask(&self.agent.layout, &mut metrics)).await;
         let rest = self.run_queries(&mut state.memory, started + WHOLE, &mut metrics).await;
         self.add_interventions(&mut metrics);
+        for (task, count) in self.agent.board.restarts.list() {
+            let _ = metrics.add(RESTARTS, &[("task", task)], f64::from(count));
+        }
         let _ = metrics.add(CUT, &[], f64::from(u8::from(first.is_err() || !rest)));
         let _ = metrics.add(TOOK, &[], started.elapsed().as_secs_f64());
         let text: Arc<str> = metrics.render().into();

@@ -32,7 +32,10 @@ use pgherd_agent::{
         layout::{Layout, Peers},
         status_board::Board,
     },
-    lease::{fencer::Fencer, store::MemoryRegister},
+    lease::{
+        fencer::Fencer,
+        store::{MemoryRegister, RegisterStore},
+    },
     network::tls::{apply_certificates, build_client_config},
     process::run::{assemble, run_agent},
     state::{agent::Agent, timeouts::Timeouts},
@@ -259,13 +262,18 @@ impl Cluster {
 
     /// The same with a fencer.
     pub fn start_with(&self, pod: &str, uid: &str, fencer: Fencer) -> Instance {
+        self.start_on(pod, uid, fencer, Box::new(Arc::clone(&self.register)))
+    }
+
+    /// The same with another way to the register.
+    pub fn start_on(&self, pod: &str, uid: &str, fencer: Fencer, store: Box<dyn RegisterStore>) -> Instance {
         let layout = self.layout(pod);
         apply_certificates(&layout.tls_source, &layout.tls()).unwrap();
         let identity = self.identity(pod, uid);
         let (config_sender, config) = watch::channel(Arc::new(self.config.clone()));
         let (certificates_sender, certificates) = watch::channel(0);
         let board = Board::new(&identity);
-        let mut agent = assemble(identity, layout, config, Box::new(Arc::clone(&self.register)), fencer, board);
+        let mut agent = assemble(identity, layout, config, store, fencer, board);
         // The volume is a folder on a disk that may be more than half full of other things.
         agent.has_room = |_| true;
         agent.timeouts = self.timeouts;
