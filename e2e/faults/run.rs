@@ -1,6 +1,11 @@
 //! The part that all faults have in common: a cluster under load, the fault, and then the invariants.
 
-use std::{collections::BTreeSet, os::unix::fs::PermissionsExt, path::PathBuf, time::Duration};
+use std::{
+    collections::BTreeSet,
+    os::unix::fs::PermissionsExt,
+    path::PathBuf,
+    time::{Duration, Instant},
+};
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
@@ -13,6 +18,7 @@ use pgherd_e2e::{
     namespace, operators,
     postgres::psql,
     probes::{ProbeFiles, Probes},
+    rest::wait_rest,
     rough::RoughWorkload,
     wait::{Polled, until},
     writer::{
@@ -257,7 +263,16 @@ async fn check(scene: &Scene, mode: Mode, fault: &Fault, feed: Option<Feed>, res
     }
     claim(overlap == 0 || fault.may_overlap(), || format!("two instances took writes at once for {overlap} ms"))?;
     check_promises(scene, mode.may_lose_commits() && !fault.must_lose_nothing(), &verified, &promised).await?;
-    let Some(feed) = feed else { return Ok(()) };
+    if let Some(feed) = feed {
+        check_feed(scene, feed).await?;
+    }
+    let begun = Instant::now();
+    wait_rest(&scene.cluster.client, NAMESPACE).await?;
+    println!("   at rest after {:.1} s", begun.elapsed().as_secs_f64());
+    Ok(())
+}
+
+async fn check_feed(scene: &Scene, feed: Feed) -> Result<()> {
     match feed.finish(&scene.cluster, &scene.writer).await? {
         FeedEnd::SawAll(rows) => println!("   the consumer has seen all {rows} rows since its start"),
         FeedEnd::SlotLost => scene.note("the consumer's slot was reported as lost".to_owned()),

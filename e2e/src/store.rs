@@ -93,16 +93,23 @@ pub async fn node() -> Result<String> {
 /// # Errors
 /// As [`mc`].
 pub async fn keys(prefix: &str) -> Result<Vec<String>> {
-    let root = format!("local/{BUCKET}/");
-    let listed = mc(&["ls", "--recursive", "--json", &format!("{root}{prefix}")]).await?;
-    let mut keys = Vec::new();
+    Ok(objects(prefix).await?.into_keys().collect())
+}
+
+/// The same keys, each with the time at which its object was written.
+///
+/// # Errors
+/// As [`mc`].
+pub async fn objects(prefix: &str) -> Result<BTreeMap<String, jiff::Timestamp>> {
+    let listed = mc(&["ls", "--recursive", "--json", &format!("local/{BUCKET}/{prefix}")]).await?;
+    let mut objects = BTreeMap::new();
     for line in listed.lines() {
         let entry: serde_json::Value = serde_json::from_str(line)?;
-        let key = entry["key"].as_str().ok_or_else(|| format!("mc listed an entry without a key: {line}"))?;
-        keys.push(format!("{prefix}{key}"));
+        let fields = entry["key"].as_str().zip(entry["lastModified"].as_str());
+        let (key, written) = fields.ok_or_else(|| format!("mc listed an entry without a key or a time: {line}"))?;
+        objects.insert(format!("{prefix}{key}"), written.parse()?);
     }
-    keys.sort();
-    Ok(keys)
+    Ok(objects)
 }
 
 /// Removes everything under a prefix, so that a test does not find what an earlier run left.

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use pgherd_e2e::random::Random;
+
 /// A change of the spec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Change {
@@ -82,25 +84,6 @@ pub(super) struct Draw {
     pub(super) loss: Option<Loss>,
     /// Which end of the window is restored in the end.
     pub(super) restores_latest: bool,
-}
-
-/// SplitMix64: a seed must mean the same with every version of every library.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, limit: u64) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        (mixed ^ (mixed >> 31)) % limit
-    }
-
-    /// Inserts steps at `from` or later, and returns where.
-    fn insert(&mut self, steps: &mut Vec<Step>, from: usize, new: &[Step]) -> usize {
-        let at = from + self.below((steps.len() - from + 1) as u64) as usize;
-        steps.splice(at..at, new.iter().copied());
-        at
-    }
 }
 
 impl Draw {

@@ -7,6 +7,7 @@ use pgherd_e2e::{
     cluster::TIMEOUT,
     ledger::Verification,
     postgres::psql,
+    rest::wait_rest,
     wait::{Polled, until},
 };
 use serde_json::json;
@@ -34,6 +35,7 @@ impl Trial {
         claim(!must_drop || found.lost > 0, || "the restore is Completed, but dropped no row".to_owned())?;
         self.wait_replicas().await?;
         ends.extend(self.check_archive().await?);
+        wait_rest(&self.cluster.client, &self.cluster.namespace).await?;
         ends.extend(self.cluster.status().await?.attention.map(|reasons| format!("ATTENTION {reasons}")));
         Ok(format!(
             "{} rows acknowledged, {} dropped by a restore; {}",

@@ -5,10 +5,12 @@ use std::{
     time::Duration,
 };
 
+use kube::Client;
 use pgherd_e2e::{
     Result,
     cluster::{Cluster, TIMEOUT},
-    kubectl::{apply, kubectl, run},
+    kubectl::{apply, kubectl},
+    requests::{self, Counters},
     toolbox::Toolbox,
     wait::{Polled, until},
     writer::WriterPod,
@@ -34,7 +36,7 @@ async fn a_cluster_of_three_becomes_ready_serves_over_tls_alone_and_settles() ->
         let primary = cluster.primary().await?;
         // Under load, since a busy cluster is settled as well.
         let writer = WriterPod::start(client, namespace, "c", &cluster.node_of(&primary).await?).await?;
-        check_silence(namespace).await?;
+        check_silence(client, namespace).await?;
         writer.wait_progress(10).await?;
         secrecy::check(client, &cluster).await
     })
@@ -116,47 +118,14 @@ async fn observe_versions(namespace: &str) -> Result<BTreeMap<String, String>> {
     Ok(versions)
 }
 
-/// Requests that ask for a change of objects which are pgherd's, by the API server's own count. A change that changes
-/// nothing leaves the version as it is but is counted here. None while other clusters would be counted too.
-async fn count_writes(namespace: &str) -> Result<Option<BTreeMap<String, String>>> {
-    let clusters = run("kubectl", &["get", "pgc", "-A", "-o", "jsonpath={.items[*].metadata.namespace}"], None).await?;
-    if clusters.split_whitespace().any(|other| other != namespace) {
-        return Ok(None);
-    }
-    let metrics = run("kubectl", &["get", "--raw", "/metrics"], None).await?;
-    let label = |line: &str, name: &str| -> String {
-        line.split_once(&format!("{name}=\""))
-            .and_then(|(_, rest)| rest.split('"').next())
-            .unwrap_or_default()
-            .to_string()
+/// A write that changes nothing leaves the versions as they are, so the API server's count of writes is compared too.
+async fn check_silence(client: &Client, namespace: &str) -> Result<()> {
+    requests::start_counting(namespace).await?;
+    let observe = async || -> Result<_> {
+        let mut seen = observe_versions(namespace).await?;
+        seen.insert("writes".to_owned(), Counters::observe(client).await?.of(namespace)?.writes.to_string());
+        Ok(seen)
     };
-    let ours = |line: &&str| {
-        let (group, resource, sub) = (label(line, "group"), label(line, "resource"), label(line, "subresource"));
-        let verb = ["POST", "PUT", "PATCH", "APPLY", "DELETE"].contains(&label(line, "verb").as_str());
-        let kinds = [
-            "configmaps",
-            "secrets",
-            "services",
-            "pods",
-            "persistentvolumeclaims",
-            "statefulsets",
-            "roles",
-            "rolebindings",
-            "serviceaccounts",
-            "poddisruptionbudgets",
-            "networkpolicies",
-            "jobs",
-        ];
-        line.starts_with("apiserver_request_total{")
-            && verb
-            && (group == "pgherd.dev" || (sub.is_empty() && kinds.contains(&resource.as_str())))
-    };
-    let counts = metrics.lines().filter(ours).filter_map(|line| line.rsplit_once(' '));
-    Ok(Some(counts.map(|(series, count)| (series.to_string(), count.to_string())).collect()))
-}
-
-async fn check_silence(namespace: &str) -> Result<()> {
-    let observe = async || -> Result<_> { Ok((observe_versions(namespace).await?, count_writes(namespace).await?)) };
     let before = until("a moment of silence", TIMEOUT, async || {
         let first = observe().await?;
         tokio::time::sleep(Duration::from_secs(5)).await;
@@ -174,29 +143,15 @@ async fn check_silence(namespace: &str) -> Result<()> {
             describe_changes(&before, &after)
         )
     })?;
-    println!(
-        "settled: no writes within {} s ({} objects, requests counted: {})",
-        SILENCE.as_secs(),
-        after.0.len(),
-        after.1.is_some()
-    );
+    println!("settled: no writes within {} s", SILENCE.as_secs());
     Ok(())
 }
 
-type Seen = (BTreeMap<String, String>, Option<BTreeMap<String, String>>);
-
-fn describe_changes(before: &Seen, after: &Seen) -> String {
-    let changed = |a: &BTreeMap<String, String>, b: &BTreeMap<String, String>| -> Vec<String> {
-        let names: BTreeSet<&String> = a.keys().chain(b.keys()).collect();
-        names
-            .into_iter()
-            .filter(|name| a.get(*name) != b.get(*name))
-            .map(|name| format!("{name}: {:?} -> {:?}", a.get(name), b.get(name)))
-            .collect()
-    };
-    let mut all = changed(&before.0, &after.0);
-    if let (Some(a), Some(b)) = (&before.1, &after.1) {
-        all.extend(changed(a, b));
-    }
-    all.join("; ")
+fn describe_changes(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>) -> String {
+    let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
+    let changed = names.into_iter().filter(|name| before.get(*name) != after.get(*name));
+    changed
+        .map(|name| format!("{name}: {:?} -> {:?}", before.get(name), after.get(name)))
+        .collect::<Vec<_>>()
+        .join("; ")
 }

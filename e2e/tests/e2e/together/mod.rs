@@ -21,6 +21,7 @@ mod health;
 mod import;
 mod incremental;
 mod job_pods;
+mod jobs_rest;
 mod local_backup;
 mod made_anew;
 pub(crate) mod manual;
