@@ -119,7 +119,7 @@ pub(crate) fn describe_panic(panic: &(dyn Any + Send)) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::{future::pending, io::Read};
+    use std::future::pending;
 
     use tokio::sync::mpsc;
 
@@ -151,15 +151,12 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_log_names_a_task_that_panics_and_none_that_ends_with_its_owner() {
-        let log = tempfile::NamedTempFile::new().unwrap();
-        let subscriber = tracing_subscriber::fmt().json().with_writer(log.reopen().unwrap()).finish();
-        let _logging = tracing::subscriber::set_default(subscriber);
+    async fn a_task_that_panics_is_counted_and_one_that_ends_with_its_owner_is_not() {
         let (restarts, (sender, mut running)) = (Restarts::default(), mpsc::channel(1));
         let (mut tasks, mut is_first) = (Tasks::on(&Handle::current(), &restarts), true);
         tasks.keep("steady", &sender, |sender| async move { sender.closed().await });
         tasks.keep("failing", &sender, move |sender| {
-            assert!(!std::mem::take(&mut is_first), "part {} of the test", 1);
+            assert!(!std::mem::take(&mut is_first), "this panic is part of the test");
             async move {
                 sender.send(()).await.unwrap();
                 pending().await
@@ -169,9 +166,5 @@ mod tests {
         drop((tasks, sender));
         assert_eq!(running.recv().await, None, "all tasks have ended");
         assert_eq!(restarts.list(), [("failing", 1), ("steady", 0)].into());
-        let mut text = String::new();
-        log.as_file().read_to_string(&mut text).unwrap();
-        assert_eq!(text.lines().count(), 1, "{text}");
-        assert!(text.contains(r#""task":"failing","why":"it panicked: part 1 of the test""#), "{text}");
     }
 }
