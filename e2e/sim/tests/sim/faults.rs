@@ -15,6 +15,7 @@ use crate::{
     claims::delete_claim,
     control::{cordon, delete_pod, evict, force_delete_pod, wipe},
     earlier_manifests::Way,
+    idleness::begin_idleness,
     incidents::fill_volume,
     lockouts::{begin_long_transaction, end_long_transaction},
     old_volumes::{Replacement, force_best, replace_volumes},
@@ -133,6 +134,10 @@ pub(crate) enum Fault {
     },
     /// A user restores the cluster in place to the moment at which the faults began.
     Restore,
+    /// No fault: the clients only read, and the primary writes nothing but checkpoints.
+    Idle,
+    /// No fault: the cluster has an object store.
+    WithStore,
     /// No fault: a user changes the spec.
     Change(Change),
     /// The same, taken back when its time is over.
@@ -336,11 +341,7 @@ impl Targets {
                 let mut trouble = world.api.trouble.lock().unwrap();
                 (trouble.watch_lag_ms, trouble.gone, trouble.stale_lists) = (4_000, 20, 15);
             }
-            Fault::OperatorDies { n, before } => {
-                for operator in &self.operators {
-                    operator.die_at_write(*n, *before);
-                }
-            }
+            Fault::OperatorDies { n, before } => self.operators.iter().for_each(|it| it.die_at_write(*n, *before)),
             Fault::OperatorKilled => self.operators.iter().for_each(|operator| operator.kill()),
             Fault::TwoLeaders => {
                 world.two_leaders.store(true, Ordering::SeqCst);
@@ -348,6 +349,8 @@ impl Targets {
             }
             Fault::Overload => world.is_overloaded.store(true, Ordering::SeqCst),
             Fault::NeedsWal => world.volume(ordinal).needs_wal.store(true, Ordering::SeqCst),
+            Fault::Idle => begin_idleness(world),
+            Fault::WithStore => {}
             Fault::NoNode => world.lacks_nodes.store(true, Ordering::SeqCst),
             Fault::Quota => world.quota_refuses.store(true, Ordering::SeqCst),
             Fault::StoreRefuses | Fault::StoreBreaks => world.archive.refuses.store(true, Ordering::SeqCst),
@@ -456,6 +459,7 @@ impl Targets {
                 set_spec(world, json!({"spec": {"instances": instances}}));
             }
             Fault::Overload => world.is_overloaded.store(false, Ordering::SeqCst),
+            Fault::Idle => *world.idle_since.lock().unwrap() = None,
             Fault::NoNode => world.lacks_nodes.store(false, Ordering::SeqCst),
             Fault::Quota => world.quota_refuses.store(false, Ordering::SeqCst),
             Fault::ChangeAndUndo(change) => set_spec(world, json!({"spec": change.undo(self.instances)})),

@@ -17,6 +17,7 @@ mod departures;
 mod earlier_manifests;
 mod earlier_manifests_tests;
 mod faults;
+mod idleness;
 mod incidents;
 mod incidents_tests;
 mod instance;

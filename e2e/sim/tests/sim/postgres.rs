@@ -252,6 +252,15 @@ impl Postgres {
         self.poke();
     }
 
+    /// A primary writes a record that is no commit.
+    pub(crate) fn write_checkpoint(&self) {
+        if self.answers() && self.is_primary() {
+            let occasion = self.world.next_number();
+            self.with(|data| data.append(What::Other(occasion), 120));
+            self.poke();
+        }
+    }
+
     fn poke(&self) {
         self.work.raise();
     }

@@ -21,6 +21,7 @@ use crate::{
     departures::{check_promise, draw_departures, draw_missed_restore},
     earlier_manifests::{Way, draw_history, draw_return, go_back},
     faults::{Fault, Planned, Targets, draw},
+    idleness::{draw_idle_outage, watch_needless_outage},
     incidents::draw_incident,
     instance::forget_members,
     lockouts::draw_long_transaction,
@@ -66,6 +67,9 @@ impl Scenario {
 
     /// Drawn from the seed: what [`Self::draw`] gives, sometimes with slowness on top of it, and sometimes slowness alone.
     pub(crate) fn of(seed: u64) -> Self {
+        if seed % 16 == 7 {
+            return Self::draw_idle(seed);
+        }
         let (mut scenario, random) = (Self::draw(seed), Random::new(seed ^ 0x510E));
         scenario.faults.extend(draw_long_transaction(seed));
         if matches!(seed % 8, 2 | 3 | 5 | 6) {
@@ -79,6 +83,13 @@ impl Scenario {
         scenario.faults.extend((is_alone || random.percent(25)).then(|| draw_slowness(&random)));
         scenario.faults.extend(draw_orders(seed, &scenario.faults));
         scenario
+    }
+
+    /// A small cluster whose instances fail one after the other while no client writes.
+    pub(crate) fn draw_idle(seed: u64) -> Self {
+        let random = Random::new(seed ^ 0x1D1E);
+        let mode = *random.pick(&[Mode::Off, Mode::Off, Mode::Preferred]);
+        Self { mode, instances: 2, ..Self::new(seed, Mutant::None, draw_idle_outage(&random)) }
     }
 
     /// Two faults, or up to three changes with a fault and perhaps a shortage. Every eighth seed puts a volume at risk,
@@ -238,6 +249,7 @@ async fn play(world: &Arc<World>, scenario: &Scenario) {
     tokio::spawn(watch_orders(Arc::clone(world)));
     tokio::spawn(watch_wellness(Arc::clone(world)));
     tokio::spawn(watch_conditions(Arc::clone(world)));
+    tokio::spawn(watch_needless_outage(Arc::clone(world)));
     if scenario.mutant == Mutant::UnguardedVolumes {
         tokio::spawn(replace_unguarded(Arc::clone(world)));
     }
@@ -272,7 +284,10 @@ fn create_cluster(world: &World, scenario: &Scenario) {
     let needs_store = |it: &Planned| {
         matches!(it.fault, Fault::StoreRefuses | Fault::StoreBreaks | Fault::FailingRestore { .. } | Fault::Restore)
     };
-    let has_store = |it: &Planned| matches!(it.fault, Fault::OldVolumes(replacement) if replacement.has_store);
+    let has_store = |it: &Planned| match it.fault {
+        Fault::OldVolumes(replacement) => replacement.has_store,
+        _ => it.fault == Fault::WithStore,
+    };
     if scenario.faults.iter().any(|planned| needs_store(planned) || has_store(planned)) {
         cluster["spec"]["backup"] = backup_spec();
     }

@@ -2,6 +2,7 @@
 //! directory. Whom it answers and how long that takes is decided here; what a server does is in [`crate::postgres`].
 
 use std::{
+    ops::Range,
     os::unix::process::ExitStatusExt,
     process::ExitStatus,
     sync::{
@@ -32,7 +33,7 @@ use pgherd_agent::{
 use pgherd_backup::restore::RestoreProgress;
 use pgherd_core::{
     agent_api::{InitdbOptions, InstanceConfig, Lockout, Standby},
-    cluster::{gate::Pass, quorum::parse_receiver_name},
+    cluster::{gate::Pass, mark::NewCommits, quorum::parse_receiver_name},
     postgres::{lsn::Lsn, standby_minimums::Minimums, timeline::TimelineHistory},
 };
 use tokio::{
@@ -41,7 +42,7 @@ use tokio::{
 };
 
 use crate::{
-    data::{DataDir, SEGMENT_BYTES},
+    data::{DataDir, SEGMENT_BYTES, What},
     mutants::Mutant,
     postgres::Postgres,
     scope::Scope,
@@ -296,6 +297,14 @@ impl interface::Postgres for Server {
         read_wal(&data, segment, offset, length)
     }
 
+    fn find_new_commits(&self, _history: &TimelineHistory, range: &Range<Lsn>, _segment_bytes: u64) -> NewCommits {
+        let Some(content) = self.volume.content() else { return NewCommits::Unknown };
+        let data = content.lock().unwrap();
+        let mut new = data.wal.iter().rev().take_while(|record| record.end > range.start);
+        let last = new.find(|record| record.end <= range.end && matches!(record.what, What::Insert(_)));
+        last.map_or(NewCommits::None, |record| NewCommits::Until(record.end))
+    }
+
     async fn initdb(&self, _options: &InitdbOptions) -> Result<(), PostgresError> {
         sleep(Duration::from_millis(self.world.random.between(500, 2_500))).await;
         self.volume.put(DataDir::initdb(&self.world.name_database()));
@@ -400,6 +409,8 @@ impl LocalSession for Session {
                 received,
                 streamed: None,
                 last_commit: None,
+                checkpoint_at: None,
+                next_xid: None,
                 replayed: if in_recovery { data.lsn_at(data.replayed) } else { received },
                 wal_file: Some(format!("{timeline}{:08X}{:08X}", segment >> 8, segment & 0xFF)),
                 synchronous_standby_names: process.names(),

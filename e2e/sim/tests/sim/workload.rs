@@ -93,6 +93,9 @@ async fn use_everywhere(world: Arc<World>) {
 }
 
 async fn insert(client: &Client, to: &Arc<Instance>) -> Outcome {
+    if client.world.idle_since.lock().unwrap().is_some() {
+        return Outcome::Refused;
+    }
     let id = client.first + client.inserted.fetch_add(1, Ordering::SeqCst);
     let outcome = ask(client, to, id).await;
     let mut ledger = client.world.ledger.lock().unwrap();

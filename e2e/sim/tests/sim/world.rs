@@ -89,6 +89,8 @@ pub(crate) struct World {
     pub(crate) stopping: AtomicBool,
     /// Clients have ended.
     pub(crate) quiet: AtomicBool,
+    /// Since when the clients only read.
+    pub(crate) idle_since: Mutex<Option<Duration>>,
     pub(crate) instances: Mutex<Vec<Arc<Instance>>>,
     /// Two operators may lead at once: label checks are those of the end.
     pub(crate) two_leaders: AtomicBool,
@@ -133,6 +135,7 @@ impl World {
             remarks: Mutex::default(),
             stopping: AtomicBool::new(false),
             quiet: AtomicBool::new(false),
+            idle_since: Mutex::default(),
             instances: Mutex::default(),
             two_leaders: AtomicBool::new(false),
             lacks_nodes: AtomicBool::new(false),

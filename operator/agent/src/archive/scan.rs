@@ -1,6 +1,6 @@
 //! One look of the primary at its place in the store: it puts back what it can, then has the rest judged.
 
-use std::ops::Range;
+use std::{ops::Range, time::Duration};
 
 use jiff::Timestamp;
 use pgherd_backup::{
@@ -13,7 +13,7 @@ use pgherd_backup::{
 use pgherd_core::{
     agent_api::{ArchiveScan, BackupVerdict, EarlierDatabase},
     backup::{lost::LostBranch, record::ClusterLocation},
-    postgres::{lsn::Lsn, timeline::TimelineHistory},
+    postgres::{lsn::Lsn, segment::Segment, timeline::TimelineHistory},
 };
 
 use super::{

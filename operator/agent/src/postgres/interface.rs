@@ -1,13 +1,13 @@
 //! What the agent's steps ask of PostgreSQL, and nothing else do they know of it. [`super::local`] is the real one; the simulation has one of
 //! its own, and runs the same steps.
 
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
 use async_trait::async_trait;
 use pgherd_backup::restore::RestoreProgress;
 use pgherd_core::{
     agent_api::InitdbOptions,
-    cluster::gate::Pass,
+    cluster::{gate::Pass, mark::NewCommits},
     postgres::{lsn::Lsn, timeline::TimelineHistory},
 };
 use tokio::sync::watch;
@@ -75,6 +75,8 @@ pub trait Postgres: Send + Sync {
     async fn observe_wal_end(&self) -> Result<(ControlData, Lsn), PostgresError>;
     /// Bytes of a segment in pg_wal; None where it has no such segment.
     fn read_wal(&self, segment: &str, offset: u64, length: u64) -> Option<Vec<u8>>;
+    /// The commits in this part of its WAL, which is flushed and begins with a record.
+    fn find_new_commits(&self, history: &TimelineHistory, range: &Range<Lsn>, segment_bytes: u64) -> NewCommits;
     /// Makes an empty data directory.
     async fn initdb(&self, options: &InitdbOptions) -> Result<(), PostgresError>;
     /// Fills the data directory with a copy of another instance's; how many bytes that were.

@@ -3,6 +3,7 @@
 use std::{
     ffi::OsStr,
     fs::File,
+    ops::Range,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
     sync::Arc,
@@ -13,11 +14,14 @@ use async_trait::async_trait;
 use pgherd_backup::{
     replication::ConnectOptions,
     restore::{RestoreProgress, clone::clone_for_slot},
+    wal::find_new_commits,
 };
 use pgherd_core::{
     agent_api::{InitdbOptions, InstanceConfig},
-    postgres::lsn::Lsn,
-    postgres::{conf::SUBSCRIPTION_WORKERS, timeline::TimelineHistory, version::VersionLayout},
+    cluster::mark::NewCommits,
+    postgres::{
+        conf::SUBSCRIPTION_WORKERS, lsn::Lsn, segment::Segment, timeline::TimelineHistory, version::VersionLayout,
+    },
 };
 use tokio::sync::{OnceCell, watch};
 use tokio_util::sync::CancellationToken;
@@ -293,6 +297,14 @@ impl Postgres for LocalPostgres {
         let file = File::open(self.layout.pgdata.join("pg_wal").join(segment)).ok()?;
         file.read_exact_at(&mut bytes, offset).ok()?;
         Some(bytes)
+    }
+
+    fn find_new_commits(&self, history: &TimelineHistory, range: &Range<Lsn>, segment_bytes: u64) -> NewCommits {
+        let read = |at: Lsn, length| {
+            let segment = Segment::on(history, at, segment_bytes);
+            self.read_wal(&segment.to_string(), at.bytes_since(segment.begin()), length)
+        };
+        find_new_commits(history, range, segment_bytes, read)
     }
 
     async fn initdb(&self, options: &InitdbOptions) -> Result<(), PostgresError> {

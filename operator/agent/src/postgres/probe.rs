@@ -69,6 +69,10 @@ pub struct Sample {
     pub replayed: Lsn,
     /// The time of the last commit or rollback that was replayed since the server started.
     pub last_commit: Option<Timestamp>,
+    /// Standby: when the checkpoint began from which its recovery would start.
+    pub checkpoint_at: Option<Timestamp>,
+    /// The transaction ID after the last one that has ended.
+    pub next_xid: Option<u64>,
     /// Primary: name of the segment at the flush position; it carries the timeline.
     pub wal_file: Option<String>,
     /// `synchronous_standby_names` as this session sees it.
@@ -117,7 +121,9 @@ const STATE: &str = "SELECT r.rec, \
     ARRAY(SELECT name || '=' || setting FROM pg_settings WHERE name IN ('max_connections', 'max_worker_processes', 'max_wal_senders', \
         'max_prepared_transactions', 'max_locks_per_transaction', 'max_replication_slots')), \
     (extract(epoch FROM pg_last_xact_replay_timestamp()) * 1000000)::int8, \
-    EXISTS (SELECT FROM pg_stat_activity a WHERE a.backend_type = 'checkpointer' AND a.wait_event_type = 'IO') \
+    EXISTS (SELECT FROM pg_stat_activity a WHERE a.backend_type = 'checkpointer' AND a.wait_event_type = 'IO'), \
+    CASE WHEN r.rec THEN (SELECT extract(epoch FROM checkpoint_time)::int8 FROM pg_control_checkpoint()) END, \
+    pg_snapshot_xmax(pg_current_snapshot())::text::int8 \
     FROM (SELECT pg_is_in_recovery() AS rec) r";
 
 const RECEIVER: &str = "SELECT status = 'streaming', \
@@ -177,6 +183,8 @@ pub(super) async fn observe_sample(
         streamed,
         replayed,
         last_commit: row.get::<_, Option<i64>>(14).and_then(|time| Timestamp::from_microsecond(time).ok()),
+        checkpoint_at: row.get::<_, Option<i64>>(16).and_then(|time| Timestamp::from_second(time).ok()),
+        next_xid: u64::try_from(row.get::<_, i64>(17)).ok(),
         wal_file: row.get(5),
         synchronous_standby_names: row.get(8),
         is_commit_wait_published: commit_wait.is_published(row.get(8), checkpointer),

@@ -106,6 +106,28 @@ pub const REWIND_FUNCTIONS: [&str; 4] = [
     "pg_read_binary_file(text, bigint, bigint, boolean)",
 ];
 
+/// A hash of all that the statements for pgherd's own roles and for the application's role can change.
+const ROLES_HASH: &str = "SELECT hashtextextended(string_agg(line, '' ORDER BY line), 0) FROM ( \
+    SELECT it::text COLLATE \"C\" FROM pg_authid it UNION ALL SELECT it::text FROM pg_auth_members it \
+    UNION ALL SELECT it::text FROM pg_db_role_setting it UNION ALL SELECT (oid, datacl)::text FROM pg_database \
+    UNION ALL SELECT it::text FROM pg_namespace it WHERE nspname = $1 \
+    UNION ALL SELECT it::text FROM pg_proc it WHERE proacl IS NOT NULL OR pronamespace = to_regnamespace($1::text)) lines (line)";
+
+/// Runs such statements in one transaction, which waits for no replica, and rolls it back if they have changed nothing. Each new primary
+/// runs them, and a commit would make an instance that is away count as stale.
+pub(crate) async fn commit_if_changed<T>(
+    session: &Session,
+    statements: impl Future<Output = Result<T, SqlError>>,
+) -> Result<T, SqlError> {
+    let hash = async || Ok(session.query(ROLES_HASH, &[&POOLER_ROLE]).await?.first().map(|row| row.get::<_, i64>(0)));
+    session.execute("SET synchronous_commit = local").await?;
+    session.execute("BEGIN").await?;
+    let outcome: Result<_, SqlError> = async { Ok((hash().await?, statements.await?, hash().await?)) }.await;
+    let has_changed = outcome.as_ref().is_ok_and(|(before, _, after)| before != after);
+    let ended = session.execute(if has_changed { "COMMIT" } else { "ROLLBACK" }).await;
+    outcome.and_then(|(_, value, _)| ended.map(|()| value))
+}
+
 /// Makes the poolers' role and its function anew, whatever somebody has done to their owner, definition or settings.
 pub async fn replace_pooler(session: &Session) -> Result<(), RolesError> {
     let role = POOLER_ROLE;
@@ -126,7 +148,7 @@ pub async fn ensure_pooler(session: &Session) -> Result<(), RolesError> {
         format!("CREATE ROLE {role} LOGIN;")
     };
     let statements = format!(
-        "SET synchronous_commit = local; {create} GRANT CONNECT ON DATABASE postgres TO {role}; CREATE SCHEMA IF NOT EXISTS {role}; \
+        "{create} GRANT CONNECT ON DATABASE postgres TO {role}; CREATE SCHEMA IF NOT EXISTS {role}; \
          CREATE OR REPLACE FUNCTION {FIND_VERIFIER}(name) RETURNS TABLE (name name, verifier text) \
          LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog AS $$ \
          SELECT rolname, rolpassword FROM pg_authid WHERE rolname = $1 AND rolcanlogin AND NOT rolsuper AND NOT rolreplication \
@@ -134,7 +156,7 @@ pub async fn ensure_pooler(session: &Session) -> Result<(), RolesError> {
          REVOKE ALL ON FUNCTION {FIND_VERIFIER}(name) FROM PUBLIC; GRANT USAGE ON SCHEMA {role} TO {role}; \
          GRANT EXECUTE ON FUNCTION {FIND_VERIFIER}(name) TO {role};"
     );
-    Ok(session.execute(&statements).await?)
+    Ok(commit_if_changed(session, session.execute(&statements)).await?)
 }
 
 /// Makes the replication role, if it is not there, with what pg_rewind needs besides:
@@ -147,7 +169,7 @@ pub async fn ensure_replication_role(session: &Session) -> Result<(), RolesError
         "CREATE"
     };
     let mut statements = format!(
-        "SET synchronous_commit = local; {create} ROLE {role} LOGIN REPLICATION NOSUPERUSER; \
+        "{create} ROLE {role} LOGIN REPLICATION NOSUPERUSER; \
          GRANT CONNECT ON DATABASE postgres TO {role};"
     );
     for function in REWIND_FUNCTIONS {
@@ -166,16 +188,15 @@ pub async fn ensure_replication_role(session: &Session) -> Result<(), RolesError
         // No setting of the role, the database or the server wins over one of a role in a database.
         statements.push_str(&format!(" ALTER ROLE {role} IN DATABASE postgres SET {name} = {};", quote_literal(value)));
     }
-    Ok(session.execute(&statements).await?)
+    Ok(commit_if_changed(session, session.execute(&statements)).await?)
 }
 
 /// Makes the application's role and database if they are not there and sets the password by a verifier that is computed
 /// here, so that no log, statistic or trace of the server ever holds the password.
 pub async fn ensure_app(session: &Session, layout: &Layout, app: &AppCredentials) -> Result<(), RolesError> {
     let role = quote_identifier(&app.username);
-    session.execute("SET synchronous_commit = local").await?;
     let attributes = RoleAttributes { login: Some(true), ..RoleAttributes::default() };
-    if put_role(session, &WantedRole { attributes, ..app.role() }).await?
+    if commit_if_changed(session, put_role(session, &WantedRole { attributes, ..app.role() })).await?
         && let Err(error) = fs::write(layout.run.join(REPLACED), "")
     {
         tracing::warn!(%error, "failed to note for an Event that the application's password was replaced");

@@ -12,7 +12,7 @@ use pgherd_core::{
     agent_api::UpstreamSilence,
     cluster::{
         absence::{BRIEF_ABSENCE_MS, LONG_ABSENCE_MS, StreamMeter, StreamingSample},
-        mark::Mark,
+        mark::{Mark, NewCommits},
         register::{MemberId, Position, Term},
         wal_rate::WalRate,
     },
@@ -191,15 +191,38 @@ impl Server {
         *lock(&self.mark)
     }
 
-    /// Takes the next mark from a sample of the primary of `term`. `is_stalled` says that nothing advances on that primary.
-    pub fn note_mark(&self, term: Term, history: &TimelineHistory, sample: &Sample, is_stalled: bool) {
+    /// The commits that this primary has flushed after a mark, up to `end`.
+    #[must_use]
+    pub fn find_commits_after(
+        &self,
+        mark: Mark,
+        history: &TimelineHistory,
+        end: Lsn,
+        segment_bytes: u64,
+    ) -> NewCommits {
+        match mark.flushed.filter(|from| from.lsn <= end && history.contains(from.timeline, from.lsn)) {
+            Some(from) => self.postgres.find_new_commits(history, &(from.lsn..end), segment_bytes),
+            None => NewCommits::Unknown,
+        }
+    }
+
+    /// Takes the next mark from a sample of the primary of `term`. The first one continues `of_lease`. `is_stalled` says that nothing
+    /// advances on that primary.
+    pub fn note_mark(&self, term: Term, of_lease: Mark, history: &TimelineHistory, sample: &Sample, is_stalled: bool) {
         let serves =
             matches!(self.role(), Some(Role::Primary { .. })) && sample.generation == self.postgres.generation();
+        if !serves || sample.in_recovery {
+            return;
+        }
         let last = self.mark().filter(|last| last.term == term);
         let to_point = |lsn: Option<Lsn>| WalPoint::of_flush(history, lsn?);
+        let (before, end) = (last.unwrap_or(of_lease), to_point(Some(sample.received)));
         // An idle primary may rest at the end of a segment, and the time of an absent replica must go on counting then.
-        let flushed = to_point(Some(sample.received)).or_else(|| last?.flushed);
-        let Some(flushed) = flushed.filter(|_| serves && !sample.in_recovery) else { return };
+        if end.is_none() && last.is_none() {
+            return;
+        }
+        let found = self.find_commits_after(before, history, sample.received, sample.segment_bytes);
+        let [Some(flushed), committed] = before.extend(history, end, found) else { return };
         // A backup is among the standbys too, but it names no term.
         let replicas = sample.standbys.iter().filter(|standby| standby.term.is_some());
         let flushed_by_all = replicas.map(|replica| replica.flush_lsn).fold(flushed.lsn, Lsn::min);
@@ -209,7 +232,8 @@ impl Server {
             [BRIEF_ABSENCE_MS, LONG_ABSENCE_MS].map(|window_ms| to_point(meter.find_streamed(window_ms)))
         };
         let acknowledged = to_point(self.quorum().find_acknowledged(term, sample));
-        let next = Mark { term, flushed: Some(flushed), acknowledged, streamed, overdue, is_final: false };
+        let (flushed, next_xid) = (Some(flushed), sample.next_xid);
+        let next = Mark { term, flushed, acknowledged, streamed, overdue, committed, next_xid, is_final: false };
         *lock(&self.mark) = Some(last.map_or(next, |last| last.followed_by(next)));
     }
 

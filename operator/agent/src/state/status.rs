@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use pgherd_backup::wal::find_origin;
 use pgherd_core::{
-    agent_api::{AppliedQuorum, Defect, Receiver, SlotState, VolumeContent},
+    agent_api::{AppliedQuorum, Defect, Receiver, Replayed, SlotState, VolumeContent},
     cluster::slowness::find_stall,
     postgres::{
         outdated::find_outdated,
@@ -45,7 +45,8 @@ pub fn observe_origin(layout: &Layout, timeline: TimelineId) -> Option<String> {
 pub fn show_sample(agent: &Agent, sample: &Sample) {
     let history = observe_history(&agent.layout, sample);
     if let Some((term, history)) = agent.lease.led_term().zip(history.as_ref()) {
-        agent.server.note_mark(term, history, sample, find_stall(agent.board.status().slowness).is_some());
+        let is_stalled = find_stall(agent.board.status().slowness).is_some();
+        agent.server.note_mark(term, agent.lease.known_mark(), history, sample, is_stalled);
     }
     let receiver = sample.receiver.as_ref().map(|receiver| build_receiver(agent, receiver));
     let quorum = agent.server.quorum();
@@ -70,7 +71,11 @@ pub fn show_sample(agent: &Agent, sample: &Sample) {
     let origin =
         history.as_ref().filter(|_| !sample.in_recovery).and_then(|it| observe_origin(&agent.layout, it.timeline));
     let refuses_clients = agent.server.role().is_some_and(|role| role.is_closed_standby());
+    let replayed = sample.next_xid.zip(sample.last_commit.max(sample.checkpoint_at));
     agent.board.update(|status| {
+        // These figures change all the time on a replica that is not sealed.
+        let is_sealed = status.sealed_term > status.term;
+        status.health.replayed = replayed.filter(|_| is_sealed).map(|(next_xid, time)| Replayed { next_xid, time });
         status.volume_nearly_full = scarce;
         status.refuses_clients = refuses_clients || sample.lockout.is_some();
         status.health.lockout = sample.lockout;

@@ -176,6 +176,8 @@ mod tests {
             received: Lsn(received),
             streamed: None,
             last_commit: None,
+            checkpoint_at: None,
+            next_xid: None,
             replayed: Lsn(replayed),
             wal_file: None,
             synchronous_standby_names: String::new(),

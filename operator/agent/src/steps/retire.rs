@@ -2,6 +2,8 @@
 //! then writes the token into the register.
 
 use pgherd_backup::wal::segment_name;
+use std::time::Duration;
+
 use pgherd_core::{
     agent_api::Phase,
     cluster::{register::Register, retirement::register_retired},

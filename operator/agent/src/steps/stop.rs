@@ -26,7 +26,7 @@ use crate::{
     },
     state::{agent::Agent, error::StepError, server::QuorumProgress, status},
     tenure::admission::former_primary,
-    volume,
+    volume::{self, wal_dir::observe_history},
 };
 
 /// A primary whose stop stands still counts as slow only this long after the stop should have been cut short.
@@ -328,7 +328,12 @@ async fn stop_cleanly(agent: &Agent, why: &str, mode: StopMode, limit: Duration)
 fn find_shutdown(agent: &Agent, control: Option<&ControlData>) -> Option<Position> {
     let control = control.filter(|control| control.shut_down_as_primary)?;
     // Data that has never served leaves no mark, because it may be a copy that is made again.
-    let flushed = Some(WalPoint::before_record(control.timeline, control.checkpoint));
-    let mark = agent.server.mark().map(|last| Mark { flushed, is_final: true, ..last });
+    let mark = agent.server.mark().map(|last| {
+        let history = observe_history(&agent.layout.pgdata, control.timeline);
+        let end = WalPoint::before_record(control.timeline, control.checkpoint);
+        let found = agent.server.find_commits_after(last, &history, end.lsn, control.segment_bytes);
+        let [flushed, committed] = last.extend(&history, Some(end), found);
+        Mark { flushed, committed, is_final: true, ..last }
+    });
     Some(Position { mark, ..Position::end(control.checkpoint) })
 }

@@ -4,8 +4,10 @@
 use std::{fs, io, path::Path};
 
 use pgherd_backup::wal::cut_at_switch;
+pub use pgherd_core::postgres::segment::is_segment_name;
 use pgherd_core::postgres::{
     lsn::Lsn,
+    segment::Segment,
     timeline::{TimelineHistory, TimelineId},
 };
 
@@ -30,22 +32,10 @@ fn segment_of(lsn: Lsn, segment_bytes: u64) -> Option<u64> {
     lsn.0.checked_sub(1)?.checked_div(segment_bytes)
 }
 
-/// The name of a segment of whatever size.
-#[must_use]
-pub fn is_segment_name(name: &str) -> bool {
-    name.len() == 24 && name.bytes().all(|b| b.is_ascii_digit() || (b'A'..=b'F').contains(&b))
-}
-
 /// Timeline and segment number of `TTTTTTTTLLLLLLLLSSSSSSSS`; None for any other name.
 #[must_use]
 pub fn parse_segment_name(name: &str, segment_bytes: u64) -> Option<(TimelineId, u64)> {
-    if !is_segment_name(name) {
-        return None;
-    }
-    let part = |range| u64::from_str_radix(name.get(range)?, 16).ok();
-    let (timeline, log, segment) = (part(0..8)?, part(8..16)?, part(16..24)?);
-    let per_log = (1_u64 << 32).checked_div(segment_bytes)?;
-    Some((TimelineId(u32::try_from(timeline).ok()?), log.checked_mul(per_log)?.checked_add(segment)?))
+    Segment::parse(name, segment_bytes).map(|segment| (segment.timeline, segment.number))
 }
 
 /// How long this server's WAL segments are, by the longest that there is; None where there is none.
@@ -105,9 +95,8 @@ pub fn cut_left_timelines(pg_wal: &Path, history: &TimelineHistory) -> io::Resul
     for name in list(pg_wal).into_iter().filter(|name| is_segment_name(name)) {
         let path = pg_wal.join(&name);
         let segment_bytes = fs::metadata(&path)?.len().max(1);
-        let goes_on = parse_segment_name(&name, segment_bytes).is_some_and(|(timeline, number)| {
-            let end = Lsn(number.saturating_add(1).saturating_mul(segment_bytes));
-            history.ancestors.iter().any(|entry| entry.timeline == timeline && end > entry.switch_lsn)
+        let goes_on = Segment::parse(&name, segment_bytes).is_some_and(|segment| {
+            history.ancestors.iter().any(|entry| entry.timeline == segment.timeline && segment.end() > entry.switch_lsn)
         });
         if goes_on {
             match cut_at_switch(fs::read(&path)?, &name, history) {

@@ -16,6 +16,7 @@ mod failsafe;
 mod fencing;
 mod full_volume;
 mod health;
+mod idle_cluster;
 mod imports;
 mod in_place;
 mod initdb;

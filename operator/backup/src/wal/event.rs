@@ -36,12 +36,7 @@ impl<'a> Event<'a> {
     /// None for a record without a time.
     #[must_use]
     pub fn parse(record: Record<'a>) -> Option<Self> {
-        let (info, manager) = (*record.head.get(16)?, *record.head.get(17)?);
-        let operation = match manager {
-            XLOG => info & 0xF0,
-            TRANSACTION => info & 0x70,
-            _ => return None,
-        };
+        let (manager, operation) = find_operation(record)?;
         let data = find_main_data(record.head.get(RECORD_BYTES..)?)?;
         let number = |at: usize| Some(i64::from_le_bytes(data.get(at..at + 8)?.try_into().ok()?));
         let time = |at| Timestamp::from_microsecond(number(at)?.checked_add(EPOCH_MICROSECONDS)?).ok();
@@ -61,6 +56,25 @@ impl<'a> Event<'a> {
         };
         Some(Self { time, kind })
     }
+}
+
+/// None for the records of other resource managers.
+fn find_operation(record: Record<'_>) -> Option<(u8, u8)> {
+    match (*record.head.get(17)?, *record.head.get(16)?) {
+        (XLOG, info) => Some((XLOG, info & 0xF0)),
+        (TRANSACTION, info) => Some((TRANSACTION, info & 0x70)),
+        _ => None,
+    }
+}
+
+/// Whether the record is an [`EventKind::Commit`].
+pub(super) fn is_commit(record: Record<'_>) -> bool {
+    matches!(find_operation(record), Some((TRANSACTION, 0x00 | 0x10 | 0x30 | 0x40)))
+}
+
+/// Whether the record ends its segment early.
+pub(super) fn is_switch(record: Record<'_>) -> bool {
+    find_operation(record) == Some((XLOG, 0x40))
 }
 
 /// Skips the headers of a record that refers to no block.

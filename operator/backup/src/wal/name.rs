@@ -1,6 +1,6 @@
 //! Names of the files that PostgreSQL archives, read strictly: a name becomes part of an object's key.
 
-use pgherd_core::postgres::{lsn::Lsn, timeline::TimelineId};
+use pgherd_core::postgres::{lsn::Lsn, segment::Segment, timeline::TimelineId};
 
 use super::WalError;
 
@@ -60,10 +60,7 @@ fn parse_field(text: &str) -> Option<u32> {
 /// The name of the segment of `timeline` that holds `lsn`; `segment_bytes` is a power of two from 1 MiB to 1 GiB.
 #[must_use]
 pub fn segment_name(timeline: TimelineId, lsn: Lsn, segment_bytes: u64) -> String {
-    let segment_bytes = segment_bytes.max(1);
-    let number = lsn.0 / segment_bytes;
-    let per_log = (0x1_0000_0000 / segment_bytes).max(1);
-    format!("{timeline}{:08X}{:08X}", number / per_log, number % per_log)
+    Segment::at(timeline, lsn, segment_bytes).to_string()
 }
 
 /// The names of the segments that hold `[from, to)` on one timeline.

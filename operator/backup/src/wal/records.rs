@@ -57,12 +57,23 @@ impl RecordReader {
     }
 
     /// Visits each record that ends in the segment at `begin`, except one whose start this reader has not seen.
-    pub fn read(&mut self, segment: &[u8], begin: Lsn, mut visit: impl FnMut(Record<'_>)) {
+    pub fn read(&mut self, segment: &[u8], begin: Lsn, visit: impl FnMut(Record<'_>)) {
         let page_bytes = u32_at(segment, 36).and_then(|bytes| usize::try_from(bytes).ok());
         let Some(page_bytes) = page_bytes.filter(|bytes| bytes.is_power_of_two() && PAGE_BYTES.contains(bytes)) else {
             return;
         };
-        for (number, page) in segment.chunks_exact(page_bytes).enumerate() {
+        self.read_pages(segment, begin, page_bytes, visit);
+    }
+
+    /// The same for consecutive pages from `begin` on.
+    pub(super) fn read_pages(
+        &mut self,
+        pages: &[u8],
+        begin: Lsn,
+        page_bytes: usize,
+        mut visit: impl FnMut(Record<'_>),
+    ) {
+        for (number, page) in pages.chunks_exact(page_bytes).enumerate() {
             let address = begin.0.saturating_add((number * page_bytes) as u64);
             let Some((header, rest)) = parse_page_header(page, address) else { break };
             self.pages_end = Lsn(address.saturating_add(page_bytes as u64));

@@ -150,7 +150,8 @@ pub fn decide_failover_step(
 }
 
 fn build_rules(cluster: &ValidatedCluster, lease: &LeaseView) -> ElectionRules {
-    ElectionRules { last: lease.position, max_lag: cluster.failover_max_lag, ..ElectionRules::default() }
+    let lacks_store = cluster.store.is_none();
+    ElectionRules { last: lease.position, max_lag: cluster.failover_max_lag, lacks_store, ..ElectionRules::default() }
 }
 
 fn plan_step(input: &PlanInput<'_>, step: Step, plan: &mut Plan) {

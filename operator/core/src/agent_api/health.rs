@@ -23,6 +23,9 @@ pub struct Health {
     /// On a sealed replica: it replays WAL from the archive, and reports its position afterwards.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_catching_up: bool,
+    /// On a sealed member: how far its transactions go.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replayed: Option<Replayed>,
     /// How often a page of this data directory has failed its checksum.
     pub checksum_failures: u64,
     /// On a primary: PostgreSQL's error when the poolers' role logs in and looks up a password.
@@ -93,6 +96,16 @@ impl fmt::Display for VolumeFault {
             Self::Failing => "its volume fails every write (Input/output error)",
         })
     }
+}
+
+/// The transactions that a standby has replayed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Replayed {
+    /// The transaction ID after the last one that has ended.
+    pub next_xid: u64,
+    /// It has every commit up to this time.
+    pub time: jiff::Timestamp,
 }
 
 /// Why a standby admits no session. Each cause is a transaction of the primary. If the primary has crashed, only a promotion ends it.

@@ -30,7 +30,9 @@ pub use archive::{
 pub use config::{Bootstrap, HbaEntry, InstanceConfig, InstanceSize, RecoveryTarget, ReplicaSourcePolicy, Timings};
 pub use content::{Defect, VolumeContent};
 pub use digest::HEARTBEAT;
-pub use health::{Health, Incident, Lockout, NOTICEABLE_LAG_MS, ReplayObstacle, ReplicaLag, VolumeFault, Wraparound};
+pub use health::{
+    Health, Incident, Lockout, NOTICEABLE_LAG_MS, ReplayObstacle, Replayed, ReplicaLag, VolumeFault, Wraparound,
+};
 pub use initdb::InitdbOptions;
 pub use migration::{MigrationGoal, MigrationPhase, MigrationReport, MigrationRequest, ServerAccess};
 pub use monitoring::{METRICS_ROLE, MonitoringConfig, QueriesText};

@@ -49,11 +49,21 @@ impl fmt::Display for Absence {
     }
 }
 
-/// How long a replica with this content was absent. `term` is the highest one that it has followed. None if it was streaming, if the
-/// Lease knows nothing against it, or if every commit waits for replicas, because a quorum then proves that nothing is lost.
+/// Whether a member with this content has every commit that the Lease knows. Other WAL that it lacks, such as checkpoints, does not
+/// count. `term` is the highest one that it has followed.
+#[must_use]
+pub fn has_known_commits(register: &Register, mark: Mark, term: Term, content: &Content) -> bool {
+    let Some((committed, flushed)) = mark.committed.zip(mark.flushed) else { return false };
+    let is_of_last_primary = register.timeline.is_none_or(|timeline| timeline == flushed.timeline);
+    let is_same_wal = term == Term(0) || same_promotion(register, committed.timeline, term, mark.term) == Some(true);
+    is_of_last_primary && is_same_wal && content.reaches(committed)
+}
+
+/// How long a replica with this content was absent. `term` is the highest one that it has followed. None if it was streaming, if it has
+/// missed no commit that the Lease knows, or if every commit waits for replicas, because a quorum then proves that nothing is lost.
 #[must_use]
 pub fn find_absence(register: &Register, mark: Mark, term: Term, content: &Content) -> Option<Absence> {
-    if register.every_commit_waits() {
+    if register.every_commit_waits() || has_known_commits(register, mark, term, content) {
         return None;
     }
     let own = content.end().timeline;

@@ -19,7 +19,7 @@ use crate::{
         quorum::{Unproven, find_unproven},
         register::{CandidateVerdict, CompletedRestore, MemberId, Position, Register, Voter},
         wal_rate::estimate_loss,
-        witnesses::{Witnesses, explain_old_data, find_replica_absence},
+        witnesses::{Witnesses, explain_old_data, find_reach_of_commits, find_replica_absence},
     },
     postgres::{
         lsn::Lsn,
@@ -37,6 +37,8 @@ pub struct ElectionRules {
     pub max_lag: Option<u64>,
     /// The holder has had no real chance to become primary in its term, so it is not passed over for that.
     pub is_holder_excused: bool,
+    /// The cluster has no object store, so no message speaks of one.
+    pub lacks_store: bool,
 }
 
 /// Why nobody is promoted.
@@ -100,10 +102,12 @@ pub fn elect(register: &Register, reports: &[SealReport], rules: ElectionRules) 
                 (ballot.verdicts(Some(winner)), ballot.estimate_loss(winner, rules.last));
             return Election::Winner { winner: winner.clone(), candidates, possible_loss_bytes };
         }
-        Ok((best, Some(shortfall))) => (Obstacle::OldData, ballot.explain_old_data(best, &shortfall)),
+        Ok((best, Some(shortfall))) => (Obstacle::OldData, ballot.explain_old_data(best, &shortfall, rules)),
         Err(why) => match (ballot.why_restore_blocks(), ballot.excluded.first()) {
             (Some(why), _) => (Obstacle::RestoreWouldBeUndone, why),
-            (None, Some((report, shortfall))) => (Obstacle::OldData, explain_old_data(&report.pod, shortfall)),
+            (None, Some((report, shortfall))) => {
+                (Obstacle::OldData, explain_old_data(&report.pod, shortfall, rules.lacks_store))
+            }
             (None, None) => (Obstacle::QuorumMissing, why),
         },
     };
@@ -209,7 +213,7 @@ impl<'a> Ballot<'a> {
     /// The furthest of these, if it is not too far behind.
     fn within_lag(&self, standing: &[&'a SealReport], rules: ElectionRules) -> Result<&'a SealReport, String> {
         let best = self.furthest(standing).ok_or_else(|| "no member has answered".to_owned())?;
-        let lag = rules.last.flushed.bytes_since(best.reach());
+        let lag = rules.last.flushed.bytes_since(find_reach_of_commits(self.register, rules.last, best));
         match rules.max_lag {
             Some(bound) if lag > bound && !self.is_holder(best) => Err(format!(
                 "the most advanced instance, {}, is {} behind the primary's last known position, more than failover.maxLag ({}) allows",
@@ -243,10 +247,10 @@ impl<'a> Ballot<'a> {
     }
 
     /// Names the member with which the least is lost. That may be the holder, although it could not stand.
-    fn explain_old_data(&self, best: &SealReport, shortfall: &Shortfall) -> String {
+    fn explain_old_data(&self, best: &SealReport, shortfall: &Shortfall, rules: ElectionRules) -> String {
         match self.excluded.iter().find(|(other, _)| self.is_holder(other) && other.content().covers(&best.content())) {
-            Some((holder, shortfall)) => explain_old_data(&holder.pod, shortfall),
-            None => explain_old_data(&best.pod, shortfall),
+            Some((holder, shortfall)) => explain_old_data(&holder.pod, shortfall, rules.lacks_store),
+            None => explain_old_data(&best.pod, shortfall, rules.lacks_store),
         }
     }
 
@@ -259,7 +263,11 @@ impl<'a> Ballot<'a> {
             || has_every_commit(register, winner)
             || self.witnesses.has_final_commit(winner)
             || self.has_all_of_holder(winner, last);
-        let loss = if has_everything { 0 } else { estimate_loss(register, last, winner.reach()) };
+        let loss = if has_everything {
+            0
+        } else {
+            estimate_loss(register, last, find_reach_of_commits(register, last, winner))
+        };
         let is_unknown = register.is_rebuilt() || (loss == 0 && winner.archive == ArchiveFinding::Unreachable);
         (!is_unknown).then_some(loss)
     }

@@ -38,6 +38,7 @@ pub struct FailoverInput<'a> {
 
 /// One step. After any that writes, the caller reads everything anew.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "a round has only one step")]
 pub enum Step {
     /// The holder serves, nothing is to be done.
     Nothing,
@@ -166,9 +167,9 @@ fn decide_sealed(input: &FailoverInput<'_>) -> Step {
             return Step::Blocked { obstacle, missing, why, candidates };
         }
     };
-    let (view, last, waited_ms) = (input.view, rules.last, input.waited_ms);
+    let (view, waited_ms) = (input.view, input.waited_ms);
     if let Some((obstacle, why)) =
-        (Undecided { view, reports: seals, winner: &winner, last, waited_ms }).find_obstacle()
+        (Undecided { view, reports: seals, winner: &winner, rules, waited_ms }).find_obstacle()
     {
         let holder = register.holder.iter();
         let missing = holder.filter_map(|it| Some(Voter { member: it.member.clone()?, pod: it.pod.clone() })).collect();

@@ -7,12 +7,13 @@
 use jiff::Timestamp;
 
 use super::{
-    absence::Absence,
+    absence::{Absence, has_known_commits},
     catch_up::has_every_commit,
-    election::Obstacle,
-    register::{Position, Register, Term},
+    election::{ElectionRules, Obstacle},
+    mark::Mark,
+    register::{Register, Term},
     view::ClusterView,
-    witnesses::{explain_force, find_replica_absence},
+    witnesses::{explain_force, find_reach_of_commits, find_replica_absence, lacks_only_idle_wal},
 };
 use crate::{
     agent_api::{InstanceStatus, Phase, SealReport, SlowPart},
@@ -32,8 +33,7 @@ pub(super) struct Undecided<'a> {
     pub(super) view: &'a ClusterView<'a>,
     pub(super) reports: &'a [SealReport],
     pub(super) winner: &'a SealReport,
-    /// The last position that a primary wrote beside the register.
-    pub(super) last: Position,
+    pub(super) rules: ElectionRules,
     /// For how many milliseconds this failover has lasted.
     pub(super) waited_ms: u64,
 }
@@ -44,8 +44,8 @@ impl Undecided<'_> {
     /// A stale winner is never promoted. One that was absent only briefly waits for as long as an instance with newer data answers.
     pub(super) fn find_obstacle(&self) -> Option<(Obstacle, String)> {
         let register = self.view.register;
-        let mark = register.known_mark(self.last.mark);
-        let bounded_wait = self.find_bounded_wait().map(|why| (Obstacle::FormerPrimaryAwaited, why));
+        let mark = register.known_mark(self.rules.last.mark);
+        let bounded_wait = self.find_bounded_wait(mark).map(|why| (Obstacle::FormerPrimaryAwaited, why));
         let Some(absence) = find_replica_absence(register, mark, self.winner) else { return bounded_wait };
         let newer = self.find_newer_instance(mark.streamed);
         if !absence.is_stale() && (bounded_wait.is_some() || newer.is_none()) {
@@ -53,7 +53,7 @@ impl Undecided<'_> {
         }
         // Nobody has to act while the former primary is expected back.
         let obstacle = bounded_wait.map_or(Obstacle::OldData, |(obstacle, _)| obstacle);
-        Some((obstacle, self.explain_absence(absence, newer)))
+        Some((obstacle, self.explain_absence(absence, newer, mark)))
     }
 
     /// An instance that answers but has not reported in this election, and that has WAL which the winner lacks. That is the holder, or a
@@ -72,7 +72,7 @@ impl Undecided<'_> {
         self.view.pods.values().filter_map(|pod| pod.status).filter(|status| !has_reported(&status.pod)).find(is_newer)
     }
 
-    fn explain_absence(&self, absence: Absence, newer: Option<&InstanceStatus>) -> String {
+    fn explain_absence(&self, absence: Absence, newer: Option<&InstanceStatus>, mark: Mark) -> String {
         let (candidate, force) = (&self.winner.pod, explain_force(&self.winner.pod));
         let former = self.view.register.holder.as_ref().map_or("", |holder| holder.pod.as_str());
         let awaited = match newer {
@@ -80,19 +80,29 @@ impl Undecided<'_> {
             Some(status) => format!("{} can start", status.pod),
             None => format!("the former primary {former} is back with its data"),
         };
+        let archive = if self.rules.lacks_store { "" } else { ", or until the WAL archive supplies the newer commits" };
+        let loss = self.describe_loss(mark).unwrap_or_default();
         format!(
-            "{candidate} takes no writes, because {absence}. The failover waits until {awaited}, or until the WAL archive supplies the \
-             newer commits. {force}"
+            "{candidate} takes no writes, because {absence}. The failover waits until {awaited}{archive}. {loss}{force}"
         )
     }
 
+    /// A sentence on what the winner lacks. Agents up to 0.8.0 don't report the figures.
+    fn describe_loss(&self, mark: Mark) -> Option<String> {
+        let replayed = self.view.pods.get(self.winner.pod.as_str())?.status?.health.replayed?;
+        let count = mark.next_xid?.saturating_sub(replayed.next_xid).max(1);
+        let noun = if count == 1 { "transaction" } else { "transactions" };
+        Some(format!("A forced failover gives up about {count} {noun} from the time after {:.0}. ", replayed.time))
+    }
+
     /// Says why the winner waits for a former primary that is likely to return. None if it does not, or once the time is over.
-    fn find_bounded_wait(&self) -> Option<String> {
+    fn find_bounded_wait(&self, mark: Mark) -> Option<String> {
         let (register, winner) = (self.view.register, self.winner);
         let holder = register.holder.as_ref().filter(|holder| holder.member.is_some())?;
         let is_sealed = |report: &SealReport| report.sealed_term == register.seal_term;
         let has_reported = self.reports.iter().any(|report| register.is_holder(&report.member) && is_sealed(report));
-        if register.every_commit_waits() || has_reported || has_every_commit(register, winner) {
+        let is_complete = has_every_commit(register, winner) || lacks_only_idle_wal(register, mark, winner);
+        if register.every_commit_waits() || has_reported || is_complete {
             return None;
         }
         let answer = self.view.pods.get(holder.pod.as_str()).and_then(|pod| pod.status);
@@ -100,7 +110,9 @@ impl Undecided<'_> {
             return None;
         }
         let is_on_other_timeline = register.timeline.is_some_and(|timeline| timeline != winner.history.timeline);
-        let is_behind = is_on_other_timeline || winner.reach() < self.last.flushed;
+        let lacks_term = is_on_other_timeline && !has_known_commits(register, mark, winner.term, &winner.content());
+        let last = self.rules.last;
+        let is_behind = lacks_term || find_reach_of_commits(register, last, winner) < last.flushed;
         let is_deleted = self.view.holder_pod().is_none();
         let is_restarting = register.failover.as_ref().is_some_and(|note| note.is_restarting);
         let is_expected = answer.is_some() || register.released || is_restarting || (is_deleted && is_behind);

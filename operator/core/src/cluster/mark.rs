@@ -4,7 +4,11 @@
 use serde::{Deserialize, Serialize};
 
 use super::register::{Register, Term};
-use crate::postgres::content::{Content, WalPoint};
+use crate::postgres::{
+    content::{Content, WalPoint},
+    lsn::Lsn,
+    timeline::TimelineHistory,
+};
 
 /// Annotation of the Lease with the primary's [`Mark`] as JSON.
 pub const MARK_ANNOTATION: &str = "pgherd.dev/mark";
@@ -27,12 +31,40 @@ pub struct Mark {
     /// Every replica that has streamed within the last minute had this. Agents up to 0.7.0 don't write it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overdue: Option<WalPoint>,
+    /// No commit and no prepared transaction lies between this and `flushed`. None if that is unknown. Agents up to 0.8.0 drop it
+    /// whenever they write a mark, so it is never older than `flushed`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub committed: Option<WalPoint>,
+    /// The transaction ID after the last one that had ended. It is used only to tell a user the size of a loss.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_xid: Option<u64>,
     /// The holder has stopped cleanly, and no commit follows `flushed`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_final: bool,
 }
 
+/// What a primary has found in the WAL that it has flushed since a mark. Prepared transactions count as commits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NewCommits {
+    /// It has read all of that WAL, and there is no commit.
+    None,
+    /// The last commit ends here.
+    Until(Lsn),
+    /// It has not read all of that WAL.
+    Unknown,
+}
+
 impl Mark {
+    /// `flushed` and `committed` of the next mark. `end` is where the new WAL ends, unless that may be within a record.
+    #[must_use]
+    pub fn extend(self, history: &TimelineHistory, end: Option<WalPoint>, found: NewCommits) -> [Option<WalPoint>; 2] {
+        match found {
+            NewCommits::None => [end.or(self.flushed), self.committed.or(self.flushed)],
+            NewCommits::Until(lsn) => [end.or(Some(WalPoint::on(history, lsn))), Some(WalPoint::on(history, lsn))],
+            NewCommits::Unknown => [end.or(self.flushed), end],
+        }
+    }
+
     /// A user has ordered other data, which begins in `term`. It owes nothing to the data before it.
     #[must_use]
     pub fn of_new_data(term: Term) -> Self {
@@ -44,7 +76,11 @@ impl Mark {
     pub fn after_claim(self, term: Term, winner: &Content) -> Self {
         let [acknowledged, streamed, overdue] =
             [self.acknowledged, self.streamed, self.overdue].map(|point| point.filter(|point| winner.reaches(*point)));
-        Self { term, flushed: Some(winner.end()), acknowledged, streamed, overdue, is_final: false }
+        let end = winner.end();
+        // WAL of the winner beyond the mark may have commits.
+        let is_known = self.flushed.is_some_and(|known| known.timeline == end.timeline && end.lsn <= known.lsn);
+        let committed = self.committed.filter(|point| is_known && winner.reaches(*point));
+        Self { term, flushed: Some(end), acknowledged, streamed, overdue, committed, next_xid: None, is_final: false }
     }
 
     /// The mark that replaces `self`. A primary that knows of no acknowledgement yet does not take back an earlier one. What
@@ -88,15 +124,20 @@ mod tests {
             register::{Holder, RestoreOrder},
             transitions::{register_regranted, register_restoring},
         },
-        postgres::{
-            lsn::Lsn,
-            timeline::{TimelineHistory, TimelineId},
-        },
+        postgres::timeline::TimelineId,
     };
 
     const END: Option<WalPoint> = Some(WalPoint { timeline: TimelineId(1), lsn: Lsn(900) });
-    const WRITTEN: Mark =
-        Mark { term: Term(3), flushed: END, acknowledged: END, streamed: END, overdue: END, is_final: true };
+    const WRITTEN: Mark = Mark {
+        term: Term(3),
+        flushed: END,
+        acknowledged: END,
+        streamed: END,
+        overdue: END,
+        committed: None,
+        next_xid: None,
+        is_final: true,
+    };
 
     fn register() -> Register {
         Register { term: Term(3), seal_term: Term(3), holder: Some(Holder::default()), ..Register::default() }
@@ -118,6 +159,28 @@ mod tests {
         assert_eq!((next.streamed, next.overdue), (END, END));
         let winner = |lsn| Content { history: TimelineHistory::root(TimelineId(1)), lsn: Lsn(lsn) };
         assert_eq!([900, 899].map(|lsn| next.after_claim(Term(4), &winner(lsn)).overdue), [END, None]);
+    }
+
+    fn at(lsn: u64) -> Option<WalPoint> {
+        END.map(|end| WalPoint { lsn: Lsn(lsn), ..end })
+    }
+
+    #[test]
+    fn the_last_commit_stays_only_while_all_later_wal_was_read() {
+        let (history, idle) = (TimelineHistory::root(TimelineId(1)), Mark { committed: at(100), ..WRITTEN });
+        for (mark, end, found, expected) in [
+            (idle, at(990), NewCommits::None, [at(990), at(100)]),
+            (WRITTEN, at(990), NewCommits::None, [at(990), END]),
+            (idle, at(990), NewCommits::Until(Lsn(950)), [at(990), at(950)]),
+            (idle, None, NewCommits::Until(Lsn(950)), [at(950), at(950)]),
+            (idle, at(990), NewCommits::Unknown, [at(990), at(990)]),
+            (idle, None, NewCommits::Unknown, [END, None]),
+        ] {
+            assert_eq!(mark.extend(&history, end, found), expected, "{end:?} {found:?}");
+        }
+        let winner = |lsn| Content { history: history.clone(), lsn: Lsn(lsn) };
+        let after = [99, 100, 900, 901].map(|lsn| idle.after_claim(Term(4), &winner(lsn)).committed);
+        assert_eq!(after, [None, at(100), at(100), None]);
     }
 
     #[test]

@@ -1,13 +1,16 @@
 //! What speaks against each member of an election: the evidence that [`find_shortfall`] gets. Pure.
 
 use super::{
-    absence::{Absence, find_absence},
+    absence::{Absence, find_absence, has_known_commits},
     catch_up::has_every_commit,
     gate::{Evidence, Shortfall, find_shortfall},
     mark::Mark,
-    register::Register,
+    register::{Position, Register},
 };
-use crate::agent_api::{ArchiveFinding, SealReport};
+use crate::{
+    agent_api::{ArchiveFinding, SealReport},
+    postgres::lsn::Lsn,
+};
 
 /// All that is known in one election.
 #[derive(Clone, Debug)]
@@ -43,13 +46,16 @@ impl Witnesses<'_> {
 
     /// The last primary has stopped cleanly, and this member has all that it committed.
     pub(super) fn has_final_commit(&self, member: &SealReport) -> bool {
-        self.mark.is_final && self.mark.flushed.is_some_and(|end| member.content().reaches(end))
+        let has_end = self.mark.is_final && self.mark.flushed.is_some_and(|end| member.content().reaches(end));
+        has_end || lacks_only_idle_wal(self.register, self.mark, member)
     }
 
     fn list_evidence(&self, member: &SealReport) -> Vec<Evidence> {
         let (register, content) = (self.register, member.content());
         let owes_less = register.every_commit_waits() && !self.replaces_holder(member);
         let of_lease = if owes_less { self.mark.acknowledged } else { self.mark.flushed };
+        // Without a clean stop, data that has gone back in time may also lack commits that the Lease has not heard of.
+        let of_lease = if self.has_final_commit(member) { None } else { of_lease };
         let has_looked = matches!(member.archive, ArchiveFinding::Level | ArchiveFinding::Replayed);
         let found_by_others = self.reports.iter().map(|other| &other.archive);
         let found_by_others =
@@ -89,6 +95,23 @@ impl Witnesses<'_> {
     }
 }
 
+/// The last primary has stopped cleanly, and has found no commit in the WAL that this member lacks.
+pub(super) fn lacks_only_idle_wal(register: &Register, mark: Mark, member: &SealReport) -> bool {
+    mark.is_final && has_known_commits(register, mark, member.term, &member.content())
+}
+
+/// The position up to which a member has all commits. That is beyond its own end if only WAL without commits follows there.
+pub(super) fn find_reach_of_commits(register: &Register, last: Position, member: &SealReport) -> Lsn {
+    let mark = register.known_mark(last.mark);
+    // The position of a clean stop may have been written without a mark.
+    let is_searched = register.shutdown_lsn.is_none() || mark.is_final;
+    if is_searched && has_known_commits(register, mark, member.term, &member.content()) {
+        member.reach().max(last.flushed)
+    } else {
+        member.reach()
+    }
+}
+
 /// How long a sealed member was absent. None for the holder, and for a member that has every commit of a clean stop.
 pub(super) fn find_replica_absence(register: &Register, mark: Mark, member: &SealReport) -> Option<Absence> {
     let is_complete = register.is_holder(&member.member) || has_every_commit(register, member);
@@ -96,11 +119,10 @@ pub(super) fn find_replica_absence(register: &Register, mark: Mark, member: &Sea
 }
 
 /// Says that `pod` stays closed, and how a user accepts the loss.
-pub(super) fn explain_old_data(pod: &str, shortfall: &Shortfall) -> String {
-    let force = explain_force(pod);
-    format!(
-        "{pod} takes no writes, because it has old data: {shortfall}. Bring back the newer data, or restore a backup into a new cluster. {force}"
-    )
+pub(super) fn explain_old_data(pod: &str, shortfall: &Shortfall, lacks_store: bool) -> String {
+    let (force, restore) =
+        (explain_force(pod), if lacks_store { "" } else { ", or restore a backup into a new cluster" });
+    format!("{pod} takes no writes, because it has old data: {shortfall}. Bring back the newer data{restore}. {force}")
 }
 
 /// Says how a user promotes `pod` with what it has.

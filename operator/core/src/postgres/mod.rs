@@ -19,6 +19,7 @@ pub mod page;
 pub mod parameters;
 pub mod quote;
 pub mod roles;
+pub mod segment;
 pub mod source;
 pub mod standby_minimums;
 pub mod statements;

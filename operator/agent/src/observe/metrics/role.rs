@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use crate::{
     postgres::{
-        roles::has_role,
+        roles::{commit_if_changed, has_role},
         sql::{Session, SqlError},
     },
     state::agent::Agent,
@@ -47,11 +47,10 @@ pub(crate) async fn ensure_role(session: &Session) -> Result<(), SqlError> {
     let present = session.query("SELECT 1 FROM pg_roles WHERE rolname = $1", &[&METRICS_ROLE]).await?;
     let verb = if present.is_empty() { "CREATE" } else { "ALTER" };
     let statements = format!(
-        "SET synchronous_commit = local; \
-         {verb} ROLE {METRICS_ROLE} LOGIN NOSUPERUSER NOCREATEDB NOCREATEROLE NOREPLICATION NOBYPASSRLS INHERIT PASSWORD NULL; \
+        "{verb} ROLE {METRICS_ROLE} LOGIN NOSUPERUSER NOCREATEDB NOCREATEROLE NOREPLICATION NOBYPASSRLS INHERIT PASSWORD NULL; \
          GRANT pg_monitor TO {METRICS_ROLE}; ALTER ROLE {METRICS_ROLE} SET temp_file_limit = '256MB'"
     );
-    session.execute(&statements).await?;
+    commit_if_changed(session, session.execute(&statements)).await?;
     // With tenants, only the members of this group can connect to the cluster's own databases.
     if has_role(session, LOCAL_GROUP).await? {
         session.execute(&format!("GRANT {LOCAL_GROUP} TO {METRICS_ROLE}")).await?;

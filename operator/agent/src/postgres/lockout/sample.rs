@@ -86,6 +86,8 @@ impl LockoutWatch {
             streamed: None,
             replayed: end.lsn,
             last_commit: end.last_commit,
+            checkpoint_at: None,
+            next_xid: None,
             wal_file: None,
             is_commit_wait_published: self.commit_wait.is_published(&names, checkpointer),
             synchronous_standby_names: names,

@@ -101,9 +101,10 @@ impl CloudStore {
             Failure::File(file) => file.to_store_error(),
             Failure::NoToken { reason, passing } => StoreError::NoCredentials { reason, passing },
         };
-        if let StoreError::WrongCredentials { advice, code, .. } = &mut error {
+        if let StoreError::WrongCredentials { detail, code, .. } = &mut error {
             let otherwise = if code == "AuthorizationFailure" { FIREWALL } else { "" };
-            *advice = Some(format!("{}{otherwise}", self.signer.advise()));
+            let said = detail.take().map(|message| format!("{message}; ")).unwrap_or_default();
+            *detail = Some(format!("{said}{}{otherwise}", self.signer.advise()));
         }
         error
     }

@@ -94,7 +94,7 @@ impl Round<'_> {
         mut observed: Observed,
         memory: &mut ClusterMemory,
     ) -> Result<Outcome, ReconcileError> {
-        let Self { context, cluster, now, .. } = *self;
+        let Self { context, cluster, .. } = *self;
         if !self.limits.permit(&plan.action) {
             plan.action = Action::Nothing;
         }

@@ -1,7 +1,7 @@
 //! A failover accepts a replica that lags, but not one that was absent while the primary went on.
 
 use pgherd_core::{
-    agent_api::{InstanceStatus, Phase, SlowPart, VolumeRoom},
+    agent_api::{InstanceStatus, Phase, Replayed, SlowPart, VolumeRoom},
     cluster::{
         election::Obstacle,
         failover::Step,
@@ -142,4 +142,40 @@ fn the_rule_holds_from_the_moment_at_which_mode_preferred_stops_waiting_for_repl
     assert_eq!(case.winner(&stale), pod(1), "the voters have every acknowledged commit");
     case.register.pending = Some(VoterSet { acks: 0, ..case.register.quorum.clone() });
     assert_eq!(case.winner(&stale), BLOCKED);
+}
+
+/// No commit follows the position at which the replica has left.
+fn idle(mut case: Case) -> Case {
+    let (committed, is_final) = (Some(point(3, OVERDUE - 1)), case.register.shutdown_lsn.is_some());
+    case.rules.last.mark = case.rules.last.mark.map(|mark| Mark { committed, is_final, ..mark });
+    case
+}
+
+#[test]
+fn a_replica_that_has_missed_no_commit_is_promoted_however_much_other_wal_it_lacks() {
+    for mut case in list_stuck().into_iter().chain(list_gone()).map(idle) {
+        case.rules.max_lag = Some(0);
+        assert_eq!(case.winner(&[(1, OVERDUE - 1)]), pod(1));
+        case.rules.max_lag = None;
+        assert_eq!(case.winner(&[(1, OVERDUE - 2)]), BLOCKED);
+    }
+}
+
+#[test]
+fn the_mark_of_an_earlier_timeline_does_not_prove_that_the_last_primary_was_idle() {
+    let mut case = idle(full());
+    case.register.timeline = Some(TimelineId(4));
+    assert_eq!(case.winner(&[(1, OVERDUE - 1)]), BLOCKED);
+}
+
+#[test]
+fn a_blocked_failover_says_what_would_be_lost_and_names_no_archive_without_a_store() {
+    let mut case = marked(Case::silent());
+    case.rules.last.mark = case.rules.last.mark.map(|mark| Mark { next_xid: Some(812), ..mark });
+    case.rules.lacks_store = true;
+    let replica = case.pods.get_mut("c-1").and_then(|pod| pod.status.as_mut()).expect("a status");
+    replica.health.replayed = Some(Replayed { next_xid: 800, time: "2026-12-01T03:00:00Z".parse().expect("a time") });
+    let Step::Blocked { why, .. } = case.elect(&[(1, OVERDUE - 1)]) else { panic!("it is promoted") };
+    assert!(why.contains("about 12 transactions from the time after 2026-12-01T03:00:00Z"), "{why}");
+    assert!(!why.contains("archive"), "{why}");
 }

@@ -1,0 +1,58 @@
+//! An election is blocked only by the commits of clients, and not by the WAL that an idle primary writes (I15).
+
+use pgherd_agent::lease::store::MemoryRegister;
+use pgherd_core::{agent_api::Phase, cluster::register::VoterSet};
+
+use crate::support::{
+    Cluster, Instance,
+    electing::wait_primary,
+    ran_as_postgres,
+    takeover::{bring_up, first_register, session, wait_for, wait_write},
+};
+
+/// The first primary misses the whole term of its successor, which runs this statement. Then it is the only instance.
+async fn elect_former_primary(statement: &str) -> Result<(), String> {
+    let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
+    cluster.config.has_pooler = true;
+    cluster.config.parameters.insert("max_prepared_transactions".into(), "1".into());
+    let [first, second]: [Instance; 2] = bring_up(&cluster, 2).await.try_into().ok().unwrap();
+    wait_write(&first, "CREATE TABLE public.rows AS SELECT 1 AS id").await;
+    cluster.register.edit(|register| register.quorum = VoterSet::default());
+    wait_primary(&cluster, &[&first, &second]).await.unwrap();
+    first.terminate().await;
+    wait_primary(&cluster, &[&second]).await.unwrap();
+    wait_for(&second, "done with its roles", |status| status.phase == Phase::Primary).await;
+    let client = session(&second, "app").await;
+    for sql in ["CHECKPOINT", statement, "SELECT pg_switch_wal()", "CHECKPOINT"] {
+        client.execute(sql).await.unwrap();
+    }
+    second.terminate().await;
+
+    let first = cluster.start("c-0", "next");
+    let elected = wait_primary(&cluster, &[&first]).await;
+    if elected.is_ok() {
+        assert_eq!(first.count_rows().await, 1);
+    }
+    first.terminate().await;
+    elected
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_instance_that_has_missed_a_term_without_commits_is_elected() {
+    if ran_as_postgres() {
+        return;
+    }
+    elect_former_primary("BEGIN; INSERT INTO public.rows VALUES (2); ROLLBACK").await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn one_commit_or_one_prepared_transaction_blocks_that_election() {
+    if ran_as_postgres() {
+        return;
+    }
+    for end in ["COMMIT", "PREPARE TRANSACTION 'open'"] {
+        let why = elect_former_primary(&format!("BEGIN; INSERT INTO public.rows VALUES (2); {end}")).await.unwrap_err();
+        assert!(why.contains("has missed a whole term") && why.contains("gives up about "), "{why}");
+    }
+}
