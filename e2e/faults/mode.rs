@@ -24,10 +24,12 @@ pub(crate) enum Mode {
     Logical,
     /// As `Off` with two instances, each on a disk of its own, and with the object store of `Backed`.
     SmallDisks,
+    /// The same without an object store.
+    SmallDisksAlone,
 }
 
 impl Mode {
-    pub(crate) const ALL: [Self; 8] = [
+    pub(crate) const ALL: [Self; 9] = [
         Self::Required,
         Self::Off,
         Self::Single,
@@ -36,6 +38,7 @@ impl Mode {
         Self::Former,
         Self::Logical,
         Self::SmallDisks,
+        Self::SmallDisksAlone,
     ];
 
     /// The cluster's name.
@@ -49,19 +52,20 @@ impl Mode {
             Self::Former => "former",
             Self::Logical => "logical",
             Self::SmallDisks => "small",
+            Self::SmallDisksAlone => "storeless",
         }
     }
 
     pub(crate) fn instances(self) -> u32 {
         match self {
             Self::Single => 1,
-            Self::SmallDisks => 2,
+            Self::SmallDisks | Self::SmallDisksAlone => 2,
             _ => 3,
         }
     }
 
     pub(crate) fn has_own_disks(self) -> bool {
-        matches!(self, Self::OwnDisk | Self::SmallDisks)
+        matches!(self, Self::OwnDisk | Self::SmallDisks | Self::SmallDisksAlone)
     }
 
     pub(crate) fn has_store(self) -> bool {
@@ -70,7 +74,7 @@ impl Mode {
 
     /// A failover may lose the newest commits.
     pub(crate) fn may_lose_commits(self) -> bool {
-        matches!(self, Self::Off | Self::SmallDisks)
+        matches!(self, Self::Off | Self::SmallDisks | Self::SmallDisksAlone)
     }
 
     /// Whether a logical consumer follows the ledger. A slot would hold WAL on the disks whose free room the faults plan, an upgrade from 15
@@ -81,7 +85,7 @@ impl Mode {
     }
 
     pub(crate) fn manifest(self) -> String {
-        let waits = !matches!(self, Self::Off | Self::Single | Self::SmallDisks);
+        let waits = !matches!(self, Self::Off | Self::Single | Self::SmallDisks | Self::SmallDisksAlone);
         let mode = if waits { "{mode: Required, replicas: 1}" } else { "{mode: \"Off\"}" };
         let class = if self.has_own_disks() { ", storageClassName: faults-disk" } else { "" };
         let parameter = match self {

@@ -92,6 +92,7 @@ macro_rules! faults {
     (@ disk $inject:path) => { faults!(@@ Mode::OwnDisk, false, $inject) };
     (@ backed $inject:path) => { faults!(@@ Mode::Backed, false, $inject) };
     (@ small $inject:path) => { faults!(@@ Mode::SmallDisks, false, $inject) };
+    (@ storeless $inject:path) => { faults!(@@ Mode::SmallDisksAlone, false, $inject) };
     (@ former $inject:path) => { faults!(@@ Mode::Former, false, $inject) };
     (@ logical $inject:path) => { faults!(@@ Mode::Logical, false, $inject) };
     (@ not $reason:literal) => { Plan::NotInjected($reason) };
@@ -290,6 +291,8 @@ fn faults_of_stores() -> Vec<Fault> {
         "67" "wal-fills-newest-grows-first" "the same, and the second primary's volume grows first" small (full_archive::newest_grows_first);
         "67" "wal-fills-store-repaired" "the same, but no volume grows, and the store is repaired" small (full_archive::store_repaired);
         "67" "wal-fills-stale-forced" "the same, and a user forces a failover to the first primary" small (full_archive::stale_is_forced);
+        "67" "wal-fills-replica-away" "a replica stays away while the primary's volume is almost full" small (volumes::replica_stays_away);
+        "67" "wal-fills-replica-away-storeless" "the same without an object store" storeless (volumes::replica_stays_away);
     }
 }
 

@@ -189,7 +189,8 @@ async fn begin(
     let feed = if mode.has_consumer() { Some(Feed::start(&cluster, &writer).await?) } else { None };
     let scene = Scene::new(cluster, writer, probes, files.program, before, backed).await?;
     // A migration waits for the open transactions of its source, so it could not begin. A small disk has no room for their WAL.
-    let is_rough = workload == Workload::Rough && !matches!(mode, Mode::Logical | Mode::SmallDisks);
+    let is_rough =
+        workload == Workload::Rough && !matches!(mode, Mode::Logical | Mode::SmallDisks | Mode::SmallDisksAlone);
     // pg_upgrade refuses data with a prepared transaction.
     let has_prepared = mode != Mode::Former;
     let rough = if is_rough {

@@ -16,10 +16,15 @@ use pgherd_e2e::{
 };
 use serde_json::json;
 
-use crate::scene::{Scene, claim, unix_ms};
+use crate::{
+    scene::{Scene, claim, postmasters, unix_ms},
+    shortages,
+};
 
 /// Size of each disk, in MiB.
 const SIZE_MIB: u32 = 700;
+/// So many MiB are more than a tenth of a disk, and less than a slot may hold.
+const ROOM_MIB: u64 = 100;
 /// What the claims ask for after they have grown.
 const GROWN: &str = "2Gi";
 /// The nodes.
@@ -218,6 +223,26 @@ pub(crate) async fn full_on_replica(scene: &Scene) -> Result<()> {
     scene.note(format!("status: {}", readiness(&scene.cluster.status().await?)));
     std::fs::remove_file(folder(&node).join("ballast"))?;
     Ok(())
+}
+
+/// The slot of a replica that stays away may hold more WAL than the primary has room for. The primary must keep serving.
+pub(crate) async fn replica_stays_away(scene: &Scene) -> Result<()> {
+    let (namespace, primary) = (scene.namespace(), scene.primary()?);
+    let replica = scene.replicas().pop().ok_or("there is no replica")?;
+    let node = scene.cluster.node_of(&primary).await?;
+    shortages::refuse_pods(namespace).await?;
+    kubectl(namespace, &["delete", "pod", &replica]).await?;
+    resize_ballast(&node, (df(&node).await?.0 >> 10).saturating_sub(ROOM_MIB)).await?;
+    let postmaster = postmasters(namespace)?;
+    for _ in 0..20 {
+        for sql in ["SELECT pg_switch_wal()", "CHECKPOINT"] {
+            psql(namespace, &primary, "app", sql).await?;
+        }
+        scene.writer.wait_progress(20).await?;
+    }
+    claim(postmasters(namespace)? == postmaster, || "the primary has stopped".to_owned())?;
+    resize_ballast(&node, 0).await?;
+    shortages::heal(namespace).await
 }
 
 /// A replica is built anew although its disk has no room for the old data beside the new.

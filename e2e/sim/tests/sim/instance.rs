@@ -12,7 +12,7 @@ use std::{
 };
 
 use pgherd_agent::{
-    archive::{diverged::keep_saving, left_over::keep_counting},
+    archive::left_over::keep_counting,
     base::{clock::Boottime, identity::Identity, layout::Layout, status_board::Board},
     lease::{
         fencer::{Fencer, Heartbeat, parse_heartbeat},
@@ -50,7 +50,7 @@ use crate::{
     scope::{Scope, node_of},
     server::Server,
     slowness::{fence_when_slow, keep_proving_the_disk, note_end},
-    tails::Tails,
+    tails::{Tails, keep_saving},
     trace::note,
     volume::{Volume, has_room},
     world::World,

@@ -423,6 +423,7 @@ impl LocalSession for Session {
                 receiver,
                 standbys: list_standbys(process),
                 slots: data.slots.clone().into_iter().collect(),
+                stale_slots: Vec::new(),
                 logical_slots: None,
                 replies: Vec::new(),
             }

@@ -11,6 +11,7 @@ use std::{
 
 use async_trait::async_trait;
 use pgherd_agent::{
+    archive::diverged::look_after_tails,
     postgres::branch::OwnEnd,
     state::{
         agent::Agent,
@@ -24,9 +25,20 @@ use crate::{
     data::{SEGMENT_BYTES, ids_of},
     mutants::Mutant,
     random::mix,
+    trace::note,
     volume::{SAVED_COMMITS, Volume, read_saved_commits},
     world::World,
 };
+
+/// The part of the agent's loop over owed WAL that needs no real segments; never ends.
+pub(crate) async fn keep_saving(agent: Arc<Agent>) {
+    loop {
+        if let Err(error) = look_after_tails(&agent).await {
+            note(format!("{}: {error}", agent.identity.pod));
+        }
+        tokio::time::sleep(Duration::from_secs(5)).await;
+    }
+}
 
 /// The tails on the volume of one container.
 pub(crate) struct Tails {
@@ -57,6 +69,10 @@ impl Tails {
 
 #[async_trait]
 impl TailStorage for Tails {
+    fn is_truncated(&self, _directory: &Path) -> bool {
+        false
+    }
+
     async fn observe_end(&self, directory: &Path) -> Option<FoundEnd> {
         let data = self.volume.content_of(directory)?.lock().unwrap().clone();
         let lsn = data.flushed_lsn();
@@ -91,8 +107,8 @@ impl TailStorage for Tails {
         tail: &Tail,
         lost: &LostBranch,
         _timeout: Duration,
-    ) -> Result<LostBranch, String> {
-        self.store(agent, wal, tail).map(|()| lost.clone())
+    ) -> Result<Option<LostBranch>, String> {
+        self.store(agent, wal, tail).map(|()| Some(lost.clone()))
     }
 
     /// A tail that has filled its volume never fits, and neither does every fifth of the others.

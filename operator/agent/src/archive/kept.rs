@@ -3,21 +3,21 @@
 //! removes what its source does not have, and a data directory that was moved aside goes once its successor streams: none of
 //! them reaches this folder. Segments get a second name there, which takes neither time nor room. So that nothing is written
 //! into such a file, a server runs with `wal_recycle = off` for as long as the folder is there. Uploads nothing: that is
-//! [`crate::archive::unarchived`].
+//! [`crate::archive::owed`].
 
 use std::{
     fs, io,
     path::{Path, PathBuf},
 };
 
-use pgherd_core::postgres::lsn::Lsn;
+use pgherd_core::postgres::{lsn::Lsn, segment::Segment};
 
 use crate::{
     base::layout::Layout,
     state::{agent::Agent, error::StepError},
     volume::{
         local_state::{LocalState, sync_folder, write_durably},
-        wal_dir::{is_segment_name, list, parse_segment_name},
+        wal_dir::{is_segment_name, list},
     },
 };
 
@@ -99,10 +99,7 @@ pub fn find(layout: &Layout, name: &str) -> Option<PathBuf> {
 /// Forgets what ends beyond `fork`: it is not on the history that is followed from here on, and what was on another branch under the same
 /// name must not come into the archive.
 pub fn forget_beyond(layout: &Layout, fork: Lsn, segment_bytes: u64) -> Result<(), StepError> {
-    let ends_beyond = |name: &String| {
-        let number = parse_segment_name(name, segment_bytes).map(|(_, number)| number.saturating_add(1));
-        number.is_none_or(|next| next.saturating_mul(segment_bytes) > fork.0)
-    };
+    let ends_beyond = |name: &String| Segment::parse(name, segment_bytes).is_none_or(|segment| segment.end() > fork);
     observe(layout).into_iter().filter(ends_beyond).try_for_each(|name| forget(layout, &name))
 }
 

@@ -16,16 +16,15 @@ use pgherd_core::{
         lost::{BranchVerdict, Commits, LostBranch, decide_fate, decide_noted_fate},
         record::ClusterLocation,
     },
-    postgres::{lsn::Lsn, timeline::TimelineHistory},
+    postgres::{content::PAGE_BYTES, lsn::Lsn, timeline::TimelineHistory},
 };
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
     lost::{describe, try_note},
-    owner::validate_named_owner,
-    shared::own_location,
+    shared::{connect_own, own_location},
     tail::{TailSegment, name_tail},
-    upload::{WalFile, open_uploader, upload_all},
+    upload::{ArchiveWriter, Author, STALL_TIMEOUT, WalFile},
 };
 use crate::{
     base::causes::describe_chain,
@@ -33,8 +32,6 @@ use crate::{
     volume::inherited::read_text,
 };
 
-/// The upload is given up once the store has made no progress for this time.
-const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The notes in the store are not awaited for longer.
 const NOTES_TIMEOUT: Duration = Duration::from_secs(10);
 /// The archive is asked this often for the history of the primary's timeline.
@@ -51,7 +48,10 @@ pub(super) async fn find_lost(agent: &Agent, wal: &Path, tail: &Tail) -> Option<
         let path = segments.iter().find(|segment| segment.begin == begin).map(|segment| segment.file.path.clone());
         async move {
             let Some(path) = path else { return Ok(None) };
-            Ok(tokio::fs::read(path).await.ok())
+            let Ok(mut segment) = tokio::fs::read(path).await else { return Ok(None) };
+            // The last page of a truncated file has commits too.
+            segment.resize(segment.len().next_multiple_of(PAGE_BYTES as usize), 0);
+            Ok(Some(segment))
         }
     };
     let commits = match Box::pin(search_commits(tail.fork..tail.end, bytes, read)).await {
@@ -94,52 +94,53 @@ pub(super) fn name_own_histories(wal: &Path, tail: &Tail) -> Vec<WalFile> {
     names.map(|name| WalFile { path: wal.join(&name), name }).filter(|file| file.path.exists()).collect()
 }
 
-/// Brings all of the tail into the archive, and returns the note about it that counts.
+/// Brings all of the tail into the archive, and returns the note about it that counts. No recovery along the served history may ever read
+/// these segments. That is certain only for timelines which that history has left or skipped, and only once the archive says so. None for
+/// any other timeline.
 pub(super) async fn archive(
     agent: &Agent,
     wal: &Path,
     tail: &Tail,
     lost: &LostBranch,
     history_timeout: Duration,
-) -> Result<LostBranch, String> {
+) -> Result<Option<LostBranch>, String> {
     let too_slow = |_| "the object store is too slow".to_owned();
-    let location = own_location(agent).ok_or("no object store is configured")?;
-    let store = ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?;
-    let uploader = open_uploader(agent, &store, &location)?;
-    let proof = prove_left(agent, &store, &location, wal, tail, history_timeout);
-    timeout(STALL_TIMEOUT + history_timeout, Box::pin(proof)).await.map_err(too_slow)??;
-    let histories = name_own_histories(wal, tail);
-    upload_all(&uploader, &Destination::Archive, &histories, STALL_TIMEOUT, |_, outcome| outcome.map(drop)).await?;
-    // The primary has archived and recycled the beginning of a long tail.
-    let segments: Vec<WalFile> = list_replayed(wal, tail).into_iter().map(|segment| segment.file).collect();
-    upload_all(&uploader, &Destination::Tail(tail.end), &segments, STALL_TIMEOUT, |_, outcome| outcome.map(drop))
-        .await?;
-    timeout(STALL_TIMEOUT, try_note(&store, &location, lost.clone())).await.map_err(too_slow)
-}
-
-/// No recovery along the served history may ever read these segments. That is certain only for timelines which that history has left or
-/// skipped, and only once the archive says so.
-async fn prove_left(
-    agent: &Agent,
-    store: &ObjectStore,
-    location: &ClusterLocation,
-    wal: &Path,
-    tail: &Tail,
-    history_timeout: Duration,
-) -> Result<(), String> {
     let served = find_served_history(agent).ok_or("the history of the primary is not known")?;
     if !can_archive_branch(&tail.history, tail.fork, &served) {
-        return Err("the number of its timeline belongs to another history".to_owned());
+        return Ok(None);
     }
-    let (history, deadline) = (format!("{}.history", served.timeline), Instant::now() + history_timeout);
+    let (store, location) = connect_own(agent).await?;
+    let history = await_history(&store, &location, &served, history_timeout);
+    timeout(STALL_TIMEOUT, history).await.map_err(too_slow)??;
+    let own = read_text(&wal.join(format!("{}.history", tail.history.timeline)));
+    let author = Author::Behind {
+        origin: find_origin(&own).map(str::to_owned),
+        shared: served.up_to(tail.fork).fork(tail.fork, served.timeline),
+        wal: wal.to_owned(),
+        segment_bytes: tail.segment_bytes,
+    };
+    let writer = ArchiveWriter::open(agent, &store, &location, &author).await.map_err(|refusal| refusal.text)?;
+    writer.upload_all(&Destination::Archive, &name_own_histories(wal, tail), |_, outcome| outcome.map(drop)).await?;
+    // The primary has archived and recycled the beginning of a long tail.
+    let segments: Vec<WalFile> = list_replayed(wal, tail).into_iter().map(|segment| segment.file).collect();
+    writer.upload_all(&Destination::Tail(tail.end), &segments, |_, outcome| outcome.map(drop)).await?;
+    timeout(STALL_TIMEOUT, try_note(&store, &location, lost.clone())).await.map(Some).map_err(too_slow)
+}
+
+async fn await_history(
+    store: &ObjectStore,
+    location: &ClusterLocation,
+    served: &TimelineHistory,
+    time_limit: Duration,
+) -> Result<(), String> {
+    let (history, deadline) = (format!("{}.history", served.timeline), Instant::now() + time_limit);
     while !wal::is_archived(store, location, &history).await.map_err(|error| describe_chain(&error))? {
         if Instant::now() >= deadline {
             return Err(format!("the archive lacks {history}"));
         }
         sleep(HISTORY_POLL).await;
     }
-    let own = read_text(&wal.join(format!("{}.history", tail.history.timeline)));
-    validate_named_owner(store, location, find_origin(&own)).await
+    Ok(())
 }
 
 /// The instance may have become the primary itself while it kept the tail.

@@ -71,14 +71,14 @@ pub(super) async fn claim_without_server(
     store: &ObjectStore,
     location: &ClusterLocation,
     history: &TimelineHistory,
-) -> Result<(), String> {
-    refuse_unmasked(agent)?;
-    let text = read_history(agent, history.timeline).ok_or("the history of its timeline can't be read")?;
+) -> Result<(), Refusal> {
+    let text = read_history(agent, history.timeline);
+    let text = text.ok_or_else(|| Refusal::passing("the history of its timeline can't be read"))?;
     let cluster = name_cluster(agent);
     let claimant = Claimant { origin: find_origin(&text), history, cluster: &cluster, was_owner: false, wal: None };
-    claim_archive(store, location, &claimant).await.map_err(|error| refuse(&error).text)?;
-    let found = rival::find_rival_of(agent, store, location, history.clone(), true).await;
-    found.map_err(|refusal| refusal.text)?.map_or(Ok(()), |found| Err(rival::describe(&found).text))
+    claim_archive(store, location, &claimant).await.map_err(|error| refuse(&error))?;
+    let found = rival::find_rival_of(agent, store, location, history.clone(), true).await?;
+    found.map_or(Ok(()), |found| Err(rival::describe(&found)))
 }
 
 /// Makes sure that the primary, whose history names this origin, has claimed the archive. It writes and remembers nothing.
@@ -86,10 +86,10 @@ pub(super) async fn validate_named_owner(
     store: &ObjectStore,
     location: &ClusterLocation,
     origin: Option<&str>,
-) -> Result<(), String> {
-    match validate_owner(store, location, origin).await.map_err(|error| describe_chain(&error))? {
+) -> Result<(), Refusal> {
+    match validate_owner(store, location, origin).await.map_err(|error| refuse(&error))? {
         true => Ok(()),
-        false => Err("the archive does not name this cluster as its owner".to_owned()),
+        false => Err(Refusal::passing("the archive does not name this cluster as its owner")),
     }
 }
 

@@ -3,20 +3,23 @@
 use std::time::Duration;
 
 use pgherd_backup::{store::CreateOnly, wal::WalError};
-use pgherd_core::{backup::record::ClusterLocation, postgres::lsn::Lsn};
+use pgherd_core::{
+    backup::record::ClusterLocation,
+    postgres::{lsn::Lsn, segment::Segment},
+};
 use tokio::time::{Instant, timeout};
 
 use super::{
     kept::observe_ready,
-    owner::{REMEDY, VALID, claim_own, refuse_unmasked},
+    owner::{REMEDY, VALID, refuse_unmasked},
     shared::{Conflict, Shared, connect, own_location, resolve},
-    upload::open_uploader,
+    upload::{ArchiveWriter, Author},
 };
 use crate::{
     base::clock::wall_time,
     postgres::config::Role,
     state::{agent::Agent, archive::Refusal},
-    volume::wal_dir::{is_segment_name, parse_segment_name},
+    volume::wal_dir::is_segment_name,
 };
 
 /// Less than what a whole request may take.
@@ -42,14 +45,16 @@ pub(super) async fn archive(agent: &Agent, shared: &Shared, path: &str, name: &s
         .ok_or_else(|| Refusal::passing("no object store is configured, or the system identifier is not known yet"))?;
     let store = connect(&shared.cached, &location.store).await?;
     let file = resolve(agent, path).ok_or_else(|| Refusal::passing(format!("{path} is not in pg_wal")))?;
-    let uploader = open_uploader(agent, &store, &location).map_err(Refusal::passing)?;
     let generation = agent.server.postgres.generation();
     // A cluster that can be displaced asks the store for the owner, which would otherwise delay every file of a backlog.
-    let begins_uploads = !shared.uploads.is_well_ahead(&uploader, generation, name);
-    if begins_uploads && let Err(refusal) = claim_own(agent, &store, &location).await {
-        shared.uploads.forget();
-        return Err(refusal);
-    }
+    let ahead = ArchiveWriter::resume(agent, &store, &location, &shared.uploads, name);
+    let begins_uploads = ahead.is_none();
+    let writer = match ahead {
+        Some(writer) => writer,
+        None => ArchiveWriter::open(agent, &store, &location, &Author::Running)
+            .await
+            .inspect_err(|_| shared.uploads.forget())?,
+    };
     if let Some(known) = shared.conflict.lock().await.as_ref()
         && (&known.location, known.name.as_str()) == (&location, name)
         && known.at.elapsed() < VALID
@@ -60,17 +65,22 @@ pub(super) async fn archive(agent: &Agent, shared: &Shared, path: &str, name: &s
         // Segments that are marked as ready are complete, and do not change any more.
         let pg_wal = agent.layout.pgdata.join("pg_wal");
         let ready = observe_ready(&pg_wal).filter(|ready| ready.as_str() >= name);
-        shared.uploads.fill(&uploader, generation, &pg_wal, ready);
+        shared.uploads.fill(writer.uploader(), generation, &pg_wal, ready);
     }
-    match shared.uploads.push(&uploader, generation, &file, name).await {
+    match shared.uploads.push(writer.uploader(), generation, &file, name).await {
         Ok(_) => {
             let risk = store.create_only().and_then(CreateOnly::describe_risk);
             agent.board.update(|status| status.archive.risk = risk.map(str::to_owned));
             Ok(())
         }
-        // What was written of a segment when its timeline was left. No recovery reads it, and who left it before has another one.
-        Err(WalError::WalConflict { key }) if name.ends_with(".partial") => {
-            tracing::warn!(key, "the archive has another version of this incomplete segment; this one is not archived");
+        // A power cut can empty such a file, and whoever has left a timeline before has another version of its last segment.
+        Err(
+            error @ (WalError::WalConflict { .. }
+            | WalError::Unproven { .. }
+            | WalError::Foreign { .. }
+            | WalError::File { .. }),
+        ) if name.ends_with(".partial") || name.ends_with(".backup") => {
+            tracing::warn!(file = name, %error, "this file is not archived, and no recovery would read it");
             Ok(())
         }
         Err(error) => Err(refuse(agent, shared, location, name, error).await),
@@ -102,8 +112,7 @@ fn leads(agent: &Agent) -> bool {
 
 /// Where a segment ends; none for other files.
 fn segment_end(name: &str, segment_bytes: u64) -> Option<Lsn> {
-    let (_, number) = parse_segment_name(name, segment_bytes)?;
-    number.checked_add(1)?.checked_mul(segment_bytes).map(Lsn)
+    Segment::parse(name, segment_bytes).map(Segment::end)
 }
 
 /// Shows how the archiver fares.

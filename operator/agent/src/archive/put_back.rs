@@ -3,11 +3,14 @@
 use pgherd_backup::{
     store::ObjectStore,
     survey::list_histories,
-    wal::{self, WalError},
+    wal::{self, Destination, Uploader, WalError},
 };
 use pgherd_core::backup::record::ClusterLocation;
 
-use super::{owner::claim_again, push::await_turn, rival::refuse_rival};
+use super::{
+    push::await_turn,
+    upload::{ArchiveWriter, Author},
+};
 use crate::state::{agent::Agent, archive::Refusal};
 
 /// Has the primary write those that are missing.
@@ -16,12 +19,12 @@ use crate::state::{agent::Agent, archive::Refusal};
 /// [`Refusal`]; a lasting one where the place is another cluster's, or has another history.
 pub async fn put_back(agent: &Agent, store: &ObjectStore, location: &ClusterLocation) -> Result<(), Refusal> {
     await_turn(agent).await.map_err(Refusal::passing)?;
-    claim_again(agent, store, location).await?;
-    refuse_rival(agent, store, location).await?;
-    Box::pin(put_histories(agent, store, location)).await.map_err(|error| Refusal::of(&error))
+    let writer = ArchiveWriter::open(agent, store, location, &Author::Repairing).await?;
+    Box::pin(put_histories(agent, writer.uploader())).await.map_err(|error| Refusal::of(&error))
 }
 
-async fn put_histories(agent: &Agent, store: &ObjectStore, location: &ClusterLocation) -> Result<(), WalError> {
+async fn put_histories(agent: &Agent, uploader: &Uploader) -> Result<(), WalError> {
+    let Uploader { store, location, .. } = uploader;
     let Some(history) = agent.board.status().history else { return Ok(()) };
     let mut timelines = vec![history.timeline];
     timelines.extend(history.ancestors.iter().map(|entry| entry.timeline));
@@ -33,7 +36,7 @@ async fn put_histories(agent: &Agent, store: &ObjectStore, location: &ClusterLoc
         // An ancestor's file may never have been received. The newest one names all of them.
         let is_here = std::fs::read(&file).is_ok_and(|content| content != wal::PLACEHOLDER.as_bytes());
         if is_here && !wal::is_archived(store, location, &name).await? {
-            wal::push(store, location, &file, &name).await?;
+            uploader.push(&Destination::Archive, &file, &name).await?;
             tracing::info!(file = name, "archived a history that the archive lacked");
         }
     }

@@ -3,7 +3,7 @@
 
 use pgherd_backup::{
     store::ObjectStore,
-    wal::{self, Rival, VolumeWal, find_first_timeline},
+    wal::{Rival, VolumeWal, find_first_timeline},
 };
 use pgherd_core::{
     backup::record::ClusterLocation,
@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::{
     kept::observe_ready,
     owner::{REMEDY, VALID, sample_primary},
-    upload::open_uploader,
+    upload::compare,
 };
 use crate::{
     state::{
@@ -79,8 +79,7 @@ pub(super) async fn find_rival_of(
     let (pg_wal, kept) = (agent.layout.pgdata.join("pg_wal"), agent.layout.kept_wal());
     let own =
         VolumeWal { first: find_first_own(agent, history.timeline), history, is_writer, pg_wal, kept, segment_bytes };
-    let uploader = open_uploader(agent, store, location).map_err(Refusal::passing)?;
-    let rival = wal::find_rival(&uploader, &own).await.map_err(|error| Refusal::of(&error))?;
+    let rival = compare(agent, store, location, &own).await?;
     *book = Some(RivalFinding { of, rival, at: Instant::now() });
     Ok(rival)
 }
@@ -99,7 +98,7 @@ async fn observe_writing(agent: &Agent) -> Result<(TimelineHistory, bool), Refus
 }
 
 /// A copy and a restore in place have taken their earlier timelines from an archive.
-fn find_first_own(agent: &Agent, timeline: TimelineId) -> TimelineId {
+pub(super) fn find_first_own(agent: &Agent, timeline: TimelineId) -> TimelineId {
     let register = agent.lease.known().unwrap_or_default();
     if is_restoring(&register) {
         return timeline;

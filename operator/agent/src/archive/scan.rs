@@ -18,18 +18,21 @@ use pgherd_core::{
 
 use super::{
     lost::{Review, ReviewError},
+    owed::bring_again,
     owner::validate_own,
     push,
     put_back::put_back,
     rival::{self, find_rival},
     shared::{observe_archived, own_location},
-    unarchived::bring_again,
 };
 use crate::{
     base::causes::describe_chain,
     postgres::probe::Sample,
     state::{agent::Agent, archive::Refusal, status::observe_history},
 };
+
+/// A look at the store waits this long for the segments that it has found missing. The next look goes on with the rest.
+const MENDING: Duration = Duration::from_secs(30);
 
 /// So many of the newest segments are searched for a time. The last may have none, or only that of a checkpoint's start.
 const SEARCHED: u64 = 3;
@@ -99,7 +102,8 @@ impl Writer {
             disown(&mut found.judgement);
         }
         if let Some(first) = find_mendable(agent, &found.judgement).filter(|_| !found.is_unfinished) {
-            bring_again(agent, &self.history, &first, self.archived, self.segment_bytes).await;
+            let from = Segment::parse(&first, self.segment_bytes).map_or(Lsn::ZERO, Segment::begin);
+            bring_again(agent, self.history.clone(), from..self.archived, self.segment_bytes, MENDING).await;
             found.judgement = self.judge(&store, survey).await?;
         }
         let mut verdicts = found.judgement.verdicts.iter().map(|(_, verdict)| verdict);

@@ -23,6 +23,7 @@ use tokio::{sync::Mutex, time::Instant};
 
 use super::kept;
 use crate::{
+    base::causes::describe_chain,
     postgres::probe::Sample,
     state::{agent::Agent, archive::Refusal},
     volume::wal_dir::parse_segment_name,
@@ -73,6 +74,12 @@ pub fn own_location(agent: &Agent) -> Option<ClusterLocation> {
     let of_register = agent.lease.register.borrow().as_ref().and_then(|seen| seen.lease.register.system_id.clone());
     let system_id = of_register.or_else(|| agent.board.status().system_id)?;
     Some(ClusterLocation { store: config.store.clone()?, cluster: config.cluster.clone(), system_id })
+}
+
+/// A new connection to that archive.
+pub(super) async fn connect_own(agent: &Agent) -> Result<(ObjectStore, ClusterLocation), String> {
+    let location = own_location(agent).ok_or("no object store is configured")?;
+    Ok((ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?, location))
 }
 
 /// Up to where a primary has nothing left to archive: the start of the first segment that waits or is still written.

@@ -94,6 +94,8 @@ pub struct Sample {
     pub standbys: Vec<Standby>,
     /// Replication slots that pgherd made, with whether they are in use.
     pub slots: Vec<(String, bool)>,
+    /// On a primary: those of them that are not in use, and hold more WAL than `wal_keep_size` does anyway.
+    pub stale_slots: Vec<String>,
     /// The logical slots by name; none where they can't be read.
     pub logical_slots: Option<BTreeMap<String, SlotState>>,
     /// On a primary: one for each connected replica.
@@ -135,7 +137,9 @@ const STANDBYS: &str = "SELECT application_name, state, flush_lsn::text, replay_
     (extract(epoch FROM reply_time) * 1000000)::int8 FROM pg_stat_replication \
     WHERE usename = 'pgherd_replication' AND state <> 'startup' ORDER BY application_name";
 
-const SLOTS: &str = "SELECT slot_name::text, active FROM pg_replication_slots WHERE slot_type = 'physical' AND slot_name LIKE 'pgherd\\_%' AND NOT temporary";
+const SLOTS: &str = "SELECT slot_name::text, active, \
+    CASE WHEN NOT pg_is_in_recovery() AND NOT active THEN pg_current_wal_lsn() - restart_lsn > pg_size_bytes(current_setting('wal_keep_size')) END IS TRUE \
+    FROM pg_replication_slots WHERE slot_type = 'physical' AND slot_name LIKE 'pgherd\\_%' AND NOT temporary";
 
 /// Only PostgreSQL 17 and later have the columns that are read as JSON. A copy is temporary until it is usable.
 const LOGICAL_SLOTS: &str = "SELECT slot_name::text, temporary, \
@@ -163,6 +167,7 @@ pub(super) async fn observe_sample(
     let standbys = standbys.iter().filter(|_| !in_recovery).map(read_standby).collect();
     let startup_waits_for: Option<String> = row.get(10);
     let between_tries = startup_waits_for.as_deref() == Some(BETWEEN_TRIES);
+    let stale_slots = slots.iter().filter(|row| row.get(2)).map(|row| row.get(0)).collect();
     let slots = slots.iter().map(|row| (row.get(0), row.get(1))).collect();
     let streamed = read_lsn(row, 6);
     let replayed = read_lsn(row, 7).or_else(|| read_lsn(row, 4)).unwrap_or_default();
@@ -196,6 +201,7 @@ pub(super) async fn observe_sample(
         receiver,
         standbys,
         slots,
+        stale_slots,
         logical_slots: Some(logical_slots.iter().filter_map(|row| read_logical_slot(row, in_recovery)).collect()),
         replies,
     })

@@ -14,7 +14,7 @@ use tokio::{
 
 use crate::{
     api::{probes, server},
-    archive::{diverged, presence, socket, stranded, unarchived, window},
+    archive::{diverged, left_over, owed, presence, socket, window},
     base::{
         causes::describe_chain,
         identity::{Identity, observe_identity},
@@ -176,10 +176,8 @@ async fn run_tasks(agent: Arc<Agent>, certificates: watch::Receiver<u64>, isolat
         () = agent.shutdown.cancelled() => None,
     };
     show_recovery(&agent);
-    // These two change files on the volume, so they begin only with its lock.
-    let mut saving = Tasks::on(&Handle::current(), &agent.board.restarts);
-    saving.keep("divergent-wal", &agent, diverged::keep_saving);
-    saving.keep("stranded-wal", &agent, stranded::keep_uploading);
+    let mut settling = Tasks::on(&Handle::current(), &agent.board.restarts);
+    settling.keep("owed-wal", &agent, owed::keep_settling);
     Box::pin(control_loop::run(&agent)).await;
     stop::shut_down(&agent).await;
 }
@@ -207,7 +205,7 @@ fn start_other_tasks(agent: &Arc<Agent>, certificates: watch::Receiver<u64>) -> 
     tasks.keep("archive-socket", agent, move |agent| socket::serve(agent, Arc::clone(&state)));
     tasks.keep("child-signals", agent, wake_on_ended_child);
     tasks.keep("backup-window", agent, window::keep_window);
-    tasks.keep("unarchived-wal", agent, unarchived::keep_bringing);
+    tasks.keep("left-over-count", agent, |agent| async move { left_over::keep_counting(&agent).await });
     tasks.keep("presence", agent, |agent| async move {
         presence::keep_present(agent).await;
         // Its work is done when the pod is told to end, which is no failure.

@@ -61,10 +61,11 @@ pub enum StepError {
     /// A data directory must stay, and takes the room that its successor needs.
     #[error(
         "it can't rejoin, because its folder {folder} may have commits that are saved nowhere else, and the volume has no room for a \
-         second copy of the database. Repair the object store, or set a larger spec.storage.size. To give these commits up instead, \
-         dismiss the report CommitsLost"
+         second copy of the database. Set a larger spec.storage.size{}. To give these commits up instead, dismiss the report \
+         CommitsLost",
+        if *has_store { ", or repair the object store if it fails" } else { "" }
     )]
-    Unsaved { folder: String },
+    Unsaved { folder: String, has_store: bool },
     /// Something that is expected to change by itself.
     #[error("{0}")]
     NotYet(String),

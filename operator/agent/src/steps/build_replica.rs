@@ -100,7 +100,7 @@ async fn make_room(
         remove_aside(agent, pod).await?;
     }
     if let Some(directory) = observe_unsaved(&agent.layout)?.first().filter(|_| !(agent.has_room)(&agent.layout)) {
-        return Err(StepError::Unsaved { folder: name_of(directory) });
+        return Err(StepError::Unsaved { folder: name_of(directory), has_store: agent.config().store.is_some() });
     }
     Ok(marker::mark_because(&agent.layout, Purpose::Copy, again)?)
 }

@@ -23,6 +23,7 @@ use crate::{
         interface::TIMEOUT,
         probe::Sample,
         roles::{WantedRoles, read_app_credentials},
+        sql::SqlError,
     },
     state::{
         agent::Agent,
@@ -30,7 +31,7 @@ use crate::{
         server::{QuorumProgress, Server},
     },
     tenure::{admission::former_primary, keep::renew},
-    volume::local_state::LocalState,
+    volume::{is_wal_volume_scarce, local_state::LocalState},
 };
 
 /// Crash recovery counts as a stall after this many milliseconds. With the default timeout of stalls, a healthy replica takes over after a minute.
@@ -114,6 +115,7 @@ pub async fn keep(agent: &Agent, register: &Register) -> Result<(), StepError> {
     agent.lease.excuse_until(Boottime(0));
     pass_barrier(&agent.server, agent.lease.led_term(), &sample);
     drop_slots_of_removed_pods(agent, &sample).await;
+    give_up_absent_replicas(agent, &sample).await;
     remove_rest(agent, register, &sample)?;
     if !admission.is_open(generation) {
         show_closed(agent);
@@ -230,4 +232,22 @@ async fn drop_slots_of_removed_pods(agent: &Agent, sample: &Sample) {
     tracing::info!(slots = ?removed, "dropping the slots of pods that are gone for good");
     // Where it does not work, the next turn finds them again.
     let _ = async { agent.server.postgres.connect(TIMEOUT).await?.drop_slots(&removed).await }.await;
+}
+
+/// A full volume would stop the primary, and its absent replicas can't replace it. They get their WAL from the archive later, or a new copy.
+async fn give_up_absent_replicas(agent: &Agent, sample: &Sample) {
+    if sample.stale_slots.is_empty() || !is_wal_volume_scarce(&agent.layout, sample.segment_bytes) {
+        return;
+    }
+    tracing::warn!(slots = ?sample.stale_slots, "the volume is nearly full, so the slots of absent replicas are dropped");
+    let free = async {
+        let session = agent.server.postgres.connect(TIMEOUT).await?;
+        session.drop_slots(&sample.stale_slots).await?;
+        session.checkpoint().await
+    };
+    match free.await {
+        // The checkpoint, which removes the WAL, goes on without its session. A slot that is left is found again.
+        Ok(()) | Err(SqlError::Timeout) => {}
+        Err(error) => tracing::warn!(%error, "failed to free the WAL of absent replicas"),
+    }
 }

@@ -100,7 +100,7 @@ pub async fn rejoin(agent: &Agent, register: &Register, pod: &str) -> Result<(),
     };
     let Some(own) = own else {
         kept::keep_of(agent, &local)?;
-        return rebuild(agent, "its recovery fails, and its WAL is missing or damaged".to_owned()).await;
+        return rebuild(agent, "its WAL is missing or damaged".to_owned()).await;
     };
     let led = local.was_primary && local.term < register.term;
     let plan = decide_plan(agent, session.as_ref(), &theirs, &own, led, pod).await?;
@@ -124,7 +124,10 @@ pub async fn rejoin(agent: &Agent, register: &Register, pod: &str) -> Result<(),
     let commits = match (prove_dispensable(whereabouts), why) {
         (Ok(commits), None) => commits,
         (Err(_), _) if !(agent.has_room)(&agent.layout) => {
-            return Err(StepError::Unsaved { folder: name_of(&agent.layout.pgdata) });
+            return Err(StepError::Unsaved {
+                folder: name_of(&agent.layout.pgdata),
+                has_store: agent.config().store.is_some(),
+            });
         }
         (Ok(_), Some(why)) => return rebuild(agent, why).await,
         (Err(why), _) => return rebuild(agent, format!("its old data directory stays, because {why}")).await,
@@ -156,6 +159,9 @@ fn is_ready_for_rewind(source: &UpstreamState) -> bool {
 /// The end of this data directory's WAL. Where only a recovery can tell, a standby that follows nobody does it. None if that WAL
 /// is gone or damaged.
 async fn observe_end(agent: &Agent) -> Result<Option<OwnEnd>, StepError> {
+    if agent.tail_storage.is_truncated(&agent.layout.pgdata) {
+        return Ok(None);
+    }
     if agent.server.postgres.state().await == ProcessState::Running {
         if matches!(agent.server.role(), Some(Role::Standby { upstream: Some(_), .. })) {
             follow::detach(agent).await?;
@@ -176,7 +182,7 @@ async fn observe_end(agent: &Agent) -> Result<Option<OwnEnd>, StepError> {
         // It can't even recover, so the files tell where its WAL ends. Commits may follow the position in pg_control.
         return Ok(match agent.tail_storage.observe_end(&agent.layout.pgdata).await {
             Some(FoundEnd::At(own)) => Some(OwnEnd { known_to: control.lsn.min(own.lsn), ..own }),
-            Some(FoundEnd::AtLeast(_)) | None => None,
+            Some(FoundEnd::AtLeast { .. }) | None => None,
         });
     }
     if agent.server.postgres.restart_pause().await.is_some() {
@@ -238,7 +244,16 @@ pub(super) async fn keep_wal(
     show_progress(agent, format!("keeping its WAL from {fork} to {}", own.lsn));
     keep_unarchived(agent, local, own, fork)?;
     let (member, history, segment_bytes) = (local.member.clone(), own.history.clone(), own.segment_bytes);
-    let tail = Tail { member, term: local.term, history, fork, end: own.lsn, segment_bytes, is_end_known: true };
+    let tail = Tail {
+        member,
+        term: local.term,
+        history,
+        fork,
+        end: own.lsn,
+        segment_bytes,
+        is_end_known: true,
+        is_rest_enough: false,
+    };
     Ok(Box::pin(keep_tail(agent, book, &agent.layout.pgdata.join("pg_wal"), tail)).await)
 }
 

@@ -190,6 +190,7 @@ mod tests {
             receiver: None,
             standbys: Vec::new(),
             slots: Vec::new(),
+            stale_slots: Vec::new(),
             logical_slots: None,
             replies: Vec::new(),
         }

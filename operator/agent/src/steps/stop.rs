@@ -15,7 +15,7 @@ use pgherd_core::{
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use crate::{
-    archive::unarchived,
+    archive::owed,
     base::clock::Boottime,
     lease::holding::{LeaseError, Seen},
     postgres::{
@@ -243,8 +243,9 @@ pub async fn shut_down(agent: &Agent) {
     if let (Some(end), Some((history, segment_bytes))) = (control.map(|control| control.lsn), last) {
         // Of a timeline that nobody follows yet nothing is archived.
         let shared = history.ancestors.last().map_or(Lsn(0), |entry| entry.switch_lsn);
-        let (upto, deadline) = (if is_open { end } else { end.min(shared) }, Instant::now() + LAST_ARCHIVING);
-        Box::pin(unarchived::bring_ready(agent, &history, upto, segment_bytes, deadline)).await;
+        let upto = if is_open { end } else { end.min(shared) };
+        let rest = owed::bring_rest(agent, (history, upto), segment_bytes, false, LAST_ARCHIVING);
+        Box::pin(rest).await.unwrap_or_else(|error| owed::warn_of(&error));
     }
     if tenure.is_some() && is_spared(agent) {
         sleep_until(gone_at).await;

@@ -26,5 +26,5 @@ pub mod wal_scan;
 
 pub use self::{
     error::VolumeError,
-    room::{describe_full, has_room_for_another, observe_room, observe_scarcity, validate_room},
+    room::{describe_full, has_room_for_another, is_wal_volume_scarce, observe_room, observe_scarcity, validate_room},
 };

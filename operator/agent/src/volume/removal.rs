@@ -5,6 +5,7 @@ use std::{fs, io, path::Path};
 
 use pgherd_backup::wal::PushOutcome;
 use pgherd_core::{
+    backup::owed::Handling,
     cluster::{
         register::Register,
         removal::{
@@ -89,26 +90,22 @@ pub fn remove_scratch(target: &Path) -> Result<(), VolumeError> {
     pgherd_backup::restore::remove_scratch(target).map_err(VolumeError::file("remove the scratch directory of", target))
 }
 
-/// A segment of which the archive has the same bytes.
+/// A segment that may be deleted.
 #[derive(Clone, Debug)]
-pub struct ArchivedSegment(String);
+pub struct SpareSegment(String);
 
-impl ArchivedSegment {
+impl SpareSegment {
     /// Only an upload that has succeeded has an outcome.
     #[must_use]
-    pub fn new(name: &str, _outcome: PushOutcome) -> Self {
-        Self(name.to_owned())
-    }
-
-    #[must_use]
-    pub fn name(&self) -> &str {
-        &self.0
+    pub fn prove(name: &str, handling: Handling, uploaded: Option<PushOutcome>) -> Option<Self> {
+        matches!((handling, uploaded), (Handling::Delete, _) | (Handling::UploadAndDelete, Some(_)))
+            .then(|| Self(name.to_owned()))
     }
 }
 
 /// Deletes these segments of a stopped server, with their marks.
-pub fn remove_segments(pg_wal: &Path, segments: &[ArchivedSegment]) -> Result<(), VolumeError> {
-    for ArchivedSegment(name) in segments {
+pub fn remove_segments(pg_wal: &Path, segments: &[SpareSegment]) -> Result<(), VolumeError> {
+    for SpareSegment(name) in segments {
         for file in [name.clone(), format!("archive_status/{name}.ready"), format!("archive_status/{name}.done")] {
             let path = pg_wal.join(file);
             remove_stale(&path).map_err(VolumeError::file("remove", &path))?;

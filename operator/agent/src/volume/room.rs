@@ -42,6 +42,12 @@ pub fn observe_scarcity(layout: &Layout, segment_bytes: u64, before: bool) -> bo
     })
 }
 
+/// Whether the volume that WAL is written to is nearly full.
+#[must_use]
+pub fn is_wal_volume_scarce(layout: &Layout, segment_bytes: u64) -> bool {
+    observe_room(layout.place_of_wal()).is_some_and(|room| is_scarce(room.size, room.free, segment_bytes, false))
+}
+
 fn is_scarce(size: u64, free: u64, segment_bytes: u64, before: bool) -> bool {
     let least = (size / SCARCE_PART).min(SCARCE_AT_MOST).max(NEEDED_SEGMENTS * segment_bytes);
     free < if before { AMPLE * least } else { least }

@@ -1,12 +1,13 @@
-//! What the page headers in pg_wal say of a data directory that has no `pg_control`. It reads no records, and changes nothing.
+//! What the files and page headers in pg_wal say of a data directory on which no server runs. It reads no records, and changes nothing.
 
-use std::{fs, path::Path};
+use std::{fs, os::unix::fs::FileExt, path::Path};
 
-use pgherd_core::postgres::{lsn::Lsn, timeline::TimelineId};
+use pgherd_core::postgres::{lsn::Lsn, segment::Segment, timeline::TimelineId};
 
-use super::wal_dir::{list, observe_segment_bytes_in, parse_segment_name};
+use super::wal_dir::{is_segment_name, list, observe_segment_bytes_in, parse_segment_name};
 
 const PAGE_BYTES: usize = 8_192;
+const SMALLEST_SEGMENT_BYTES: u64 = 1 << 20;
 /// Where the header of each page has the page's own position (`xlp_pageaddr`).
 const ADDRESS_OFFSET: usize = 8;
 /// Where the header of a segment's first page has the system identifier (`xlp_sysid`).
@@ -31,7 +32,12 @@ pub fn observe_newest_wal(pgdata: &Path) -> Option<NewestWal> {
 /// The same for a folder of WAL.
 #[must_use]
 pub fn observe_newest_wal_in(folder: &Path) -> Option<NewestWal> {
-    let segment_bytes = observe_segment_bytes_in(folder)?;
+    observe_newest_of_size(folder, observe_segment_bytes_in(folder)?)
+}
+
+/// The same if the size of a segment is known. The files don't tell it if all of them are truncated.
+#[must_use]
+pub fn observe_newest_of_size(folder: &Path, segment_bytes: u64) -> Option<NewestWal> {
     for name in list(folder).iter().rev() {
         let Some((timeline, number)) = parse_segment_name(name, segment_bytes) else { continue };
         let (bytes, start) = (fs::read(folder.join(name)).ok()?, number.checked_mul(segment_bytes)?);
@@ -41,6 +47,23 @@ pub fn observe_newest_wal_in(folder: &Path) -> Option<NewestWal> {
         }
     }
     None
+}
+
+/// Whether a segment in this folder is truncated. PostgreSQL gives a file the name of a segment only once it has its full size.
+#[must_use]
+pub fn has_truncated_segment(folder: &Path) -> bool {
+    let names = list(folder).into_iter().filter(|name| is_segment_name(name));
+    let sizes: Vec<u64> = names.filter_map(|name| Some(fs::metadata(folder.join(name)).ok()?.len())).collect();
+    sizes.iter().any(|size| !size.is_power_of_two() || *size < SMALLEST_SEGMENT_BYTES || *size != sizes[0])
+}
+
+/// Whether PostgreSQL has renamed this file for later use, and has not written to it since.
+#[must_use]
+pub fn is_recycled(path: &Path, segment: Segment) -> bool {
+    let mut address = [0; 8];
+    let is_read = fs::File::open(path).and_then(|file| file.read_exact_at(&mut address, ADDRESS_OFFSET as u64)).is_ok();
+    let address = u64::from_ne_bytes(address);
+    is_read && address.is_multiple_of(segment.bytes) && (1..segment.begin().0).contains(&address)
 }
 
 /// A page that names another position than its own is left over from the segment's earlier use.

@@ -38,3 +38,15 @@ async fn a_single_instance_ends_its_segment_after_a_clean_start() {
     }
     only.terminate().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_a_store_no_segment_is_ended_by_time() {
+    if ran_as_postgres() {
+        return;
+    }
+    let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
+    let only = bring_up(&cluster, 1).await.remove(0);
+    let shown = session(&only, "postgres").await.query("SHOW archive_timeout", &[]).await.unwrap();
+    assert_eq!(shown[0].get::<_, &str>(0), "0");
+    only.terminate().await;
+}

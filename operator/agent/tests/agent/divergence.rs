@@ -45,7 +45,8 @@ async fn the_divergent_tail_is_kept_in_the_store_and_still_shown_after_a_restart
     let (second, first) = (all.pop().unwrap(), all.pop().unwrap());
     let former = first.agent.board.status().member.unwrap();
     diverge(&cluster, &first, &second).await;
-    let back = wait_for(&first, "a replica", |status| streams(status) && status.divergent.is_some()).await;
+    let is_saved = |status: &InstanceStatus| status.divergent.as_ref().is_some_and(|tail| tail.is_archived);
+    let back = wait_for(&first, "a replica", |status| streams(status) && is_saved(status)).await;
     assert_eq!(back.source.unwrap().source, "rewind");
     assert_eq!(count(&first).await, 0, "a row that nobody else had is still there");
 

@@ -1,4 +1,4 @@
-//! A failing archive fills a real, small volume with WAL. The tests mount that volume, so they need root.
+//! A failing archive or a slot fills a real, small volume with WAL. The tests mount that volume, so they need root.
 
 use std::{path::Path, process::Command};
 
@@ -13,7 +13,7 @@ use pgherd_core::{
 };
 
 use crate::support::{
-    Cluster,
+    Cluster, Instance,
     archive::CLIENT,
     minio::{self, Minio},
     ran_as_postgres_with,
@@ -93,5 +93,61 @@ async fn a_full_instance_archives_its_wal_and_starts_once_the_store_works_again(
     let (history, upto) = (TimelineHistory::root(TimelineId(1)), Lsn(written(&only).await.0 - 2 * SEGMENT));
     let missing = missing_segments(&store, &location, &history, Lsn(SEGMENT), upto, SEGMENT).await;
     assert_eq!(missing.unwrap(), Vec::<String>::new());
+    only.terminate().await;
+}
+
+/// A primary without an object store, whose slot of this name may hold any amount of WAL.
+async fn start_with_slot(slot: &str) -> (Cluster, Instance) {
+    let register = MemoryRegister::new(first_register());
+    register.edit(|register| register.quorum.acks = 0);
+    let instances = if slot == "pgherd_c_1" { 2 } else { 1 };
+    let mut cluster = Cluster::within(Path::new(&std::env::var(VOLUME).unwrap()), register, instances);
+    let sizes =
+        [("min_wal_size", "32MB"), ("max_wal_size", "32MB"), ("wal_keep_size", "0"), ("max_slot_wal_keep_size", "-1")];
+    cluster.config.parameters.extend(sizes.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    let primary = bring_up(&cluster, 1).await.remove(0);
+    wait_write(&primary, "CREATE TABLE public.rows (id int)").await;
+    wait_write(&primary, &format!("SELECT pg_create_physical_replication_slot('{slot}', true)")).await;
+    (cluster, primary)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn a_primary_gives_up_the_slot_of_an_absent_replica_only_when_its_volume_is_nearly_full() {
+    if ran_on_small_volume() {
+        return;
+    }
+    let (_cluster, primary) = start_with_slot("pgherd_c_1").await;
+    let (writer, slot) = (session(&primary, "app").await, primary.agent.layout.pgdata.join("pg_replslot/pgherd_c_1"));
+    for round in 0..15 {
+        for statement in ["SELECT pg_switch_wal()", "INSERT INTO public.rows VALUES (1)", "CHECKPOINT"] {
+            writer.execute(statement).await.unwrap();
+        }
+        let end = written(&primary).await;
+        wait_for(&primary, "up to date", |status| status.received_lsn >= end).await;
+        assert!(slot.exists() || round > 3, "the volume still had room");
+        wait_for(&primary, "rid of the slot", |status| !status.volume_nearly_full || !slot.exists()).await;
+    }
+    assert_eq!((slot.exists(), primary.count_rows().await), (false, 15));
+    primary.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn a_full_instance_without_a_store_frees_its_wal_and_starts() {
+    if ran_on_small_volume() {
+        return;
+    }
+    let (_cluster, only) = start_with_slot("forgotten").await;
+    let (writer, mut rows) = (session(&only, "app").await, 0);
+    while writer.execute("INSERT INTO public.rows VALUES (1)").await.is_ok() {
+        rows += 1;
+        assert!(rows < 30, "the volume does not fill");
+        if writer.execute("CHECKPOINT; SELECT pg_switch_wal()").await.is_err() {
+            break;
+        }
+    }
+    wait_write(&only, "INSERT INTO public.rows VALUES (1)").await;
+    assert!(only.count_rows().await > rows);
     only.terminate().await;
 }

@@ -114,7 +114,8 @@ impl Uploader {
         };
         let end = if let Destination::Tail(end) = destination { Some(*end) } else { None };
         let (parsed, keys) = (WalName::parse(name)?, Keys::of(&self.location.store)?);
-        let pushed = Pushed { uploader: self, keys: &keys, names: &names, file, name, parsed, end };
+        let is_padded = matches!(destination, Destination::Tail(_) | Destination::Divergent(_));
+        let pushed = Pushed { uploader: self, keys: &keys, names: &names, file, name, parsed, end, is_padded };
         let present = names.observe(&self.store).await?;
         if present.is_empty() {
             return pushed.create().await;
@@ -134,7 +135,8 @@ impl Uploader {
     pub(super) async fn validate_same(&self, file: &Path, name: &str) -> Result<(), WalError> {
         let (parsed, keys, names) =
             (WalName::parse(name)?, Keys::of(&self.location.store)?, Names::of(&self.location, name));
-        let pushed = Pushed { uploader: self, keys: &keys, names: &names, file, name, parsed, end: None };
+        let pushed =
+            Pushed { uploader: self, keys: &keys, names: &names, file, name, parsed, end: None, is_padded: false };
         pushed.compare(&names.observe(&self.store).await?).await
     }
 }
@@ -169,6 +171,8 @@ struct Pushed<'a> {
     parsed: WalName,
     /// The file holds no WAL from this position on.
     end: Option<Lsn>,
+    /// A truncated segment is filled up with zeros. It is the last one of a branch, and what is left of it may have commits.
+    is_padded: bool,
 }
 
 impl Pushed<'_> {
@@ -218,10 +222,13 @@ impl Pushed<'_> {
         let bytes = tokio::fs::metadata(&path).await.map_err(|source| unreadable(&path, source))?.len();
         let room = room.take(bytes.saturating_mul(copies), window.bytes).await;
         let (keys, name, system_id) = (self.keys.clone(), self.name.to_owned(), location.system_id.clone());
-        let parsed = self.parsed;
+        let (parsed, is_padded) = (self.parsed, self.is_padded);
         let read = move || {
             keys.validate_pair()?;
-            let content = read_named(&path).map_err(|source| unreadable(&path, source))?;
+            let mut content = read_named(&path).map_err(|source| unreadable(&path, source))?;
+            if is_padded {
+                segment::pad(&mut content);
+            }
             if let WalName::History(timeline) = parsed {
                 parse_history(timeline, &content)
                     .map_err(|problem| WalError::Foreign { name: name.clone(), problem })?;

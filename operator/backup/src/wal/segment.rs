@@ -32,6 +32,14 @@ pub(super) fn validate_segment(bytes: &[u8], name: &str, parsed: WalName, system
     Ok(())
 }
 
+/// Fills a truncated segment up to the size that its header names.
+pub(super) fn pad(bytes: &mut Vec<u8>) {
+    let size = parse_header(bytes).map_or(0, |header| header.segment_bytes as usize);
+    if size.is_power_of_two() && size <= 1 << 30 && bytes.len() < size {
+        bytes.resize(size, 0);
+    }
+}
+
 struct Header {
     timeline: u32,
     page_address: u64,

@@ -9,6 +9,7 @@ pub mod local;
 pub mod lost;
 pub mod maker;
 pub mod mirror;
+pub mod owed;
 pub mod record;
 pub mod replica_source;
 pub mod resume;

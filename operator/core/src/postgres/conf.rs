@@ -120,7 +120,6 @@ const DEFAULTS: &[(&str, &str)] = &[
     ("wal_level", "replica"),
     ("max_wal_senders", "20"),
     ("max_replication_slots", "20"),
-    ("archive_timeout", "60s"),
     ("log_line_prefix", "%m [%p] %q%u@%d/%a "),
     ("tcp_keepalives_idle", "10"),
     ("tcp_keepalives_interval", "5"),
@@ -145,6 +144,10 @@ pub fn render_conf(input: &ConfInput) -> String {
     let mut text = format!("{OWN_HEADER}\n\n# Defaults\n");
     for (name, value) in DEFAULTS.iter().filter(|(name, _)| !user.contains_key(*name)) {
         set(&mut text, name, value);
+    }
+    // Without an archive, a segment that is ended early only takes room.
+    if !input.archive_command.is_empty() && !user.contains_key("archive_timeout") {
+        set(&mut text, "archive_timeout", "60s");
     }
     let sizes = input.segment_bytes.into_iter().flat_map(fitting_sizes);
     for (name, value) in sizes.filter(|(name, _)| !user.contains_key(*name)) {

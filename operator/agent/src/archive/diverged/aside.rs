@@ -47,10 +47,15 @@ pub async fn locate_commits_aside(
     }
     let (found, Some(fork)) = (found?, fork) else { return Some(Whereabouts::Served) };
     let LocalState { member, term, .. } = local?;
-    let is_end_known = matches!(found, FoundEnd::At(_));
-    let (FoundEnd::At(own) | FoundEnd::AtLeast(own)) = found;
+    let (own, is_end_known, is_rest_enough) = match found {
+        FoundEnd::At(own) => (own, true, false),
+        FoundEnd::AtLeast { own, readable } => {
+            let is_rest_enough = own.lsn <= readable.max(fork);
+            (own, false, is_rest_enough)
+        }
+    };
     let OwnEnd { history, lsn, segment_bytes, .. } = own;
-    let tail = Tail { member, term, history, fork, end: lsn.max(Lsn(fork.0 + 1)), segment_bytes, is_end_known };
+    let tail = Tail { member, term, history, fork, end: lsn.max(fork), segment_bytes, is_end_known, is_rest_enough };
     let wal = directory.join("pg_wal");
     Some(match agent.tail_storage.find_lost(agent, &wal, &tail).await {
         None => Whereabouts::Unneeded,
@@ -71,7 +76,7 @@ fn find_fork(
             Standing::OnHistory => None,
             Standing::Diverged { fork, .. } => Some(fork),
         },
-        FoundEnd::AtLeast(own) => {
+        FoundEnd::AtLeast { own, .. } => {
             let timeline = own.history.timeline;
             let has_followed = timeline == primary.history.timeline || local.is_some_and(|it| it.term == register.term);
             let left = primary.history.ancestors.iter().find(|entry| entry.timeline == timeline);

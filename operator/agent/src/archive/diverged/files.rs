@@ -3,27 +3,29 @@
 use std::{fs, io, path::Path, time::Duration};
 
 use async_trait::async_trait;
-use pgherd_backup::{store::ObjectStore, wal::Destination};
-use pgherd_core::backup::lost::LostBranch;
+use pgherd_core::{backup::lost::LostBranch, postgres::lsn::Lsn};
 
 use crate::{
     archive::{
         lost_tail,
-        shared::own_location,
+        shared::connect_own,
         tail::name_tail,
-        upload::{WalFile, open_uploader, upload_all},
+        upload::{WalFile, upload_divergent},
     },
-    base::{causes::describe_chain, file_work},
+    base::file_work,
     postgres::{binaries::Binaries, branch::OwnEnd, control::observe_control},
     state::{
         agent::Agent,
         archive::tails::{FoundEnd, Tail, TailStorage, TailUpload},
     },
-    volume::{local_state::sync_folder, observe_room, wal_dir::observe_history, wal_scan::observe_newest_wal},
+    volume::{
+        local_state::sync_folder,
+        observe_room,
+        wal_dir::{observe_history, observe_segment_bytes_in},
+        wal_scan::{has_truncated_segment, observe_newest_of_size},
+    },
 };
 
-/// The upload is given up once the store has taken no segment for this time.
-const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// A copy may take one part in so many of the volume's free room. The instance needs the rest in order to follow.
 const PARTS_OF_ROOM: u64 = 4;
 
@@ -33,22 +35,29 @@ pub struct TailFiles;
 
 #[async_trait]
 impl TailStorage for TailFiles {
+    fn is_truncated(&self, directory: &Path) -> bool {
+        has_truncated_segment(&directory.join("pg_wal"))
+    }
+
     async fn observe_end(&self, directory: &Path) -> Option<FoundEnd> {
-        let scanned = directory.to_owned();
-        let wal = file_work::run(move || observe_newest_wal(&scanned)).await.ok()?;
-        let control = observe_control(&Binaries::observe().ok()?, directory).await.ok();
-        let describe = |timeline, lsn, segment_bytes| {
-            let history = observe_history(directory, timeline);
-            OwnEnd { history, lsn, known_to: lsn, segment_bytes }
-        };
+        let (control, pg_wal) =
+            (observe_control(&Binaries::observe().ok()?, directory).await.ok(), directory.join("pg_wal"));
+        let segment_bytes =
+            control.as_ref().map(|it| it.segment_bytes).or_else(|| observe_segment_bytes_in(&pg_wal))?;
+        let wal = file_work::run(move || observe_newest_of_size(&pg_wal, segment_bytes)).await.ok()?;
+        let (readable, known) =
+            (wal.map(|wal| (wal.end, wal.timeline)), control.as_ref().map(|it| (it.lsn, it.timeline)));
         // The scan leaves out the zeros at the end of the last record, and the rest of a segment that was ended early.
-        let has_all = |wal_end: u64, bytes: u64| {
-            control.as_ref().is_none_or(|it| it.lsn.0 <= wal_end.next_multiple_of(bytes.max(1)))
+        let has_all = |end: Lsn| {
+            control
+                .as_ref()
+                .is_none_or(|it| it.checkpoint < end && it.lsn.0 <= end.0.next_multiple_of(segment_bytes.max(1)))
         };
-        match wal.filter(|wal| has_all(wal.end.0, wal.segment_bytes)) {
-            Some(wal) => Some(FoundEnd::At(describe(wal.timeline, wal.end, wal.segment_bytes))),
-            None => control.map(|it| FoundEnd::AtLeast(describe(it.timeline, it.lsn, it.segment_bytes))),
-        }
+        let whole = readable.filter(|(end, _)| has_all(*end) && !self.is_truncated(directory));
+        let (lsn, timeline) = whole.or(readable.max(known))?;
+        let own = OwnEnd { history: observe_history(directory, timeline), lsn, known_to: lsn, segment_bytes };
+        let readable = readable.map_or(Lsn::ZERO, |(end, _)| end);
+        Some(if whole.is_some() { FoundEnd::At(own) } else { FoundEnd::AtLeast { own, readable } })
     }
 
     async fn find_lost(&self, agent: &Agent, wal: &Path, tail: &Tail) -> Option<LostBranch> {
@@ -56,13 +65,11 @@ impl TailStorage for TailFiles {
     }
 
     async fn upload(&self, agent: &Agent, wal: &Path, tail: &Tail) -> Result<TailUpload, String> {
-        let Some(location) = own_location(agent) else { return Err("no object store is configured".to_owned()) };
-        let store = ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?;
-        let (uploader, (files, missing)) = (open_uploader(agent, &store, &location)?, observe_files(wal, tail));
+        let ((store, location), (files, missing)) = (connect_own(agent).await?, observe_files(wal, tail));
         let prefix = location.divergent_prefix(tail.term, &tail.member);
-        let destination = Destination::Divergent(prefix.clone());
-        let uploaded = upload_all(&uploader, &destination, &files, STALL_TIMEOUT, |_, outcome| outcome.map(drop)).await;
-        uploaded.map_err(|why| format!("under {prefix}, {why}"))?;
+        upload_divergent(agent, &store, &location, &prefix, &files)
+            .await
+            .map_err(|why| format!("under {prefix}, {why}"))?;
         Ok(TailUpload { prefix, is_complete: missing == 0 })
     }
 
@@ -73,7 +80,7 @@ impl TailStorage for TailFiles {
         tail: &Tail,
         lost: &LostBranch,
         timeout: Duration,
-    ) -> Result<LostBranch, String> {
+    ) -> Result<Option<LostBranch>, String> {
         Box::pin(lost_tail::archive(agent, wal, tail, lost, timeout)).await
     }
 

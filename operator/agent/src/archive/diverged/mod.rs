@@ -14,7 +14,7 @@ use pgherd_core::{
     cluster::removal::commits::{Custody, Whereabouts},
 };
 
-pub use self::{aside::locate_commits_aside, book::Book, files::TailFiles, retry::keep_saving};
+pub use self::{aside::locate_commits_aside, book::Book, files::TailFiles, retry::look_after_tails};
 use crate::{
     base::causes::describe_chain,
     state::{
@@ -28,7 +28,7 @@ use crate::{
 const HISTORY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Saves and reports a tail whose segments are in the folder `wal`, and says where its commits are then. Only the first call for a tail
-/// tries to save it. [`keep_saving`] makes the later attempts.
+/// tries to save it. [`look_after_tails`] makes the later attempts.
 pub async fn keep_tail(agent: &Agent, book: &mut Book<'_>, wal: &Path, tail: Tail) -> Whereabouts {
     if tail.end <= tail.fork {
         return Whereabouts::Served;
@@ -57,7 +57,9 @@ async fn save_and_record(
         is_archived: false,
         custody: None,
     };
-    if let Err(why) = save_in_store(agent, wal, &tail, &mut report, HISTORY_TIMEOUT).await {
+    if tail.end == tail.fork {
+        report.error = Some("the WAL that may have followed this position is destroyed".to_owned());
+    } else if let Err(why) = save_in_store(agent, wal, &tail, &mut report, HISTORY_TIMEOUT).await {
         book.remove_needless_copies();
         let outcome = match copy_to_volume(agent, wal, &tail).await {
             Ok(folder) => {
@@ -82,7 +84,7 @@ async fn save_and_record(
     whereabouts
 }
 
-/// Notes in `report` that the object store has all of the tail. After an error, `report` is unchanged.
+/// Notes in `report` what the object store has got. It has custody only once a recovery can reach the lost commits, or never could.
 async fn save_in_store(
     agent: &Agent,
     wal: &Path,
@@ -90,29 +92,31 @@ async fn save_in_store(
     report: &mut DivergentTail,
     history_timeout: Duration,
 ) -> Result<(), String> {
-    if !tail.is_end_known {
+    if !tail.can_be_saved() {
         return Err("its WAL is missing or damaged".to_owned());
     }
-    let upload = agent.tail_storage.upload(agent, wal, tail).await?;
-    let archived = match &report.lost {
-        Some(lost) => Some(agent.tail_storage.archive(agent, wal, tail, lost, history_timeout).await),
-        None => None,
-    };
-    match archived {
-        Some(Ok(noted)) => (report.lost, report.is_archived) = (Some(noted), true),
-        Some(Err(why)) if !upload.is_complete => {
-            return Err(format!("some of its segments are no longer on the volume, and {why}"));
-        }
-        Some(Err(why)) => tracing::warn!(why, "the archive did not get the commits that only this instance had"),
-        None => {}
+    if report.kept_at.is_none() {
+        let upload = agent.tail_storage.upload(agent, wal, tail).await?;
+        report.kept_at = (upload.is_complete || report.lost.is_none()).then_some(upload.prefix);
     }
-    (report.kept_at, report.error, report.custody) = (Some(upload.prefix), None, Some(Custody::Store));
+    if let Some(lost) = &report.lost {
+        match agent.tail_storage.archive(agent, wal, tail, lost, history_timeout).await? {
+            Some(noted) => (report.lost, report.is_archived) = (Some(noted), true),
+            None if report.kept_at.is_none() => {
+                return Err("some of its segments are no longer on the volume".to_owned());
+            }
+            None => tracing::warn!(
+                "the archive can't take the lost commits, because another history has the number of their timeline"
+            ),
+        }
+    }
+    (report.error, report.custody) = (None, Some(Custody::Store));
     Ok(())
 }
 
 /// Returns the name of the folder with the copy. The folder gets that name only when it is complete.
 async fn copy_to_volume(agent: &Agent, wal: &Path, tail: &Tail) -> Result<String, String> {
-    if !tail.is_end_known {
+    if !tail.can_be_saved() {
         return Err("no copy can be made".to_owned());
     }
     let failed = |error| format!("a copy on the volume failed too: {}", describe_chain(&error));

@@ -1,17 +1,17 @@
 //! Looks after the tails that only this volume has. It uploads them once the object store works, carries out a user's dismissal, and
-//! then lets their folders go. This runs beside the control loop, because an upload may hang for minutes.
+//! then lets their folders go.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{path::PathBuf, time::Duration};
 
 use pgherd_core::{
     backup::lost::{BranchVerdict, find_dismissed},
     cluster::removal::commits::{Custody, Whereabouts},
 };
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::{Book, save_in_store};
 use crate::{
-    base::{causes::describe_chain, layout::Layout},
+    base::{causes::describe_chain, clock::wall_time, layout::Layout},
     state::{agent::Agent, archive::tails::TailRecord},
     volume::{
         VolumeError,
@@ -21,34 +21,28 @@ use crate::{
     },
 };
 
-const EVERY: Duration = Duration::from_secs(5);
-/// After a failure, PostgreSQL's archiver pauses for a minute. So the history of the primary's timeline can reach a repaired store that late.
-const HISTORY_TIMEOUT: Duration = Duration::from_secs(90);
 /// The folders are left alone while a step of the control loop takes longer than this.
 const STEP_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Never ends.
-pub async fn keep_saving(agent: Arc<Agent>) {
-    loop {
-        if let Err(error) = look_after_tails(&agent).await {
-            tracing::warn!(error = describe_chain(&error), "failed to look after the WAL that only this instance has");
-        }
-        sleep(EVERY).await;
-    }
-}
-
-async fn look_after_tails(agent: &Agent) -> Result<(), VolumeError> {
-    let mut book = Book::open(agent).await?;
+/// One round. It must run beside the control loop, because an upload may hang for minutes.
+///
+/// # Errors
+/// Why the object store still lacks a tail, or what has failed on the volume.
+pub async fn look_after_tails(agent: &Agent) -> Result<(), String> {
+    let failed = |error: VolumeError| describe_chain(&error);
+    let (mut book, mut saved) = (Book::open(agent).await.map_err(failed)?, Ok(()));
+    let has_store = agent.config().store.is_some();
     let mut records = book.records().to_vec();
     let dismissal = agent.config().dismissal.clone();
     let dismissed = find_dismissed(records.iter().filter_map(|it| it.report.lost.as_ref()), dismissal.as_deref());
     for record in &mut records {
         let before = record.report.custody.clone();
-        if let Some(lost) = record.report.lost.as_mut().filter(|lost| Some(lost.found_at) <= dismissed) {
+        let has_expired = !has_store && record.report.has_expired(wall_time());
+        if let Some(lost) = record.report.lost.as_mut().filter(|lost| has_expired || Some(lost.found_at) <= dismissed) {
             lost.fate = BranchVerdict::Dismissed;
         }
-        if record.report.is_only_on_volume() && agent.config().store.is_some() {
-            save_again(agent, record).await?;
+        if record.report.is_only_on_volume() && has_store {
+            saved = save_again(agent, record).await.and(saved);
         }
         // The copy of WAL that nobody needs stays until the next tail takes its place.
         if let Some(Custody::Copy { folder }) = before.filter(|_| record.report.lost.is_some())
@@ -58,21 +52,25 @@ async fn look_after_tails(agent: &Agent) -> Result<(), VolumeError> {
         }
     }
     book.replace(records);
-    if book.records().iter().any(|it| it.report.is_only_on_volume()) || !observe_unsaved(&agent.layout)?.is_empty() {
+    let has_own = book.records().iter().any(|it| it.report.is_only_on_volume());
+    // A step takes these two locks in the order that follows.
+    drop(book);
+    if has_own || !observe_unsaved(&agent.layout).map_err(failed)?.is_empty() {
         // Steps rename the data directories, so only between two steps is a missing one really gone.
         if let Ok(_between_steps) = timeout(STEP_TIMEOUT, agent.acting.lock()).await {
-            release_folders(agent, &mut book)?;
+            release_folders(agent, &mut Book::open(agent).await.map_err(failed)?).map_err(failed)?;
         }
     }
-    Ok(())
+    saved
 }
 
-async fn save_again(agent: &Agent, record: &mut TailRecord) -> Result<(), VolumeError> {
-    let (Some(wal), Some(tail)) = (find_wal(&agent.layout, record)?, &record.source) else { return Ok(()) };
-    match save_in_store(agent, &wal, tail, &mut record.report, HISTORY_TIMEOUT).await {
-        Ok(()) => tracing::info!(timeline = %record.report.timeline, "the object store has the divergent WAL now"),
-        Err(why) => tracing::debug!(why, "the object store still lacks the divergent WAL"),
-    }
+async fn save_again(agent: &Agent, record: &mut TailRecord) -> Result<(), String> {
+    let wal = find_wal(&agent.layout, record).map_err(|error| describe_chain(&error))?;
+    let (Some(wal), Some(tail)) = (wal, record.source.as_ref().filter(|tail| tail.can_be_saved())) else {
+        return Ok(());
+    };
+    save_in_store(agent, &wal, tail, &mut record.report, Duration::ZERO).await?;
+    tracing::info!(timeline = %record.report.timeline, "the object store has the divergent WAL now");
     Ok(())
 }
 

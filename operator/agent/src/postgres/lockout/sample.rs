@@ -99,6 +99,7 @@ impl LockoutWatch {
             receiver,
             standbys: Vec::new(),
             slots: Vec::new(),
+            stale_slots: Vec::new(),
             logical_slots: None,
             replies: Vec::new(),
         })

@@ -24,11 +24,21 @@ pub struct Tail {
     pub fork: Lsn,
     pub end: Lsn,
     pub segment_bytes: u64,
-    /// False if the WAL is gone or damaged. The tail may then go on behind `end`, so it can't be saved.
+    /// False if the WAL is gone or damaged. The tail may then have gone on behind `end`.
     pub is_end_known: bool,
+    /// The WAL is damaged, but what is left of it has every commit that the last checkpoint has. So the data directory has no more than
+    /// these files. Agents up to 0.8.0 did not note that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_rest_enough: bool,
 }
 
 impl Tail {
+    /// Whether a copy of its files makes the data directory dispensable.
+    #[must_use]
+    pub fn can_be_saved(&self) -> bool {
+        self.is_end_known || self.is_rest_enough
+    }
+
     #[must_use]
     pub fn own_end(&self) -> OwnEnd {
         OwnEnd { history: self.history.clone(), lsn: self.end, known_to: self.end, segment_bytes: self.segment_bytes }
@@ -52,8 +62,8 @@ pub struct TailRecord {
 pub enum FoundEnd {
     /// Its WAL ends here.
     At(OwnEnd),
-    /// Its WAL is gone or damaged, and reached at least so far.
-    AtLeast(OwnEnd),
+    /// Its WAL is gone or damaged. It reached at least as far as `own`, and can still be read up to `readable`.
+    AtLeast { own: OwnEnd, readable: Lsn },
 }
 
 /// Segments of a tail that the object store has got outside of the archive.
@@ -68,14 +78,16 @@ pub struct TailUpload {
 /// `wal` is the folder with the segments: the `pg_wal` of a data directory, or a copy of the tail. An error says why for people.
 #[async_trait]
 pub trait TailStorage: Send + Sync {
+    /// Whether a file of this data directory's WAL is truncated. PostgreSQL would take that for the end of the WAL.
+    fn is_truncated(&self, directory: &Path) -> bool;
     /// None if neither the WAL nor `pg_control` of this data directory can be read.
     async fn observe_end(&self, directory: &Path) -> Option<FoundEnd>;
     /// None only if it is proven that no client relies on a commit of the tail, or that a user has ordered their loss.
     async fn find_lost(&self, agent: &Agent, wal: &Path, tail: &Tail) -> Option<LostBranch>;
     /// Uploads the segments that are still there to a prefix of their own.
     async fn upload(&self, agent: &Agent, wal: &Path, tail: &Tail) -> Result<TailUpload, String>;
-    /// Makes sure that the archive has all of the tail and a note about it, and returns the note that counts. It waits for `timeout` until
-    /// the primary has archived the history of its own timeline.
+    /// Makes sure that the archive has all of the tail and a note about it, and returns the note that counts. None if the archive can never
+    /// take it. It waits for `timeout` until the primary has archived the history of its own timeline.
     async fn archive(
         &self,
         agent: &Agent,
@@ -83,7 +95,7 @@ pub trait TailStorage: Send + Sync {
         tail: &Tail,
         lost: &LostBranch,
         timeout: Duration,
-    ) -> Result<LostBranch, String>;
+    ) -> Result<Option<LostBranch>, String>;
     /// Creates `folder` on the data volume with a complete copy of the tail, which is on disk when this returns.
     async fn copy(&self, agent: &Agent, wal: &Path, tail: &Tail, folder: &Path) -> Result<(), String>;
 }

@@ -34,6 +34,8 @@ pub enum Whereabouts {
     Store,
     /// A folder on the same volume has a complete copy of that WAL.
     CopyOnVolume,
+    /// Its WAL beyond the primary's history is destroyed, and its last checkpoint is older. So it has nothing that a recovery could reach.
+    Destroyed,
     /// No other copy is known. A save that failed, a missing segment and WAL that can't be read all end here.
     Nowhere,
 }
@@ -52,6 +54,7 @@ pub fn prove_dispensable(whereabouts: Whereabouts) -> Result<Dispensable, Remova
         Whereabouts::Served
         | Whereabouts::Unneeded
         | Whereabouts::GivenUp
+        | Whereabouts::Destroyed
         | Whereabouts::Store
         | Whereabouts::CopyOnVolume => Ok(Dispensable(whereabouts)),
     }
@@ -74,8 +77,15 @@ impl DivergentTail {
             (Some(BranchVerdict::Dismissed), _) => Whereabouts::GivenUp,
             (Some(BranchVerdict::Lost), Some(Custody::Store)) => Whereabouts::Store,
             (Some(BranchVerdict::Lost), Some(Custody::Copy { .. })) => Whereabouts::CopyOnVolume,
+            (Some(BranchVerdict::Lost), None) if self.from_lsn == self.to_lsn => Whereabouts::Destroyed,
             (Some(BranchVerdict::Lost), Some(Custody::DataDirectory) | None) => Whereabouts::Nowhere,
         }
+    }
+
+    /// The report of this copy on the volume has ended. Without a backup nothing can replay its WAL, so the copy need not stay longer.
+    #[must_use]
+    pub fn has_expired(&self, now: jiff::Timestamp) -> bool {
+        self.locate_commits() == Whereabouts::CopyOnVolume && self.lost.as_ref().is_some_and(|lost| !lost.is_kept(now))
     }
 
     /// The instance's volume has the only copy of commits on which clients may rely. An agent up to 0.7.0 does not say so.
@@ -125,5 +135,19 @@ mod tests {
     #[test]
     fn the_report_of_an_older_agent_is_no_proof() {
         assert_eq!(prove_dispensable(tail(Some("lost"), Value::Null).locate_commits()), Err(RemovalError::Unsaved));
+    }
+
+    #[test]
+    fn a_copy_expires_with_its_report_and_a_data_directory_never_does() {
+        let has_expired = |custody: Value, now: &str| {
+            let mut tail = json!({"timeline": 1, "fromLsn": "0/100", "toLsn": "0/200"});
+            tail["lost"] = tail.clone();
+            (tail["lost"]["fate"], tail["lost"]["foundAt"]) = ("lost".into(), "2026-12-01T10:00:00Z".into());
+            tail["custody"] = custody;
+            serde_json::from_value::<DivergentTail>(tail).unwrap().has_expired(now.parse().unwrap())
+        };
+        let copy = || json!({"copy": {"folder": "divergent-wal"}});
+        assert!(!has_expired(copy(), "2026-12-15T09:59:59Z") && has_expired(copy(), "2026-12-15T10:00:00Z"));
+        assert!(!has_expired("dataDirectory".into(), "2030-01-01T00:00:00Z"));
     }
 }
