@@ -1,7 +1,10 @@
 //! An inventory together with the listing of the WAL that it was made from. Who works on a store for a while keeps both up to date,
 //! and so lists the WAL only once. It only reads.
 
-use pgherd_core::backup::record::ClusterLocation;
+use pgherd_core::{
+    backup::record::ClusterLocation,
+    postgres::{segment::Segment, timeline::TimelineId},
+};
 
 use super::{Inventory, ProofError};
 use crate::{
@@ -24,7 +27,44 @@ impl Holdings {
         let wal = WalListing::observe(store, location).await.map_err(WalError::Store)?;
         let mut holdings = Self { inventory, wal };
         holdings.take_wal(store, location).await?;
+        holdings.confirm_end(store, location).await?;
         Ok(holdings)
+    }
+
+    /// Some stores call a short listing complete, and a recovery would then end early without a word. So the files that would follow are
+    /// asked for by their keys, as PostgreSQL does.
+    async fn confirm_end(&mut self, store: &ObjectStore, location: &ClusterLocation) -> Result<(), ProofError> {
+        let mut began = None;
+        while let Some(key) = self.wal.find_unlisted(store, &self.name_next()).await.map_err(WalError::Store)? {
+            if began.is_none() {
+                began = Some(store.observe_time().await.map_err(WalError::Store)?);
+            }
+            let newest = self.wal.list_further(store, &key).await.map_err(WalError::Store)?;
+            self.take_wal(store, location).await?;
+            // A busy primary always has a next file. The listing is long enough once it has one that is newer than this question.
+            if newest > began {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// The files of which one exists if the archive goes on behind its listing.
+    fn name_next(&self) -> Vec<String> {
+        let Some(backup) = self.inventory.found.backups.last() else { return Vec::new() };
+        let bytes = backup.wal_segment_bytes;
+        let last = self.wal.segments().numbers().next_back().and_then(|position| find_number(position, bytes));
+        let last_history = self.wal.histories().last().copied();
+        let timeline = last.map(|(timeline, _)| timeline).max(last_history).unwrap_or(TimelineId(1));
+        let history = last_history.and_then(|timeline| self.inventory.histories.parse(timeline).ok()?);
+        let first_of_history =
+            history.and_then(|it| Some(Segment::at(it.timeline, it.ancestors.last()?.switch_lsn, bytes)));
+        let next = last.map(|(timeline, number)| Segment { timeline, number: number + 1, bytes });
+        let of_backup = Segment::at(backup.timeline, backup.start_lsn, bytes);
+        // Retention may have deleted what comes before the last listed segment.
+        let segments = [next, first_of_history, Some(of_backup)].into_iter().flatten().filter(|it| Some(*it) >= next);
+        let next_history = format!("{}.history", TimelineId(timeline.0.saturating_add(1)));
+        segments.map(|segment| segment.to_string()).chain([next_history]).collect()
     }
 
     /// Lists and reads the backups again, but not the WAL.

@@ -13,7 +13,7 @@ use crate::{
     format::names::{INDEX_NAME, MANIFEST_NAME, MARKER_NAME, render_object_name, render_stored_name},
     layout::ObjectKind,
     restore::observe_deletion,
-    store::ObjectStore,
+    store::{ObjectStore, StoreError},
     wal::WalError,
 };
 
@@ -55,7 +55,17 @@ impl Inventory {
         let base = ObjectKind::BackupData.folder(location);
         let keys = store.list(&base).await?;
         let objects = keys.iter().filter_map(|(key, _)| key.strip_prefix(&base).map(str::to_owned)).collect();
-        self.replace_backups(store, location, found, objects).await
+        self.replace_backups(store, location, found, objects).await?;
+        // Retention does not count a backup that lacks an object, so only the store's answer for that very key may say so.
+        for backup in &self.found.backups {
+            if let Err(ProofError::Incomplete { id, name }) = self.prove_backup(backup) {
+                let key = format!("{base}{id}/{name}");
+                if store.head(&key).await?.is_some() {
+                    return Err(StoreError::listing_without(&base, &key).into());
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Takes these backups and their objects (`<id>/<name>`), and reads the marks of deletions among them.

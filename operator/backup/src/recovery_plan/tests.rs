@@ -6,7 +6,11 @@ use super::{
     choice::tests::{backup, describe},
     *,
 };
-use crate::{catalog::list_backups, store::fake::FakeStore, wal::segment_name};
+use crate::{
+    catalog::list_backups,
+    store::fake::{Cut, FakeStore},
+    wal::segment_name,
+};
 
 const SEGMENT: u64 = 16 << 20;
 const SECOND: &str = "1\t0/5000100\tx\n# a comment\n";
@@ -211,4 +215,27 @@ async fn histories_are_not_parsed_again_for_each_backup() {
     let (with_one, with_many) = (count_parsed(1, 20).await, count_parsed(30, 20).await);
     assert_eq!(with_many, with_one);
     assert!(with_one.iter().all(|parsed| (19..50).contains(parsed)), "{with_one:?}");
+}
+
+#[tokio::test]
+async fn a_listing_that_ends_early_never_shortens_a_recovery() {
+    let place = Place::new().await;
+    place.back_up(1, 1).await;
+    place.archive(1, 0..5);
+    place.archive(2, 5..8);
+    place.store.put(&place.location.wal_key("00000002.history"), SECOND.into()).await.unwrap();
+    let prove = async || {
+        let question = RecoveryQuestion::new(RecoveryTarget::Latest, Timestamp::MAX);
+        let proven = prove_recovery(&place.store, &place.location, &question).await;
+        proven.map(|proven| (proven.followed, proven.end)).map_err(|error| describe(&error))
+    };
+    for page in 1..9 {
+        for cut in [Cut::WithoutToken, Cut::Silently] {
+            place.fake.cut_listings(cut, page);
+            assert_eq!(prove().await, Ok((TimelineId(2), Lsn(8 * SEGMENT))), "{cut:?} after {page}");
+        }
+        place.fake.cut_listings(Cut::AlwaysFromStart, page);
+        let refusal = prove().await.unwrap_err();
+        assert!(refusal.contains("listing"), "{refusal}");
+    }
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use pgherd_core::backup::fault::OLD_VERSIONS;
 use uuid::Uuid;
 
-use super::{MultipartUpload, ObjectStore, PutOutcome, StoreError};
+use super::{Listing, MultipartUpload, ObjectStore, PutOutcome, StoreError};
 
 /// The smallest part that S3 takes, but for the last one.
 const PART_BYTES: usize = 5 << 20;
@@ -49,6 +49,7 @@ pub async fn check_store(store: &ObjectStore, prefix: &str) -> Vec<Tried> {
         note("read a part of an object", try_range(store, &format!("{folder}replaced")).await);
         note("take an object in parts", try_upload(store, &format!("{folder}uploaded")).await);
         note("forget an upload", try_abort(store, &format!("{folder}forgotten")).await);
+        note("list objects page by page", try_pages(store, &folder).await);
         note("delete objects", try_delete(store, &folder).await);
     }
     tried
@@ -117,6 +118,11 @@ async fn try_abort(store: &ObjectStore, key: &str) -> Result<Finding, StoreError
     store.abort_stale_uploads(&[key.to_owned()]).await?;
     let is_refused = upload.complete_with(Bytes::from_static(TEXT)).await.is_err();
     claim(is_refused && store.head(key).await?.is_none(), "it completes an upload that was aborted")
+}
+
+async fn try_pages(store: &ObjectStore, folder: &str) -> Result<Finding, StoreError> {
+    let paged = store.list_all(Listing { prefix: folder, page_size: Some(1), ..Listing::default() }).await?;
+    claim(paged.len() == store.list(folder).await?.len(), "it ends a listing early, and calls it complete")
 }
 
 async fn try_delete(store: &ObjectStore, folder: &str) -> Result<Finding, StoreError> {

@@ -2,7 +2,7 @@
 
 use std::{error::Error, io};
 
-use super::error::{FROZEN, FULL, StoreError};
+use super::error::{FROZEN, FULL, OTHER_CAP, STORAGE_CAP, StoreError};
 
 /// A store that speaks TLS closes a plain connection, or answers 400 without a code.
 const USE_TLS: &str = "if the store speaks TLS, write https:// in endpoint";
@@ -25,12 +25,12 @@ impl Request<'_> {
         self.endpoint.starts_with("http://")
     }
 
-    fn refuse_credentials(&self, code: String) -> StoreError {
+    fn refuse_credentials(&self, code: String, message: Option<String>) -> StoreError {
         StoreError::WrongCredentials {
             what: self.what(),
             origin: self.credentials_origin.map(str::to_owned),
             code,
-            advice: None,
+            detail: message,
         }
     }
 
@@ -70,7 +70,14 @@ pub(super) fn classify_answer(
     code: Option<&str>,
     message: Option<&str>,
 ) -> StoreError {
-    let code = code.map_or_else(|| status.to_string(), str::to_owned);
+    let message: Option<String> = message.filter(|text| !text.is_empty()).map(|text| text.chars().take(300).collect());
+    let says = |words| status == 403 && message.as_ref().is_some_and(|text| text.to_lowercase().contains(words));
+    let code = match code {
+        _ if says("storage cap exceeded") => STORAGE_CAP.to_owned(),
+        _ if says("cap exceeded") => OTHER_CAP.to_owned(),
+        Some(code) => code.to_owned(),
+        None => status.to_string(),
+    };
     let advice = advise(&code).or((request.is_plain() && code == "400").then_some(USE_TLS));
     match code.as_str() {
         "NoSuchBucket" | "ContainerNotFound" => return StoreError::NoSuchBucket(request.bucket.to_owned()),
@@ -78,16 +85,16 @@ pub(super) fn classify_answer(
         "NoSuchUpload" => return StoreError::Aborted(request.key.to_owned()),
         // The last is versitygw's for an unknown key, with 404.
         "InvalidAccessKeyId" | "SignatureDoesNotMatch" | "InvalidToken" | "ExpiredToken" | "XAdminUserNotFound" => {
-            return request.refuse_credentials(code);
+            return request.refuse_credentials(code, message);
         }
         // Azure answers so with 400.
-        "InvalidAuthenticationInfo" => return request.refuse_credentials(code),
+        "InvalidAuthenticationInfo" => return request.refuse_credentials(code, message),
         _ if matches!(status, 401 | 403) && advice.is_none() => {
-            return request.refuse_credentials(code);
+            return request.refuse_credentials(code, message);
         }
         _ => {}
     }
-    let mut message: String = message.unwrap_or("no message").chars().take(300).collect();
+    let mut message = message.unwrap_or_else(|| "no message".to_owned());
     if let Some(advice) = advice {
         message.push_str("; ");
         message.push_str(advice);
@@ -114,6 +121,7 @@ fn advise(code: &str) -> Option<&'static str> {
         _ if FULL.contains(&code) => {
             "the store has no room left for this bucket: raise its quota, or delete what is not needed"
         }
+        OTHER_CAP => "the account has reached its limit for downloads or requests: raise that limit",
         "ServerBusy" | "SlowDown" | "TooManyRequests" | "429" => {
             "the store throttles this account, and pgherd tries again with fewer requests: if that lasts, lower spec.backup.parallelism or spec.backup.maxRate, or have the account's limits raised"
         }
@@ -220,6 +228,18 @@ mod tests {
             let text = error.to_string();
             assert!(text.contains(code) && text.contains("said the store; ") && text.contains(advice), "{text}");
         }
+    }
+
+    #[test]
+    fn a_refusal_has_the_message_of_the_store_and_a_full_account_is_no_wrong_key() {
+        let request = Request { endpoint: "https://s3", bucket: "b", credentials_origin: None, verb: "PUT", key: "k" };
+        let deny = |message| classify_answer(request, 403, Some("AccessDenied"), Some(message));
+        let of_kms = deny("not authorized to perform: kms:GenerateDataKey");
+        assert!(!of_kms.is_full() && of_kms.to_string().contains("kms:GenerateDataKey"), "{of_kms}");
+        let full = deny("Cannot upload files, storage cap exceeded. See the Caps & Alerts page to increase your cap.");
+        assert!(full.is_full() && full.to_string().contains("Caps & Alerts"), "{full}");
+        let capped = deny("Cannot download file, download bandwidth or transaction (Class B) cap exceeded.");
+        assert!(!capped.is_full() && !matches!(capped, StoreError::WrongCredentials { .. }), "{capped}");
     }
 
     #[test]

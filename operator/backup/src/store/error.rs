@@ -10,8 +10,11 @@ pub type StoreSource = Box<dyn Error + Send + Sync>;
 /// The codes with which S3 and Azure refuse to read an object in an archive class.
 pub(super) const FROZEN: [&str; 3] = ["InvalidObjectState", "BlobArchived", "BlobBeingRehydrated"];
 /// The codes with which stores refuse a write because a quota or their disks are full.
-pub(super) const FULL: [&str; 5] =
-    ["QuotaExceeded", "XMinioAdminBucketQuotaExceeded", "XMinioStorageFull", "InsufficientStorage", "507"];
+pub(super) const FULL: [&str; 6] =
+    ["QuotaExceeded", "XMinioAdminBucketQuotaExceeded", "XMinioStorageFull", "InsufficientStorage", "507", STORAGE_CAP];
+/// Backblaze B2 answers with `AccessDenied` when an account has reached one of its caps, and names the cap only in the message.
+pub(super) const STORAGE_CAP: &str = "AccessDenied (storage cap)";
+pub(super) const OTHER_CAP: &str = "AccessDenied (daily cap)";
 
 /// Why the object store did not do what was asked.
 #[derive(Debug, thiserror::Error)]
@@ -37,15 +40,15 @@ pub enum StoreError {
         passing: bool,
     },
     /// The store does not accept the credentials, or they lack a right.
-    #[error("the object store refuses the credentials{} ({code}) for {what}{}", after(" in ", origin.as_deref()), after("; ", advice.as_deref()))]
+    #[error("the object store refuses the credentials{} ({code}) for {what}{}", after(" in ", origin.as_deref()), after("; ", detail.as_deref()))]
     WrongCredentials {
         what: String,
         /// Where the credentials come from, if that is known.
         origin: Option<String>,
         /// The store's code, like `InvalidAccessKeyId`, `SignatureDoesNotMatch`, `AccessDenied`.
         code: String,
-        /// What to change, where the kind of credentials tells more than the code.
-        advice: Option<String>,
+        /// The store's own words, which may name a missing right, and what to change.
+        detail: Option<String>,
     },
     /// There is no such bucket.
     #[error(
@@ -91,6 +94,11 @@ pub enum StoreError {
         /// The store is overloaded, fails by itself, or got something else than was sent: the same request may be answered otherwise.
         passing: bool,
     },
+    /// A listing is known to lack objects, so nothing may be concluded from it.
+    #[error(
+        "the object store's listing of {prefix} is incomplete: {problem}. Try again, and report this to the store's makers if it lasts"
+    )]
+    IncompleteListing { prefix: String, problem: String },
     /// An object has other bytes or another size than it must have.
     #[error("the object {key} is damaged: {problem}")]
     Damaged { key: String, problem: String },
@@ -101,6 +109,17 @@ fn after(separator: &str, text: Option<&str>) -> String {
 }
 
 impl StoreError {
+    pub(super) fn listing_without_end(prefix: &str) -> Self {
+        Self::IncompleteListing {
+            prefix: prefix.to_owned(),
+            problem: "a page is truncated, and leads to no further one".to_owned(),
+        }
+    }
+
+    pub(crate) fn listing_without(prefix: &str, key: &str) -> Self {
+        Self::IncompleteListing { prefix: prefix.to_owned(), problem: format!("it lacks {key}, which exists") }
+    }
+
     /// The same request may succeed a little later, without anybody's doing.
     #[must_use]
     pub fn may_pass(&self) -> bool {
@@ -131,6 +150,7 @@ impl StoreError {
             | Self::NoSuchObject(_)
             | Self::Undeletable(_)
             | Self::Other { .. }
+            | Self::IncompleteListing { .. }
             | Self::Damaged { .. } => StoreFault::Other,
         }
     }

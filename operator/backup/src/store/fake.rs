@@ -51,8 +51,21 @@ pub(crate) enum Cold {
     Served,
 }
 
+/// How a listing ends that has more than one page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cut {
+    /// It says that it is truncated, but has no token for the next page.
+    WithoutToken,
+    /// It says that it is complete.
+    Silently,
+    /// The same, and it ignores `start-after`.
+    AlwaysFromStart,
+}
+
 #[derive(Default)]
 struct State {
+    /// With the number of objects on a page.
+    cut: Option<(Cut, usize)>,
     requests: usize,
     /// Each answer comes so late.
     delay: Duration,
@@ -145,6 +158,11 @@ impl FakeStore {
     /// All requests that came.
     pub(crate) fn requests(&self) -> usize {
         self.lock().requests
+    }
+
+    /// Listings of WAL end after so many objects.
+    pub(crate) fn cut_listings(&self, cut: Cut, page: usize) {
+        self.lock().cut = Some((cut, page));
     }
 
     pub(crate) fn set_delay(&self, delay: Duration) {
@@ -365,6 +383,9 @@ impl State {
     fn render_objects(&self, request: &Request) -> String {
         let prefix = request.query.get("prefix").cloned().unwrap_or_default();
         let after = request.query.get("continuation-token").or(request.query.get("start-after"));
+        let cut = self.cut.filter(|_| prefix.ends_with("/wal/"));
+        let after = after.filter(|_| !matches!(cut, Some((Cut::AlwaysFromStart, _))));
+        let mut is_truncated = false;
         let first = after.filter(|after| **after >= prefix).map_or(Bound::Included(&prefix), Bound::Excluded);
         let is_shallow = request.query.contains_key("delimiter");
         let (mut listed, mut folders, mut count, mut last) = (String::new(), Vec::new(), 0, "");
@@ -374,7 +395,12 @@ impl State {
                 folders.push(folder);
                 continue;
             }
+            if let Some((cut, _)) = cut.filter(|(_, page)| count == *page) {
+                is_truncated = cut == Cut::WithoutToken;
+                break;
+            }
             if count == PAGE {
+                is_truncated = true;
                 listed.push_str(&format!("<NextContinuationToken>{last}</NextContinuationToken>"));
                 break;
             }
@@ -392,7 +418,7 @@ impl State {
         folders.dedup();
         let folders =
             folders.iter().map(|folder| format!("<CommonPrefixes><Prefix>{prefix}{folder}/</Prefix></CommonPrefixes>"));
-        format!("<IsTruncated>false</IsTruncated>{listed}{}", folders.collect::<String>())
+        format!("<IsTruncated>{is_truncated}</IsTruncated>{listed}{}", folders.collect::<String>())
     }
 }
 

@@ -11,6 +11,8 @@ pub struct Listing<'a> {
     pub after: Option<&'a str>,
     /// They have no further slash behind the prefix.
     pub is_shallow: bool,
+    /// A page has at most so many of them. The default is 1,000.
+    pub page_size: Option<u16>,
 }
 
 impl ObjectStore {
@@ -22,7 +24,7 @@ impl ObjectStore {
 
     /// The objects below a prefix, sorted by key.
     pub async fn list_objects(&self, prefix: &str) -> Result<Vec<StoredObject>, StoreError> {
-        self.retry(|| self.try_list_objects(prefix)).await
+        self.list_all(Listing { prefix, ..Listing::default() }).await
     }
 
     /// The object with exactly this key, as a listing shows it: with the time at which it was written.
@@ -30,10 +32,10 @@ impl ObjectStore {
         Ok(self.list_objects(key).await?.into_iter().find(|object| object.key == key))
     }
 
-    async fn try_list_objects(&self, prefix: &str) -> Result<Vec<StoredObject>, StoreError> {
+    pub(super) async fn list_all(&self, listing: Listing<'_>) -> Result<Vec<StoredObject>, StoreError> {
         let (mut objects, mut token) = (Vec::new(), None);
         loop {
-            let (page, next) = self.list_objects_page(Listing { prefix, ..Listing::default() }, token).await?;
+            let (page, next) = self.list_objects_page(listing, token).await?;
             objects.extend(page);
             if next.is_none() {
                 break;
@@ -41,6 +43,7 @@ impl ObjectStore {
             token = next;
         }
         objects.sort_by(|a, b| a.key.cmp(&b.key));
+        objects.dedup_by(|a, b| a.key == b.key);
         Ok(objects)
     }
 
@@ -60,22 +63,22 @@ impl ObjectStore {
         listing: Listing<'_>,
         token: Option<String>,
     ) -> Result<(Vec<StoredObject>, Option<String>), StoreError> {
-        let (objects, next) = self.backend.list_page(listing, token.clone()).await?;
-        // A page that leads nowhere new is the last one.
-        Ok((objects, next.filter(|next| !next.is_empty() && Some(next) != token.as_ref())))
+        self.retry(|| self.backend.list_page(listing, token.clone())).await
     }
 
     /// Names of the "folders" directly below a prefix that ends with a slash (or is empty), without slashes, sorted.
     pub async fn list_dirs(&self, prefix: &str) -> Result<Vec<String>, StoreError> {
-        let mut names = self.backend.list_dirs(prefix).await?;
+        let mut names = self.retry(|| self.backend.list_dirs(prefix)).await?;
         names.sort();
+        names.dedup();
         Ok(names)
     }
 
     /// [`Self::list_dirs`] for a caller that looks into each folder anyway. On S3 this saves a request for each folder, and may name empty ones.
     pub(crate) async fn list_dirs_even_empty(&self, prefix: &str) -> Result<Vec<String>, StoreError> {
-        let mut names = self.backend.list_dirs_even_empty(prefix).await?;
+        let mut names = self.retry(|| self.backend.list_dirs_even_empty(prefix)).await?;
         names.sort();
+        names.dedup();
         Ok(names)
     }
 

@@ -88,7 +88,7 @@ mod tests {
             what: String::new(),
             origin: None,
             code: "ExpiredToken".to_owned(),
-            advice: None,
+            detail: None,
         }
     }
 

@@ -141,7 +141,7 @@ pub async fn list_histories(
 ) -> Result<Vec<(TimelineId, StoredObject)>, StoreError> {
     let folder = ObjectKind::Wal.folder(location);
     let (listing, mut histories, mut token) =
-        (Listing { prefix: &folder, after: None, is_shallow: true }, Vec::new(), None);
+        (Listing { prefix: &folder, is_shallow: true, ..Listing::default() }, Vec::new(), None);
     loop {
         let (page, next) = store.list_objects_page(listing, token).await?;
         for object in page.into_iter().filter(|object| object.size > 0) {

@@ -131,7 +131,7 @@ impl KnownSegments {
     /// Replaces what is known of the segments that the next page covers.
     async fn list_page(&mut self, Place { store, location }: Place<'_>, pass: &mut Pass) -> Result<(), StoreError> {
         let (folder, after) = (ObjectKind::Wal.folder(location), render_start(location, pass.from));
-        let listing = Listing { prefix: &folder, after: after.as_deref(), is_shallow: false };
+        let listing = Listing { prefix: &folder, after: after.as_deref(), ..Listing::default() };
         let (objects, token) = store.list_objects_page(listing, pass.token.clone()).await?;
         let named = objects.iter().filter_map(|object| Some((parse_object(location, object)?, object.is_cold)));
         let named: Vec<(Position, bool)> = named.filter(|(position, _)| *position >= pass.from).collect();

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use jiff::Timestamp;
 use pgherd_core::{
     backup::record::{AGE_SUFFIX, ClusterLocation},
     postgres::timeline::TimelineId,
@@ -12,6 +13,7 @@ use pgherd_core::{
 
 use super::{
     Runs, WalName,
+    object::Names,
     position::{Position, parse_key, render_name, render_start},
 };
 use crate::{
@@ -33,6 +35,8 @@ pub(crate) struct WalListing {
     largest: BTreeMap<Position, u64>,
     /// The sizes of histories, backup labels, partial segments and empty objects, by their paths.
     others: BTreeMap<String, u64>,
+    /// The highest key that was noted.
+    last_key: Option<String>,
 }
 
 /// Segments that share all but their last eight digits lie in one subfolder.
@@ -57,30 +61,85 @@ impl WalListing {
             cold: Runs::default(),
             largest: BTreeMap::new(),
             others: BTreeMap::new(),
+            last_key: None,
         }
     }
 
     /// Adds what the store has from this segment on, including all later timelines. It removes nothing, so it may be cancelled.
     pub(crate) async fn list_from(&mut self, store: &ObjectStore, from: Position) -> Result<(), StoreError> {
-        let (prefix, after, mut token) = (self.folder.clone(), render_start(&self.location, from), None);
-        let listing = Listing { prefix: &prefix, after: after.as_deref(), is_shallow: false };
+        self.list_after(store, render_start(&self.location, from).as_deref()).await.map(drop)
+    }
+
+    /// Returns when the newest of the listed objects was written.
+    async fn list_after(&mut self, store: &ObjectStore, after: Option<&str>) -> Result<Option<Timestamp>, StoreError> {
+        let (prefix, mut token, mut newest) = (self.folder.clone(), None, None);
+        let listing = Listing { prefix: &prefix, after, ..Listing::default() };
         loop {
             let (page, next) = store.list_objects_page(listing, token).await?;
             for object in page {
+                newest = newest.max(object.modified);
                 if let Some(position) = self.note(&object.key, object.size).filter(|_| object.is_cold) {
                     self.cold.insert(position..position + 1);
                 }
             }
             if next.is_none() {
-                return Ok(());
+                return Ok(newest);
             }
             token = next;
+        }
+    }
+
+    /// Asks for these files by their keys, and returns the key of the first one that exists although it is not listed.
+    pub(crate) async fn find_unlisted(
+        &self,
+        store: &ObjectStore,
+        names: &[String],
+    ) -> Result<Option<String>, StoreError> {
+        for Names { plain, sealed } in names.iter().map(|name| Names::of(&self.location, name)) {
+            let keys: Vec<String> = [plain].into_iter().chain(sealed).collect();
+            if keys.iter().any(|key| self.has(key)) {
+                continue;
+            }
+            for key in keys {
+                if store.head(&key).await?.is_some_and(|size| size > 0) {
+                    return Ok(Some(key));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Goes on with a listing that lacks `key`, and returns when the newest of the further objects was written.
+    ///
+    /// # Errors
+    /// [`StoreError::IncompleteListing`] if that leads no further.
+    pub(crate) async fn list_further(
+        &mut self,
+        store: &ObjectStore,
+        key: &str,
+    ) -> Result<Option<Timestamp>, StoreError> {
+        let last = self.last_key.clone();
+        let before_key = key.split_at(key.len() - 1).0;
+        let newest = self.list_after(store, last.as_deref().map(|last| last.min(before_key))).await?;
+        if self.last_key == last && !self.has(key) {
+            return Err(StoreError::listing_without(&self.folder, key));
+        }
+        Ok(newest)
+    }
+
+    fn has(&self, key: &str) -> bool {
+        match parse_key(&self.location, key) {
+            Some(position) => if key.ends_with(AGE_SUFFIX) { &self.sealed } else { &self.plain }.contains(position),
+            None => key.strip_prefix(&self.folder).is_some_and(|path| self.others.contains_key(path)),
         }
     }
 
     /// Notes that the store has this object. Returns its position if it is a whole segment.
     pub(crate) fn note(&mut self, key: &str, size: u64) -> Option<Position> {
         let path = key.strip_prefix(&self.folder)?;
+        if self.last_key.as_deref() < Some(key) {
+            self.last_key = Some(key.to_owned());
+        }
         let Some(position) = parse_key(&self.location, key).filter(|_| size > 0) else {
             // Objects of no kind are neither copied nor deleted, and there may be any number of them.
             if is_mirrored(&self.location, key) {

@@ -68,7 +68,7 @@ mod tests {
     #[test]
     fn what_only_the_user_can_change_is_not_tried_again() {
         let credentials = StoreError::WrongCredentials {
-            advice: None,
+            detail: None,
             what: "HeadBucket".to_owned(),
             origin: None,
             code: "AccessDenied".to_owned(),
@@ -83,7 +83,7 @@ mod tests {
     #[test]
     fn a_token_that_has_expired_is_tried_again_because_it_is_renewed() {
         let (what, code) = ("PUT".to_owned(), "ExpiredToken".to_owned());
-        let failure = describe_store_failure(&StoreError::WrongCredentials { advice: None, what, origin: None, code });
+        let failure = describe_store_failure(&StoreError::WrongCredentials { detail: None, what, origin: None, code });
         assert_eq!((failure.reason.as_str(), failure.retry), ("WrongCredentials", true));
     }
 

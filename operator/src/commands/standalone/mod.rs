@@ -110,7 +110,11 @@ pub fn restore(args: &RestoreArgs) -> Outcome {
         cancel_on_signal(&cancel);
         let store = ObjectStore::connect(&location.cluster.store).await?;
         let plan = match question {
-            Some(question) => Some(plan_recovery(&store, &location, question).await?),
+            Some(question) => {
+                // A wrong endpoint fails at once. Only a store that has answered is waited for.
+                store.probe().await?;
+                Some(plan_recovery(&store.with_retry_budget(LONG_RETRY_BUDGET, &cancel), &location, question).await?)
+            }
             None => None,
         };
         let is_named = !location.backup_id.is_empty();

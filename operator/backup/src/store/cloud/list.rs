@@ -23,8 +23,10 @@ impl CloudStore {
         let token = options.page_token.clone();
         let page = connection.client.list_paginated(Some(prefix).filter(|prefix| !prefix.is_empty()), options).await;
         let mut page = page.map_err(|error| self.classify("LIST", prefix, error))?;
-        // A page that leads nowhere new is the last one.
-        page.page_token.take_if(|next| next.is_empty() || Some(&*next) == token.as_ref());
+        page.page_token.take_if(|next| next.is_empty());
+        if token.is_some() && page.page_token == token {
+            return Err(StoreError::listing_without_end(prefix));
+        }
         Ok(page)
     }
 
@@ -37,7 +39,7 @@ impl CloudStore {
         let options = PaginatedListOptions {
             offset: listing.after.filter(|_| token.is_none()).map(str::to_owned),
             delimiter: listing.is_shallow.then(|| "/".into()),
-            ..ask_for(PAGE, token)
+            ..ask_for(listing.page_size.map_or(PAGE, usize::from), token)
         };
         // On Azure the crate leaves out the blob whose name is the prefix itself, and pgherd asks for single objects in that way.
         let shortened = listing.prefix.strip_suffix(|last| last != '/').filter(|_| self.is_azure);

@@ -173,7 +173,7 @@ mod tests {
         };
         assert!(read().to_string().starts_with("the Secret minoi is missing"), "{}", read());
         let refused = |origin| {
-            StoreError::WrongCredentials { what: "GET b".into(), origin, code: "403".into(), advice: None }.to_string()
+            StoreError::WrongCredentials { what: "GET b".into(), origin, code: "403".into(), detail: None }.to_string()
         };
         assert_eq!(refused(origin()), "the object store refuses the credentials in the Secret minoi (403) for GET b");
         assert_eq!(refused(None), "the object store refuses the credentials (403) for GET b");

@@ -3,9 +3,10 @@
 use std::sync::atomic::Ordering;
 
 use aws_sdk_s3::types::{Delete, DeletedObject, Error, ObjectIdentifier};
+use aws_smithy_runtime_api::client::orchestrator::HttpRequest;
 
 use super::{S3, errors::status};
-use crate::store::StoreError;
+use crate::store::{StoreError, md5::sum_up_now};
 
 /// One request deletes no more objects than this.
 const BATCH: usize = 1000;
@@ -47,7 +48,7 @@ impl S3 {
         let delete = objects.and_then(|objects| Delete::builder().set_objects(Some(objects)).build());
         let delete = delete.map_err(|error| StoreError::Config(error.to_string()))?;
         let request = self.client.delete_objects().bucket(&self.bucket.name).delete(delete);
-        match request.send().await {
+        match request.customize().mutate_request(replace_checksum).send().await {
             // The answer is 200 whatever became of each object.
             Ok(answer) => {
                 let marker = |object: &DeletedObject| object.delete_marker() == Some(true);
@@ -67,6 +68,15 @@ impl S3 {
         if is_marker == Some(true) && marker.is_some_and(|version| version != "null") {
             self.bucket.capabilities.keeps_versions.store(true, Ordering::Relaxed);
         }
+    }
+}
+
+/// The SDK gives this request a CRC32, which OVH has refused. Every store takes an MD5.
+fn replace_checksum(request: &mut HttpRequest) {
+    if let Some(sum) = request.body().bytes().map(sum_up_now) {
+        request.headers_mut().remove("x-amz-checksum-crc32");
+        request.headers_mut().remove("x-amz-sdk-checksum-algorithm");
+        request.headers_mut().insert("content-md5", sum);
     }
 }
 

@@ -2,7 +2,10 @@
 
 use std::sync::atomic::Ordering;
 
-use aws_sdk_s3::types::{Object, ObjectStorageClass, OptionalObjectAttributes};
+use aws_sdk_s3::{
+    operation::list_objects_v2::ListObjectsV2Output,
+    types::{Object, ObjectStorageClass, OptionalObjectAttributes},
+};
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 
@@ -11,6 +14,8 @@ use crate::store::{Listing, StoreError, StoredObject, backend::Page};
 
 /// So many folders are checked for objects at a time.
 const CONCURRENT: usize = 8;
+/// A token that begins like this is pgherd's own, and has the last key of a page. No token of a store has a line break.
+const AFTER_KEY: &str = "after\n";
 
 impl S3 {
     pub(super) async fn list_with_restores(
@@ -35,15 +40,40 @@ impl S3 {
         token: Option<String>,
         with_restores: bool,
     ) -> Result<Page, StoreError> {
+        let (page, next) = self.send(listing, token, with_restores).await?;
+        Ok((page.contents().iter().filter_map(describe).collect(), next))
+    }
+
+    /// One page, and the token of the next one. Some stores call a page truncated and give no token, so its last key then takes that place.
+    async fn send(
+        &self,
+        listing: Listing<'_>,
+        token: Option<String>,
+        with_restores: bool,
+    ) -> Result<(ListObjectsV2Output, Option<String>), StoreError> {
+        let (after, token) = match token.as_deref() {
+            Some(token) => token.strip_prefix(AFTER_KEY).map_or((None, Some(token)), |key| (Some(key), None)),
+            None => (listing.after, None),
+        };
         let request = self.client.list_objects_v2().bucket(&self.bucket.name).prefix(listing.prefix);
         let request = request
-            .set_start_after(listing.after.filter(|_| token.is_none()).map(str::to_owned))
+            .set_start_after(after.map(str::to_owned))
             .set_delimiter(listing.is_shallow.then(|| "/".to_owned()))
+            .set_max_keys(listing.page_size.map(i32::from))
             .set_optional_object_attributes(with_restores.then(|| vec![OptionalObjectAttributes::RestoreStatus]))
-            .set_continuation_token(token);
+            .set_continuation_token(token.map(str::to_owned));
         let page = request.send().await.map_err(|error| self.classify("LIST", listing.prefix, error))?;
-        let objects = page.contents().iter().filter_map(describe).collect();
-        Ok((objects, page.next_continuation_token))
+        let next = page.next_continuation_token.clone().filter(|next| !next.is_empty() && Some(next.as_str()) != token);
+        if next.is_some() || page.is_truncated != Some(true) {
+            return Ok((page, next));
+        }
+        let keys = page.contents().iter().filter_map(Object::key).map(str::to_owned);
+        let folders =
+            page.common_prefixes().iter().filter_map(|folder| Some(format!("{}{}", folder.prefix()?, char::MAX)));
+        match keys.chain(folders).max().filter(|last| Some(last.as_str()) > after) {
+            Some(last) => Ok((page, Some(format!("{AFTER_KEY}{last}")))),
+            None => Err(StoreError::listing_without_end(listing.prefix)),
+        }
     }
 
     /// SeaweedFS lists a folder for minutes after its last object was deleted, and sometimes for ever. Retention would take it for a
@@ -64,32 +94,29 @@ impl S3 {
 
     /// One key usually shows that a folder is used. Only a whole listing proves that it is empty.
     async fn holds_object(&self, folder: &str) -> Result<bool, StoreError> {
-        let request = self.client.list_objects_v2().bucket(&self.bucket.name).prefix(folder);
-        let classify = |error| self.classify("LIST", folder, error);
-        if !request.clone().max_keys(1).send().await.map_err(classify)?.contents().is_empty() {
-            return Ok(true);
-        }
-        let mut pages = request.into_paginator().send();
-        while let Some(page) = pages.next().await {
-            if !page.map_err(classify)?.contents().is_empty() {
-                return Ok(true);
+        let (mut listing, mut token) = (Listing { prefix: folder, page_size: Some(1), ..Listing::default() }, None);
+        loop {
+            let (page, next) = self.send(listing, token, false).await?;
+            let is_whole = listing.page_size.take().is_none();
+            if !page.contents().is_empty() || (is_whole && next.is_none()) {
+                return Ok(!page.contents().is_empty());
             }
+            token = if is_whole { next } else { None };
         }
-        Ok(false)
     }
 
     pub(super) async fn request_dirs(&self, prefix: &str) -> Result<Vec<String>, StoreError> {
-        let request = self.client.list_objects_v2().bucket(&self.bucket.name).prefix(prefix).delimiter("/");
-        let mut pages = request.into_paginator().send();
-        let mut names = Vec::new();
-        while let Some(page) = pages.next().await {
-            let page = page.map_err(|error| self.classify("LIST", prefix, error))?;
-            let folders = page.common_prefixes().iter().filter_map(|folder| folder.prefix());
-            names.extend(
-                folders.filter_map(|folder| folder.strip_prefix(prefix)).map(|n| n.trim_end_matches('/').to_owned()),
-            );
+        let (listing, mut names, mut token) =
+            (Listing { prefix, is_shallow: true, ..Listing::default() }, Vec::new(), None);
+        loop {
+            let (page, next) = self.send(listing, token, false).await?;
+            let folders = page.common_prefixes().iter().filter_map(|folder| folder.prefix()?.strip_prefix(prefix));
+            names.extend(folders.map(|name| name.trim_end_matches('/').to_owned()));
+            if next.is_none() {
+                return Ok(names);
+            }
+            token = next;
         }
-        Ok(names)
     }
 }
 
