@@ -83,7 +83,15 @@ mod tests {
 
     #[test]
     fn only_a_last_resort_has_a_command_that_can_lose_data() {
-        let losing = ["--force", "--in-place", "--delete-volumes", "delete pvc", "dismiss-lost-commits", "Preferred"];
+        let losing = [
+            "--force",
+            "--in-place",
+            "--delete-volumes",
+            "delete pvc",
+            "dismiss-lost-commits",
+            "Preferred",
+            "pg_resetwal",
+        ];
         for reason in Reason::ALL {
             let action = reason.help().action;
             assert!(!losing.iter().any(|words| action.contains(words)), "{reason}: {action}");

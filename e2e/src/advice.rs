@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// These may appear only behind [`LAST_RESORT`].
-const LOSING: [&str; 4] = ["--force", "--in-place", "--delete-volumes", "delete pvc"];
+const LOSING: [&str; 5] = ["pg_resetwal", "--force", "--in-place", "--delete-volumes", "delete pvc"];
 const LAST_RESORT: &str = "Last resort";
 
 /// The advice for the first trouble that `explain` shows.

@@ -72,10 +72,23 @@ reasons! {
         or "let the old data serve: `kubectl pgherd move CLUSTER POD --force`" losing "the newer commits",
         "old-data.md#an-instance-stays-closed";
     CommitsLost => NeedsYou, "the archive or an instance has commits that the present database lacks",
-        "open them in a copy with the command in the message, and take the rows that you need: `kubectl pgherd psql NAME`"
+        "if the message has a command that restores them into a copy, run it, and take the rows that you need: `kubectl pgherd psql CLUSTER-lost`"
         or "dismiss the report: `kubectl annotate --overwrite pgc CLUSTER pgherd.dev/dismiss-lost-commits=TIME`"
         losing "the commits that you have not taken",
         "old-data.md#lost-commits-are-reported";
+    NoRoomToRejoin => NeedsYou, "an instance keeps a data directory with commits that exist nowhere else, and has no room for a second one",
+        "raise `spec.storage.size`: `kubectl edit pgc CLUSTER`"
+        or "let it delete that directory: `kubectl annotate --overwrite pgc CLUSTER pgherd.dev/dismiss-lost-commits=TIME`"
+        losing "the commits that only this instance has",
+        "failures.md#wal-that-no-replica-received";
+    NodeDown => NeedsYou, "the node of the only instance does not answer, and Kubernetes does not move its pod",
+        "start the node again. If it stays down, make sure that the machine is off, and then let the pod and its volume move: `kubectl taint node NODE node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`",
+        "troubleshoot.md#the-node-of-a-single-instance-is-down";
+    WalDestroyed => NeedsYou, "the only instance can't start, because the WAL with its last checkpoint is destroyed",
+        "repair the storage, or bring the volume back from a snapshot: `kubectl describe pvc data-POD`"
+        or "start it without that WAL, and then dump the data into a new cluster: `kubectl exec POD -c postgres -- pg_resetwal -f /var/lib/pgherd/data/pgdata`"
+        losing "the commits since the last checkpoint, and can leave tables and indexes inconsistent",
+        "troubleshoot.md#the-wal-of-a-single-instance-is-destroyed";
     NobodyAnswers => NeedsYou, "no instance is able to become the primary",
         "bring an instance back, starting with why its pod is down: `kubectl describe pod POD`";
     ChosenInVain => NeedsYou, "the elected instance has not become the primary",

@@ -4022,7 +4022,9 @@ spec:
                     format: int64
                     type: integer
                   divergentBytes:
-                    description: WAL of the old primary that never became part of the cluster's history, as it reported when it came back.
+                    description: |-
+                      WAL of the old primary that never became part of the cluster's history, as it reported when it came back. It is 0 if a loss was
+                      possible, but that WAL had no commit.
                     format: int64
                     nullable: true
                     type: integer

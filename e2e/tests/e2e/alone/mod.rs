@@ -5,6 +5,7 @@ mod create;
 mod failover_required;
 mod lost_commits;
 mod rollout;
+mod small_clusters;
 mod standby;
 mod store_outage;
 mod unreadable;

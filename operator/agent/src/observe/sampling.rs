@@ -74,6 +74,9 @@ pub async fn keep_sampling(agent: Arc<Agent>) {
                 if server.sample().is_none() {
                     status::show_silence(&agent.board);
                 }
+                if answered != generation && server.postgres.log().lacks_checkpoint() {
+                    agent.board.update(|status| status.health.is_wal_destroyed = true);
+                }
                 tries = if tries.0 == generation { (generation, tries.1.saturating_add(1)) } else { (generation, 0) };
                 if answered != generation && server.role().is_some() && tries.1 < STARTING_TRIES {
                     pause = SAMPLE_SOON;

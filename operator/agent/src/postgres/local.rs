@@ -43,6 +43,7 @@ use super::{
     priority,
     process::{Process, ProcessState, StopMode},
     reserved::reserve_connection,
+    reset::finish_reset,
     sql::SqlError,
     stray,
     upstream::{Upstream, UpstreamError},
@@ -215,6 +216,9 @@ impl Postgres for LocalPostgres {
     async fn start(&self, role: &Role) -> Result<(), PostgresError> {
         let config = self.config();
         apply_start_config(&self.layout, &config, role, &self.pod)?;
+        if config.instances == 1 && matches!(role, Role::Standby { upstream: None, .. }) {
+            finish_reset(&self.layout.pgdata).await?;
+        }
         self.launch(role, &config).await
     }
 

@@ -37,6 +37,9 @@ const CANCELLED: [&str; 2] = [
     "canceling the wait for synchronous replication and terminating connection due to administrator command",
 ];
 
+/// What `xlogrecovery.c` says when a start can't read its checkpoint.
+const NO_CHECKPOINT: &str = "could not locate a valid checkpoint record";
+
 /// What was seen in the log since the server's start.
 #[derive(Debug, Default)]
 pub struct LogWatch {
@@ -44,9 +47,11 @@ pub struct LogWatch {
     failed_allocations: AtomicU64,
     disk_full: AtomicBool,
     recovery_failed: AtomicBool,
+    lacks_checkpoint: AtomicBool,
     recovery: Mutex<RecoveryLog>,
     last_transaction: Mutex<Option<String>>,
     last_fatal: Mutex<Option<String>>,
+    first_panic: Mutex<Option<String>>,
     plain_clients: Mutex<PlainClients>,
     pub clues: Clues,
 }
@@ -60,6 +65,8 @@ impl LogWatch {
         *lock(&self.recovery) = RecoveryLog::default();
         *lock(&self.last_transaction) = None;
         *lock(&self.last_fatal) = None;
+        *lock(&self.first_panic) = None;
+        self.lacks_checkpoint.store(false, Ordering::SeqCst);
     }
 
     /// Commits whose synchronous wait was cancelled.
@@ -101,7 +108,14 @@ impl LogWatch {
     /// What the server, or one of its processes, ended with.
     #[must_use]
     pub fn last_fatal(&self) -> Option<String> {
-        lock(&self.last_fatal).clone()
+        // The other processes end with errors of their own after a PANIC.
+        lock(&self.first_panic).clone().or_else(|| lock(&self.last_fatal).clone())
+    }
+
+    /// The server could not start, because the WAL with its last checkpoint is missing or damaged.
+    #[must_use]
+    pub fn lacks_checkpoint(&self) -> bool {
+        self.lacks_checkpoint.load(Ordering::SeqCst)
     }
 
     /// Clients that were refused for coming without TLS.
@@ -124,6 +138,13 @@ impl LogWatch {
         }
         if is_failed_recovery(&line) {
             self.recovery_failed.store(true, Ordering::SeqCst);
+        }
+        let panic = find_message(&line, "PANIC:  ");
+        if let Some(text) = panic {
+            lock(&self.first_panic).get_or_insert_with(|| text.to_owned());
+        }
+        if panic.or_else(|| find_message(&line, "FATAL:  ")).is_some_and(|text| text.starts_with(NO_CHECKPOINT)) {
+            self.lacks_checkpoint.store(true, Ordering::SeqCst);
         }
         lock(&self.recovery).note_line(&line);
         if let Some(time) = find_last_transaction(&line) {

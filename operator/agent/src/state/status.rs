@@ -79,7 +79,7 @@ pub fn show_sample(agent: &Agent, sample: &Sample) {
         status.volume_nearly_full = scarce;
         status.refuses_clients = refuses_clients || sample.lockout.is_some();
         status.health.lockout = sample.lockout;
-        status.postgres_up = true;
+        (status.postgres_up, status.health.is_wal_destroyed) = (true, false);
         status.is_primary = !sample.in_recovery;
         status.admits_clients = !sample.in_recovery && agent.server.admission.is_open(sample.generation);
         status.server_version = sample.lockout.is_none().then_some(sample.server_version);

@@ -1,4 +1,4 @@
-//! Which nodes are being drained. Nodes belong to no namespace: an operator that may only work in some namespaces can't read
+//! Which nodes are being drained, or are down. Nodes belong to no namespace: an operator that may only work in some namespaces can't read
 //! them, and then nothing is known. It decides nothing.
 
 use std::{
@@ -30,6 +30,9 @@ const DRAIN_TAINTS: [&str; 4] = [
     "karpenter.sh/disrupted",
     "karpenter.sh/disruption",
 ];
+
+/// The taint of a node whose kubelet has been silent for about a minute.
+const UNREACHABLE_TAINT: &str = "node.kubernetes.io/unreachable";
 
 /// What the watch on nodes has seen.
 #[derive(Clone)]
@@ -63,6 +66,13 @@ impl Nodes {
     #[must_use]
     pub fn is_draining(&self, name: &str) -> bool {
         self.store.get(&ObjectRef::new(name)).is_some_and(|node| is_draining(&node))
+    }
+
+    /// Whether Kubernetes is known to have lost contact with this node.
+    #[must_use]
+    pub fn is_down(&self, name: &str) -> bool {
+        let Some(node) = self.store.get(&ObjectRef::new(name)) else { return false };
+        node.spec.iter().flat_map(|spec| spec.taints.iter().flatten()).any(|taint| taint.key == UNREACHABLE_TAINT)
     }
 
     /// The nodes that are cordoned or being drained; None while that can't be known.

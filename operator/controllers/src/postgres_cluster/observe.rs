@@ -104,6 +104,8 @@ pub struct Observed {
     pub missing_class: Option<MissingClass>,
     /// Nodes that are cordoned or being drained; None when the operator can't read nodes.
     pub draining: Option<BTreeSet<String>>,
+    /// The nodes of its pods that are known to be down.
+    pub down_nodes: BTreeSet<String>,
 }
 
 /// The StatefulSet's pod template.
@@ -248,6 +250,8 @@ pub async fn observe(
     let claims = if held { BTreeMap::new() } else { list_claims(context, cluster).await? };
     let backups = context.stores.backups.of_cluster(&cluster.namespace, &cluster.name);
     let draining = context.stores.nodes.draining();
+    let down_nodes =
+        pods.iter().filter_map(|pod| pod.node.clone()).filter(|node| context.stores.nodes.is_down(node)).collect();
     let asked_ms = context.clock.now().monotonic_ms.saturating_sub(read_at_ms);
     let template = observe_template(context, cluster).unwrap_or_default();
     Ok(Observed {
@@ -268,6 +272,7 @@ pub async fn observe(
         refusal,
         missing_class,
         draining,
+        down_nodes,
     })
 }
 

@@ -34,6 +34,9 @@ pub struct Health {
     /// On a primary: for each extension image that is to be removed, what still uses it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub extension_uses: BTreeMap<String, Vec<String>>,
+    /// PostgreSQL can't start, because the WAL with its last checkpoint is missing or damaged.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_wal_destroyed: bool,
     /// The API server does not accept the pod's token, as after its ServiceAccount was deleted.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_token_refused: bool,

@@ -3,7 +3,7 @@
 use pgherd_crds::{
     Reason, names,
     reasons::{Help, LastResort, Urgency},
-    v1alpha1::conditions::{FAILOVER_BLOCKED, STORE_USABLE},
+    v1alpha1::conditions::{BACKUP_HEALTHY, FAILOVER_BLOCKED, HISTORY_COMPLETE, STORE_USABLE},
 };
 use serde_json::Value;
 
@@ -26,9 +26,26 @@ const NEED_PRIMARY: [&str; 3] = ["pgherd rebuild", "pgherd move", "pgherd backup
 
 /// Such a command is not advised during an outage.
 const PRIMARY_FIRST: &str = "bring the primary back first, and then ask again: `kubectl pgherd explain CLUSTER`";
-/// Without an archive, there is nothing to restore.
-const NEWER_DATA: &str = "let the instance with the newer data start, or bring back its volume: `kubectl get pods,pvc -l \
-    pgherd.dev/cluster=CLUSTER`";
+/// The advice that takes the place of one that needs an object store.
+const WITHOUT_STORE: [(Reason, &str); 5] = [
+    (
+        Reason::OldData,
+        "let the instance with the newer data start, or bring back its volume: `kubectl get pods,pvc -l pgherd.dev/cluster=CLUSTER`",
+    ),
+    (
+        Reason::CommitsLost,
+        "no copy can open them, so let your application repeat its last writes. This shows their time: `kubectl describe pgc CLUSTER`",
+    ),
+    (Reason::VolumeFull, "raise `spec.storage.size` or `spec.walStorage.size`: `kubectl edit pgc CLUSTER`"),
+    (
+        Reason::AllInstancesDamaged,
+        "dump what can still be read. The log names the damaged files: `kubectl logs POD -c postgres`",
+    ),
+    (
+        Reason::DatabaseDropped,
+        "bring the volumes back from a snapshot, or create the database again and load a dump of your own: `kubectl pgherd psql CLUSTER`",
+    ),
+];
 /// Before there is a database, nothing can be rebuilt or restored.
 const FIRST_START_FAILED: &str =
     "correct what the message names: `kubectl edit pgc CLUSTER`; the log has more: `kubectl logs POD -c postgres`";
@@ -71,6 +88,7 @@ pub(super) fn find_last_resort(cluster: &Value, word: &str, message: &str, knows
         Reason::InstanceFailed | Reason::CrashLoopBackOff if is_primary && !knows_cause && has_archive(cluster) => {
             Reason::DataLost.help().last_resort
         }
+        Reason::WalDestroyed if has_backup(cluster) => Reason::DataLost.help().last_resort,
         Reason::DataLost if !has_archive(cluster) => None,
         _ if BLOCKED.contains(&reason) && !can_be_forced(cluster) => None,
         _ => reason.help().last_resort,
@@ -86,6 +104,11 @@ fn find_reason(cluster: &Value, word: &str) -> Reason {
 
 fn has_archive(cluster: &Value) -> bool {
     cluster.given("status.systemId").is_some() && !cluster.at("spec.backup.objectStore").is_null()
+}
+
+fn has_backup(cluster: &Value) -> bool {
+    let health = cluster.condition(BACKUP_HEALTHY, "False").and_then(|it| Reason::parse(it.text("reason")));
+    has_archive(cluster) && !matches!(health, Some(Reason::NoBackup | Reason::FirstBackupPending))
 }
 
 fn has_member_in(cluster: &Value, phases: &[Reason]) -> bool {
@@ -117,7 +140,12 @@ fn fill_in(action: &str, cluster: &Value, reason: Reason, message: &str) -> Stri
     // A guess will do for a command that only reads.
     let awaited = find_awaited_pod(cluster, message).filter(|_| BLOCKED.contains(&reason));
     let suspect = awaited.or(pod).or_else(|| find_unready_pod(cluster)).unwrap_or("POD");
+    let node = pod.and_then(|pod| cluster.member(pod).given("node")).unwrap_or("NODE");
+    let report = cluster.condition(HISTORY_COMPLETE, "False").map_or("", |report| report.text("message"));
+    let found_at = report.rsplit_once('=').map_or("TIME", |(_, time)| time);
     action
+        .replace("commits=TIME", &format!("commits={found_at}"))
+        .replace("node NODE", &format!("node {node}"))
         .replace("secret NAME", &format!("secret {}", secret.unwrap_or("NAME")))
         .replace("serviceaccount NAME", &format!("serviceaccount {account}"))
         .replace("pgbs NAME", &format!("pgbs {}", cluster.given("status.unhealthySchedule").unwrap_or("NAME")))
@@ -135,6 +163,8 @@ fn choose_action(cluster: &Value, reason: Reason, pod: Option<&str>) -> String {
     let has_data = cluster.given("status.systemId").is_some();
     let has_blocker = pod.is_some_and(|pod| cluster.member(pod).number("blockingPid").is_some());
     let lacks_primary = find_state(cluster) == State::NoWrites && !has_member_in(cluster, &[Reason::Primary]);
+    let without_store = WITHOUT_STORE.iter().find(|(word, _)| *word == reason && !has_archive(cluster));
+    let action = without_store.map_or(action, |(_, action)| action);
     let action = match reason {
         Reason::InstanceFailed | Reason::CrashLoopBackOff | Reason::ErrorRepeats if !has_data => {
             return match cluster.given("spec.bootstrap.recovery.from.backupRef.name") {
@@ -146,7 +176,6 @@ fn choose_action(cluster: &Value, reason: Reason, pod: Option<&str>) -> String {
             READ_LOG
         }
         _ if lacks_primary && NEED_PRIMARY.iter().any(|command| action.contains(command)) => PRIMARY_FIRST,
-        Reason::OldData if !has_archive(cluster) => NEWER_DATA,
         Reason::ReplayStalled if !has_blocker => NO_BLOCKER,
         // This wait has a deadline.
         Reason::FormerPrimaryAwaited => action,
@@ -210,4 +239,58 @@ fn list_secrets(cluster: &Value) -> Vec<String> {
     ];
     let named = references.into_iter().filter_map(|field| cluster.given(&format!("spec.{field}.name")));
     named.map(str::to_owned).chain([names::app_secret(cluster.name())]).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn build_cluster(spec: &Value) -> Value {
+        let report = json!({"type": HISTORY_COMPLETE, "status": "False", "message": "run kubectl annotate it=2026-12-01T10:00:00Z"});
+        let members = json!([{"pod": "shop-0", "phase": "Primary", "node": "kn1"}]);
+        json!({"metadata": {"name": "shop"}, "spec": spec, "status": {"systemId": "7", "members": members, "conditions": [report]}})
+    }
+
+    #[test]
+    fn without_a_store_no_advice_speaks_of_one() {
+        let cluster = build_cluster(&json!({}));
+        let speaks_of_store = |text: &str| {
+            ["object store", "archiv", "backup", "pgherd restore", "pgherd look"].iter().any(|it| text.contains(it))
+        };
+        for reason in
+            [Reason::OldData, Reason::CommitsLost, Reason::VolumeFull, Reason::DataLost, Reason::NoRoomToRejoin]
+                .into_iter()
+                .chain([
+                    Reason::AllInstancesDamaged,
+                    Reason::DatabaseDropped,
+                    Reason::WalDestroyed,
+                    Reason::InstanceFailed,
+                ])
+        {
+            let last_resort = find_last_resort(&cluster, reason.as_str(), "shop-0", false).map(|it| it.action);
+            let advice = advise(&cluster, reason.as_str(), "shop-0") + &last_resort.unwrap_or_default();
+            assert!(
+                !speaks_of_store(&advice) && !["NAME", "TIME", "POD"].iter().any(|it| advice.contains(it)),
+                "{advice}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_wal_is_reset_only_if_there_is_no_backup() {
+        let resets = |spec| {
+            find_last_resort(&build_cluster(&spec), "WalDestroyed", "shop-0", true)
+                .unwrap()
+                .action
+                .contains("pg_resetwal")
+        };
+        assert!(resets(json!({})) && !resets(json!({"backup": {"objectStore": {}}})));
+    }
+
+    #[test]
+    fn the_advice_for_a_dead_node_names_it() {
+        assert!(advise(&build_cluster(&json!({})), "NodeDown", "shop-0: its node").contains("kubectl taint node kn1 "));
+    }
 }

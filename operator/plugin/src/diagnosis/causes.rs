@@ -19,6 +19,8 @@ const CAUSES: &[Reason] = &[
     Reason::TakenOver,
     Reason::Suspended,
     Reason::RegisterUnreadable,
+    Reason::NodeDown,
+    Reason::WalDestroyed,
     Reason::VolumeFull,
     Reason::VolumeUnwritable,
     Reason::FailedMount,

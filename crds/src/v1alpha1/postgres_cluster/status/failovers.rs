@@ -39,7 +39,8 @@ pub struct LastFailover {
     /// ones had may be lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forced: Option<bool>,
-    /// WAL of the old primary that never became part of the cluster's history, as it reported when it came back.
+    /// WAL of the old primary that never became part of the cluster's history, as it reported when it came back. It is 0 if a loss was
+    /// possible, but that WAL had no commit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub divergent_bytes: Option<i64>,
     /// True for a switchover.

@@ -1,4 +1,4 @@
-//! The only instance's volume is gone, is the wrong one, or lacks a file.
+//! The only instance's volume is gone, is the wrong one, lacks a file, or has lost its WAL.
 
 use pgherd_e2e::{
     Result,
@@ -50,6 +50,23 @@ async fn an_instance_that_cannot_start_returns_once_the_cause_in_its_log_is_remo
         Advice::read(&cluster, "InstanceFailed", "kubectl logs c-0").await?.expect_cause("pg_notify").await?;
         let path = format!("/var/lib/pgherd/data/{folder}");
         kubectl(namespace, &["exec", "c-0", "-c", "postgres", "--", "mkdir", &path]).await?;
+        expect_writes(&cluster).await
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "needs a Kubernetes: make e2e"]
+async fn an_instance_with_destroyed_wal_and_no_backup_returns_by_the_last_resort() -> Result<()> {
+    in_namespace("e2e-advice-wal", async |client, namespace| {
+        let cluster = Cluster::new(client, namespace, "c");
+        begin_with_rows(&cluster, "").await?;
+        let destroy = "for file in /volume/pgdata/pg_wal/0*; do truncate -s 0 $file; truncate -s 16M $file; done";
+        hibernate_and_run(&cluster, 1, destroy).await?;
+        cluster.scale(1).await?;
+        let advice = Advice::read(&cluster, "WalDestroyed", "snapshot").await?.last_resort()?;
+        // pg_resetwal refuses to run during one of the short attempts to start PostgreSQL.
+        advice.expect_cause("Write-ahead log reset").await?;
         expect_writes(&cluster).await
     })
     .await

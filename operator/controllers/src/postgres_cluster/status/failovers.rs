@@ -3,7 +3,10 @@
 use std::{cmp::Reverse, collections::BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
-use pgherd_core::{agent_api::InstanceStatus, cluster::view::receives};
+use pgherd_core::{
+    agent_api::{DivergentTail, InstanceStatus},
+    cluster::{removal::commits::Whereabouts, view::receives},
+};
 use pgherd_crds::v1alpha1::postgres_cluster::{EarlierFailover, ElectionStatus, FailoverCandidate, LastFailover};
 
 use super::{health::find_kill, input::StatusInput};
@@ -23,8 +26,11 @@ pub(super) fn last_failover(input: &StatusInput<'_>) -> Option<LastFailover> {
     let cause =
         record.cause.clone().or_else(|| find_crash(input, record)).or_else(|| find_kill(input, record)).or(deleted);
     let measured = measure_outage(input, record).filter(|_| record.without_writes_ms.is_none());
+    let tail = find_tail(input, record);
+    let is_destroyed = tail.is_some_and(|tail| tail.locate_commits() == Whereabouts::Destroyed);
     Some(LastFailover {
-        divergent_bytes: record.divergent_bytes.or_else(|| divergent_bytes(input, record)),
+        divergent_bytes: record.divergent_bytes.or_else(|| tail.map(|tail| measure_loss(record, tail))),
+        loss_unknown: record.loss_unknown.or(is_destroyed.then_some(true)),
         without_writes_ms: record.without_writes_ms.or(measured),
         without_writes_at_least: record
             .without_writes_at_least
@@ -53,14 +59,21 @@ fn find_crash(input: &StatusInput<'_>, record: &LastFailover) -> Option<String> 
     (SignedDuration::ZERO..CAUSED_WITHIN).contains(&before).then(|| crash.why.clone())
 }
 
-/// How much of its own the old primary of this failover had: of the timeline that the candidates were on.
-fn divergent_bytes(input: &StatusInput<'_>, record: &LastFailover) -> Option<i64> {
+/// What the old primary of this failover had of its own, on the timeline that the candidates were on.
+fn find_tail<'a>(input: &'a StatusInput<'_>, record: &LastFailover) -> Option<&'a DivergentTail> {
     if input.observed.register().is_none_or(|register| register.term.0 != record.term) {
         return None;
     }
     let tail = input.observed.pods.iter().find(|pod| pod.name == record.from)?.status()?.divergent.as_ref()?;
     let left = record.candidates.iter().any(|candidate| candidate.timeline == Some(tail.timeline.0));
-    left.then(|| i64::try_from(tail.to_lsn.bytes_since(tail.from_lsn)).unwrap_or(i64::MAX))
+    left.then_some(tail)
+}
+
+/// After an election that could not rule out a loss, this figure is the loss. WAL without a commit is none. Only agents that report a
+/// custody have looked for commits.
+fn measure_loss(record: &LastFailover, tail: &DivergentTail) -> i64 {
+    let is_harmless = record.possible_loss_bytes > 0 && tail.lost.is_none() && tail.custody.is_some();
+    if is_harmless { 0 } else { i64::try_from(tail.to_lsn.bytes_since(tail.from_lsn)).unwrap_or(i64::MAX) }
 }
 
 /// The published ones, and the last of them once `last` has taken its place.

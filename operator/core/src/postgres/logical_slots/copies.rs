@@ -5,14 +5,15 @@ use std::collections::BTreeMap;
 
 use crate::agent_api::{InstanceStatus, SlotState};
 
-/// The primary's slots, each with its state if that is known. A subscription makes those that begin with `pg_` anew by itself.
+/// The slots of the primary's consumers, each with its state if that is known. A subscription makes those that begin with `pg_` anew by
+/// itself, and a migration reports on its own ones.
 #[must_use]
 pub fn list_slots(primary: &InstanceStatus) -> BTreeMap<&str, Option<SlotState>> {
     let mut slots: BTreeMap<&str, Option<SlotState>> = match &primary.health.slots {
         Some(slots) => slots.iter().map(|(name, state)| (name.as_str(), Some(*state))).collect(),
         None => primary.logical_slots.iter().map(|name| (name.as_str(), None)).collect(),
     };
-    slots.retain(|name, _| !name.starts_with("pg_"));
+    slots.retain(|name, _| !name.starts_with("pg_") && !name.starts_with("pgherd_migration_"));
     slots
 }
 
@@ -52,4 +53,17 @@ pub fn rank_by_copies(primary: &InstanceStatus, replica: &InstanceStatus) -> u32
         Some(false) => 2,
     };
     list_slots(primary).into_iter().map(cost).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_slots_of_a_migration_and_of_a_table_copy_are_no_consumers() {
+        let status = serde_json::json!({"pod": "a", "podUid": "u", "bootNonce": "n", "phase": "Primary", "postgresUp": true,
+            "isPrimary": true, "term": 1, "sealedTerm": 1, "receivedLsn": "0/1",
+            "logicalSlots": ["debezium", "pg_16399_sync_16394_7", "pgherd_migration_16384"]});
+        assert_eq!(Vec::from_iter(list_slots(&serde_json::from_value(status).unwrap()).into_keys()), ["debezium"]);
+    }
 }

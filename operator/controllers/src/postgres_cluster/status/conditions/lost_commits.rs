@@ -2,7 +2,7 @@
 
 use pgherd_core::{
     backup::lost::{BranchVerdict, LostBranch, find_dismissed},
-    cluster::removal::commits::Custody,
+    cluster::removal::commits::{Custody, Whereabouts},
 };
 use pgherd_crds::{Reason, names::keys, v1alpha1::conditions::HISTORY_COMPLETE};
 
@@ -14,6 +14,8 @@ const DESCRIBED: usize = 3;
 /// Where lost commits are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Place<'a> {
+    /// Their WAL on the volume of this pod is destroyed.
+    DestroyedOn(&'a str),
     /// This pod has saved their WAL, but not in the archive.
     SavedBy(&'a str),
     Archive,
@@ -30,6 +32,7 @@ pub(super) fn history_complete(input: &StatusInput<'_>) -> Option<Draft> {
         pod.status().into_iter().flat_map(|status| status.divergent_tails()).filter_map(|tail| {
             let place = match tail.custody {
                 Some(Custody::DataDirectory) => Place::DataDirectoryOf(&pod.name),
+                _ if tail.locate_commits() == Whereabouts::Destroyed => Place::DestroyedOn(&pod.name),
                 _ if tail.is_archived => Place::Archive,
                 _ => Place::SavedBy(&pod.name),
             };
@@ -43,7 +46,9 @@ pub(super) fn history_complete(input: &StatusInput<'_>) -> Option<Draft> {
     findings.retain(|(branch, place)| match place {
         // The report lasts as long as the data directory, whose agent carries out the dismissal.
         Place::DataDirectoryOf(_) => branch.fate == BranchVerdict::Lost,
-        Place::Archive | Place::SavedBy(_) => branch.is_kept(input.now.wall) && Some(branch.found_at) > dismissed,
+        Place::Archive | Place::SavedBy(_) | Place::DestroyedOn(_) => {
+            branch.is_kept(input.now.wall) && Some(branch.found_at) > dismissed
+        }
     });
     let Some(newest) = findings.iter().map(|(branch, _)| branch.found_at).max() else {
         // A primary that has just started has not looked at the store yet.
@@ -55,7 +60,11 @@ pub(super) fn history_complete(input: &StatusInput<'_>) -> Option<Draft> {
     findings.sort_by_key(|(it, place)| std::cmp::Reverse((holds(place), it.timeline, it.from_lsn, it.to_lsn, *place)));
     findings.dedup_by_key(|(branch, _)| (branch.timeline, branch.from_lsn, branch.system_id.clone()));
     let name = &input.cluster.name;
-    let sentences: Vec<String> = findings.into_iter().take(DESCRIBED).map(|finding| describe(name, finding)).collect();
+    let sentences: Vec<String> = findings
+        .into_iter()
+        .take(DESCRIBED)
+        .map(|finding| describe(name, input.cluster.store.is_some(), finding))
+        .collect();
     let message = format!(
         "{}. To dismiss this, run kubectl annotate --overwrite pgc {name} {}={newest}",
         sentences.join(". "),
@@ -64,7 +73,7 @@ pub(super) fn history_complete(input: &StatusInput<'_>) -> Option<Draft> {
     Some(Draft::new(HISTORY_COMPLETE, "False", Reason::CommitsLost, message))
 }
 
-fn describe(cluster: &str, (branch, place): Finding<'_>) -> String {
+fn describe(cluster: &str, has_store: bool, (branch, place): Finding<'_>) -> String {
     if let Some(system_id) = &branch.system_id {
         return format!(
             "The rollback of a major upgrade has discarded what was written after the upgrade. To open that in a copy, create a \
@@ -77,12 +86,23 @@ fn describe(cluster: &str, (branch, place): Finding<'_>) -> String {
         Some(time) => format!("Timeline {timeline} has {lacking}, the last of them from {time:.0}"),
         None => format!("Timeline {timeline} may have {lacking}, because some of its WAL could not be read"),
     };
+    let saved = if has_store { "once the object store has all WAL of these commits, or " } else { "" };
     match place {
         Place::DataDirectoryOf(pod) => format!(
             "{found}. They are saved nowhere else, so {pod} keeps its old data directory, and can't rejoin unless its volume has room for a \
-             second one. That directory is deleted once the object store has these commits, or when you dismiss this report"
+             second one. That directory is deleted {saved}when you dismiss this report"
         ),
-        Place::SavedBy(pod) => format!("{found}. The entry of {pod} in status.members says where their WAL is"),
+        Place::DestroyedOn(pod) => {
+            format!("{found}. That WAL was destroyed on the volume of {pod}, so they can't be restored")
+        }
+        Place::SavedBy(pod) if !has_store => format!(
+            "{found}. They can't be restored, because there is no backup to replay their WAL on. The entry of {pod} in status.members \
+             says where that WAL is kept until {}",
+            branch.kept_until()
+        ),
+        Place::SavedBy(pod) => format!(
+            "{found}. No copy can open them before the archive has them. The entry of {pod} in status.members says where their WAL is"
+        ),
         Place::Archive => format!(
             "{found}. They are kept until {}. To open them in a copy, run kubectl pgherd restore {cluster} --to latest --timeline \
              {timeline} --into {cluster}-lost",

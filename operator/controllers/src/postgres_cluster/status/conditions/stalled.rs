@@ -1,6 +1,9 @@
 //! The condition `Stalled`: what a person has to change.
 
-use pgherd_core::agent_api::{Phase, SlowPart, VolumeContent, VolumeFault};
+use pgherd_core::{
+    agent_api::{DivergentTail, Phase, SlowPart, VolumeContent, VolumeFault},
+    cluster::removal::commits::Custody,
+};
 use pgherd_crds::{
     Reason,
     v1alpha1::{conditions::STALLED, postgres_cluster::RolloutPhase},
@@ -34,6 +37,9 @@ pub(super) fn find_stall(input: &StatusInput<'_>) -> Option<Why> {
     if let Some(obstacle) = find_obstacle(input) {
         return Some(obstacle);
     }
+    if let Some(fault) = find_fault_of_single_instance(input).or_else(|| find_volume_fault(input)) {
+        return Some(fault);
+    }
     if let Some(refusal) = &input.observed.refusal {
         return Some(why(Reason::PodRefused, format!("Kubernetes refuses the pod of an instance: {refusal}")));
     }
@@ -44,21 +50,45 @@ pub(super) fn find_stall(input: &StatusInput<'_>) -> Option<Why> {
         );
         return Some(why(Reason::StorageClassMissing, message));
     }
-    if let Some(fault) = find_volume_fault(input) {
-        return Some(fault);
-    }
     input.observed.pods.iter().find_map(|pod| {
         let failed = pod.status().filter(|status| status.phase == Phase::Failed);
         let of_pod = pod.problem.as_ref().filter(|problem| PERMANENT.contains(&problem.reason));
         match (failed, of_pod) {
             (Some(status), _) => {
-                let reason = if has_foreign_data(input, pod) { Reason::ForeignData } else { Reason::InstanceFailed };
+                let is_held =
+                    |tail: &DivergentTail| tail.is_only_on_volume() && tail.custody == Some(Custody::DataDirectory);
+                let reason = if has_foreign_data(input, pod) {
+                    Reason::ForeignData
+                } else if status.divergent_tails().any(is_held)
+                    && !status.receiver.as_ref().is_some_and(|it| it.streaming)
+                {
+                    Reason::NoRoomToRejoin
+                } else {
+                    Reason::InstanceFailed
+                };
                 Some(why(reason, format!("{}: {}", pod.name, said(&status.message))))
             }
             (None, Some(problem)) => Some(why(problem.reason, format!("{}: {}", pod.name, problem.message))),
             (None, None) => find_repeated_error(input, pod).or_else(|| keep_between_back_offs(input, pod)),
         }
     })
+}
+
+/// A failover ends these faults in a larger cluster.
+fn find_fault_of_single_instance(input: &StatusInput<'_>) -> Option<Why> {
+    let [pod] = input.observed.pods.as_slice() else { return None };
+    if input.cluster.instances != 1 || input.primary_available() {
+        return None;
+    }
+    let down = pod.node.as_ref().filter(|node| input.observed.down_nodes.contains(*node));
+    match (pod.status(), down) {
+        (None, Some(node)) => Some(why(Reason::NodeDown, format!("{}: its node {node} does not answer", pod.name))),
+        (Some(status), _) if status.health.is_wal_destroyed => Some(why(
+            Reason::WalDestroyed,
+            format!("{}: PostgreSQL could not locate a valid checkpoint record", pod.name),
+        )),
+        _ => None,
+    }
 }
 
 /// Around an upgrade, the data of both major versions is this cluster's own.

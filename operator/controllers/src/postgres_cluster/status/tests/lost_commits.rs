@@ -55,3 +55,24 @@ fn a_data_directory_with_unsaved_commits_is_reported_until_its_agent_has_let_it_
     held.lost.as_mut().unwrap().fate = BranchVerdict::Dismissed;
     assert_eq!(round.next().attention, None);
 }
+
+#[test]
+fn commits_that_no_copy_can_open_are_not_offered() {
+    for (end, custody, expected) in [
+        (
+            "0/200",
+            serde_json::json!({"copy": {"folder": "divergent-wal"}}),
+            "there is no backup to replay their WAL on",
+        ),
+        ("0/100", serde_json::Value::Null, "destroyed on the volume of shop-1"),
+    ] {
+        let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+        let mut tail = serde_json::json!({"timeline": 1, "fromLsn": "0/100", "toLsn": end});
+        tail["lost"] = tail.clone();
+        (tail["lost"]["fate"], tail["lost"]["foundAt"]) = ("lost".into(), at(0).wall.to_string().into());
+        tail["custody"] = custody;
+        round.observed.pods[1].answer.as_mut().unwrap().divergent = serde_json::from_value(tail).unwrap();
+        let message = condition(&round.next(), "HistoryComplete").message.clone();
+        assert!(message.contains(expected) && !message.contains("pgherd restore"), "{message}");
+    }
+}

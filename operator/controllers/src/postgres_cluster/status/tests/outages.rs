@@ -27,6 +27,25 @@ fn commits_that_hang_are_told_before_their_cause() {
 }
 
 #[test]
+fn a_dead_node_and_destroyed_wal_are_named_only_for_a_single_instance() {
+    for instances in [1, 2] {
+        let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+        round.cluster.instances = instances;
+        round.observed.pods.truncate(1);
+        let pod = &mut round.observed.pods[0];
+        pod.node = Some("kn1".to_owned());
+        let status = pod.answer.as_mut().unwrap();
+        (status.is_primary, status.postgres_up, status.health.is_wal_destroyed) = (false, false, true);
+        let is_named = |round: &mut Round, word| round.next().attention.is_some_and(|words| words.contains(word));
+        assert_eq!(is_named(&mut round, "WalDestroyed"), instances == 1);
+        round.observed.pods[0].answer = None;
+        assert!(!is_named(&mut round, "NodeDown"), "the node still answers");
+        round.observed.down_nodes.insert("kn1".to_owned());
+        assert_eq!(is_named(&mut round, "NodeDown"), instances == 1);
+    }
+}
+
+#[test]
 fn a_change_that_waits_or_was_refused_is_told() {
     let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
     round.plan.changes.turn = Turn { running: Some(Change::Migration), waiting: vec![Change::Upgrade] };
