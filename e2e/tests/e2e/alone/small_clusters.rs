@@ -60,7 +60,7 @@ async fn lose_both_in_turn(cluster: &Cluster, more: &str) -> Result<()> {
         Ok(failover)
     })
     .await?;
-    claim(failover.to == "c-1" && failover.possible_loss_bytes <= 8192, || format!("{failover:?}"))?;
+    claim(failover.to == "c-1" && failover.forced.is_none(), || format!("{failover:?}"))?;
     cluster.wait_ready(2).await?;
     wait_answer(cluster, "SELECT count(*) FROM t", "2").await
 }

@@ -6,7 +6,7 @@ use std::{
     ops::Range,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 
@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use pgherd_backup::{
     replication::ConnectOptions,
     restore::{RestoreProgress, clone::clone_for_slot},
-    wal::find_new_commits,
+    wal::CommitSearch,
 };
 use pgherd_core::{
     agent_api::{InitdbOptions, InstanceConfig},
@@ -70,6 +70,8 @@ pub struct LocalPostgres {
     lockout: watch::Sender<Arc<LockoutWatch>>,
     /// The major version of the programs.
     version: OnceCell<Option<u32>>,
+    /// Each start of the server gets a new one too.
+    commits: Mutex<CommitSearch>,
 }
 
 impl LocalPostgres {
@@ -77,7 +79,15 @@ impl LocalPostgres {
     pub fn new(layout: Layout, pod: &str, config: watch::Receiver<Arc<InstanceConfig>>) -> Self {
         let process = Process::new(layout.clone());
         let lockout = watch::Sender::new(LockoutWatch::new(&layout, process.log()));
-        Self { process, lockout, version: OnceCell::new(), layout, pod: pod.to_owned(), config }
+        Self {
+            process,
+            lockout,
+            version: OnceCell::new(),
+            commits: Mutex::default(),
+            layout,
+            pod: pod.to_owned(),
+            config,
+        }
     }
 
     fn config(&self) -> Arc<InstanceConfig> {
@@ -93,6 +103,7 @@ impl LocalPostgres {
         self.place_wal().await?;
         let binaries = Binaries::observe()?;
         let options = self.choose_options(&binaries, role, config).await?;
+        *self.commits.lock().unwrap_or_else(PoisonError::into_inner) = CommitSearch::default();
         self.lockout.send_replace(LockoutWatch::new(&self.layout, self.process.log()));
         self.note_standby_names(&role.standby_names());
         Ok(self.process.start(&binaries, &options).await?)
@@ -308,7 +319,12 @@ impl Postgres for LocalPostgres {
             let segment = Segment::on(history, at, segment_bytes);
             self.read_wal(&segment.to_string(), at.bytes_since(segment.begin()), length)
         };
-        find_new_commits(history, range, segment_bytes, read)
+        self.commits.lock().unwrap_or_else(PoisonError::into_inner).find_new_commits(
+            history,
+            range,
+            segment_bytes,
+            read,
+        )
     }
 
     async fn initdb(&self, options: &InitdbOptions) -> Result<(), PostgresError> {

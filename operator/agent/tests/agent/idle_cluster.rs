@@ -23,15 +23,19 @@ async fn elect_former_primary(statement: &str) -> Result<(), String> {
     wait_primary(&cluster, &[&second]).await.unwrap();
     wait_for(&second, "done with its roles", |status| status.phase == Phase::Primary).await;
     let client = session(&second, "app").await;
-    for sql in ["CHECKPOINT", statement, "SELECT pg_switch_wal()", "CHECKPOINT"] {
+    for sql in ["CHECKPOINT", "ANALYZE", statement, "SELECT pg_switch_wal()", "CHECKPOINT"] {
         client.execute(sql).await.unwrap();
     }
     second.terminate().await;
 
     let first = cluster.start("c-0", "next");
-    let elected = wait_primary(&cluster, &[&first]).await;
+    let mut elected = wait_primary(&cluster, &[&first]).await;
     if elected.is_ok() {
         assert_eq!(first.count_rows().await, 1);
+    } else {
+        // The figures of the message come with the first sample after the seal.
+        wait_for(&first, "showing its transactions", |status| status.health.replayed.is_some()).await;
+        elected = wait_primary(&cluster, &[&first]).await;
     }
     first.terminate().await;
     elected
@@ -51,8 +55,13 @@ async fn one_commit_or_one_prepared_transaction_blocks_that_election() {
     if ran_as_postgres() {
         return;
     }
-    for end in ["COMMIT", "PREPARE TRANSACTION 'open'"] {
-        let why = elect_former_primary(&format!("BEGIN; INSERT INTO public.rows VALUES (2); {end}")).await.unwrap_err();
+    let insert = "INSERT INTO public.rows VALUES (2)";
+    for rest in [
+        format!("{insert}; ANALYZE public.rows; COMMIT"),
+        format!("SAVEPOINT s; {insert}; RELEASE s; ANALYZE public.rows; COMMIT"),
+        format!("{insert}; PREPARE TRANSACTION 'open'"),
+    ] {
+        let why = elect_former_primary(&format!("BEGIN; {rest}")).await.unwrap_err();
         assert!(why.contains("has missed a whole term") && why.contains("gives up about "), "{why}");
     }
 }

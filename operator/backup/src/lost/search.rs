@@ -14,8 +14,11 @@ use tokio::task::spawn_blocking;
 use crate::{
     recovery_plan::{Branch, ProofError, read_history},
     store::ObjectStore,
-    wal::{self, Event, EventKind, RecordReader, WalError, segment_name},
+    wal::{self, Event, EventKind, OpenTransactions, RecordReader, WalError, segment_name},
 };
+
+/// A branch of at most so many segments is read whole, because its commits may be only those of autovacuum.
+const SHORT_BRANCH: u64 = 8;
 
 /// Searches a branch of the archive from where it leaves the `present` history.
 ///
@@ -65,31 +68,37 @@ where
     F: Future<Output = Result<Option<Vec<u8>>, WalError>>,
 {
     let numbers = range.start.0 / segment_bytes..range.end.0.div_ceil(segment_bytes);
+    let mut unless_all_is_read = Commits::Unknown;
     // Backwards first, because a branch with commits then costs few segments.
     for number in numbers.clone().rev() {
         let (begin, range) = (Lsn(number * segment_bytes), range.clone());
         let Some(segment) = read(begin).await? else { return Ok(Commits::Unknown) };
         if let Some(time) = spawn_blocking(move || wal::last_commit(&segment, begin, &range)).await? {
-            return Ok(Commits::Until(time));
+            unless_all_is_read = Commits::Until(time);
+            break;
         }
     }
-    // Only a reader that goes forwards sees a commit that begins in one segment and ends in the next.
-    let (mut reader, mut found) = (RecordReader::default(), Commits::ProvenAbsent);
+    if unless_all_is_read != Commits::Unknown && numbers.end - numbers.start > SHORT_BRANCH {
+        return Ok(unless_all_is_read);
+    }
+    // Only a reader that goes forwards sees a commit that begins in one segment and ends in the next, and what a commit has changed.
+    let (mut reader, mut open, mut found) =
+        (RecordReader::default(), OpenTransactions::default(), Commits::ProvenAbsent);
     for number in numbers {
         let (begin, range) = (Lsn(number * segment_bytes), range.clone());
-        let Some(segment) = read(begin).await? else { return Ok(Commits::Unknown) };
+        let Some(segment) = read(begin).await? else { return Ok(unless_all_is_read) };
         let reading = spawn_blocking(move || {
             reader.read(&segment, begin, |record| {
-                let commit =
-                    Event::parse(record).filter(|it| it.kind == EventKind::Commit && range.contains(&record.begin));
+                let counts = open.is_clients_commit(record) && range.contains(&record.begin);
+                let commit = Event::parse(record).filter(|it| it.kind == EventKind::Commit && counts);
                 found = commit.map_or(found, |commit| Commits::Until(commit.time));
             });
-            (reader, found)
+            (reader, open, found)
         });
-        (reader, found) = reading.await?;
+        (reader, open, found) = reading.await?;
         // A recycled file has the right name, but the pages of another position.
         if reader.pages_end() <= begin {
-            return Ok(Commits::Unknown);
+            return Ok(unless_all_is_read);
         }
     }
     Ok(found)

@@ -151,6 +151,13 @@ impl<'a> WholeRecord<'a> {
     }
 }
 
+/// The file of a record's first block. The beginning of the record is enough for this.
+pub(super) fn find_first_file(record: Record<'_>) -> Option<RelationFile> {
+    let mut cursor = Cursor(record.head.get(RECORD_BYTES..)?);
+    let id = cursor.u8().filter(|id| *id <= LAST_BLOCK_ID)?;
+    read_block(&mut cursor, id, None).map(|block| block.file)
+}
+
 /// Reads an `XLogRecordBlockHeader` behind its id. In the payload, the block's image and data follow those of the block before it.
 fn read_block(cursor: &mut Cursor<'_>, id: u8, before: Option<&Block>) -> Option<Block> {
     let (flags, data_bytes) = (cursor.u8()?, usize::from(cursor.u16()?));

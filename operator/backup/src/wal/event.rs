@@ -78,7 +78,7 @@ pub(super) fn is_switch(record: Record<'_>) -> bool {
 }
 
 /// Skips the headers of a record that refers to no block.
-fn find_main_data(mut body: &[u8]) -> Option<&[u8]> {
+pub(super) fn find_main_data(mut body: &[u8]) -> Option<&[u8]> {
     loop {
         body = match body {
             // The length of the data, short or long.

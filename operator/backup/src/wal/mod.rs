@@ -21,6 +21,7 @@ mod name;
 mod new_commits;
 mod newest;
 mod object;
+mod open_transactions;
 mod owner;
 mod pace;
 pub(crate) mod position;
@@ -48,9 +49,10 @@ pub use history::PLACEHOLDER;
 pub use image::PAGE_BYTES;
 pub(crate) use listing::WalListing;
 pub use name::{WalName, segment_name, segment_names};
-pub use new_commits::find_new_commits;
+pub use new_commits::CommitSearch;
 pub use newest::find_archive_end;
 pub use object::is_archived;
+pub(crate) use open_transactions::OpenTransactions;
 pub(crate) use owner::list_origins;
 pub use owner::{
     Claimant, OWNER_NAME, Owner, OwnerError, claim_archive, find_first_timeline, find_origin, new_origin, read_owner,

@@ -11,18 +11,42 @@ use pgherd_core::{
     },
 };
 
-use super::{
-    RecordReader,
-    event::{is_commit, is_switch},
-};
+use super::{RecordReader, event::is_switch, open_transactions::OpenTransactions};
 
 /// So much is read at a time. A search that has found a commit ends after two pieces.
 const PIECE_BYTES: u64 = 64 << 10;
 /// A search reads no more than this.
 const MOST_BYTES: u64 = 32 << 20;
 
-/// Searches `range`, which begins with a record. `read` returns so many bytes from a position on, all within one segment.
-pub fn find_new_commits(
+/// The searches of one server. A transaction can begin in one of them, and commit in a later one.
+#[derive(Debug, Default)]
+pub struct CommitSearch {
+    /// What was open where the last search began and ended. The next one usually begins at one of these positions.
+    known: Vec<(Lsn, OpenTransactions)>,
+}
+
+impl CommitSearch {
+    /// Searches `range`, which begins with a record. `read` returns so many bytes from a position on, all within one segment.
+    pub fn find_new_commits(
+        &mut self,
+        history: &TimelineHistory,
+        range: &Range<Lsn>,
+        segment_bytes: u64,
+        read: impl Fn(Lsn, u64) -> Option<Vec<u8>>,
+    ) -> NewCommits {
+        self.known.retain(|(position, _)| *position == range.start);
+        self.known.truncate(1);
+        let mut open = self.known.first().map(|(_, open)| open.clone()).unwrap_or_default();
+        let found = read_commits(&mut open, history, range, segment_bytes, read);
+        if found != NewCommits::Unknown {
+            self.known.push((range.end, open));
+        }
+        found
+    }
+}
+
+fn read_commits(
+    open: &mut OpenTransactions,
     history: &TimelineHistory,
     range: &Range<Lsn>,
     segment_bytes: u64,
@@ -44,7 +68,7 @@ pub fn find_new_commits(
                 if ends_with_commit {
                     found = NewCommits::Until(WalPoint::before_record(history.timeline, record.begin).lsn);
                 }
-                (ends_with_commit, is_switched) = (is_commit(record), is_switch(record));
+                (ends_with_commit, is_switched) = (open.is_clients_commit(record), is_switch(record));
             }
         });
         if !is_switched && reader.pages_end() < Lsn(end) {
@@ -87,7 +111,8 @@ mod tests {
 
     fn search(wal: &[u8], from: u64, to: u64) -> NewCommits {
         let read = |at: Lsn, bytes: u64| Some(wal.get((at.0 - BEGIN) as usize..)?.get(..bytes as usize)?.to_vec());
-        find_new_commits(&TimelineHistory::root(TimelineId(1)), &(Lsn(BEGIN + from)..Lsn(BEGIN + to)), SEGMENT, read)
+        let (history, range) = (TimelineHistory::root(TimelineId(1)), Lsn(BEGIN + from)..Lsn(BEGIN + to));
+        CommitSearch::default().find_new_commits(&history, &range, SEGMENT, read)
     }
 
     #[test]
