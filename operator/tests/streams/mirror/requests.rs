@@ -24,7 +24,7 @@ impl Requests {
     fn of(proxy: &Proxy) -> Self {
         let listings = proxy.requests_with("list-type=2");
         let is_whole_wal = |line: &&String| {
-            let is_of_wal = line.split([' ', '&']).any(|field| field.ends_with("%2Fwal%2F"));
+            let is_of_wal = line.split([' ', '&']).any(|field| field.ends_with("/wal/"));
             is_of_wal && !["delimiter=", "start-after=", "continuation-token="].iter().any(|it| line.contains(it))
         };
         let others = proxy.requests_with("").len() - listings.len();
@@ -38,17 +38,7 @@ async fn run_counted(what: &str, stage: &Stage, keep_last: u32) -> (MirrorSummar
     let proxies = [Proxy::start(&stage.site.minio.http_endpoint()), Proxy::start(&config.mirror.endpoint)];
     config.location.store.endpoint.clone_from(&proxies[0].endpoint);
     config.mirror.endpoint.clone_from(&proxies[1].endpoint);
-    let summary = if let Ok(old) = std::env::var("OLD_PGHERD") {
-        let file = stage.site.dir.path().join("old.json");
-        std::fs::write(&file, serde_json::to_vec(&config).unwrap()).unwrap();
-        let mut command = std::process::Command::new("runuser");
-        assert!(
-            command.args(["-u", "postgres", "--", &old, "mirror", "--config"]).arg(file).status().unwrap().success()
-        );
-        run(&stage.config(Some(keep_last))).await.unwrap()
-    } else {
-        run(&config).await.unwrap()
-    };
+    let summary = run(&config).await.unwrap();
     let requests = proxies.each_ref().map(Requests::of);
     for (name, Requests { whole_wal, listings, others }) in ["first store", "mirror"].into_iter().zip(&requests) {
         println!("{what}, {name}: {listings} listings, {whole_wal} of them of all WAL, and {others} other requests");
