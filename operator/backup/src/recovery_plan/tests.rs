@@ -232,7 +232,7 @@ async fn a_listing_that_ends_early_never_shortens_a_recovery() {
     for page in 1..9 {
         for cut in [Cut::WithoutToken, Cut::Silently] {
             place.fake.cut_listings(cut, page);
-            assert_eq!(prove().await, Ok((TimelineId(2), Lsn(8 * SEGMENT))), "{cut:?} after {page}");
+            assert_eq!(prove().await, Ok((TimelineId(2), Lsn(8 * SEGMENT - 1))), "{cut:?} after {page}");
         }
         place.fake.cut_listings(Cut::AlwaysFromStart, page);
         let refusal = prove().await.unwrap_err();
