@@ -113,12 +113,7 @@ pub(super) async fn archive(
     let history = await_history(&store, &location, &served, history_timeout);
     timeout(STALL_TIMEOUT, history).await.map_err(too_slow)??;
     let own = read_text(&wal.join(format!("{}.history", tail.history.timeline)));
-    let author = Author::Behind {
-        origin: find_origin(&own).map(str::to_owned),
-        shared: served.up_to(tail.fork).fork(tail.fork, served.timeline),
-        wal: wal.to_owned(),
-        segment_bytes: tail.segment_bytes,
-    };
+    let author = Author::behind(find_origin(&own), &served, tail.fork, wal.to_owned(), tail.segment_bytes);
     let writer = ArchiveWriter::open(agent, &store, &location, &author).await.map_err(|refusal| refusal.text)?;
     writer.upload_all(&Destination::Archive, &name_own_histories(wal, tail), |_, outcome| outcome.map(drop)).await?;
     // The primary has archived and recycled the beginning of a long tail.

@@ -20,7 +20,6 @@ use super::{
 };
 use crate::{
     base::causes::describe_chain,
-    postgres::upstream::UpstreamState,
     state::{agent::Agent, archive::Refusal},
 };
 
@@ -53,10 +52,16 @@ pub(super) enum Author {
 }
 
 impl Author {
-    /// The WAL in the folder `wal` lies on the history of `primary` up to `shared_to`.
-    pub(super) fn behind(primary: &UpstreamState, shared_to: Lsn, wal: PathBuf, segment_bytes: u64) -> Self {
-        let shared = primary.history.up_to(shared_to).fork(shared_to, primary.history.timeline);
-        Self::Behind { origin: primary.origin.clone(), shared, wal, segment_bytes }
+    /// The WAL in the folder `wal` lies on the primary's history `served` up to `shared_to`.
+    pub(super) fn behind(
+        origin: Option<&str>,
+        served: &TimelineHistory,
+        shared_to: Lsn,
+        wal: PathBuf,
+        segment_bytes: u64,
+    ) -> Self {
+        let shared = served.up_to(shared_to).fork(shared_to, served.timeline);
+        Self::Behind { origin: origin.map(str::to_owned), shared, wal, segment_bytes }
     }
 }
 

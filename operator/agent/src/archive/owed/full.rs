@@ -77,7 +77,16 @@ async fn find_reach(
         Reach::Branch { .. } if has_history(agent, &primary.history).await => ALL_WAL,
         _ => shared_to,
     };
-    (upto, Author::behind(&primary, shared_to, agent.layout.pgdata.join("pg_wal"), segment_bytes))
+    (
+        upto,
+        Author::behind(
+            primary.origin.as_deref(),
+            &primary.history,
+            shared_to,
+            agent.layout.pgdata.join("pg_wal"),
+            segment_bytes,
+        ),
+    )
 }
 
 /// False also if the object store fails, which the upload then reports.

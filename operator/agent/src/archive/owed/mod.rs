@@ -89,7 +89,8 @@ async fn bring_kept(agent: &Agent, segment_bytes: u64) -> Result<(), String> {
     };
     let mut round = Round::new(agent, primary.history.clone(), ALL_WAL, segment_bytes);
     let shared_to = find_begin(&primary.history);
-    round.author = Author::behind(&primary, shared_to, agent.layout.kept_wal(), segment_bytes);
+    round.author =
+        Author::behind(primary.origin.as_deref(), &primary.history, shared_to, agent.layout.kept_wal(), segment_bytes);
     round.run(agent).await
 }
 
